@@ -5,24 +5,27 @@
 # what is looked for : the package that has it
 needs() {
     cat <<'LIST'
-command:g++             g++
-command:make            make
-command:git             git
-command:curl            curl
-command:pkg-config      pkg-config
-command:ccache          ccache
-library:libclang        libclang-dev
-command:dockerd         docker.io
-command:iptables        iptables
-command:/bin/busybox    busybox-static
-command:etcd            etcd-server
-command:haproxy         haproxy
-command:wrk             wrk
-command:mkfs.ext4       e2fsprogs
-command:perl            perl
-command:openssl         openssl
-command:python3         python3
-python:ensurepip        python3-venv
+command:g++                   g++
+command:make                  make
+command:git                   git
+command:curl                  curl
+command:pkg-config            pkg-config
+command:ccache                ccache
+library:libclang              libclang-dev
+command:dockerd               docker.io
+command:ip                    iproute2
+command:iptables              iptables
+command:/bin/busybox          busybox-static
+command:etcd                  etcd-server
+command:haproxy               haproxy
+command:/usr/lib/cni/bridge   containernetworking-plugins
+command:/lib/systemd/systemd  systemd
+command:wrk                   wrk
+command:mkfs.ext4             e2fsprogs
+command:perl                  perl
+command:openssl               openssl
+command:python3               python3
+python:ensurepip              python3-venv
 LIST
 }
 

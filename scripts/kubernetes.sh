@@ -4,6 +4,7 @@
 # would have to be; `kubernetes.sh up kubelet` starts a real kubelet on Docker besides;
 # `kubernetes.sh env` prints what the tests want to know; `kubernetes.sh down` stops what `up` started and no other. `kubernetes.sh stop PART`
 # and `kubernetes.sh start PART` end one part (api, node-1 …) without warning, and bring it back.
+# `kubernetes.sh programs` prints a folder with all that a machine of a bay needs.
 # With JEROBOAM_KUBERNETES_VERSION=1.34 before it, each of these is about that version instead, which is not built but installed, and has one
 # node: a real kubelet (scripts/kubernetes/later.sh).
 . "$(dirname "$0")/env.sh"
@@ -191,6 +192,7 @@ case "${1:-} ${2:-}" in
     "up built") up_if_built ;;
     "up kubelet") up kubelet ;;
     "build ") build "${parts[@]}" ;;
+    "programs ") build "${parts[@]}" kubelet kube-proxy >&2 && echo "$programs" ;;
     "env ")
         [ -e "$pki/admin.kubeconfig" ] || exit 0
         echo "JEROBOAM_TEST_KUBERNETES=$pki/admin.kubeconfig"
@@ -200,5 +202,5 @@ case "${1:-} ${2:-}" in
     "start api") start_api ;;
     "start node-"*) start_node "${2#node-}" ;;
     "down ") down ;;
-    *) fail "usage: kubernetes.sh up [built | kubelet] | build | env | stop PART | start PART | down" ;;
+    *) fail "usage: kubernetes.sh up [built | kubelet] | build | programs | env | stop PART | start PART | down" ;;
 esac

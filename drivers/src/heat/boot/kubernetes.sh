@@ -60,7 +60,8 @@ CONFIG
     service kubelet "$(command -v kubelet)" "--config=$folder/kubelet.yaml" "--bootstrap-kubeconfig=$folder/bootstrap.kubeconfig" \
         "--kubeconfig=$kubelet/kubeconfig" --container-runtime-endpoint=unix:///run/containerd/containerd.sock "--hostname-override=$(name)" \
         "--node-ip=$ADDRESS" "$@"
-    await 1800 "the API server, or its certificate for this machine," test -s "$kubelet/kubeconfig"
+    # Not its kubeconfig: a kubelet writes that before it has asked anybody.
+    await 1800 "the API server, or its certificate for this machine," test -s "$kubelet/pki/kubelet-client-current.pem"
 }
 
 # Pods of one machine are on a bridge, machines reach each other's over VXLAN.
