@@ -5,9 +5,10 @@ scripts/install.sh
 started_docker=no
 scripts/docker.sh started || started_docker=yes
 scripts/docker.sh up
-with_clients=no
+with_clients=no with_kubernetes=no
 finish() {
     [ "$with_clients" = no ] || scripts/keystone.sh down
+    [ "$with_kubernetes" = no ] || scripts/kubernetes.sh down
     [ "$started_docker" = no ] || scripts/docker.sh down
 }
 trap finish EXIT
@@ -27,7 +28,18 @@ case " ${*:-clients} " in *" clients "*)
     export $(scripts/keystone.sh env) $(scripts/clients.sh env)
     ;;
 esac
-chaos() { "$CARGO_TARGET_DIR/debug/chaos" --jeroboam "$CARGO_TARGET_DIR/debug/jeroboam" "$@"; }
+# A Kubernetes is always busy with itself, so it runs only during the campaign whose old clients have pods.
+chaos() {
+    local status=0
+    if [[ " $* " = *" clients "* ]] && [ -z "$(scripts/kubernetes.sh env)" ]; then
+        with_kubernetes=yes
+        scripts/kubernetes.sh up
+    fi
+    # shellcheck disable=SC2046 # names and values are words
+    env $(scripts/kubernetes.sh env) "$CARGO_TARGET_DIR/debug/chaos" --jeroboam "$CARGO_TARGET_DIR/debug/jeroboam" "$@" || status=$?
+    [ "$with_kubernetes" = no ] || scripts/kubernetes.sh down
+    return "$status"
+}
 if [ $# -gt 0 ]; then chaos "$@"; exit; fi
 status=0
 for campaign in failover durability linearizable membership containers volumes race churn rolling hang storm scale balancer pairs clients stacks calls secrets authorities matrix; do

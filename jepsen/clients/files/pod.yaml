@@ -5,7 +5,8 @@ metadata:
   labels:
     name: web
 spec:
+  terminationGracePeriodSeconds: 1
   containers:
   - name: web
-    image: jeroboam/busybox:1
+    image: jeroboam-test:1
     command: ["sleep", "1000"]

@@ -5,7 +5,7 @@ metadata:
   labels:
     name: web
 spec:
-  replicas: 2
+  replicas: 20
   selector:
     name: web
   template:
@@ -13,7 +13,8 @@ spec:
       labels:
         name: web
     spec:
+      terminationGracePeriodSeconds: 1
       containers:
       - name: web
-        image: jeroboam/busybox:1
+        image: jeroboam-test:1
         command: ["sleep", "1000"]

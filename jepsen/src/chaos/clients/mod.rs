@@ -7,8 +7,8 @@
 //! `client`: which clients there are; `commands`: what they type; `cloud`: who they are to Keystone; `shell`: one terminal; `mask`: what is
 //! different each time although nothing is; `verdict`: the comparison; `judge`: the table.
 //!
-//! Clusters that change their size are stacks of the scripted cloud; containers are real ones, on a Docker Engine, if a client has commands
-//! for them. Deliberately absent: how long commands take, which is mostly how long Python takes to start.
+//! Clusters that change their size are stacks of the scripted cloud; containers are real ones, on a Docker Engine, and pods on a real Kubernetes,
+//! if a client has commands for them. Deliberately absent: how long commands take, which is mostly how long Python takes to start.
 
 mod client;
 mod cloud;
@@ -61,12 +61,14 @@ pub struct Plan {
     pub together: usize,
 }
 
-/// What has to be there before: a Keystone and installed clients.
+/// What has to be there before: a Keystone and installed clients; for those that know pods, a Kubernetes.
 #[derive(Clone, Debug)]
 pub struct Ground {
     keystone: String,
     password: String,
     installed: PathBuf,
+    /// Its kubeconfig, or where one comes from.
+    kubernetes: Result<String, String>,
 }
 
 /// Commands under way.
@@ -90,6 +92,7 @@ impl Ground {
             keystone: told("JEROBOAM_TEST_KEYSTONE", "keystone.sh")?,
             password: told("JEROBOAM_TEST_KEYSTONE_PASSWORD", "keystone.sh")?,
             installed: told("JEROBOAM_TEST_CLIENTS", "clients.sh")?.into(),
+            kubernetes: told("JEROBOAM_TEST_KUBERNETES", "kubernetes.sh"),
         })
     }
 }
@@ -111,7 +114,11 @@ pub async fn run(options: &Options, ground: &Ground, plan: &Plan) -> Result<Summ
         docker::nothing_left().await?;
     }
     let cloud = Cloud::enter(&ground.keystone, &ground.password).await?;
-    let options = behind(options, &cloud, containers);
+    let mut options = behind(options, &cloud, containers);
+    if know_pods(&clients) {
+        let kubeconfig = ground.kubernetes.clone().map_err(Error::Setup)?;
+        options.tuning.insert("drivers.attach.kubeconfigs".to_owned(), format!("lab={kubeconfig}"));
+    }
     let script = Script {
         change: (Duration::from_millis(5), Duration::from_millis(100)),
         stack: (Duration::from_millis(300), Duration::from_millis(1200)),
@@ -174,6 +181,10 @@ fn chosen(plan: &Plan, ground: &Ground) -> Result<Vec<&'static Client>, Error> {
     Err(Error::Setup(format!("not installed: {0}; scripts/clients.sh install {0}", missing.join(" "))))
 }
 
+fn know_pods(clients: &[&Client]) -> bool {
+    clients.iter().any(|client| client.commands.contains("pod-create"))
+}
+
 /// Members that take the tokens of this cloud, and a real Docker Engine where it is needed.
 fn behind(options: &Options, cloud: &Cloud, containers: bool) -> Options {
     let mut options = Options { token: Some(cloud.administrator().to_owned()), ..options.clone() };
@@ -197,7 +208,10 @@ async fn open(
     balancer::up(&administrator).await?;
     let mut templates = Vec::new();
     for (name, image) in TEMPLATES {
-        templates.push(publish(&administrator, name, image).await?);
+        templates.push(publish(&administrator, name, image, ("swarm", "heat")).await?);
+    }
+    if know_pods(clients) {
+        publish(&administrator, "attached", "none", ("kubernetes", "attach")).await?;
     }
     let busy = Busy::default();
     let mut shells = Vec::new();
@@ -220,9 +234,9 @@ async fn open(
     Ok((shells, doorway.map(|(program, _)| program)))
 }
 
-/// A template whose clusters are stacks, for everybody.
-async fn publish(front: &Endpoint, name: &str, image: &str) -> Result<String, Error> {
-    let body = json!({"name": name, "image_id": image, "keypair_id": "me", "coe": "swarm", "driver": "heat",
+/// A template for everybody.
+async fn publish(front: &Endpoint, name: &str, image: &str, (coe, driver): (&str, &str)) -> Result<String, Error> {
+    let body = json!({"name": name, "image_id": image, "keypair_id": "me", "coe": coe, "driver": driver,
         "external_network_id": "public", "public": true});
     let request = Request { method: Method::POST, body: Some(body), ..Request::get("/v1/clustertemplates") };
     let reply = front.ask(&request.newest(), ASKED).await?;

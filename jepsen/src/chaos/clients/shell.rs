@@ -161,5 +161,6 @@ fn status(body: &Value) -> &str {
 
 /// Nothing goes on, and where health is shown, it is known.
 fn rests(body: &Value) -> bool {
-    !status(body).ends_with("_IN_PROGRESS") && body.get("health_status").is_none_or(|health| !health.is_null())
+    let busy = status(body).ends_with("_IN_PROGRESS") || status(body) == "Pending";
+    !busy && body.get("health_status").is_none_or(|health| !health.is_null())
 }
