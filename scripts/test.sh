@@ -27,7 +27,7 @@ step "building the tests" cargo test --workspace --all-targets --no-run --locked
 [ -x "$JEROBOAM_CACHE/kubernetes/programs/kube-apiserver" ] || export JEROBOAM_KUBERNETES_VERSION=1.34
 step "a Kubernetes for the tests" scripts/kubernetes.sh up built
 # shellcheck disable=SC2046 # names and values are words
-step "tests" env $(scripts/keystone.sh env) $(scripts/kubernetes.sh env) cargo test --workspace --locked
+step "tests" env $(scripts/keystone.sh env) $(scripts/kubernetes.sh env) cargo test --workspace --locked -- --show-output
 scripts/kubernetes.sh down
 step "planted bugs" scripts/planted.sh
 tail -n 1 "$JEROBOAM_CACHE/logs/planted-bugs.log"
@@ -46,5 +46,6 @@ step "lints" cargo clippy --workspace --all-targets --locked -- -D warnings
 step "the developers' manual" scripts/doc.sh
 passed=$(sed -n 's/^test result: ok\. \([0-9]*\) passed.*/\1/p' "$JEROBOAM_CACHE/logs/tests.log" | awk '{sum += $1} END {print sum + 0}')
 skipped=$(grep -c SKIPPED "$JEROBOAM_CACHE/logs/tests.log" || true)
-echo "$passed passed, 0 failed, $((skipped + steps_skipped)) skipped"
+# To cargo a test that was skipped has passed.
+echo "$((passed - skipped)) passed, 0 failed, $((skipped + steps_skipped)) skipped"
 bold "test: PASS ($((SECONDS - began)) s)"

@@ -56,10 +56,6 @@ fn table() -> BTreeMap<&'static str, Vec<&'static str>> {
     lines.map(row).collect()
 }
 
-fn served() -> impl Iterator<Item = &'static Request> {
-    REQUESTS.iter().filter(|request| request.is_served())
-}
-
 /// Sends a rule's request as a caller, to whatever it needs; the status and, if it is refused, why.
 async fn send(stage: &Stage, router: &Router, request: &Request, caller: &str) -> (u16, String) {
     let path = stage.fill(request.path).await;
@@ -97,7 +93,7 @@ async fn play(cast: Cast) {
     let router = api::router(stage.server.app.clone());
     let table = table();
     let (mut wrong, mut cells) = (String::new(), 0);
-    for request in served() {
+    for request in REQUESTS {
         for (caller, expected) in CALLERS.into_iter().zip(&table[request.rule]) {
             let (status, text) = send(&stage, &router, request, caller).await;
             cells += 1;
@@ -107,12 +103,12 @@ async fn play(cast: Cast) {
         }
     }
     assert!(wrong.is_empty(), "\n{wrong}");
-    let unserved: Vec<&str> = REQUESTS.iter().filter(|request| !request.is_served()).map(|request| request.rule).collect();
-    println!("{cells} cells; SKIPPED: no route asks yet for {}", unserved.join(", "));
+    println!("{cells} cells");
 }
 
 #[test]
 fn every_rule_that_requests_ask_for_has_a_line_and_a_request() {
+    assert!(REQUESTS.iter().all(Request::is_served));
     let asked: Vec<&str> = DEFAULTS.iter().filter(|rule| !rule.asked.is_empty()).map(|rule| rule.name).collect();
     let table = table();
     assert_eq!(table.keys().copied().collect::<Vec<_>>(), asked, "tests/policy/defaults.txt has a line for each rule");
@@ -152,7 +148,7 @@ fn under(stage: &Stage, rule: &str, check: &str) -> Router {
 #[tokio::test]
 async fn a_rule_that_is_closed_is_closed_for_its_request() {
     let stage = Stage::set(cast::doubled().await).await;
-    for request in served() {
+    for request in REQUESTS {
         let router = under(&stage, request.rule, "!");
         let (status, text) = send(&stage, &router, request, "project-admin").await;
         let felt = status == 403 && text.contains(&format!("does not allow {} ", request.rule));
@@ -170,7 +166,7 @@ fn is_about_a_thing(request: &Request) -> bool {
 #[tokio::test]
 async fn a_rule_about_a_thing_is_decided_by_the_thing_and_not_by_who_asks() {
     let stage = Stage::set(cast::doubled().await).await;
-    for request in served().filter(|request| is_about_a_thing(request)) {
+    for request in REQUESTS.iter().filter(|request| is_about_a_thing(request)) {
         let by_maker = under(&stage, request.rule, "user_id:%(user_id)s");
         for (caller, expected) in [("member", "yes"), ("colleague", "403"), ("project-admin", "403")] {
             let (status, text) = send(&stage, &by_maker, request, caller).await;
