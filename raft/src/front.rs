@@ -95,7 +95,7 @@ impl Proposer for OwnProposer {
         if rejection.is_some() {
             self.shared.pending.rejected(sequence);
             self.rejected.store(true, Ordering::Release);
-            self.shared.wake.notify_one();
+            self.shared.bell.ring();
         }
     }
 }
@@ -296,7 +296,7 @@ impl Front {
             () = at(round_ends) => Event::Round(None),
             () = at(look_again) => Event::Tick,
             open = has_room(room) => Event::Room(open),
-            () = shared.wake.notified() => Event::Tick,
+            () = shared.bell.rung() => Event::Tick,
         }
     }
 

@@ -16,13 +16,14 @@ use openraft::async_runtime::watch::WatchReceiver;
 use prost::Message;
 use storage::{Log, Snapshots, State};
 use tokio::{
-    sync::{Notify, broadcast, watch},
+    sync::{broadcast, watch},
     time::{Instant, timeout_at},
 };
 use uuid::Uuid;
 
 use crate::{
     Answer, Committed, Consistency, Error, Leadership, LogEntry, Reading, Settings, Status, Write, Written,
+    bell::Bell,
     clock::Clock,
     codec,
     contact::Contact,
@@ -59,7 +60,7 @@ pub(crate) struct Shared {
     /// The read-index rounds led here.
     pub(crate) rounds: Rounds,
     /// Wakes the front task.
-    pub(crate) wake: Notify,
+    pub(crate) bell: Bell,
     pub(crate) changes: broadcast::Sender<Arc<Committed>>,
     pub(crate) leadership: watch::Sender<Leadership>,
     pub(crate) contact: Contact,
@@ -110,7 +111,7 @@ impl Shared {
             progress: Progress::new(index),
             reads: Reads::default(),
             rounds: Rounds::default(),
-            wake: Notify::new(),
+            bell: Bell::default(),
             changes: broadcast::Sender::new(settings.changes_capacity),
             leadership: watch::Sender::new(Leadership { leader: None, term: 0, since: Instant::now() }),
             contact: Contact::default(),
@@ -248,7 +249,7 @@ impl Inner {
         })?;
         // A caller that goes away must not leave its write to be sent again and again.
         let guard = Forget { shared, sequence };
-        shared.wake.notify_one();
+        shared.bell.ring_together().await;
         let outcome = self.outcome(sequence, answer, deadline).await;
         drop(guard);
         outcome
@@ -279,7 +280,7 @@ impl Inner {
         match consistency {
             Consistency::Linearizable => {
                 self.alive()?;
-                let answer = self.shared.reads.state(&self.shared.wake)?;
+                let answer = self.shared.reads.state(&self.shared.bell).await?;
                 self.await_read(answer, deadline).await
             }
             Consistency::AtLeast(index) => {
@@ -292,7 +293,7 @@ impl Inner {
 
     pub(crate) async fn read_index(&self, deadline: Instant) -> Result<u64, Error> {
         self.alive()?;
-        let answer = self.shared.reads.index(&self.shared.wake)?;
+        let answer = self.shared.reads.index(&self.shared.bell).await?;
         self.await_read(answer, deadline).await
     }
 

@@ -22,6 +22,7 @@
 //! Deliberately absent: leases for reads, wall clocks in any decision, automatic changes of the membership.
 
 pub mod answer;
+mod bell;
 pub mod boot;
 pub mod changes;
 mod clock;

@@ -1,6 +1,6 @@
 //! Read-index rounds: how a leader proves that it still leads (Raft dissertation, section 6.4).
 //!
-//! The leader notes how far its log is committed, then asks every voter whether it still follows, by an append without entries, and counts
+//! The leader notes how far its log is committed, then asks voters whether they still follow, by an append without entries, and counts
 //! the answers to exactly these questions. With a majority nobody else can have been elected before the question, so nobody else can have
 //! acknowledged a write by then. A leader that has not committed an entry of its own term does not know what is committed, and proves nothing.
 //!
@@ -12,11 +12,12 @@
 //! Where another member wants the round for its own readers, its question brings its [`Word`]: whom it follows, looked up after those readers
 //! came. That counts like an answer, so with three voters nobody else has to be asked.
 //!
+//! Those who made the last majority are asked first, and the others only if that takes longer than [`HEDGE`].
 //! A voter that does not answer is asked by at most [`ASKED`] rounds at a time.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
@@ -28,14 +29,16 @@ use tokio::{
 };
 
 use crate::{
-    codec,
     inner::Inner,
-    peer::{Destination, Purpose, method, wire},
+    peer::{Destination, Line, Purpose, wire},
     types::{Types, Vote},
 };
 
 /// Questions to one voter that may be unanswered at a time; a healthy one has as many as there are members with a round under way.
 const ASKED: usize = 16;
+
+/// How long the voters that are asked first have to themselves.
+const HEDGE: Duration = Duration::from_millis(2);
 
 /// What this member knows of the rounds it led.
 #[derive(Debug, Default)]
@@ -44,6 +47,10 @@ pub(crate) struct Rounds {
     confirmed: Mutex<Option<Instant>>,
     /// Places for questions, by voter.
     places: Mutex<BTreeMap<u64, Arc<Semaphore>>>,
+    /// Lines with no question on them, by voter: never more than it has places.
+    lines: Mutex<BTreeMap<u64, Vec<Line>>>,
+    /// Who made the last majority for which all had to be asked.
+    quickest: Mutex<BTreeSet<u64>>,
 }
 
 impl Rounds {
@@ -55,6 +62,14 @@ impl Rounds {
     fn confirm(&self, began: Instant) {
         let mut confirmed = self.confirmed.lock().unwrap_or_else(PoisonError::into_inner);
         *confirmed = (*confirmed).max(Some(began));
+    }
+
+    fn lines(&self) -> MutexGuard<'_, BTreeMap<u64, Vec<Line>>> {
+        self.lines.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn quickest(&self) -> MutexGuard<'_, BTreeSet<u64>> {
+        self.quickest.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// A place for a question, if this voter has not left too many unanswered.
@@ -135,38 +150,56 @@ async fn confirmed(inner: &Inner, claim: &Claim, mut agreed: BTreeSet<u64>, dead
     if majority(&claim.voters, &agreed) {
         return true;
     }
+    let rounds = &inner.shared.rounds;
+    let quickest = &*rounds.quickest() | &agreed;
+    let unasked = claim.others.iter().filter(|(voter, _)| !agreed.contains(voter));
+    let (first, others): (Vec<_>, Vec<_>) = unasked.partition(|(voter, _)| quickest.contains(voter));
     let (sender, mut answers) = mpsc::channel(claim.others.len().max(1));
-    for (voter, address) in claim.others.iter().filter(|(voter, _)| !agreed.contains(voter)) {
-        ask(inner, claim.vote, *voter, address.clone(), deadline, sender.clone());
+    first.into_iter().for_each(|voter| ask(inner, claim.vote, voter.clone(), deadline, sender.clone()));
+    if majority(&claim.voters, &quickest) && gathered(claim, &mut agreed, &mut answers, Instant::now() + HEDGE).await {
+        return true;
     }
+    others.into_iter().for_each(|voter| ask(inner, claim.vote, voter.clone(), deadline, sender.clone()));
     drop(sender);
-    while !majority(&claim.voters, &agreed) {
-        match timeout_at(deadline, answers.recv()).await {
-            Ok(Some(voter)) => agreed.insert(voter),
-            // All have answered, or nobody does in time.
-            Ok(None) | Err(_) => return false,
-        };
+    let confirmed = gathered(claim, &mut agreed, &mut answers, deadline).await;
+    *rounds.quickest() = agreed;
+    rounds.lines().retain(|voter, _| claim.others.iter().any(|(other, _)| other == voter));
+    confirmed
+}
+
+/// Whether those who agree become a majority before all have answered, and in time.
+async fn gathered(claim: &Claim, agreed: &mut BTreeSet<u64>, answers: &mut mpsc::Receiver<u64>, until: Instant) -> bool {
+    while !majority(&claim.voters, agreed) {
+        let Ok(Some(voter)) = timeout_at(until, answers.recv()).await else { return false };
+        agreed.insert(voter);
     }
     true
 }
 
-/// Asks one voter whether it follows; tells `agreed` if it does. To its end even when nobody waits for it any more: a request that is taken
-/// back costs the connection more than its answer.
-fn ask(inner: &Inner, vote: Vote, voter: u64, address: String, deadline: Instant, agreed: mpsc::Sender<u64>) {
+/// Asks one voter whether it follows; tells `agreed` if it does. To its end even when nobody waits for it any more: a question that is taken
+/// back costs its line.
+fn ask(inner: &Inner, vote: Vote, (voter, address): (u64, String), deadline: Instant, agreed: mpsc::Sender<u64>) {
     let Some(place) = inner.shared.rounds.place(voter) else { return };
-    let peers = inner.peers.clone();
+    let (shared, peers) = (inner.shared.clone(), inner.peers.clone());
     let request = AppendEntriesRequest::<Types> { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
-    let body = wire::encode(&wire::AppendRequest::from(request));
-    inner.shared.tasks.spawn(async move {
-        let to = Destination { member: MemberId(voter), address: &address, purpose: Purpose::Beat };
-        let within = deadline.saturating_duration_since(Instant::now());
-        let answer = peers.unary(to, method::APPEND, body, within).await;
-        drop(place);
-        let follows = answer.ok().and_then(|bytes| codec::decode::<wire::AppendAnswer>("append answer", bytes).ok());
-        if follows.is_some_and(|answer| answer.follows()) {
-            // The round may have its majority already.
-            agreed.send(voter).await.unwrap_or(());
+    let question = wire::encode(&wire::AppendRequest::from(request));
+    let idle = shared.rounds.lines().get_mut(&voter).and_then(Vec::pop);
+    let follows = async move {
+        if let Some(line) = idle
+            && let Some(line) = line.ask(question.clone()).await
+        {
+            return Some(line);
         }
+        // A line may have broken while it was idle, which says nothing of the voter.
+        let to = Destination { member: MemberId(voter), address: &address, purpose: Purpose::Beat };
+        Box::pin(Line::open(&peers, to, question, deadline.saturating_duration_since(Instant::now()))).await
+    };
+    inner.shared.tasks.spawn(async move {
+        let Ok(Some(line)) = timeout_at(deadline, follows).await else { return };
+        shared.rounds.lines().entry(voter).or_default().push(line);
+        drop(place);
+        // The round may have its majority already.
+        agreed.send(voter).await.unwrap_or(());
     });
 }
 

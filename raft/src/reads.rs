@@ -11,9 +11,9 @@ use std::sync::{
     atomic::{AtomicBool, Ordering},
 };
 
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::oneshot;
 
-use crate::{Error, Reading};
+use crate::{Error, Reading, bell::Bell};
 
 /// More waiting reads than this are refused.
 const CAPACITY: usize = 65_536;
@@ -55,28 +55,32 @@ pub(crate) struct Reads {
 
 impl Reads {
     /// Queues a read of the index; `front` wakes the front task.
-    pub(crate) fn index(&self, front: &Notify) -> Result<oneshot::Receiver<Result<u64, Error>>, Error> {
+    pub(crate) async fn index(&self, front: &Bell) -> Result<oneshot::Receiver<Result<u64, Error>>, Error> {
         let (answer, receiver) = oneshot::channel();
-        self.push(Waiting::Index(answer), front).map(|()| receiver)
+        self.push(Waiting::Index(answer), front).await.map(|()| receiver)
     }
 
     /// Queues a read of the state; `front` wakes the front task.
-    pub(crate) fn state(&self, front: &Notify) -> Result<oneshot::Receiver<Result<Reading, Error>>, Error> {
+    pub(crate) async fn state(&self, front: &Bell) -> Result<oneshot::Receiver<Result<Reading, Error>>, Error> {
         let (answer, receiver) = oneshot::channel();
-        self.push(Waiting::State(answer), front).map(|()| receiver)
+        self.push(Waiting::State(answer), front).await.map(|()| receiver)
     }
 
-    fn push(&self, waiting: Waiting, front: &Notify) -> Result<(), Error> {
+    async fn push(&self, waiting: Waiting, front: &Bell) -> Result<(), Error> {
+        self.enqueue(waiting)?;
+        // Only after it stands in the queue: whoever clears the flag looks there next.
+        if !self.any.swap(true, Ordering::AcqRel) {
+            front.ring_together().await;
+        }
+        Ok(())
+    }
+
+    fn enqueue(&self, waiting: Waiting) -> Result<(), Error> {
         let mut queue = self.queue.lock().unwrap_or_else(PoisonError::into_inner);
         if queue.len() >= CAPACITY {
             return Err(Error::Overloaded { retry_after: std::time::Duration::from_millis(100) });
         }
         queue.push(waiting);
-        drop(queue);
-        // Only after it stands in the queue: whoever clears the flag looks there next.
-        if !self.any.swap(true, Ordering::AcqRel) {
-            front.notify_one();
-        }
         Ok(())
     }
 
@@ -118,14 +122,14 @@ mod tests {
 
     use super::*;
 
-    #[test]
-    fn only_the_first_that_waits_wakes_the_front_task() {
-        let (reads, front) = (Reads::default(), Notify::new());
-        let woken = || front.notified().now_or_never().is_some();
+    #[tokio::test]
+    async fn only_the_first_that_waits_wakes_the_front_task() {
+        let (reads, front) = (Reads::default(), Bell::default());
+        let woken = || front.rung().now_or_never().is_some();
         for _ in 0..2 {
-            let first = reads.state(&front).unwrap();
+            let first = reads.state(&front).await.unwrap();
             assert!(woken());
-            let second = reads.index(&front).unwrap();
+            let second = reads.index(&front).await.unwrap();
             assert!(!woken());
             assert_eq!(reads.take().len(), 2);
             drop((first, second));

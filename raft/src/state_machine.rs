@@ -211,7 +211,7 @@ impl StateMachine {
         drop(shared.changes.send(Arc::new(Committed { index, changes: Vec::new(), everything: true })));
         // Entries of this member may be among those the snapshot stands for: proposed again, they answer what came of them.
         shared.tally.resent(shared.pending.relink());
-        shared.wake.notify_one();
+        shared.bell.ring();
         Ok(())
     }
 }

@@ -11,6 +11,7 @@ pub(crate) mod calls;
 mod client;
 mod connect;
 pub(crate) mod forward;
+mod line;
 mod network;
 mod raft_server;
 mod raw;
@@ -19,6 +20,7 @@ mod snapshot;
 pub(crate) mod wire;
 
 pub(crate) use client::{CallError, Destination, Peers, PeersParts, Purpose};
+pub(crate) use line::Line;
 pub(crate) use network::Network;
 pub(crate) use server::{Gate, accept};
 
