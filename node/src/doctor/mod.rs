@@ -15,6 +15,7 @@ mod images;
 mod keys;
 mod keystone;
 mod services;
+mod trustees;
 
 use std::{future::Future, time::Duration};
 
@@ -35,9 +36,10 @@ type Seen = (Vec<Finding>, Vec<Clock>);
 
 /// Looks at everything that the configuration names.
 pub(crate) async fn examine(config: &Config) -> Vec<Finding> {
-    let checks: [LocalBoxFuture<'_, Seen>; 6] = [
+    let checks: [LocalBoxFuture<'_, Seen>; 7] = [
         Box::pin(bounded("keystone", callers(config))),
         Box::pin(bounded("heat", bays(config))),
+        Box::pin(bounded("trustees", async { (join_all(config.trusts.iter().map(trustees::look)).await, Vec::new()) })),
         Box::pin(bounded("docker", async { (docker::look(config).await.into_iter().collect(), Vec::new()) })),
         Box::pin(bounded("disk", async { (vec![disk::look(config.member.data_dir.clone()).await], Vec::new()) })),
         Box::pin(bounded("secrets", async { (vec![keys::look(config).await], Vec::new()) })),
@@ -71,7 +73,7 @@ async fn callers(config: &Config) -> Seen {
     let mut findings = vec![keystone::roles(&granted.token)];
     let services = config.lookups.iter().flat_map(|lookups| &lookups.services).map(services::target);
     let services: Vec<Target> = services.chain([Target::KEYSTONE]).collect();
-    let (answers, clocks) = services::look(&session, &services, Need::Wished).await;
+    let (answers, clocks) = services::look(&session, &services, Need::Wished { without: "nothing of it is looked up" }).await;
     findings.extend(answers);
     findings.extend(images_of(&session, &services).await);
     (findings, clocks)
@@ -92,6 +94,9 @@ async fn bays(config: &Config) -> Seen {
     };
     let services = [Target::HEAT, Target::NOVA, Target::NEUTRON, Target::GLANCE];
     let (mut findings, clocks) = services::look(&session, &services, Need::Must).await;
+    for (service, without) in [(Target::CINDER, "bays and containers get no volumes"), (Target::OCTAVIA, "bays have one master only")] {
+        findings.extend(services::look(&session, &[service], Need::Wished { without }).await.0);
+    }
     findings.extend(heat::look(&session, &granted.token).await);
     // Callers' images were looked at already where they are looked up.
     if config.lookups.is_none() {

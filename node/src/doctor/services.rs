@@ -15,8 +15,8 @@ const ABOUT: &str = "services";
 pub(super) enum Need {
     /// Nothing works without it.
     Must,
-    /// What it would be asked is not asked where the catalog does not name it.
-    Wished,
+    /// The catalog need not name it; `without` says what is lost then.
+    Wished { without: &'static str },
 }
 
 /// The service that is asked for a look-up.
@@ -52,13 +52,11 @@ async fn ask(session: &Session, service: Target, need: Need) -> (Finding, Option
 }
 
 fn missing(error: &Error, need: Need) -> Finding {
-    match error {
-        Error::NoEndpoint { .. } if need == Need::Wished => Finding::note(
-            ABOUT,
-            error,
-            "nothing of it is looked up; if it is there, correct the catalog, keystone.region_name or keystone.interface",
-        ),
-        Error::NoEndpoint { .. } => {
+    match (error, need) {
+        (Error::NoEndpoint { .. }, Need::Wished { without }) => {
+            Finding::note(ABOUT, error, format!("{without}; if it is there, correct the catalog, the region or the interface"))
+        }
+        (Error::NoEndpoint { .. }, Need::Must) => {
             Finding::mend(ABOUT, error, "install it, add it to the catalog (openstack endpoint create), or correct the region")
         }
         _ => Finding::mend(ABOUT, error, "see that the address in the catalog (openstack catalog list) is reached from here"),

@@ -99,6 +99,7 @@ async fn what_is_well_is_said_as_well() {
     said("services good: Nova answers");
     said("services good: Heat answers");
     said("heat good: jeroboam may make stacks in the project service");
+    said("services note: the catalog names no endpoint for Cinder");
     said("images good: 1 of 1 images say in os_distro what is in them: core");
     said("clocks good: ");
     said("clocks note: no member runs here yet");
