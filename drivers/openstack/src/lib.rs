@@ -2,7 +2,8 @@
 //!
 //! A [`Session`] is one identity at one Keystone: it gets a token with its [`Credentials`], keeps it until shortly before its end, knows
 //! from the token's catalog where each service is, and makes requests with it. On top stand one module per service with the few calls that
-//! are made of it; [`keystone`] also says what a token that somebody else brought stands for.
+//! are made of it; [`keystone`] also says what a token that somebody else brought stands for. A [`Profile`] makes the session of a
+//! person, out of `clouds.yaml` or the `OS_*` variables.
 //!
 //! # Invariants
 //! * Every request has a limit in time, every answer one in bytes, and redirects are not followed: a token must not go where nobody sent it.
@@ -38,6 +39,7 @@ pub mod neutron;
 pub mod nova;
 pub mod octavia;
 mod page;
+mod profile;
 mod removal;
 mod session;
 mod token;
@@ -47,6 +49,7 @@ pub mod trust;
 pub use catalog::{Catalog, Interface};
 pub use credentials::{Credentials, Realm, Scope, Secret, User};
 pub use error::Error;
+pub use profile::{Environment, Profile};
 pub use removal::Removal;
 pub use session::{Session, Target};
 pub use token::{Granted, Named, Owned, Token};

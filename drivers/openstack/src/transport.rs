@@ -31,14 +31,16 @@ pub struct Answer {
 
 impl Answer {
     /// The words of a refusal. Each service has a shape of its own: `{error: {message}}` (Keystone, Heat), `{KindOfError: {message}}`
-    /// (Neutron, Cinder, Nova), `{faultstring}` (Octavia), `{description}` (Barbican), `{message}` (what stands before them all), plain text
+    /// (Neutron, Cinder, Nova), `{faultstring}` (Octavia), `{errors: [{detail}]}` (Magnum),
+    /// `{description}` (Barbican), `{message}` (what stands before them all), plain text
     /// (Glance), or none but the status.
     pub fn message(&self) -> String {
         let told = serde_json::from_slice::<Value>(&self.body).ok().and_then(|body| {
             let body = body.as_object()?;
             let inner = body.values().find_map(|value| value.get("message"));
             let own = || ["faultstring", "description", "message"].into_iter().find_map(|key| body.get(key));
-            inner.or_else(own)?.as_str().map(str::to_owned)
+            let listed = || body.get("errors")?.pointer("/0/detail");
+            inner.or_else(own).or_else(listed)?.as_str().map(str::to_owned)
         });
         let told = told.unwrap_or_else(|| String::from_utf8_lossy(&self.body).into_owned());
         let told = told.trim();
@@ -166,6 +168,7 @@ mod tests {
         assert_eq!(told(r#"{"code": 409, "title": "Conflict", "error": {"type": "StackExists", "message": "exists"}}"#), "exists");
         assert_eq!(told(r#"{"faultcode": "Client", "faultstring": "immutable", "debuginfo": null}"#), "immutable");
         assert_eq!(told(r#"{"code": "503 Service Unavailable", "message": "later", "title": "Service Unavailable"}"#), "later");
+        assert_eq!(told(r#"{"errors": [{"status": 403, "detail": "not allowed"}]}"#), "not allowed");
         assert_eq!(told(" 404 Not Found\n"), "404 Not Found");
         assert_eq!(told(""), "409 Conflict");
     }
