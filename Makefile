@@ -1,5 +1,5 @@
 # Everything there is to type. Each target is one line; what it does stands in scripts/.
-.PHONY: help demo up down test check lint bench chaos fuzz planted measure kubernetes kubelet doc
+.PHONY: help demo up down test check lint bench chaos fuzz planted measure kubernetes kubelet boot openstack doc
 .DEFAULT_GOAL := help
 
 help: ; @sed -n 's/^# \(make .*\)/\1/p' Makefile
@@ -29,5 +29,9 @@ measure: ; @scripts/measure.sh
 kubernetes: ; @scripts/kubernetes.sh build
 # make kubelet     the engine for Kubernetes against a real 1.20 whose kubelet runs containers; JEROBOAM_KUBERNETES_VERSION=1.34 before it: a real 1.34
 kubelet: ; @scripts/kubelet.sh
+# make boot        the boot scripts of a swarm's and a Kubernetes' machines, in containers
+boot: ; @scripts/boot.sh swarm-mode && scripts/boot.sh kubernetes
+# make openstack   drivers and members against a real OpenStack, with owners killed; half an hour
+openstack: ; @scripts/cloud.sh
 # make doc         the developers' manual
 doc: ; @scripts/doc.sh

@@ -1,5 +1,5 @@
 # Sourced by openstack.sh: Octavia whose balancers are only told about: a real address at Neutron, and no machine that balances anything.
-# Addresses of balancers that are gone stay behind at Neutron, because the worker's network driver does nothing.
+# The worker's network driver does nothing, so vip_ports.py takes the addresses of balancers that are gone from Neutron.
 
 octavia_configure() {
     mkdir -p "$etc/octavia/certificates" "$run/state/octavia"
@@ -64,6 +64,7 @@ octavia_schema() {
 }
 
 octavia_start() {
+    begin octavia-ports "$venv/bin/python" "$PWD/$parts/vip_ports.py"
     begin octavia-worker "$venv/bin/octavia-worker" --config-file "$etc/octavia/worker.conf"
     OCTAVIA_CONFIG_FILE="$etc/octavia/octavia.conf" OS_OCTAVIA_CONFIG_DIR="$etc/octavia" \
         begin_api octavia octavia.wsgi.api:application "${port[octavia]}" --config-file "$etc/octavia/octavia.conf"

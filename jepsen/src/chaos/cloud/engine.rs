@@ -1,8 +1,8 @@
 //! What answers in the place of a bay's masters, because the machines of the tests' cloud are only written down.
 //!
 //! Floating addresses come from a network of loopback addresses, so whatever answers there is on this machine. HAProxy does, over TLS: with a certificate
-//! that the bay's own authority has signed, and only to clients who show one of that authority, as the boot scripts have it. Behind it is the Kubernetes of
-//! the scripted backend.
+//! that the bay's own authority has signed, and only to clients who show one of that authority, as the boot scripts have it. Behind it is the Kubernetes or
+//! the Docker Engine of the scripted backend.
 
 use std::{
     path::{Path, PathBuf},
@@ -22,24 +22,28 @@ use crate::{
 /// How long a command of OpenSSL may take.
 const COMMAND: Duration = Duration::from_secs(20);
 /// Where masters answer.
-const PORT: u16 = 6443;
+pub(super) const PORT: u16 = 6443;
+/// Where the paths of each engine begin in the scripted backend.
+pub(super) const KUBERNETES: &str = "/kubernetes";
+pub(super) const DOCKER: &str = "";
 
 /// One engine for one bay at a time.
 #[derive(Debug)]
 pub(super) struct Engine {
     backend: Backend,
     addresses: Vec<String>,
+    root: &'static str,
     folder: PathBuf,
     program: Option<Program>,
 }
 
 impl Engine {
     /// Nobody answers yet; `addresses`: those that masters may get.
-    pub(super) async fn new(folder: &Path, addresses: Vec<String>, chance: Chance) -> Result<Self, Error> {
+    pub(super) async fn new(folder: &Path, addresses: Vec<String>, root: &'static str, chance: Chance) -> Result<Self, Error> {
         let folder = folder.join("engine");
         std::fs::create_dir_all(&folder).map_err(Error::file("make", &folder))?;
         let backend = Backend::start(Clock::start(), chance, Script::default(), Journal::of_changes()).await?;
-        Ok(Self { backend, addresses, folder, program: None })
+        Ok(Self { backend, addresses, root, folder, program: None })
     }
 
     /// Answers for this bay from now on, and for no other.
@@ -75,11 +79,11 @@ impl Engine {
 
     fn configuration(&self) -> String {
         let places: Vec<String> = self.addresses.iter().map(|address| format!("{address}:{PORT}")).collect();
-        let endpoint = self.backend.endpoint();
+        let (endpoint, root) = (self.backend.endpoint(), self.root);
         format!(
             "global\n    maxconn 200\n\
              defaults\n    mode http\n    timeout connect 5s\n    timeout client 15m\n    timeout server 15m\n\
-             frontend engine\n    bind {} ssl crt {} ca-file {} verify required\n    http-request set-path /kubernetes%[path]\n\
+             frontend engine\n    bind {} ssl crt {} ca-file {} verify required\n    http-request set-path {root}%[path]\n\
              \x20   default_backend api\n\
              backend api\n    server scripted {}\n",
             places.join(","),

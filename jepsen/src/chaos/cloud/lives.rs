@@ -1,12 +1,13 @@
 //! A bay of Kubernetes lives, and its owner is killed at a random moment of each part of that: of its making, of its growth, of its shrinking by a node
-//! that is named, and of its end. One stack each time, exactly the machines that were asked for, and nothing left.
+//! that is named, and of its end. One stack each time, exactly the machines that were asked for, and nothing left. Where the cloud has an Octavia,
+//! every other bay has a load balancer.
 
 use std::{collections::BTreeSet, time::Duration};
 
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-use super::{Cloud, Engine, WORK, boot, client};
+use super::{Cloud, Engine, WORK, boot, client, engine::KUBERNETES, services::BALANCER};
 use crate::{
     Error,
     chaos::{Options, Stage, stage::sound},
@@ -35,7 +36,7 @@ struct Run<'a> {
 /// Runs this part.
 pub(super) async fn run(options: &Options, cloud: &Cloud, lives: u64) -> Result<Summary, Error> {
     let mut stage = cloud.stage(options, "lives", &[]).await?;
-    let mut engine = cloud.engine(&stage).await?;
+    let mut engine = cloud.engine(&stage, KUBERNETES).await?;
     let client = client(&mut stage, &cloud.user("demo").await?)?;
     let table =
         Table::new("bays on a real OpenStack, whose owner is killed -9 in each phase", &["life", "phase", "as it should be", "took, s"]);
@@ -68,7 +69,9 @@ impl Run<'_> {
     /// From its making to its end; whether it came so far.
     async fn life(&mut self, engine: &mut Engine, (number, model): (u64, &str), summary: &mut Summary) -> Result<bool, Error> {
         let before = self.cloud.things().await?;
-        let fields = json!({"name": format!("life-{number}"), "cluster_template_id": model, "node_count": 2, "master_count": 1});
+        let balanced = number.is_multiple_of(2) && self.cloud.stacks.has(BALANCER);
+        let fields =
+            json!({"name": format!("life-{number}"), "cluster_template_id": model, "node_count": 2, "master_lb_enabled": balanced});
         let (began, request) = (Instant::now(), cluster::create(fields, self.stage.chance.key()));
         let Some(reply) = sound(&self.client, &request, summary).await else { return Ok(false) };
         self.bay = baymodel::uuid(&reply).unwrap_or_default().to_owned();
@@ -81,7 +84,7 @@ impl Run<'_> {
             return Ok(false);
         }
         let gone = self.cloud.gone(&self.bay, &before, summary).await?;
-        self.row(number, "nothing is left", gone, began);
+        self.row(number, if balanced { "nothing is left, nor its load balancer" } else { "nothing is left" }, gone, began);
         Ok(gone)
     }
 

@@ -1,11 +1,12 @@
 //! Bays on a real OpenStack: the one that `scripts/openstack.sh up` starts.
 //!
-//! Its services are the real ones, and asked by this harness itself: what the members have made, and left, is judged by Heat, Neutron, Nova, Cinder and
-//! Keystone. Its machines are only written down, so the tests say in the place of each that it has booted, and `engine` answers in the place of masters.
+//! Its services are the real ones, and asked by this harness itself: what the members have made, and left, is judged by Heat, Neutron, Nova, Cinder,
+//! Octavia and Keystone. Its machines are only written down, so the tests say in the place of each that it has booted, and `engine` answers in the place of masters.
 //!
 //! * `lives`: a bay of Kubernetes is made, grows, shrinks by a node that is named, and goes, while its owner is killed at random moments of each.
 //! * `tenants`: two projects, neither of which sees, uses or removes what is the other's.
 //! * `doomed`: bays that cannot be made say why.
+//! * `volumes`: containers get volumes of Cinder and give them back, while their owner is killed.
 //!
 //! All stacks are made in a project that each run makes for itself, so whatever is there in the end was left. What stays are that project and its user.
 
@@ -14,6 +15,7 @@ mod engine;
 mod lives;
 mod services;
 mod tenants;
+mod volumes;
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -23,7 +25,7 @@ use tokio::time::{Instant, sleep};
 
 use self::{
     engine::Engine,
-    services::{COMPUTE, HEAT, IDENTITY, NETWORK, Service, Session, VOLUME, text},
+    services::{BALANCER, COMPUTE, HEAT, IDENTITY, NETWORK, Service, Session, VOLUME, text},
 };
 use super::{Options, Stage};
 use crate::{
@@ -50,7 +52,7 @@ pub struct Ground {
 }
 
 /// The parts.
-const PARTS: [&str; 3] = ["tenants", "doomed", "lives"];
+const PARTS: [&str; 4] = ["tenants", "doomed", "volumes", "lives"];
 /// The key pair that bays name; `demo` has it.
 const KEYPAIR: &str = "chaos";
 const PUBLIC_KEY: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIJ1m4sMZzAF8rBLfeFeVGIAyDnA9G3QPJmcfGgm7yPbz test";
@@ -64,7 +66,8 @@ const WORK: Duration = Duration::from_secs(900);
 const LEFT: Duration = Duration::from_secs(120);
 
 /// What a bay could leave behind: where it is listed.
-const KINDS: [(Service, &str, &str); 9] = [
+const KINDS: [(Service, &str, &str); 10] = [
+    (BALANCER, "/lbaas/loadbalancers", "loadbalancers"),
     (NETWORK, "/networks", "networks"),
     (NETWORK, "/subnets", "subnets"),
     (NETWORK, "/routers", "routers"),
@@ -108,6 +111,7 @@ pub async fn run(options: &Options, ground: &Ground, plan: &Plan) -> Result<Summ
         let result = match part {
             "tenants" => tenants::run(options, &cloud).await,
             "doomed" => doomed::run(options, &cloud).await,
+            "volumes" => volumes::run(options, &cloud).await,
             _ => lives::run(options, &cloud, plan.lives).await,
         };
         summary.add(part, result);
@@ -207,9 +211,9 @@ impl Cloud {
     }
 
     /// What answers in the place of masters.
-    async fn engine(&self, stage: &Stage) -> Result<Engine, Error> {
+    async fn engine(&self, stage: &Stage, root: &'static str) -> Result<Engine, Error> {
         let addresses = (10..=40).map(|last| format!("{}.{last}", self.range)).collect();
-        Engine::new(&stage.folder, addresses, stage.chance.fork("engine")).await
+        Engine::new(&stage.folder, addresses, root, stage.chance.fork("engine")).await
     }
 
     /// The fields of a template whose bays are stacks of this cloud.
@@ -223,7 +227,7 @@ impl Cloud {
     /// Everything that there is in the project of the stacks, each with its kind; and the trusts by which Heat acts for its user.
     async fn things(&self) -> Result<BTreeSet<String>, Error> {
         let mut things = BTreeSet::new();
-        for (service, path, key) in KINDS {
+        for (service, path, key) in KINDS.into_iter().filter(|(service, ..)| self.stacks.has(*service)) {
             let own = |row: &Value| row.get("project_id").and_then(Value::as_str).is_none_or(|project| project == self.stacks.project);
             let rows = self.stacks.list(service, path, key).await?;
             things.extend(rows.iter().filter(|row| own(row)).map(|row| format!("{key} {}", text(row, "id"))));

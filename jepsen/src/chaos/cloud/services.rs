@@ -18,6 +18,7 @@ pub(super) const IDENTITY: Service = Service("identity", "");
 pub(super) const NETWORK: Service = Service("network", "/v2.0");
 pub(super) const VOLUME: Service = Service("block-storage", "");
 pub(super) const COMPUTE: Service = Service("compute", "");
+pub(super) const BALANCER: Service = Service("load-balancer", "/v2");
 pub(super) const HEAT: Service = Service("orchestration", "");
 
 /// One user in one project.
@@ -53,6 +54,11 @@ impl Session {
     /// What it shows to services, and to members.
     pub(super) fn token(&self) -> &str {
         &self.token
+    }
+
+    /// Whether the catalog names it.
+    pub(super) fn has(&self, Service(kind, _): Service) -> bool {
+        self.services.contains_key(kind)
     }
 
     /// Status and body of an answer, whatever it is.

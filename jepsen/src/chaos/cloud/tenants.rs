@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::{ATTEMPT, Cloud, Engine, KINDS, NETWORK, Service, Session, VOLUME, WORK, boot, client, have_keypair};
+use super::{ATTEMPT, Cloud, Engine, KINDS, NETWORK, Service, Session, VOLUME, WORK, boot, client, engine::KUBERNETES, have_keypair};
 use crate::{
     Error,
     chaos::{Options, Stage, stage::sound},
@@ -43,7 +43,7 @@ struct Tried {
 /// Runs this part.
 pub(super) async fn run(options: &Options, cloud: &Cloud) -> Result<Summary, Error> {
     let mut stage = cloud.stage(options, "tenants", &[]).await?;
-    let mut engine = cloud.engine(&stage).await?;
+    let mut engine = cloud.engine(&stage, KUBERNETES).await?;
     let before = cloud.things().await?;
     let mut summary = Summary::default();
     let mut tenants = Vec::new();

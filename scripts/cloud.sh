@@ -1,0 +1,12 @@
+#!/usr/bin/env bash
+# All that needs a real OpenStack, with all its services: the drivers' tests, then members whose owners are killed. Arguments go to `chaos cloud`.
+. "$(dirname "$0")/env.sh"
+. scripts/step.sh
+scripts/install.sh
+cargo build --workspace --bins --locked
+trap 'scripts/openstack.sh down' EXIT
+scripts/openstack.sh up neutron cinder heat glance nova barbican octavia
+# shellcheck disable=SC2046 # names and values are words
+export $(scripts/openstack.sh env)
+step "drivers on a real OpenStack" cargo test --workspace --locked --test it --test stacks --test barbican real -- --show-output
+"$CARGO_TARGET_DIR/debug/chaos" --jeroboam "$CARGO_TARGET_DIR/debug/jeroboam" cloud "$@"
