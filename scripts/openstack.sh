@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # A small real OpenStack on loopback for the tests: `openstack.sh up [SERVICE…]` installs it into a folder of its own, if need be, and starts it
-# (without names: neutron cinder heat glance nova; barbican and octavia on request); `openstack.sh env` prints what the tests want to know;
+# (without names: neutron cinder heat glance nova; barbican, octavia and magnum on request); `openstack.sh env` prints what the tests want to know;
 # `openstack.sh down` stops it and nothing else.
 #
 # Keystone is that of keystone.sh, MariaDB and RabbitMQ are Debian's with data folders and ports of their own, the services are the Python index's
@@ -21,7 +21,7 @@ declare -A port
 first="${JEROBOAM_OPENSTACK_PORT:-15510}"
 # What is kept in databases names ports.
 schema="$home/schema-1-$first.tar"
-for name in maria rabbit rabbit_nodes epmd neutron cinder heat glance nova placement barbican octavia; do port[$name]=$((first++)); done
+for name in maria rabbit rabbit_nodes epmd neutron cinder heat glance nova placement barbican octavia magnum; do port[$name]=$((first++)); done
 
 # Where Keystone is, and everybody's password.
 known="$(scripts/keystone.sh env)"
@@ -30,7 +30,7 @@ keystone="$JEROBOAM_TEST_KEYSTONE"
 password="$JEROBOAM_TEST_KEYSTONE_PASSWORD"
 broker="rabbit://guest:guest@127.0.0.1:${port[rabbit]}/"
 
-for file in maria rabbit neutron cinder heat glance nova barbican octavia; do
+for file in maria rabbit neutron cinder heat glance nova barbican octavia magnum; do
     # shellcheck disable=SC1090 # these very files
     . "$parts/$file.sh"
 done
@@ -165,7 +165,7 @@ catalog() {
 up() {
     local services="${*:-$usual}" pairs
     for name in $services; do
-        [[ " neutron cinder heat glance nova barbican octavia " = *" $name "* ]] || fail "there is no service $name here"
+        [[ " neutron cinder heat glance nova barbican octavia magnum " = *" $name "* ]] || fail "there is no service $name here"
     done
     mkdir -p "$run/pid" "$run/log" "$run/state"
     install_packages
@@ -198,7 +198,10 @@ down() {
 
 case "${1:-}" in
     up) shift; up "$@" ;;
-    env) echo "$known JEROBOAM_TEST_OPENSTACK=$keystone JEROBOAM_TEST_OPENSTACK_PASSWORD=$password" ;;
+    env)
+        echo "$known JEROBOAM_TEST_OPENSTACK=$keystone JEROBOAM_TEST_OPENSTACK_PASSWORD=$password"
+        ! ours magnum || echo "JEROBOAM_TEST_MAGNUM=$(cat "$run/pid/magnum")@127.0.0.1:${port[magnum]}"
+        ;;
     down) down ;;
     *) fail "usage: openstack.sh up [SERVICE…] | env | down" ;;
 esac

@@ -25,6 +25,7 @@ CATALOG = {
     "placement": (["placement"], ""),
     "barbican": (["key-manager"], ""),
     "octavia": (["load-balancer"], ""),
+    "magnum": ([], ""),
 }
 
 

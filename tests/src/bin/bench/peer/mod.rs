@@ -1,11 +1,12 @@
 //! The requests that were once recorded of Magnum, sent to three members with tokens of a real Keystone.
 //!
-//! Magnum itself is not run: its figures are recorded ones (`recorded`), said to be so wherever they stand, of a machine with as many cores.
+//! Magnum's figures are recorded ones (`recorded`), said to be so wherever they stand, of a machine with as many cores; its reads are run here, too (`live`).
 //! What can be compared in spite of that is the processor time of a request, here of all three members together, and memory. Every load has a
 //! token of its own, which each member has to have validated. Clusters are made on a scripted engine that lives in this process; their
 //! processor time counts until the last of them is complete, what is done for them after the answer included.
 
 mod keystone;
+mod live;
 mod recorded;
 mod table;
 mod work;
@@ -17,6 +18,7 @@ use jepsen::{
     backend::{Backend, Journal, Script},
 };
 use keystone::Keystone;
+use live::Magnum;
 use recorded::{Kind, RECORDED};
 use table::Row;
 
@@ -68,21 +70,35 @@ pub(crate) fn run(arguments: &Arguments, root: &Path) -> Result<()> {
     let ground = Ground { cluster, keystone, runtime, seconds: arguments.seconds, engine };
     std::thread::park_timeout(IDLE);
     let idle = usage::resident_mib(&ground.cluster.pids())?;
-    let mut rows = Vec::new();
+    let (mut rows, mut theirs, magnum) = (Vec::new(), Vec::new(), Magnum::find());
     // Templates first: the reads are of them.
     for kind in [Kind::MakeTemplate, Kind::Get, Kind::List, Kind::MakeCluster] {
         for (run, connections) in CONNECTIONS.into_iter().enumerate() {
             eprintln!("bench: {}, {connections} connections …", kind.words());
             rows.push(ground.load(kind, run, connections)?);
+            if let Some(magnum) = magnum.as_ref().filter(|_| Magnum::KINDS.contains(&kind)) {
+                theirs.push(ground.read_magnum(magnum, kind, connections)?);
+            }
         }
     }
     rows.sort_by_key(|row| RECORDED.iter().position(|recorded| recorded.kind == row.kind));
     let loaded = usage::resident_mib(&ground.cluster.pids())?;
     println!("{}\n{}", table::markdown(&rows, (idle, loaded)), table::goals(&rows, (idle, loaded)));
+    println!("{}", live::markdown(&rows, &theirs));
     Ok(())
 }
 
 impl Ground {
+    fn read_magnum(&self, magnum: &Magnum, kind: Kind, connections: u32) -> Result<Row> {
+        let endpoints = vec![magnum.endpoint.clone()];
+        let api = work::Members::new(&endpoints, &self.runtime.block_on(self.keystone.token())?)?;
+        let scripts = self.runtime.block_on(work::scripts(&api, self.cluster.scripts(), kind, 0))?;
+        let measured = crate::load::Load { endpoints, scripts, connections, seconds: self.seconds }.put_on(&[magnum.pid])?;
+        // Behind all that it has still to answer, which must not run beside the next load.
+        self.runtime.block_on(api.ask("/v1/clustertemplates?limit=100", None))?;
+        Ok(Row { kind, connections, measured })
+    }
+
     fn load(&self, kind: Kind, run: usize, connections: u32) -> Result<Row> {
         let token = self.runtime.block_on(self.keystone.token())?;
         let members = work::Members::new(&self.cluster.endpoints(), &token)?;

@@ -15,7 +15,7 @@ pub(super) struct Row {
 }
 
 impl Row {
-    fn cpu_ms(&self) -> f64 {
+    pub(super) fn cpu_ms(&self) -> f64 {
         self.measured.cpu_us / 1000.0
     }
 
@@ -30,7 +30,7 @@ pub(super) fn markdown(rows: &[Row], (idle, loaded): (u64, u64)) -> String {
     let cores = std::thread::available_parallelism().map_or(0, usize::from);
     let mut text = format!(
         "Three members with tokens of a real Keystone, everything on the same {cores} cores. In the columns \"recorded\": Magnum 23.0.0 (two API \
-         workers, one conductor, MariaDB, RabbitMQ, Keystone) on another machine of two cores, 2026-11-20; not run beside this. Processor time is \
+         workers, one conductor, MariaDB, RabbitMQ, Keystone) on another machine of two cores, 2026-11-20. Processor time is \
          of all three members (recorded: of API and, for clusters, conductor), of a cluster until it is complete.\n\n\
          | request | connections | req/s recorded | req/s | p50 ms recorded | p50 ms | p99 ms | CPU ms per request recorded | CPU ms per request \
          | less CPU | errors |\n|{}\n",
@@ -88,7 +88,7 @@ pub(super) fn goals(rows: &[Row], (idle, loaded): (u64, u64)) -> String {
     text
 }
 
-fn word(met: bool) -> &'static str {
+pub(super) fn word(met: bool) -> &'static str {
     if met { "met" } else { "MISSED" }
 }
 

@@ -34,7 +34,7 @@ impl Members {
     }
 
     /// Asks the first member; what it says as JSON.
-    async fn ask(&self, path: &str, body: Option<Value>) -> Result<Value> {
+    pub(super) async fn ask(&self, path: &str, body: Option<Value>) -> Result<Value> {
         let url = format!("http://{}{path}", self.endpoints.first().ok_or("there is no member")?);
         let request = match body {
             None => self.client.get(url),
