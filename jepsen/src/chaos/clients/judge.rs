@@ -6,7 +6,7 @@ use super::{
     client::Client,
     commands::Step,
     shell::Ended,
-    verdict::{self, last, otherwise, refused},
+    verdict::{self, comparable, last, otherwise, refused},
 };
 use crate::{
     Error,
@@ -70,7 +70,7 @@ fn one(told: &Told, table: &mut Table, summary: &mut Summary) -> Counts {
         if let Err(wrong) = verdict::healthy(step, healthy) {
             summary.finding(format!("{}, on a healthy cluster: {words}: {wrong}", told.client.name));
         }
-        let otherwise = otherwise(healthy, dying);
+        let otherwise = otherwise(&comparable(step, healthy), &comparable(step, dying));
         if let Some(otherwise) = &otherwise {
             summary.finding(format!("{}, while members die: {words}: {otherwise}", told.client.name));
         }

@@ -29,6 +29,14 @@ pub(super) fn refused(ended: &Ended) -> bool {
     ended.code != Some(0) || says(" failed") || says("_FAILED") || says("not create a")
 }
 
+/// How it ended, without what is not the members' doing: whether Kubernetes has placed and started a pod by the time its creation is answered.
+/// The commands that show it afterwards are compared whole.
+pub(super) fn comparable(step: &Step, ended: &Ended) -> Ended {
+    let early = step.words().contains(" pod-create ");
+    let races = |line: &&str| early && (line.starts_with("| host ") || line.starts_with("| status "));
+    Ended { out: ended.out.split_inclusive('\n').filter(|line| !races(line)).collect(), ..ended.clone() }
+}
+
 /// In which way it ended otherwise than on a healthy cluster, if it did.
 pub(super) fn otherwise(healthy: &Ended, dying: &Ended) -> Option<String> {
     let code = |ended: &Ended| ended.code.map_or_else(|| "no end".to_owned(), |code| code.to_string());
