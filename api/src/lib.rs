@@ -34,6 +34,7 @@ mod federation;
 mod guard;
 mod headers;
 mod health;
+mod json;
 mod keypair;
 mod link;
 mod lookup;
@@ -63,9 +64,13 @@ mod version;
 mod watch;
 mod workload;
 
-pub use admin::{map, orphans, ownership, plan};
+pub use admin::{
+    control::{Control, Operator},
+    map, orphans, ownership, plan,
+};
 pub use app::App;
 pub use auth::{Caller, Error as TokenError, Identity, Keystone, KeystoneSettings, Policy, Tokens, policy};
+pub use cluster::NODES_MAX;
 pub use guard::{Framing, Peer, Rate, cors::is_origin, grouped};
 pub use lookup::{Lookups, Service as LookupService, Settings as LookupSettings};
 pub use operation::held;

@@ -45,8 +45,8 @@ pub(crate) fn href(base: &str, collection: &str, id: impl std::fmt::Display) -> 
 
 /// The two links of an object.
 pub(crate) fn links(base: &str, collection: &str, id: impl std::fmt::Display) -> [Link; 2] {
-    let bookmark = format!("{base}/{collection}/{id}");
-    [Link { href: href(base, collection, id), rel: "self" }, Link { href: bookmark, rel: "bookmark" }]
+    let id = id.to_string();
+    [("/v1/", "self"), ("/", "bookmark")].map(|(root, rel)| Link { href: [base, root, collection, "/", &id].concat(), rel })
 }
 
 #[cfg(test)]

@@ -8,12 +8,20 @@
 
 use std::collections::BTreeMap;
 
+use http::StatusCode;
 use model::{Fault, found};
 use prost::Message;
 use serde::{Serialize, Serializer, ser::SerializeMap};
 use uuid::Uuid;
 
-use crate::{call::Call, decode::scalar, error::Error, query::encoded, reply::Reply};
+use crate::{
+    call::Call,
+    decode::scalar,
+    error::Error,
+    json::{Writer, Written},
+    query::encoded,
+    reply::Reply,
+};
 
 /// The parameters every list knows.
 pub(crate) const PARAMETERS: &[&str] = &["limit", "marker", "sort_dir", "sort_key"];
@@ -158,7 +166,7 @@ impl Wanted {
         marker: Option<&R>,
         next: impl Fn(Option<&R>, usize) -> Result<Vec<R>, Fault>,
     ) -> Result<Vec<R>, Error> {
-        let mut rows: Vec<R> = Vec::new();
+        let mut rows: Vec<R> = Vec::with_capacity(self.limit.min(PORTION));
         let mut bytes = 0;
         while rows.len() < self.limit {
             let wanted = PORTION.min(self.limit - rows.len());
@@ -222,6 +230,23 @@ impl Wanted {
     ) -> Result<Reply, Error> {
         let next = self.next(call, rows);
         Reply::ok(&Listing { name, rows: rows.iter().map(shape).collect(), next })
+    }
+
+    /// The same, of rows that `shape` writes field by field.
+    ///
+    /// # Errors
+    /// As [`reply`](Self::reply).
+    pub(crate) fn written<R: Row>(
+        &self,
+        call: &Call<'_>,
+        name: &'static str,
+        rows: &[R],
+        shape: impl Fn(&mut Writer<'_>, &R, &str) -> Written,
+    ) -> Result<Reply, Error> {
+        Reply::written(StatusCode::OK, rows.len(), |page| {
+            page.list(name, rows, |json, row| shape(json, row, &call.base))?;
+            self.next(call, rows).map_or(Ok(()), |next| page.field("next", &next))
+        })
     }
 
     /// The link to the next page, which the same route answers: there is one exactly when this one is full.

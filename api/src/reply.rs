@@ -6,10 +6,17 @@ use http::{HeaderName, HeaderValue, Response, StatusCode, header};
 use http_body_util::BodyExt;
 use serde::Serialize;
 
-use crate::{error::Error, guard::places::Place};
+use crate::{
+    error::Error,
+    guard::places::Place,
+    json::{self, Writer, Written},
+};
 
 /// Answers up to so many bytes are not counted: a connection costs as much.
 pub(crate) const SMALL: usize = 64 << 10;
+
+/// Bytes for which room is taken at once for each row of an answer: those of a usual template.
+const ROW: usize = 1280;
 
 const REPLAYED: HeaderName = HeaderName::from_static("jeroboam-replayed");
 
@@ -27,6 +34,16 @@ impl Reply {
     pub(crate) fn json(status: StatusCode, body: &impl Serialize) -> Result<Self, Error> {
         let mut bytes = Vec::with_capacity(2048);
         serde_json::to_writer(&mut bytes, body).map_err(Error::broken)?;
+        Ok(Self::of(status, "application/json", Body::from(bytes)))
+    }
+
+    /// The JSON object that `fill` writes, which shows so many rows.
+    ///
+    /// # Errors
+    /// As [`Reply::json`].
+    pub(crate) fn written(status: StatusCode, rows: usize, fill: impl FnOnce(&mut Writer<'_>) -> Written) -> Result<Self, Error> {
+        let mut bytes = Vec::with_capacity((rows + 1) * ROW);
+        json::object(&mut bytes, fill).map_err(Error::broken)?;
         Ok(Self::of(status, "application/json", Body::from(bytes)))
     }
 

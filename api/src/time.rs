@@ -8,12 +8,8 @@ pub(crate) struct Shown(pub(crate) u64);
 
 impl std::fmt::Display for Shown {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let (date, time) = parts(self.0);
-        write!(f, "{date}T{time}")?;
-        let micros = self.0 % 1000 * 1000;
-        if micros != 0 {
-            write!(f, ".{micros:06}")?;
-        }
+        let digits = if self.0.is_multiple_of(1000) { 0 } else { 6 };
+        write!(f, "{:.digits$}", utc(self.0))?;
         f.write_str("+00:00")
     }
 }
@@ -24,8 +20,7 @@ pub(crate) struct Audited(pub(crate) u64);
 
 impl Serialize for Audited {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let (date, time) = parts(self.0);
-        serializer.collect_str(&format_args!("{date}T{time}.{:06}+0000", self.0 % 1000 * 1000))
+        serializer.collect_str(&format_args!("{:.6}+0000", utc(self.0)))
     }
 }
 
@@ -35,17 +30,15 @@ pub(crate) struct Logged(pub(crate) u64);
 
 impl Serialize for Logged {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let (date, time) = parts(self.0);
-        serializer.collect_str(&format_args!("{date} {time}.{:06}", self.0 % 1000 * 1000))
+        let at = utc(self.0);
+        serializer.collect_str(&format_args!("{} {:.6}", at.date(), at.time()))
     }
 }
 
-/// Date and time of the day in UTC, to the second.
-fn parts(ms: u64) -> (String, String) {
+/// Date and time of the day in UTC.
+fn utc(ms: u64) -> jiff::civil::DateTime {
     let timestamp = i64::try_from(ms).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok()).unwrap_or(jiff::Timestamp::UNIX_EPOCH);
-    let at = jiff::tz::Offset::UTC.to_datetime(timestamp);
-    let date = format!("{:04}-{:02}-{:02}", at.year(), at.month(), at.day());
-    (date, format!("{:02}:{:02}:{:02}", at.hour(), at.minute(), at.second()))
+    jiff::tz::Offset::UTC.to_datetime(timestamp)
 }
 
 /// Milliseconds since 1970 of a time as clients write it (`2026-11-20T08:52:05Z`, with any offset). `None`: it is none, or before 1970.

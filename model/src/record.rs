@@ -3,7 +3,7 @@
 //! Invariant: index rows exist exactly for the stored form of a record. [`put`] removes the rows that the previous form had and the
 //! new one has not, so nothing else may write records. Index keys end with the record's key, so that a list needs no second look-up
 //! to know what to read. Where lists of something else need a figure of a record, its index rows carry that figure as their value
-//! ([`Record::covered`]), and the record is not read at all.
+//! ([`Record::covered`]), and the record is not read at all. Where the rows carry the whole record ([`Record::CLUSTERED`]), a page is one scan.
 
 use prost::Message;
 
@@ -12,17 +12,22 @@ use crate::{
     tables::{Fault, KeyRange, Tables, View, Visit, table},
 };
 
+/// Rows for which a page has room from the beginning.
+const USUAL_PAGE: usize = 128;
+
 /// Something that is kept in a table under a key of its own.
 pub trait Record: Message + Default + Clone + PartialEq {
     /// The first byte of its keys.
     const TABLE: u8;
+    /// Indexes whose rows hold the whole record, for what is listed often and changed seldom.
+    const CLUSTERED: &[Index] = &[];
     /// The key within its table.
     fn key(&self) -> Vec<u8>;
     /// The names of its index rows: each a (`index`, `sort key`) pair, of which [`index_prefix`] makes the row's prefix.
     fn indexes(&self) -> Vec<(Index, Vec<u8>)> {
         Vec::new()
     }
-    /// The value of all its index rows: what is wanted of it where it is found, without reading it.
+    /// The value of all its other index rows: what is wanted of it where it is found, without reading it.
     fn covered(&self) -> Vec<u8> {
         Vec::new()
     }
@@ -190,6 +195,11 @@ pub(crate) fn index_rows<R: Record>(record: &R) -> Vec<Vec<u8>> {
         .collect()
 }
 
+/// Whether an index row holds the whole record.
+pub(crate) fn clustered<R: Record>(row: &[u8]) -> bool {
+    R::CLUSTERED.iter().any(|index| row.get(1) == Some(&(*index as u8)))
+}
+
 /// Decodes a stored record.
 pub fn decode<R: Record>(key: &[u8], value: &[u8]) -> Result<R, Fault> {
     R::decode(value).map_err(|error| Fault::Record { key: format!("{:?}", bytes::Bytes::copy_from_slice(key)), reason: error.to_string() })
@@ -210,7 +220,7 @@ pub fn put<R: Record>(tables: &mut (impl Tables + ?Sized), record: &R) -> Result
 
 /// Stores a record whose previous form is already at hand (`None`: it is new).
 pub fn replace<R: Record>(tables: &mut (impl Tables + ?Sized), previous: Option<&R>, record: &R) {
-    let (rows, covered) = (index_rows(record), record.covered());
+    let (rows, covered, whole) = (index_rows(record), record.covered(), record.encode_to_vec());
     let before = previous.map(index_rows).unwrap_or_default();
     let same = previous.is_some_and(|previous| previous.covered() == covered);
     for row in &before {
@@ -219,11 +229,13 @@ pub fn replace<R: Record>(tables: &mut (impl Tables + ?Sized), previous: Option<
         }
     }
     for row in rows {
-        if !same || !before.contains(&row) {
+        if clustered::<R>(&row) {
+            tables.put(row, whole.clone());
+        } else if !same || !before.contains(&row) {
             tables.put(row, covered.clone());
         }
     }
-    tables.put(whole_key(R::TABLE, &record.key()), record.encode_to_vec());
+    tables.put(whole_key(R::TABLE, &record.key()), whole);
 }
 
 /// Whether there is a record under `key` of `R`'s table; reads no index and decodes nothing.
@@ -296,6 +308,17 @@ pub fn list_by<R: Record>(view: &(impl View + ?Sized), index: Index, sort: &[u8]
 /// One page of an index whose sort keys are `sort` and a place, in the page's order: of each row the place and what stands there. It looks
 /// at no row but those of the page.
 pub fn rows<P: Place>(view: &(impl View + ?Sized), index: Index, sort: &[u8], page: &Page<P>) -> Result<Vec<Vec<u8>>, Fault> {
+    walk(view, index, sort, page, |row, _| Ok(Some(row.to_vec())))
+}
+
+/// What `take` makes of each row of a page: of its key behind `sort`, and its value.
+fn walk<T, P: Place>(
+    view: &(impl View + ?Sized),
+    index: Index,
+    sort: &[u8],
+    page: &Page<P>,
+    take: impl Fn(&[u8], &[u8]) -> Result<Option<T>, Fault>,
+) -> Result<Vec<T>, Fault> {
     let prefix = index_prefix(index, sort);
     let mut range = KeyRange::prefix(&prefix);
     range.reverse = page.descending;
@@ -303,25 +326,31 @@ pub fn rows<P: Place>(view: &(impl View + ?Sized), index: Index, sort: &[u8], pa
         let passed = KeyRange::prefix(&[prefix.as_slice(), &after.bytes()].concat());
         if page.descending { range.end = passed.start } else { range.start = passed.end }
     }
-    let mut rows = Vec::new();
+    let (mut rows, mut fault) = (Vec::with_capacity(page.limit.min(USUAL_PAGE)), None);
     if page.limit == 0 {
         return Ok(rows);
     }
-    view.scan(range, &mut |row, _| {
-        rows.extend(row.get(prefix.len()..).map(<[u8]>::to_vec));
-        if rows.len() < page.limit { Visit::Continue } else { Visit::Stop }
+    view.scan(range, &mut |row, value| {
+        match take(row.get(prefix.len()..).unwrap_or_default(), value) {
+            Ok(Some(taken)) => rows.push(taken),
+            Ok(None) => {}
+            Err(error) => fault = Some(error),
+        }
+        if rows.len() < page.limit && fault.is_none() { Visit::Continue } else { Visit::Stop }
     })?;
-    Ok(rows)
+    fault.map_or(Ok(rows), Err)
 }
 
 /// The records of one page of such an index.
 pub fn page<R: Record, P: Place>(view: &(impl View + ?Sized), index: Index, sort: &[u8], page: &Page<P>) -> Result<Vec<R>, Fault> {
-    placed::<R, P>(view, &rows(view, index, sort, page)?)
-}
-
-/// The records that stand at these places, in this order.
-pub fn placed<R: Record, P: Place>(view: &(impl View + ?Sized), rows: &[Vec<u8>]) -> Result<Vec<R>, Fault> {
-    collect(view, rows.iter().filter_map(|row| P::behind(row)))
+    if !R::CLUSTERED.contains(&index) {
+        return collect(view, rows(view, index, sort, page)?.iter().filter_map(|row| P::behind(row)));
+    }
+    walk(view, index, sort, page, |row, value| match value {
+        // Written before cluster version 4.
+        [] => get(view, P::behind(row).unwrap_or_default()),
+        whole => decode(row, whole).map(Some),
+    })
 }
 
 /// The records under these keys, in this order; those that are not there are left out.

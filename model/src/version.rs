@@ -22,11 +22,11 @@ use crate::{
 };
 
 /// The newest cluster version this build knows.
-pub const VERSION: u32 = 3;
+pub const VERSION: u32 = 4;
 
 /// The cluster version of a new state, and the least one that this build writes. Builds that know only versions before it were never released:
 /// they stop at the first entry of this one, in words, and do not guess.
-pub const FIRST: u32 = 3;
+pub const FIRST: u32 = 4;
 
 /// The cluster version that stands in the row of single values.
 pub fn of(meta: &Meta) -> u32 {
@@ -91,9 +91,9 @@ mod tests {
 
     #[test]
     fn what_needs_a_version_that_is_not_raised_yet_is_refused_by_all() {
-        let meta = Meta { version: 3, ..Meta::default() };
-        assert!(raised(&meta, 3).is_ok());
-        assert_eq!(raised(&meta, 4).map_err(|refusal| refusal.code), Err("version-not-raised".to_owned()));
+        let meta = Meta { version: FIRST, ..Meta::default() };
+        assert!(raised(&meta, FIRST).is_ok());
+        assert_eq!(raised(&meta, FIRST + 1).map_err(|refusal| refusal.code), Err("version-not-raised".to_owned()));
         assert_eq!(of(&Meta::default()), FIRST);
     }
 }

@@ -2,40 +2,35 @@
 
 use http::StatusCode;
 use model::template::Template;
-use serde::{Serialize, Serializer, ser::SerializeMap};
 
 use super::{operations, shape};
-use crate::{call::Call, error::Error, link, reply::Reply};
+use crate::{
+    call::Call,
+    error::Error,
+    json::{Writer, Written},
+    link,
+    reply::Reply,
+};
 
 const COLLECTION: &str = "clustertemplates";
 
-struct Shape<'a> {
-    template: &'a Template,
-    base: &'a str,
-}
-
-impl Serialize for Shape<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let template = self.template;
-        let mut map = serializer.serialize_map(None)?;
-        shape::write(&mut map, template, &link::links(self.base, COLLECTION, template.id))?;
-        map.serialize_entry("project_id", &template.project_id)?;
-        map.serialize_entry("user_id", &template.user_id)?;
-        map.serialize_entry("hidden", &template.wish.hidden)?;
-        map.serialize_entry("tags", &template.wish.tags)?;
-        map.serialize_entry("driver", &template.wish.driver)?;
-        shape::write_times(&mut map, template)?;
-        map.end()
-    }
+fn whole(json: &mut Writer<'_>, template: &Template, base: &str) -> Written {
+    shape::write(json, template, &link::links(base, COLLECTION, template.id))?;
+    json.field("project_id", &template.project_id)?;
+    json.field("user_id", &template.user_id)?;
+    json.field("hidden", &template.wish.hidden)?;
+    json.field("tags", &template.wish.tags)?;
+    json.field("driver", &template.wish.driver)?;
+    shape::write_times(json, template)
 }
 
 fn reply(call: &Call<'_>, status: StatusCode, template: &Template) -> Result<Reply, Error> {
-    Ok(Reply::json(status, &Shape { template, base: &call.base })?.revision(template.revision))
+    Ok(Reply::written(status, 1, |json| whole(json, template, &call.base))?.revision(template.revision))
 }
 
 async fn listing(call: &Call<'_>, rule: &str) -> Result<Reply, Error> {
     let (templates, wanted) = operations::list(call, rule).await?;
-    wanted.reply(call, COLLECTION, &templates, |template| Shape { template, base: &call.base })
+    wanted.written(call, COLLECTION, &templates, whole)
 }
 
 /// `GET /v1/clustertemplates`

@@ -5,13 +5,13 @@ use model::{
     defaults,
     template::{Template, TemplateWish},
 };
-use serde::ser::SerializeMap;
 use uuid::Uuid;
 
 use crate::{
     cluster::root_volume,
     decode::{self, Fields, Given, Object, Value},
     error::Error,
+    json::{Writer, Written},
     link::Link,
     page::{Key, Row},
     patch::{self, Rules},
@@ -211,43 +211,43 @@ fn document(wish: &TemplateWish) -> Object {
 }
 
 /// Writes the fields both vocabularies show.
-pub(super) fn write<M: SerializeMap>(map: &mut M, template: &Template, links: &[Link; 2]) -> Result<(), M::Error> {
+pub(super) fn write(json: &mut Writer<'_>, template: &Template, links: &[Link; 2]) -> Written {
     let wish = &template.wish;
-    map.serialize_entry("uuid", &template.id.uuid())?;
-    map.serialize_entry("name", &wish.name)?;
-    map.serialize_entry("coe", &wish.coe)?;
-    map.serialize_entry("image_id", &wish.image_id)?;
-    map.serialize_entry("flavor_id", &wish.flavor_id)?;
-    map.serialize_entry("master_flavor_id", &wish.master_flavor_id)?;
-    map.serialize_entry("dns_nameserver", &wish.dns_nameserver)?;
-    map.serialize_entry("keypair_id", &wish.keypair_id)?;
-    map.serialize_entry("external_network_id", &wish.external_network_id)?;
-    map.serialize_entry("fixed_network", &wish.fixed_network)?;
-    map.serialize_entry("fixed_subnet", &wish.fixed_subnet)?;
-    map.serialize_entry("network_driver", &wish.network_driver)?;
-    map.serialize_entry("apiserver_port", &wish.apiserver_port)?;
-    map.serialize_entry("docker_volume_size", &wish.docker_volume_size)?;
-    map.serialize_entry("cluster_distro", &wish.cluster_distro)?;
-    map.serialize_entry("links", links)?;
-    map.serialize_entry("http_proxy", &wish.http_proxy)?;
-    map.serialize_entry("https_proxy", &wish.https_proxy)?;
-    map.serialize_entry("no_proxy", &wish.no_proxy)?;
-    map.serialize_entry("volume_driver", &wish.volume_driver)?;
-    map.serialize_entry("registry_enabled", &wish.registry_enabled)?;
-    map.serialize_entry("labels", &wish.labels)?;
-    map.serialize_entry("tls_disabled", &wish.tls_disabled)?;
-    map.serialize_entry("public", &wish.public)?;
-    map.serialize_entry("server_type", &wish.server_type)?;
-    map.serialize_entry("insecure_registry", &wish.insecure_registry)?;
-    map.serialize_entry("docker_storage_driver", &wish.docker_storage_driver)?;
-    map.serialize_entry("master_lb_enabled", &wish.master_lb_enabled)?;
-    map.serialize_entry("floating_ip_enabled", &wish.floating_ip_enabled)
+    json.field("uuid", &template.id.uuid())?;
+    json.field("name", &wish.name)?;
+    json.field("coe", &wish.coe)?;
+    json.field("image_id", &wish.image_id)?;
+    json.field("flavor_id", &wish.flavor_id)?;
+    json.field("master_flavor_id", &wish.master_flavor_id)?;
+    json.field("dns_nameserver", &wish.dns_nameserver)?;
+    json.field("keypair_id", &wish.keypair_id)?;
+    json.field("external_network_id", &wish.external_network_id)?;
+    json.field("fixed_network", &wish.fixed_network)?;
+    json.field("fixed_subnet", &wish.fixed_subnet)?;
+    json.field("network_driver", &wish.network_driver)?;
+    json.field("apiserver_port", &wish.apiserver_port)?;
+    json.field("docker_volume_size", &wish.docker_volume_size)?;
+    json.field("cluster_distro", &wish.cluster_distro)?;
+    json.field("links", links)?;
+    json.field("http_proxy", &wish.http_proxy)?;
+    json.field("https_proxy", &wish.https_proxy)?;
+    json.field("no_proxy", &wish.no_proxy)?;
+    json.field("volume_driver", &wish.volume_driver)?;
+    json.field("registry_enabled", &wish.registry_enabled)?;
+    json.field("labels", &wish.labels)?;
+    json.field("tls_disabled", &wish.tls_disabled)?;
+    json.field("public", &wish.public)?;
+    json.field("server_type", &wish.server_type)?;
+    json.field("insecure_registry", &wish.insecure_registry)?;
+    json.field("docker_storage_driver", &wish.docker_storage_driver)?;
+    json.field("master_lb_enabled", &wish.master_lb_enabled)?;
+    json.field("floating_ip_enabled", &wish.floating_ip_enabled)
 }
 
 /// Writes when it was made and changed.
-pub(super) fn write_times<M: SerializeMap>(map: &mut M, template: &Template) -> Result<(), M::Error> {
-    map.serialize_entry("created_at", &Shown(template.created_ms))?;
-    map.serialize_entry("updated_at", &template.updated_ms.map(Shown))
+pub(super) fn write_times(json: &mut Writer<'_>, template: &Template) -> Written {
+    json.field("created_at", &Shown(template.created_ms))?;
+    json.field("updated_at", &template.updated_ms.map(Shown))
 }
 
 impl Row for Template {

@@ -93,7 +93,10 @@ fn keyed<R: Record>(view: &(impl View + ?Sized), rows: &mut BTreeMap<Vec<u8>, Ve
             if whole_key(R::TABLE, &record.key()) != key {
                 wrong.push(format!("the record under {key:?} has another key"));
             }
-            rows.extend(index_rows(&record).into_iter().map(|row| (row, record.covered())));
+            for row in index_rows(&record) {
+                let value = if record::clustered::<R>(&row) { record.encode_to_vec() } else { record.covered() };
+                rows.insert(row, value);
+            }
             Visit::Continue
         }
         Err(error) => {

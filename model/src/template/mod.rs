@@ -142,6 +142,7 @@ pub struct TemplateWish {
 
 impl Record for Template {
     const TABLE: u8 = table::TEMPLATE;
+    const CLUSTERED: &[Index] = &[Index::TemplateByProject, Index::TemplateByProjectName];
     fn key(&self) -> Vec<u8> {
         self.id.bytes().to_vec()
     }

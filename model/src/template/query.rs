@@ -34,7 +34,7 @@ pub fn find(view: &(impl View + ?Sized), ident: Ident<'_>, scope: Scope<'_>) -> 
 pub fn list(view: &(impl View + ?Sized), scope: Scope<'_>, page: &Page) -> Result<Vec<Template>, Fault> {
     match scope {
         Scope::All => record::page(view, Index::TemplateBySerial, &[], page),
-        Scope::Project(project) => shared(view, (Index::TemplateByProject, project), Index::TemplatePublic, page),
+        Scope::Project(project) => shared(view, (Index::TemplateByProject, project), Index::TemplatePublic, page, |row| ("", row.serial)),
     }
 }
 
@@ -42,7 +42,9 @@ pub fn list(view: &(impl View + ?Sized), scope: Scope<'_>, page: &Page) -> Resul
 pub fn list_by_name(view: &(impl View + ?Sized), scope: Scope<'_>, page: &NamePage<'_>) -> Result<Vec<Template>, Fault> {
     match scope {
         Scope::All => record::page(view, Index::TemplateByName, &[], page),
-        Scope::Project(project) => shared(view, (Index::TemplateByProjectName, project), Index::TemplatePublicByName, page),
+        Scope::Project(project) => {
+            shared(view, (Index::TemplateByProjectName, project), Index::TemplatePublicByName, page, |row| (&row.wish.name, row.serial))
+        }
     }
 }
 
@@ -53,16 +55,14 @@ fn shared<P: Place>(
     (own, project): (Index, &str),
     public: Index,
     page: &Page<P>,
+    place: fn(&Template) -> (&str, u64),
 ) -> Result<Vec<Template>, Fault> {
-    let mut rows = record::rows(view, own, &record::text_key(project), page)?;
-    rows.extend(record::rows(view, public, &[], page)?);
-    rows.sort_unstable();
-    rows.dedup();
-    if page.descending {
-        rows.reverse();
-    }
+    let mut rows: Vec<Template> = record::page(view, own, &record::text_key(project), page)?;
+    let public: Vec<Template> = record::page(view, public, &[], page)?;
+    rows.extend(public.into_iter().filter(|template| template.project_id != project));
+    rows.sort_unstable_by(|one, other| if page.descending { place(other).cmp(&place(one)) } else { place(one).cmp(&place(other)) });
     rows.truncate(page.limit);
-    record::placed::<Template, P>(view, &rows)
+    Ok(rows)
 }
 
 /// Whether a cluster was made from it and still exists.

@@ -3,6 +3,8 @@
 use model::{
     Class, Command, Found, Ident, Page, Scope,
     command::*,
+    record::{Index, index_prefix},
+    tables::Tables,
     template::{Template, TemplateWish, query},
 };
 
@@ -124,4 +126,18 @@ fn a_referenced_template_changes_in_one_harmless_way_at_a_time() {
     refused(&mut world, TemplateWish { public: false, ..present.clone() });
     refused(&mut world, TemplateWish { tags: None, ..present });
     assert_eq!(world.refused(delete(1, 0)).class(), Class::Invalid);
+}
+
+#[test]
+fn a_list_shows_the_last_change_also_from_index_rows_that_hold_no_copy() {
+    let mut world = World::new();
+    world.done(create(1, wish("a")));
+    world.done(update(&stored(&world, 1), TemplateWish { image_id: "other".to_owned(), ..wish("a") }));
+    let listed = |world: &World| query::list(&world.tables, Scope::Project("p1"), &Page::ALL).unwrap();
+    assert_eq!(listed(&world), [stored(&world, 1)]);
+    // As it was written before cluster version 4.
+    let prefix = index_prefix(Index::TemplateByProject, &[]);
+    let row = world.tables.rows().keys().find(|row| row.starts_with(&prefix)).unwrap().clone();
+    world.tables.put(row, Vec::new());
+    assert_eq!(listed(&world), [stored(&world, 1)]);
 }

@@ -50,7 +50,7 @@ pub(crate) fn family(kind: Kind, cache: &Cache) -> Options {
         Kind::Log => {
             // Entries die young: no compression, and a memtable large enough that most are purged before they reach a file.
             options.set_compression_type(DBCompressionType::None);
-            options.set_write_buffer_size(64 << 20);
+            options.set_write_buffer_size(32 << 20);
             options.set_max_write_buffer_number(4);
             options.set_level_zero_file_num_compaction_trigger(8);
             table.set_block_cache(&Cache::new_lru_cache(LOG_CACHE_BYTES));
