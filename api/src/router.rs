@@ -284,6 +284,7 @@ pub(crate) static ROUTES: &[Route] = &[
     line!(Post "/v1/jeroboam/ownership/{cluster}/unpin", NONE, Json, admin::ownership::unpin),
     line!(Get "/v1/jeroboam/plan", &["goal", "without", "drain", "limit"], Json, admin::plan::show),
     line!(Post "/v1/jeroboam/rebalance", NONE, Json, admin::plan::even),
+    line!(Post "/v1/jeroboam/control", NONE, Json, admin::control::command),
     line!(Get "/v1/jeroboam/operations", &["cluster", "limit", "stuck"], Json, admin::operations::list),
     line!(Get "/v1/jeroboam/orphans", &["limit"], Json, admin::orphans::show),
     line!(Post "/v1/jeroboam/clusters/{cluster}/reset-status", NONE, Json, admin::operations::reset),

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use secrets::Keeper;
 
-use crate::{guard::Rate, lookup::Lookups};
+use crate::{admin::control::Control, guard::Rate, lookup::Lookups};
 
 /// Which drivers clusters may get.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -70,6 +70,8 @@ pub struct Settings {
     pub cors_origins: Vec<String>,
     /// Where this member may be sent for a manifest.
     pub reach: manifest::Reach,
+    /// Who carries out the commands of the binary that come from other machines. Default: nobody.
+    pub control: Option<Arc<dyn Control>>,
 }
 
 impl Default for Settings {
@@ -101,6 +103,7 @@ impl Default for Settings {
             project_rate: None,
             cors_origins: Vec::new(),
             reach: manifest::Reach::default(),
+            control: None,
         }
     }
 }

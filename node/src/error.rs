@@ -39,6 +39,9 @@ pub enum Error {
     /// The member that was asked says no.
     #[error("{0}")]
     Refused(String),
+    /// The members cannot be asked by way of the cloud that `--os-cloud` or the `OS_*` variables name.
+    #[error("{0} (asked by way of Keystone; --data-dir asks a member on this machine)")]
+    Cloud(#[from] openstack::Error),
     /// Something must be mended before this member is used.
     #[error("{0} of the findings must be mended")]
     Unfit(usize),
@@ -62,7 +65,7 @@ impl Error {
     /// The exit status: 1 it did not work, 2 configuration or command line, 3 data folder, 4 address, 5 stopped by a fault.
     pub fn exit_code(&self) -> ExitCode {
         ExitCode::from(match self {
-            Self::Config(_) => 2,
+            Self::Config(_) | Self::Cloud(openstack::Error::Settings(_)) => 2,
             Self::Folder(_) => 3,
             Self::Address { .. } => 4,
             Self::Fatal(_) => 5,

@@ -1,5 +1,6 @@
 //! What operators ask of the group of members itself: `/v1/jeroboam/`. Administrators only.
 
+pub(crate) mod control;
 pub(crate) mod events;
 pub mod map;
 pub(crate) mod members;

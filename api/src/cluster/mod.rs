@@ -10,4 +10,5 @@ pub(crate) mod several;
 mod shape;
 pub(crate) mod trust;
 
-pub(crate) use shape::{NODES_MAX, name, root_volume, write_differences};
+pub use shape::NODES_MAX;
+pub(crate) use shape::{name, root_volume, write_differences};

@@ -23,7 +23,7 @@ use crate::{
 pub(super) const NAME_MAX: usize = 242;
 
 /// The greatest number of machines that is taken for one.
-pub(crate) const NODES_MAX: u32 = 100_000;
+pub const NODES_MAX: u32 = 100_000;
 
 /// The most that may be said of a cluster's health: a few words about each of thousands of machines.
 const REASON_BYTES: usize = 1 << 18;

@@ -4,7 +4,7 @@ use model::{
     Class, Command, NamePage, Page, View, cluster,
     command::{KeyPairCreate, KeyPairDelete},
     id::KeyPairId,
-    keypair::{KeyPair, KeyPairWish, query},
+    keypair::{KeyPair, KeyPairWish, field, query},
     safe::{self, Secrets},
 };
 use secrets::Secret;
@@ -37,11 +37,6 @@ pub(super) struct Shown {
     pub(super) pair: KeyPair,
     pub(super) private_key: Option<Secret>,
     pub(super) replayed: bool,
-}
-
-/// The field under which a private key is sealed.
-fn field(id: KeyPairId) -> String {
-    format!("keypair.{id}")
 }
 
 /// One page of the key pairs of the caller's project.

@@ -118,6 +118,7 @@ pub(super) const LINES: &[Line] = &[
     plain("POST /v1/jeroboam/ownership/{cluster}/unpin", "200 Pinned", "Binds it no longer."),
     plain("GET /v1/jeroboam/plan", "200 Plan", "What would move and why; nothing does."),
     plain("POST /v1/jeroboam/rebalance", "200 Plan", "Spreads the work evenly."),
+    fields("POST /v1/jeroboam/control", admin::control::known, "200 any", "Carries out a command of the binary jeroboam."),
     plain("GET /v1/jeroboam/operations", "200 {operations: [Operation]}", "What is going on."),
     plain("GET /v1/jeroboam/orphans", "200 {orphans: [Orphans], strays: [Stray], unseen: [text]}", "What is left outside."),
     fields(

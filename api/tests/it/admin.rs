@@ -2,6 +2,7 @@
 
 use model::{Command, command::RaiseVersion};
 use raft::Write;
+use serde_json::{Value, json};
 
 use crate::{clusters::with_template, owner, server::Server};
 
@@ -24,11 +25,11 @@ async fn the_state_of_the_group_is_told_to_administrators() {
         (&operations["operations"][0]["kind"], &operations["operations"][0]["state"]),
         (&"cluster.create".into(), &"SUCCEEDED".into())
     );
-    assert_eq!(get("operations").await.is(200).json()["operations"], serde_json::json!([]), "nothing is open");
+    assert_eq!(get("operations").await.is(200).json()["operations"], json!([]), "nothing is open");
     get("operations?stuck=maybe").await.is(400);
     let orphans = get("orphans").await.is(200).json();
-    assert_eq!((&orphans["orphans"], &orphans["strays"][0]["what"]), (&serde_json::json!([]), &"network".into()));
-    assert_eq!(orphans["unseen"], serde_json::json!(["member 1: heat: no answer"]));
+    assert_eq!((&orphans["orphans"], &orphans["strays"][0]["what"]), (&json!([]), &"network".into()));
+    assert_eq!(orphans["unseen"], json!(["member 1: heat: no answer"]));
     get("operations?cluster=nowhere").await.is(404);
     let events = get("events").await.is(200).json();
     assert!(events["events"].as_array().unwrap().len() >= 3);
@@ -93,9 +94,33 @@ async fn ownership_is_planned_and_pinned_by_administrators() {
     post("ownership/c/pin", r#"{"member":9}"#).await.is(404);
     post("ownership/c/pin", "{}").await.is(400);
     post("ownership/nothing/pin", r#"{"member":1}"#).await.is(404);
-    assert_eq!(post("ownership/c/unpin", "").await.is(200).json()["pin"], serde_json::Value::Null);
+    assert_eq!(post("ownership/c/unpin", "").await.is(200).json()["pin"], Value::Null);
 
     for (method, path) in [("GET", "plan"), ("POST", "rebalance"), ("POST", "ownership/c/unpin")] {
         server.ask(method, &format!("/v1/jeroboam/{path}")).send().await.is(403);
+    }
+}
+
+/// Knows commands that are texts, and answers with all that it was told.
+#[derive(Debug)]
+pub(crate) struct Echo;
+
+#[async_trait::async_trait]
+impl api::Control for Echo {
+    async fn carry_out(&self, command: Value, operator: &api::Operator) -> Result<Value, serde_json::Error> {
+        Ok(json!([serde_json::from_value::<String>(command)?, operator.actor.user_id, operator.key.is_some()]))
+    }
+}
+
+#[tokio::test]
+async fn commands_are_carried_out_for_administrators_in_their_name() {
+    let server = Server::start_with(|settings| settings.control = Some(std::sync::Arc::new(Echo))).await;
+    let post = |body: &str| server.post("/v1/jeroboam/control", body);
+    let answer = post(r#"{"command": "status"}"#).as_("admin").header("idempotency-key", "once").send().await.is(200);
+    assert_eq!((answer.json(), answer.header("cache-control")), (json!(["status", "root", true]), Some("no-store")));
+    post(r#"{"command": "status"}"#).send().await.is(403);
+    post(r#"{"command": "status"}"#).anonymous().send().await.is(401);
+    for wrong in ["{}", r#"{"command": 7}"#, r#"{"command": "status", "more": 1}"#] {
+        post(wrong).as_("admin").send().await.is(400);
     }
 }

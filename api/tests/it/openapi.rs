@@ -30,6 +30,7 @@ async fn the_fields_of_bodies_are_those_that_are_read() {
     owner::start(&server);
     server.post("/v1/clusters", r#"{"name":"c","cluster_template_id":"t"}"#).as_("admin").send().await.is(202);
     let document = server.get("/openapi.json").send().await.is(200).json();
+    let router = server.beside(|settings| settings.control = Some(std::sync::Arc::new(crate::admin::Echo)));
     let mut bodies = 0;
     for (path, item) in document["paths"].as_object().unwrap() {
         for (verb, operation) in item.as_object().unwrap() {
@@ -39,7 +40,7 @@ async fn the_fields_of_bodies_are_those_that_are_read() {
             let path = path.replace("{cluster}", "c").replace("{project}", "a").replace("{resource}", "Cluster");
             let ask = async |body: &Value| {
                 let ask = server.ask(&verb.to_uppercase(), &path).as_("admin").body(body.to_string());
-                ask.header("openstack-api-version", "container-infra latest").send().await.is(400).text
+                ask.header("openstack-api-version", "container-infra latest").send_to(&router).await.is(400).text
             };
             // A list in a list is nothing that any field takes: whoever reads it complains of its value, and nobody of its name.
             for name in properties.keys() {

@@ -1,8 +1,11 @@
-//! The members' keys, under which the data keys of all clusters are wrapped.
+//! Other keys: for the members, who wrap the data keys of all clusters, and for one cluster.
 
 use prost::Message;
 
-use crate::{id::ClusterId, safe::DataKey};
+use crate::{
+    id::ClusterId,
+    safe::{DataKey, Sealed},
+};
 
 /// Wrap data keys anew. From the first of these entries on, the data keys of new clusters are wrapped by the same key, too.
 #[derive(Clone, PartialEq, Message)]
@@ -27,4 +30,35 @@ pub struct Rewrapped {
     /// Its data key.
     #[prost(message, required, tag = "2")]
     pub data_key: DataKey,
+    /// [`crate::safe::Safe::generation`] of that; a cluster that has a later one by now is passed over.
+    #[prost(uint64, tag = "3")]
+    pub generation: u64,
+}
+
+/// Give a cluster another data key, and all its secrets sealed under that.
+#[derive(Clone, PartialEq, Message)]
+pub struct SecretsReseal {
+    /// Whose secrets they are.
+    #[prost(message, required, tag = "1")]
+    pub cluster: ClusterId,
+    /// The revision of its safe at which they were read.
+    #[prost(uint64, tag = "2")]
+    pub expected_revision: u64,
+    /// The new one, wrapped as those of new clusters are.
+    #[prost(message, required, tag = "3")]
+    pub data_key: DataKey,
+    /// In the order of [`crate::safe::Contents::secrets`].
+    #[prost(message, repeated, tag = "4")]
+    pub secrets: Vec<Resealed>,
+}
+
+/// One secret under the new data key.
+#[derive(Clone, PartialEq, Message)]
+pub struct Resealed {
+    /// The field that it is sealed for.
+    #[prost(string, tag = "1")]
+    pub field: String,
+    /// The secret.
+    #[prost(message, required, tag = "2")]
+    pub sealed: Sealed,
 }

@@ -16,6 +16,11 @@ use crate::{
 /// Key pairs that one cluster may have.
 pub const PER_CLUSTER: usize = 1000;
 
+/// The field under which the private key of a key pair is sealed.
+pub fn field(id: KeyPairId) -> String {
+    format!("keypair.{id}")
+}
+
 /// A key pair as stored.
 #[derive(Clone, PartialEq, Message)]
 pub struct KeyPair {

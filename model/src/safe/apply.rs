@@ -63,7 +63,7 @@ pub(crate) fn cover(authorities: &[Authority], purposes: &[Purpose]) -> bool {
     present.len() == authorities.len() && purposes.iter().all(|purpose| present.contains(purpose))
 }
 
-fn wrapped(data_key: &DataKey) -> bool {
+pub(super) fn wrapped(data_key: &DataKey) -> bool {
     !data_key.wrapped_by.is_empty() && !data_key.key.bytes.is_empty()
 }
 
@@ -169,7 +169,7 @@ pub(crate) fn rotate(context: &mut Context<'_>, command: &SecretsRotate) -> Answ
     }
     let mut number = 0;
     for rewrapped in data_keys {
-        if let Some(safe) = query::of(context.tables, rewrapped.cluster)? {
+        if let Some(safe) = query::of(context.tables, rewrapped.cluster)?.filter(|safe| safe.generation == rewrapped.generation) {
             record::replace(context.tables, None, &Safe { data_key: rewrapped.data_key.clone(), ..safe });
             number += 1;
         }

@@ -4,7 +4,7 @@
 //! entry ever holds, and everything else is sealed under the data key (`Sealed`). So apply handles secrets as bytes that mean nothing.
 //!
 //! # Invariants
-//! * A cluster has one data key as long as it lives; what is sealed under another one is refused ("data-key-different"), so whoever seals at
+//! * A cluster has one data key at a time (`contents` replaces it); what is sealed under another one is refused ("data-key-different"), so whoever seals at
 //!   the same time as somebody else begins anew with the one that was first.
 //! * One key of the members wraps the data keys of all new clusters: the first one that seals anything decides, and what another one wrapped is
 //!   refused ("key-different") before there is something that other members cannot open.
@@ -21,9 +21,11 @@ use std::fmt;
 use prost::Message;
 
 pub(crate) mod apply;
+pub(crate) mod contents;
 pub mod query;
 pub mod trust;
 
+pub use contents::Contents;
 pub use trust::{Lender, Trust};
 
 use crate::{id::ClusterId, record::Record, tables::table};
@@ -125,6 +127,9 @@ pub struct Safe {
     /// Those that the last rotation brings, until it has succeeded.
     #[prost(message, repeated, tag = "5")]
     pub coming: Vec<Authority>,
+    /// How many data keys it had before this one.
+    #[prost(uint64, tag = "6")]
+    pub generation: u64,
     /// The trust in use, if something was lent to it.
     #[prost(message, optional, tag = "120")]
     pub trust: Option<Trust>,

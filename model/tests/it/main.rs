@@ -17,6 +17,7 @@ mod ownership;
 mod quota;
 mod random;
 mod remember;
+mod reseal;
 mod rolling;
 mod safe;
 mod sink;

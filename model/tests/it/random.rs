@@ -13,7 +13,7 @@ use model::{
     node::Node,
     nodegroup::NodeGroup,
     operation::{Left, Operation, State},
-    safe::{Sealed, Secrets},
+    safe::{Purpose, Sealed, Secrets},
     template::TemplateWish,
     workload::WorkloadWish,
 };
@@ -203,8 +203,13 @@ fn key_pairs() -> impl Strategy<Value = Command> {
             Command::KeyPairCreate(KeyPairCreate { id, cluster, wish, secrets })
         }),
         1 => (some(), expected()).prop_map(|(id, expected_revision)| Command::KeyPairDelete(KeyPairDelete { id, expected_revision })),
+        1 => ("[kl]", some(), 0_u64..40, 1_u8..3, 0_usize..4).prop_map(|(by, cluster, expected_revision, data_key, count)| {
+            let anew = |purpose: Purpose| Resealed { field: purpose.field(), sealed: Sealed { bytes: vec![2] } };
+            let secrets = Purpose::ALL.into_iter().take(count).map(anew).collect();
+            Command::SecretsReseal(SecretsReseal { cluster, expected_revision, data_key: only_key(&by, data_key).data_key, secrets })
+        }),
         1 => ("[kl]", "[kl]", some(), 1_u8..3).prop_map(|(from, to, cluster, data_key)| {
-            let data_keys = vec![Rewrapped { cluster, data_key: only_key(&to, data_key).data_key }];
+            let data_keys = vec![Rewrapped { generation: 0, cluster, data_key: only_key(&to, data_key).data_key }];
             Command::SecretsRotate(SecretsRotate { from, to, data_keys })
         }),
     ]

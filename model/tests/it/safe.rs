@@ -123,7 +123,11 @@ fn another_key_takes_its_place_while_everything_goes_on() {
     let create = |number, by| Command::ClusterCreate(ClusterCreate { secrets: Some(secrets(by, 2, 1)), ..cluster_wish(number, id(1)) });
     world.done(create(11, "k"));
     let rotate = |from: &str, to: &str, data_keys: &[(u128, u8)]| {
-        let anew = |(cluster, data_key): &(u128, u8)| Rewrapped { cluster: id(*cluster), data_key: only_key(to, *data_key).data_key };
+        let anew = |(cluster, data_key): &(u128, u8)| Rewrapped {
+            generation: 0,
+            cluster: id(*cluster),
+            data_key: only_key(to, *data_key).data_key,
+        };
         Command::SecretsRotate(SecretsRotate { from: from.to_owned(), to: to.to_owned(), data_keys: data_keys.iter().map(anew).collect() })
     };
     let before = safe(&world);
@@ -144,7 +148,7 @@ fn another_key_takes_its_place_while_everything_goes_on() {
     // Somebody who does not know of it yet, or wraps by another key than it says.
     assert_eq!(world.refused(rotate("k", "m", &[])).code, "key-changed");
     let mut odd = SecretsRotate { from: "l".to_owned(), to: "l".to_owned(), data_keys: Vec::new() };
-    odd.data_keys.push(Rewrapped { cluster: id(11), data_key: only_key("k", 2).data_key });
+    odd.data_keys.push(Rewrapped { generation: 0, cluster: id(11), data_key: only_key("k", 2).data_key });
     assert_eq!(world.refused(Command::SecretsRotate(odd)).code, "data-key-missing");
     world.done(rotate("l", "l", &[(11, 72)]));
     let all = safe::query::after(&world.tables, None, 9).unwrap();

@@ -1,7 +1,8 @@
 //! The command line: what can be asked, and where the answers come from.
 //!
 //! `server` runs a member. `status`, `events`, `member`, `ownership`, `operation`, `secrets` and `snapshot` talk to a running one through the socket
-//! in its data folder (see [`crate::control`]); the member's own user may, and root. `doctor`, `pki`, `policy`, `recover`, `completion`,
+//! in its data folder (see [`crate::control`]); the member's own user may, and root. From elsewhere an administrator of the cloud does,
+//! by `clouds.yaml` or the `OS_*` variables. `doctor`, `pki`, `policy`, `recover`, `completion`,
 //! `config` and `secrets store` need none.
 //! Every failure is one line on standard error, `jeroboam: …`, and an exit status ([`crate::Error::exit_code`]).
 
@@ -26,10 +27,12 @@ mod table;
 use std::{ffi::OsString, path::PathBuf, process::ExitCode};
 
 use clap::{Args, Parser, Subcommand};
+use openstack::Profile;
 
 use crate::{
     Error,
     config::{Layers, Sources},
+    control,
 };
 
 /// Container clusters as a service: one binary for every member.
@@ -62,6 +65,10 @@ struct Common {
     /// The member's data folder (member.data_dir)
     #[arg(long, short, global = true, value_name = "DIR")]
     data_dir: Option<String>,
+    /// Ask the members of this cloud of clouds.yaml, as its administrator. OS_CLOUD or the OS_* variables of an openrc file do the same,
+    /// unless --data-dir, --config or --set names a member on this machine
+    #[arg(long, global = true, value_name = "NAME", conflicts_with = "data_dir")]
+    os_cloud: Option<String>,
 }
 
 #[derive(Subcommand)]
@@ -80,7 +87,7 @@ enum Command {
     /// Show who owns which bay and what would move; rebalance, pin bays to members
     #[command(subcommand)]
     Ownership(ownership::Ownership),
-    /// List, show, retry or cancel operations; force what is stuck
+    /// List, show, retry, cancel or supersede operations; force what is stuck
     #[command(subcommand)]
     Operation(operation::Operation),
     /// Make the cluster's authority and the members' certificates
@@ -107,6 +114,16 @@ enum Command {
     Fault(fault::Fault),
 }
 
+impl Command {
+    fn asks_a_member(&self) -> bool {
+        match self {
+            Self::Secrets(secrets) => !matches!(secrets, secrets::Secrets::Store { .. }),
+            Self::Status(_) | Self::Events(_) | Self::Member(_) | Self::Ownership(_) | Self::Operation(_) | Self::Snapshot(_) => true,
+            _ => false,
+        }
+    }
+}
+
 /// Reads the arguments, does what they say and returns the exit status.
 pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
     let cli = match Cli::try_parse_from(arguments) {
@@ -128,6 +145,9 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
 
 fn run(cli: &Cli) -> Result<ExitCode, Error> {
     let common = &cli.common;
+    if common.os_cloud.is_some() && !cli.command.asks_a_member() {
+        return Err(crate::config::Error("this command works on this machine alone: leave --os-cloud out".to_owned()).into());
+    }
     match &cli.command {
         Command::Server(server) => server.run(common),
         Command::Doctor(doctor) => doctor.run(common),
@@ -164,9 +184,7 @@ impl Common {
             all.push(("member.data_dir".to_owned(), folder.clone(), "--data-dir".to_owned()));
         }
         all.extend(flags.into_iter().map(|(key, value, flag)| (key.to_owned(), value, flag.to_owned())));
-        // A variable that is not Unicode can be none of ours.
-        let environment = std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
-        Ok(Sources { file: self.config.clone().or_else(fallback), environment: environment.collect(), flags: all })
+        Ok(Sources { file: self.config.clone().or_else(fallback), environment: environment().collect(), flags: all })
     }
 
     /// The member's data folder; the rest of the configuration need not be right for this.
@@ -174,10 +192,27 @@ impl Common {
         Ok(Layers::load(&self.sources(Vec::new())?)?.data_dir()?)
     }
 
-    /// Asks the running member.
-    fn ask<A: serde::de::DeserializeOwned>(&self, request: &crate::control::Request) -> Result<A, Error> {
-        crate::control::ask(&self.folder()?, request)
+    /// The cloud whose members are meant; `None`: the member on this machine is.
+    fn cloud(&self) -> Result<Option<Profile>, Error> {
+        let here = self.data_dir.is_some() || self.config.is_some() || !self.set.is_empty();
+        if here && self.os_cloud.is_none() {
+            return Ok(None);
+        }
+        Ok(Profile::find(self.os_cloud.as_deref(), &environment().collect())?)
     }
+
+    /// Asks a running member.
+    fn ask<A: serde::de::DeserializeOwned>(&self, request: &control::Request) -> Result<A, Error> {
+        match self.cloud()? {
+            Some(profile) => control::ask_cloud(&profile, request),
+            None => control::ask(&self.folder()?, request),
+        }
+    }
+}
+
+/// The variables of this process; one that is not Unicode can be none of ours.
+fn environment() -> impl Iterator<Item = (String, String)> {
+    std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     Error,
-    control::{Nothing, OperationRow, Orphans, Request, StepRow},
+    control::{Nothing, OperationRow, Orphans, Request, StepRow, Successor},
 };
 use api::orphans::Outside;
 
@@ -45,6 +45,17 @@ pub(super) enum Operation {
     Cancel {
         /// Its id
         operation: String,
+    },
+    /// Put another operation in the place of an open one: another size in that of a resize, a deletion in that of any
+    Supersede {
+        /// Its id
+        operation: String,
+        /// Lead its node group to this size instead
+        #[arg(long, value_name = "NUMBER", required_unless_present = "delete")]
+        node_count: Option<u32>,
+        /// Delete its bay instead
+        #[arg(long, conflicts_with = "node_count")]
+        delete: bool,
     },
     /// Begin no further batch of nodes of an upgrade or a resize; the batch that was begun is ended
     Pause {
@@ -101,6 +112,11 @@ impl Operation {
             Self::Cancel { operation } => {
                 let row: OperationRow = common.ask(&Request::Cancel { id: operation.clone() })?;
                 say(&format!("{} of bay {} is cancelled\n", row.kind, bay(&row)))
+            }
+            Self::Supersede { operation, node_count, delete: _ } => {
+                let by = node_count.map_or(Successor::Delete, Successor::Resize);
+                let row: OperationRow = common.ask(&Request::Supersede { id: operation.clone(), by })?;
+                say(&format!("a {} takes its place; see: jeroboam operation show {}\n", row.kind, row.id))
             }
             Self::Pause { operation } => {
                 let row: OperationRow = common.ask(&Request::Pause { id: operation.clone(), paused: true })?;

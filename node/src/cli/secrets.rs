@@ -13,7 +13,7 @@ use crate::{
     Error,
     barbican::Shelf,
     config::{self, Config},
-    control::{KeyRow, Request, Rotated, Sealing},
+    control::{KeyRow, Renewed, Request, Rotated, Sealing},
 };
 
 #[derive(Debug, Subcommand)]
@@ -29,6 +29,11 @@ pub(super) enum Secrets {
         /// Also if members do not say that they have the key: those that lack it open no secret any more
         #[arg(long)]
         unasked: bool,
+    },
+    /// Give bays new data keys and seal their secrets under these, while everything goes on
+    Reseal {
+        /// The bay's id or name; all bays if not said
+        bay: Option<String>,
     },
     /// Store a new key in Barbican, where members take it from (secrets.barbican); none need run
     Store {
@@ -48,6 +53,12 @@ impl Secrets {
             Self::Rotate { unasked } => {
                 let Rotated { to, data_keys, .. } = common.ask(&Request::SecretsRotate { unasked: *unasked })?;
                 say(&format!("{data_keys} data keys are wrapped anew, all by {to} now; see: jeroboam secrets status\n"))
+            }
+            Self::Reseal { bay } => {
+                let Renewed { bays, kept } = common.ask(&Request::SecretsReseal { bay: bay.clone() })?;
+                say(&format!("bays with a new data key: {bays}\n"))?;
+                kept.iter().try_for_each(|reason| say(&format!("{reason}\n")))?;
+                if kept.is_empty() { Ok(()) } else { Err(Error::Refused(format!("bays that keep their data key: {}", kept.len()))) }
             }
             Self::Store { file } => store(&Config::load(&common.sources(Vec::new())?)?, file.as_deref()),
         }

@@ -13,16 +13,20 @@ use super::{MESSAGE_LIMIT, Reply, Request, SOCKET};
 use crate::Error;
 
 /// Nothing that is asked takes longer; a snapshot of a large state may take its minutes.
-const PATIENCE: Duration = Duration::from_secs(300);
+pub(super) const PATIENCE: Duration = Duration::from_secs(300);
 
 /// Asks the member that runs on `folder`.
 ///
 /// # Errors
 /// If none runs there, or it says no.
 pub fn ask<A: DeserializeOwned>(folder: &Path, request: &Request) -> Result<A, Error> {
-    let answer = exchange(folder, request)?;
+    understood(&exchange(folder, request)?)
+}
+
+/// What a [`Reply`] says.
+pub(super) fn understood<A: DeserializeOwned>(answer: &[u8]) -> Result<A, Error> {
     let odd = |error: serde_json::Error| Error::Unreachable(format!("the member's answer makes no sense: {error}"));
-    match serde_json::from_slice(&answer).map_err(odd)? {
+    match serde_json::from_slice(answer).map_err(odd)? {
         Reply::Done(value) => serde_json::from_value(value).map_err(odd),
         Reply::Refused(reason) => Err(Error::Refused(reason)),
     }

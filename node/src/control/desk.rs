@@ -2,14 +2,19 @@
 
 use std::time::Duration;
 
-use model::{Command, MemberId, command::MemberDrain};
-use raft::{Handle, handle::Write};
+use api::{Control, Operator};
+use async_trait::async_trait;
+use model::{Actor, Command, MemberId, command::MemberDrain};
+use raft::Handle;
 use secrets::Keeper;
 use serde::Serialize;
+use serde_json::Value;
 use tokio::time::Instant;
 
 use super::{
-    Reply, Request, Snapped, Ticket, keys, operations, ownership, report, story,
+    Reply, Request, Snapped, Ticket, keys, operations, ownership, report,
+    reseal::reseal,
+    story,
     wire::{Digest, Nothing},
 };
 
@@ -33,13 +38,14 @@ impl Desk {
         Self { handle, insecure, keeper }
     }
 
-    /// Answers one request.
+    /// Answers one request of whoever may use the socket: the events say that it was an operator of this member.
     pub async fn answer(&self, request: Request) -> Reply {
-        tracing::debug!(?request, "a command asks");
-        self.dispatch(request).await.unwrap_or_else(Reply::Refused)
+        let actor = Actor { user_id: format!("operator at member {}", self.handle.member().0), all_projects: true, ..Actor::default() };
+        self.dispatch(request, &Operator { actor, key: None }).await.unwrap_or_else(Reply::Refused)
     }
 
-    async fn dispatch(&self, request: Request) -> Result<Reply, String> {
+    async fn dispatch(&self, request: Request, operator: &Operator) -> Result<Reply, String> {
+        tracing::debug!(?request, user = operator.actor.user_id, "a command asks");
         let handle = &self.handle;
         let change = Instant::now() + CHANGE;
         let changed = match request {
@@ -55,22 +61,24 @@ impl Desk {
                 return done(operations::list(handle, cluster.as_deref(), stuck, limit).await?);
             }
             Request::Operation { id } => return done(operations::show(handle, &id).await?),
-            Request::Pause { id, paused } => return done(operations::pause(handle, &id, paused).await?),
-            Request::Cancel { id } => return done(operations::cancel(handle, &id).await?),
-            Request::Retry { id } => return done(operations::retry(handle, &id).await?),
-            Request::ForceDelete { cluster } => return done(operations::force_delete(handle, &cluster).await?),
+            Request::Pause { id, paused } => return done(operations::pause(handle, operator, &id, paused).await?),
+            Request::Cancel { id } => return done(operations::cancel(handle, operator, &id).await?),
+            Request::Retry { id } => return done(operations::retry(handle, operator, &id).await?),
+            Request::Supersede { id, by } => return done(operations::supersede(handle, operator, &id, by).await?),
+            Request::ForceDelete { cluster } => return done(operations::force_delete(handle, operator, &cluster).await?),
             Request::Orphans { limit } => return done(operations::orphans(handle, limit).await?),
             Request::ResetStatus { cluster, status, reason } => {
-                operations::reset_status(handle, &cluster, &status, reason).await?;
+                operations::reset_status(handle, operator, &cluster, &status, reason).await?;
                 return done(Nothing {});
             }
             Request::Secrets => return done(keys::sealing(handle).await?),
-            Request::SecretsRotate { unasked } => return done(keys::rotate(handle, self.keeper.as_ref(), unasked).await?),
-            Request::Drain { member, draining } => return self.drain(member, draining).await,
+            Request::SecretsRotate { unasked } => return done(keys::rotate(handle, operator, self.keeper()?, unasked).await?),
+            Request::SecretsReseal { bay } => return done(reseal(handle, operator, self.keeper()?, bay.as_deref()).await?),
+            Request::Drain { member, draining } => return self.drain(operator, member, draining).await,
             Request::Map => return done(ownership::map(handle).await?),
             Request::Plan { question, limit } => return done(ownership::plan(handle, question, limit).await?),
             Request::Rebalance => return done(ownership::rebalance(handle).await?),
-            Request::Pin { bay, member } => return done(ownership::pin(handle, &bay, member).await?),
+            Request::Pin { bay, member } => return done(ownership::pin(handle, operator, &bay, member).await?),
             Request::Promote { member } => handle.promote(MemberId(member), change).await,
             Request::Demote { member } => handle.demote(MemberId(member), change).await,
             Request::Replace { old, new } => handle.replace(MemberId(old), MemberId(new), change).await,
@@ -93,6 +101,10 @@ impl Desk {
         done(Nothing {})
     }
 
+    fn keeper(&self) -> Result<&Keeper, &'static str> {
+        self.keeper.as_ref().ok_or("this member has no key for secrets; name a file of them in secrets.key_file")
+    }
+
     async fn ticket(&self, valid: Duration) -> Result<Reply, String> {
         let token = self.handle.create_token(valid, Instant::now() + SHORT).await.map_err(words)?;
         done(Ticket { member: token.member.0, token: token.to_string(), insecure: self.insecure })
@@ -104,12 +116,29 @@ impl Desk {
         done(Snapped { snapshot: status.snapshot, purged: status.purged })
     }
 
-    async fn drain(&self, member: u64, draining: bool) -> Result<Reply, String> {
-        let command = Command::MemberDrain(MemberDrain { member, draining });
-        let written = self.handle.write(Write::system(command), Instant::now() + SHORT).await.map_err(words)?;
-        written.outcome.into_result().map_err(|refusal| refusal.message)?;
+    async fn drain(&self, operator: &Operator, member: u64, draining: bool) -> Result<Reply, String> {
+        write(&self.handle, operator, Command::MemberDrain(MemberDrain { member, draining })).await?;
         done(Nothing {})
     }
+}
+
+#[async_trait]
+impl Control for Desk {
+    async fn carry_out(&self, command: Value, operator: &Operator) -> Result<Value, serde_json::Error> {
+        let request: Request = serde_json::from_value(command)?;
+        let reply = if request.concerns_one_member() {
+            Reply::Refused("this command concerns one member: type it on that member's machine, with --data-dir".to_owned())
+        } else {
+            self.dispatch(request, operator).await.unwrap_or_else(Reply::Refused)
+        };
+        serde_json::to_value(reply)
+    }
+}
+
+/// Puts a command into the log in an operator's name.
+pub(super) async fn write(handle: &Handle, operator: &Operator, command: Command) -> Result<model::Done, String> {
+    let written = handle.write(operator.write(command), Instant::now() + SHORT).await.map_err(words)?;
+    written.outcome.into_result().map_err(|refusal| refusal.message)
 }
 
 pub(super) fn words(error: raft::Error) -> String {

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use api::Operator;
 use model::{
     Command,
     command::{Rewrapped, SecretsRotate},
@@ -17,8 +18,7 @@ use tokio::time::Instant;
 
 use super::{
     KeyRow, Rotated, Sealing,
-    desk::{SHORT, words},
-    operations::write,
+    desk::{SHORT, words, write},
     report::voices,
 };
 
@@ -51,15 +51,14 @@ pub(super) async fn sealing(handle: &Handle) -> Result<Sealing, String> {
 }
 
 /// Wraps all data keys by the first key that this member has. `unasked`: also if members do not say that they have it.
-pub(super) async fn rotate(handle: &Handle, keeper: Option<&Keeper>, unasked: bool) -> Result<Rotated, String> {
-    let keeper = keeper.ok_or("this member has no key for secrets; name a file of them in secrets.key_file")?;
+pub(super) async fn rotate(handle: &Handle, operator: &Operator, keeper: &Keeper, unasked: bool) -> Result<Rotated, String> {
     let to = keeper.name();
     if !unasked {
         everybody_has(handle, &to).await?;
     }
     let from = present(handle).await?;
     if from != to {
-        wrap(handle, &from, &to, Vec::new()).await?;
+        wrap(handle, operator, &from, &to, Vec::new()).await?;
     }
     let (mut data_keys, mut last) = (0, None);
     loop {
@@ -68,7 +67,7 @@ pub(super) async fn rotate(handle: &Handle, keeper: Option<&Keeper>, unasked: bo
         let others = safes.iter().filter(|safe| safe.data_key.wrapped_by != to);
         let anew = others.map(|safe| anew(keeper, &to, safe)).collect::<Result<Vec<_>, _>>()?;
         if !anew.is_empty() {
-            data_keys += wrap(handle, &to, &to, anew).await?;
+            data_keys += wrap(handle, operator, &to, &to, anew).await?;
         }
         last = Some(next);
     }
@@ -103,11 +102,12 @@ async fn everybody_has(handle: &Handle, key: &str) -> Result<(), String> {
 fn anew(keeper: &Keeper, to: &str, safe: &Safe) -> Result<Rewrapped, String> {
     let wrapped = Wrapped { by: safe.data_key.wrapped_by.clone(), bytes: safe.data_key.key.bytes.clone() };
     let wrapped = keeper.wrap_anew(to, *safe.cluster.bytes(), &wrapped).map_err(|error| format!("bay {}: {error}", safe.cluster))?;
-    Ok(Rewrapped { cluster: safe.cluster, data_key: DataKey { wrapped_by: wrapped.by, key: Sealed { bytes: wrapped.bytes } } })
+    let data_key = DataKey { wrapped_by: wrapped.by, key: Sealed { bytes: wrapped.bytes } };
+    Ok(Rewrapped { cluster: safe.cluster, data_key, generation: safe.generation })
 }
 
 /// One entry; how many data keys it wrapped.
-async fn wrap(handle: &Handle, from: &str, to: &str, data_keys: Vec<Rewrapped>) -> Result<u64, String> {
+async fn wrap(handle: &Handle, operator: &Operator, from: &str, to: &str, data_keys: Vec<Rewrapped>) -> Result<u64, String> {
     let command = SecretsRotate { from: from.to_owned(), to: to.to_owned(), data_keys };
-    Ok(write(handle, Command::SecretsRotate(command)).await?.number)
+    Ok(write(handle, operator, Command::SecretsRotate(command)).await?.number)
 }

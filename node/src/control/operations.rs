@@ -1,26 +1,24 @@
 //! Operations as `jeroboam operation` shows and changes them.
-//!
-//! Whoever may use the socket acts for the whole cloud; the events say that it was an operator of this member.
 
 use std::time::Duration;
 
-use api::{held, orphans};
+use api::{NODES_MAX, Operator, held, orphans};
 use model::{
-    Actor, Command, Ident, Scope, View,
+    Command, Ident, Scope, View,
     cluster::{self, Cluster, Status},
-    command::{ClusterDelete, ClusterReset, OperationCancel, OperationPause, OperationRetry},
+    command::{ClusterDelete, ClusterReset, ClusterResize, OperationCancel, OperationPause, OperationRetry},
     found::Found,
     id::{ClusterId, OperationId},
     member,
-    operation::{Left, Operation, Roll, Step, Trouble, query, stuck::stuck},
+    operation::{Kind, Left, Operation, Roll, Step, Trouble, query, stuck::stuck},
 };
-use raft::{Consistency, Handle, handle::Write};
+use raft::{Consistency, Handle};
 use tokio::time::Instant;
 
-use super::{LeftRow, OperationRow, Orphans, RollRow, StepRow, TroubleRow};
-
-/// How long one answer may take.
-const SHORT: Duration = Duration::from_secs(10);
+use super::{
+    LeftRow, OperationRow, Orphans, RollRow, StepRow, Successor, TroubleRow,
+    desk::{SHORT, write},
+};
 
 /// How long members may take to look outside.
 const LOOK: Duration = Duration::from_secs(15);
@@ -77,52 +75,93 @@ pub(super) async fn show(handle: &Handle, id: &str) -> Result<OperationRow, Stri
 
 async fn shown(handle: &Handle, id: OperationId) -> Result<OperationRow, String> {
     let reading = handle.read(Consistency::Linearizable, deadline()).await.map_err(words)?;
-    let operation = query::by_id(&*reading.view, id).map_err(words)?;
-    let operation = operation.ok_or_else(|| format!("there is no operation {id}, or it is not kept any more"))?;
-    row(&*reading.view, &operation, handle.now_ms())
+    row(&*reading.view, &kept(&*reading.view, id)?, handle.now_ms())
+}
+
+fn kept(view: &dyn View, id: OperationId) -> Result<Operation, String> {
+    query::by_id(view, id).map_err(words)?.ok_or_else(|| format!("there is no operation {id}, or it is not kept any more"))
 }
 
 /// Calls one off.
-pub(super) async fn cancel(handle: &Handle, id: &str) -> Result<OperationRow, String> {
+pub(super) async fn cancel(handle: &Handle, operator: &Operator, id: &str) -> Result<OperationRow, String> {
     let operation = operation_id(id)?;
-    write(handle, Command::OperationCancel(OperationCancel { operation })).await?;
+    write(handle, operator, Command::OperationCancel(OperationCancel { operation })).await?;
     shown(handle, operation).await
 }
 
 /// Pauses one, or lets it go on.
-pub(super) async fn pause(handle: &Handle, id: &str, paused: bool) -> Result<OperationRow, String> {
+pub(super) async fn pause(handle: &Handle, operator: &Operator, id: &str, paused: bool) -> Result<OperationRow, String> {
     let operation = operation_id(id)?;
-    write(handle, Command::OperationPause(OperationPause { operation, paused })).await?;
+    write(handle, operator, Command::OperationPause(OperationPause { operation, paused })).await?;
     shown(handle, operation).await
 }
 
 /// Does one again; the new one.
-pub(super) async fn retry(handle: &Handle, id: &str) -> Result<OperationRow, String> {
+pub(super) async fn retry(handle: &Handle, operator: &Operator, id: &str) -> Result<OperationRow, String> {
     let (operation, retry) = (operation_id(id)?, OperationId::new(handle.seams().id()));
-    write(handle, Command::OperationRetry(OperationRetry { operation, retry, secrets: None })).await?;
-    shown(handle, retry).await
+    begin(handle, operator, Command::OperationRetry(OperationRetry { operation, retry, secrets: None })).await
+}
+
+/// Puts another one in the place of an open one; the new one.
+///
+/// The command names the revision at which the cluster still had the old one, so the log refuses it if that has ended meanwhile.
+pub(super) async fn supersede(handle: &Handle, operator: &Operator, id: &str, by: Successor) -> Result<OperationRow, String> {
+    let reading = handle.read(Consistency::Linearizable, deadline()).await.map_err(words)?;
+    let old = kept(&*reading.view, operation_id(id)?)?;
+    let cluster = cluster::query::by_id(&*reading.view, old.cluster).map_err(words)?.filter(|cluster| cluster.operation == Some(old.id));
+    drop(reading);
+    let (kind, state) = (old.kind().word(), old.state().word());
+    let Some(Cluster { id, revision: expected_revision, .. }) = cluster.filter(|_| old.open()) else {
+        return Err(format!("only an open operation on a bay itself is superseded, and this {kind} is {state}"));
+    };
+    let operation = OperationId::new(handle.seams().id());
+    let command = match by {
+        Successor::Delete if old.kind() != Kind::ClusterDelete => {
+            Command::ClusterDelete(ClusterDelete { id, expected_revision, operation, force: false })
+        }
+        Successor::Resize(node_count) if node_count > NODES_MAX => return Err(format!("a node group has at most {NODES_MAX} nodes")),
+        Successor::Resize(node_count) if old.kind().resizes() => {
+            let (group, max_batch_size) = (old.group, old.roll.map_or(0, |roll| roll.batch_max));
+            Command::ClusterResize(ClusterResize {
+                id,
+                expected_revision,
+                group,
+                node_count,
+                remove: Vec::new(),
+                max_batch_size,
+                operation,
+            })
+        }
+        Successor::Delete => return Err("this is a deletion already; if it does not end: jeroboam operation force-delete".to_owned()),
+        Successor::Resize(_) => return Err(format!("another size takes the place of a resize only, and this is a {kind}")),
+    };
+    begin(handle, operator, command).await
 }
 
 /// Deletes a cluster by force; its deletion.
-pub(super) async fn force_delete(handle: &Handle, name: &str) -> Result<OperationRow, String> {
+pub(super) async fn force_delete(handle: &Handle, operator: &Operator, name: &str) -> Result<OperationRow, String> {
     let id = found(handle, name).await?.id;
     let operation = OperationId::new(handle.seams().id());
-    let done = write(handle, Command::ClusterDelete(ClusterDelete { id, expected_revision: 0, operation, force: true })).await?;
-    let begun = uuid::Uuid::from_slice(&done.operation).map_or(operation, OperationId::new);
-    shown(handle, begun).await
+    begin(handle, operator, Command::ClusterDelete(ClusterDelete { id, expected_revision: 0, operation, force: true })).await
+}
+
+/// The operation that the log answers a command with: an earlier one where the same was asked before.
+async fn begin(handle: &Handle, operator: &Operator, command: Command) -> Result<OperationRow, String> {
+    let done = write(handle, operator, command).await?;
+    shown(handle, OperationId::new(uuid::Uuid::from_slice(&done.operation).map_err(words)?)).await
 }
 
 /// Sets a cluster's status by hand.
-pub(super) async fn reset_status(handle: &Handle, name: &str, word: &str, reason: String) -> Result<(), String> {
+pub(super) async fn reset_status(handle: &Handle, operator: &Operator, name: &str, word: &str, reason: String) -> Result<(), String> {
     let ends = cluster::reset::ENDS;
     let status = ends.into_iter().find(|status| status.word().eq_ignore_ascii_case(word));
     let status = status.ok_or_else(|| format!("the status must be one of {}", ends.map(Status::word).join(", ")))?;
     let id = found(handle, name).await?.id;
-    write(handle, Command::ClusterReset(ClusterReset { id, status: status.into(), reason })).await?;
+    write(handle, operator, Command::ClusterReset(ClusterReset { id, status: status.into(), reason })).await?;
     Ok(())
 }
 
-async fn found(handle: &Handle, name: &str) -> Result<Cluster, String> {
+pub(super) async fn found(handle: &Handle, name: &str) -> Result<Cluster, String> {
     let reading = handle.read(Consistency::Linearizable, deadline()).await.map_err(words)?;
     match cluster::query::find(&*reading.view, Ident::parse(name), Scope::All).map_err(words)? {
         Found::One(cluster) => Ok(cluster),
@@ -148,13 +187,6 @@ fn operation_id(text: &str) -> Result<OperationId, String> {
         Ident::Id(uuid) => Ok(OperationId::new(uuid)),
         Ident::Name(_) => Err(format!("{text:?} is no id of an operation; see: jeroboam operation list")),
     }
-}
-
-/// Puts a command into the log for whoever may use the socket.
-pub(super) async fn write(handle: &Handle, command: Command) -> Result<model::Done, String> {
-    let actor = Actor { user_id: format!("operator at member {}", handle.member().0), all_projects: true, ..Actor::default() };
-    let written = handle.write(Write { command, actor: Some(actor), key: None }, deadline()).await.map_err(words)?;
-    written.outcome.into_result().map_err(|refusal| refusal.message)
 }
 
 fn row(view: &dyn View, operation: &Operation, now_ms: u64) -> Result<OperationRow, String> {

@@ -1,18 +1,18 @@
 //! Who owns what, what would move, and where a bay is bound: the same that the REST API answers.
 
-use api::{map, ownership, plan};
+use api::{Operator, map, ownership, plan};
 use model::{
     Command, Ident, Scope, cluster,
     command::Pin,
     id::ClusterId,
     peer::plan::{PlanRequest, Question as Asked},
 };
-use raft::{Consistency, Handle, handle::Write};
+use raft::{Consistency, Handle};
 use tokio::time::Instant;
 
 use super::{
     Pinned, Question,
-    desk::{SHORT, words},
+    desk::{SHORT, words, write},
 };
 
 /// As this member sees it, also without a leader.
@@ -38,7 +38,7 @@ pub(super) async fn rebalance(handle: &Handle) -> Result<plan::Planned, String> 
     plan::rebalance(handle, Instant::now() + SHORT).await.map_err(words)
 }
 
-pub(super) async fn pin(handle: &Handle, bay: &str, member: Option<u64>) -> Result<Pinned, String> {
+pub(super) async fn pin(handle: &Handle, operator: &Operator, bay: &str, member: Option<u64>) -> Result<Pinned, String> {
     let deadline = Instant::now() + SHORT;
     let reading = handle.read(Consistency::Linearizable, deadline).await.map_err(words)?;
     let cluster = match Ident::parse(bay) {
@@ -49,9 +49,7 @@ pub(super) async fn pin(handle: &Handle, bay: &str, member: Option<u64>) -> Resu
         }
     };
     drop(reading);
-    let write = Write::system(Command::Pin(Pin { cluster, member: member.unwrap_or(0) }));
-    let written = handle.write(write, deadline).await.map_err(words)?;
-    written.outcome.into_result().map_err(|refusal| refusal.message)?;
+    write(handle, operator, Command::Pin(Pin { cluster, member: member.unwrap_or(0) })).await?;
     let remark = if member.is_some() { ownership::remark(handle, cluster, deadline).await } else { None };
     Ok(Pinned { bay: cluster.to_string(), remark })
 }

@@ -101,6 +101,13 @@ pub enum Request {
         /// Its id.
         id: String,
     },
+    /// Put another operation in the place of an open one: the new one as an [`OperationRow`].
+    Supersede {
+        /// Its id.
+        id: String,
+        /// What takes its place.
+        by: Successor,
+    },
     /// Delete a cluster and leave what cannot be removed: its deletion as an [`OperationRow`].
     ForceDelete {
         /// Its id or name.
@@ -127,6 +134,11 @@ pub enum Request {
         /// Also if members do not say that they have it.
         unasked: bool,
     },
+    /// Give bays new data keys: [`Renewed`].
+    SecretsReseal {
+        /// Only this one, by id or name.
+        bay: Option<String>,
+    },
     /// What happened to a bay: [`Story`].
     Events(StoryOf),
     /// Take a snapshot and purge: [`Snapped`].
@@ -145,6 +157,23 @@ pub enum Request {
     /// The fault points that have orders.
     #[cfg(feature = "faults")]
     Faults,
+}
+
+impl Request {
+    /// Whether it matters which member is asked: behind a load balancer nobody could say.
+    pub(super) fn concerns_one_member(&self) -> bool {
+        matches!(self, Self::Snapshot | Self::Digest | Self::SecretsRotate { .. } | Self::SecretsReseal { .. })
+    }
+}
+
+/// What may take the place of an operation on a cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Successor {
+    /// Another size of the node group that it resizes.
+    Resize(u32),
+    /// The deletion of its cluster.
+    Delete,
 }
 
 /// The circumstances of a plan.
@@ -487,6 +516,15 @@ pub struct Rotated {
     pub to: String,
     /// How many had to be wrapped anew.
     pub data_keys: u64,
+}
+
+/// Bays were given new data keys.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Renewed {
+    /// How many.
+    pub bays: u64,
+    /// Those that keep theirs, each with the reason.
+    pub kept: Vec<String>,
 }
 
 /// What happened to a bay.

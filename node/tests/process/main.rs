@@ -18,12 +18,13 @@ use nix::{
     unistd::Pid,
 };
 
+mod cloud;
 mod secrets;
 
 fn jeroboam(arguments: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_jeroboam"));
     command.args(arguments).stdin(Stdio::null()).env("NO_COLOR", "1");
-    for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("JEROBOAM")) {
+    for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("JEROBOAM") || name.starts_with("OS_")) {
         command.env_remove(name);
     }
     command
@@ -294,11 +295,30 @@ fn an_operator_sees_what_fails_and_finds_a_way_on() {
     assert!(wrong.contains("must be one of CREATE_COMPLETE"), "{wrong}");
     let unknown = complaint(&member.ask(&["operation", "show", "web"]));
     assert!(unknown.contains("is no id of an operation"), "{unknown}");
+    supersede(&member, &id);
     let forced = said(&member.ask(&["operation", "force-delete", "web"]));
     assert!(forced.contains("is gone within"), "{forced}");
     let deleting = said(&member.ask(&["operation", "list", "--json"]));
     assert!(deleting.contains("cluster.delete"), "{deleting}");
     assert_eq!(member.stop(), Some(0));
+}
+
+/// The bay `web`, which is at rest since this operation, is resized, then to another size instead, then deleted instead.
+fn supersede(member: &Member, ended: &str) {
+    let instead = |id: &str, by: &str| member.ask(&["operation", "supersede", id, by]);
+    let successor = |id: &str, by: &str| said(&instead(id, by)).split_whitespace().last().unwrap().to_owned();
+    assert!(complaint(&instead(ended, "--delete")).ends_with("this cluster.create is CANCELLED"));
+    let patched = send(&member.listen, "PATCH", "/v1/clusters/web", r#"[{"op":"replace","path":"/node_count","value":2}]"#);
+    assert!(patched.0.contains("202"), "{patched:?}");
+    let listed = said(&member.ask(&["operation", "list"]));
+    let first = listed.lines().nth(1).unwrap().split_whitespace().next().unwrap();
+    assert!(complaint(&instead(first, "--node-count=4000000000")).contains("at most"));
+    let second = successor(first, "--node-count=5");
+    assert!(send(&member.listen, "GET", "/v1/clusters/web", "").1.contains(r#""node_count":5"#));
+    assert!(complaint(&instead(first, "--delete")).ends_with("is SUPERSEDED"));
+    let deletion = successor(&second, "--delete");
+    assert!(complaint(&instead(&deletion, "--node-count=1")).contains("the place of a resize only"));
+    assert!(complaint(&instead(&deletion, "--delete")).contains("force-delete"));
 }
 
 #[test]

@@ -36,7 +36,7 @@ fn holding(folder: &Path, needles: &[&[u8]]) -> Vec<String> {
 }
 
 /// Random letters.
-fn canary() -> String {
+pub(crate) fn canary() -> String {
     let mut bytes = [0; 24];
     std::fs::File::open("/dev/urandom").unwrap().read_exact(&mut bytes).unwrap();
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
@@ -89,6 +89,7 @@ fn a_planted_secret_is_found_in_no_file_snapshot_or_log() {
     let pair = format!(r#"{{"name":"p","bay_uuid":"web","certificate":"{public}","private_key":"{private}"}}"#);
     let made = post(&second.listen, "/v1/x509keypairs", &pair);
     assert!(made.0.contains("201") && made.1.contains(&private), "{made:?}");
+    assert_eq!(said(&first.ask(&["secrets", "reseal", "web"])), "bays with a new data key: 1\n");
     let request = serde_json::json!({"cluster_uuid": "web", "csr": include_str!("../../../api/tests/it/request.pem")}).to_string();
     let signed = post(&second.listen, "/v1/certificates", &request);
     assert!(signed.0.contains("201") && signed.1.contains("BEGIN CERTIFICATE"), "{signed:?}");
@@ -168,7 +169,7 @@ fn keys_are(member: &Member, expected: impl Fn(&[serde_json::Value]) -> bool) {
     }
 }
 
-/// While one key takes the other's place, secrets are read and made through both members, and nobody notices.
+/// While one key takes the other's place and all bays get new data keys, secrets are read and made through both members, and nobody notices.
 #[test]
 fn another_key_for_secrets_takes_over_under_load() {
     let folder = tempfile::tempdir().unwrap();
@@ -210,7 +211,7 @@ fn another_key_for_secrets_takes_over_under_load() {
 
     let over = AtomicBool::new(false);
     let addresses = [first.listen.clone(), second.listen.clone()];
-    let rotated = std::thread::scope(|scope| {
+    let [rotated, resealed] = std::thread::scope(|scope| {
         let use_it = |address: &str| {
             let mut rounds = 0;
             while !over.load(Ordering::Relaxed) || rounds < 3 {
@@ -222,11 +223,12 @@ fn another_key_for_secrets_takes_over_under_load() {
             }
         };
         let users: Vec<_> = addresses.iter().map(|address| scope.spawn(move || use_it(address))).collect();
-        let rotated = first.ask(&["secrets", "rotate"]);
+        let both = ["rotate", "reseal"].map(|verb| first.ask(&["secrets", verb]));
         over.store(true, Ordering::Relaxed);
         users.into_iter().for_each(|user| user.join().unwrap());
-        rotated
+        both
     });
+    assert!(said(&resealed).split_whitespace().last().unwrap().parse::<u64>().unwrap() > 120);
     assert!(said(&rotated).contains("data keys are wrapped anew"), "{}", said(&rotated));
     keys_are(first, |keys| keys.iter().all(|key| (key["data_keys"] == 0) != (key["wraps"] == true)));
     assert!(said(&first.ask(&["secrets", "rotate"])).starts_with("0 data keys"));

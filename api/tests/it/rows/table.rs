@@ -672,6 +672,7 @@ pub(super) const ROWS: &[Row] = &[
             "actions::an_upgrade_is_paused_and_goes_on",
         ],
     ),
+    held("J-ADMIN-05", &[("POST", "/v1/jeroboam/control")], &["admin::commands_are_carried_out_for_administrators_in_their_name"]),
     held(
         "J-EVENT-02",
         &[("GET", "/v1/jeroboam/events"), ("GET", "/v1/jeroboam/audit")],

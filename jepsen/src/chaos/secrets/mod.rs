@@ -1,7 +1,7 @@
 //! Secrets are planted while bays live and die; in the end they are looked for in every file that the members have written.
 //!
 //! Each bay is a stack of the scripted cloud, which is told the key of the bay's authority: so that one is known here, too. Each gets a key pair with a
-//! private key that is made up here. While all are there the members' own key for secrets is replaced by another one, and secrets are read through every
+//! private key that is made up here. While all are there the members' own key for secrets is replaced, then their data keys, and secrets are read through every
 //! member all the time: no read may fail. Owners are killed, a member is backed up as operators are told to do it, snapshots are taken, and the members log
 //! more than they ever should.
 //!
@@ -220,7 +220,7 @@ impl Lives<'_> {
         }
     }
 
-    /// The members get another key of their own while secrets are read through each of them.
+    /// The members get another key of their own, and the bays other data keys, while secrets are read through each of them.
     async fn replace_key(&mut self, pairs: &Arc<Vec<Pair>>) -> Result<Reads, Error> {
         let (mut load, reads) = (Load::default(), Arc::new(Mutex::new(Reads::default())));
         for member in self.stage.hopper.roster().all() {
@@ -228,8 +228,14 @@ impl Lives<'_> {
         }
         sleep(CALM).await;
         let keys = self.stage.cluster.replace_key().await;
+        let member = Target::Follower.find(&self.stage.cluster, &mut self.stage.chance).await?;
+        let resealed = self.stage.cluster.tell(&member, &["secrets", "reseal"]).await;
         sleep(CALM).await;
         load.stop().await;
+        let resealed = resealed?;
+        if !resealed.trim().ends_with(&format!(": {}", self.bays.len())) {
+            return Err(Error::Setup(format!("not all bays have got another data key: {resealed}")));
+        }
         for key in keys? {
             self.secret.add("the members' own key", key.trim().rsplit(':').next().unwrap_or_default());
         }

@@ -1,0 +1,90 @@
+//! Another data key takes the place of a cluster's: for all its secrets at once, or not at all.
+
+use model::{
+    Command,
+    command::*,
+    keypair::KeyPairWish,
+    operation::State,
+    safe::{Contents, Lender, Sealed, Secrets},
+};
+
+use crate::world::{World, cluster_wish, id, only_key, secrets};
+
+const OLD: &[u8] = b"under the old key";
+
+fn old() -> Sealed {
+    Sealed { bytes: OLD.to_vec() }
+}
+
+fn pair(number: u128, data_key: u8) -> Command {
+    let wish = KeyPairWish { private_key: Some(old()), ..KeyPairWish::default() };
+    Command::KeyPairCreate(KeyPairCreate { id: id(number), cluster: id(10), wish, secrets: Some(only_key("k", data_key)) })
+}
+
+/// A cluster 10 that is being made, with three authorities, a lender and a key pair; and its owner's epoch.
+fn begun() -> (World, u64) {
+    let mut world = World::new();
+    let (member, template) = (world.join(1), world.template(1, "kubernetes"));
+    let mut secrets = Secrets { lender: Some(Lender { token: old(), password: old() }), ..secrets("k", 1, 1) };
+    secrets.authorities.iter_mut().for_each(|authority| authority.key = old());
+    world.done(Command::ClusterCreate(ClusterCreate { secrets: Some(secrets), ..cluster_wish(10, template) }));
+    world.done(pair(1, 1));
+    let epoch = world.assign(id(10), member, 1, 0);
+    (world, epoch)
+}
+
+fn contents(world: &World) -> Contents {
+    Contents::of(&world.tables, id(10)).unwrap().unwrap()
+}
+
+/// What there is now, under data key 2: there each secret reads as the name of its field.
+fn reseal(world: &World) -> Command {
+    let mut contents = contents(world);
+    let secrets = contents.secrets().map(|(field, _)| Resealed { sealed: Sealed { bytes: field.clone().into() }, field }).collect();
+    let (expected_revision, data_key) = (contents.safe.revision, only_key("k", 2).data_key);
+    Command::SecretsReseal(SecretsReseal { cluster: id(10), expected_revision, data_key, secrets })
+}
+
+fn rewrap(to: &str, generation: u64) -> Command {
+    let data_keys = vec![Rewrapped { cluster: id(10), data_key: only_key(to, 7).data_key, generation }];
+    Command::SecretsRotate(SecretsRotate { from: "k".to_owned(), to: to.to_owned(), data_keys })
+}
+
+#[test]
+fn no_row_keeps_anything_that_is_sealed_under_the_old_key() {
+    let (mut world, _) = begun();
+    let left = |world: &World| world.tables.rows().values().flat_map(|row| row.windows(OLD.len())).filter(|part| *part == OLD).count();
+    assert_eq!(left(&world), 6);
+    world.done(reseal(&world));
+    assert_eq!(left(&world), 0);
+    assert!(contents(&world).secrets().all(|(field, sealed)| field.as_bytes() == sealed.bytes));
+    assert_eq!(world.refused(pair(2, 1)).code, "data-key-different");
+    world.done(pair(2, 2));
+}
+
+#[test]
+fn what_was_made_of_other_secrets_than_the_present_ones_is_refused() {
+    let (mut world, epoch) = begun();
+    let mut overtaken = |meanwhile: &dyn Fn(&mut World)| {
+        let late = reseal(&world);
+        meanwhile(&mut world);
+        assert_eq!(world.refused(late).code, "secrets-changed");
+    };
+    overtaken(&|world| drop(world.done(pair(2, 1))));
+    overtaken(&|world| drop(world.end(id(1_000_010), epoch, State::Succeeded).unwrap()));
+    overtaken(&|world| {
+        let secrets = Some(secrets("k", 1, 2));
+        world.done(Command::ClusterRotate(ClusterRotate { id: id(10), expected_revision: 0, operation: id(50), secrets }));
+        world.end(id(50), epoch, State::Succeeded).unwrap();
+    });
+    overtaken(&|world| drop(world.done(rewrap("l", 0))));
+}
+
+#[test]
+fn the_old_key_does_not_come_back_wrapped_anew() {
+    let (mut world, _) = begun();
+    world.done(reseal(&world));
+    assert_eq!(world.done(rewrap("k", 0)).number, 0);
+    assert_eq!(contents(&world).safe.data_key, only_key("k", 2).data_key);
+    assert_eq!(world.done(rewrap("k", 1)).number, 1);
+}
