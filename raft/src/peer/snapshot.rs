@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
-use openraft::async_runtime::watch::WatchReceiver;
+use openraft::{async_runtime::watch::WatchReceiver, raft::AppendEntriesRequest};
 use storage::{Incoming, Listing, Snapshots};
 use tokio::time::{Instant, sleep_until};
 use tonic::{Status, Streaming};
@@ -13,7 +13,7 @@ use super::wire::{self, SnapshotAnswer, SnapshotHead, SnapshotPart, SnapshotPiec
 use crate::{
     inner::Inner,
     state_machine::{SnapshotData, read_meta},
-    types::{Snapshot, Vote},
+    types::{LogId, Snapshot, Vote, index_of},
 };
 
 /// Bytes in one piece.
@@ -97,9 +97,12 @@ pub(crate) async fn receive(inner: &Arc<Inner>, mut messages: Streaming<Bytes>) 
     if let Some(higher) = higher_vote(inner, vote) {
         return Ok(wire::encode(&SnapshotAnswer { vote: higher.into() }));
     }
-    let refused = |error: storage::Error| Status::failed_precondition(error.to_string());
     let listing = Listing::decode(&head.listing).map_err(refused)?;
     let meta = read_meta(&listing).map_err(|error| Status::invalid_argument(error.to_string()))?;
+    if has_already(inner, vote, meta.last_log_id).await {
+        tracing::info!(index = listing.applied.index, "a snapshot is offered that this member does not need");
+        return Ok(wire::encode(&SnapshotAnswer { vote: vote.into() }));
+    }
     tracing::info!(index = listing.applied.index, bytes = listing.bytes(), "a snapshot is coming");
     let mut incoming = inner.snapshots.receive(listing).map_err(refused)?;
     while let Some(part) = next(&mut messages).await? {
@@ -113,6 +116,14 @@ pub(crate) async fn receive(inner: &Arc<Inner>, mut messages: Streaming<Bytes>) 
     tracing::info!("the snapshot is installed");
     model::fault_point!("raft::snapshot::answered", Err(Status::unavailable("the answer was lost")));
     Ok(wire::encode(&SnapshotAnswer { vote: answer.vote.into() }))
+}
+
+/// Whether all that the snapshot holds is here, as after a time in which appends came and their answers were lost. The leader sends nothing else
+/// until its snapshot is acknowledged (Raft dissertation, section 5.1). An append without entries checks its vote, and waits until the log is flushed.
+async fn has_already(inner: &Inner, vote: Vote, last: Option<LogId>) -> bool {
+    let probe = AppendEntriesRequest { vote, prev_log_id: last, entries: Vec::new(), leader_commit: None };
+    index_of(last.as_ref()) <= inner.shared.progress.applied()
+        && inner.raft.append_entries(probe).await.is_ok_and(|answer| answer.is_success())
 }
 
 /// A deposed leader's snapshot is refused before it is taken in.
@@ -130,5 +141,11 @@ async fn write(incoming: &mut Incoming, piece: SnapshotPiece) -> Result<(), Stat
         return Err(Status::data_loss("a piece of the snapshot was damaged on its way"));
     }
     let bytes = Bytes::copy_from_slice(&piece.bytes);
-    incoming.write(&piece.file, piece.offset, bytes).await.map_err(|error| Status::failed_precondition(error.to_string()))
+    incoming.write(&piece.file, piece.offset, bytes).await.map_err(refused)
+}
+
+/// The leader only tries again, so it is said here.
+fn refused(error: storage::Error) -> Status {
+    tracing::warn!(%error, "a snapshot is refused");
+    Status::failed_precondition(error.to_string())
 }

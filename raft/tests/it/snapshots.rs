@@ -54,6 +54,37 @@ async fn a_follower_that_was_away_too_long_catches_up_by_snapshot() {
     cluster.assert_equal().await;
 }
 
+/// Found by `simulate whole --seed 4`: such a follower refused the snapshot as too old, and was sent nothing else any more.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_whose_answers_were_lost_goes_on_though_it_is_ahead_of_the_snapshot() {
+    let cluster = Cluster::of(3, Settings { keep_entries: 1, ..settings() }).await;
+    // On a busy machine the leader may give the silent connection up before the follower is ahead.
+    for _ in 0..10 {
+        let (leading, unheard) = (cluster.leader().await, cluster.a_follower().await);
+        let (leader, follower) = (cluster.handle(leading), cluster.handle(unheard));
+        let write = async || done(leader.write(create(&fresh_name(), 1), soon()).await.unwrap());
+        cluster.assert_equal().await;
+        cluster.valves[&unheard].mute();
+        let heard = leader.status().last_log;
+        for _ in 0..4 {
+            write().await;
+        }
+        leader.compact().await.unwrap();
+        write().await;
+        purged(&cluster, leading, heard).await;
+        let ahead = follower.status().applied > leader.status().snapshot;
+        // The answers that were held up are lost with their connection.
+        sleep(Duration::from_secs(2)).await;
+        cluster.valves[&unheard].open();
+        write().await;
+        cluster.assert_equal().await;
+        if ahead {
+            return;
+        }
+    }
+    panic!("the follower was never ahead of the snapshot");
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_member_gets_a_snapshot_when_the_log_no_longer_begins_at_the_beginning() {
     let mut cluster = Cluster::of_one(small_log(), None).await;
