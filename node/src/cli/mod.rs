@@ -66,7 +66,7 @@ struct Common {
     #[arg(long, short, global = true, value_name = "DIR")]
     data_dir: Option<String>,
     /// Ask the members of this cloud of clouds.yaml, as its administrator. OS_CLOUD or the OS_* variables of an openrc file do the same,
-    /// unless --data-dir, --config or --set names a member on this machine
+    /// unless --data-dir, JEROBOAM__MEMBER__DATA_DIR, --config or --set names a member on this machine
     #[arg(long, global = true, value_name = "NAME", conflicts_with = "data_dir")]
     os_cloud: Option<String>,
 }
@@ -194,7 +194,8 @@ impl Common {
 
     /// The cloud whose members are meant; `None`: the member on this machine is.
     fn cloud(&self) -> Result<Option<Profile>, Error> {
-        let here = self.data_dir.is_some() || self.config.is_some() || !self.set.is_empty();
+        let folder = self.data_dir.is_some() || environment().any(|(name, _)| name == "JEROBOAM__MEMBER__DATA_DIR");
+        let here = folder || self.config.is_some() || !self.set.is_empty();
         if here && self.os_cloud.is_none() {
             return Ok(None);
         }

@@ -106,6 +106,7 @@ async fn an_administrator_of_the_cloud_commands_from_elsewhere_and_nobody_else()
     assert!(complaint(&keystone.typed(word, &["status"])).contains("403: the policy does not allow jeroboam:admin"));
     assert!(complaint(&keystone.typed("nobody", &["status"])).contains("Keystone refuses the credentials"));
     said(&keystone.typed("nobody", &["status", "--data-dir", member.folder.to_str().unwrap()]));
+    said(&jeroboam(&["status"]).envs(keystone.openrc("nobody")).env("JEROBOAM__MEMBER__DATA_DIR", &member.folder).output().unwrap());
 }
 
 #[test]
