@@ -12,7 +12,7 @@ use crate::{
     tables::{Fault, KeyRange, Tables, View, Visit, table},
 };
 
-/// Rows for which a page has room from the beginning.
+/// Whole records for which a page has room from the beginning: they are dear to move.
 const USUAL_PAGE: usize = 128;
 
 /// Something that is kept in a table under a key of its own.
@@ -308,25 +308,24 @@ pub fn list_by<R: Record>(view: &(impl View + ?Sized), index: Index, sort: &[u8]
 /// One page of an index whose sort keys are `sort` and a place, in the page's order: of each row the place and what stands there. It looks
 /// at no row but those of the page.
 pub fn rows<P: Place>(view: &(impl View + ?Sized), index: Index, sort: &[u8], page: &Page<P>) -> Result<Vec<Vec<u8>>, Fault> {
-    walk(view, index, sort, page, |row, _| Ok(Some(row.to_vec())))
+    walk(view, index_prefix(index, sort), page, Vec::new(), |row, _| Ok(Some(row.to_vec())))
 }
 
-/// What `take` makes of each row of a page: of its key behind `sort`, and its value.
+/// Fills the empty `rows` with what `take` makes of each row of a page: of its key behind `prefix`, and its value.
 fn walk<T, P: Place>(
     view: &(impl View + ?Sized),
-    index: Index,
-    sort: &[u8],
+    prefix: Vec<u8>,
     page: &Page<P>,
+    mut rows: Vec<T>,
     take: impl Fn(&[u8], &[u8]) -> Result<Option<T>, Fault>,
 ) -> Result<Vec<T>, Fault> {
-    let prefix = index_prefix(index, sort);
     let mut range = KeyRange::prefix(&prefix);
     range.reverse = page.descending;
     if let Some(after) = &page.after {
         let passed = KeyRange::prefix(&[prefix.as_slice(), &after.bytes()].concat());
         if page.descending { range.end = passed.start } else { range.start = passed.end }
     }
-    let (mut rows, mut fault) = (Vec::with_capacity(page.limit.min(USUAL_PAGE)), None);
+    let mut fault = None;
     if page.limit == 0 {
         return Ok(rows);
     }
@@ -346,7 +345,7 @@ pub fn page<R: Record, P: Place>(view: &(impl View + ?Sized), index: Index, sort
     if !R::CLUSTERED.contains(&index) {
         return collect(view, rows(view, index, sort, page)?.iter().filter_map(|row| P::behind(row)));
     }
-    walk(view, index, sort, page, |row, value| match value {
+    walk(view, index_prefix(index, sort), page, Vec::with_capacity(page.limit.min(USUAL_PAGE)), |row, value| match value {
         // Written before cluster version 4.
         [] => get(view, P::behind(row).unwrap_or_default()),
         whole => decode(row, whole).map(Some),
