@@ -43,7 +43,7 @@ cert_generator = local_cert_generator
 cert_manager = noop_cert_manager
 ca_certificate = $etc/octavia/certificates/ca.pem
 ca_private_key = $etc/octavia/certificates/ca.key
-server_certs_key_passphrase = only-for-tests-of-thirty-two-by!
+server_certs_key_passphrase = only-for-tests-of-thirty-two-by_
 [oslo_messaging]
 topic = octavia_tests
 rpc_thread_pool_size = 2

@@ -149,6 +149,7 @@ impl Cloud {
         }
         let stacks = Session::open(&ground.keystone, &ground.password, (&word, &word)).await?;
         have_keypair(&stacks).await?;
+        have_keypair(&Session::open(&ground.keystone, &ground.password, ("demo", "demo")).await?).await?;
         // Two runs on one machine are in different places.
         let range = format!("127.77.{}", std::process::id() % 250 + 1);
         let network = json!({"network": {"name": word, "router:external": true}});
