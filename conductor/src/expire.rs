@@ -40,7 +40,7 @@ pub(crate) async fn run(shared: Arc<Shared>, stop: CancellationToken) {
             () = stop.cancelled() => return,
             () = sleep(EVERY) => {}
         }
-        if shared.handle.leadership().borrow().leader != Some(shared.member()) {
+        if !shared.leads() {
             shared.metrics.set_open(0, BTreeMap::new());
             shared.metrics.set_bays(Bays::new());
             continue;

@@ -45,7 +45,10 @@ mod shared;
 
 mod strays;
 
+mod validity;
+
 pub use error::Error;
 pub use metrics::{BOUNDS_MS, Bays, Counts, Metrics, SinkCounts, Times};
 pub use run::Conductor;
 pub use settings::Settings;
+pub use validity::Validity;

@@ -15,6 +15,8 @@ use model::{
     ownership::Reason,
 };
 
+use crate::Validity;
+
 /// Counters of one conductor.
 #[derive(Debug, Default)]
 pub struct Metrics {
@@ -32,6 +34,7 @@ pub struct Metrics {
     steps: Mutex<BTreeMap<StepOutcome, u64>>,
     retries: Mutex<BTreeMap<&'static str, u64>>,
     bays: Mutex<Bays>,
+    validity: Mutex<Validity>,
     open: AtomicU64,
     stuck: Mutex<BTreeMap<Stuck, u64>>,
     ended: Mutex<BTreeMap<(Kind, State), Times>>,
@@ -119,6 +122,8 @@ pub struct Counts {
     pub retries: BTreeMap<&'static str, u64>,
     /// Clusters by status and engine, as the leader last saw them; empty on others.
     pub bays: Bays,
+    /// Of the authorities of all clusters, as the leader last saw them; empty on others.
+    pub validity: Validity,
     /// Open operations of all clusters, as the leader last saw them; 0 on others.
     pub open: u64,
     /// Those of them that do not get on.
@@ -156,6 +161,7 @@ impl Metrics {
             steps: self.steps.lock().unwrap_or_else(PoisonError::into_inner).clone(),
             retries: self.retries.lock().unwrap_or_else(PoisonError::into_inner).clone(),
             bays: self.bays.lock().unwrap_or_else(PoisonError::into_inner).clone(),
+            validity: self.validity.lock().unwrap_or_else(PoisonError::into_inner).clone(),
             open: get(&self.open),
             stuck: self.stuck.lock().unwrap_or_else(PoisonError::into_inner).clone(),
             ended: self.ended.lock().unwrap_or_else(PoisonError::into_inner).clone(),
@@ -200,6 +206,9 @@ impl Metrics {
     }
     pub(crate) fn set_bays(&self, bays: Bays) {
         *self.bays.lock().unwrap_or_else(PoisonError::into_inner) = bays;
+    }
+    pub(crate) fn set_validity(&self, validity: Validity) {
+        *self.validity.lock().unwrap_or_else(PoisonError::into_inner) = validity;
     }
     pub(crate) fn set_open(&self, open: usize, stuck: BTreeMap<Stuck, u64>) {
         self.open.store(u64::try_from(open).unwrap_or(u64::MAX), Ordering::Relaxed);

@@ -23,6 +23,7 @@ use crate::{
     },
     settings::Settings,
     shared::Shared,
+    validity,
 };
 
 /// Conducts the clusters that this member owns and, while it leads, says who owns what.
@@ -75,6 +76,7 @@ impl Conductor {
         parts.spawn(ok(reporter.run(last.clone())));
         parts.spawn(ok(balancer::run(Arc::clone(&self.shared), Arc::clone(&self.grants), last.clone())));
         parts.spawn(ok(renew::run(Arc::clone(&self.shared), Arc::clone(&kick), leaving.clone(), last.clone())));
+        parts.spawn(ok(validity::run(Arc::clone(&self.shared), last.clone())));
         parts.spawn(ok(expire::run(Arc::clone(&self.shared), last.clone())));
         parts.spawn(ok(unseen::run(Arc::clone(&self.shared), Arc::clone(&self.grants), last.clone())));
         parts.spawn(ok(outbox::keep::run(Arc::clone(&self.shared), last.clone())));

@@ -71,6 +71,11 @@ impl Shared {
         self.handle.member()
     }
 
+    /// Whether this member leads, as far as it knows.
+    pub(crate) fn leads(&self) -> bool {
+        self.handle.leadership().borrow().leader == Some(self.member())
+    }
+
     /// A time between `span` and a fifth more, so that members do not march in step.
     pub(crate) fn jittered(&self, span: Duration) -> Duration {
         let fifth = u64::try_from(span.as_millis() / 5).unwrap_or(u64::MAX).max(1);

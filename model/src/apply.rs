@@ -212,6 +212,7 @@ fn run(context: &mut Context<'_>, command: Command) -> Answer {
         Command::QuotaDelete(command) => quota::apply::delete(context, &command),
         Command::KeyPairCreate(command) => keypair::apply::create(context, &command),
         Command::KeyPairDelete(command) => keypair::apply::delete(context, &command),
+        Command::AuthorityWarn(command) => safe::warning::warn(context, &command),
         Command::SecretsReseal(command) => safe::contents::reseal(context, command),
         Command::SecretsRotate(command) => safe::apply::rotate(context, &command),
     }

@@ -8,7 +8,10 @@ use conductor::{BOUNDS_MS, Counts, SinkCounts};
 pub(crate) fn conductor(member: u64, counts: &Counts) -> String {
     let mut text = String::new();
     // Writing into a String does not fail.
-    ownership(&mut text, member, counts).and_then(|()| steps(&mut text, counts)).unwrap_or_default();
+    ownership(&mut text, member, counts)
+        .and_then(|()| steps(&mut text, counts))
+        .and_then(|()| validity(&mut text, counts))
+        .unwrap_or_default();
     text
 }
 
@@ -46,6 +49,12 @@ fn ownership(text: &mut String, member: u64, counts: &Counts) -> std::fmt::Resul
         writeln!(text, "{name}_total {value}")?;
     }
     Ok(())
+}
+
+fn validity(text: &mut String, counts: &Counts) -> std::fmt::Result {
+    let name = "certificate_expiry_seconds";
+    family(text, name, "Until the first certificate authority of a cluster expires, as the leader sees it", "gauge")?;
+    counts.validity.iter().try_for_each(|(purpose, left)| writeln!(text, "{name}{{kind=\"{}\"}} {left}", purpose.word()))
 }
 
 /// What was done outside.

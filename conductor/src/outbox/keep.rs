@@ -20,7 +20,7 @@ const EVERY: Duration = Duration::from_secs(5);
 pub(crate) async fn run(shared: Arc<Shared>, stop: CancellationToken) {
     let Some(bounds) = shared.settings.events else { return stop.cancelled().await };
     loop {
-        if shared.handle.leadership().borrow().leader == Some(shared.member())
+        if shared.leads()
             && let Err(error) = look(&shared, bounds).await
         {
             tracing::debug!(%error, "how many events are kept could not be looked at");

@@ -1,6 +1,6 @@
 //! Bays whose engines ask for a certificate of the bay's own authority.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use certificates::Authority;
@@ -90,7 +90,11 @@ impl Bay {
 
     /// An authority for all purposes as it is proposed, and its certificate.
     fn authority(&self) -> (Secrets, String) {
-        let made = Authority::new("bay", Noon.now_ms()).unwrap();
+        self.authority_for(3650)
+    }
+
+    fn authority_for(&self, days: u64) -> (Secrets, String) {
+        let made = Authority::lasting("bay", Noon.now_ms(), Duration::from_secs(days * 86_400)).unwrap();
         let sealed = |purpose: Purpose| safe::Authority {
             purpose: purpose.into(),
             certificate: made.certificate_pem().to_owned(),
@@ -156,6 +160,31 @@ async fn a_rotation_is_followed_phase_by_phase() {
     bay.shown(&rig, "the new one before its end is recorded", |access| is_of(access, &new, &[&old, &new])).await;
     assert_eq!(rig.ended(operation).await.state(), State::Succeeded);
     bay.shown(&rig, "the new one alone", |access| is_of(access, &new, &[&new])).await;
+}
+
+/// What the bay was warned of, and the days that the metric shows, after the leader has looked twice.
+async fn warnings(rig: &Rig, bay: &Bay) -> (Vec<String>, i64) {
+    tokio::time::sleep(Duration::from_secs(130)).await;
+    let events = rig.read(|view| model::event::query::of_cluster(view, bay.id, 0, 1000).unwrap()).await;
+    let told = events.into_iter().filter(|event| event.action == "expiring").filter_map(|event| event.reason);
+    (told.collect(), rig.metrics.counts().validity[&Purpose::Cluster] / 86_400)
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_end_of_each_authority_is_told_once_also_across_a_crash() {
+    let bay = Bay::new();
+    let rig = Rig::with(bay.settings()).await;
+    rig.ended(bay.begin(&rig, bay.authority_for(20).0).await).await;
+    let (told, days) = warnings(&rig, &bay).await;
+    assert!(told.len() == 1 && told[0].contains("expires within 30 days") && days == 20, "{told:?}, {days}");
+    let rig = rig.crash().await;
+    assert_eq!(warnings(&rig, &bay).await, (told, days));
+    for (days, count) in [(91, 1), (60, 2)] {
+        let (operation, secrets) = (OperationId::new(rig.uuid()), Some(bay.authority_for(days).0));
+        rig.done(Command::ClusterRotate(ClusterRotate { id: bay.id, expected_revision: 0, operation, secrets })).await;
+        let (told, left) = warnings(&rig, &bay).await;
+        assert_eq!((told.len(), left), (count, days.cast_signed()), "{told:?}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

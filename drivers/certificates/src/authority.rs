@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use rcgen::{BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyUsagePurpose, PublicKeyData};
-use x509_parser::prelude::{FromDer, X509Certificate};
+use x509_parser::pem::{Pem, parse_x509_pem};
 
 use crate::{Error, PrivateKey, key::Signer, moment::Span};
 
@@ -48,8 +48,13 @@ impl Authority {
     pub fn from_pem(certificate: &str, key: &str) -> Result<Self, Error> {
         let key = Signer::from_pem(key)?;
         let (span, name) = check(certificate, &key)?;
-        let issuer = Issuer::from_ca_cert_pem(certificate, key).map_err(|error| Error::Certificate(error.to_string()))?;
+        let issuer = Issuer::from_ca_cert_pem(certificate, key).map_err(unreadable)?;
         Ok(Self { issuer, span, name, certificate_pem: certificate.to_owned() })
+    }
+
+    /// When the authority of this certificate (PEM) ends, in seconds since 1970: its `notAfter` (RFC 5280, 4.1.2.5).
+    pub fn end_of(certificate: &str) -> Result<i64, Error> {
+        Ok(pem_of(certificate)?.parse_x509().map_err(unreadable)?.validity().not_after.timestamp())
     }
 
     /// Its name: the common name of its certificate.
@@ -68,16 +73,21 @@ impl Authority {
     }
 }
 
+fn unreadable(why: impl std::fmt::Display) -> Error {
+    Error::Certificate(why.to_string())
+}
+
+fn pem_of(certificate: &str) -> Result<Pem, Error> {
+    let (_, pem) = parse_x509_pem(certificate.as_bytes()).map_err(unreadable)?;
+    if pem.label == "CERTIFICATE" { Ok(pem) } else { Err(unreadable(format!("it is a {}", pem.label))) }
+}
+
 /// When the certificate is valid and whose it is, if it may sign and the key is its own.
 fn check(certificate: &str, key: &Signer) -> Result<(Span, String), Error> {
-    let unreadable = |why: &dyn std::fmt::Display| Error::Certificate(why.to_string());
-    let (_, pem) = x509_parser::pem::parse_x509_pem(certificate.as_bytes()).map_err(|error| unreadable(&error))?;
-    if pem.label != "CERTIFICATE" {
-        return Err(unreadable(&format!("it is a {}", pem.label)));
-    }
-    let (_, parsed) = X509Certificate::from_der(&pem.contents).map_err(|error| unreadable(&error))?;
+    let pem = pem_of(certificate)?;
+    let parsed = pem.parse_x509().map_err(unreadable)?;
     let name = parsed.subject().iter_common_name().next().and_then(|name| name.as_str().ok()).unwrap_or("nobody").to_owned();
-    let may_sign = parsed.key_usage().map_err(|error| unreadable(&error))?.is_none_or(|usage| usage.value.key_cert_sign());
+    let may_sign = parsed.key_usage().map_err(unreadable)?.is_none_or(|usage| usage.value.key_cert_sign());
     if !parsed.is_ca() || !may_sign {
         return Err(Error::NotAnAuthority { name });
     }

@@ -41,7 +41,7 @@ pub use nodegroup::{NodeGroupCreate, NodeGroupDelete, NodeGroupUpdate};
 pub use operation::{Expire, OperationCancel, OperationEnd, OperationPause, OperationRetry};
 pub use ownership::{Assign, Assignment, Balance, Pin, Release};
 pub use quota::{QuotaDelete, QuotaSet};
-pub use safe::{Resealed, Rewrapped, SecretsReseal, SecretsRotate};
+pub use safe::{AuthorityWarn, Resealed, Rewrapped, SecretsReseal, SecretsRotate};
 pub use sighting::{ContainerSighting, HealthLapse, Lapsed, Observe, Sighting, WorkloadSighting};
 pub use sink::{SinkAdvance, SinkClose, SinkOpen};
 pub use step::{Lent, StepBegin, StepEnd};
@@ -69,7 +69,7 @@ pub struct Proposal {
     /// The command.
     #[prost(
         oneof = "Command",
-        tags = "16, 17, 18, 19, 20, 24, 25, 26, 32, 33, 34, 40, 41, 42, 48, 49, 50, 51, 52, 53, 56, 57, 58, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 72, 73, 74, 75, 80, 81, 82, 83, 84, 85, 86, 87, 88, 89, 90, 100, 101, 102, 103, 170, 171"
+        tags = "16, 17, 18, 19, 20, 24, 25, 26, 32, 33, 34, 40, 41, 42, 48, 49, 50, 51, 52, 53, 56, 57, 58, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 72, 73, 74, 75, 80, 81, 82, 83, 84, 85, 86, 87, 88, 89, 90, 100, 101, 102, 103, 170, 171, 172"
     )]
     pub command: Option<Command>,
 }
@@ -287,4 +287,7 @@ pub enum Command {
     /// Give a cluster another data key.
     #[prost(message, tag = "171")]
     SecretsReseal(SecretsReseal),
+    /// See [`AuthorityWarn`].
+    #[prost(message, tag = "172")]
+    AuthorityWarn(AuthorityWarn),
 }

@@ -1,4 +1,4 @@
-//! Other keys: for the members, who wrap the data keys of all clusters, and for one cluster.
+//! Other keys: for the members, who wrap the data keys of all clusters, and for one cluster; and the warning that one needs others.
 
 use prost::Message;
 
@@ -61,4 +61,18 @@ pub struct Resealed {
     /// The secret.
     #[prost(message, required, tag = "2")]
     pub sealed: Sealed,
+}
+
+/// Tell a cluster that its authorities come to their end.
+#[derive(Clone, PartialEq, Message)]
+pub struct AuthorityWarn {
+    /// Whose they are.
+    #[prost(message, required, tag = "1")]
+    pub cluster: ClusterId,
+    /// The revision of its safe at which they were read.
+    #[prost(uint64, tag = "2")]
+    pub expected_revision: u64,
+    /// Within how many days; 0: it has come.
+    #[prost(uint32, tag = "3")]
+    pub days: u32,
 }

@@ -108,7 +108,7 @@ pub(crate) fn announce(context: &mut Context<'_>, cluster: ClusterId, secrets: &
 /// A rotation has succeeded: its authorities are those in use.
 pub(crate) fn arrived(context: &mut Context<'_>, cluster: ClusterId) -> Result<(), Fault> {
     if let Some(safe) = query::of(context.tables, cluster)?.filter(|safe| !safe.coming.is_empty()) {
-        put(context, Safe { authorities: safe.coming.clone(), coming: Vec::new(), ..safe });
+        put(context, Safe { authorities: safe.coming.clone(), coming: Vec::new(), warned_days: None, ..safe });
     }
     Ok(())
 }

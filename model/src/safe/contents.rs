@@ -45,8 +45,18 @@ impl Contents {
     /// Each secret with the field that it is sealed for, always in the same order.
     pub fn secrets(&mut self) -> impl Iterator<Item = (String, &mut Sealed)> {
         // Every field is named, so that a new one cannot be forgotten here.
-        let Safe { authorities, coming, trust, coming_trust, cluster: _, revision: _, data_key: _, generation: _, trustees: _ } =
-            &mut self.safe;
+        let Safe {
+            authorities,
+            coming,
+            trust,
+            coming_trust,
+            cluster: _,
+            revision: _,
+            data_key: _,
+            generation: _,
+            warned_days: _,
+            trustees: _,
+        } = &mut self.safe;
         let authorities = authorities.iter_mut().chain(coming).map(|authority| (authority.purpose().field(), &mut authority.key));
         let trusts = trust.iter_mut().chain(coming_trust).map(|trust| (PASSWORD.to_owned(), &mut trust.password));
         let lenders = self.lending.iter_mut().filter_map(|operation| operation.lender.as_mut());

@@ -24,6 +24,7 @@ pub(crate) mod apply;
 pub(crate) mod contents;
 pub mod query;
 pub mod trust;
+pub mod warning;
 
 pub use contents::Contents;
 pub use trust::{Lender, Trust};
@@ -130,6 +131,9 @@ pub struct Safe {
     /// How many data keys it had before this one.
     #[prost(uint64, tag = "6")]
     pub generation: u64,
+    /// The last [`warning`] about the authorities in use.
+    #[prost(uint32, optional, tag = "7")]
+    pub warned_days: Option<u32>,
     /// The trust in use, if something was lent to it.
     #[prost(message, optional, tag = "120")]
     pub trust: Option<Trust>,

@@ -208,6 +208,8 @@ fn key_pairs() -> impl Strategy<Value = Command> {
             let secrets = Purpose::ALL.into_iter().take(count).map(anew).collect();
             Command::SecretsReseal(SecretsReseal { cluster, expected_revision, data_key: only_key(&by, data_key).data_key, secrets })
         }),
+        1 => (some(), 0_u64..40, 0_u32..3)
+            .prop_map(|(cluster, expected_revision, days)| Command::AuthorityWarn(AuthorityWarn { cluster, expected_revision, days })),
         1 => ("[kl]", "[kl]", some(), 1_u8..3).prop_map(|(from, to, cluster, data_key)| {
             let data_keys = vec![Rewrapped { generation: 0, cluster, data_key: only_key(&to, data_key).data_key }];
             Command::SecretsRotate(SecretsRotate { from, to, data_keys })

@@ -124,6 +124,7 @@ fn what(event: &EventRow) -> String {
         ("cluster", "deleted") => "the bay is gone".to_owned(),
         ("cluster", "status") => format!("the bay is {}{because}", event.detail),
         ("cluster", "observed") => format!("sees the bay: {}{because}", event.detail),
+        ("cluster", "expiring") => format!("warns the bay{because}"),
         ("cluster", "reset") => format!("sets the status by hand: {}", event.detail),
         ("operation", "accepted") => format!("{kind} is accepted"),
         ("operation", "step.begun") => format!("begins {step} (attempt {}, epoch {})", event.attempt, event.epoch),
