@@ -94,9 +94,11 @@ start_loops() {
     await 60 "the default service account" has_account
 }
 
-# Hollow nodes are named after the loopback address at which they listen.
+# Hollow nodes are named after the loopback address at which they listen. One that crashes is started again, as a machine does with its
+# kubelet: their fakes share maps without locks, and the pods of a dead node can never be deleted.
 start_node() {
-    TMPDIR="$run/tmp" launch "node-$1" "$programs/kubemark" --morph=kubelet --name="127.0.1.$1" --kubeconfig="$pki/node-$1.kubeconfig" \
+    TMPDIR="$run/tmp" launch "node-$1" bash -c 'for _ in {1..10}; do "$@"; sleep 1; done' hollow \
+        "$programs/kubemark" --morph=kubelet --name="127.0.1.$1" --kubeconfig="$pki/node-$1.kubeconfig" \
         --kubelet-port="$kubelet" --kubelet-read-only-port=0 --docker="unix://$run/none.sock" --containerd="$run/none.sock"
 }
 
@@ -158,14 +160,14 @@ up_if_built() {
     fi
 }
 
-# end PART SIGNAL: and wait for it.
+# end PART SIGNAL: with its process group, and wait for it.
 end() {
     local pid
     runs "$1" 2>/dev/null || { rm -f "$run/$1.pid"; return 0; }
     pid=$(pid_of "$1")
-    kill "-$2" "$pid"
+    kill "-$2" -- "-$pid"
     for _ in $(seq 100); do [ -d "/proc/$pid" ] || break; sleep 0.1; done
-    [ ! -d "/proc/$pid" ] || kill -KILL "$pid" 2>/dev/null || true
+    [ ! -d "/proc/$pid" ] || kill -KILL -- "-$pid" 2>/dev/null || true
     rm -f "$run/$1.pid"
 }
 
