@@ -19,6 +19,9 @@ const FACTS: NonZeroUsize = NonZeroUsize::new(20_000).unwrap();
 /// Tokens that are remembered at once, with as much of their catalogs as is needed here: a kilobyte or two.
 const TOKENS: NonZeroUsize = NonZeroUsize::new(2_000).unwrap();
 
+/// Locked while somebody is out with a question.
+type Flight = Arc<tokio::sync::Mutex<()>>;
+
 type Key = [u8; 32];
 
 /// See the module.
@@ -27,12 +30,18 @@ pub(super) struct Memory {
     lasts: Duration,
     facts: Mutex<LruCache<Key, (Instant, Fact)>>,
     tokens: Mutex<LruCache<Key, (Instant, Arc<Token>)>>,
+    flights: Mutex<LruCache<Key, Flight>>,
 }
 
 impl Memory {
     /// Remembers facts for this long; how long a token counts, whoever asks decides.
     pub(super) fn new(lasts: Duration) -> Self {
-        Self { lasts, facts: Mutex::new(LruCache::new(FACTS)), tokens: Mutex::new(LruCache::new(TOKENS)) }
+        Self {
+            lasts,
+            facts: Mutex::new(LruCache::new(FACTS)),
+            tokens: Mutex::new(LruCache::new(TOKENS)),
+            flights: Mutex::new(LruCache::new(TOKENS)),
+        }
     }
 
     /// What a question came to.
@@ -46,6 +55,11 @@ impl Memory {
         if *fact != Fact::Unasked {
             lock(&self.facts).put(of(token, question), (Instant::now(), fact.clone()));
         }
+    }
+
+    /// The same for all who have this question.
+    pub(super) fn flight(&self, token: &Secret, question: &Question<'_>) -> Flight {
+        Arc::clone(lock(&self.flights).get_or_insert(of(token, question), Flight::default))
     }
 
     /// What a token stands for, and when that was said.

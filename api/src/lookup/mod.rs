@@ -10,6 +10,7 @@
 //!   people make it and come again.
 //! * All questions of a request are asked at once, and none waits longer than [`Settings::wait`] or the request itself. No answer is a 503
 //!   that says when to come again, never a yes and never a 500.
+//! * Of requests that come together with one token and one question, the first asks and the others wait for what it finds.
 //! * Keystone that cannot be asked is no outage for whose catalog is known: it holds for [`Settings::grace`] more.
 //! * A change is asked about what it changes. A template may be renamed or hidden though its image is gone.
 //! * What is remembered and who may ask at once are bounded; no token is kept, only its digest.
@@ -115,11 +116,19 @@ impl Lookups {
     /// What is not there, or not for this caller, before what could not be found out (503).
     async fn ask(&self, call: &Call<'_>, questions: &[Question<'_>]) -> Result<Vec<Fact>, Error> {
         let token = &call.token;
-        let mut facts: Vec<Option<Fact>> = questions.iter().map(|question| self.known(token, question)).collect();
-        if facts.iter().all(Option::is_some) {
+        let known = || questions.iter().map(|question| self.known(token, question)).collect::<Vec<_>>();
+        let mut facts = known();
+        let Some((first, _)) = questions.iter().zip(&facts).find(|(_, fact)| fact.is_none()) else {
             return Ok(facts.into_iter().flatten().collect());
-        }
+        };
         let until = call.deadline.min(Instant::now() + self.settings.wait);
+        let flight = self.memory.flight(token, first);
+        let leading = flight.try_lock();
+        if leading.is_err() {
+            // What the other one has not found by then is asked for in the time that is left.
+            drop(timeout_at(until.min(Instant::now() + self.settings.wait / 2), flight.lock()).await);
+            facts = known();
+        }
         let _place = self.place(until).await?;
         let session = &self.session(call, until).await?;
         let open = questions.iter().zip(&mut facts).filter(|(_, fact)| fact.is_none());

@@ -227,6 +227,16 @@ async fn everybody_asks_for_himself_and_at_once() {
 }
 
 #[tokio::test]
+async fn requests_that_come_together_ask_once() {
+    let bed = bed(LookupSettings { wait: Duration::from_secs(60), ..LookupSettings::default() }, Duration::from_millis(200)).await;
+    let body = template(json!({}));
+    for answer in futures::future::join_all((0..20).map(|_| bed.post("/v1/baymodels", &body))).await {
+        answer.is(201);
+    }
+    assert_eq!(bed.cloud.asked().len(), 7);
+}
+
+#[tokio::test]
 async fn a_keystone_in_trouble_is_no_outage_for_whose_catalog_is_known() {
     for (trouble, grace) in [(Trouble::Broken, 300), (Trouble::Silent, 300), (Trouble::Broken, 0)] {
         let wait = Duration::from_secs(2);
