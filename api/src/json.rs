@@ -1,7 +1,7 @@
 //! JSON objects whose names are constants, for rows of many short fields.
 //!
-//! Two thirds of a template's JSON are names, which a serializer searches for letters to escape in every row anew. Here they are copied; all
-//! values go through `serde_json`.
+//! Two thirds of a template's JSON are names, which a serializer searches for letters to escape in every row anew. Here they are copied, and so are
+//! texts that have no such letter. All else goes through `serde_json`.
 
 use serde::Serialize;
 
@@ -27,12 +27,47 @@ fn close(bytes: &mut Vec<u8>, bracket: u8) {
     bytes.push(bracket);
 }
 
+/// Whether nothing in it has to be escaped (RFC 8259, section 7). Without an early end, so that many bytes are looked at at once.
+fn is_plain(text: &str) -> bool {
+    text.bytes().fold(true, |plain, byte| plain & (byte >= b' ') & (byte != b'"') & (byte != b'\\'))
+}
+
 impl Writer<'_> {
     /// One field, whose name needs no escapes. Inlined, so that the name is copied as a constant.
     #[inline(always)]
     pub(crate) fn field(&mut self, name: &'static str, value: &(impl Serialize + ?Sized)) -> Written {
         self.name(name);
         serde_json::to_writer(&mut *self.bytes, value)?;
+        self.bytes.push(b',');
+        Ok(())
+    }
+
+    /// A field that is a text, or null.
+    #[inline(always)]
+    pub(crate) fn text<'t>(&mut self, name: &'static str, text: impl Into<Option<&'t String>>) -> Written {
+        self.name(name);
+        match text.into() {
+            Some(text) => return self.quoted(&[text]),
+            None => self.bytes.extend_from_slice(b"null,"),
+        }
+        Ok(())
+    }
+
+    /// A field that is one text of these parts.
+    #[inline(always)]
+    pub(crate) fn joined(&mut self, name: &'static str, parts: &[&str]) -> Written {
+        self.name(name);
+        self.quoted(parts)
+    }
+
+    fn quoted(&mut self, parts: &[&str]) -> Written {
+        if parts.iter().all(|part| is_plain(part)) {
+            self.bytes.push(b'"');
+            parts.iter().for_each(|part| self.bytes.extend_from_slice(part.as_bytes()));
+            self.bytes.push(b'"');
+        } else {
+            serde_json::to_writer(&mut *self.bytes, &parts.concat())?;
+        }
         self.bytes.push(b',');
         Ok(())
     }
@@ -63,6 +98,16 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn every_letter_is_written_as_the_library_would() {
+        for text in ('\0'..='ÿ').map(|letter| format!("a{letter}")) {
+            let mut bytes = Vec::new();
+            object(&mut bytes, |writer| writer.text("a", &text).and(writer.joined("b", &["x", &text])).and(writer.text("c", None)))
+                .unwrap();
+            assert_eq!(String::from_utf8(bytes).unwrap(), json!({"a": text, "b": format!("x{text}"), "c": null}).to_string());
+        }
+    }
 
     #[test]
     fn it_writes_what_the_library_would() {

@@ -3,7 +3,13 @@
 use http::{HeaderMap, Uri, header};
 use serde::Serialize;
 
-use crate::settings::Settings;
+use crate::{
+    json::{Writer, Written},
+    settings::Settings,
+};
+
+/// What stands before the collection in each link of an object.
+const RELATIONS: [(&str, &str); 2] = [("/v1/", "self"), ("/", "bookmark")];
 
 /// One link.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -46,7 +52,15 @@ pub(crate) fn href(base: &str, collection: &str, id: impl std::fmt::Display) -> 
 /// The two links of an object.
 pub(crate) fn links(base: &str, collection: &str, id: impl std::fmt::Display) -> [Link; 2] {
     let id = id.to_string();
-    [("/v1/", "self"), ("/", "bookmark")].map(|(root, rel)| Link { href: [base, root, collection, "/", &id].concat(), rel })
+    RELATIONS.map(|(root, rel)| Link { href: [base, root, collection, "/", &id].concat(), rel })
+}
+
+/// The same as the field `links` of a row.
+pub(crate) fn write(json: &mut Writer<'_>, base: &str, collection: &str, id: &str) -> Written {
+    json.list("links", &RELATIONS, |json, (root, rel)| {
+        json.joined("href", &[base, root, collection, "/", id])?;
+        json.joined("rel", &[rel])
+    })
 }
 
 #[cfg(test)]

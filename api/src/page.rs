@@ -166,19 +166,25 @@ impl Wanted {
         marker: Option<&R>,
         next: impl Fn(Option<&R>, usize) -> Result<Vec<R>, Fault>,
     ) -> Result<Vec<R>, Error> {
-        let mut rows: Vec<R> = Vec::with_capacity(self.limit.min(PORTION));
-        let mut bytes = 0;
+        let (mut rows, mut bytes) = (Vec::new(), 0);
         while rows.len() < self.limit {
-            let wanted = PORTION.min(self.limit - rows.len());
-            let portion = next(rows.last().or(marker), wanted)?;
+            let (had, wanted) = (rows.len(), PORTION.min(self.limit - rows.len()));
+            let mut portion = next(rows.last().or(marker), wanted)?;
             let more = portion.len() == wanted;
-            for row in portion {
+            let last = portion.iter().position(|row| {
                 bytes += row.encoded_len();
-                rows.push(row);
-                if bytes >= FULL {
-                    self.cut = true;
-                    return Ok(rows);
-                }
+                bytes >= FULL
+            });
+            // Most pages are one portion, and rows are large: those stay where they are.
+            if had == 0 {
+                rows = portion
+            } else {
+                rows.append(&mut portion)
+            }
+            if let Some(last) = last {
+                rows.truncate(had + last + 1);
+                self.cut = true;
+                break;
             }
             if !more {
                 break;

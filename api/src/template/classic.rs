@@ -17,9 +17,9 @@ use crate::{
 const COLLECTION: &str = "baymodels";
 
 fn whole(json: &mut Writer<'_>, template: &Template, base: &str) -> Written {
-    shape::write(json, template, &link::links(base, COLLECTION, template.id))?;
+    shape::write(json, template, base, COLLECTION)?;
     if let Some(key) = &template.wish.ssh_authorized_key {
-        json.field("ssh_authorized_key", key)?;
+        json.text("ssh_authorized_key", key)?;
     }
     shape::write_times(json, template)
 }
@@ -27,10 +27,10 @@ fn whole(json: &mut Writer<'_>, template: &Template, base: &str) -> Written {
 /// What a list shows.
 fn trimmed(json: &mut Writer<'_>, template: &Template, base: &str) -> Written {
     json.field("uuid", &template.id.uuid())?;
-    json.field("name", &template.wish.name)?;
-    json.field("image_id", &template.wish.image_id)?;
+    json.text("name", &template.wish.name)?;
+    json.text("image_id", &template.wish.image_id)?;
     json.field("apiserver_port", &template.wish.apiserver_port)?;
-    json.field("coe", &template.wish.coe)?;
+    json.text("coe", &template.wish.coe)?;
     json.field("links", &link::links(base, COLLECTION, template.id))
 }
 

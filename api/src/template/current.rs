@@ -15,12 +15,12 @@ use crate::{
 const COLLECTION: &str = "clustertemplates";
 
 fn whole(json: &mut Writer<'_>, template: &Template, base: &str) -> Written {
-    shape::write(json, template, &link::links(base, COLLECTION, template.id))?;
-    json.field("project_id", &template.project_id)?;
-    json.field("user_id", &template.user_id)?;
+    shape::write(json, template, base, COLLECTION)?;
+    json.text("project_id", &template.project_id)?;
+    json.text("user_id", &template.user_id)?;
     json.field("hidden", &template.wish.hidden)?;
-    json.field("tags", &template.wish.tags)?;
-    json.field("driver", &template.wish.driver)?;
+    json.text("tags", &template.wish.tags)?;
+    json.text("driver", &template.wish.driver)?;
     shape::write_times(json, template)
 }
 

@@ -12,7 +12,7 @@ use crate::{
     decode::{self, Fields, Given, Object, Value},
     error::Error,
     json::{Writer, Written},
-    link::Link,
+    link,
     page::{Key, Row},
     patch::{self, Rules},
     time::Shown,
@@ -211,35 +211,37 @@ fn document(wish: &TemplateWish) -> Object {
 }
 
 /// Writes the fields both vocabularies show.
-pub(super) fn write(json: &mut Writer<'_>, template: &Template, links: &[Link; 2]) -> Written {
+pub(super) fn write(json: &mut Writer<'_>, template: &Template, base: &str, collection: &str) -> Written {
     let wish = &template.wish;
-    json.field("uuid", &template.id.uuid())?;
-    json.field("name", &wish.name)?;
-    json.field("coe", &wish.coe)?;
-    json.field("image_id", &wish.image_id)?;
-    json.field("flavor_id", &wish.flavor_id)?;
-    json.field("master_flavor_id", &wish.master_flavor_id)?;
-    json.field("dns_nameserver", &wish.dns_nameserver)?;
-    json.field("keypair_id", &wish.keypair_id)?;
-    json.field("external_network_id", &wish.external_network_id)?;
-    json.field("fixed_network", &wish.fixed_network)?;
-    json.field("fixed_subnet", &wish.fixed_subnet)?;
-    json.field("network_driver", &wish.network_driver)?;
+    let mut room = Uuid::encode_buffer();
+    let id = template.id.uuid().hyphenated().encode_lower(&mut room);
+    json.joined("uuid", &[id])?;
+    json.text("name", &wish.name)?;
+    json.text("coe", &wish.coe)?;
+    json.text("image_id", &wish.image_id)?;
+    json.text("flavor_id", &wish.flavor_id)?;
+    json.text("master_flavor_id", &wish.master_flavor_id)?;
+    json.text("dns_nameserver", &wish.dns_nameserver)?;
+    json.text("keypair_id", &wish.keypair_id)?;
+    json.text("external_network_id", &wish.external_network_id)?;
+    json.text("fixed_network", &wish.fixed_network)?;
+    json.text("fixed_subnet", &wish.fixed_subnet)?;
+    json.text("network_driver", &wish.network_driver)?;
     json.field("apiserver_port", &wish.apiserver_port)?;
     json.field("docker_volume_size", &wish.docker_volume_size)?;
-    json.field("cluster_distro", &wish.cluster_distro)?;
-    json.field("links", links)?;
-    json.field("http_proxy", &wish.http_proxy)?;
-    json.field("https_proxy", &wish.https_proxy)?;
-    json.field("no_proxy", &wish.no_proxy)?;
-    json.field("volume_driver", &wish.volume_driver)?;
+    json.text("cluster_distro", &wish.cluster_distro)?;
+    link::write(json, base, collection, id)?;
+    json.text("http_proxy", &wish.http_proxy)?;
+    json.text("https_proxy", &wish.https_proxy)?;
+    json.text("no_proxy", &wish.no_proxy)?;
+    json.text("volume_driver", &wish.volume_driver)?;
     json.field("registry_enabled", &wish.registry_enabled)?;
     json.field("labels", &wish.labels)?;
     json.field("tls_disabled", &wish.tls_disabled)?;
     json.field("public", &wish.public)?;
-    json.field("server_type", &wish.server_type)?;
-    json.field("insecure_registry", &wish.insecure_registry)?;
-    json.field("docker_storage_driver", &wish.docker_storage_driver)?;
+    json.text("server_type", &wish.server_type)?;
+    json.text("insecure_registry", &wish.insecure_registry)?;
+    json.text("docker_storage_driver", &wish.docker_storage_driver)?;
     json.field("master_lb_enabled", &wish.master_lb_enabled)?;
     json.field("floating_ip_enabled", &wish.floating_ip_enabled)
 }
