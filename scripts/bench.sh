@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
 # Creates and reads over REST through all members, beside a three-node etcd on the same machine. With the word `lists`: pages of ever longer lists.
-# With the word `peer`: the requests that were recorded of Magnum, with tokens of a real Keystone, and the reads of a real Magnum beside them.
+# With the word `peer`: the requests that were recorded of Magnum, with tokens of a real Keystone, and the API of a real Magnum beside them.
 . "$(dirname "$0")/env.sh"
 scripts/install.sh
 cargo build --locked --workspace --bin jeroboam --bin bench
 if [ "${1:-}" = peer ]; then
     trap 'scripts/openstack.sh down' EXIT
-    scripts/openstack.sh up magnum
+    scripts/openstack.sh up neutron glance nova magnum
     # shellcheck disable=SC2046 # names and values are words
     export $(scripts/openstack.sh env)
 fi

@@ -1,4 +1,4 @@
-# Sourced by openstack.sh: Magnum's own API with 1,000 public templates, for `bench.sh peer` to read beside ours. It has no conductor and no driver, and
+# Sourced by openstack.sh: Magnum's own API with 1,000 public templates, for `bench.sh peer` to ask beside ours. It has no conductor, a driver that makes nothing, and
 # stands in no catalog.
 
 magnum_configure() {
@@ -7,6 +7,8 @@ magnum_configure() {
 transport_url = $broker
 [api]
 api_paste_config = $venv/etc/magnum/api-paste.ini
+[drivers]
+default_driver = idle
 [database]
 connection = $(database magnum)
 [keystone_auth]
@@ -15,7 +17,7 @@ $(checks_tokens magnum)
 CONF
 }
 
-# Written past its API, which makes none without a driver.
+# Written past its API, which would take minutes.
 magnum_fill() {
     quietly magnum-templates "$venv/bin/python" -c '
 import sys
@@ -36,5 +38,5 @@ magnum_start() {
     maria_have magnum
     quietly magnum-schema "$venv/bin/magnum-db-manage" --config-file "$etc/magnum.conf" upgrade
     magnum_fill
-    begin_api magnum magnum.wsgi.api:application "${port[magnum]}" --config-file "$etc/magnum.conf"
+    PYTHONPATH="$PWD/$parts/idle" begin_api magnum magnum.wsgi.api:application "${port[magnum]}" --config-file "$etc/magnum.conf"
 }

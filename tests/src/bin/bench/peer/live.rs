@@ -1,10 +1,11 @@
-//! Magnum's own API, read on this machine right after ours: the processor time of a request differs from machine to machine by more than the
+//! Magnum's own API, asked on this machine right after ours: the processor time of a request differs from machine to machine by more than the
 //! goals have room for.
 //!
-//! Only its API process is counted, not its database, and of its loads the cheapest. Writes stay with the recorded figures: they need a driver.
+//! Only its API process is counted, not its database, and of its loads the cheapest. Both look up what a template names in the same real
+//! Glance, Nova and Neutron, which are not counted either. Clusters stay with the recorded figures: they need a conductor.
 
 use super::{
-    recorded::{Kind, Recorded},
+    recorded::Recorded,
     table::{Row, word},
 };
 
@@ -16,9 +17,6 @@ pub(super) struct Magnum {
 }
 
 impl Magnum {
-    /// What it is asked.
-    pub(super) const KINDS: [Kind; 2] = [Kind::Get, Kind::List];
-
     /// The one that the environment names.
     pub(super) fn find() -> Option<Self> {
         let told = std::env::var("JEROBOAM_TEST_MAGNUM").ok()?;

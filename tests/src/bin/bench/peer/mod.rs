@@ -1,6 +1,6 @@
 //! The requests that were once recorded of Magnum, sent to three members with tokens of a real Keystone.
 //!
-//! Magnum's figures are recorded ones (`recorded`), said to be so wherever they stand, of a machine with as many cores; its reads are run here, too (`live`).
+//! Magnum's figures are recorded ones (`recorded`), said to be so wherever they stand, of a machine with as many cores; its API is run here, too (`live`).
 //! What can be compared in spite of that is the processor time of a request, here of all three members together, and memory. Every load has a
 //! token of its own, which each member has to have validated. Clusters are made on a scripted engine that lives in this process; their
 //! processor time counts until the last of them is complete, what is done for them after the answer included.
@@ -33,6 +33,8 @@ use crate::{
 const CONNECTIONS: [u32; 3] = [1, 16, 64];
 /// Seconds of a load of clusters: what it leaves behind is waited for.
 const CLUSTER_SECONDS: u32 = 4;
+/// Seconds of a load on Magnum, at least: so that the requests which are cut off at its end count for little.
+const MAGNUM_SECONDS: u32 = 10;
 /// How long members stand still before their memory is taken as that of idle ones.
 const IDLE: Duration = Duration::from_secs(3);
 
@@ -76,24 +78,31 @@ pub(crate) fn run(arguments: &Arguments, root: &Path) -> Result<()> {
         for (run, connections) in CONNECTIONS.into_iter().enumerate() {
             eprintln!("bench: {}, {connections} connections …", kind.words());
             rows.push(ground.load(kind, run, connections)?);
-            if let Some(magnum) = magnum.as_ref().filter(|_| Magnum::KINDS.contains(&kind)) {
-                theirs.push(ground.read_magnum(magnum, kind, connections)?);
+            if let Some(magnum) = magnum.as_ref().filter(|_| matches!(kind, Kind::Get | Kind::List)) {
+                theirs.push(ground.load_magnum(magnum, kind, connections)?);
             }
         }
     }
-    rows.sort_by_key(|row| RECORDED.iter().position(|recorded| recorded.kind == row.kind));
     let loaded = usage::resident_mib(&ground.cluster.pids())?;
+    // Last, because its lists are dearer in a process that has made templates.
+    if let Some(magnum) = &magnum {
+        for connections in CONNECTIONS {
+            theirs.push(ground.load_magnum(magnum, Kind::MakeTemplate, connections)?);
+        }
+    }
+    rows.sort_by_key(|row| RECORDED.iter().position(|recorded| recorded.kind == row.kind));
     println!("{}\n{}", table::markdown(&rows, (idle, loaded)), table::goals(&rows, (idle, loaded)));
     println!("{}", live::markdown(&rows, &theirs));
     Ok(())
 }
 
 impl Ground {
-    fn read_magnum(&self, magnum: &Magnum, kind: Kind, connections: u32) -> Result<Row> {
+    fn load_magnum(&self, magnum: &Magnum, kind: Kind, connections: u32) -> Result<Row> {
         let endpoints = vec![magnum.endpoint.clone()];
         let api = work::Members::new(&endpoints, &self.runtime.block_on(self.keystone.token())?)?;
         let scripts = self.runtime.block_on(work::scripts(&api, self.cluster.scripts(), kind, 0))?;
-        let measured = crate::load::Load { endpoints, scripts, connections, seconds: self.seconds }.put_on(&[magnum.pid])?;
+        let seconds = self.seconds.max(MAGNUM_SECONDS);
+        let measured = crate::load::Load { endpoints, scripts, connections, seconds }.put_on(&[magnum.pid])?;
         // Behind all that it has still to answer, which must not run beside the next load.
         self.runtime.block_on(api.ask("/v1/clustertemplates?limit=100", None))?;
         Ok(Row { kind, connections, measured })

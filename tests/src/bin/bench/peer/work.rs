@@ -68,18 +68,18 @@ impl Members {
 
 /// The script of a load, and its arguments for each member.
 pub(super) async fn scripts(members: &Members, folder: &Path, kind: Kind, run: usize) -> Result<Vec<(PathBuf, Vec<String>)>> {
-    let template = |name: &str| {
-        json!({"name": name, "flavor_id": "m1.small", "master_flavor_id": null, "image_id": "fedora-21-atomic", "keypair_id": "testkey",
-            "external_network_id": "ext-1", "fixed_network": null, "network_driver": null, "volume_driver": null, "dns_nameserver": "8.8.8.8",
-            "docker_volume_size": 1, "coe": "swarm", "http_proxy": null, "https_proxy": null, "no_proxy": null,
+    let template = |name: &str, coe: &str| {
+        json!({"name": name, "flavor_id": "m1.small", "master_flavor_id": "m1.small", "image_id": "atomic", "keypair_id": null,
+            "external_network_id": "public", "fixed_network": null, "network_driver": null, "volume_driver": null, "dns_nameserver": "8.8.8.8",
+            "docker_volume_size": 1, "coe": coe, "http_proxy": null, "https_proxy": null, "no_proxy": null,
             "labels": {"tier": "bench", "zone": "az-1"}, "tls_disabled": false, "public": false, "registry_enabled": false})
     };
     let (method, body, paths) = match kind {
         Kind::Get => ("GET", "-".to_owned(), templates(members).await?),
         Kind::List => ("GET", "-".to_owned(), vec!["/v1/clustertemplates?limit=100".to_owned()]),
-        Kind::MakeTemplate => ("POST", template("@").to_string(), vec!["/v1/clustertemplates".to_owned()]),
+        Kind::MakeTemplate => ("POST", template("@", "kubernetes").to_string(), vec!["/v1/clustertemplates".to_owned()]),
         Kind::MakeCluster => {
-            let made = members.ask("/v1/clustertemplates", Some(template("for-clusters"))).await?;
+            let made = members.ask("/v1/clustertemplates", Some(template("for-clusters", "swarm"))).await?;
             let uuid = made.get("uuid").and_then(Value::as_str).ok_or("a template without uuid")?;
             let body = json!({"name": "@", "cluster_template_id": uuid, "node_count": 1, "master_count": 1});
             ("POST", body.to_string(), vec!["/v1/clusters".to_owned()])

@@ -1,0 +1,6 @@
+"""Magnum comes without a driver, and takes no template without one. This one makes nothing."""
+
+
+class Idle:
+    beta = False
+    provides = [{"server_type": "vm", "os": "fedora-atomic", "coe": "kubernetes"}]
