@@ -12,6 +12,11 @@ use crate::Error;
 pub struct PrivateKey(Zeroizing<String>);
 
 impl PrivateKey {
+    /// A new one, ECDSA P-256, that belongs to no certificate.
+    pub fn generate() -> Result<Self, Error> {
+        Signer::new().map(|signer| signer.private())
+    }
+
     /// The text: to be written to a file that only its owner may read, or to be sealed.
     pub fn pem(&self) -> &str {
         &self.0

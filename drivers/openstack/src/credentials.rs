@@ -3,8 +3,9 @@
 use std::fmt;
 
 use serde_json::{Value, json};
+use zeroize::Zeroize as _;
 
-/// A text nobody is shown.
+/// A text nobody is shown, wiped when it is dropped.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret(String);
 
@@ -17,6 +18,12 @@ impl Secret {
     /// The text, for the one place that sends it.
     pub fn expose(&self) -> &str {
         &self.0
+    }
+}
+
+impl Drop for Secret {
+    fn drop(&mut self) {
+        self.0.zeroize();
     }
 }
 

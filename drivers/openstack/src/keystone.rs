@@ -1,6 +1,7 @@
 //! Keystone's own calls: what somebody's token stands for.
 
 use http::{HeaderName, HeaderValue, Method, StatusCode};
+use serde::Deserialize;
 
 use crate::{
     error::Error,
@@ -29,6 +30,20 @@ pub async fn validate(session: &Session, subject: &str) -> Result<Option<Token>,
         StatusCode::FORBIDDEN => Err(Error::Credentials("it may not validate tokens (give it the role admin or service)".to_owned())),
         status => Err(Error::Refused { service: name.to_owned(), status: status.as_u16(), message: status.to_string() }),
     }
+}
+
+/// Ids of the projects in which the session's user has a role, disabled ones left out: `GET /v3/auth/projects`.
+///
+/// # Errors
+/// Keystone cannot be asked, or refuses ourselves.
+pub async fn own_projects(session: &Session) -> Result<Vec<String>, Error> {
+    #[derive(Deserialize)]
+    struct Project {
+        id: String,
+        enabled: bool,
+    }
+    let projects: Option<Vec<Project>> = session.find(Target::KEYSTONE, "/auth/projects", "projects").await?;
+    Ok(projects.into_iter().flatten().filter(|project| project.enabled).map(|project| project.id).collect())
 }
 
 /// Whether there is such a project: `GET /v3/projects/{id}`, 200 or 404. Where we may not know (403) it is taken as there.

@@ -37,6 +37,19 @@ pub async fn has_keypair(session: &Session, name: &str) -> Result<bool, Error> {
     accepted(Target::NOVA.name, answer).map(|_| true)
 }
 
+/// The public half of the session's user's key pair of this name, if there is one.
+///
+/// # Errors
+/// Nova does not say.
+pub async fn public_key(session: &Session, name: &str) -> Result<Option<String>, Error> {
+    #[derive(Deserialize)]
+    struct Pair {
+        public_key: String,
+    }
+    let Some(name) = segment(name) else { return Ok(None) };
+    Ok(session.find::<Pair>(Target::NOVA, &format!("/os-keypairs/{name}"), "keypair").await?.map(|pair| pair.public_key))
+}
+
 /// The flavor of this id or, if there is none, of this name. Nova finds one by its id only, so the list is looked through:
 /// `GET /flavors/detail`, of those that the session's project may use.
 ///

@@ -121,6 +121,12 @@ impl Session {
         Self { auth_url, who, region: None, interface, request_id: None, transport, current: Mutex::new(current) }
     }
 
+    /// A session of other credentials at the same cloud, over the same connections.
+    #[must_use]
+    pub fn beside(&self, credentials: Credentials) -> Self {
+        Self::new(&self.auth_url, credentials, Arc::clone(&self.transport)).at(self.interface, self.region.clone())
+    }
+
     /// Which endpoints of the catalog count.
     #[must_use]
     pub fn at(mut self, interface: Interface, region: Option<String>) -> Self {

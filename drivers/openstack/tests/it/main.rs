@@ -6,7 +6,7 @@ mod cloud;
 mod guests;
 mod looking;
 mod networks;
-mod real;
+mod real_cloud;
 mod secrets;
 mod trusts;
 mod volumes;
