@@ -11,6 +11,7 @@ coe="${1:-}"
 word="jeroboam-boot-$$"
 range="10.87.$(($$ % 250))"
 gate="$range.1" first="$range.10" second="$range.11" port=$((20000 + $$ % 10000))
+. scripts/image.sh
 . scripts/boot/machine.sh
 . scripts/boot/cloud.sh
 # shellcheck disable=SC1090 # one of the two
@@ -27,9 +28,11 @@ chmod 755 "$work"
 
 scripts/install.sh
 scripts/docker.sh up
+cp drivers/src/boot/confine.sh "$work"
 make_image
 make_network
 authority old
+authority new
 echo '{"uuid": "x", "meta": {}}' >"$work/told"
 listen
 machine master "$first"

@@ -15,6 +15,7 @@ use model::{
         trust::{PASSWORD, TOKEN},
     },
 };
+use openstack::KeyStore;
 use secrets::{DataKey, Keeper, Secret, Wrapped};
 
 use crate::{call::Call, error::Error};
@@ -123,11 +124,14 @@ pub(crate) fn lender(call: &Call<'_>, cluster: ClusterId, data_key: &safe::DataK
 /// An authority that can sign.
 ///
 /// # Errors
-/// 404 if the cluster has none, 503 if this member cannot open its key.
-pub(crate) fn authority(call: &Call<'_>, safe: &Safe, purpose: Purpose) -> Result<Authority, Error> {
+/// 404 if the cluster has none, 503 if this member cannot open its key, or Barbican does not give it.
+pub(crate) async fn authority(call: &Call<'_>, safe: &Safe, purpose: Purpose) -> Result<Authority, Error> {
     let found = safe.authority(purpose).ok_or_else(no_authority)?;
     let key = open(call, safe, &found.purpose().field(), &found.key)?;
-    Authority::from_pem(&found.certificate, key.text().unwrap_or_default()).map_err(Error::broken)
+    let text = key.text().unwrap_or_default();
+    let stored = KeyStore::resolve(call.app.settings.key_store.as_deref(), text).await;
+    let stored = stored.map_err(|error| Error::busy(format!("the authority of the cluster cannot be opened: {error}")))?;
+    Authority::from_pem(&found.certificate, stored.as_ref().map_or(text, openstack::Secret::expose)).map_err(Error::broken)
 }
 
 /// The answer for a cluster that a member without a key made.

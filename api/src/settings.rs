@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use openstack::KeyStore;
 use secrets::Keeper;
 
 use crate::{admin::control::Control, guard::Rate, lookup::Lookups};
@@ -60,6 +61,8 @@ pub struct Settings {
     pub lookups: Option<Arc<Lookups>>,
     /// The keys of the members, under which secrets are sealed. Without it what needs a secret is answered with 503. Default none.
     pub keeper: Option<Keeper>,
+    /// Where the keys of authorities are kept. Default none: sealed in the state.
+    pub key_store: Option<Arc<KeyStore>>,
     /// Whether clusters are lent a trust with the token of who makes them. Default: no.
     pub trusts: bool,
     /// How much a source may ask of this member. Default: as much as it likes.
@@ -98,6 +101,7 @@ impl Default for Settings {
             join_token_life: Duration::from_secs(3600),
             lookups: None,
             keeper: None,
+            key_store: None,
             trusts: false,
             source_rate: None,
             project_rate: None,

@@ -51,13 +51,19 @@ struct Held {
 
 impl Credentials {
     /// What is shown to the engine of a cluster now; `sign` makes it anew.
-    fn of(&self, cluster: ClusterId, authorities: &Authorities, sign: impl FnOnce() -> Result<Access, Error>) -> Result<Access, Error> {
-        let mut all = self.held.lock().unwrap_or_else(PoisonError::into_inner);
+    async fn of(
+        &self,
+        cluster: ClusterId,
+        authorities: &Authorities,
+        sign: impl Future<Output = Result<Access, Error>>,
+    ) -> Result<Access, Error> {
+        let all = || self.held.lock().unwrap_or_else(PoisonError::into_inner);
         let good = |held: &&Held| held.authorities == *authorities && held.made.elapsed() < RENEWED;
-        if let Some(held) = all.get(&cluster).filter(good) {
+        if let Some(held) = all().get(&cluster).filter(good) {
             return Ok(held.access.clone());
         }
-        let access = sign()?;
+        let access = sign.await?;
+        let mut all = all();
         if all.len() >= KEPT {
             all.clear();
         }
@@ -72,19 +78,20 @@ impl Shared {
         let Some(mut picture) = Picture::read(view, id, asked)? else { return Ok(None) };
         if self.registry.secures(&picture.spec) {
             let brought = picture.open.iter().any(|operation| operation.kind() == Kind::ClusterRotate && done(operation, ROTATE));
-            picture.spec.authorities = Authorities::new(safe::query::of(view, id)?, self.settings.keeper.clone(), brought);
+            picture.spec.authorities = Authorities::new(safe::query::of(view, id)?, self.settings.keeper.clone(), brought)
+                .kept_in(self.settings.key_store.clone());
         }
         Ok(Some(picture))
     }
 
     /// An engine for what was provisioned for a cluster, with what it is to be shown.
-    pub(crate) fn connect(&self, spec: &ClusterSpec, provisioned: &Provisioned) -> Result<Arc<dyn Engine>, Error> {
+    pub(crate) async fn connect(&self, spec: &ClusterSpec, provisioned: &Provisioned) -> Result<Arc<dyn Engine>, Error> {
         let asks = self.registry.secures(spec) && provisioned.api_address.as_deref().is_some_and(speaks_tls);
         if !asks {
             return self.registry.connect(spec, provisioned);
         }
-        let sign = || spec.authorities.access(self.handle.seams().wall.now_ms(), VALID);
-        let access = self.credentials.of(spec.id, &spec.authorities, sign)?;
+        let sign = spec.authorities.access(self.handle.seams().wall.now_ms(), VALID);
+        let access = self.credentials.of(spec.id, &spec.authorities, Box::pin(sign)).await?;
         self.registry.connect(&ClusterSpec { access: Some(access), ..spec.clone() }, provisioned)
     }
 }
@@ -99,21 +106,26 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_certificate_is_used_for_half_of_its_time_or_until_the_safe_changes() {
         let (credentials, mut signed) = (Credentials::default(), 0);
-        let mut shown = |cluster: u128, revision: u64, brought: bool| {
+        let mut shown = async |cluster: u128, revision: u64, brought: bool| {
             let authorities = Authorities::new(Some(Safe { revision, ..Safe::default() }), None, brought);
-            let sign = || {
+            let sign = async {
                 signed += 1;
                 Ok(Access { authority: Some(signed.to_string()), ..Access::default() })
             };
-            credentials.of(uuid::Uuid::from_u128(cluster).into(), &authorities, sign).unwrap().authority.unwrap()
+            credentials.of(uuid::Uuid::from_u128(cluster).into(), &authorities, sign).await.unwrap().authority.unwrap()
         };
-        assert_eq!([shown(1, 1, false), shown(1, 1, false), shown(2, 1, false), shown(1, 1, false)], ["1", "1", "2", "1"]);
-        assert_eq!([shown(1, 2, false), shown(1, 2, true), shown(1, 2, true)], ["3", "4", "4"]);
+        assert_eq!(
+            [shown(1, 1, false).await, shown(1, 1, false).await, shown(2, 1, false).await, shown(1, 1, false).await],
+            ["1", "1", "2", "1"]
+        );
+        assert_eq!([shown(1, 2, false).await, shown(1, 2, true).await, shown(1, 2, true).await], ["3", "4", "4"]);
         advance(RENEWED - Duration::from_secs(1)).await;
-        assert_eq!(shown(1, 2, true), "4");
+        assert_eq!(shown(1, 2, true).await, "4");
         advance(Duration::from_secs(1)).await;
-        assert_eq!([shown(1, 2, true), shown(1, 2, true)], ["5", "5"]);
-        (0..KEPT).for_each(|cluster| drop(shown(cluster as u128, 3, false)));
+        assert_eq!([shown(1, 2, true).await, shown(1, 2, true).await], ["5", "5"]);
+        for cluster in 0..KEPT {
+            shown(cluster as u128, 3, false).await;
+        }
         assert!(credentials.held.lock().unwrap().len() <= KEPT);
     }
 }

@@ -160,7 +160,7 @@ impl Answers {
         let container = container::query::by_id(&*view, id).map_err(|fault| Refused::new(fault.to_string()))?;
         let container = container.ok_or_else(|| Refused::for_now(format!("this member knows no container {id}")))?;
         let post = self.owned(&view, container.cluster)?;
-        let engine = pass::engine(&self.shared, &self.picture(&view, container.cluster)?).map_err(|error| in_words(&error))?;
+        let engine = pass::engine(&self.shared, &self.picture(&view, container.cluster)?).await.map_err(|error| in_words(&error))?;
         Ok((engine, container, post))
     }
 
@@ -214,7 +214,7 @@ impl Answers {
         let pod = workload::query::by_id(&*view, request.workload).map_err(|fault| Refused::new(fault.to_string()))?;
         let pod = pod.ok_or_else(|| Refused::for_now(format!("this member knows no pod {}", request.workload)))?;
         let post = self.owned(&view, pod.cluster)?;
-        let engine = pass::engine(&self.shared, &self.picture(&view, pod.cluster)?).map_err(|error| in_words(&error))?;
+        let engine = pass::engine(&self.shared, &self.picture(&view, pod.cluster)?).await.map_err(|error| in_words(&error))?;
         drop(view);
         let (name, options) = (WorkloadName::from(&pod.wish), LogOptions::default());
         let caller = self.shared.caller(pod.cluster, post.epoch, "logs");

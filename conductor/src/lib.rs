@@ -37,6 +37,8 @@ mod expire;
 
 pub mod metrics;
 
+pub mod reseal;
+
 mod run;
 
 mod settings;

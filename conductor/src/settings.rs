@@ -1,7 +1,8 @@
 //! The times and bounds of the conductor; every number has its reason here. And the key with which it opens secrets.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
+use drivers::KeyStore;
 use drivers::limit;
 use model::operation::Kind;
 use secrets::Keeper;
@@ -41,6 +42,8 @@ pub struct Settings {
     /// The key of the members, which opens what clusters keep secret. Without it this member has nothing to show to engines that ask for a
     /// certificate.
     pub keeper: Option<Keeper>,
+    /// Where the keys of authorities are kept. Default none: sealed in the state.
+    pub key_store: Option<Arc<KeyStore>>,
 }
 
 impl Default for Settings {
@@ -62,6 +65,7 @@ impl Default for Settings {
             balance: Duration::from_secs(10),
             events: None,
             keeper: None,
+            key_store: None,
         }
     }
 }

@@ -11,6 +11,7 @@ use std::{fmt, sync::Arc, time::Duration};
 
 use certificates::{Authority, Client};
 use model::safe::{self, Purpose, Safe};
+use openstack::{KeyStore, Secret};
 use secrets::{Keeper, Wrapped};
 
 use crate::{
@@ -29,6 +30,7 @@ const ADMINISTRATORS: &str = "system:masters";
 pub struct Authorities {
     safe: Option<Arc<Safe>>,
     keeper: Option<Keeper>,
+    store: Option<Arc<KeyStore>>,
     brought: bool,
 }
 
@@ -36,14 +38,20 @@ impl Authorities {
     /// Those in a cluster's safe, if it has one, with the key that opens them, if this member has it. `brought`: a rotation has done its part
     /// outside, and only its end is still to be recorded.
     pub fn new(safe: Option<Safe>, keeper: Option<Keeper>, brought: bool) -> Self {
-        Self { safe: safe.map(Arc::new), keeper, brought }
+        Self { safe: safe.map(Arc::new), keeper, store: None, brought }
+    }
+
+    /// With the store that has the keys of which the safe has references only.
+    #[must_use]
+    pub fn kept_in(self, store: Option<Arc<KeyStore>>) -> Self {
+        Self { store, ..self }
     }
 
     /// Those in use alone, whatever a rotation would bring.
     #[must_use]
     pub fn in_use(&self) -> Self {
         let safe = self.safe.as_deref().map(|safe| Arc::new(Safe { coming: Vec::new(), ..safe.clone() }));
-        Self { safe, keeper: self.keeper.clone(), brought: false }
+        Self { safe, brought: false, ..self.clone() }
     }
 
     /// What is to be trusted now: one or two certificates, PEM.
@@ -56,12 +64,12 @@ impl Authorities {
     /// Opens the one that signs now.
     ///
     /// # Errors
-    /// [`Error::Refused`], in words for an operator: the cluster has none, or this member cannot open it.
-    pub fn open(&self, purpose: Purpose) -> Result<Authority, Error> {
-        let brought = if self.brought { self.coming(purpose)? } else { None };
+    /// [`Error::Refused`], in words for an operator: the cluster has none, or this member cannot open it. Or Barbican does not answer.
+    pub async fn open(&self, purpose: Purpose) -> Result<Authority, Error> {
+        let brought = if self.brought { self.coming(purpose).await? } else { None };
         match brought {
             Some(brought) => Ok(brought),
-            None => self.opened(|safe| &safe.authorities, purpose)?.ok_or_else(none),
+            None => self.opened(|safe| &safe.authorities, purpose).await?.ok_or_else(none),
         }
     }
 
@@ -69,11 +77,11 @@ impl Authorities {
     ///
     /// # Errors
     /// As [`Self::open`].
-    pub fn coming(&self, purpose: Purpose) -> Result<Option<Authority>, Error> {
-        self.opened(|safe| &safe.coming, purpose)
+    pub async fn coming(&self, purpose: Purpose) -> Result<Option<Authority>, Error> {
+        self.opened(|safe| &safe.coming, purpose).await
     }
 
-    fn opened(&self, among: impl Fn(&Safe) -> &Vec<safe::Authority>, purpose: Purpose) -> Result<Option<Authority>, Error> {
+    async fn opened(&self, among: fn(&Safe) -> &Vec<safe::Authority>, purpose: Purpose) -> Result<Option<Authority>, Error> {
         let safe = self.safe.as_deref().ok_or_else(none)?;
         let Some(found) = among(safe).iter().find(|authority| authority.purpose() == purpose) else { return Ok(None) };
         let keeper = self.keeper.as_ref().ok_or_else(|| {
@@ -85,16 +93,19 @@ impl Authorities {
         let wrapped = Wrapped { by: safe.data_key.wrapped_by.clone(), bytes: safe.data_key.key.bytes.clone() };
         let data_key = keeper.data_key(*safe.cluster.bytes(), &wrapped).map_err(|error| closed(&error))?;
         let key = data_key.open(&purpose.field(), &found.key.bytes).map_err(|error| closed(&error))?;
-        Authority::from_pem(&found.certificate, key.text().unwrap_or_default()).map(Some).map_err(|error| closed(&error))
+        let text = key.text().unwrap_or_default();
+        let stored = KeyStore::resolve(self.store.as_deref(), text).await;
+        let stored = stored.map_err(|error| Error::of_cloud("the authority of the cluster cannot be opened", &error))?;
+        Authority::from_pem(&found.certificate, stored.as_ref().map_or(text, Secret::expose)).map(Some).map_err(|error| closed(&error))
     }
 
     /// What the cluster's engine is shown by its owner: a certificate that it has just signed itself, good for so long. `now_ms`: wall clock.
     ///
     /// # Errors
     /// As [`Self::open`], or the authority has expired.
-    pub fn access(&self, now_ms: u64, valid: Duration) -> Result<Access, Error> {
+    pub async fn access(&self, now_ms: u64, valid: Duration) -> Result<Access, Error> {
         let client = Client { name: NAME.to_owned(), organization: ADMINISTRATORS.to_owned(), now_ms, valid };
-        let issued = self.open(Purpose::Cluster)?.admit(&client);
+        let issued = self.open(Purpose::Cluster).await?.admit(&client);
         let issued = issued.map_err(|error| Error::Refused(format!("{error}; rotate the cluster's certificates")))?;
         let identity = Identity::Certificate { certificate: issued.certificate_pem, key: issued.key.pem().to_owned() };
         Ok(Access { authority: Some(self.trusted(Purpose::Cluster)), identity })

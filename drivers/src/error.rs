@@ -5,6 +5,8 @@
 
 use std::time::Duration;
 
+use openstack::Error as Cause;
+
 use model::operation::Failure;
 
 /// A failed call to an engine or a provisioner.
@@ -53,6 +55,18 @@ pub enum Class {
 }
 
 impl Error {
+    /// What it means that a service of the cloud did not do something; `what` goes before its words.
+    pub fn of_cloud(what: &str, error: &Cause) -> Self {
+        let words = format!("{what}: {error}");
+        match error {
+            Cause::Silent { .. } | Cause::Lost { .. } => Self::Timeout(words),
+            // Neither a token that has ended nor a wrong password gets better.
+            Cause::Credentials(_) => Self::Refused(words),
+            error if error.passing() => Self::Broken(words),
+            _ => Self::Refused(words),
+        }
+    }
+
     /// Its kind.
     pub fn class(&self) -> Class {
         match self {

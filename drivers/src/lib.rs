@@ -16,10 +16,10 @@
 //! * Nothing here decides. What is to be done, when, and who may do it is the conductor's matter; nothing here keeps state, and two
 //!   members that speak to the same endpoint need not know of each other.
 //!
-//! Absent on purpose: retries (the worker's policy), clocks other than `tokio::time`, randomness, and any knowledge of the log.
+//! Absent on purpose: retries (the worker's policy), clocks other than `tokio::time`, randomness but in keys, and any knowledge of the log.
 //!
 //! Read in this order: `mark`, `caller`, `limit`, `error`, `access`, `authorities`, `trust`, `spec`, `seen`, `workload`, then the traits `engine` and
-//! `provision`, `registry`, `contract` (what every driver must pass), then `docker`, `swarm`, `kubernetes`, `mesos`, `local`, `heat` and `attach`.
+//! `provision`, `registry`, `contract` (what every driver must pass), then `docker`, `swarm`, `kubernetes`, `mesos`, `boot`, `local`, `heat` and `attach`.
 
 pub mod mark;
 
@@ -55,6 +55,8 @@ pub mod docker;
 
 pub mod kubernetes;
 
+mod boot;
+
 pub mod local;
 
 pub mod heat;
@@ -71,6 +73,7 @@ pub use caller::Caller;
 pub use engine::{About, Bytes, Connector, Engine, Execution, Hint, LogOptions, Watch};
 pub use error::{Class, Error};
 pub use mark::Mark;
+pub use openstack::KeyStore;
 pub use provision::{Progress, Provisioner};
 pub use registry::Registry;
 pub use seen::{ContainerSeen, EngineSeen, NodeSeen, Phase, Provisioned, Tagged};

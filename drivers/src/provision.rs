@@ -25,7 +25,7 @@
 //! * A backend that compares versions gets the epoch as a fence; see [`engine`](crate::engine) for what remains where none does.
 //!
 //! # How the provisioners to come fit in
-//! *Heat* is there ([`heat`](crate::heat)), with all node groups of a cluster in one stack, and all stacks in a project of its own. The cluster's trust
+//! *Heat* is there ([`heat`](crate::heat)), with all node groups of a cluster in one stack. The cluster's trust
 //! comes with the calls that tell machines of it, opened from its seal by the conductor ([`trust`](crate::trust)).
 //!
 //! *Attach.* For Kubernetes it is there ([`attach`](crate::attach)): a namespace on an endpoint that somebody else made. For an endpoint that speaks
@@ -53,9 +53,9 @@ pub trait Provisioner: Send + Sync {
     /// Engines that can be had on what this one makes, as coe names.
     fn coes(&self) -> &[&'static str];
 
-    /// Whether what it makes trusts the cluster's own authorities: then it is told them ([`ClusterSpec::authorities`]), and its endpoints, where
+    /// Whether what it makes for this coe trusts the cluster's own authorities: then it is told them ([`ClusterSpec::authorities`]), and its endpoints, where
     /// they speak TLS, are shown a certificate of one.
-    fn secures(&self) -> bool {
+    fn secures(&self, _coe: &str) -> bool {
         false
     }
 

@@ -126,14 +126,15 @@ impl Registry {
         self.provisioners.get(driver).is_some_and(|provisioner| provisioner.coes().contains(&coe)) && self.connectors.contains_key(coe)
     }
 
-    /// Names of the provisioners that make what trusts the clusters' own authorities.
+    /// Names of the provisioners that make nothing but what trusts the clusters' own authorities.
     pub fn securing(&self) -> impl Iterator<Item = &str> {
-        self.provisioners().filter(|(_, provisioner)| provisioner.secures()).map(|(name, _)| name)
+        self.provisioners().filter(|(_, provisioner)| provisioner.coes().iter().all(|coe| provisioner.secures(coe))).map(|(name, _)| name)
     }
 
     /// Whether what is made for this cluster trusts its authorities.
     pub fn secures(&self, cluster: &ClusterSpec) -> bool {
-        !cluster.template.tls_disabled && self.securing().any(|name| name == cluster.driver)
+        !cluster.template.tls_disabled
+            && self.provisioners.get(&cluster.driver).is_some_and(|provisioner| provisioner.secures(&cluster.coe))
     }
 
     /// The provisioner of this cluster.

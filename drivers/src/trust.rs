@@ -7,7 +7,7 @@ use std::{fmt, future::Future, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use model::command::Lent;
-use openstack::{Credentials, Error as Cause, Limits, Secret, Session, Transport, Wire, trust};
+use openstack::{Credentials, Error as Cause, Limits, Scope, Secret, Session, Transport, User, Wire, trust};
 
 use crate::{error::Error, heat::Named, limit};
 
@@ -25,6 +25,14 @@ pub struct Trust {
     pub trustee_password: String,
     /// For what they ask for tokens.
     pub trust_id: String,
+}
+
+impl Trust {
+    /// With which the cloud is asked in its lender's name.
+    pub(crate) fn credentials(&self) -> Credentials {
+        let (user, scope) = (User::Id(self.trustee_user_id.clone()), Scope::Trust(self.trust_id.clone()));
+        Credentials::Password { user, password: Secret::new(&self.trustee_password), scope }
+    }
 }
 
 impl fmt::Debug for Trust {
@@ -109,30 +117,21 @@ impl Trusts for Keystone {
     async fn lend(&self, trustee: &str, password: &str, token: &str) -> Result<Lent, Error> {
         within(async {
             let made = self.trustee(trustee, password).await;
-            let trustee_user_id = made.map_err(|error| meant("the trustee of the cluster could not be made", &error))?;
+            let trustee_user_id = made.map_err(|error| Error::of_cloud("the trustee of the cluster could not be made", &error))?;
             let trustor = Session::guest(&self.settings.auth_url, Secret::new(token), None, Arc::clone(&self.transport));
             let roles: Vec<&str> = self.settings.roles.iter().map(String::as_str).collect();
             let lent = trust::lend(&trustor, trust::Wish { trustee: &trustee_user_id, roles: &roles }).await;
-            let trust_id = lent.map_err(|error| meant("no trust could be lent with the token of who asked", &error))?;
+            let trust_id = lent.map_err(|error| Error::of_cloud("no trust could be lent with the token of who asked", &error))?;
             Ok(Lent { trustee_user_id, trust_id })
         })
         .await
     }
 
     async fn take_back(&self, trustee: &str) -> Result<(), Error> {
-        within(async { self.remove(trustee).await.map_err(|error| meant("the trustee of the cluster could not be removed", &error)) }).await
-    }
-}
-
-/// What it means that Keystone did not do something.
-fn meant(what: &str, error: &Cause) -> Error {
-    let words = format!("{what}: {error}");
-    match error {
-        Cause::Silent { .. } | Cause::Lost { .. } => Error::Timeout(words),
-        // Neither a token that has ended nor a wrong password gets better.
-        Cause::Credentials(_) => Error::Refused(words),
-        error if error.passing() => Error::Broken(words),
-        _ => Error::Refused(words),
+        within(async {
+            self.remove(trustee).await.map_err(|error| Error::of_cloud("the trustee of the cluster could not be removed", &error))
+        })
+        .await
     }
 }
 
@@ -152,7 +151,7 @@ mod tests {
         let refused = |status| Cause::Refused { service: "Keystone".to_owned(), status, message: "no".to_owned() };
         let lost = Cause::Lost { service: "Keystone".to_owned(), reason: "reset".to_owned() };
         let classes = [refused(403), refused(404), refused(503), Cause::Credentials("it has ended".to_owned()), lost];
-        let classes = classes.map(|error| meant("it did not work", &error).class());
+        let classes = classes.map(|error| Error::of_cloud("it did not work", &error).class());
         assert_eq!(classes, [Class::Refused, Class::Refused, Class::Broken, Class::Refused, Class::Timeout]);
     }
 

@@ -58,6 +58,7 @@ impl Cloud {
             credentials,
             authorities: None,
             poll: SOON,
+            tenant_projects: false,
             api_cidr: "10.9.0.0/24".to_owned(),
         };
         Registry::standard(&Settings { heat: Some(heat), ..Settings::default() }).unwrap()
@@ -101,6 +102,7 @@ fn somewhere() -> heat::Settings {
         credentials: password(),
         authorities: None,
         poll: SOON,
+        tenant_projects: false,
         api_cidr: "10.9.0.0/24".to_owned(),
     }
 }

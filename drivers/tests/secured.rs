@@ -6,6 +6,7 @@ use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 use axum::{Json, Router, http::Uri, serve::Listener};
 use certificates::{Authority, Request};
 use drivers::{Access, Authorities, Class, ClusterSpec, Error, Identity, Phase, Provisioned, Registry, registry::Settings};
+use futures::FutureExt as _;
 use model::{
     id::ClusterId,
     safe::{self, Purpose, Safe, Sealed},
@@ -64,7 +65,7 @@ impl Vault {
 }
 
 fn shown(authorities: &Authorities) -> Access {
-    authorities.access(now_ms(), HOUR).unwrap()
+    authorities.access(now_ms(), HOUR).now_or_never().unwrap().unwrap()
 }
 
 /// Where an engine listens; whoever does not come through the handshake is not heard.
@@ -169,13 +170,13 @@ async fn in_each_phase_of_a_rotation_the_engine_is_reached() {
     for address in [&last, &after] {
         assert!(reached(brought.clone(), address.clone()).await);
     }
-    assert!(brought.in_use().coming(Purpose::Cluster).unwrap().is_none(), "other credentials are not the matter of a rotation");
+    assert!(brought.in_use().coming(Purpose::Cluster).await.unwrap().is_none(), "other credentials are not the matter of a rotation");
     let ended = vault.holding(&new, None, false);
     assert!(reached(ended.clone(), after).await && !reached(ended, before).await);
 }
 
-#[test]
-fn who_cannot_open_the_authority_says_what_is_missing() {
+#[tokio::test]
+async fn who_cannot_open_the_authority_says_what_is_missing() {
     let (vault, own) = (Vault::new(), authority());
     let safe = Safe { authorities: vault.sealed(&own), ..vault.safe.clone() };
     for (safe, keeper, words) in [
@@ -184,10 +185,10 @@ fn who_cannot_open_the_authority_says_what_is_missing() {
         (Some(vault.safe.clone()), Some(vault.keeper.clone()), "rotate its certificates"),
         (None, Some(vault.keeper.clone()), "rotate its certificates"),
     ] {
-        let error = Authorities::new(safe, keeper, false).access(now_ms(), HOUR).unwrap_err();
+        let error = Authorities::new(safe, keeper, false).access(now_ms(), HOUR).await.unwrap_err();
         assert!(error.class() == Class::Refused && error.to_string().contains(words), "{error}");
     }
-    let late = vault.holding(&own, None, false).access(now_ms() + 20 * 365 * 24 * 3_600_000, HOUR).unwrap_err();
+    let late = vault.holding(&own, None, false).access(now_ms() + 20 * 365 * 24 * 3_600_000, HOUR).await.unwrap_err();
     assert!(late.to_string().contains("rotate the cluster's certificates"), "{late}");
 }
 

@@ -30,6 +30,7 @@ use openstack::{
     cinder::{self, Wish},
 };
 use serde_json::{Value, json};
+use tokio::sync::Mutex;
 use uuid::Uuid;
 
 const SOON: Duration = Duration::from_secs(1);
@@ -75,8 +76,15 @@ impl Cloud {
         };
         let limits = Limits { whole: Duration::from_secs(60), ..Limits::default() };
         let session = Session::new(&auth_url, credentials.clone(), Arc::new(Wire::new(limits, None).unwrap()));
-        let heat =
-            heat::Settings { auth_url, region: None, credentials, authorities: None, poll: SOON, api_cidr: "10.9.0.0/24".to_owned() };
+        let heat = heat::Settings {
+            auth_url,
+            region: None,
+            credentials,
+            authorities: None,
+            poll: SOON,
+            tenant_projects: false,
+            api_cidr: "10.9.0.0/24".to_owned(),
+        };
         let registry = Registry::standard(&Settings { heat: Some(heat), ..Settings::default() }).unwrap();
         Some(Self { session, provisioner: registry.provisioner(&spec("swarm", 0)).unwrap() })
     }
@@ -233,7 +241,8 @@ async fn turned(cloud: &Cloud, spec: &ClusterSpec) {
         let shown: Value = cloud.session.get(Target::NOVA, &format!("/servers/{server}")).await.unwrap();
         let told = |name: &str| shown["server"]["metadata"][name].as_str().unwrap_or_default().to_owned();
         assert_eq!(told("jeroboam.rotation"), "new");
-        assert!(told("jeroboam.ca.key").contains("PRIVATE KEY") && !told("jeroboam.signal_token").is_empty());
+        assert!(told("jeroboam.ca.0").contains("CERTIFICATE") && !told("jeroboam.signal_token").is_empty());
+        assert_eq!(told("jeroboam.ca.key").contains("PRIVATE KEY"), spec.coe != "kubernetes", "masters sign for minions of Kubernetes");
     }
 }
 
@@ -267,19 +276,37 @@ async fn kept(cloud: &Cloud, spec: &ClusterSpec) {
     attached(2, &container(102, vec![made])).await;
 }
 
-/// The whole of it is one test, because in the end the project must hold what it held before.
-#[tokio::test]
-async fn stacks_of_a_real_cloud_leave_nothing_behind() {
-    let Some(cloud) = Cloud::find() else { return };
-    let before = cloud.things().await;
+/// Held by a test: in its end the project must hold what it held before.
+static PROJECT: Mutex<()> = Mutex::const_new(());
 
+#[tokio::test]
+async fn a_kubernetes_lives_in_a_real_cloud_and_leaves_nothing_behind() {
+    let Some(cloud) = Cloud::find() else { return };
+    let _alone = PROJECT.lock().await;
+    let before = cloud.things().await;
     let mut kubernetes = spec("kubernetes", 1);
     kubernetes.groups[1].node_count = 2;
     let made = cloud.made(&kubernetes, 1, Boot::Well).await;
     assert_eq!((&made.phase, made.master_addresses.len(), made.node_addresses.len()), (&Phase::Ready, 1, 2));
     assert_eq!(made.api_address, Some(format!("https://{}:6443", made.master_addresses[0])));
     resized(&cloud, &mut kubernetes).await;
+    cloud.gone(&kubernetes).await;
+    assert_eq!(cloud.things().await, before);
+}
+
+#[tokio::test]
+async fn stacks_of_every_kind_in_a_real_cloud_leave_nothing_behind() {
+    if std::env::var_os("JEROBOAM_TEST_ALL_STACKS").is_none() {
+        return println!("SKIPPED: stacks of every kind take minutes; `make openstack` has them");
+    }
+    let Some(cloud) = Cloud::find() else { return };
+    let _alone = PROJECT.lock().await;
+    let before = cloud.things().await;
+
+    let mut kubernetes = spec("kubernetes", 5);
+    assert_eq!(cloud.made(&kubernetes, 1, Boot::Well).await.phase, Phase::Ready);
     pooled(&cloud, &mut kubernetes).await;
+    turned(&cloud, &kubernetes).await;
     cloud.gone(&kubernetes).await;
 
     for (number, coe) in [(2, "swarm-mode"), (3, "mesos")] {

@@ -32,6 +32,7 @@ impl Rig {
             credentials: Credentials::Application { id: "conductor-credential".to_owned(), secret: Secret::new(SECRET) },
             authorities: None,
             poll: Duration::from_millis(10),
+            tenant_projects: false,
             api_cidr: "10.9.0.0/24".to_owned(),
         };
         let server = mesos::Server { address: backend.marathon(), masters: vec![backend.marathon()], ..mesos::Server::default() };

@@ -58,6 +58,7 @@ impl Cloud {
                 credentials: Credentials::Application { id: "conductor-credential".to_owned(), secret: Secret::new(SECRET) },
                 authorities: None,
                 poll: SOON,
+                tenant_projects: false,
                 api_cidr: "10.9.0.0/24".to_owned(),
             };
             let registry = Registry::standard(&Settings { heat: Some(heat), ..Settings::default() }).unwrap();

@@ -4,9 +4,9 @@
 //! first: to store a further key is to put it before the others. A member asks with its credentials of `[keystone]`. It does not start without
 //! the keys; once it runs it keeps those it has, whatever becomes of Barbican, and takes others as they appear.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
-use openstack::{Session, barbican};
+use openstack::{KeyStore, Session, barbican};
 use secrets::{Keeper, Secret};
 use tokio::time::{Instant, sleep};
 
@@ -21,6 +21,15 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 /// How long it rests before it asks again.
 const PAUSE: Duration = Duration::from_secs(2);
+
+/// Where the keys of bays' authorities are kept, if that is Barbican.
+///
+/// # Errors
+/// Authorities of the cloud that cannot be read.
+pub(crate) fn key_store(config: &Config) -> Result<Option<Arc<KeyStore>>, Error> {
+    let Some(keystone) = config.keystone.as_ref().filter(|_| config.secrets.certificates_in_barbican) else { return Ok(None) };
+    Ok(Some(Arc::new(KeyStore::new(identity::session(keystone)?))))
+}
 
 /// The secrets of one name, each with keys in it.
 #[derive(Debug)]

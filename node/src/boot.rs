@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     Error, announce,
     answers::Answers,
-    audit, certificates,
+    audit, barbican, certificates,
     config::{self, Config},
     control::{Desk, Door},
     entry::{self, address_error},
@@ -115,7 +115,7 @@ pub async fn boot(config: Config, seams: Seams) -> Result<Running, Error> {
     let lookups = identity::lookups(&config)?;
     let (keeper, keys) = sealing::keys(&config).await?;
     trusted(&config, keeper.as_ref())?;
-    let registry = registry(&config)?;
+    let (registry, key_store) = (registry(&config)?, barbican::key_store(&config)?);
     let tls = config.api.tls.as_ref().map(|tls| Tls::load(&tls.certificate, &tls.key)).transpose()?;
     let listen = seams.network.listen(&config.api.listen).await;
     let listener = listen.map_err(address_error(&config.api.listen, "api.listen"))?;
@@ -124,13 +124,13 @@ pub async fn boot(config: Config, seams: Seams) -> Result<Running, Error> {
     let handle = entered.member.handle();
     sealing::fits(keeper.as_ref(), &handle).await?;
     let (drivers, opens_secrets) = (registry.names(), keeper.is_some());
-    let settings = conductor::Settings { keeper: keeper.clone(), ..conductor_settings(&config) };
+    let settings = conductor::Settings { keeper: keeper.clone(), key_store: key_store.clone(), ..conductor_settings(&config) };
     let conductor = Conductor::new(handle.clone(), registry, settings, seams.chance.clone());
     let conductor = conductor.with_sinks(audit::sinks(&config.audit, &config.member.name, handle.cluster())?);
     handle.serve(Arc::new(Answers::new(handle.clone(), keeper.clone(), conductor.answers())));
     let (tell, broken) = watch::channel(None);
     let desk = Arc::new(Desk::new(handle.clone(), config.peer.tls_dir.is_none(), keeper.clone()));
-    let settings = api::Settings { keeper: keeper.clone(), lookups, control: Some(desk.clone()), ..api_settings(&config) };
+    let settings = api::Settings { keeper: keeper.clone(), key_store, lookups, control: Some(desk.clone()), ..api_settings(&config) };
     let app = App::new(handle.clone(), identity, policy, settings);
     let counters = conductor.metrics();
     let own = handle.member().0;

@@ -266,7 +266,7 @@ async fn keys_are_taken_from_barbican_and_change_while_the_member_runs() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_real_barbican_gives_the_keys_as_the_small_one_does() {
+async fn a_real_cloud_gives_the_keys_as_the_small_one_does() {
     let Ok(url) = std::env::var("JEROBOAM_TEST_OPENSTACK") else {
         println!("SKIPPED: no cloud (JEROBOAM_TEST_OPENSTACK); `scripts/openstack.sh up barbican` starts one");
         return;

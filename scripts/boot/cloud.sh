@@ -2,7 +2,7 @@
 
 # What a machine is told at its birth, as the template puts it together: its role, its address.
 birth() {
-    (cd drivers/src/heat/boot && script "$1")
+    (cd drivers/src/boot && script "$1")
     cat <<TOLD
 take <<'END'
 CLUSTER=boot
@@ -70,6 +70,22 @@ says() {
         fail "the machine $1 says: $(cat "$said" 2>/dev/null || echo nothing)"
     fi
     echo "boot: $(cat "$said")"
+}
+
+# rotate PHASE KEY CERTIFICATE…: tells the machines what Heat would, as Nova writes it, and waits until both have it.
+rotate() {
+    python3 - "$@" >"$work/told.new" <<'TOLD'
+import json, pathlib, sys
+
+phase, key, *trusted = sys.argv[1:]
+trusted = "\n".join(pathlib.Path(one).read_text() for one in trusted)
+told = {f"jeroboam.ca.{part}": trusted[part * 255 : part * 255 + 255] for part in range(8)}
+told |= {"jeroboam.ca.key": pathlib.Path(key).read_text(), "jeroboam.rotation": phase, "jeroboam.signal_token": f"token-{phase}"}
+print(json.dumps({"uuid": "x", "meta": told}))
+TOLD
+    mv "$work/told.new" "$work/told"
+    says master "$1"
+    says minion "$1"
 }
 
 # authority NAME: as Jeroboam makes them; all of a bay are called the same. And a client of it.

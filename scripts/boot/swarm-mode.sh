@@ -2,29 +2,13 @@
 
 api=2376
 
-script() { cat common.sh door.sh docker.sh swarm.sh "swarm-$1.sh"; }
+script() { cat common.sh authorities.sh door.sh docker.sh swarm.sh "swarm-$1.sh"; }
 
 # An engine in a container may lack packet filters and overlays.
 furnish() {
     mkdir -p "$1/etc/docker"
     echo '{"iptables": false, "ip6tables": false, "storage-driver": "vfs"}' >"$1/etc/docker/daemon.json"
     cp /lib/systemd/system/docker.{service,socket} "$1/etc/systemd/system"
-}
-
-# rotate PHASE KEY CERTIFICATE…: tells the machines what Heat would, as Nova writes it, and waits until both have it.
-rotate() {
-    python3 - "$@" >"$work/told.new" <<'TOLD'
-import json, pathlib, sys
-
-phase, key, *trusted = sys.argv[1:]
-trusted = "\n".join(pathlib.Path(one).read_text() for one in trusted)
-told = {f"jeroboam.ca.{part}": trusted[part * 255 : part * 255 + 255] for part in range(8)}
-told |= {"jeroboam.ca.key": pathlib.Path(key).read_text(), "jeroboam.rotation": phase, "jeroboam.signal_token": f"token-{phase}"}
-print(json.dumps({"uuid": "x", "meta": told}))
-TOLD
-    mv "$work/told.new" "$work/told"
-    says master "$1"
-    says minion "$1"
 }
 
 # heard CLIENT AUTHORITY: whether the engines of both machines hear this client, and are known by this authority.
@@ -41,7 +25,6 @@ judge() {
     local engine client
     [ "$(nodes | grep -c ' Ready$')" = 2 ] || fail "two machines should be ready: $(nodes)"
     echo "boot: both machines are one swarm"
-    authority new
     engine=$(inside master cat /run/docker.pid)
     heard old old || fail "a client of the authority should be heard"
     ! heard new old || fail "a stranger should not be heard"

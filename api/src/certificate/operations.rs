@@ -70,7 +70,7 @@ pub(super) async fn sign(call: &Call<'_>, name: &str, request: &str, purpose: Pu
     let safe = safe_of(&*reading.view, &cluster)?;
     drop(reading);
     let request = SigningRequest::from_pem(request).map_err(|error| Error::invalid(error.to_string()))?;
-    let authority = seal::authority(call, &safe, purpose)?;
+    let authority = seal::authority(call, &safe, purpose).await?;
     let seams = call.app.handle.seams();
     let terms = Terms { now_ms: seams.wall.now_ms(), valid: seal::VALID, serial: seams.chance.uuid().into_bytes() };
     let certificate = authority.sign(&request, &terms).map_err(|error| unsigned(&error))?;
@@ -97,7 +97,6 @@ pub(super) async fn rotate(call: &Call<'_>) -> Result<Changed, Error> {
     loop {
         let changed = operations::act(call, call.own(), |view, whole, expected_revision| {
             operations::allow(call, "certificate:rotate_ca", &whole.cluster)?;
-            driver::renews(&whole.cluster.driver, &whole.cluster.coe)?;
             let id = whole.cluster.id;
             let secrets = seal::authorities(call, view, id, &whole.cluster.coe)?;
             let operation = OperationId::new(call.uuid());
@@ -128,7 +127,7 @@ pub(super) async fn access(call: &Call<'_>) -> Result<Access, Error> {
     }
     let safe = safe_of(&*reading.view, &cluster)?;
     drop(reading);
-    let authority = seal::authority(call, &safe, Purpose::Cluster)?;
+    let authority = seal::authority(call, &safe, Purpose::Cluster).await?;
     let issued = admit(call, &authority)?;
     told(call, &cluster);
     Ok(Access { cluster, api_address, certified: Some((authority.certificate_pem().to_owned(), issued)) })

@@ -35,7 +35,7 @@ fn usual(coe: &str) -> Option<&'static str> {
 /// Engines a driver is known not to make; of drivers this program does not know nothing is said.
 fn unfit(driver: &str, coe: &str) -> bool {
     match driver {
-        "local" => !matches!(coe, "swarm" | "swarm-mode"),
+        "local" => coe == "mesos",
         "attach" => coe != "kubernetes",
         "marathon" => coe != "mesos",
         _ => false,
@@ -53,13 +53,13 @@ pub(crate) fn changes_machines(driver: &str, what: &str) -> Result<(), Error> {
 }
 
 /// # Errors
-/// 400 where further node groups cannot be had: a swarm of machines on one Docker Engine has two kinds of them. Where a cluster has no machines of its
+/// 400 where further node groups cannot be had: a cluster of machines on one Docker Engine has two kinds of them. Where a cluster has no machines of its
 /// own a group is a number that is asked for, and nothing stands in its way.
 pub(crate) fn keeps_groups(driver: &str, coe: &str) -> Result<(), Error> {
-    if (driver, coe) != ("local", "swarm-mode") {
+    if driver != "local" || coe == "swarm" {
         return Ok(());
     }
-    Err(Error::invalid("a cluster of the driver local and the coe swarm-mode has the two node groups it was made with, and no others"))
+    Err(Error::invalid(format!("a cluster of the driver local and the coe {coe} has the two node groups it was made with, and no others")))
 }
 
 /// # Errors
@@ -70,18 +70,6 @@ pub(crate) fn admits(driver: &str) -> Result<(), Error> {
     }
     Err(Error::invalid(
         "a kubeconfig would open nothing: a cluster of the driver attach is on a Kubernetes that others look after; only they let people in",
-    ))
-}
-
-/// # Errors
-/// 400 where machines are known to keep the authority they were made with.
-pub(crate) fn renews(driver: &str, coe: &str) -> Result<(), Error> {
-    if (driver, coe) != ("heat", "kubernetes") {
-        return Ok(());
-    }
-    Err(Error::invalid(
-        "a cluster of the driver heat and the coe kubernetes keeps its authority, whose key signs the tokens of its service accounts, too: \
-         whoever has one would be shut out; make another cluster",
     ))
 }
 
@@ -197,14 +185,6 @@ mod tests {
         assert_eq!(keeps_groups("local", "swarm-mode").unwrap_err().status(), 400);
         for (driver, coe) in [("heat", "swarm-mode"), ("heat", "kubernetes"), ("local", "swarm"), ("racks", "swarm")] {
             assert!(keeps_groups(driver, coe).is_ok(), "{driver} {coe}");
-        }
-    }
-
-    #[test]
-    fn authorities_are_replaced_where_machines_can_take_others() {
-        assert_eq!(renews("heat", "kubernetes").unwrap_err().status(), 400);
-        for (driver, coe) in [("heat", "swarm"), ("heat", "swarm-mode"), ("heat", "mesos"), ("local", "swarm"), ("racks", "kubernetes")] {
-            assert!(renews(driver, coe).is_ok(), "{driver} {coe}");
         }
     }
 

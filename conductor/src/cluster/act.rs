@@ -1,5 +1,7 @@
 //! The calls of a cluster's own operations.
 
+use std::time::Duration;
+
 use drivers::{ClusterSpec, Error, Mark, Phase, Progress, Provisioned, Provisioner};
 use model::{
     View,
@@ -12,11 +14,14 @@ use model::{
 use crate::{
     cluster::{
         decide::{LEND, RETURN},
-        trust,
+        deposit, trust,
     },
     reconcile::step::Effect,
     shared::Shared,
 };
+
+/// What is answered when the same call can go on at once.
+const SOON: Progress<()> = Progress::Working { look_again: Duration::from_millis(100) };
 
 /// What a call is told besides the spec, as the state has it after the intent was recorded.
 #[derive(Clone, Debug, Default)]
@@ -72,9 +77,16 @@ pub(crate) async fn call(shared: &Shared, (step, kind, job): (&str, Kind, &Job),
 /// Calls the provisioner.
 async fn provision(shared: &Shared, (kind, job): (Kind, &Job), mark: &Mark, spec: &ClusterSpec) -> Result<Effect, Error> {
     let provisioner = shared.registry.provisioner(spec)?;
+    if matches!(kind, Kind::ClusterCreate | Kind::ClusterRotate) && !deposit::bring(shared, spec.id).await? {
+        // That was this call: the provisioner's has all of its time.
+        return Ok(went(SOON));
+    }
     match kind {
         Kind::ClusterCreate => made(provisioner.create(mark, spec).await?),
-        Kind::ClusterDelete => Ok(went(provisioner.delete(mark, spec).await?)),
+        Kind::ClusterDelete => Ok(went(match provisioner.delete(mark, spec).await? {
+            Progress::Done(()) if !deposit::clear(shared, spec.id).await? => SOON,
+            progress => progress,
+        })),
         Kind::ClusterCredentials if spec.trust.is_some() => Ok(went(provisioner.entrust(mark, spec).await?)),
         // Authorities that a rotation has left behind, because it failed, are no part of them.
         Kind::ClusterCredentials => {

@@ -38,7 +38,7 @@ pub(crate) async fn left(shared: &Shared, spec: &ClusterSpec, target: &str) -> R
     let look = async {
         let Some(provisioned) = shared.registry.provisioner(spec)?.look(spec).await? else { return Ok(Vec::new()) };
         let mut left = vec![Left { what: spec.driver.clone(), name: target.to_owned(), id: provisioned.backend_id.clone() }];
-        let engine = shared.connect(spec, &provisioned)?;
+        let engine = shared.connect(spec, &provisioned).await?;
         for container in none_if_refused(engine.containers(spec.id).await)? {
             left.push(Left { what: "container".to_owned(), name: container.name, id: container.external_id });
         }
@@ -66,7 +66,7 @@ pub(crate) async fn nodes(shared: &Shared, spec: &ClusterSpec) -> Result<Option<
         let provisioner = shared.registry.provisioner(spec)?;
         let Some(kept) = provisioner.nodes(spec).await? else { return Ok(None) };
         let Some(provisioned) = provisioner.look(spec).await? else { return Ok(None) };
-        let engine = shared.connect(spec, &provisioned)?.look().await?;
+        let engine = shared.connect(spec, &provisioned).await?.look().await?;
         Ok(Some(merged(kept, &engine.nodes).iter().map(|node| record(spec.id, node)).collect()))
     };
     timeout(BOUND, look).await.map_err(|_| Error::Timeout("the look took too long".to_owned()))?
@@ -88,7 +88,7 @@ pub(crate) async fn endpoint(shared: &Shared, spec: &ClusterSpec, provisioned: &
 
 async fn look_endpoint(shared: &Shared, spec: &ClusterSpec, provisioned: &Provisioned) -> Result<Look, Error> {
     let kept = shared.registry.provisioner(spec)?.nodes(spec).await?;
-    let seen = shared.connect(spec, provisioned)?.look().await?;
+    let seen = shared.connect(spec, provisioned).await?.look().await?;
     Ok(look(spec.id, provisioned, seen, kept))
 }
 

@@ -74,7 +74,7 @@ pub(crate) async fn look(shared: &Shared, picture: &Picture) -> Result<Option<Se
     drop(reading);
     let bound = drivers::limit::LOOK + Duration::from_secs(1);
     let late = || Error::Timeout("the look took too long".to_owned());
-    let engine = match shared.connect(&picture.spec, &provisioned) {
+    let engine = match shared.connect(&picture.spec, &provisioned).await {
         Ok(engine) => engine,
         Err(error) => {
             return Ok(Some(Seen { engine: Err(error), asked: false, containers: None, workloads: None, kept: None, before, known }));
@@ -310,7 +310,7 @@ pub(crate) async fn sweep(shared: &Arc<Shared>, picture: &Picture, epoch: u64, s
     if shared.epoch_in(&view, picture.cluster.id)? != Some(epoch) {
         return Err(Halt::Stale);
     }
-    let Ok(engine) = shared.connect(&picture.spec, &provisioned) else { return Ok(0) };
+    let Ok(engine) = shared.connect(&picture.spec, &provisioned).await else { return Ok(0) };
     let mut removed = 0;
     for orphan in suspects {
         if removed >= SWEEP || orphan.recorded(&view)? {
@@ -337,7 +337,7 @@ pub(crate) async fn sweep(shared: &Arc<Shared>, picture: &Picture, epoch: u64, s
 }
 
 /// The engine of a cluster whose endpoint is known.
-pub(crate) fn engine(shared: &Shared, picture: &Picture) -> Result<Arc<dyn Engine>, Error> {
+pub(crate) async fn engine(shared: &Shared, picture: &Picture) -> Result<Arc<dyn Engine>, Error> {
     let provisioned = picture.provisioned().ok_or_else(|| Error::Refused("the cluster has no endpoint".to_owned()))?;
-    shared.connect(&picture.spec, &provisioned)
+    shared.connect(&picture.spec, &provisioned).await
 }

@@ -442,7 +442,7 @@ impl Worker {
         if matches!(operation.kind(), Kind::ContainerDelete | Kind::WorkloadDelete) && picture.provisioned().is_none() {
             return self.end(operation, State::Succeeded, How::default()).await;
         }
-        let act = match self.act(picture, operation) {
+        let act = match self.act(picture, operation).await {
             Ok(act) => act,
             Err(error) => return self.unreachable(operation, &error).await,
         };
@@ -468,18 +468,18 @@ impl Worker {
     }
 
     /// What to call for an operation; the error says that there is nobody.
-    fn act(&self, picture: &Picture, operation: &Operation) -> Result<Act, drivers::Error> {
+    async fn act(&self, picture: &Picture, operation: &Operation) -> Result<Act, drivers::Error> {
         let container = operation.container.and_then(|container| picture.containers.get(&container));
         let workload = operation.workload.and_then(|workload| picture.workloads.get(&workload));
         Ok(match (container, workload) {
             (Some(container), _) => Act::Container {
-                engine: pass::engine(&self.shared, picture)?,
+                engine: pass::engine(&self.shared, picture).await?,
                 spec: Box::new(picture.spec.clone()),
                 container: Box::new(container.clone()),
                 caller: self.post.take_caller(operation.id),
             },
             (None, Some(workload)) => Act::Workload {
-                engine: pass::engine(&self.shared, picture)?,
+                engine: pass::engine(&self.shared, picture).await?,
                 workload: Box::new(workload.clone()),
                 caller: self.post.take_caller(operation.id),
             },
@@ -561,7 +561,7 @@ impl Worker {
             self.first_act(picture).await?;
         }
         let caller = |step| self.shared.caller(self.cluster, self.post.epoch, step);
-        self.watching = pass::engine(&self.shared, picture).ok().and_then(|engine| self.watches.watch(engine));
+        self.watching = pass::engine(&self.shared, picture).await.ok().and_then(|engine| self.watches.watch(engine));
         let began = Instant::now();
         let seen = if deleting { None } else { caller("look").makes(pass::look(&self.shared, picture)).await? };
         self.looked = (Instant::now(), began.elapsed());

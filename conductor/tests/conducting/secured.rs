@@ -41,7 +41,7 @@ impl Provisioner for Secured {
     fn coes(&self) -> &[&'static str] {
         &["swarm"]
     }
-    fn secures(&self) -> bool {
+    fn secures(&self, _coe: &str) -> bool {
         true
     }
     async fn look(&self, cluster: &ClusterSpec) -> Result<Option<Provisioned>, Error> {
@@ -49,7 +49,7 @@ impl Provisioner for Secured {
     }
     async fn create(&self, mark: &Mark, cluster: &ClusterSpec) -> Result<Progress<Provisioned>, Error> {
         // A boot script needs it.
-        cluster.authorities.open(Purpose::Cluster)?;
+        cluster.authorities.open(Purpose::Cluster).await?;
         self.0.create(mark, cluster).await.map(made)
     }
     async fn update(&self, mark: &Mark, cluster: &ClusterSpec) -> Result<Progress<Provisioned>, Error> {

@@ -10,10 +10,10 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use http::{Method, Request};
 use model::id::ClusterId;
-use openstack::{Answer, Interface, Limits, Session, Target, Transport, Wire, octavia};
+use openstack::{Answer, Interface, Limits, Session, Target, Transport, Wire, nova, octavia};
 use serde_json::Value;
 
-use crate::{caller::Caller, error::Error, heat::settings::Settings};
+use crate::{caller::Caller, error::Error, heat::settings::Settings, spec::ClusterSpec};
 
 /// Bounds of one request: Heat takes its time.
 const LIMITS: Limits = Limits { whole: Duration::from_secs(20), connect: Duration::from_secs(5), bytes: 8 << 20 };
@@ -38,6 +38,15 @@ impl Cloud {
     /// Asks Heat; `path` begins behind the project and is encoded. Any status but 401 is an answer.
     pub(super) async fn ask(&self, method: Method, path: &str, body: Option<&Value>) -> Result<Answer, Error> {
         self.session.ask(Target::HEAT, method, path, body, &[]).await.map_err(unanswered)
+    }
+
+    /// The public key that a cluster names. Key pairs are a user's, so it is asked for by the trust; without one there is none to be had.
+    pub(super) async fn public_key(&self, spec: &ClusterSpec) -> Result<Option<String>, Error> {
+        let (Some(name), Some(trust)) = (&spec.wish.keypair, &spec.trust) else { return Ok(None) };
+        match nova::public_key(&self.session.beside(trust.credentials()), name).await {
+            Err(openstack::Error::NoEndpoint { .. }) => Ok(None),
+            key => key.map_err(|error| Error::of_cloud("the key pair of the cluster cannot be read by its trust", &error)),
+        }
     }
 
     /// Begins to remove the load balancers that a Kubernetes cluster made for its services, with their floating addresses: they are in no stack, and

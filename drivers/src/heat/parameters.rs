@@ -8,6 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use certificates::PrivateKey;
 use model::{defaults, nodegroup::NodeGroup, safe::Purpose};
 use serde_json::{Map, Value, json};
 
@@ -156,15 +157,23 @@ fn all(spec: &ClusterSpec, secured: Map<String, Value>) -> Result<Map<String, Va
     Ok(all)
 }
 
-/// The body of the request that makes a stack.
-pub(super) fn creation(name: &str, tags: &str, spec: &ClusterSpec, settings: &Settings) -> Result<Value, Error> {
+/// The body of the request that makes a stack. `public_key`: that of its user's key pair, where it can be had.
+pub(super) async fn creation(
+    name: &str,
+    tags: &str,
+    spec: &ClusterSpec,
+    public_key: Option<String>,
+    settings: &Settings,
+) -> Result<Value, Error> {
     let coe = Coe::of(&spec.coe)?;
     sound(spec, coe)?;
+    let mut parameters = all(spec, secured(spec, coe, settings).await?)?;
+    parameters.extend(public_key.map(|key| ("ssh_public_key".to_owned(), key.into())));
     Ok(json!({
         "stack_name": name,
         "template": part::template(&groups(spec).into_keys().collect()),
         "files": coe.files(),
-        "parameters": all(spec, secured(spec, coe, settings)?)?,
+        "parameters": parameters,
         "tags": tags,
         // What failed stays as it is, to be looked at and to be led on from.
         "disable_rollback": true,
@@ -173,7 +182,7 @@ pub(super) fn creation(name: &str, tags: &str, spec: &ClusterSpec, settings: &Se
 }
 
 /// Where the engine answers, who gets there, and with what machines make their certificates.
-fn secured(spec: &ClusterSpec, coe: &Coe, settings: &Settings) -> Result<Map<String, Value>, Error> {
+async fn secured(spec: &ClusterSpec, coe: &Coe, settings: &Settings) -> Result<Map<String, Value>, Error> {
     let api = coe.api(&spec.template)?;
     let mut all = Map::from_iter([
         ("api_scheme".to_owned(), json!(api.scheme)),
@@ -181,9 +190,13 @@ fn secured(spec: &ClusterSpec, coe: &Coe, settings: &Settings) -> Result<Map<Str
         ("api_cidr".to_owned(), json!(if api.secured { ANYWHERE } else { settings.api_cidr.as_str() })),
     ]);
     if api.secured {
-        let authority = spec.authorities.open(Purpose::Cluster)?;
+        let authority = spec.authorities.open(Purpose::Cluster).await?;
         all.insert("ca_certificate".to_owned(), json!(authority.certificate_pem()));
         all.insert("ca_key".to_owned(), json!(authority.key().pem()));
+    }
+    if spec.coe == "kubernetes" {
+        let key = PrivateKey::generate().map_err(|error| Error::Broken(error.to_string()))?;
+        all.insert("accounts_key".to_owned(), json!(key.pem()));
     }
     if let Some(authorities) = &settings.authorities {
         all.insert("openstack_ca".to_owned(), json!(String::from_utf8_lossy(authorities)));

@@ -11,8 +11,10 @@ pub struct Settings {
     pub auth_url: String,
     /// The region whose Heat is meant; the first one in the catalog when there is none.
     pub region: Option<String>,
-    /// Who asks. Stacks are made in the project of these credentials.
+    /// Who asks.
     pub credentials: Credentials,
+    /// Whether a stack is made in its cluster's project, where who asks has a role; otherwise all are in that of the credentials.
+    pub tenant_projects: bool,
     /// Authorities that are trusted besides the system's, PEM.
     pub authorities: Option<Vec<u8>>,
     /// When to look again at a stack that is being worked on.

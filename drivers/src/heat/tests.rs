@@ -6,6 +6,7 @@ mod sealed;
 use std::collections::{BTreeMap, BTreeSet};
 
 use certificates::Authority;
+use futures::FutureExt as _;
 use model::{
     cluster::{ClusterWish, Status},
     id::OperationId,
@@ -32,6 +33,7 @@ fn settings() -> Settings {
         credentials: Credentials::Application { id: "a".to_owned(), secret: Secret::new("b") },
         authorities: Some(b"the cloud's".to_vec()),
         poll: std::time::Duration::from_secs(1),
+        tenant_projects: false,
         api_cidr: "10.9.0.0/24".to_owned(),
     }
 }
@@ -105,7 +107,11 @@ fn shown(spec: &ClusterSpec, has: impl Fn(&str) -> bool) -> Stack {
 }
 
 fn creation(spec: &ClusterSpec) -> Result<Value, Error> {
-    parameters::creation("name", "tags", spec, &settings())
+    parameters::creation("name", "tags", spec, Some("ssh-ed25519 said".to_owned()), &settings()).now_or_never().unwrap()
+}
+
+fn rotation_of(spec: &ClusterSpec) -> Result<Option<Rotation>, Error> {
+    Rotation::of(spec).now_or_never().unwrap()
 }
 
 fn parsed(text: &Value) -> Value {
@@ -254,7 +260,7 @@ fn mark(operation: u128) -> Mark {
 #[test]
 fn a_rotation_goes_on_where_its_stack_stands() {
     let spec = ClusterSpec { authorities: authorities(true), ..spec("swarm") };
-    let rotation = Rotation::of(&spec).unwrap().unwrap();
+    let rotation = rotation_of(&spec).unwrap().unwrap();
     let next =
         |phase: Option<&str>, operation: u128| Some(rotation.next(&mark(1), &turning(phase, &mark(operation))).ok()?.remove("parameters"));
     let phase = |phase: &str, operation: u128| next(Some(phase), operation).unwrap().map(|parameters| parameters["rotation"].clone());
@@ -269,7 +275,7 @@ fn a_rotation_goes_on_where_its_stack_stands() {
 #[test]
 fn machines_are_told_whom_to_trust_in_texts_that_nova_takes() {
     let spec = ClusterSpec { authorities: authorities(true), ..spec("swarm") };
-    let rotation = Rotation::of(&spec).unwrap().unwrap();
+    let rotation = rotation_of(&spec).unwrap().unwrap();
     let known = parsed(&creation(&spec).unwrap()["template"]);
     for (phase, trusted) in [("", 2), ("both", 1)] {
         let change = rotation.next(&mark(1), &turning(Some(phase), &mark(1))).unwrap();
@@ -282,9 +288,9 @@ fn machines_are_told_whom_to_trust_in_texts_that_nova_takes() {
         // It signs with the first one.
         Authority::from_pem(&text, told["jeroboam.ca.key"].as_str().unwrap()).unwrap();
     }
-    let refused = |coe: &str, rotates: bool| Rotation::of(&ClusterSpec { authorities: authorities(rotates), ..self::spec(coe) }).is_err();
-    assert!(refused("kubernetes", true) && refused("swarm", false));
-    assert!(Rotation::of(&ClusterSpec { authorities: authorities(true), ..self::spec("mesos") }).unwrap().is_none());
+    let refused = |coe: &str, rotates: bool| rotation_of(&ClusterSpec { authorities: authorities(rotates), ..self::spec(coe) }).is_err();
+    assert!(!refused("kubernetes", true) && refused("swarm", false));
+    assert!(rotation_of(&ClusterSpec { authorities: authorities(true), ..self::spec("mesos") }).unwrap().is_none());
 }
 
 #[test]
@@ -352,5 +358,5 @@ fn a_machine_whose_boot_failed_is_broken() {
         row("second", "two", "CREATE_COMPLETE"),
         json!({"physical_resource_id": "three", "resource_status": "CHECK_FAILED"}),
     ];
-    assert_eq!(super::broken(&rows), BTreeSet::from(["one", "signs of one", "three"].map(str::to_owned)));
+    assert_eq!(super::machines::broken(&rows), BTreeSet::from(["one", "signs of one", "three"].map(str::to_owned)));
 }

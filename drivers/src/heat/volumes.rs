@@ -19,9 +19,9 @@ use openstack::{
 };
 
 use super::{
-    Heat,
     cloud::{OVERLOADED, unanswered},
     part::Part,
+    project::Project,
     stack::Stack,
 };
 use crate::{
@@ -36,7 +36,7 @@ use crate::{
 /// Names of machines by the ids of their servers.
 type Machines = BTreeMap<String, String>;
 
-impl Heat {
+impl Project {
     /// Makes the volumes of a container, or finds them, and attaches all to one machine. Gives the container as its engine is told of it.
     pub(super) async fn attach(
         &self,

@@ -1,14 +1,16 @@
-//! The machines of a swarm on this host: containers in which a Docker Engine of their own runs.
+//! The machines of a cluster on this host: containers in which an engine of their own runs.
 //!
 //! A machine is called after its cluster, its group and its number; the outer engine holds that name unique, and it is the machine's host name, so
-//! that the swarm knows it by the same one. What its engine keeps lies in a volume without a name, which goes with it.
+//! that its cluster knows it by the same one. What its engine keeps lies in a volume without a name, which goes with it.
 //!
 //! A container that runs an engine may do nearly all that the host may: whoever commands such an engine commands this host. That is no more than
 //! what the coe `swarm` gives on the same host, and as little a wall between tenants who distrust each other. It is not called privileged, because
 //! a host that is a container or a small virtual machine itself may lack a capability and can give no more than it has.
 
 use bollard::{
-    models::{ContainerCreateBody, ContainerSummary, ContainerSummaryStateEnum as State, HostConfig, Mount, MountType},
+    models::{
+        ContainerCreateBody, ContainerSummary, ContainerSummaryStateEnum as State, HostConfig, HostConfigCgroupnsModeEnum, Mount, MountType,
+    },
     query_parameters::{CreateContainerOptionsBuilder, ListContainersOptionsBuilder},
 };
 use model::{
@@ -25,8 +27,12 @@ use crate::{
 
 /// Label that says which machine it is: `master/0`.
 const MACHINE: &str = "jeroboam.machine";
-/// Where an engine keeps what it has.
-const STORE: &str = "/var/lib/docker";
+/// Where engines keep what they have.
+const STORE: &str = "/var/lib";
+/// What a machine runs that is given a script. What it starts does not inherit the text, which has keys in it.
+const BOOT: &str = r#"(umask 077; printf %s "$BOOT" >/run/boot); unset BOOT; bash /run/boot; exec sleep infinity"#;
+/// How the engine's words on a container begin whose program is not there.
+const NO_PROGRAM: &str = "Exited (127)";
 /// The most machines of a group: what a host can bear at the very most.
 const MOST: u32 = 64;
 
@@ -56,7 +62,12 @@ impl Group {
         }
     }
 
-    /// How many are wanted. A swarm has a manager at least.
+    /// The name of one of its machines; names sort as numbers do.
+    pub(super) fn machine(self, cluster: ClusterId, number: u32) -> String {
+        format!("jeroboam-{cluster}-{}-{number:02}", self.noun())
+    }
+
+    /// How many are wanted; a master at least.
     pub(super) fn size(self, spec: &ClusterSpec) -> Result<u32, Error> {
         let wanted = spec.groups.iter().find(|group| group.name == self.name()).map_or(1, |group| group.node_count);
         if wanted > MOST {
@@ -65,7 +76,8 @@ impl Group {
         Ok(if self == Self::Master { wanted.max(1) } else { wanted })
     }
 
-    fn image(self, spec: &ClusterSpec) -> &str {
+    /// What its machines are made of.
+    pub(super) fn image(self, spec: &ClusterSpec) -> &str {
         let own = spec.groups.iter().find(|group| group.name == self.name()).and_then(|group| group.image_id.as_deref());
         own.unwrap_or(&spec.template.image_id)
     }
@@ -83,6 +95,8 @@ pub(super) struct Machine {
     pub(super) image: String,
     /// Its address while it runs.
     pub(super) address: Option<String>,
+    /// Whether it has ended for want of its program.
+    unfit: bool,
 }
 
 /// All machines of a cluster, in the order of their names.
@@ -106,26 +120,30 @@ fn read(shown: ContainerSummary) -> Option<Machine> {
         number: number.parse().ok()?,
         image: shown.image.unwrap_or_default(),
         address: address.filter(|_| shown.state == Some(State::RUNNING)),
+        unfit: shown.status.is_some_and(|status| status.starts_with(NO_PROGRAM)),
     })
 }
 
-/// Makes what a group lacks, with the lowest numbers that are free, and starts what stands still; whether there was anything to do.
-pub(super) async fn fill(client: &Client, mark: &Mark, spec: &ClusterSpec, network: &str, there: &[Machine]) -> Result<bool, Error> {
-    let mut begun = false;
+/// What the groups lack, masters first, with the lowest numbers that are free.
+pub(super) fn missing(spec: &ClusterSpec, there: &[Machine]) -> Result<Vec<(Group, u32)>, Error> {
+    let mut missing = Vec::new();
     for group in Group::ALL {
-        let own: Vec<&Machine> = there.iter().filter(|machine| machine.group == group).collect();
-        for machine in own.iter().filter(|machine| machine.address.is_none()) {
-            start(client, &machine.id).await?;
-            begun = true;
-        }
-        let missing = usize::try_from(group.size(spec)?).unwrap_or(0).saturating_sub(own.len());
-        let free = (0..MOST).filter(|number| own.iter().all(|machine| machine.number != *number));
-        for number in free.take(missing) {
-            make(client, mark, (group, number), group.image(spec), network).await?;
-            begun = true;
-        }
+        let taken: Vec<u32> = there.iter().filter(|machine| machine.group == group).map(|machine| machine.number).collect();
+        let lacking = usize::try_from(group.size(spec)?).unwrap_or(0).saturating_sub(taken.len());
+        missing.extend((0..MOST).filter(|number| !taken.contains(number)).take(lacking).map(|number| (group, number)));
     }
-    Ok(begun)
+    Ok(missing)
+}
+
+/// Starts those that stand still.
+pub(super) async fn wake(client: &Client, there: &[Machine]) -> Result<(), Error> {
+    for machine in there.iter().filter(|machine| machine.address.is_none()) {
+        if machine.unfit {
+            return Err(Error::Refused(format!("the image {} is none for machines: it lacks the program that they run", machine.image)));
+        }
+        start(client, &machine.id).await?;
+    }
+    Ok(())
 }
 
 /// What a group has too much of: those with the highest numbers.
@@ -139,9 +157,15 @@ pub(super) fn surplus<'a>(spec: &ClusterSpec, there: &'a [Machine]) -> Result<Ve
     Ok(surplus)
 }
 
-async fn make(client: &Client, mark: &Mark, (group, number): (Group, u32), image: &str, network: &str) -> Result<(), Error> {
-    // Names sort as numbers do.
-    let name = format!("jeroboam-{}-{}-{number:02}", mark.cluster, group.noun());
+/// Makes and starts a machine: with a boot script, or with what its image does by itself.
+pub(super) async fn make(
+    client: &Client,
+    mark: &Mark,
+    (group, number): (Group, u32),
+    (image, script): (&str, Option<&str>),
+    network: &str,
+) -> Result<(), Error> {
+    let name = group.machine(mark.cluster, number);
     let mut labels: std::collections::HashMap<String, String> =
         mark.labels().into_iter().map(|(key, value)| (key.to_owned(), value)).collect();
     labels.insert(MACHINE.to_owned(), format!("{}/{number}", group.noun()));
@@ -155,11 +179,16 @@ async fn make(client: &Client, mark: &Mark, (group, number): (Group, u32), image
         device_cgroup_rules: Some(vec!["a *:* rwm".to_owned()]),
         network_mode: Some(network.to_owned()),
         mounts: Some(vec![store]),
+        init: script.map(|_| true),
+        cgroupns_mode: script.map(|_| HostConfigCgroupnsModeEnum::PRIVATE),
+        tmpfs: script.map(|_| [("/run".to_owned(), "exec".to_owned())].into()),
         ..HostConfig::default()
     };
     let body = ContainerCreateBody {
         hostname: Some(name.clone()),
         image: Some(image.to_owned()),
+        entrypoint: script.map(|_| ["bash", "-c", BOOT].map(str::to_owned).into()),
+        env: script.map(|script| vec![format!("BOOT={script}")]),
         labels: Some(labels),
         host_config: Some(host),
         ..ContainerCreateBody::default()
@@ -169,9 +198,7 @@ async fn make(client: &Client, mark: &Mark, (group, number): (Group, u32), image
         Ok(made) => start(client, &made.id).await,
         // Somebody else makes it just now: it is seen at the next look.
         Err(Fault::Answer(409, _)) => Ok(()),
-        Err(Fault::Answer(404, words)) => {
-            Err(Error::Refused(format!("the machines of a swarm are made from the image of the template: {words}")))
-        }
+        Err(Fault::Answer(404, words)) => Err(Error::Refused(format!("machines are made from the image of the template: {words}"))),
         Err(fault) => Err(fault.into()),
     }
 }

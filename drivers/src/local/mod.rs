@@ -16,9 +16,12 @@
 //! reach the addresses of the network, so they run on the same host. Masters are not replaced, and nothing is upgraded in place: with the only
 //! manager a swarm forgets all it knows.
 //!
+//! So it is with the coe `kubernetes` (`kubernetes`, `scripts/kubernetes-node.sh`), whose machines trust the cluster's own authority and take others.
+//!
 //! Deleting removes every container that carries the cluster's label, then its volumes and its networks, then looks once more: a create that
 //! a former owner had on its way when it lost the cluster may have landed in between.
 
+mod kubernetes;
 mod machines;
 mod swarm;
 
@@ -41,8 +44,9 @@ use crate::{
 /// Its name: what clusters and members call it.
 pub const NAME: &str = "local";
 
-/// The coe of clusters with machines of their own.
+/// The coes of clusters with machines of their own.
 const MODE: &str = "swarm-mode";
+const KUBERNETES: &str = "kubernetes";
 
 /// How often deletion looks for what is left before it answers "working".
 const ROUNDS: u32 = 3;
@@ -78,24 +82,43 @@ impl Local {
 
     async fn find(&self, cluster: &ClusterSpec) -> Result<Option<Provisioned>, Error> {
         let Some(network) = networks::list(&self.client, cluster.id).await?.into_iter().next() else { return Ok(None) };
-        if cluster.coe != MODE {
+        if !has_machines(cluster) {
             return Ok(Some(self.provisioned(network)));
         }
-        Ok(Some(of_machines(network, &machines::list(&self.client, cluster.id).await?)))
+        Ok(Some(of_machines(cluster, network, &machines::list(&self.client, cluster.id).await?)))
     }
 
-    /// Leads the machines to what the spec says of their number, and makes one swarm of them.
+    /// Leads the machines to what the spec says of their number, and makes one cluster of them.
     async fn lead(&self, mark: &Mark, cluster: &ClusterSpec, network: networks::Found) -> Result<Progress<Provisioned>, Error> {
-        let there = machines::list(&self.client, cluster.id).await?;
-        for machine in machines::surplus(cluster, &there)? {
+        for machine in machines::surplus(cluster, &machines::list(&self.client, cluster.id).await?)? {
             containers::remove(&self.client, &machine.id).await?;
         }
-        let begun = machines::fill(&self.client, mark, cluster, &network.id, &there).await?;
         let there = machines::list(&self.client, cluster.id).await?;
-        if begun || !swarm::join(&self.machines, &there).await? {
+        machines::wake(&self.client, &there).await?;
+        let missing = machines::missing(cluster, &there)?;
+        for place in &missing {
+            self.make(mark, cluster, *place, &network.id, &there).await?;
+        }
+        let settled = missing.is_empty() && there.iter().all(|machine| machine.address.is_some());
+        if !(settled && self.join(cluster, &there).await?) {
             return Ok(Progress::Working { look_again: SOON });
         }
-        Ok(Progress::Done(of_machines(network, &there)))
+        Ok(Progress::Done(of_machines(cluster, network, &there)))
+    }
+
+    /// Makes a machine, unless it has to wait for another one.
+    async fn make(&self, mark: &Mark, cluster: &ClusterSpec, place: (Group, u32), network: &str, there: &[Machine]) -> Result<(), Error> {
+        let image = place.0.image(cluster);
+        if cluster.coe != KUBERNETES {
+            return machines::make(&self.client, mark, place, (image, None), network).await;
+        }
+        let Some(script) = kubernetes::script(&self.client, cluster, place.0, there).await? else { return Ok(()) };
+        machines::make(&self.client, mark, place, (image, Some(&script)), network).await
+    }
+
+    /// Whether these machines are one cluster by now.
+    async fn join(&self, cluster: &ClusterSpec, there: &[Machine]) -> Result<bool, Error> {
+        if cluster.coe == KUBERNETES { kubernetes::join(&self.client, there).await } else { swarm::join(&self.machines, there).await }
     }
 
     /// The network of a cluster that has machines of its own.
@@ -111,7 +134,7 @@ impl Local {
         let named: Vec<&Machine> = there.iter().filter(|machine| nodes.contains(&machine.id)).collect();
         if named.iter().any(|machine| machine.group == Group::Master) {
             return Err(Error::Refused(
-                "a master is neither removed nor replaced: with the only manager a swarm forgets all it knows".to_owned(),
+                "a master is neither removed nor replaced: with the only one a cluster forgets all it knows".to_owned(),
             ));
         }
         for machine in named {
@@ -162,7 +185,7 @@ impl Local {
 #[async_trait]
 impl Provisioner for Local {
     fn coes(&self) -> &[&'static str] {
-        &["swarm", MODE]
+        &["swarm", MODE, KUBERNETES]
     }
 
     async fn look(&self, cluster: &ClusterSpec) -> Result<Option<Provisioned>, Error> {
@@ -172,13 +195,13 @@ impl Provisioner for Local {
     async fn create(&self, mark: &Mark, cluster: &ClusterSpec) -> Result<Progress<Provisioned>, Error> {
         let create = async {
             let network = networks::create(&self.client, mark).await?;
-            if cluster.coe == MODE { self.lead(mark, cluster, network).await } else { Ok(Progress::Done(self.provisioned(network))) }
+            if has_machines(cluster) { self.lead(mark, cluster, network).await } else { Ok(Progress::Done(self.provisioned(network))) }
         };
         within(limit::PROVISION, "create the cluster", create).await
     }
 
     async fn update(&self, mark: &Mark, cluster: &ClusterSpec) -> Result<Progress<Provisioned>, Error> {
-        if cluster.coe == MODE {
+        if has_machines(cluster) {
             let update = async { self.lead(mark, cluster, self.network(cluster).await?).await };
             return within(limit::PROVISION, "lead the machines to their number", update).await;
         }
@@ -199,21 +222,21 @@ impl Provisioner for Local {
     }
 
     async fn nodes(&self, cluster: &ClusterSpec) -> Result<Option<Vec<NodeSeen>>, Error> {
-        if cluster.coe != MODE {
+        if !has_machines(cluster) {
             return Ok(None);
         }
         within(limit::LOOK, "show the machines", self.seen(cluster)).await.map(Some)
     }
 
     async fn remove_nodes(&self, _mark: &Mark, cluster: &ClusterSpec, nodes: &[String]) -> Result<Progress<()>, Error> {
-        if cluster.coe == MODE {
+        if has_machines(cluster) {
             return within(limit::PROVISION, "remove machines", self.dismiss(cluster, nodes)).await.map(Progress::Done);
         }
         Err(cannot("its only node is the host of the Docker Engine, which stays as long as the engine does"))
     }
 
     async fn replace_node(&self, mark: &Mark, cluster: &ClusterSpec, node: &str) -> Result<Progress<()>, Error> {
-        if cluster.coe == MODE {
+        if has_machines(cluster) {
             let replace = async {
                 self.dismiss(cluster, &[node.to_owned()]).await?;
                 self.lead(mark, cluster, self.network(cluster).await?).await
@@ -230,22 +253,33 @@ impl Provisioner for Local {
         Err(cannot("the Docker Engine is upgraded on its host, for all clusters there at once"))
     }
 
-    /// The engine has no certificate of a cluster's own authorities: those are replaced in the state, and there is nothing to bring here.
-    async fn rotate(&self, _mark: &Mark, _cluster: &ClusterSpec, _credentials: u64) -> Result<Progress<()>, Error> {
-        Ok(Progress::Done(()))
+    fn secures(&self, coe: &str) -> bool {
+        coe == KUBERNETES
+    }
+
+    /// A Docker Engine has no certificate of a cluster's own authorities: those are replaced in the state, and there is nothing to bring there.
+    async fn rotate(&self, mark: &Mark, cluster: &ClusterSpec, _credentials: u64) -> Result<Progress<()>, Error> {
+        let rotate = async { kubernetes::rotate(&self.client, mark, cluster, &machines::list(&self.client, cluster.id).await?).await };
+        let done = cluster.coe != KUBERNETES || within(limit::PROVISION, "replace the authorities", rotate).await?;
+        Ok(if done { Progress::Done(()) } else { Progress::Working { look_again: SOON } })
     }
 }
 
+fn has_machines(cluster: &ClusterSpec) -> bool {
+    [MODE, KUBERNETES].contains(&cluster.coe.as_str())
+}
+
 /// What there is of a cluster with machines of its own: ready when all of them run.
-fn of_machines(network: networks::Found, machines: &[Machine]) -> Provisioned {
+fn of_machines(cluster: &ClusterSpec, network: networks::Found, machines: &[Machine]) -> Provisioned {
     let addresses =
         |group: Group| machines.iter().filter(|machine| machine.group == group).filter_map(|machine| machine.address.clone()).collect();
     let master_addresses: Vec<String> = addresses(Group::Master);
+    let endpoint = if cluster.coe == KUBERNETES { kubernetes::endpoint } else { swarm::endpoint };
     let ready = !master_addresses.is_empty() && machines.iter().all(|machine| machine.address.is_some());
     Provisioned {
         backend_id: network.id.clone(),
         phase: if ready { Phase::Ready } else { Phase::Working },
-        api_address: master_addresses.first().map(|address| swarm::endpoint(address)),
+        api_address: master_addresses.first().map(|address| endpoint(address)),
         network: Some(network.id),
         node_addresses: addresses(Group::Worker),
         master_addresses,

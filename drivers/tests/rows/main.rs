@@ -122,6 +122,7 @@ fn every_driver_of_the_registry_has_a_column() {
         credentials: Credentials::Application { id: "nobody".to_owned(), secret: Secret::new("nothing") },
         authorities: None,
         poll: Duration::from_secs(1),
+        tenant_projects: false,
         api_cidr: "10.9.0.0/24".to_owned(),
     };
     // All of them are turned on: a new one does not compile before it is, too.

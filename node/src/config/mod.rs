@@ -198,6 +198,8 @@ pub struct Secrets {
     pub key_file: Option<PathBuf>,
     /// The name of the secrets in Barbican that hold them instead.
     pub barbican: Option<String>,
+    /// Whether the keys of bays' authorities are kept in Barbican.
+    pub certificates_in_barbican: bool,
     /// How often the file or Barbican is looked at.
     pub key_reload: Duration,
 }

@@ -123,11 +123,21 @@ impl Read<'_> {
             if key_file.is_some() {
                 return Err(read.wrong(key, "and secrets.key_file exclude each other"));
             }
-            let missing = || read.wrong(key, "needs keystone.auth_url and the credentials there: with them Barbican is asked");
-            read.optional("keystone.auth_url", |_, _| Ok(()))?.ok_or_else(missing)?;
+            read.reaches_barbican(key)?;
             Ok(read.text(key)?.trim().to_owned())
         })?;
-        Ok(Secrets { key_file, barbican, key_reload: self.duration("secrets.key_reload")? })
+        let store = "secrets.certificate_store";
+        let certificates_in_barbican = match self.text(store)? {
+            "log" => false,
+            "barbican" => self.reaches_barbican(store).map(|()| true)?,
+            _ => return Err(self.wrong(store, "must be log or barbican")),
+        };
+        Ok(Secrets { key_file, barbican, certificates_in_barbican, key_reload: self.duration("secrets.key_reload")? })
+    }
+
+    fn reaches_barbican(&self, key: &str) -> Result<(), Error> {
+        let missing = || self.wrong(key, "needs keystone.auth_url and the credentials there: with them Barbican is asked");
+        self.optional("keystone.auth_url", |_, _| Ok(()))?.ok_or_else(missing)
     }
 
     fn raft(&self) -> Result<raft::Settings, Error> {
@@ -398,6 +408,14 @@ mod tests {
         assert_eq!(load(&told).unwrap().secrets.barbican.as_deref(), Some("jeroboam"));
         told.push(("secrets.key_file", "/tmp/key"));
         assert_eq!(load(&told).unwrap_err(), "--set: secrets.barbican and secrets.key_file exclude each other");
+    }
+
+    #[test]
+    fn the_keys_of_authorities_are_in_the_log_or_in_barbican() {
+        let store = |word| load(&[("peer.insecure", "true"), ("secrets.certificate_store", word)]);
+        assert!(!store("log").unwrap().secrets.certificates_in_barbican);
+        assert!(store("barbican").unwrap_err().contains("needs keystone.auth_url"));
+        assert!(store("vault").unwrap_err().contains("must be log or barbican"));
     }
 
     #[test]

@@ -3,14 +3,10 @@
 //! A bay with which that cannot be done is named, and keeps no other from it.
 
 use api::Operator;
-use model::{
-    Class, Command, View,
-    command::{Resealed, SecretsReseal},
-    id::ClusterId,
-    safe::{self, Contents, DataKey, Sealed},
-};
+use conductor::reseal::Opened;
+use model::{Class, Command, View, command::SecretsReseal, id::ClusterId, safe};
 use raft::{Consistency, Handle};
-use secrets::{Keeper, Wrapped};
+use secrets::Keeper;
 use tokio::time::Instant;
 
 use super::{
@@ -22,18 +18,11 @@ use super::{
 /// How often it is begun anew with a bay whose secrets change meanwhile.
 const ATTEMPTS: usize = 10;
 
-/// Sealed bytes in one entry, which has 1 MiB with the names of a thousand fields: 500 private keys of RSA 2048.
-const BYTES_MAX: usize = 900 << 10;
-
 /// Why a bay keeps its data key.
 #[derive(Debug, thiserror::Error)]
 enum Kept {
     #[error(transparent)]
-    Unread(#[from] model::Fault),
-    #[error(transparent)]
-    Closed(#[from] secrets::Error),
-    #[error("its secrets have more than {} KiB; delete some of its x509keypairs", BYTES_MAX >> 10)]
-    Large,
+    Closed(#[from] conductor::reseal::Error),
     #[error("its secrets change all the time; try again")]
     Restless,
     #[error("{0}")]
@@ -106,18 +95,5 @@ impl Round<'_> {
 
 /// The secrets of a bay under a new data key; `None`: it has none.
 fn anew(view: &dyn View, keeper: &Keeper, cluster: ClusterId) -> Result<Option<SecretsReseal>, Kept> {
-    let Some(mut contents) = Contents::of(view, cluster)? else { return Ok(None) };
-    if contents.secrets().map(|(_, sealed)| sealed.bytes.len()).sum::<usize>() > BYTES_MAX {
-        return Err(Kept::Large);
-    }
-    let DataKey { wrapped_by: by, key: Sealed { bytes } } = contents.safe.data_key.clone();
-    let old = keeper.data_key(*cluster.bytes(), &Wrapped { by, bytes })?;
-    let (new, wrapped) = keeper.new_data_key(&safe::query::wrapped_by(view)?, *cluster.bytes())?;
-    let mut secrets = Vec::new();
-    for (field, sealed) in contents.secrets() {
-        let bytes = new.seal(&field, &old.open(&field, &sealed.bytes)?)?;
-        secrets.push(Resealed { field, sealed: Sealed { bytes } });
-    }
-    let data_key = DataKey { wrapped_by: wrapped.by, key: Sealed { bytes: wrapped.bytes } };
-    Ok(Some(SecretsReseal { cluster, expected_revision: contents.safe.revision, data_key, secrets }))
+    Ok(Opened::of(view, keeper, cluster)?.map(|opened| opened.seal(keeper)).transpose()?)
 }

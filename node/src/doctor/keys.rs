@@ -1,7 +1,11 @@
 //! The keys for secrets: are they there, and for the member alone?
 
 use super::Finding;
-use crate::{barbican::Shelf, config::Config, sealing};
+use crate::{
+    barbican::{Shelf, Trouble, key_store},
+    config::Config,
+    sealing,
+};
 
 const ABOUT: &str = "secrets";
 
@@ -12,6 +16,17 @@ pub(super) async fn look(config: &Config) -> Finding {
         Ok(None) => in_file(config),
         Err(error) => Finding::mend(ABOUT, error, "name a file of certificates in PEM"),
     }
+}
+
+/// Looks at where the keys of bays' authorities are kept, if that is Barbican.
+pub(super) async fn store(config: &Config) -> Option<Finding> {
+    const ABOUT: &str = "certificate store";
+    // Of a session that cannot be made `keystone` tells.
+    let store = key_store(config).ok()??;
+    Some(match store.references("jeroboam-doctor").await.map_err(Trouble::from) {
+        Ok(_) => Finding::good(ABOUT, "Barbican shows its secrets to the user in [keystone]"),
+        Err(trouble) => Finding::mend(ABOUT, trouble.found, trouble.cure),
+    })
 }
 
 async fn in_barbican(config: &Config, shelf: &Shelf) -> Finding {

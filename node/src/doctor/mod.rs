@@ -36,13 +36,14 @@ type Seen = (Vec<Finding>, Vec<Clock>);
 
 /// Looks at everything that the configuration names.
 pub(crate) async fn examine(config: &Config) -> Vec<Finding> {
-    let checks: [LocalBoxFuture<'_, Seen>; 7] = [
+    let checks: [LocalBoxFuture<'_, Seen>; 8] = [
         Box::pin(bounded("keystone", callers(config))),
         Box::pin(bounded("heat", bays(config))),
         Box::pin(bounded("trustees", async { (join_all(config.trusts.iter().map(trustees::look)).await, Vec::new()) })),
         Box::pin(bounded("docker", async { (docker::look(config).await.into_iter().collect(), Vec::new()) })),
         Box::pin(bounded("disk", async { (vec![disk::look(config.member.data_dir.clone()).await], Vec::new()) })),
         Box::pin(bounded("secrets", async { (vec![keys::look(config).await], Vec::new()) })),
+        Box::pin(bounded("certificate store", async { (keys::store(config).await.into_iter().collect(), Vec::new()) })),
         Box::pin(bounded("clocks", clocks::members(config.member.data_dir.clone()))),
     ];
     let (findings, clocks): (Vec<_>, Vec<_>) = join_all(checks).await.into_iter().unzip();

@@ -62,6 +62,10 @@ parameters:
   ssh_key_name:
     type: string
     default: ''
+  ssh_public_key:
+    type: string
+    default: ''
+    description: That of the user's key pair, which Nova shows to no other user
   external_network:
     type: string
     description: Network from which floating addresses come
@@ -126,6 +130,11 @@ parameters:
     type: string
     default: ''
     description: What the machines trust, PEM; without it engines speak without TLS
+  accounts_key:
+    type: string
+    default: ''
+    hidden: true
+    description: Signs the tokens of service accounts, whatever becomes of the authority
   ca_key:
     type: string
     default: ''
@@ -167,6 +176,7 @@ parameters:
   # Further groups have more parameters: group.yaml
 
 conditions:
+  lent_key: { not: { equals: [{ get_param: ssh_public_key }, ''] } }
   kubernetes: { equals: [{ get_param: coe }, kubernetes] }
   mesos: { equals: [{ get_param: coe }, mesos] }
   swarm_mode: { equals: [{ get_param: coe }, swarm-mode] }
@@ -324,6 +334,13 @@ resources:
       floating_network: { get_param: external_network }
       port_id: { get_attr: [balancer, vip_port_id] }
 
+  key_pair:
+    type: OS::Nova::KeyPair
+    condition: lent_key
+    properties:
+      name: { list_join: ['-', [jeroboam, { get_param: cluster_uuid }]] }
+      public_key: { get_param: ssh_public_key }
+
   # By this a machine shows a master that it belongs to the cluster.
   join_token:
     type: OS::Heat::RandomString
@@ -343,7 +360,7 @@ resources:
             number: '%index%'
             cluster_uuid: { get_param: cluster_uuid }
             server_type: { get_param: server_type }
-            ssh_key_name: { get_param: ssh_key_name }
+            ssh_key_name: { if: [lent_key, { get_resource: key_pair }, { get_param: ssh_key_name }] }
             external_network: { get_param: external_network }
             floating_ip_enabled: { get_param: floating_ip_enabled }
             volume_size: { get_param: docker_volume_size }
@@ -356,7 +373,6 @@ resources:
               jeroboam.trustee_user_id: { get_param: trustee_user_id }
               jeroboam.trustee_password: { get_param: trustee_password }
               jeroboam.trust_id: { get_param: trust_id }
-            authority: { get_param: authority }
             rotation: { get_param: rotation }
             # Lines that the boot scripts read; what is written in capitals there stands here.
             settings:
@@ -397,6 +413,8 @@ resources:
           pool: { if: [balanced, { get_resource: pool }, ''] }
           api_port: { get_param: api_port }
           ca_key: { get_param: ca_key }
+          accounts_key: { get_param: accounts_key }
+          authority: { get_param: authority }
 
   minions:
     type: OS::Heat::ResourceGroup
@@ -421,6 +439,7 @@ resources:
           security_groups: [{ get_resource: machine_group }, { get_resource: minion_group }]
           # Masters of Kubernetes sign for its minions, which run what others than administrators ask for.
           ca_key: { if: [kubernetes, '', { get_param: ca_key }] }
+          authority: { map_merge: [{ get_param: authority }, { if: [kubernetes, { jeroboam.ca.key: '' }, {}] }] }
   # Further groups have more resources: group.yaml
 
 outputs:

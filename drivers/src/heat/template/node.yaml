@@ -70,6 +70,10 @@ parameters:
     type: string
     default: ''
     hidden: true
+  accounts_key:
+    type: string
+    default: ''
+    hidden: true
   openstack_ca:
     type: string
     default: ''
@@ -227,6 +231,9 @@ resources:
             - END
             - hold ca.key <<'END'
             - { get_param: ca_key }
+            - END
+            - hold accounts.key <<'END'
+            - { get_param: accounts_key }
             - END
             - hold cloud.crt <<'END'
             - { get_param: openstack_ca }

@@ -18,6 +18,7 @@ impl Read<'_> {
             auth_url: auth_url.to_owned(),
             region: self.optional("drivers.heat.region", |read, key| Ok(read.text(key)?.to_owned()))?,
             credentials: self.cloud_credentials()?,
+            tenant_projects: self.flag("drivers.heat.tenant_projects")?,
             authorities: self.optional("drivers.heat.ca_file", |read, key| Ok(read.file(key)?.into_bytes()))?,
             poll: self.duration("drivers.heat.poll")?,
             api_cidr: api_cidr.ok_or_else(|| self.wrong("drivers.heat.api_cidr", missing))?,

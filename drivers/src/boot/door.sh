@@ -74,69 +74,14 @@ identify() {
     mv "$folder/engine.new" "$folder/engine.pem"
 }
 
-metadata() { curl -sf -m 20 --noproxy '*' http://169.254.169.254/openstack/latest/meta_data.json; }
-
-# under NAME JSON: what the cloud tells this machine under a name, into $told; whether it tells anything.
-under() {
-    local pattern="\"jeroboam[.]$1\": *\"([^\"]+)\""
-    [[ $2 =~ $pattern ]] && told="${BASH_REMATCH[1]}"
-}
-
-# renew JSON: takes the authorities that the cloud tells of, all that is to be trusted and the key with which this machine signs, if there are others
-# than before.
-renew() {
-    local told part=0 trusted=''
-    while under "ca[.]$part" "$1"; do
-        trusted+="$told"
-        part=$((part + 1))
-    done
-    under 'ca[.]key' "$1" || return 0
-    [ "$trusted$told" != "$(cat "$folder/renewed" 2>/dev/null)" ] || return 0
-    rm -f "$folder/engine.crt"
-    printf '%b\n' "$told" >"$folder/ca.key"
-    printf '%b\n' "$trusted" >"$folder/ca.new"
-    mv "$folder/ca.new" "$folder/ca.crt"
-    identify
-    printf '%s' "$trusted$told" >"$folder/renewed"
-}
-
-# answer JSON SUCCESS|FAILURE REASON: to whoever waits until all machines have other authorities; once, if it went well.
-answer() {
-    local told SIGNAL_TOKEN SIGNAL_URL="$SIGNAL_URL"
-    under signal_token "$1" && [ "$told" != "$(cat "$folder/answered" 2>/dev/null)" ] || return 0
-    SIGNAL_TOKEN="$told"
-    under rotation "$1"
-    SIGNAL_URL="${SIGNAL_URL%/*/*}/$told/signal"
-    signal "$2" "$(name) $3"
-    [ "$2" = FAILURE ] || echo "$SIGNAL_TOKEN" >"$folder/answered"
-}
-
-# Other authorities may take the place of those of its birth at any time. Whoever cannot take them says why, and is started anew.
-follow_authorities() {
-    local said=''
-    set -eEuo pipefail
-    trap 'answer "$said" FAILURE "has failed: $BASH_COMMAND"; sleep 60' ERR
-    while :; do
-        said=$(metadata || true)
-        renew "$said"
-        answer "$said" SUCCESS 'has the authorities'
-        sleep 30
-    done
-}
+recertify() { identify; }
 
 open_door() {
     need python3
-    # What it was told at its birth, and has just read again, may be over: a machine can get another image at any time.
-    rm -f "$folder/renewed"
-    renew "$(metadata || true)"
+    adopt "$(metadata || true)"
     identify
     write_door
     service door "$(command -v python3)" "$folder/door" "$folder" "$API_PORT"
     await 60 "the door of the engine" bash -c "</dev/tcp/127.0.0.1/$API_PORT"
-    {
-        declare -p folder PREFIX NUMBER ADDRESS OUTSIDE BALANCER BALANCER_OUTSIDE SIGNAL_URL PROXY
-        declare -f certify reached_at name vouchers signal identify metadata under renew answer follow_authorities
-        echo follow_authorities
-    } >"$folder/authorities"
-    service authorities "$(command -v bash)" "$folder/authorities"
+    watch_authorities
 }

@@ -17,11 +17,11 @@ take() {
     done
 }
 
-# Writes a text into the folder that only root reads, unless there is nothing to write.
+# Writes a text into the folder that only root reads, unless there is nothing to write. What is there may be newer, and stays.
 hold() {
     local text
     text=$(cat)
-    [ -z "$text" ] || printf '%s\n' "$text" >"$folder/$1"
+    [ -z "$text" ] || [ -s "$folder/$1" ] || printf '%s\n' "$text" >"$folder/$1"
 }
 
 # The reason goes to Heat, and from there into the cluster's status.
@@ -50,10 +50,16 @@ await() {
 # What this machine is called, by its cluster's engine and in the lists of Jeroboam.
 name() { printf '%s-%06d' "$PREFIX" "$NUMBER"; }
 
+# signer FILE: of the authorities that are trusted the first one signs.
+signer() { openssl x509 -in "$1"; }
+
+# is_current FILE: whether a certificate is of the authority that signs now.
+is_current() { openssl verify -no_check_time -CAfile <(signer "$folder/ca.crt") "$1" >/dev/null 2>&1; }
+
 # certify NAME SUBJECT [NAMES]: a key, and a certificate of the cluster's authority for it, good for both ends of a connection.
 certify() {
     local wishes="$folder/$1.wishes"
-    [ ! -s "$folder/$1.crt" ] || return 0
+    ! is_current "$folder/$1.crt" || return 0
     printf 'basicConstraints=critical,CA:FALSE\nkeyUsage=critical,digitalSignature\nextendedKeyUsage=serverAuth,clientAuth\n' >"$wishes"
     # All authorities that a cluster ever has are called the same.
     echo authorityKeyIdentifier=keyid >>"$wishes"
@@ -96,6 +102,9 @@ UNIT
     systemctl enable -q "$name"
     systemctl restart "$name"
 }
+
+# restart NAME: such a service, if there is one.
+restart() { [ ! -e "/etc/systemd/system/jeroboam-$1.service" ] || systemctl restart "jeroboam-$1"; }
 
 # retire UNIT…: what the image's packages start by themselves, and is started here in another way.
 retire() {
@@ -185,22 +194,22 @@ entrust() {
     mv "$cloud/clouds.yaml.new" "$cloud/clouds.yaml"
 }
 
+# What the cloud tells this machine of itself now, JSON.
+metadata() { curl -sf -m 20 --noproxy '*' http://169.254.169.254/openstack/latest/meta_data.json; }
+
 # Another trust may take the place of the first at any time: the cloud says so in what it tells a machine of itself. Of one that cannot ask it there
 # is what it was told at its birth, and otherwise what is written down.
 follow() {
     local told
     while :; do
-        told=$(curl -sf -m 20 --noproxy '*' http://169.254.169.254/openstack/latest/meta_data.json) || [ -s /etc/openstack/cloud.conf ] || told="$TRUST"
+        told=$(metadata) || [ -s /etc/openstack/cloud.conf ] || told="$TRUST"
         entrust "$told"
         sleep 30
     done
 }
 
-# A service of its own, because it goes on when the machine is up.
-trusts() {
-    { declare -p folder TRUST && declare -f vouchers entrust follow && echo follow; } >"$folder/trusts"
-    service trusts "$(command -v bash)" "$folder/trusts"
-}
+# daemon NAME FUNCTION: a function of this text as a service, because it goes on when the machine is up.
+daemon() { service "$1" "$(command -v bash)" "$folder/boot" "$2"; }
 
 prepare() {
     need curl openssl iptables systemctl
@@ -208,7 +217,7 @@ prepare() {
     grep -qw "$(name)" /etc/hosts || echo "127.0.1.1 $(name)" >>/etc/hosts
     proxies
     shield
-    trusts
+    daemon trusts follow
 }
 
 # signal SUCCESS|FAILURE REASON: what became of this machine, for Heat. The same id each time, so that the last word counts.
@@ -226,16 +235,18 @@ signal() {
     done
 }
 
-# Brings the machine up. Why it does not come up is told at once; it goes on trying, because what it lacks may come, and then whoever asks for the
-# same again finds it well.
+once() {
+    set -eEuo pipefail
+    trap '[ -s "$folder/reason" ] || echo "failed: $BASH_COMMAND; the machine has more in $log" >"$folder/reason"' ERR
+    prepare
+    boot
+}
+
+# Brings the machine up; with arguments it calls the function that they name. Why it does not come up is told at once; it goes on trying, because
+# what it lacks may come, and then whoever asks for the same again finds it well.
 up() {
-    if [ "${1:-}" = once ]; then
-        set -eEuo pipefail
-        trap '[ -s "$folder/reason" ] || echo "failed: $BASH_COMMAND; the machine has more in $log" >"$folder/reason"' ERR
-        prepare
-        boot
-        exit
-    fi
+    [ $# = 0 ] || { "$@"; return; }
+    cp "$0" "$folder/boot"
     while :; do
         : >"$folder/reason"
         bash "$0" once >>"$log" 2>&1 && break
