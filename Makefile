@@ -25,8 +25,8 @@ fuzz: ; @scripts/fuzz.sh
 planted: ; @scripts/planted.sh
 # make measure     what requests, consensus and fail-over cost inside one process, printed
 measure: ; @scripts/measure.sh
-# make kubernetes  build a real Kubernetes 1.20, once; from then on `make test` tries its engine against that
-kubernetes: ; @scripts/kubernetes.sh build
+# make kubernetes  a bay of a real Kubernetes on this host, with pods, another authority and owners killed
+kubernetes: ; @scripts/chaos.sh local
 # make kubelet     the engine for Kubernetes against a real 1.20 whose kubelet runs containers; JEROBOAM_KUBERNETES_VERSION=1.34 before it: a real 1.34
 kubelet: ; @scripts/kubelet.sh
 # make boot        the boot scripts of a swarm's and a Kubernetes' machines, in containers

@@ -15,8 +15,8 @@ trap finish EXIT
 cargo build --locked --workspace --bin jeroboam --bin chaos
 # Only these two need it.
 case " ${*:-matrix} " in *" matrix "* | *" authorities "*) scripts/faulty.sh ;; esac
-# Only a swarm on this host needs machines.
-case " $* " in *" swarm "*) scripts/swarm-node.sh ;; esac
+# Only bays on this host need machines.
+case " $* " in *" swarm "*) scripts/swarm-node.sh ;; *" local "*) scripts/kubernetes-node.sh ;; esac
 # Only published clients need a Keystone, and themselves.
 case " ${*:-clients} " in *" clients "*)
     # Among all campaigns, a client that cannot be had keeps no other one from running: `clients` says that it is missing.
@@ -28,10 +28,10 @@ case " ${*:-clients} " in *" clients "*)
     export $(scripts/keystone.sh env) $(scripts/clients.sh env)
     ;;
 esac
-# A Kubernetes is always busy with itself, so it runs only during the campaign whose old clients have pods.
+# A Kubernetes is always busy with itself, so it runs only during the campaigns that have pods.
 chaos() {
     local status=0
-    if [[ " $* " = *" clients "* ]] && [ -z "$(scripts/kubernetes.sh env)" ]; then
+    if [[ " $* " =~ \ (clients|kubernetes)\  ]] && [ -z "$(scripts/kubernetes.sh env)" ]; then
         with_kubernetes=yes
         scripts/kubernetes.sh up
     fi

@@ -145,7 +145,7 @@ up() {
 missing() {
     local program
     for program in "${parts[@]}"; do
-        [ -x "$programs/$program" ] || { echo "Kubernetes was never built on this machine; \`make kubernetes\` builds it, once, and then it is used"; return; }
+        [ -x "$programs/$program" ] || { echo "Kubernetes was never built on this machine; \`scripts/kubernetes.sh build\` builds it, once, and then it is used"; return; }
     done
 }
 

@@ -50,6 +50,11 @@ pub async fn kill(id: &str) -> Result<(), Error> {
     docker(&["kill", id]).await.map(drop)
 }
 
+/// Whether a command succeeds in a container.
+pub async fn succeeds(container: &str, command: &[&str]) -> bool {
+    docker(&[&["exec", container], command].concat()).await.is_ok()
+}
+
 /// What another engine says, line by line.
 pub async fn at(engine: &str, arguments: &[&str]) -> Result<Vec<String>, Error> {
     let all: Vec<&str> = ["--host", engine].into_iter().chain(arguments.iter().copied()).collect();

@@ -14,7 +14,7 @@ use jepsen::{
     Chance, Error, Verdict,
     chaos::{
         Options, authorities, balancer, calls, churn, clients, cloud, containers, durability, failover, fuzz, hang, kubernetes,
-        linearizable, matrix, membership, pairs, quick, race, rolling, scale, secrets, stacks, storm, swarm, volumes,
+        linearizable, local, matrix, membership, pairs, quick, race, rolling, scale, secrets, stacks, storm, swarm, volumes,
     },
     history,
     report::Summary,
@@ -298,6 +298,12 @@ enum Campaign {
         #[arg(long, default_value = "jeroboam/swarm-node:1", value_name = "IMAGE")]
         machines: String,
     },
+    /// A Kubernetes of machines on this host: pods, another authority, another size, while its owner is killed
+    Local {
+        /// The image of the machines; `scripts/kubernetes-node.sh` makes it
+        #[arg(long, default_value = "jeroboam/kubernetes-node:1", value_name = "IMAGE")]
+        machines: String,
+    },
     /// Bays on a real OpenStack: two projects and what is the other's, bays that cannot be made, lives whose owners die; needs scripts/openstack.sh up
     Cloud {
         /// Only this part; may be repeated
@@ -427,6 +433,7 @@ async fn campaign(campaign: &Campaign, options: &Options) -> Result<Summary, Err
             kubernetes::run(options, &plan).await
         }
         Campaign::Swarm { machines } => swarm::run(options, &swarm::Plan { machines: machines.clone() }).await,
+        Campaign::Local { machines } => local::run(options, machines).await,
         Campaign::Cloud { only, lives } => {
             cloud::run(options, &cloud::Ground::find().map_err(Error::Setup)?, &cloud::Plan { only: only.clone(), lives: *lives }).await
         }

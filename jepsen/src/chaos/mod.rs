@@ -7,7 +7,7 @@
 //! * [`failover`], [`durability`], [`linearizable`], [`membership`], [`containers`], [`race`],
 //!   [`churn`], [`rolling`], [`hang`], [`storm`], [`scale`], [`balancer`], [`pairs`], [`clients`], [`stacks`],
 //!   [`calls`], [`fuzz`], [`kubernetes`], [`volumes`], [`swarm`], [`secrets`], [`authorities`],
-//!   [`cloud`]: one campaign each.
+//!   [`local`], [`cloud`]: one campaign each.
 //! * [`matrix`]: every fault point with every fault.
 //! * [`quick`]: a short sample of each.
 
@@ -24,6 +24,7 @@ pub mod fuzz;
 pub mod hang;
 pub mod kubernetes;
 pub mod linearizable;
+pub mod local;
 pub mod matrix;
 pub mod membership;
 pub mod outage;

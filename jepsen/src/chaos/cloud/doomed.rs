@@ -6,7 +6,7 @@ use reqwest::Method;
 use serde_json::{Map, Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::{ATTEMPT, Cloud, HEAT, LEFT, NETWORK, WORK, client, id, text};
+use super::{ATTEMPT, Cloud, HEAT, LEFT, NETWORK, WORK, client, have_keypair, id, text};
 use crate::{
     Error,
     chaos::{Options, Stage, stage::sound},
@@ -59,6 +59,7 @@ pub(super) async fn run(options: &Options, cloud: &Cloud) -> Result<Summary, Err
     // Only networks are looked up before a bay is accepted: else some of these would not be.
     let mut stage = cloud.stage(options, "doomed", &[("lookups.services", "[\"neutron\"]")]).await?;
     let network = lonely(cloud).await?;
+    have_keypair(&cloud.stacks).await?;
     let before = cloud.things().await?;
     let client = client(&mut stage, &cloud.stacks)?;
     let table = Table::new("bays that cannot be made", &["what is wrong", "said, ms after the cloud", "helps", "the reason"]);

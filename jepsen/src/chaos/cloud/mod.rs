@@ -8,7 +8,8 @@
 //! * `doomed`: bays that cannot be made say why.
 //! * `volumes`: containers get volumes of Cinder and give them back, while their owner is killed.
 //!
-//! All stacks are made in a project that each run makes for itself, so whatever is there in the end was left. What stays are that project and its user.
+//! Stacks are made in projects that each run makes for itself, so whatever is there in the end was left. What stays are those projects and their users.
+//! Where the cloud has a Barbican, the keys of bays' authorities are kept there.
 
 mod doomed;
 mod engine;
@@ -25,7 +26,7 @@ use tokio::time::{Instant, sleep};
 
 use self::{
     engine::Engine,
-    services::{BALANCER, COMPUTE, HEAT, IDENTITY, NETWORK, Service, Session, VOLUME, text},
+    services::{BALANCER, COMPUTE, HEAT, IDENTITY, KEYS, NETWORK, Service, Session, VOLUME, text},
 };
 use super::{Options, Stage};
 use crate::{
@@ -53,7 +54,7 @@ pub struct Ground {
 
 /// The parts.
 const PARTS: [&str; 4] = ["tenants", "doomed", "volumes", "lives"];
-/// The key pair that bays name; `demo` has it.
+/// The key pair that bays name; whoever asks for one has it.
 const KEYPAIR: &str = "chaos";
 const PUBLIC_KEY: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIJ1m4sMZzAF8rBLfeFeVGIAyDnA9G3QPJmcfGgm7yPbz test";
 /// How long a member may take over one request: it asks Keystone and others first.
@@ -121,7 +122,7 @@ pub async fn run(options: &Options, ground: &Ground, plan: &Plan) -> Result<Summ
 }
 
 /// The cloud, with a project for the stacks of this run.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Cloud {
     ground: Ground,
     admin: Session,
@@ -137,18 +138,7 @@ impl Cloud {
     async fn enter(ground: &Ground) -> Result<Self, Error> {
         let admin = Session::open(&ground.keystone, &ground.password, ("admin", "admin")).await?;
         let word = format!("chaos-{:x}", Chance::fresh_seed());
-        let made = json!({"project": {"name": word, "domain_id": "default"}});
-        let project = id(&admin.must(Method::POST, IDENTITY, "/projects", Some(&made)).await?, "project");
-        let made = json!({"user": {"name": word, "password": ground.password, "domain_id": "default"}});
-        let user = id(&admin.must(Method::POST, IDENTITY, "/users", Some(&made)).await?, "user");
-        for role in admin.list(IDENTITY, "/roles", "roles").await? {
-            if ["member", "heat_stack_owner", "creator", "load-balancer_member"].contains(&text(&role, "name")) {
-                let path = format!("/projects/{project}/users/{user}/roles/{}", text(&role, "id"));
-                admin.must(Method::PUT, IDENTITY, &path, None).await?;
-            }
-        }
-        let stacks = Session::open(&ground.keystone, &ground.password, (&word, &word)).await?;
-        have_keypair(&stacks).await?;
+        let stacks = enrol(ground, &admin, &word).await?;
         have_keypair(&Session::open(&ground.keystone, &ground.password, ("demo", "demo")).await?).await?;
         // Two runs on one machine are in different places.
         let range = format!("127.77.{}", std::process::id() % 250 + 1);
@@ -182,6 +172,15 @@ impl Cloud {
         Session::open(&self.ground.keystone, &self.ground.password, (name, name)).await
     }
 
+    /// A new tenant, in whose project the members' user may act; and the cloud with that project as the one of stacks.
+    async fn tenant(&self, name: &str) -> Result<(Session, Self), Error> {
+        let name = format!("{}-{name}", self.word);
+        let session = enrol(&self.ground, &self.admin, &name).await?;
+        admit(&self.admin, &self.stacks.user, &session.project).await?;
+        let stacks = Session::open(&self.ground.keystone, &self.ground.password, (&self.word, &name)).await?;
+        Ok((session, Self { stacks, ..self.clone() }))
+    }
+
     /// Members behind this cloud: its tokens count, its Heat makes bays in the project of this run, and bays are lent trusts.
     async fn stage(&self, options: &Options, name: &str, more: &[(&str, &str)]) -> Result<Stage, Error> {
         let folder = options.folder.join(name);
@@ -204,6 +203,7 @@ impl Cloud {
             ("drivers.heat.api_cidr", "127.0.0.0/8"),
             ("drivers.heat.poll", "2s"),
             ("drivers.docker.endpoint", ""),
+            ("secrets.certificate_store", if self.admin.has(KEYS) { "barbican" } else { "log" }),
             ("conductor.look_min", "2s"),
             ("conductor.look_max", "10s"),
         ];
@@ -225,7 +225,7 @@ impl Cloud {
         })
     }
 
-    /// Everything that there is in the project of the stacks, each with its kind; and the trusts by which Heat acts for its user.
+    /// Everything that there is in the project of the stacks, each with its kind; and its user's key pairs, and trusts by which Heat acts.
     async fn things(&self) -> Result<BTreeSet<String>, Error> {
         let mut things = BTreeSet::new();
         for (service, path, key) in KINDS.into_iter().filter(|(service, ..)| self.stacks.has(*service)) {
@@ -235,6 +235,8 @@ impl Cloud {
         }
         let path = format!("/OS-TRUST/trusts?trustor_user_id={}", self.stacks.user);
         things.extend(self.stacks.list(IDENTITY, &path, "trusts").await?.iter().map(|row| format!("trusts {}", text(row, "id"))));
+        let pairs = self.stacks.list(COMPUTE, "/os-keypairs", "keypairs").await?;
+        things.extend(pairs.iter().filter_map(|row| Some(format!("keypairs {}", text(row.get("keypair")?, "name")))));
         Ok(things)
     }
 
@@ -254,12 +256,21 @@ impl Cloud {
         Ok(count)
     }
 
+    /// Paths of the secrets that Barbican has for a bay.
+    async fn keys(&self, bay: &str) -> Result<Vec<String>, Error> {
+        if !self.admin.has(KEYS) {
+            return Ok(Vec::new());
+        }
+        let listed = self.admin.list(KEYS, &format!("/secrets?limit=100&name=jeroboam-{bay}"), "secrets").await?;
+        Ok(listed.iter().filter_map(|row| Some(format!("/secrets/{}", text(row, "secret_ref").rsplit_once('/')?.1))).collect())
+    }
+
     /// Waits until the cloud has nothing of a removed bay; whatever it has in the end, or had twice, is a violation.
     async fn gone(&self, bay: &str, before: &BTreeSet<String>, summary: &mut Summary) -> Result<bool, Error> {
         let began = Instant::now();
         loop {
-            let (now, trustees) = (self.things().await?, self.trustees(bay).await?);
-            let left: Vec<&String> = now.difference(before).collect();
+            let (now, trustees, keys) = (self.things().await?, self.trustees(bay).await?, self.keys(bay).await?);
+            let left: Vec<&String> = now.difference(before).chain(&keys).collect();
             if left.is_empty() && trustees == 0 {
                 break;
             }
@@ -282,6 +293,25 @@ impl Cloud {
         let servers = self.stacks.list(COMPUTE, "/servers", "servers").await?;
         Ok(servers.iter().filter(|server| text(server, "name").starts_with(&begin)).map(|server| text(server, "id").to_owned()).collect())
     }
+}
+
+/// Makes a project and a user in it, both of this name.
+async fn enrol(ground: &Ground, admin: &Session, name: &str) -> Result<Session, Error> {
+    let made = json!({"project": {"name": name, "domain_id": "default"}});
+    let project = id(&admin.must(Method::POST, IDENTITY, "/projects", Some(&made)).await?, "project");
+    let made = json!({"user": {"name": name, "password": ground.password, "domain_id": "default"}});
+    admit(admin, &id(&admin.must(Method::POST, IDENTITY, "/users", Some(&made)).await?, "user"), &project).await?;
+    Session::open(&ground.keystone, &ground.password, (name, name)).await
+}
+
+/// Gives a user the roles of a tenant in a project, both by their ids.
+async fn admit(admin: &Session, user: &str, project: &str) -> Result<(), Error> {
+    for role in admin.list(IDENTITY, "/roles", "roles").await? {
+        if ["member", "heat_stack_owner", "creator", "load-balancer_member"].contains(&text(&role, "name")) {
+            admin.must(Method::PUT, IDENTITY, &format!("/projects/{project}/users/{user}/roles/{}", text(&role, "id")), None).await?;
+        }
+    }
+    Ok(())
 }
 
 /// The id of what was made.

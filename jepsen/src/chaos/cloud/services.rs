@@ -19,6 +19,7 @@ pub(super) const NETWORK: Service = Service("network", "/v2.0");
 pub(super) const VOLUME: Service = Service("block-storage", "");
 pub(super) const COMPUTE: Service = Service("compute", "");
 pub(super) const BALANCER: Service = Service("load-balancer", "/v2");
+pub(super) const KEYS: Service = Service("key-manager", "/v1");
 pub(super) const HEAT: Service = Service("orchestration", "");
 
 /// One user in one project.

@@ -1,14 +1,14 @@
 //! Two projects with a bay each: neither sees, uses or removes what is the other's.
 //!
-//! Each asks the members for everything that the other has there; and Neutron, Nova, Cinder and Heat for everything that they have of either bay, which lies in
-//! a project that is neither's. Whatever is asked for must be refused as if it were not there, and be there afterwards.
+//! The stacks lie in these projects. Each asks the members, and Neutron, Nova, Cinder and Heat, for everything that the other has there, and Barbican
+//! for the keys of both. Whatever is asked for must be refused as if it were not there, and be there afterwards.
 
 use std::collections::BTreeSet;
 
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::{ATTEMPT, Cloud, Engine, KINDS, NETWORK, Service, Session, VOLUME, WORK, boot, client, engine::KUBERNETES, have_keypair};
+use super::{ATTEMPT, Cloud, Engine, KEYS, KINDS, NETWORK, Service, Session, VOLUME, WORK, boot, client, engine::KUBERNETES, have_keypair};
 use crate::{
     Error,
     chaos::{Options, Stage, stage::sound},
@@ -19,12 +19,16 @@ use crate::{
 };
 
 /// The projects, each with a user of the same name.
-const TENANTS: [&str; 2] = ["demo", "other"];
+const TENANTS: [&str; 2] = ["one", "other"];
 
 /// Somebody with a bay.
 struct Tenant {
     name: &'static str,
     session: Session,
+    /// The cloud as the members see it in this project; what was there before the bay, and what came with it.
+    home: Cloud,
+    before: BTreeSet<String>,
+    there: BTreeSet<String>,
     client: Hopper,
     model: String,
     bay: String,
@@ -42,39 +46,35 @@ struct Tried {
 
 /// Runs this part.
 pub(super) async fn run(options: &Options, cloud: &Cloud) -> Result<Summary, Error> {
-    let mut stage = cloud.stage(options, "tenants", &[]).await?;
+    let mut stage = cloud.stage(options, "tenants", &[("drivers.heat.tenant_projects", "true")]).await?;
     let mut engine = cloud.engine(&stage, KUBERNETES).await?;
-    let before = cloud.things().await?;
-    let mut summary = Summary::default();
-    let mut tenants = Vec::new();
+    let (mut summary, mut tenants) = (Summary::default(), Vec::new());
     for name in TENANTS {
         tenants.extend(settle(&mut stage, (cloud, name), &mut engine, &mut summary).await?);
     }
-    let there: BTreeSet<String> = cloud.things().await?.difference(&before).cloned().collect();
     let mut table = Table::new("what one project tries with what is another's", &["project", "asked", "tried", "not refused"]);
     let mut tried = 0;
     if let [one, two] = tenants.as_slice() {
         for (who, whose) in [(one, two), (two, one)] {
             let members = of_members(who, whose, &mut summary).await?;
-            let services = of_services(who, &there, &mut summary).await?;
-            for (asked, came) in [("the members", members), ("Neutron, Nova, Cinder, Heat", services)] {
+            let services = of_services(who, &whose.there, &mut summary).await?;
+            let keys = of_barbican(who, whose, &mut summary).await?;
+            for (asked, came) in [("the members", members), ("Neutron, Nova, Cinder, Heat", services), ("Barbican", keys)] {
                 table.row(&[who.name.to_owned(), asked.to_owned(), came.all.to_string(), came.wrong.to_string()]);
                 tried += came.all;
             }
         }
+        without_keys(one, &mut summary).await?;
     }
     summary.table(table);
-    let now = cloud.things().await?;
-    if !there.is_subset(&now) {
-        summary.finding(format!("gone after all that: {:?}", there.difference(&now).collect::<Vec<_>>()));
-    }
     for tenant in &tenants {
         leave(&mut stage, tenant, &mut summary).await?;
     }
     for tenant in &tenants {
-        cloud.gone(&tenant.bay, &before, &mut summary).await?;
+        tenant.home.gone(&tenant.bay, &tenant.before, &mut summary).await?;
     }
-    let coverage = Coverage::default().with("bays", tenants.len() as u64, 2).with("things in the cloud", there.len() as u64, 20);
+    let things = tenants.iter().map(|tenant| tenant.there.len() as u64).sum();
+    let coverage = Coverage::default().with("bays", tenants.len() as u64, 2).with("things in the cloud", things, 20);
     summary.coverage("tenants", coverage.with("attempts", tried, 100));
     stage.last_questions(&mut summary).await?;
     stage.cluster.stop().await?;
@@ -88,7 +88,8 @@ async fn settle(
     engine: &mut Engine,
     summary: &mut Summary,
 ) -> Result<Option<Tenant>, Error> {
-    let session = cloud.user(name).await?;
+    let (session, home) = cloud.tenant(name).await?;
+    let before = home.things().await?;
     have_keypair(&session).await?;
     let client = client(stage, &session)?;
     let request = cluster::template(cloud.template(name), stage.chance.key());
@@ -98,7 +99,7 @@ async fn settle(
     let Some(bay) = uuid(&client, &request, summary).await else { return Ok(None) };
     engine.stand_in(&client, &bay).await?;
     let mut load = Load::default();
-    load.add(boot(cloud.stacks.clone(), vec![bay.clone()], load.stop_signal()));
+    load.add(boot(home.stacks.clone(), vec![bay.clone()], load.stop_signal()));
     let shown = cluster::rested(client.roster(), &bay, WORK).await;
     load.stop().await;
     let shown = shown?.unwrap_or_default();
@@ -109,7 +110,8 @@ async fn settle(
     let body = json!({"name": "pair", "bay_uuid": bay, "certificate": "none", "private_key": secret});
     let request = Request::change(Method::POST, "/v1/x509keypairs", Some(body), stage.chance.key());
     let Some(pair) = uuid(&client, &request, summary).await else { return Ok(None) };
-    Ok(Some(Tenant { name, session, client, model, bay, pair, secret }))
+    let there = home.things().await?.difference(&before).cloned().collect();
+    Ok(Some(Tenant { name, session, home, before, there, client, model, bay, pair, secret }))
 }
 
 async fn uuid(client: &Hopper, request: &Request, summary: &mut Summary) -> Option<String> {
@@ -193,11 +195,11 @@ fn place(kind: &str, id: &str) -> Option<(Service, String, Vec<Use>)> {
     Some((service, format!("{path}/{id}"), uses))
 }
 
-/// One project asks the cloud itself for everything that belongs to bays.
+/// One project asks the cloud itself for everything that belongs to the other's bay.
 async fn of_services(who: &Tenant, there: &BTreeSet<String>, summary: &mut Summary) -> Result<Tried, Error> {
     let mut tried = Tried::default();
     let mut seen = String::new();
-    for (service, path, _) in KINDS {
+    for (service, path, _) in KINDS.into_iter().filter(|(service, ..)| who.session.has(*service)) {
         seen.push_str(&who.session.must(Method::GET, service, path, None).await?.to_string());
     }
     for thing in there {
@@ -220,8 +222,46 @@ async fn of_services(who: &Tenant, there: &BTreeSet<String>, summary: &mut Summa
     Ok(tried)
 }
 
-/// Each removes its own.
+/// The keys of authorities are for no tenant, not even for whose they are.
+async fn of_barbican(who: &Tenant, whose: &Tenant, summary: &mut Summary) -> Result<Tried, Error> {
+    let mut tried = Tried::default();
+    for path in [who.home.keys(&who.bay).await?, who.home.keys(&whose.bay).await?].concat() {
+        for (method, path) in [(Method::GET, format!("{path}/payload")), (Method::DELETE, path)] {
+            let (status, _) = who.session.ask(method.clone(), KEYS, &path, None).await?;
+            tried.all += 1;
+            if !matches!(status, 403 | 404) {
+                tried.wrong += 1;
+                summary.finding(format!("{} asks Barbican for {method} {path} and gets {status}", who.name));
+            }
+        }
+    }
+    Ok(tried)
+}
+
+/// The members sign as long as Barbican has a bay's keys, and no longer: so they have none themselves.
+async fn without_keys(tenant: &Tenant, summary: &mut Summary) -> Result<(), Error> {
+    let Some(member) = tenant.client.roster().at(0).filter(|_| tenant.session.has(KEYS)) else {
+        summary.note("SKIPPED: the cloud has no Barbican");
+        return Ok(());
+    };
+    let request = Request::get(format!("/v1/clusters/{}/kubeconfig", tenant.bay)).newest();
+    let answers = async |status| matches!(member.send(&request, ATTEMPT).await, Attempt::Answered(reply) if reply.status == status);
+    let signed = answers(200).await;
+    for path in tenant.home.keys(&tenant.bay).await? {
+        tenant.home.admin.must(Method::DELETE, KEYS, &path, None).await?;
+    }
+    if !(signed && answers(503).await) {
+        summary.finding("a kubeconfig should be had with the keys in Barbican, and 503 without them".to_owned());
+    }
+    Ok(())
+}
+
+/// Each removes its own, which is whole until then.
 async fn leave(stage: &mut Stage, tenant: &Tenant, summary: &mut Summary) -> Result<(), Error> {
+    let now = tenant.home.things().await?;
+    if !tenant.there.is_subset(&now) {
+        summary.finding(format!("gone after all that: {:?}", tenant.there.difference(&now).collect::<Vec<_>>()));
+    }
     let request = cluster::delete(&tenant.bay, stage.chance.key());
     sound(&tenant.client, &request, summary).await;
     if let Some(shown) = cluster::rested(tenant.client.roster(), &tenant.bay, WORK).await? {

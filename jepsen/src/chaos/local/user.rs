@@ -1,0 +1,54 @@
+//! Somebody with a kubeconfig of a bay, who asks its API server without any of the product's code.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use base64::{Engine as _, prelude::BASE64_STANDARD};
+use reqwest::{Certificate, Client, Identity};
+use serde_json::Value;
+
+use crate::Error;
+
+/// How long one question may take.
+const ASKED: Duration = Duration::from_secs(20);
+
+/// Each question has a connection of its own, so that its certificate is looked at anew.
+#[derive(Clone, Debug)]
+pub(super) struct User {
+    client: Client,
+    server: String,
+}
+
+impl User {
+    /// Who has the certificate of one kubeconfig, and knows the server by another.
+    pub(super) fn new(who: &Value, server: &Value) -> Result<Self, Error> {
+        let text = |config: &Value, pointer: &str| config.pointer(pointer).and_then(Value::as_str).unwrap_or_default().to_owned();
+        let data = |config, pointer| BASE64_STANDARD.decode(text(config, pointer)).map_err(failed);
+        let own = [data(who, "/users/0/user/client-certificate-data")?, data(who, "/users/0/user/client-key-data")?].concat();
+        let authority = Certificate::from_pem(&data(server, "/clusters/0/cluster/certificate-authority-data")?).map_err(failed)?;
+        let client = Client::builder().no_proxy().timeout(ASKED).http1_only().pool_max_idle_per_host(0).tls_certs_only([authority]);
+        let client = client.identity(Identity::from_pem(&own).map_err(failed)?).build().map_err(failed)?;
+        Ok(Self { client, server: text(server, "/clusters/0/cluster/server") })
+    }
+
+    /// Status and body of the answer to a GET below `/api/v1/`.
+    pub(super) async fn get(&self, path: &str) -> Result<(u16, String), Error> {
+        let answer = self.client.get(format!("{}/api/v1/{path}", self.server)).send().await.map_err(failed)?;
+        Ok((answer.status().as_u16(), answer.text().await.map_err(failed)?))
+    }
+
+    /// Whether the server is known, and answers this user.
+    pub(super) async fn is_served(&self) -> bool {
+        matches!(self.get("namespaces/default").await, Ok((200, _)))
+    }
+
+    /// One field of each thing in a list.
+    pub(super) async fn column(&self, path: &str, pointer: &str) -> Result<BTreeSet<String>, Error> {
+        let listed: Value = serde_json::from_str(&self.get(path).await?.1).map_err(failed)?;
+        let items = listed.get("items").and_then(Value::as_array).ok_or_else(|| failed(&listed))?;
+        Ok(items.iter().filter_map(|item| item.pointer(pointer)?.as_str()).map(str::to_owned).collect())
+    }
+}
+
+fn failed(error: impl std::fmt::Display) -> Error {
+    Error::Setup(format!("the bay's API server cannot be asked: {error}"))
+}
