@@ -162,14 +162,18 @@ catalog() {
     done
 }
 
+install_all() {
+    mkdir -p "$run/pid" "$run/log" "$run/state"
+    install_packages
+    install_services
+}
+
 up() {
     local services="${*:-$usual}" pairs
     for name in $services; do
         [[ " neutron cinder heat glance nova barbican octavia magnum " = *" $name "* ]] || fail "there is no service $name here"
     done
-    mkdir -p "$run/pid" "$run/log" "$run/state"
-    install_packages
-    install_services
+    install_all
     curl -s -o /dev/null "$keystone" || touch "$run/keystone-is-ours"
     scripts/keystone.sh up
     # shellcheck disable=SC2086 # names are words
@@ -186,6 +190,7 @@ up() {
 }
 
 down() {
+    [ -d "$run" ] || return 0
     for file in "$run"/pid/*; do
         name=$(basename "$file")
         [ -e "$file" ] && [ "$name" != rabbit ] && [ "$name" != maria ] && end "$name"
@@ -198,10 +203,11 @@ down() {
 
 case "${1:-}" in
     up) shift; up "$@" ;;
+    install) install_all ;;
     env)
         echo "$known JEROBOAM_TEST_OPENSTACK=$keystone JEROBOAM_TEST_OPENSTACK_PASSWORD=$password"
         ! ours magnum || echo "JEROBOAM_TEST_MAGNUM=$(cat "$run/pid/magnum")@127.0.0.1:${port[magnum]}"
         ;;
     down) down ;;
-    *) fail "usage: openstack.sh up [SERVICE…] | env | down" ;;
+    *) fail "usage: openstack.sh up [SERVICE…] | install | env | down" ;;
 esac

@@ -9,7 +9,7 @@ step() {
     shift
     log="$logs/${name// /-}.log"
     began=$SECONDS
-    printf '%-34s' "$name"
+    printf '%-52s' "$name"
     if [ -n "${VERBOSE:-}" ]; then echo; "$@" 2>&1 | tee "$log" || status=$?; else "$@" >"$log" 2>&1 </dev/null || status=$?; fi
     if [ "$status" = 0 ]; then
         printf 'ok   %4d s\n' $((SECONDS - began))
