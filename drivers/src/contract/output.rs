@@ -38,11 +38,12 @@ pub async fn logs(place: &Place) -> Verdict {
 
     let options = LogOptions { follow: true, ..all };
     let followed = said("following logs", place.engine.logs(spec.id, &options).await)?;
-    let reader = async { read(followed).await };
+    let reader = tokio::time::timeout(limit::STOP + limit::SILENCE, read(followed));
     let stopper = async { said("stop", place.engine.stop(&place.mark(1), spec.id).await) };
     let (read, stopped) = futures::join!(reader, stopper);
     stopped?;
-    must(read?.0.contains("to err\n"), "followed logs end when the container does")?;
+    let read = read.map_err(|_| "followed logs do not end when the container does")?;
+    must(read?.0.contains("to err\n"), "followed logs show what was said")?;
     place.end(51).await
 }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use bollard::models::TaskState;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use http::uri::Authority;
@@ -51,7 +52,7 @@ impl SwarmEngine {
     /// The engine on which a container runs, and the id that it has there.
     async fn place(&self, seen: &Seen) -> Result<(Arc<Client>, String), Error> {
         let stopped = || Error::State("the container does not run".to_owned());
-        let task = seen.task.as_ref().filter(|_| seen.current() == Some(bollard::models::TaskState::RUNNING)).ok_or_else(stopped)?;
+        let task = seen.task.as_ref().filter(|_| seen.current() == Some(TaskState::RUNNING)).ok_or_else(stopped)?;
         let status = task.status.as_ref().and_then(|status| status.container_status.as_ref());
         let id = status.and_then(|status| status.container_id.clone()).ok_or_else(stopped)?;
         let node = task.node_id.as_deref().ok_or_else(stopped)?;
@@ -135,11 +136,16 @@ impl Engine for SwarmEngine {
     async fn logs(&self, id: ContainerId, options: &LogOptions) -> Result<BoxStream<'static, Result<Bytes, Error>>, Error> {
         let open = async {
             let (seen, _) = services::shown(&self.manager, id).await?.ok_or_else(|| services::gone(id))?;
+            // A manager follows a task for ever, also when it has ended. The engine that runs the container knows better.
+            if options.follow && seen.current() == Some(TaskState::RUNNING) {
+                let (client, container) = self.place(&seen).await?;
+                return Ok(output::logs(&client.docker()?, &container, options));
+            }
             let task = seen.task.and_then(|task| task.id);
             let task = task.ok_or_else(|| Error::State("the container has never been started and has said nothing".to_owned()))?;
-            Ok(output::task_logs(&self.manager.docker()?, &task, options))
+            Ok(output::task_logs(&self.manager.docker()?, &task, &LogOptions { follow: false, ..options.clone() }))
         };
-        within(limit::OPEN, "open the logs", open).await
+        within(limit::OPEN, "open the logs", Box::pin(open)).await
     }
 
     async fn execute(&self, mark: &Mark, id: ContainerId, command: &str) -> Result<Execution, Error> {
