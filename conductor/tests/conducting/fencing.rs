@@ -178,6 +178,13 @@ fn set(project: &str, hard_limit: u32) -> Command {
 
 #[tokio::test(start_paused = true)]
 async fn a_write_that_is_forwarded_again_is_applied_once() {
+    // A follower that catches up before its link is back need not forward again: one group in four shows nothing.
+    for _ in 0..12 {
+        break_the_link_at_each_step_of_a_write().await;
+    }
+}
+
+async fn break_the_link_at_each_step_of_a_write() {
     let group = Group::new().await;
     let leader = group.leader().unwrap().0;
     let follower = (1..=3).find(|member| *member != leader).unwrap();
