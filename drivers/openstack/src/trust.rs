@@ -3,6 +3,8 @@
 //! A user without rights of its own (the trustee) is made in a domain kept for such users; the cluster's user (the trustor) then lends it roles in
 //! one project. Both can be taken back at any time, and neither is the user's password.
 
+use std::time::Duration;
+
 use http::{Method, StatusCode};
 use serde::Deserialize;
 use serde_json::json;
@@ -56,6 +58,8 @@ pub async fn trustee(session: &Session, domain: &str, name: &str, password: &Sec
     let user = user.ok_or_else(|| garbage(TARGET.name, "the name of a trustee is taken by nobody"))?;
     let body = json!({ "user": { "password": password.expose() } });
     session.call(TARGET, Method::PATCH, &user_path(&user)?, Some(&body)).await?;
+    // A new password revokes the tokens of the whole second in which it was set, those that are issued after it included.
+    tokio::time::sleep(Duration::from_secs(1)).await;
     Ok(user)
 }
 
