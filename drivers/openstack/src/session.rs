@@ -198,7 +198,7 @@ impl Session {
         Ok((secret, token))
     }
 
-    /// `GET /v3/auth/tokens` of a token about itself, which its holder may always ask: 200, with the catalog.
+    /// `GET /v3/auth/tokens` of a token about itself: 200, with the catalog; 403 for that of a trust with impersonation.
     async fn introduce(&self, secret: &Secret) -> Result<Token, Error> {
         let token = carried(secret)?;
         let headers = [(TOKEN, token.clone()), (SUBJECT, token)];

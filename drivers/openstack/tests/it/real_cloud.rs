@@ -153,8 +153,11 @@ async fn a_real_trust_is_lent_once_and_taken_back() {
     assert!(matches!(trusted("one").granted().await, Err(Error::Credentials(_))), "the adopted trustee has the new password");
     let granted = trusted("two").granted().await.unwrap();
     assert_eq!(granted.token.user.name, "demo");
-    let guest = Session::guest(&cloud.url, granted.secret.clone(), None, cloud.wire.clone());
-    assert_eq!(guest.granted().await.unwrap().token.user.name, "demo", "a token may always be asked what it is");
+    let guest = |token: &Secret| Session::guest(&cloud.url, token.clone(), None, cloud.wire.clone());
+    assert_eq!(guest(&session.granted().await.unwrap().secret).granted().await.unwrap().token.user.name, "demo");
+    // It is good, for a revoked one would be answered with 401; but by Keystone's policy who impersonates is not the subject of the token.
+    let refusal = guest(&granted.secret).granted().await.unwrap_err().to_string();
+    assert!(refusal.contains("identity:validate_token"), "{refusal}");
     assert_eq!(trust::take_back(&session, &lent).await.unwrap(), Removal::Gone);
     assert_eq!(trust::take_back(&session, &lent).await.unwrap(), Removal::Gone);
     assert_eq!(trust::dismiss(&keeper, &trustee).await.unwrap(), Removal::Gone);
