@@ -21,11 +21,11 @@ use crate::{
     log_store::{LogStore, Watch},
     membership::{self, Addresses},
     peer::{Gate, Network, Peers, PeersParts, accept},
-    removal,
+    reader, removal,
     seam::Seams,
     state_machine::{StateMachine, read_applied},
     status::Tally,
-    tasks::Tasks,
+    tasks::{Tasks, vital},
     types::{Entry, LeaderId, LogId, Membership, Payload, Raft, Vote, index_of},
 };
 
@@ -305,12 +305,13 @@ async fn start_here(boot: Boot, tasks: Arc<Tasks>) -> Result<Member, Error> {
         let shared = shared.clone();
         move |words: String| shared.end(&words)
     };
-    tasks.spawn_vital("accept", accept(Arc::new(gate), listener), broken());
-    tasks.spawn_vital("leadership", follow_leadership(inner.clone()), broken());
-    tasks.spawn_vital("watch", watch_for_the_end(inner.clone()), broken());
-    tasks.spawn_vital("removal", removal::stand_still(inner.clone()), broken());
-    tasks.spawn_vital("front", front::run(inner.clone()), broken());
-    tasks.spawn_vital("driver", driver::run(inner.clone()), broken());
+    tasks.spawn(vital("accept", accept(Arc::new(gate), listener), broken()));
+    tasks.spawn(vital("leadership", follow_leadership(inner.clone()), broken()));
+    tasks.spawn(vital("watch", watch_for_the_end(inner.clone()), broken()));
+    tasks.spawn(vital("removal", removal::stand_still(inner.clone()), broken()));
+    tasks.spawn(vital("front", front::run(inner.clone()), broken()));
+    tasks.spawn_on(&shared.seams.rest, vital("reader", reader::run(inner.clone()), broken()));
+    tasks.spawn(vital("driver", driver::run(inner.clone()), broken()));
     tracing::info!(member = %identity.member, cluster = %identity.cluster, incarnation = identity.incarnation, peer = addresses.peer, "the member is up");
     Ok(Member { handle: Handle { inner }, _folder: folder })
 }

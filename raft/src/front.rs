@@ -1,10 +1,8 @@
-//! The front task: takes what the handle's callers want to wherever the leader is.
+//! The front task: takes the writes of the handle's callers to wherever the leader is.
 //!
 //! One task per member. It follows the leadership and keeps one *link*: none, this member's own Raft, or a forward stream to another
 //! member. A new link sends all pending writes again. Whatever accumulates while it is busy goes out in one batch, so the batch grows
 //! with the load by itself.
-//!
-//! Read-index rounds go the same way: one at a time, together with the commands of that moment.
 
 use std::{
     future::{Future, pending},
@@ -28,15 +26,12 @@ use tonic::Streaming;
 
 use crate::{
     Error, Leadership,
-    codec::{self, VoteRecord},
     inner::{Inner, Shared},
     peer::{
         CallError, Destination, Purpose, method,
         wire::{self, ForwardAnswer, ForwardCommand, ForwardRequest},
     },
     proposer::{self, Author},
-    read_index,
-    reads::Waiting,
     types::{Proposer, Rejection},
 };
 
@@ -50,7 +45,6 @@ const QUEUE: usize = 8;
 const REST: Duration = Duration::from_millis(10);
 
 type Opening = Pin<Box<dyn Future<Output = Result<Streaming<Bytes>, CallError>> + Send>>;
-type OwnRound = Pin<Box<dyn Future<Output = Option<u64>> + Send>>;
 
 /// The way to the leader.
 enum Link {
@@ -64,15 +58,6 @@ enum Link {
     Stream { sender: mpsc::Sender<Bytes>, answers: Box<Streaming<Bytes>> },
 }
 
-/// A read-index round under way.
-struct Round {
-    number: u64,
-    reads: Vec<Waiting>,
-    until: Instant,
-    /// On the leader: the round itself.
-    own: Option<OwnRound>,
-}
-
 /// What the task waits for.
 enum Event {
     Leadership,
@@ -80,7 +65,6 @@ enum Event {
     Answer(Result<ForwardAnswer, String>),
     /// There is room for another message, or (false) the stream is closed.
     Room(bool),
-    Round(Option<u64>),
     Tick,
 }
 
@@ -105,8 +89,6 @@ struct Front {
     leadership: watch::Receiver<Leadership>,
     own: Arc<OwnProposer>,
     link: Link,
-    round: Option<Round>,
-    rounds: u64,
     /// Nothing is sent before this, after something was sent back or a stream broke.
     rest_until: Option<Instant>,
 }
@@ -119,8 +101,6 @@ pub(crate) async fn run(inner: Arc<Inner>) {
         own: Arc::new(OwnProposer { shared, rejected: AtomicBool::new(false) }),
         inner,
         link: Link::None,
-        round: None,
-        rounds: 0,
         rest_until: None,
     };
     front.relink();
@@ -143,7 +123,6 @@ impl Front {
     /// Takes the way to the leader of this moment.
     fn relink(&mut self) {
         let leader = self.leadership.borrow_and_update().leader;
-        self.fail_round();
         self.link = match leader {
             None => Link::None,
             Some(member) if member == self.shared().identity.member => {
@@ -196,11 +175,6 @@ impl Front {
     }
 
     async fn send_to_own(&mut self) -> Result<(), Error> {
-        if let Some((number, reads)) = self.begin_round() {
-            let inner = self.inner.clone();
-            let own: OwnRound = Box::pin(async move { read_index::round(&inner, None).await });
-            self.round = Some(self.new_round(number, reads, Some(own)));
-        }
         let identity = self.shared().identity;
         let author = Author { member: identity.member.0, incarnation: identity.incarnation };
         let proposer: Arc<dyn Proposer> = self.own.clone();
@@ -213,51 +187,13 @@ impl Front {
             let Link::Stream { sender, .. } = &self.link else { return };
             // Without a free place nothing is taken from the queues: it goes with the next message.
             let Ok(place) = sender.clone().try_reserve_owned() else { return };
-            let round = self.begin_round();
             let commands = self.shared().pending.take_unsent(BATCH, BATCH_BYTES);
-            if commands.is_empty() && round.is_none() {
+            if commands.is_empty() {
                 return;
             }
-            let number = round.as_ref().map_or(0, |(number, _)| *number);
-            // Not before the readers were taken: it is to count for all of them.
-            let vote = round.as_ref().and_then(|_| self.vote());
-            if let Some((number, reads)) = round {
-                self.round = Some(self.new_round(number, reads, None));
-            }
             let commands = commands.into_iter().map(|write| ForwardCommand { sequence: write.sequence, payload: write.payload }).collect();
-            let request = ForwardRequest { incarnation: self.shared().identity.incarnation, commands, round: number, vote };
-            drop(place.send(wire::encode(&request)));
-        }
-    }
-
-    fn vote(&self) -> Option<VoteRecord> {
-        // One that cannot be read is no word: the leader asks the others then.
-        self.shared().log.vote().and_then(|bytes| codec::decode("vote", bytes).ok())
-    }
-
-    /// The reads of a round that is sent now, if any wait and none is under way.
-    fn begin_round(&mut self) -> Option<(u64, Vec<Waiting>)> {
-        if self.round.is_some() || !self.shared().reads.any() {
-            return None;
-        }
-        let reads = self.shared().reads.take();
-        if reads.is_empty() {
-            return None;
-        }
-        self.rounds += 1;
-        self.shared().tally.round(reads.len());
-        Some((self.rounds, reads))
-    }
-
-    fn new_round(&self, number: u64, reads: Vec<Waiting>, own: Option<OwnRound>) -> Round {
-        // A little more than the leader gives it.
-        let until = Instant::now() + self.shared().settings.election_max + Duration::from_millis(50);
-        Round { number, reads, until, own }
-    }
-
-    fn fail_round(&mut self) {
-        if let Some(round) = self.round.take() {
-            self.shared().reads.put_back(round.reads);
+            drop(place.send(wire::encode(&ForwardRequest { incarnation: self.shared().identity.incarnation, commands })));
+            model::fault_point!("raft::forward::sent", self.broken("it was cut"));
         }
     }
 
@@ -268,11 +204,10 @@ impl Front {
     async fn wait(&mut self) -> Event {
         let rest = self.rest_until;
         let shared = self.inner.shared.clone();
-        let wants_room = rest.is_none() && (shared.pending.has_unsent() || (self.round.is_none() && shared.reads.any()));
+        let wants_room = rest.is_none() && shared.pending.has_unsent();
         // Without a leader's address yet, look again soon.
         let lost = matches!(self.link, Link::None) && self.leadership.borrow().leader.is_some();
         let look_again = rest.or_else(|| lost.then(|| Instant::now() + REST));
-        let round_ends = self.round.as_ref().map(|round| round.until);
         if wants_room && matches!(self.link, Link::Own) {
             // The batch was full; go on at once, but let others run in between.
             tokio::task::yield_now().await;
@@ -283,17 +218,14 @@ impl Front {
             Link::Stream { sender, answers } => (None, Some(&mut **answers), wants_room.then_some(sender)),
             Link::None | Link::Own => (None, None, None),
         };
-        let own_round = self.round.as_mut().and_then(|round| round.own.as_mut());
         tokio::select! {
             biased;
             changed = self.leadership.changed() => match changed {
                 Ok(()) => Event::Leadership,
                 Err(_) => pending().await,
             },
-            opened = maybe(opening) => Event::Opened(opened),
+            opened = opened(opening) => Event::Opened(opened),
             answer = next_answer(answer) => Event::Answer(answer),
-            index = maybe(own_round) => Event::Round(index),
-            () = at(round_ends) => Event::Round(None),
             () = at(look_again) => Event::Tick,
             open = has_room(room) => Event::Room(open),
             () = shared.bell.rung() => Event::Tick,
@@ -313,13 +245,8 @@ impl Front {
                 }
             }
             Event::Opened(Err(error)) => self.broken(&error.to_string()),
-            Event::Answer(Ok(answer)) => self.answered(answer),
+            Event::Answer(Ok(answer)) => self.answered(&answer),
             Event::Answer(Err(reason)) => self.broken(&reason),
-            Event::Round(Some(index)) => self.finish_round(index),
-            Event::Round(None) => {
-                self.fail_round();
-                self.rest();
-            }
             Event::Room(false) => self.broken("it is closed"),
             Event::Room(true) | Event::Tick => {}
         }
@@ -328,62 +255,20 @@ impl Front {
     fn broken(&mut self, reason: &str) {
         tracing::debug!(reason, "the forward stream broke");
         self.link = Link::None;
-        self.fail_round();
         self.rest();
     }
 
-    fn answered(&mut self, answer: ForwardAnswer) {
-        model::fault_point!("raft::forward::answered", self.broken("the answer was lost"));
+    fn answered(&mut self, answer: &ForwardAnswer) {
         for rejection in &answer.rejections {
             self.shared().pending.rejected(rejection.sequence);
         }
-        if !answer.rejections.is_empty() {
-            self.rest();
-        }
-        for round in answer.rounds {
-            if self.round.as_ref().is_none_or(|present| present.number != round.round) {
-                continue;
-            }
-            match round.index {
-                Some(index) => self.finish_round(index),
-                None => {
-                    self.fail_round();
-                    self.rest();
-                }
-            }
-        }
-    }
-
-    /// The round's index is known: readers of it are answered, readers of the state when it is applied here, all from one view.
-    fn finish_round(&mut self, index: u64) {
-        let Some(round) = self.round.take() else { return };
-        let mut of_state = Vec::new();
-        for waiting in round.reads {
-            match waiting {
-                Waiting::Index(answer) => drop(answer.send(Ok(index))),
-                Waiting::State(answer) => of_state.push(answer),
-            }
-        }
-        if of_state.is_empty() {
-            return;
-        }
-        let shared = self.inner.shared.clone();
-        self.shared().progress.when(
-            index,
-            Box::new(move |_| {
-                let reading = shared.reading(Duration::ZERO);
-                for answer in of_state {
-                    // Who does not wait any more needs no answer.
-                    drop(answer.send(reading.clone()));
-                }
-            }),
-        );
+        self.rest();
     }
 }
 
-async fn maybe<T>(future: Option<&mut Pin<Box<dyn Future<Output = T> + Send>>>) -> T {
-    match future {
-        Some(future) => future.await,
+async fn opened(opening: Option<&mut Opening>) -> Result<Streaming<Bytes>, CallError> {
+    match opening {
+        Some(opening) => opening.await,
         None => pending().await,
     }
 }

@@ -280,7 +280,7 @@ impl Inner {
         match consistency {
             Consistency::Linearizable => {
                 self.alive()?;
-                let answer = self.shared.reads.state(&self.shared.bell).await?;
+                let answer = self.shared.reads.state()?;
                 self.await_read(answer, deadline).await
             }
             Consistency::AtLeast(index) => {
@@ -293,7 +293,7 @@ impl Inner {
 
     pub(crate) async fn read_index(&self, deadline: Instant) -> Result<u64, Error> {
         self.alive()?;
-        let answer = self.shared.reads.index(&self.shared.bell).await?;
+        let answer = self.shared.reads.index()?;
         self.await_read(answer, deadline).await
     }
 

@@ -40,6 +40,7 @@ mod pending;
 mod progress;
 mod proposer;
 mod read_index;
+mod reader;
 mod reads;
 mod removal;
 pub mod seam;

@@ -21,16 +21,19 @@ use std::{
     time::Duration,
 };
 
+use bytes::Bytes;
+use futures::{Stream, StreamExt};
 use model::MemberId;
 use openraft::{RaftState, raft::AppendEntriesRequest};
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore, mpsc},
     time::{Instant, timeout_at},
 };
+use tonic::{Status, Streaming};
 
 use crate::{
     inner::Inner,
-    peer::{Destination, Line, Purpose, wire},
+    peer::{Destination, Line, Purpose, method, wire},
     types::{Types, Vote},
 };
 
@@ -146,6 +149,21 @@ pub(crate) async fn round(inner: &Inner, word: Option<Word>) -> Option<u64> {
     Some(claim.index)
 }
 
+/// Answers each question of a member with a round.
+pub(crate) fn serve(inner: Arc<Inner>, from: MemberId, questions: Streaming<Bytes>) -> impl Stream<Item = Result<Bytes, Status>> {
+    // A line that is idle must not keep a stopped member alive.
+    let inner = Arc::downgrade(&inner);
+    questions.then(move |question| {
+        let inner = inner.upgrade();
+        async move {
+            let inner = inner.ok_or_else(|| Status::unavailable("this member has stopped"))?;
+            let wire::ReadIndexRequest { vote } = wire::read("read-index request", question?)?;
+            let word = vote.map(|vote| Word { member: from.0, vote: vote.into() });
+            Ok(wire::encode(&wire::ReadIndexAnswer { index: round(&inner, word).await }))
+        }
+    })
+}
+
 async fn confirmed(inner: &Inner, claim: &Claim, mut agreed: BTreeSet<u64>, deadline: Instant) -> bool {
     if majority(&claim.voters, &agreed) {
         return true;
@@ -184,15 +202,17 @@ fn ask(inner: &Inner, vote: Vote, (voter, address): (u64, String), deadline: Ins
     let request = AppendEntriesRequest::<Types> { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
     let question = wire::encode(&wire::AppendRequest::from(request));
     let idle = shared.rounds.lines().get_mut(&voter).and_then(Vec::pop);
+    let following = |(line, answer): (Line, wire::AppendAnswer)| answer.follows().then_some(line);
     let follows = async move {
         if let Some(line) = idle
-            && let Some(line) = line.ask(question.clone()).await
+            && let Some(line) = line.ask(question.clone()).await.and_then(following)
         {
             return Some(line);
         }
         // A line may have broken while it was idle, which says nothing of the voter.
         let to = Destination { member: MemberId(voter), address: &address, purpose: Purpose::Beat };
-        Box::pin(Line::open(&peers, to, question, deadline.saturating_duration_since(Instant::now()))).await
+        let within = deadline.saturating_duration_since(Instant::now());
+        Box::pin(Line::open(&peers, to, method::APPEND_STREAM, question, within)).await.and_then(following)
     };
     inner.shared.tasks.spawn(async move {
         let Ok(Some(line)) = timeout_at(deadline, follows).await else { return };

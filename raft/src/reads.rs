@@ -1,19 +1,13 @@
 //! Linearizable reads, coalesced: all that wait are served by one read-index round.
 //!
 //! A read joins only a round that was not sent yet when the read arrived: the round takes the whole queue in the moment it is sent, and what
-//! arrives later waits for the next one. One round is under way at a time; it is the front task's business.
-//!
-//! Only the first of those that wait wakes that task. It looks by itself who waits whenever a round has ended; each further read would only
-//! wake Raft's thread for nothing.
+//! arrives later waits for the next one. One round is under way at a time; it is the business of [`reader`](crate::reader).
 
-use std::sync::{
-    Mutex, PoisonError,
-    atomic::{AtomicBool, Ordering},
-};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, oneshot};
 
-use crate::{Error, Reading, bell::Bell};
+use crate::{Error, Reading};
 
 /// More waiting reads than this are refused.
 const CAPACITY: usize = 65_536;
@@ -49,63 +43,53 @@ impl Waiting {
 #[derive(Debug, Default)]
 pub(crate) struct Reads {
     queue: Mutex<Vec<Waiting>>,
-    /// Saves the front task the lock when nobody reads, and a wake-up when it knows that somebody does.
-    any: AtomicBool,
+    came: Notify,
 }
 
 impl Reads {
-    /// Queues a read of the index; `front` wakes the front task.
-    pub(crate) async fn index(&self, front: &Bell) -> Result<oneshot::Receiver<Result<u64, Error>>, Error> {
+    /// Queues a read of the index.
+    pub(crate) fn index(&self) -> Result<oneshot::Receiver<Result<u64, Error>>, Error> {
         let (answer, receiver) = oneshot::channel();
-        self.push(Waiting::Index(answer), front).await.map(|()| receiver)
+        self.push(Waiting::Index(answer)).map(|()| receiver)
     }
 
-    /// Queues a read of the state; `front` wakes the front task.
-    pub(crate) async fn state(&self, front: &Bell) -> Result<oneshot::Receiver<Result<Reading, Error>>, Error> {
+    /// Queues a read of the state.
+    pub(crate) fn state(&self) -> Result<oneshot::Receiver<Result<Reading, Error>>, Error> {
         let (answer, receiver) = oneshot::channel();
-        self.push(Waiting::State(answer), front).await.map(|()| receiver)
+        self.push(Waiting::State(answer)).map(|()| receiver)
     }
 
-    async fn push(&self, waiting: Waiting, front: &Bell) -> Result<(), Error> {
-        self.enqueue(waiting)?;
-        // Only after it stands in the queue: whoever clears the flag looks there next.
-        if !self.any.swap(true, Ordering::AcqRel) {
-            front.ring_together().await;
-        }
-        Ok(())
+    fn queue(&self) -> MutexGuard<'_, Vec<Waiting>> {
+        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn enqueue(&self, waiting: Waiting) -> Result<(), Error> {
-        let mut queue = self.queue.lock().unwrap_or_else(PoisonError::into_inner);
+    fn push(&self, waiting: Waiting) -> Result<(), Error> {
+        let mut queue = self.queue();
         if queue.len() >= CAPACITY {
             return Err(Error::Overloaded { retry_after: std::time::Duration::from_millis(100) });
         }
         queue.push(waiting);
+        drop(queue);
+        self.came.notify_one();
         Ok(())
+    }
+
+    /// Until somebody waits, and those have joined who were ready at the same moment.
+    pub(crate) async fn wanted(&self) {
+        while self.queue().is_empty() {
+            self.came.notified().await;
+        }
+        tokio::task::yield_now().await;
     }
 
     /// Takes all that wait, for a round that is sent now.
     pub(crate) fn take(&self) -> Vec<Waiting> {
-        if !self.any.swap(false, Ordering::AcqRel) {
-            return Vec::new();
-        }
-        std::mem::take(&mut *self.queue.lock().unwrap_or_else(PoisonError::into_inner))
-    }
-
-    /// Whether anybody waits.
-    pub(crate) fn any(&self) -> bool {
-        self.any.load(Ordering::Acquire)
+        std::mem::take(&mut *self.queue())
     }
 
     /// The round came to nothing: they wait for the next one.
-    pub(crate) fn put_back(&self, mut round: Vec<Waiting>) {
-        round.retain(|waiting| !waiting.is_over());
-        if round.is_empty() {
-            return;
-        }
-        let mut queue = self.queue.lock().unwrap_or_else(PoisonError::into_inner);
-        queue.append(&mut round);
-        self.any.store(true, Ordering::Release);
+    pub(crate) fn put_back(&self, round: Vec<Waiting>) {
+        self.queue().extend(round.into_iter().filter(|waiting| !waiting.is_over()));
     }
 
     /// The member has stopped.
@@ -123,16 +107,16 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn only_the_first_that_waits_wakes_the_front_task() {
-        let (reads, front) = (Reads::default(), Bell::default());
-        let woken = || front.rung().now_or_never().is_some();
-        for _ in 0..2 {
-            let first = reads.state(&front).await.unwrap();
-            assert!(woken());
-            let second = reads.index(&front).await.unwrap();
-            assert!(!woken());
-            assert_eq!(reads.take().len(), 2);
-            drop((first, second));
-        }
+    async fn a_round_that_came_to_nothing_is_wanted_again_by_those_who_still_wait() {
+        let reads = Reads::default();
+        let (_stays, leaves) = (reads.state().unwrap(), reads.index().unwrap());
+        reads.wanted().await;
+        let round = reads.take();
+        assert_eq!(round.len(), 2);
+        assert!(reads.wanted().now_or_never().is_none());
+        drop(leaves);
+        reads.put_back(round);
+        reads.wanted().await;
+        assert!(matches!(reads.take()[..], [Waiting::State(_)]));
     }
 }

@@ -40,20 +40,6 @@ impl Tasks {
         self.tracker.spawn_on(seeded, self.executor.handle());
     }
 
-    /// Starts a task without which the member is only half alive: `broken` is told if it panics.
-    pub(crate) fn spawn_vital(
-        &self,
-        name: &'static str,
-        future: impl Future<Output = ()> + Send + 'static,
-        broken: impl FnOnce(String) + Send + 'static,
-    ) {
-        self.spawn(async move {
-            if AssertUnwindSafe(future).catch_unwind().await.is_err() {
-                broken(format!("its task {name} broke"));
-            }
-        });
-    }
-
     /// Starts a task that is dropped when the member stops, on another runtime.
     pub(crate) fn spawn_on(&self, executor: &Executor, future: impl Future<Output = ()> + Send + 'static) {
         let token = self.token.clone();
@@ -83,6 +69,13 @@ impl Tasks {
     }
 }
 
+/// A task without which the member is only half alive: `broken` is told if it panics.
+pub(crate) async fn vital(name: &'static str, future: impl Future<Output = ()>, broken: impl FnOnce(String)) {
+    if AssertUnwindSafe(future).catch_unwind().await.is_err() {
+        broken(format!("its task {name} broke"));
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -91,10 +84,10 @@ mod tests {
     async fn a_vital_task_that_breaks_is_told_of() {
         let tasks = Tasks::new(Executor::new(tokio::runtime::Handle::current()), 1);
         let (tell, told) = tokio::sync::oneshot::channel();
-        tasks.spawn_vital("front", async { panic!("it breaks") }, move |words| tell.send(words).unwrap());
+        tasks.spawn(vital("front", async { panic!("it breaks") }, move |words| tell.send(words).unwrap()));
         assert_eq!(told.await.unwrap(), "its task front broke");
         let (tell, told) = tokio::sync::oneshot::channel::<String>();
-        tasks.spawn_vital("front", std::future::pending(), move |words| tell.send(words).unwrap());
+        tasks.spawn(vital("front", std::future::pending(), move |words| tell.send(words).unwrap()));
         tasks.stop(Duration::from_secs(5)).await;
         assert!(told.await.is_err(), "a stop is no break");
     }

@@ -42,7 +42,9 @@ pub(crate) enum Purpose {
     Beat,
     /// Snapshots.
     Snapshot,
-    /// Forwarded commands, read-index, calls, membership.
+    /// The read-index rounds of a follower's readers.
+    Read,
+    /// Forwarded commands, calls, membership.
     Front,
 }
 
@@ -114,12 +116,12 @@ impl Peers {
             return Ok(channel.clone());
         }
         let address: Arc<str> = to.address.into();
-        let channel = self.connect(to.member, address.clone())?;
+        let channel = self.connect(to.member, address.clone(), to.purpose)?;
         open.insert(key, (address, channel.clone()));
         Ok(channel)
     }
 
-    fn connect(&self, member: MemberId, address: Arc<str>) -> Result<Channel, CallError> {
+    fn connect(&self, member: MemberId, address: Arc<str>, purpose: Purpose) -> Result<Channel, CallError> {
         let authority = crate::tls::certificate_name(self.cluster, member);
         let endpoint = Endpoint::from_shared(format!("http://{authority}"))
             .map_err(|error| CallError::Failed(error.to_string()))?
@@ -136,8 +138,9 @@ impl Peers {
             address,
             within: self.connect_within,
         };
-        // The connection's tasks belong to Raft's runtime, whoever asks first.
-        let _inside = self.seams.raft.handle().enter();
+        // The connection's tasks belong to the runtime that uses it, whoever asks first.
+        let executor = if purpose == Purpose::Read { &self.seams.rest } else { &self.seams.raft };
+        let _inside = executor.handle().enter();
         Ok(endpoint.connect_with_connector_lazy(tower::service_fn(move |_: Uri| connect::open(target.clone()))))
     }
 

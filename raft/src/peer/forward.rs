@@ -1,4 +1,4 @@
-//! The leader's end of the forward stream: commands and read-index rounds of one follower.
+//! The leader's end of the forward stream: the commands of one follower.
 
 use std::sync::{
     Arc, Mutex, PoisonError,
@@ -11,16 +11,15 @@ use model::MemberId;
 use tokio::sync::Notify;
 use tonic::{Status, Streaming};
 
-use super::wire::{self, ForwardAnswer, ForwardRejection, ForwardRequest, ForwardRound};
+use super::wire::{self, ForwardAnswer, ForwardRejection, ForwardRequest};
 use crate::{
     inner::Inner,
     pending::Outgoing,
     proposer::{self, Author},
-    read_index::{self, Word},
     types::{Proposer, Rejection},
 };
 
-/// What waits to be sent back. Bounded by the proposals that are under way and the one round of the other end.
+/// What waits to be sent back. Bounded by the proposals that are under way.
 #[derive(Debug, Default)]
 struct Outbox {
     answer: Mutex<ForwardAnswer>,
@@ -29,11 +28,6 @@ struct Outbox {
 }
 
 impl Outbox {
-    fn put(&self, change: impl FnOnce(&mut ForwardAnswer)) {
-        change(&mut self.answer.lock().unwrap_or_else(PoisonError::into_inner));
-        self.wake.notify_one();
-    }
-
     fn close(&self) {
         self.closed.store(true, Ordering::Release);
         self.wake.notify_one();
@@ -43,7 +37,7 @@ impl Outbox {
     async fn next(&self) -> Option<ForwardAnswer> {
         loop {
             let answer = std::mem::take(&mut *self.answer.lock().unwrap_or_else(PoisonError::into_inner));
-            if !answer.rejections.is_empty() || !answer.rounds.is_empty() {
+            if !answer.rejections.is_empty() {
                 return Some(answer);
             }
             if self.closed.load(Ordering::Acquire) {
@@ -57,7 +51,8 @@ impl Outbox {
 impl Proposer for Outbox {
     fn settled(&self, sequence: u64, rejection: Option<Rejection>) {
         if let Some(rejection) = rejection {
-            self.put(|answer| answer.rejections.push(ForwardRejection::new(sequence, rejection)));
+            self.answer.lock().unwrap_or_else(PoisonError::into_inner).rejections.push(ForwardRejection::new(sequence, rejection));
+            self.wake.notify_one();
         }
     }
 }
@@ -94,16 +89,7 @@ pub(crate) fn serve(
 async fn receive(inner: &Arc<Inner>, from: MemberId, mut messages: Streaming<Bytes>, outbox: &Arc<Outbox>) -> Result<(), Status> {
     let proposer: Arc<dyn Proposer> = outbox.clone();
     while let Some(message) = messages.next().await {
-        let ForwardRequest { incarnation, commands, round, vote } = wire::read("forward request", message?)?;
-        if round != 0 {
-            let word = vote.map(|vote| Word { member: from.0, vote: vote.into() });
-            let (inner, outbox) = (inner.clone(), outbox.clone());
-            let tasks = inner.shared.tasks.clone();
-            tasks.spawn(async move {
-                let index = read_index::round(&inner, word).await;
-                outbox.put(|answer| answer.rounds.push(ForwardRound { round, index }));
-            });
-        }
+        let ForwardRequest { incarnation, commands } = wire::read("forward request", message?)?;
         let commands = commands
             .into_iter()
             // A slice would pin the connection's whole read buffer as long as the entry is kept.

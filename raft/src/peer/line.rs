@@ -1,4 +1,4 @@
-//! A stream of appends that stays open for the questions of read-index rounds: a request for each would cost twice as much.
+//! A stream that stays open for the questions of read-index rounds: a request for each would cost twice as much.
 //!
 //! A line carries one question at a time, and is given back only with its answer. So an answer that comes late ends with its line, and is never
 //! taken for that of a later question.
@@ -6,11 +6,12 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use prost::Message;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 
-use super::{Destination, Peers, method, wire::AppendAnswer};
+use super::{Destination, Peers};
 use crate::codec;
 
 /// One with no question open.
@@ -21,22 +22,28 @@ pub(crate) struct Line {
 }
 
 impl Line {
-    /// Opens one with its first question; as [`ask`](Self::ask) from there on.
-    pub(crate) async fn open(peers: &Peers, to: Destination<'_>, question: Bytes, within: Duration) -> Option<Self> {
+    /// Opens one to a method with its first question; as [`ask`](Self::ask) from there on.
+    pub(crate) async fn open<A: Message + Default>(
+        peers: &Peers,
+        to: Destination<'_>,
+        method: &'static str,
+        question: Bytes,
+        within: Duration,
+    ) -> Option<(Self, A)> {
         let (questions, asked) = mpsc::channel(1);
         questions.try_send(question).ok()?;
-        let answers = Box::new(peers.stream(to, method::APPEND_STREAM, ReceiverStream::new(asked), within).await.ok()?);
+        let answers = Box::new(peers.stream(to, method, ReceiverStream::new(asked), within).await.ok()?);
         Self { questions, answers }.answered().await
     }
 
-    /// Sends an append without entries. The line comes back if the other end follows; the caller bounds the wait.
-    pub(crate) async fn ask(self, question: Bytes) -> Option<Self> {
+    /// Sends a question. The line comes back with the answer, unless it is broken; the caller bounds the wait.
+    pub(crate) async fn ask<A: Message + Default>(self, question: Bytes) -> Option<(Self, A)> {
         self.questions.try_send(question).ok()?;
         self.answered().await
     }
 
-    async fn answered(mut self) -> Option<Self> {
-        let answer: AppendAnswer = codec::decode("append answer", self.answers.message().await.ok()??).ok()?;
-        answer.follows().then_some(self)
+    async fn answered<A: Message + Default>(mut self) -> Option<(Self, A)> {
+        let answer = codec::decode("answer on a line", self.answers.message().await.ok()??).ok()?;
+        Some((self, answer))
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! gRPC frames (tonic) over connectors and listeners that were handed in. All methods have one shape, a stream of byte messages each way;
 //! what the bytes are is said in [`wire`]. A member keeps separate connections to another one for the log, for heartbeats, for
-//! snapshots and for everything else, so that none delays another.
+//! snapshots, for its readers and for everything else, so that none delays another.
 //!
 //! Every request says in its head which cluster it belongs to, who sends it and whom it is for. Whatever does not fit is refused before
 //! its body is looked at. That is also what fences the members of a cluster that was recovered under a new id.
@@ -38,8 +38,10 @@ pub(crate) mod method {
     pub(crate) const TRANSFER: &str = "/jeroboam.peer.v1.Raft/Transfer";
     /// A snapshot, in parts.
     pub(crate) const SNAPSHOT: &str = "/jeroboam.peer.v1.Raft/Snapshot";
-    /// Commands and read-index requests of a follower.
+    /// Commands of a follower.
     pub(crate) const FORWARD: &str = "/jeroboam.peer.v1.Front/Forward";
+    /// Read-index rounds for a follower's readers: a stream of questions, each answered before the next one comes.
+    pub(crate) const READ_INDEX: &str = "/jeroboam.peer.v1.Front/ReadIndex";
     /// A change of the membership, for the leader.
     pub(crate) const CHANGE: &str = "/jeroboam.peer.v1.Front/Change";
     /// A new member asks to be let in.

@@ -37,7 +37,7 @@ use super::{
 use crate::{
     PeerTls,
     inner::Inner,
-    membership, removal,
+    membership, read_index, removal,
     seam::{BoxedIo, Listener},
     tasks::Tasks,
     tls,
@@ -180,6 +180,7 @@ impl Desk {
         match path {
             method::APPEND_STREAM => return Ok(raft_server::append_stream(inner, messages).boxed()),
             method::FORWARD => return Ok(forward::serve(inner, from, messages).boxed()),
+            method::READ_INDEX => return Ok(read_index::serve(inner, from, messages).boxed()),
             method::CALL_STREAM => return calls::answer_stream(&inner, from, first(messages).await?).await,
             _ => {}
         }

@@ -287,19 +287,13 @@ pub(crate) struct SnapshotAnswer {
     pub(crate) vote: VoteRecord,
 }
 
-/// What a follower wants of the leader: commands, and perhaps a read-index round.
+/// Commands of a follower for the leader. Tags 3 and 4 are not to be used again.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct ForwardRequest {
     #[prost(uint64, tag = "1")]
     pub(crate) incarnation: u64,
     #[prost(message, repeated, tag = "2")]
     pub(crate) commands: Vec<ForwardCommand>,
-    /// The number of a read-index round that begins when this arrives; 0: none.
-    #[prost(uint64, tag = "3")]
-    pub(crate) round: u64,
-    /// With a round: the sender's last vote, looked up after the last of its readers came. Absent: from a member of an older version.
-    #[prost(message, optional, tag = "4")]
-    pub(crate) vote: Option<VoteRecord>,
 }
 
 /// One command.
@@ -311,13 +305,11 @@ pub(crate) struct ForwardCommand {
     pub(crate) payload: Bytes,
 }
 
-/// What the leader sends back: only what did *not* get into the log, and the results of rounds.
+/// What the leader sends back: only what did *not* get into the log. Tag 2 is not to be used again.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct ForwardAnswer {
     #[prost(message, repeated, tag = "1")]
     pub(crate) rejections: Vec<ForwardRejection>,
-    #[prost(message, repeated, tag = "2")]
-    pub(crate) rounds: Vec<ForwardRound>,
 }
 
 /// A command that did not get into the log.
@@ -336,13 +328,19 @@ impl ForwardRejection {
     }
 }
 
-/// What became of a read-index round.
+/// A member wants a read-index round that begins when this arrives.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct ReadIndexRequest {
+    /// Its last vote, looked up after the last of its readers came. Absent: it could not be read.
+    #[prost(message, optional, tag = "1")]
+    pub(crate) vote: Option<VoteRecord>,
+}
+
+/// What became of that round.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
-pub(crate) struct ForwardRound {
-    #[prost(uint64, tag = "1")]
-    pub(crate) round: u64,
+pub(crate) struct ReadIndexAnswer {
     /// Present: everything acknowledged before the round is at or below this index. Absent: it came to nothing.
-    #[prost(uint64, optional, tag = "2")]
+    #[prost(uint64, optional, tag = "1")]
     pub(crate) index: Option<u64>,
 }
 

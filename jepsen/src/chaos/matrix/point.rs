@@ -71,7 +71,7 @@ pub const POINTS: &[Point] = &[
     point("api::admission::before", Way::Life, Whom::All, 2),
     point("api::admission::after", Way::Life, Whom::All, 2),
     point("raft::proposal::before", Way::Life, Whom::Leader, 12),
-    point("raft::forward::answered", Way::Life, Whom::Follower, 2),
+    point("raft::forward::sent", Way::Life, Whom::Follower, 2),
     point("raft::log::append", Way::Life, Whom::One, 15),
     point("raft::log::flushed", Way::Life, Whom::One, 15),
     point("raft::vote::saved", Way::Vote, Whom::One, 1),
