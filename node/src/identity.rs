@@ -30,7 +30,13 @@ pub(crate) fn identity(config: &Config, seams: &Seams) -> Result<Identity, Error
 /// # Errors
 /// Authorities that cannot be read.
 pub(crate) fn session(keystone: &config::Keystone) -> Result<Session, Error> {
-    let wire = wire(keystone, keystone.settings.wait)?;
+    session_within(keystone, keystone.settings.wait)
+}
+
+/// The same where a call may take so long.
+fn session_within(keystone: &config::Keystone, wait: Duration) -> Result<Session, Error> {
+    let limits = openstack::Limits { whole: wait, connect: wait, bytes: ANSWER_MAX };
+    let wire = Wire::new(limits, keystone.authorities.as_deref()).map_err(|error| config::Error(format!("keystone.cafile: {error}")))?;
     let session = Session::new(&keystone.auth_url, keystone.credentials.clone(), Arc::new(wire));
     Ok(session.at(keystone.interface, keystone.region.clone()))
 }
@@ -41,16 +47,8 @@ pub(crate) fn session(keystone: &config::Keystone) -> Result<Session, Error> {
 /// A file that cannot be read.
 pub(crate) fn lookups(config: &Config) -> Result<Option<Arc<Lookups>>, Error> {
     let (Some(keystone), Some(settings)) = (&config.keystone, &config.lookups) else { return Ok(None) };
-    let wire = wire(keystone, settings.wait)?;
-    let at = (keystone.interface, keystone.region.clone());
     let settings = api::LookupSettings { grace: keystone.settings.grace, ..settings.clone() };
-    Ok(Some(Arc::new(Lookups::new(&keystone.auth_url, at, Arc::new(wire), settings))))
-}
-
-/// Connections to the services of the cloud.
-fn wire(keystone: &config::Keystone, wait: Duration) -> Result<Wire, Error> {
-    let limits = openstack::Limits { whole: wait, connect: wait, bytes: ANSWER_MAX };
-    Ok(Wire::new(limits, keystone.authorities.as_deref()).map_err(|error| config::Error(format!("keystone.cafile: {error}")))?)
+    Ok(Some(Arc::new(Lookups::new(session_within(keystone, settings.wait)?, settings))))
 }
 
 /// The rules in force.

@@ -68,8 +68,8 @@ impl Memory {
     }
 
     /// Takes note of what a token stands for.
-    pub(super) fn meet(&self, token: &Secret, stands_for: Token) {
-        lock(&self.tokens).put(digest(token), (Instant::now(), Arc::new(stands_for)));
+    pub(super) fn meet(&self, token: &Secret, stands_for: Arc<Token>) {
+        lock(&self.tokens).put(digest(token), (Instant::now(), stands_for));
     }
 }
 

@@ -26,7 +26,7 @@ mod wish;
 use std::{sync::Arc, time::Duration};
 
 use futures::future::join_all;
-use openstack::{Interface, Secret, Session, Target, Token, Transport};
+use openstack::{Secret, Session, Target, Token, keystone};
 use tokio::{
     sync::{Semaphore, SemaphorePermit},
     time::{Instant, timeout_at},
@@ -89,25 +89,17 @@ impl Default for Settings {
 /// See the module.
 #[derive(Debug)]
 pub struct Lookups {
-    auth_url: String,
-    interface: Interface,
-    region: Option<String>,
-    transport: Arc<dyn Transport>,
+    /// Our own, by which Keystone is asked for the catalogs of callers.
+    own: Session,
     settings: Settings,
     memory: Memory,
     asking: Semaphore,
 }
 
 impl Lookups {
-    /// Asks the cloud of this Keystone, at these endpoints of its catalog.
-    pub fn new(
-        auth_url: &str,
-        (interface, region): (Interface, Option<String>),
-        transport: Arc<dyn Transport>,
-        settings: Settings,
-    ) -> Self {
-        let memory = Memory::new(settings.remembered);
-        Self { auth_url: auth_url.to_owned(), interface, region, transport, settings, memory, asking: Semaphore::new(ASKING) }
+    /// Asks the cloud of this session, at the endpoints that count for it. Its identity must be allowed to validate the tokens of others.
+    pub fn new(own: Session, settings: Settings) -> Self {
+        Self { own, memory: Memory::new(settings.remembered), settings, asking: Semaphore::new(ASKING) }
     }
 
     /// What these questions come to, in their order.
@@ -130,7 +122,7 @@ impl Lookups {
             facts = known();
         }
         let _place = self.place(until).await?;
-        let session = &self.session(call, until).await?;
+        let session = &self.own.host(token.clone(), self.described(token, until).await?).under(&call.id);
         let open = questions.iter().zip(&mut facts).filter(|(_, fact)| fact.is_none());
         let asked = open.map(|(question, fact)| async move {
             let found = question.ask(session, until).await?;
@@ -154,42 +146,36 @@ impl Lookups {
         place.ok().and_then(Result::ok).ok_or_else(|| Error::busy("too many requests wait for the cloud"))
     }
 
-    /// The caller's own session, whose catalog says where services are. What Keystone said of it before holds while Keystone cannot be asked, as
-    /// it does for who the caller is.
-    async fn session(&self, call: &Call<'_>, until: Instant) -> Result<Session, Error> {
-        let before = self.memory.token(&call.token);
+    /// What a caller's token stands for, with the catalog that says where services are. What Keystone said of it before holds while Keystone cannot
+    /// be asked, as it does for who the caller is.
+    async fn described(&self, token: &Secret, until: Instant) -> Result<Arc<Token>, Error> {
+        let before = self.memory.token(token);
         if let Some((at, known)) = &before
             && at.elapsed() < self.settings.remembered
         {
-            return Ok(self.guest(call, Some(Arc::clone(known))));
+            return Ok(Arc::clone(known));
         }
-        let session = self.guest(call, None);
         // Whatever Keystone does, there is time left for the others.
         let patience = until.min(Instant::now() + self.settings.wait / 2);
-        let trouble = match timeout_at(patience, session.granted()).await {
-            Ok(Ok(granted)) => {
-                self.memory.meet(&call.token, worth_keeping(&granted.token));
-                return Ok(session);
+        let trouble = match timeout_at(patience, keystone::describe(&self.own, token.expose())).await {
+            Ok(Ok(Some(described))) => {
+                let described = Arc::new(worth_keeping(described));
+                self.memory.meet(token, Arc::clone(&described));
+                return Ok(described);
             }
-            Ok(Err(openstack::Error::Credentials(_))) => return Err(Error::unauthenticated("The token has ended meanwhile.")),
+            Ok(Ok(None)) => return Err(Error::unauthenticated("The token has ended meanwhile.")),
             Ok(Err(error)) => error.to_string(),
             Err(_) => "Keystone is slow".to_owned(),
         };
         match before {
-            Some((at, known)) if at.elapsed() < self.settings.remembered + self.settings.grace => Ok(self.guest(call, Some(known))),
+            Some((at, known)) if at.elapsed() < self.settings.remembered + self.settings.grace => Ok(known),
             _ => Err(Error::busy(trouble)),
         }
-    }
-
-    fn guest(&self, call: &Call<'_>, known: Option<Arc<Token>>) -> Session {
-        let session = Session::guest(&self.auth_url, call.token.clone(), known, Arc::clone(&self.transport));
-        session.at(self.interface, self.region.clone()).under(&call.id)
     }
 }
 
 /// What a token stands for, with as much of its catalog as is looked at here.
-fn worth_keeping(token: &Token) -> Token {
-    let mut token = token.clone();
+fn worth_keeping(mut token: Token) -> Token {
     let services = [Target::NOVA, Target::GLANCE, Target::NEUTRON];
     token.catalog.keep(&services.map(|service| service.kinds).concat());
     token

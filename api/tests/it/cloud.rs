@@ -162,10 +162,13 @@ async fn answer(State(cloud): State<Cloud>, method: Method, uri: Uri, headers: H
             return made;
         }
         let subject = header("x-subject-token").unwrap();
-        let itself = header("x-auth-token").unwrap() == subject;
+        // As a real one answers the token of a trust with impersonation.
+        if header("x-auth-token").unwrap() == subject && subject == "impersonated" {
+            return said(403, r#"{"error": {"code": 403, "message": "identity:validate_token"}}"#);
+        }
         // What the member remembers of a token outlives it.
-        if itself && cloud.with(|world| world.ended.contains(&subject)) {
-            return said(401, r#"{"error": {"code": 401, "message": "it has ended"}}"#);
+        if uri.query() != Some("nocatalog") && cloud.with(|world| world.ended.contains(&subject)) {
+            return said(404, r#"{"error": {"code": 404, "message": "it has ended"}}"#);
         }
         return said(200, &cloud.token(&subject).to_string());
     }

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use api::{Identity, Keystone, KeystoneSettings, LookupService, LookupSettings, Lookups};
-use openstack::{Credentials, Interface, Limits, Realm, Scope, Secret, Session, User, Wire};
+use openstack::{Credentials, Limits, Realm, Scope, Secret, Session, User, Wire};
 use raft::seam::OsWall;
 use serde_json::{Value, json};
 
@@ -28,9 +28,9 @@ async fn bed(settings: LookupSettings, takes: Duration) -> Bed {
         password: Secret::new("pw"),
         scope: Scope::Project("service".to_owned()),
     };
-    let session = Session::new(&cloud.url, credentials, wire.clone());
-    let keystone = Keystone::new(session, KeystoneSettings::default(), Arc::new(OsWall));
-    let lookups = Lookups::new(&cloud.url, (Interface::Public, None), wire, settings);
+    let session = || Session::new(&cloud.url, credentials.clone(), wire.clone());
+    let keystone = Keystone::new(session(), KeystoneSettings::default(), Arc::new(OsWall));
+    let lookups = Lookups::new(session(), settings);
     let server = Server::start_as(Identity::Keystone(Arc::new(keystone)), |settings| settings.lookups = Some(Arc::new(lookups))).await;
     Bed { cloud, server }
 }
@@ -260,6 +260,14 @@ async fn a_token_that_has_ended_is_said_to_have() {
 }
 
 #[tokio::test]
+async fn a_token_that_may_not_ask_about_itself_has_things_looked_up() {
+    let bed = forgetful().await;
+    let post = async |changes| bed.server.post("/v1/clustertemplates", &template(changes)).as_("impersonated").send().await;
+    post(json!({})).await.is(201);
+    refused(post(json!({ "flavor_id": "huge" })).await, 400, "flavor huge");
+}
+
+#[tokio::test]
 async fn only_services_that_are_to_be_asked_are() {
     let settings = LookupSettings { services: vec![LookupService::Nova], ..LookupSettings::default() };
     let bed = bed(settings, Duration::ZERO).await;
@@ -296,7 +304,7 @@ async fn a_real_cloud_says_what_is_there() {
     };
     let keystone = Keystone::new(session("admin"), KeystoneSettings { wait: patient, ..KeystoneSettings::default() }, Arc::new(OsWall));
     let settings = LookupSettings { wait: patient, ..LookupSettings::default() };
-    let lookups = Arc::new(Lookups::new(&url, (Interface::Public, None), wire.clone(), settings));
+    let lookups = Arc::new(Lookups::new(session("admin"), settings));
     let server = Server::start_as(Identity::Keystone(Arc::new(keystone)), |settings| {
         settings.lookups = Some(lookups);
         settings.request_timeout = patient;

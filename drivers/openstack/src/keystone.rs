@@ -19,9 +19,22 @@ const SUBJECT: HeaderName = HeaderName::from_static("x-subject-token");
 /// # Errors
 /// Keystone cannot be asked, or refuses ourselves.
 pub async fn validate(session: &Session, subject: &str) -> Result<Option<Token>, Error> {
+    examine(session, subject, "/auth/tokens?nocatalog").await
+}
+
+/// As [`validate`], with the token's own catalog. Its holder cannot always ask for that: by Keystone's policy who impersonates somebody through a
+/// trust is not the subject of the token.
+///
+/// # Errors
+/// Keystone cannot be asked, or refuses ourselves.
+pub async fn describe(session: &Session, subject: &str) -> Result<Option<Token>, Error> {
+    examine(session, subject, "/auth/tokens").await
+}
+
+async fn examine(session: &Session, subject: &str, path: &str) -> Result<Option<Token>, Error> {
     let Ok(mut value) = HeaderValue::try_from(subject) else { return Ok(None) };
     value.set_sensitive(true);
-    let answer = session.ask(Target::KEYSTONE, Method::GET, "/auth/tokens?nocatalog", None, &[(SUBJECT, value)]).await?;
+    let answer = session.ask(Target::KEYSTONE, Method::GET, path, None, &[(SUBJECT, value)]).await?;
     let name = Target::KEYSTONE.name;
     match answer.status {
         StatusCode::OK => read::<Envelope>(name, &answer).map(|envelope| Some(envelope.token)),

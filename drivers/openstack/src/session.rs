@@ -127,6 +127,12 @@ impl Session {
         Self::new(&self.auth_url, credentials, Arc::clone(&self.transport)).at(self.interface, self.region.clone())
     }
 
+    /// A [guest](Self::guest) at the same cloud, over the same connections.
+    #[must_use]
+    pub fn host(&self, secret: Secret, known: Arc<Token>) -> Self {
+        Self::guest(&self.auth_url, secret, Some(known), Arc::clone(&self.transport)).at(self.interface, self.region.clone())
+    }
+
     /// Which endpoints of the catalog count.
     #[must_use]
     pub fn at(mut self, interface: Interface, region: Option<String>) -> Self {
