@@ -85,7 +85,7 @@ pub async fn remove(session: &Session, id: &str) -> Result<Removal, Error> {
 /// Octavia or Neutron refuses, or does not say.
 pub async fn remove_of_cluster(session: &Session, cluster: &str, balancer: &Balancer) -> Result<Removal, Error> {
     if let Some(port) = &balancer.vip_port_id {
-        neutron::clear::addresses(session, port, cluster).await?;
+        neutron::remove_addresses(session, port, cluster).await?;
     }
     remove(session, &balancer.id).await
 }

@@ -90,9 +90,6 @@ async fn answer(
     }
     let asked = Asked { method, path, query, body, accept: header("accept"), user };
     let (status, body) = world.answer(&asked);
-    if world.loses.as_ref() == Some(&asked.method) {
-        return json_answer(504, &json!({ "message": "the answer was lost on its way" }));
-    }
     match body {
         Value::String(text) => Response::builder().status(status).body(Body::from(text)).unwrap(),
         Value::Null => Response::builder().status(status).body(Body::empty()).unwrap(),

@@ -5,7 +5,6 @@ mod balancers;
 mod cloud;
 mod guests;
 mod looking;
-mod networks;
 mod real_cloud;
 mod secrets;
 mod trusts;

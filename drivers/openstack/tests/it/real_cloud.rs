@@ -5,13 +5,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use openstack::{
     Credentials, Error, Limits, Realm, Removal, Scope, Secret, Session, User, Wire, barbican,
     cinder::{self, Wish},
-    glance,
-    neutron::{
-        Kind, clear, external_networks,
-        make::{self, Label, Rule, Source},
-        networks, tagged,
-    },
-    nova, octavia, trust,
+    glance, keystone, neutron, nova, octavia, trust,
 };
 
 /// Where the cloud is; users and their projects are called the same.
@@ -61,37 +55,13 @@ fn there<T>(answer: Result<T, Error>) -> Option<T> {
 }
 
 #[tokio::test]
-async fn a_cluster_is_made_once_in_a_real_neutron_and_goes_whole() {
+async fn real_networks_are_found_by_name_and_by_id() {
     let Some(cloud) = Real::find() else { return };
-    let (session, word) = (cloud.user("demo"), word());
-    let Some(external) = there(external_networks(&session, "public").await) else { return };
-    let tag = format!("jeroboam-cluster={word}");
-    let names = ["net", "subnet", "router", "group", "port"].map(|part| format!("{word}-{part}"));
-    let label = |part: usize| Label { name: &names[part], tag: &tag };
-    let mut first = None;
-    for _ in 0..2 {
-        let network = make::network(&session, label(0)).await.unwrap();
-        let subnet = make::subnet(&session, label(1), &network.id, "10.77.0.0/24", &["9.9.9.9"]).await.unwrap();
-        let router = make::router(&session, label(2), &external[0].id).await.unwrap();
-        make::connect(&session, &router.id, &subnet.id).await.unwrap();
-        let group = make::security_group(&session, label(3)).await.unwrap();
-        for from in [Source::Anywhere, Source::Addresses("10.77.0.0/24"), Source::Group(&group.id)] {
-            make::allow(&session, &group.id, Rule { protocol: "tcp", ports: Some((6443, 6443)), from }).await.unwrap();
-        }
-        make::allow(&session, &group.id, Rule { protocol: "icmp", ports: None, from: Source::Anywhere }).await.unwrap();
-        let port = make::port(&session, label(4), (&network.id, &subnet.id), &[&group.id]).await.unwrap();
-        let address = make::floating_ip(&session, &tag, &external[0].id, &port.id).await.unwrap();
-        let made = (network.id, subnet.id, router.id, group.id, port.id, address.id);
-        assert_eq!(first.get_or_insert_with(|| made.clone()), &made);
-    }
-    let stranger = cloud.user("other");
-    assert_eq!(networks(&stranger, &names[0]).await.unwrap().len(), 0);
-    assert_eq!(clear::clear(&stranger, &tag).await.unwrap(), Removal::Gone);
-    assert_eq!(tagged(&session, Kind::Network, &tag).await.unwrap().len(), 1, "it was not the stranger's to remove");
-    assert_eq!(clear::clear(&session, &tag).await.unwrap(), Removal::Gone);
-    for kind in [Kind::FloatingIp, Kind::Port, Kind::Router, Kind::SecurityGroup, Kind::Subnet, Kind::Network] {
-        assert_eq!(tagged(&session, kind, &tag).await.unwrap().len(), 0, "{kind:?}");
-    }
+    let session = cloud.user("demo");
+    let Some(external) = there(neutron::external_networks(&session, "public").await) else { return };
+    assert_eq!(external.len(), 1);
+    assert_eq!(neutron::networks(&session, &external[0].id).await.unwrap(), external);
+    assert_eq!(neutron::networks(&session, "nowhere").await.unwrap(), []);
 }
 
 #[tokio::test]
@@ -158,6 +128,8 @@ async fn a_real_trust_is_lent_once_and_taken_back() {
     // It is good, for a revoked one would be answered with 401; but by Keystone's policy who impersonates is not the subject of the token.
     let refusal = guest(&granted.secret).granted().await.unwrap_err().to_string();
     assert!(refusal.contains("identity:validate_token"), "{refusal}");
+    let described = keystone::describe(&cloud.user("admin"), granted.secret.expose()).await.unwrap().unwrap();
+    assert!(described.trust.is_some() && !described.catalog.is_empty(), "a service is told, with the catalog");
     assert_eq!(trust::take_back(&session, &lent).await.unwrap(), Removal::Gone);
     assert_eq!(trust::take_back(&session, &lent).await.unwrap(), Removal::Gone);
     assert_eq!(trust::dismiss(&keeper, &trustee).await.unwrap(), Removal::Gone);

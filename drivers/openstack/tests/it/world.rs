@@ -8,13 +8,9 @@ use serde_json::{Map, Value, json};
 use crate::cloud::PROJECT;
 
 /// Where things of a kind are, and the keys of one and of several.
-const KINDS: [(&str, &str, &str); 15] = [
+const KINDS: [(&str, &str, &str); 11] = [
     ("/network/v2.0/networks", "network", "networks"),
     ("/network/v2.0/subnets", "subnet", "subnets"),
-    ("/network/v2.0/routers", "router", "routers"),
-    ("/network/v2.0/ports", "port", "ports"),
-    ("/network/v2.0/security-groups", "security_group", "security_groups"),
-    ("/network/v2.0/security-group-rules", "security_group_rule", "security_group_rules"),
     ("/network/v2.0/floatingips", "floatingip", "floatingips"),
     ("/volume/v3/p1/volumes", "volume", "volumes"),
     ("/volume/v3/p1/messages", "message", "messages"),
@@ -45,24 +41,15 @@ pub(crate) struct World {
     things: BTreeMap<&'static str, Vec<Value>>,
     made: u64,
     pub(crate) journal: Vec<String>,
-    /// What is asked for by this method is done, and nobody hears of it.
-    pub(crate) loses: Option<Method>,
     /// Users whose tokens are of no use any more.
     pub(crate) ended: BTreeSet<String>,
     /// The longest page of a list; 0: all.
     pub(crate) page: usize,
     pub(crate) keypairs: BTreeSet<String>,
-    /// The quota of rules.
-    pub(crate) most_rules: Option<usize>,
 }
 
 fn refusal(status: u16, message: &str) -> Answer {
-    named("Refused", status, message)
-}
-
-/// A refusal that is told from others by its name.
-fn named(name: &str, status: u16, message: &str) -> Answer {
-    (status, json!({ "NeutronError": { "type": name, "message": message, "detail": "" } }))
+    (status, json!({ "NeutronError": { "type": "Refused", "message": message, "detail": "" } }))
 }
 
 fn gone() -> Answer {
@@ -76,11 +63,6 @@ fn text<'a>(thing: &'a Value, key: &str) -> &'a str {
 impl World {
     pub(crate) fn all(&mut self, kind: &'static str) -> &mut Vec<Value> {
         self.things.entry(kind).or_default()
-    }
-
-    /// How many there are of each kind, without the kinds of which there is nothing.
-    pub(crate) fn counts(&self) -> BTreeMap<&str, usize> {
-        self.things.iter().filter(|(_, things)| !things.is_empty()).map(|(kind, things)| (*kind, things.len())).collect()
     }
 
     pub(crate) fn answer(&mut self, asked: &Asked) -> Answer {
@@ -104,10 +86,6 @@ impl World {
             },
             ("GET", [id, "payload"]) => self.payload(id, &asked.accept),
             ("PATCH", [id]) => self.change(several, id, &asked.body[one]),
-            ("PUT", [id, "tags"]) => self.change(several, id, &asked.body),
-            ("PUT", [id, change @ ("add_router_interface" | "remove_router_interface")]) => {
-                self.interface(id, *change == "add_router_interface", text(&asked.body, "subnet_id"))
-            }
             ("DELETE", [id]) => self.remove(several, id),
             _ => panic!("nobody answers {} {}", asked.method, asked.path),
         }
@@ -179,7 +157,6 @@ impl World {
         let id = format!("id-{}", self.made);
         thing["id"] = json!(id);
         let extra = match several {
-            "floatingips" => json!({ "floating_ip_address": format!("203.0.113.{}", self.made), "project_id": PROJECT }),
             "volumes" => json!({ "status": "available" }),
             "secrets" => {
                 let created = format!("2026-01-01T00:00:{:02}", self.made);
@@ -201,44 +178,17 @@ impl World {
 
     /// What the real services refuse to make.
     fn refused(&mut self, several: &'static str, thing: &Value) -> Option<Answer> {
-        let twice = |there: &Value| match several {
-            "security_group_rules" => thing.as_object().unwrap().iter().all(|(key, value)| there[key] == *value),
-            "users" => there["name"] == thing["name"] && there["domain_id"] == thing["domain_id"],
-            _ => false,
-        };
-        if several == "networks" && thing.get("tags").is_some() {
-            return Some(refusal(400, "tags are not taken here"));
-        }
         if several == "volumes" && thing["size"].as_u64() > Some(100) {
             return Some((413, json!({ "overLimit": { "code": 413, "message": "VolumeSizeExceedsAvailableQuota" } })));
         }
-        if several == "security_group_rules" && Some(self.all(several).len()) == self.most_rules {
-            return Some(named("OverQuota", 409, "the quota of rules is used up"));
-        }
-        self.all(several).iter().any(twice).then(|| named("SecurityGroupRuleExists", 409, "it is there already"))
+        let twice = |there: &Value| there["name"] == thing["name"] && there["domain_id"] == thing["domain_id"];
+        (several == "users" && self.all(several).iter().any(twice)).then(|| refusal(409, "it is there already"))
     }
 
     fn change(&mut self, several: &'static str, id: &str, body: &Value) -> Answer {
         let Some(thing) = self.find(several, id) else { return gone() };
         thing.as_object_mut().unwrap().extend(body.as_object().unwrap().clone());
-        (200, json!({ "user": thing, "tags": thing["tags"] }))
-    }
-
-    fn interface(&mut self, router: &str, add: bool, subnet: &str) -> Answer {
-        let leads = |port: &Value| text(port, "device_id") == router && port["fixed_ips"][0]["subnet_id"] == subnet;
-        let there = self.all("ports").iter().any(leads);
-        match (add, there) {
-            (true, true) => return refusal(400, "the router has a port on this subnet already"),
-            (false, false) => return gone(),
-            (true, false) => {
-                self.made += 1;
-                let port = json!({ "id": format!("id-{}", self.made), "device_id": router, "project_id": PROJECT,
-                    "device_owner": "network:router_interface", "fixed_ips": [{ "subnet_id": subnet }] });
-                self.all("ports").push(port);
-            }
-            (false, true) => self.all("ports").retain(|port| !leads(port)),
-        }
-        (200, json!({}))
+        (200, json!({ "user": thing }))
     }
 
     fn payload(&mut self, id: &str, accept: &str) -> Answer {
@@ -254,33 +204,10 @@ impl World {
         if several == "loadbalancers" && text(&thing, "provisioning_status").starts_with("PENDING") {
             return (409, json!({ "faultcode": "Client", "faultstring": "it is immutable", "debuginfo": null }));
         }
-        if self.in_use(several, id) {
-            return refusal(409, &format!("{id} is in use"));
-        }
         self.all(several).retain(|thing| text(thing, "id") != id);
         if several == "users" {
             self.all("trusts").retain(|trust| text(trust, "trustee_user_id") != id);
         }
-        if several == "security_groups" {
-            self.all("security_group_rules").retain(|rule| text(rule, "security_group_id") != id);
-        }
         (if several == "volumes" { 202 } else { 204 }, Value::Null)
-    }
-
-    fn in_use(&mut self, several: &'static str, id: &str) -> bool {
-        let at = |port: &Value, key: &str| port["fixed_ips"].as_array().is_some_and(|places| places.iter().any(|place| place[key] == id));
-        match several {
-            "networks" => {
-                self.all("subnets").iter().any(|subnet| text(subnet, "network_id") == id)
-                    || self.all("ports").iter().any(|port| text(port, "network_id") == id)
-            }
-            "subnets" => self.all("ports").iter().any(|port| at(port, "subnet_id")),
-            "routers" => self.all("ports").iter().any(|port| text(port, "device_id") == id),
-            "security_groups" => self
-                .all("ports")
-                .iter()
-                .any(|port| port["security_groups"].as_array().is_some_and(|groups| groups.iter().any(|group| group == id))),
-            _ => false,
-        }
     }
 }

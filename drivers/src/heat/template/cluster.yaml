@@ -113,6 +113,8 @@ parameters:
     type: string
     default: 10.100.0.0/16
     description: Addresses of pods
+    constraints:
+      - custom_constraint: net_cidr
   discovery_url:
     type: string
     default: ''
@@ -190,6 +192,8 @@ resources:
   network:
     type: OS::Neutron::Net
     condition: own_network
+    properties:
+      tags: [&tag { list_join: ['=', [jeroboam.cluster, { get_param: cluster_uuid }]] }]
 
   subnet:
     type: OS::Neutron::Subnet
@@ -198,6 +202,7 @@ resources:
       network: { get_resource: network }
       cidr: { get_param: fixed_network_cidr }
       dns_nameservers: { get_param: dns_nameserver }
+      tags: [*tag]
 
   router:
     type: OS::Neutron::Router
@@ -205,6 +210,7 @@ resources:
     properties:
       external_gateway_info:
         network: { get_param: external_network }
+      tags: [*tag]
 
   router_interface:
     type: OS::Neutron::RouterInterface
@@ -217,6 +223,8 @@ resources:
   machine_group:
     type: OS::Neutron::SecurityGroup
     properties:
+      # Heat gives security groups no tags.
+      description: *tag
       rules:
         - protocol: icmp
         - protocol: tcp
@@ -235,6 +243,7 @@ resources:
   master_group:
     type: OS::Neutron::SecurityGroup
     properties:
+      description: *tag
       rules:
         list_concat:
           - if:
@@ -266,6 +275,7 @@ resources:
   minion_group:
     type: OS::Neutron::SecurityGroup
     properties:
+      description: *tag
       rules:
         list_concat:
           - if:
