@@ -13,7 +13,7 @@
 //! * Every answer carries the log index it was made at; every wait has an end.
 //!
 //! # What the process around it must do
-//! Serve [`router`] over HTTP/1 and HTTP/2 with a limit on the time and the size of request heads (hyper: `header_read_timeout`,
+//! Serve [`router`] over HTTP/1.1 with a limit on the time and the size of request heads (hyper: `header_read_timeout`,
 //! `max_headers`, `max_buf_size`), a limit on connections and on clients that do not take their answers, and graceful shutdown; call
 //! [`App::stop`] first. Lay a [`Peer`] into the extensions of each request: who is at the other end, and whether the bytes of its connection
 //! were ambiguous; and end a connection after such a request, and after one whose body came in chunks. Bodies, their time and their size are limited here, and how often somebody may ask.

@@ -1,18 +1,12 @@
-//! A client's connection as the listener watches it: has anything come yet, does it take its answers, what do its bytes look like.
+//! A client's connection as the listener watches it: does it take its answers, what do its bytes look like.
 //!
-//! The time for a request's headers begins with their first byte. A client that connects and sends nothing would hold its place among the
-//! connections for ever; so the listener watches the first byte, and gives up on who does not send one. One that asks and does not read the
-//! answer would hold the answer's memory; so a write that gets nowhere for a while ends the connection. The bytes themselves go through
-//! [`crate::framing`].
+//! One that asks and does not read the answer would hold the answer's memory; so a write that gets nowhere for a while ends the connection. The
+//! bytes themselves go through [`crate::framing`].
 
 use std::{
     future::Future,
     io,
     pin::Pin,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
     task::{Context, Poll, ready},
     time::Duration,
 };
@@ -29,7 +23,6 @@ use crate::framing::Scan;
 /// A watched byte stream.
 pub(crate) struct Client {
     io: BoxedIo,
-    came: Arc<AtomicBool>,
     scan: Scan,
     /// How long a write may get nowhere.
     patience: Duration,
@@ -37,15 +30,9 @@ pub(crate) struct Client {
     stalled: Option<Pin<Box<Sleep>>>,
 }
 
-/// Whether the first byte came.
-#[derive(Clone)]
-pub(crate) struct Came(Arc<AtomicBool>);
-
 impl Client {
-    pub(crate) fn new(io: BoxedIo, patience: Duration, framing: Framing) -> (Self, Came) {
-        let came = Arc::new(AtomicBool::new(false));
-        let scan = Scan::new(framing);
-        (Self { io, came: Arc::clone(&came), scan, patience, stalled: None }, Came(came))
+    pub(crate) fn new(io: BoxedIo, patience: Duration, framing: Framing) -> Self {
+        Self { io, scan: Scan::new(framing), patience, stalled: None }
     }
 
     /// What a write came to; an error if the client has taken nothing for too long.
@@ -60,22 +47,11 @@ impl Client {
     }
 }
 
-impl Came {
-    /// Ends when nothing has come within this time; otherwise never.
-    pub(crate) async fn silent(self, within: Duration) {
-        tokio::time::sleep(within).await;
-        if self.0.load(Ordering::Relaxed) {
-            std::future::pending::<()>().await;
-        }
-    }
-}
-
 impl AsyncRead for Client {
     fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let before = buffer.filled().len();
         let polled = Pin::new(&mut self.io).poll_read(context, buffer);
         if let Some(new) = buffer.filled().get(before..).filter(|new| !new.is_empty()) {
-            self.came.store(true, Ordering::Relaxed);
             self.scan.read(new);
         }
         polled
@@ -115,33 +91,21 @@ mod tests {
 
     const PATIENCE: Duration = Duration::from_secs(30);
 
-    fn client(room: usize) -> (tokio::io::DuplexStream, Client, Came) {
+    fn client(room: usize) -> (tokio::io::DuplexStream, Client) {
         let (there, here) = tokio::io::duplex(room);
-        let (client, came) = Client::new(Box::new(here), PATIENCE, Framing::default());
-        (there, client, came)
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn silence_is_noticed_and_a_first_byte_too() {
-        let (_quiet, _stream, came) = client(8);
-        timeout(Duration::from_secs(11), came.silent(Duration::from_secs(10))).await.expect("it is silent");
-
-        let (mut there, mut stream, came) = client(8);
-        there.write_all(b"G").await.expect("it is open");
-        stream.read_u8().await.expect("a byte came");
-        assert!(timeout(Duration::from_secs(60), came.silent(Duration::from_secs(10))).await.is_err());
+        (there, Client::new(Box::new(here), PATIENCE, Framing::default()))
     }
 
     #[tokio::test(start_paused = true)]
     async fn who_does_not_take_an_answer_is_given_up() {
-        let (_deaf, mut stream, _) = client(8);
+        let (_deaf, mut stream) = client(8);
         let ended = timeout(PATIENCE * 2, stream.write_all(&[0; 64])).await.expect("it does not wait for ever");
         assert_eq!(ended.unwrap_err().kind(), io::ErrorKind::TimedOut);
     }
 
     #[tokio::test(start_paused = true)]
     async fn who_takes_it_slowly_is_not() {
-        let (mut there, mut stream, _) = client(8);
+        let (mut there, mut stream) = client(8);
         let slow = async {
             for _ in 0..16 {
                 tokio::time::sleep(PATIENCE / 2).await;

@@ -4,7 +4,7 @@
 //! prefers. Right as that is, a proxy that takes the other one can then be made to serve one client's request as another's. So each head is
 //! looked at here, too, and what is ambiguous is noted ([`api::Framing`]); `api` refuses the request and the connection ends.
 //!
-//! This only notes. It follows the same lengths as the library, holds the beginning of one line, and stops at HTTP/2 and at the first body in
+//! This only notes. It follows the same lengths as the library, holds the beginning of one line, and stops at the first body in
 //! chunks, after which nothing more is read on a connection ([`crate::serve`] ends it). A length is never taken from a line of which only the
 //! beginning is held: whoever could lead this astray could hide requests from it.
 
@@ -12,9 +12,6 @@ use api::Framing;
 
 /// What is kept of a line: longer than any name and value that matter here.
 const LINE_MAX: usize = 128;
-
-/// How the first line of HTTP/2 begins.
-const HTTP2: &[u8] = b"PRI * HTTP/2";
 
 enum Place {
     /// Before a request: empty lines are passed over.
@@ -92,7 +89,6 @@ impl Scan {
         }
         match self.place {
             Place::Start if line.is_empty() => {}
-            Place::Start if line.starts_with(HTTP2) => self.place = Place::Blind,
             Place::Start => self.place = Place::Head,
             _ if line.is_empty() => self.end_of_head(),
             _ => self.header(line),
@@ -158,7 +154,6 @@ mod tests {
             format!("GET / HTTP/1.1\r\nx-auth-token: {long}\r\nhost: a\r\n\r\n"),
             format!("GET /{long} HTTP/1.1\r\ncontent-length: 0\r\n\r\n"),
             "POST / HTTP/1.1\r\ncontent-length: 0005\r\n\r\na\nb\ncGET / HTTP/1.1\r\n\r\n".to_owned(),
-            "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\n\n content-length : 3\n\n".to_owned(),
             "\r\n\r\nGET / HTTP/1.1\r\nempty:\r\n\r\n".to_owned(),
         ] {
             assert!(!ambiguous(&good), "{good:?}");

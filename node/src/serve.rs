@@ -1,25 +1,24 @@
 //! The REST listener: accepts, bounds, and closes gracefully. What is answered is `api`'s.
 //!
-//! HTTP/1.1 and HTTP/2 with prior knowledge on one port, in the clear or under TLS. Bounds: connections at once (further ones wait in the
+//! HTTP/1.1, in the clear or under TLS. Bounds: connections at once (further ones wait in the
 //! kernel's queue) and of one source (further ones are closed), the time and the size of the headers of a request, the time in which a
 //! client takes nothing of its answer; bodies and whole requests are bounded by `api`. A stop closes idle connections at once, lets requests
 //! that run end, and after its limit closes what is left.
 //!
 //! A request whose body comes in chunks, or whose end is ambiguous, is the last of its connection, whoever answers it: nothing is left over
 //! that could be taken for another one.
+//!
+//! Deliberately absent: HTTP/2. No client of Magnum speaks it, and one that closes its window would hold answers for ever, out of sight of these bounds.
 
 use std::{convert::Infallible, io, sync::Arc, time::Duration};
 
 use api::{Framing, Peer};
 use axum::{Router, body::Body};
 use http::{HeaderValue, Request, Response, header};
-use hyper::{body::Incoming, service::service_fn};
+use hyper::{body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::{
-    rt::{TokioExecutor, TokioIo, TokioTimer},
-    server::{
-        conn::auto,
-        graceful::{GracefulShutdown, Watcher},
-    },
+    rt::{TokioIo, TokioTimer},
+    server::graceful::{GracefulShutdown, Watcher},
 };
 use raft::seam::{BoxedIo, Listener};
 use tokio::{
@@ -37,9 +36,6 @@ use crate::{
     tls::Tls,
 };
 
-/// Streams of one HTTP/2 connection at once.
-const STREAMS: u32 = 256;
-
 /// A pause after an error of accept (out of file descriptors), so that it does not spin.
 const PAUSE: Duration = Duration::from_millis(100);
 
@@ -55,7 +51,7 @@ pub(crate) struct Serve {
 struct Shared {
     router: Router,
     settings: config::Api,
-    builder: auto::Builder<TokioExecutor>,
+    builder: http1::Builder,
     tls: Option<Arc<Tls>>,
     stop: CancellationToken,
 }
@@ -127,15 +123,11 @@ async fn connection(shared: Arc<Shared>, io: BoxedIo, place: Place, watcher: Wat
         Err(_) => return tracing::debug!(from, "a handshake took too long"),
     };
     let peer = place.peer.clone();
-    let (io, came) = Client::new(io, shared.settings.write_timeout, peer.framing.clone());
+    let io = Client::new(io, shared.settings.write_timeout, peer.framing.clone());
     let router = shared.router.clone();
     let service = service_fn(move |request| answer(router.clone(), peer.clone(), request));
-    let served = shared.builder.serve_connection_with_upgrades::<_, _, Body>(TokioIo::new(io), service);
-    tokio::select! {
-        ended = watcher.watch(served.into_owned()) => if let Err(error) = ended {
-            tracing::debug!(error, from, "a connection ended badly");
-        },
-        () = came.silent(patience) => tracing::debug!(from, "a connection sent nothing and is closed"),
+    if let Err(error) = watcher.watch(shared.builder.serve_connection(TokioIo::new(io), service)).await {
+        tracing::debug!(%error, from, "a connection ended badly");
     }
 }
 
@@ -167,21 +159,10 @@ async fn accept(listener: &mut dyn Listener, free: &Arc<Semaphore>) -> io::Resul
     Ok((io, from, permit))
 }
 
-fn builder(settings: &config::Api) -> auto::Builder<TokioExecutor> {
-    let mut builder = auto::Builder::new(TokioExecutor::new());
-    builder
-        .http1()
-        .timer(TokioTimer::new())
-        .header_read_timeout(settings.header_timeout)
-        .max_buf_size(settings.header_bytes)
-        .keep_alive(true);
-    builder
-        .http2()
-        .timer(TokioTimer::new())
-        .keep_alive_interval(Duration::from_secs(20))
-        .keep_alive_timeout(Duration::from_secs(20))
-        .max_header_list_size(u32::try_from(settings.header_bytes).unwrap_or(u32::MAX))
-        .max_concurrent_streams(STREAMS);
+fn builder(settings: &config::Api) -> http1::Builder {
+    let mut builder = http1::Builder::new();
+    // The time for a head runs from when one is waited for, so it also ends connections that say nothing.
+    builder.timer(TokioTimer::new()).header_read_timeout(settings.header_timeout).max_buf_size(settings.header_bytes).keep_alive(true);
     builder
 }
 

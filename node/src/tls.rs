@@ -1,6 +1,6 @@
 //! TLS of the REST port: a certificate and its key, which may be replaced while the member runs ([`crate::renew`]).
 //!
-//! Clients are known by their tokens, so they are asked for no certificate. TLS 1.2 and 1.3; HTTP/2 or HTTP/1.1 as the client likes.
+//! Clients are known by their tokens, so they are asked for no certificate. TLS 1.2 and 1.3, with HTTP/1.1.
 
 use std::{
     path::{Path, PathBuf},
@@ -71,7 +71,7 @@ fn read(certificate: &Path, key: &Path) -> Result<Arc<ServerConfig>, Error> {
         .with_no_client_auth()
         .with_single_cert(chain, secret)
         .map_err(|error| wrong(certificate, &error))?;
-    config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+    config.alpn_protocols = vec![b"http/1.1".to_vec()];
     Ok(Arc::new(config))
 }
 

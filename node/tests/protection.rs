@@ -175,6 +175,19 @@ fn a_request_that_could_be_another_one_is_refused_and_nothing_follows_it() {
 }
 
 #[test]
+fn http2_is_not_spoken_and_its_beginning_holds_no_place() {
+    let member = Member::start(&["api.header_timeout=1s"]).ready();
+    for preface in ["P", "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"] {
+        let mut socket = member.connect();
+        socket.write_all(preface.as_bytes()).unwrap();
+        let mut answer = Vec::new();
+        socket.read_to_end(&mut answer).unwrap();
+        assert!(answer.is_empty() || answer.starts_with(b"HTTP/1.1 4"), "{answer:?}");
+    }
+    assert_eq!(status(&member.get("/v1/nodes", "member")), 200);
+}
+
+#[test]
 fn slow_and_large_heads_end_and_one_source_does_not_take_all_places() {
     let set = ["api.header_timeout=1s", "api.body_timeout=1s", "api.header_bytes=16384", "api.connections_per_source=8"];
     let member = Member::start(&set).ready();

@@ -1,8 +1,7 @@
 //! What a request looks like on the wire, as far as it decides where the request ends and for whom it is.
 //!
 //! A proxy and this server that disagree about either can be made to serve one client's request as another's (smuggling). So everything on
-//! which readers of HTTP/1 are known to differ is refused, and the connection is closed after the answer. HTTP/2 frames its bodies itself, but it,
-//! too, may name two hosts.
+//! which readers of HTTP/1 are known to differ is refused, and the connection is closed after the answer.
 
 use std::{
     net::IpAddr,
