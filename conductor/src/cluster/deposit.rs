@@ -6,7 +6,7 @@
 //! Nothing is removed but with the cluster, and then by name. So no late entry, and no backup that is restored, refers to a key that is gone.
 
 use drivers::{Error, KeyStore};
-use model::{Command, id::ClusterId, safe::Purpose};
+use model::{Command, id::ClusterId, operation::Left, safe::Purpose};
 use secrets::Secret;
 
 use crate::{cluster::decide::target, reseal::Opened, shared::Shared};
@@ -35,6 +35,11 @@ pub(super) async fn clear(shared: &Shared, cluster: ClusterId) -> Result<bool, E
         store.remove(reference).await.map_err(left)?;
     }
     Ok(references.is_empty())
+}
+
+/// What a deletion that gives up leaves in the store. By name only: Barbican may be why it gives up.
+pub(crate) fn left(shared: &Shared, cluster: ClusterId) -> Option<Left> {
+    shared.settings.key_store.as_ref().map(|_| Left { what: "secrets".to_owned(), name: target(cluster), id: String::new() })
 }
 
 fn is_key((field, secret): &(String, Secret)) -> bool {

@@ -9,6 +9,6 @@ pub(crate) mod act;
 
 pub(crate) mod look;
 
-mod deposit;
+pub(crate) mod deposit;
 
 mod trust;

@@ -292,6 +292,9 @@ impl Step {
                 end.left_unseen = true;
             }
         }
+        if self.plan.name != cluster::decide::RETURN {
+            end.left.extend(cluster::deposit::left(&self.shared, spec.id));
+        }
     }
 
     /// A cluster that was made or changed is looked at before its operation ends; where that works at once, both are one entry. Otherwise

@@ -1,8 +1,9 @@
 //! Operations that are called off, done again, superseded and forced while a worker is at them.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
-use drivers::Error;
+use conductor::Settings;
+use drivers::{Error, KeyStore};
 use model::{
     Command,
     cluster::Status,
@@ -10,6 +11,7 @@ use model::{
     id::{ClusterId, OperationId},
     operation::{Kind, State, StepOutcome},
 };
+use openstack::{Credentials, Limits, Secret, Session, Wire};
 use tokio::time::{Instant, sleep};
 
 use crate::{rig::Rig, scripted::Trouble};
@@ -105,6 +107,19 @@ async fn a_deletion_that_is_refused_can_be_forced_and_says_what_is_left() {
     assert_eq!(left, [("local", "network-1"), ("container", "outside-2")]);
     assert_eq!(ended.steps[0].reason.as_deref(), Some("it is locked"));
     assert!(rig.cluster(bay).await.is_none());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_forced_deletion_names_the_keys_that_it_leaves_in_barbican() {
+    // Nobody listens there, and nobody has to: the bay brings no keys, and the deletion does not come to them.
+    let credentials = Credentials::Application { id: "i".to_owned(), secret: Secret::new("s") };
+    let session = Session::new("http://127.0.0.1:1", credentials, Arc::new(Wire::new(Limits::default(), None).unwrap()));
+    let rig = Rig::with(Settings { key_store: Some(Arc::new(KeyStore::new(session))), ..Settings::default() }).await;
+    let bay = rig.bay().await;
+    rig.outside.script("provision.delete", Trouble::Fails(Error::Refused("it is locked".to_owned())));
+    let ended = rig.ended(delete(&rig, bay, true).await).await;
+    let left: Vec<_> = ended.left.iter().map(|left| format!("{} {}", left.what, left.name)).collect();
+    assert_eq!(left, [format!("local jeroboam-{bay}"), format!("secrets jeroboam-{bay}")]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -225,12 +225,13 @@ fn leaves(operation: &Operation, command: &StepEnd, ends: Option<State>) -> Resu
     Ok(())
 }
 
-/// What an owner that gives up says is left, or what the records say where it could not look. Of trustees only the records know.
+/// What an owner that gives up says is left, and what the records say where it could not look. Of trustees only the records know.
 fn what_is_left(context: &Context<'_>, operation: &Operation, command: &StepEnd) -> Result<Vec<Left>, Fault> {
     if command.left_unseen
         && let Some(cluster) = cluster::query::by_id(context.tables, operation.cluster)?
     {
-        return left::recorded(context, &cluster, command.returned);
+        let recorded = left::recorded(context, &cluster, command.returned)?;
+        return Ok(command.left.iter().cloned().chain(recorded).take(LEFT_LIMIT).collect());
     }
     let gives_up = operation.force && command.ends == Some(i32::from(State::Succeeded)) && command.outcome() != StepOutcome::Done;
     let trustees = if gives_up && !command.returned { left::trustees(context, operation.cluster)? } else { Vec::new() };
