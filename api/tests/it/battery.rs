@@ -1,11 +1,14 @@
 //! Bad input on every route: whatever is sent, the answer is a 4xx with a reason; never a panic, never a 500, and never a word of another
 //! project's objects. Routes are enumerated from the table itself, so a new one is in the battery from its first day.
+//!
+//! Bad bodies are sent to things that are there, by who may change them: a 403 or a 404 would say nothing about the body.
 
 use serde_json::Value;
 
 use crate::{
     clusters::with_template,
     owner,
+    rows::stage::{Cast, Stage},
     server::{Answer, Ask, Server},
     workloads,
 };
@@ -154,6 +157,12 @@ fn harmless(what: &str, answer: &Answer) {
 async fn with_foreign_objects() -> (Server, Vec<String>) {
     let server = with_template().await;
     owner::start(&server);
+    let uuids = foreign_objects(&server).await;
+    (server, uuids)
+}
+
+/// Makes those objects on a server that has an owner.
+async fn foreign_objects(server: &Server) -> Vec<String> {
     let mut uuids = Vec::new();
     let template = format!(r#"{{"name":"{SECRET}","coe":"swarm","image_id":"{SECRET}","labels":{{"{SECRET}":"{SECRET}"}}}}"#);
     let cluster = format!(r#"{{"name":"{SECRET}","cluster_template_id":"{SECRET}"}}"#);
@@ -164,16 +173,13 @@ async fn with_foreign_objects() -> (Server, Vec<String>) {
         assert!(made.status.is_success(), "{}", made.text);
         uuids.push(made.json()["uuid"].as_str().unwrap().to_owned());
     }
-    uuids.extend(workloads::plant(&server, "other", SECRET).await.into_iter().map(|(_, uuid)| uuid));
-    (server, uuids)
+    uuids.extend(workloads::plant(server, "other", SECRET).await.into_iter().map(|(_, uuid)| uuid));
+    uuids
 }
 
-/// A path of a pattern with a name in it. Members are always such that nothing happens to this one.
+/// A path of a pattern with this name in every place for one.
 fn filled(pattern: &str, name: &str) -> String {
-    match (pattern.find('{'), pattern.find('}')) {
-        (Some(from), Some(to)) => format!("{}{name}{}", &pattern[..from], &pattern[to + 1..]),
-        _ => pattern.to_owned(),
-    }
+    pattern.split('/').map(|part| if part.starts_with('{') { name } else { part }).collect::<Vec<_>>().join("/")
 }
 
 /// The token of somebody who would be allowed to.
@@ -191,26 +197,81 @@ fn streams(path: &str) -> bool {
     path.ends_with("/watch") || path.ends_with("/audit")
 }
 
+/// A method, its pattern, and a path that fits it.
+type Target = (&'static str, &'static str, String);
+
+/// Every route with real things in its path; but for deletions, which look at no body and would be carried out.
+async fn targets(stage: &Stage) -> Vec<Target> {
+    let mut cast = Cast::from([("member".to_owned(), "1".to_owned())]);
+    let operations = stage.path("/v1/clusters/{cluster}/operations", &mut cast).await;
+    let operations = stage.server.get(&operations).send().await.is(200).json();
+    cast.insert("operation".to_owned(), operations["operations"][0]["operation"].as_str().unwrap().to_owned());
+    let mut targets = Vec::new();
+    for (method, pattern) in api::routes() {
+        if method != "DELETE" && !streams(pattern) {
+            targets.push((method, pattern, stage.path(pattern, &mut cast).await));
+        }
+    }
+    targets
+}
+
+/// A request that nothing but its body is wrong with.
+fn allowed<'s>(server: &'s Server, (method, pattern, path): &Target) -> Ask<'s> {
+    let token = if pattern.starts_with("/v1/quotas") { "admin" } else { token(pattern) };
+    server.ask(method, path).as_(token).at("latest")
+}
+
+/// What is shown of all that the caller has. That it is shown says that the paths lead somewhere.
+async fn belongings(server: &Server, targets: &[Target]) -> Vec<Value> {
+    let mut shown = Vec::new();
+    for target @ (method, pattern, _) in targets {
+        let lists = ["/detail", "/nodegroups", "{cluster}/operations"].iter().any(|end| pattern.ends_with(end));
+        let changes = targets.iter().any(|(method, other, _)| *method == "PATCH" && other == pattern);
+        // A new authority would show among the cluster's operations.
+        if *method == "GET" && (lists || changes) && !pattern.starts_with("/v1/certificates") {
+            shown.push(allowed(server, target).send().await.is(200).json());
+        }
+    }
+    shown
+}
+
+fn described(method: &str, path: &str, body: &[u8]) -> String {
+    format!("{method} {path} with {:?}", String::from_utf8_lossy(&body[..body.len().min(80)]))
+}
+
 #[tokio::test]
 async fn bad_bodies_on_every_route() {
+    let stage = Stage::set().await;
+    let server = &stage.server;
+    foreign_objects(server).await;
+    let (targets, bodies) = (targets(&stage).await, bodies());
+    let before = belongings(server, &targets).await;
+    for target @ (method, pattern, path) in &targets {
+        // Naming a project is all that a quota needs.
+        let is_sound = |body: &[u8]| pattern.starts_with("/v1/quotas") && body == br#"{"project_id":"b"}"#;
+        for body in bodies.iter().filter(|body| !is_sound(body)) {
+            let what = described(method, path, body);
+            let answer = send(&what, allowed(server, target).body(body.clone())).await;
+            harmless(&what, &answer);
+            assert!(matches!(answer.status.as_u16(), 400 | 413), "{what} is not refused for its body: {} {}", answer.status, answer.text);
+        }
+    }
+    assert_eq!(belongings(server, &targets).await, before, "what was refused has changed something");
+}
+
+/// Both are sound requests where the thing is there, so here it is not.
+#[tokio::test]
+async fn deletions_with_bad_bodies_and_changes_without_any() {
     let (server, _) = with_foreign_objects().await;
     let bodies = bodies();
     for (method, pattern) in api::routes() {
-        let reads = matches!(method, "POST" | "PATCH" | "PUT");
-        for body in &bodies {
-            if streams(pattern) {
-                continue;
+        let path = filled(pattern, "999");
+        if method == "DELETE" {
+            for body in &bodies {
+                let what = described(method, &path, body);
+                harmless(&what, &send(&what, server.ask(method, &path).as_(token(pattern)).body(body.clone())).await);
             }
-            let path = filled(pattern, "999");
-            let what = format!("{method} {path} with {:?}", String::from_utf8_lossy(&body[..body.len().min(80)]));
-            let answer = send(&what, server.ask(method, &path).as_(token(pattern)).body(body.clone())).await;
-            harmless(&what, &answer);
-            if reads || method == "GET" {
-                assert!(answer.status.is_client_error(), "{what} is accepted: {} {}", answer.status, answer.text);
-            }
-        }
-        if reads && !pattern.starts_with("/v1/jeroboam") {
-            let path = filled(pattern, "999");
+        } else if method != "GET" && !pattern.starts_with("/v1/jeroboam") {
             let answer = send(&path, server.ask(method, &path)).await;
             harmless(&path, &answer);
             assert!(answer.status.is_client_error(), "{method} {path} without a body: {}", answer.status);

@@ -11,7 +11,7 @@
 mod page;
 mod play;
 mod row;
-mod stage;
+pub(crate) mod stage;
 mod surprises;
 mod table;
 

@@ -8,8 +8,8 @@ use std::{
 use super::row::On;
 use crate::{clusters::settled, owner, server::Server, workloads};
 
-pub(super) struct Stage {
-    pub(super) server: Server,
+pub(crate) struct Stage {
+    pub(crate) server: Server,
     made: AtomicUsize,
     /// A complete cluster that rows are about which do not change it.
     home: String,
@@ -18,10 +18,10 @@ pub(super) struct Stage {
 }
 
 /// What stands for the names in a path and a body.
-pub(super) type Cast = BTreeMap<String, String>;
+pub(crate) type Cast = BTreeMap<String, String>;
 
 impl Stage {
-    pub(super) async fn set() -> Self {
+    pub(crate) async fn set() -> Self {
         let server = Server::start_with(|settings| settings.default_quota = 10_000).await;
         owner::start(&server);
         for (name, coe, driver) in [("base", "swarm", "local"), ("racks", "swarm", "racks"), ("pods", "kubernetes", "racks")] {
@@ -39,6 +39,12 @@ impl Stage {
         let hidden = r#"{"name":"hidden","coe":"swarm","image_id":"i","public":true,"hidden":true}"#;
         stage.server.post("/v1/clustertemplates", hidden).as_("admin").send().await.is(201);
         stage
+    }
+
+    /// The path of a route with real things in it. Clusters are such that everything can be done to them.
+    pub(crate) async fn path(&self, pattern: &str, cast: &mut Cast) -> String {
+        // A bay that is named after a workload is the one that it is in.
+        self.fill(&pattern.replace("}/{bay}", "}/{pods}"), On::Racks, cast).await
     }
 
     /// A text with something fresh in place of each `{word}`.
