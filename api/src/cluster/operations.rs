@@ -129,6 +129,8 @@ pub(super) struct Change {
     /// New size of the default workers, if it was named at all.
     pub(super) node_count: Option<u32>,
     pub(super) health: Option<HealthReport>,
+    /// Whether a change of size that fails is taken back.
+    pub(super) rollback: bool,
 }
 
 /// A cluster as this request left it.
@@ -338,13 +340,14 @@ pub(super) async fn update(call: &Call<'_>, name: &str, change: impl Fn(&Whole) 
         allow(call, "cluster:update", &cluster)?;
         let whole = Whole::of(&*reading.view, cluster)?;
         call.check_revision(whole.cluster.revision)?;
-        let Change { node_count, health } = change(&whole)?;
+        let Change { node_count, health, rollback } = change(&whole)?;
         let command = ClusterUpdate {
             id: whole.cluster.id,
             expected_revision: whole.cluster.revision,
             node_count,
             health,
             operation: OperationId::new(call.uuid()),
+            rollback: rollback.then(|| OperationId::new(call.uuid())),
         };
         if call.wishes.dry_run {
             return rehearsed(call, &reading, Command::ClusterUpdate(command));

@@ -106,7 +106,7 @@ pub(super) fn read_patch(call: &Call<'_>, whole: &Whole, fixed: Object, rules: &
     if call.query.get("rollback").is_some() && call.version < version::ROLLBACK {
         return Err(Error::invalid("there is no query parameter rollback before version 1.3"));
     }
-    call.query.flag("rollback")?;
+    let rollback = call.query.flag("rollback")?.unwrap_or(false);
     let mut named = Vec::new();
     let mut document = changeable(whole);
     document.extend(fixed.iter().cloned());
@@ -132,6 +132,7 @@ pub(super) fn read_patch(call: &Call<'_>, whole: &Whole, fixed: Object, rules: &
     Ok(Change {
         node_count: named("node_count").then_some(node_count),
         health: (report.health.is_some() || report.has_reason).then_some(report),
+        rollback,
     })
 }
 

@@ -204,7 +204,8 @@ pub(super) const SCHEMAS: &[Named] = &[
     (
         "Operation",
         "operation: uuid, cluster: uuid, container: uuid?, workload: uuid?, kind: text, state: text, stuck: text?, reason: text?, failure: text?, \
-         outlook: text?, attempts: int, retry_of: uuid?, node_count: int?, nodegroup: uuid?, roll: Roll?, force: bool, left: [Left], \
+         outlook: text?, attempts: int, retry_of: uuid?, rollback_of: uuid?, \
+         node_count: int?, nodegroup: uuid?, roll: Roll?, force: bool, left: [Left], \
          accepted: int, accepted_at: time, accepted_ms: int, ended_ms: int?, deadline_at: time, deadline_ms: int, request_id: text, user_id: text, project_id: text, steps: [Step]",
     ),
     ("Roll", "max_batch_size: int?, paused: bool, done: int, batches: int, batch: [text], waiting: [text]"),

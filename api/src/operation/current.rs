@@ -31,6 +31,7 @@ pub(crate) struct Shape<'a> {
     outlook: Option<&'static str>,
     attempts: u32,
     retry_of: Option<uuid::Uuid>,
+    rollback_of: Option<uuid::Uuid>,
     node_count: Option<u32>,
     /// The node group it is about, if it names one.
     nodegroup: Option<uuid::Uuid>,
@@ -163,6 +164,7 @@ pub(crate) fn shape<'a>(view: &(impl View + ?Sized), operation: &'a Operation, n
         outlook: outlook.map(|outlook| outlook.word()),
         attempts: operation.attempts(),
         retry_of: operation.retry_of.map(|old| old.uuid()),
+        rollback_of: operation.rollback_of.map(|failed| failed.uuid()),
         node_count: operation.node_count,
         nodegroup: operation.group.map(|group| group.uuid()),
         roll: operation.roll.as_ref().map(roll),

@@ -120,3 +120,17 @@ async fn only_administrators_force_a_deletion() {
     assert_eq!(open[0]["deadline_ms"].as_u64().unwrap() - open[0]["accepted_ms"].as_u64().unwrap(), 120_000);
     post(&server, &format!("/v1/operations/{}/cancel", open[0]["operation"].as_str().unwrap())).await.is(409);
 }
+
+#[tokio::test]
+async fn an_update_that_fails_is_rolled_back_on_request() {
+    let (server, _) = making().await;
+    owner::start(&server);
+    settled(&server, "/v1/clusters/c", "CREATE_COMPLETE").await;
+    let grow = json!([{ "op": "replace", "path": "/node_count", "value": owner::TOO_MANY }]).to_string();
+    for (query, status) in [("?rollback=False", "UPDATE_FAILED"), ("?rollback=True", "ROLLBACK_COMPLETE")] {
+        server.patch(&format!("/v1/clusters/c{query}"), &grow).at("1.3").send().await.is(202);
+        let shown = settled(&server, "/v1/clusters/c", status).await;
+        assert_eq!((&shown["node_count"], &shown["status_reason"]), (&json!(1), &json!("no room")));
+    }
+    assert_eq!(operations(&server, "").await.iter().filter(|operation| !operation["rollback_of"].is_null()).count(), 1);
+}

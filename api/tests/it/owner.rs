@@ -22,6 +22,9 @@ use raft::{Answer, ByteStream, Consistency, Handle, Refused, Write};
 
 use crate::server::{Server, soon};
 
+/// A size to which no update leads.
+pub(crate) const TOO_MANY: u32 = 613;
+
 pub(crate) struct Owner {
     handle: Handle,
 }
@@ -81,6 +84,7 @@ async fn end(handle: &Handle, operation: &Operation, epoch: u64) {
     let outcome = match (operation.kind(), container.as_ref().map(|container| container.status())) {
         (Kind::ContainerUnpause, Some(status)) if status != ContainerStatus::Paused => Err((Failure::State, "Container is not paused")),
         (Kind::ContainerDelete | Kind::WorkloadDelete, _) => Ok(()),
+        (Kind::ClusterUpdate, _) if operation.node_count == Some(TOO_MANY) => Err((Failure::Refused, "no room")),
         _ => outcome,
     };
     let seen = Sighting {

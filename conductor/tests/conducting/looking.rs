@@ -131,8 +131,7 @@ async fn what_an_agent_in_the_cluster_says_is_left_to_it() {
         has_reason: true,
         reason: BTreeMap::from([label("api", "as the agent says")]),
     };
-    let update =
-        ClusterUpdate { id: bay, expected_revision: 0, node_count: None, health: Some(report), operation: OperationId::new(rig.uuid()) };
+    let update = ClusterUpdate { id: bay, health: Some(report), operation: OperationId::new(rig.uuid()), ..ClusterUpdate::default() };
     rig.done(Command::ClusterUpdate(update)).await;
     (0..3).for_each(|_| rig.outside.script("look", Trouble::Fails(Error::Broken("connection refused".to_owned()))));
     sleep(Duration::from_secs(300)).await;

@@ -6,7 +6,9 @@ use drivers::Error;
 use model::{
     Command,
     cluster::Status,
-    command::{ClusterResize, ClusterRotate, ClusterUpgrade, NodeGroupCreate, NodeGroupDelete, OperationPause, OperationRetry},
+    command::{
+        ClusterResize, ClusterRotate, ClusterUpdate, ClusterUpgrade, NodeGroupCreate, NodeGroupDelete, OperationPause, OperationRetry,
+    },
     id::{ClusterId, NodeGroupId, OperationId},
     nodegroup::{self, NodeGroup},
     operation::{self, Kind, Operation, State},
@@ -284,4 +286,21 @@ async fn a_failed_machine_of_a_group_that_is_to_go_is_left_alone_and_hides_no_ot
     rig.outside.set_ready(bay, NAMES[1], false);
     sleep(Duration::from_secs(300)).await;
     assert_eq!(rig.outside.gone(), [NAMES[1]]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn machines_that_a_failed_growth_has_made_go_with_its_rollback() {
+    let rig = Rig::new().await;
+    let bay = racks(&rig, &[]).await;
+    // The machines are made before this call fails.
+    rig.outside.script("provision.update", Trouble::Fails(Error::Refused("no room".to_owned())));
+    let (grow, back) = (OperationId::new(rig.uuid()), OperationId::new(rig.uuid()));
+    let update = ClusterUpdate { id: bay, node_count: Some(7), operation: grow, rollback: Some(back), ..ClusterUpdate::default() };
+    rig.done(Command::ClusterUpdate(update)).await;
+    assert_eq!(rig.ended(grow).await.state(), State::Failed);
+    let ended = rig.ended(back).await;
+    assert_eq!((ended.state(), ended.rollback_of), (State::Succeeded, Some(grow)));
+    let cluster = rig.cluster(bay).await.unwrap();
+    assert_eq!((cluster.status(), cluster.status_reason.as_deref()), (Status::RollbackComplete, Some("no room")));
+    assert_eq!(names(&rig, bay)[1..], NAMES);
 }

@@ -2,7 +2,7 @@
 
 use crate::{
     Change,
-    cluster::{Cluster, Status, create::set_status, query, resize, upgrade},
+    cluster::{Cluster, Status, create::set_status, query, resize, rollback, upgrade},
     container,
     context::Context,
     event::Note,
@@ -29,6 +29,11 @@ pub(crate) fn ended(context: &mut Context<'_>, operation: &Operation, end: &End)
     if succeeded && operation.kind() == Kind::ClusterDelete {
         return remove(context, &cluster, operation, end.epoch);
     }
+    if operation.rollback_of.is_some() {
+        let (status, reason) =
+            if succeeded { (Status::RollbackComplete, &cluster.status_reason) } else { (Status::RollbackFailed, &end.reason) };
+        return settle(context, &cluster, operation, status, &End { reason: reason.clone(), ..end.clone() });
+    }
     let status = match (operation.kind(), succeeded) {
         (kind, true) if kind.updates() => Status::UpdateComplete,
         (kind, false) if kind.updates() => Status::UpdateFailed,
@@ -41,7 +46,8 @@ pub(crate) fn ended(context: &mut Context<'_>, operation: &Operation, end: &End)
     {
         resize::set_node_count(context, &cluster, operation.group, node_count)?;
     }
-    settle(context, &cluster, operation, status, end)
+    settle(context, &cluster, operation, status, end)?;
+    rollback::follow(context, operation)
 }
 
 /// Gives a cluster and the node groups that the operation was about the status it ended with.

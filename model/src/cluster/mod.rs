@@ -22,6 +22,7 @@ pub mod heal;
 pub mod query;
 pub mod reset;
 pub(crate) mod resize;
+mod rollback;
 pub(crate) mod rotate;
 pub(crate) mod sighting;
 pub mod status;

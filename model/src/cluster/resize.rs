@@ -32,6 +32,7 @@ pub(super) struct Target<'a> {
     pub(super) batch_max: u32,
     pub(super) operation: OperationId,
     pub(super) retry_of: Option<OperationId>,
+    pub(super) rollback: Option<OperationId>,
 }
 
 /// Leads a node group to a size.
@@ -51,6 +52,7 @@ pub(crate) fn resize(context: &mut Context<'_>, command: &ClusterResize) -> Answ
         batch_max: command.max_batch_size,
         operation: command.operation,
         retry_of: None,
+        rollback: None,
     };
     lead(context, (&cluster, cluster.clone()), &target)
 }
@@ -73,6 +75,7 @@ pub(crate) fn again(context: &mut Context<'_>, old: &Operation, id: OperationId)
         batch_max: roll.batch_max,
         operation: id,
         retry_of: Some(old.id),
+        rollback: old.rollback,
     };
     lead(context, (&cluster, cluster.clone()), &target)
 }
@@ -120,7 +123,7 @@ pub(super) fn lead(context: &mut Context<'_>, (previous, cluster): (&Cluster, Cl
     let running = gives_way(context, previous, target)?;
     let known = group(context, previous, target.group)?;
     let begun = running.as_ref().and_then(|running| running.roll.clone()).map(|roll| roll.batch).unwrap_or_default();
-    let condemned = condemned(context, &known, target, begun)?;
+    let condemned = condemned(context, &known, (target.node_count, target.named), begun)?;
     supersede(context, previous, "a later change of size took its place", |other| Some(other.id) == previous.operation)?;
     record::replace(context.tables, Some(previous), &cluster);
     let cluster = begin(context, &cluster, Status::UpdateInProgress, target.operation);
@@ -130,6 +133,7 @@ pub(super) fn lead(context: &mut Context<'_>, (previous, cluster): (&Cluster, Cl
         previous_node_count: running.and_then(|running| running.previous_node_count).or(present),
         node_count: Some(target.node_count),
         retry_of: target.retry_of,
+        rollback: target.rollback,
         group: target.group,
         roll: (!condemned.is_empty()).then(|| Roll::new(target.batch_max, condemned)),
         ..Request::new(target.operation, &cluster, target.kind, timeout_ms(&cluster.wanted))
@@ -155,7 +159,12 @@ fn gives_way(context: &Context<'_>, cluster: &Cluster, target: &Target<'_>) -> R
 }
 
 /// The machines that go: those half gone, those that were named, and as many others as are too many.
-fn condemned(context: &Context<'_>, group: &NodeGroup, target: &Target<'_>, begun: Vec<Machine>) -> Result<Vec<Machine>, Fault> {
+pub(super) fn condemned(
+    context: &Context<'_>,
+    group: &NodeGroup,
+    (node_count, named): (u32, &[String]),
+    begun: Vec<Machine>,
+) -> Result<Vec<Machine>, Fault> {
     let mut nodes = node::query::of_cluster(context.tables, group.cluster)?;
     nodes.retain(|node| node.group.as_ref() == Some(&group.name) && node.external_id.is_some());
     let known = nodes.len();
@@ -165,11 +174,11 @@ fn condemned(context: &Context<'_>, group: &NodeGroup, target: &Target<'_>, begu
             condemned.push(machine);
         }
     };
-    for node in nodes.iter().filter(|node| target.named.iter().any(|name| called(node, name))) {
+    for node in nodes.iter().filter(|node| named.iter().any(|name| called(node, name))) {
         condemn(&mut condemned, node);
     }
     nodes.sort_by_key(|node| (!node.not_ready, std::cmp::Reverse(node.serial)));
-    let wanted = usize::try_from(target.node_count).unwrap_or(usize::MAX);
+    let wanted = usize::try_from(node_count).unwrap_or(usize::MAX);
     for node in &nodes {
         let stay = known.saturating_sub(condemned.iter().filter(|machine| nodes.iter().any(|node| machine.is(node))).count());
         if stay <= wanted {

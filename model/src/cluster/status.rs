@@ -72,7 +72,7 @@ impl Status {
 
     /// Whether an ordinary change (update, upgrade, rotation, replacement of a machine) may begin: also where the last one failed.
     pub fn changeable(self) -> bool {
-        self.idle() || self == Self::UpdateFailed
+        self.idle() || matches!(self, Self::UpdateFailed | Self::RollbackFailed)
     }
 
     /// Whether it ended badly.

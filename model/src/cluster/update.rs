@@ -49,6 +49,7 @@ pub(crate) fn update(context: &mut Context<'_>, command: &ClusterUpdate) -> Answ
             batch_max: 0,
             operation: command.operation,
             retry_of: None,
+            rollback: command.rollback,
         };
         return lead(context, (&previous, cluster), &target);
     }

@@ -70,6 +70,9 @@ pub struct ClusterUpdate {
     /// Id of the update operation (used when there is something to do).
     #[prost(message, required, tag = "5")]
     pub operation: OperationId,
+    /// Id of the operation that leads back to the present size, should that one fail; absent: the machines stay as the failure leaves them.
+    #[prost(message, optional, tag = "6")]
+    pub rollback: Option<OperationId>,
 }
 
 /// Health as pushed by an agent in the cluster.

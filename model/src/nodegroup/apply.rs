@@ -117,7 +117,7 @@ pub(crate) fn update(context: &mut Context<'_>, command: &NodeGroupUpdate) -> An
         return Ok(done(&previous, previous.revision, None));
     }
     sound(&group)?;
-    if !(group.status().idle() || matches!(group.status(), Status::UpdateInProgress | Status::UpdateFailed)) {
+    if !(group.status().changeable() || group.status() == Status::UpdateInProgress) {
         let message = format!("node group {} cannot be changed while its status is {}", group.name, group.status().word());
         return refuse(Class::Invalid, "nodegroup-not-idle", message);
     }

@@ -50,6 +50,10 @@ pub(crate) struct Request<'a> {
     pub(crate) node_count: Option<u32>,
     /// The operation that it does again.
     pub(crate) retry_of: Option<OperationId>,
+    /// The id of the operation that leads back, should it fail.
+    pub(crate) rollback: Option<OperationId>,
+    /// The operation from which it leads back.
+    pub(crate) rollback_of: Option<OperationId>,
     /// Whether it ends in any case.
     pub(crate) force: bool,
     /// The machines it works on batch by batch.
@@ -81,6 +85,8 @@ impl<'a> Request<'a> {
             previous_node_count: None,
             node_count: None,
             retry_of: None,
+            rollback: None,
+            rollback_of: None,
             force: false,
             roll: None,
             template: None,
@@ -130,6 +136,8 @@ pub(crate) fn accept(context: &mut Context<'_>, request: Request<'_>) -> Result<
         previous_node_count: request.previous_node_count,
         forget_ms: 0,
         retry_of: request.retry_of,
+        rollback: request.rollback,
+        rollback_of: request.rollback_of,
         node_count: request.node_count,
         force: request.force,
         left: Vec::new(),

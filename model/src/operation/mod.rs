@@ -114,6 +114,12 @@ pub struct Operation {
     /// Why it failed, in one word.
     #[prost(enumeration = "Failure", tag = "55")]
     pub failure: i32,
+    /// Of a cluster update: the id of the operation that leads back, should it fail.
+    #[prost(message, optional, tag = "56")]
+    pub rollback: Option<OperationId>,
+    /// The operation that has failed, and from which this one leads back.
+    #[prost(message, optional, tag = "57")]
+    pub rollback_of: Option<OperationId>,
     /// Of what works on machines batch by batch: how far it has come.
     #[prost(message, optional, tag = "80")]
     pub roll: Option<Roll>,

@@ -23,13 +23,14 @@ fn resize(number: u128, node_count: u32, operation: u128) -> Command {
         node_count: Some(node_count),
         health: None,
         operation: id(operation),
+        rollback: None,
     })
 }
 
 fn health(number: u128, health: Health) -> Command {
     let reason = [("api".to_owned(), "ok".to_owned())].into();
     let report = HealthReport { health: Some(health.into()), has_reason: true, reason };
-    Command::ClusterUpdate(ClusterUpdate { id: id(number), expected_revision: 0, node_count: None, health: Some(report), operation: id(1) })
+    Command::ClusterUpdate(ClusterUpdate { id: id(number), health: Some(report), operation: id(1), ..ClusterUpdate::default() })
 }
 
 fn delete(number: u128, operation: u128) -> Command {
@@ -129,6 +130,33 @@ fn a_failed_resize_restores_the_size() {
     assert_eq!(nodegroup::query::counts(&groups).nodes, 2);
     world.done(resize(10, 3, 51));
     assert_eq!(stored(&world, 10).status(), Status::UpdateInProgress, "a failed change is no dead end");
+}
+
+#[test]
+fn a_failed_resize_is_rolled_back_where_that_was_asked_for() {
+    let cases = [
+        (State::Failed, Some(State::Succeeded), Status::RollbackComplete),
+        (State::Failed, Some(State::Failed), Status::RollbackFailed),
+        (State::Succeeded, None, Status::UpdateComplete),
+    ];
+    for (first, second, status) in cases {
+        let mut world = World::new();
+        let (cluster, epoch) = world.ready();
+        let update =
+            ClusterUpdate { id: id(10), node_count: Some(7), operation: id(50), rollback: Some(id(51)), ..ClusterUpdate::default() };
+        world.done(Command::ClusterUpdate(update));
+        world.end(id(50), epoch, first).unwrap();
+        if let Some(second) = second {
+            let present = stored(&world, 10);
+            assert_eq!((present.status(), present.operation), (Status::RollbackInProgress, Some(id(51))));
+            world.end(id(51), epoch, second).unwrap();
+            assert_eq!(stored(&world, 10).status_reason.as_deref(), Some("because"));
+        }
+        let groups = nodegroup::query::of_cluster(&world.tables, cluster).unwrap();
+        assert_eq!((stored(&world, 10).status(), nodegroup::query::counts(&groups).nodes), (status, if second.is_some() { 2 } else { 7 }));
+        world.done(resize(10, 3, 52));
+        assert_eq!(stored(&world, 10).status(), Status::UpdateInProgress, "{status:?} is no dead end");
+    }
 }
 
 #[test]

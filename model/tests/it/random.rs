@@ -283,7 +283,8 @@ fn clusters() -> impl Strategy<Value = Command> {
         4 => (1_u128..5, some(), proptest::option::of(sealed())).prop_map(|(number, template, secrets)| healing(number, template, secrets)),
         2 => (some(), expected(), proptest::option::of(0_u32..4), any::<bool>(), operation()).prop_map(|(cluster, expected_revision, node_count, well, operation)| {
             let health = well.then(|| HealthReport { health: Some(Health::Healthy.into()), ..HealthReport::default() });
-            Command::ClusterUpdate(ClusterUpdate { id: cluster, expected_revision, node_count, health, operation: id(operation) })
+            let rollback = (operation % 2 == 0).then(|| id(operation + 1));
+            Command::ClusterUpdate(ClusterUpdate { id: cluster, expected_revision, node_count, health, operation: id(operation), rollback })
         }),
         1 => (some(), expected(), operation(), any::<bool>()).prop_map(|(cluster, expected_revision, operation, force)| {
             Command::ClusterDelete(ClusterDelete { id: cluster, expected_revision, operation: id(operation), force })
