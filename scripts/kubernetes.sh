@@ -66,6 +66,8 @@ start_store() {
     launch store "$(command -v etcd)" --name store --data-dir "$run/store" --unsafe-no-fsync --initial-cluster "store=$peers" \
         --listen-client-urls "$clients" --advertise-client-urls "$clients" --listen-peer-urls "$peers" --initial-advertise-peer-urls "$peers"
     await 30 etcd curl -sf "$clients/health"
+    # One write before the API server starts: so version 1 is older than all it remembers, and a test can be told 410.
+    await 30 etcd curl -sf "$clients/v3/kv/put" -d '{"key": "YmVmb3Jl"}'
 }
 
 start_api() {

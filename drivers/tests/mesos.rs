@@ -7,6 +7,7 @@ mod containers;
 
 use std::{sync::Arc, time::Duration};
 
+use certificates::{Authority, Request};
 use drivers::{
     Access, Class, ClusterSpec, ContainerSpec, Engine, Error, Identity, Mark, Phase, Progress, Provisioned, Registry, WorkloadName,
     WorkloadSeen, WorkloadSpec,
@@ -23,7 +24,11 @@ use model::{
     id::{ContainerId, OperationId},
     workload::{WorkloadKind, WorkloadStatus},
 };
+use rustls::{ServerConfig, crypto::aws_lc_rs};
+use rustls_pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
 use serde_json::{Value, json};
+use tokio::net::{TcpListener, TcpStream};
+use tokio_rustls::TlsAcceptor;
 use uuid::Uuid;
 
 struct Rig {
@@ -253,6 +258,50 @@ async fn credentials_are_shown_and_wrong_ones_are_said() {
     let identity = Identity::Password { user: "me".to_owned(), password: "geheim".to_owned() };
     rig.spec.access = Some(Access { authority: None, identity });
     rig.engine().look().await.unwrap();
+}
+
+#[expect(clippy::disallowed_methods, reason = "rustls compares with the machine's clock in a handshake")]
+fn now_ms() -> u64 {
+    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap();
+    u64::try_from(now.as_millis()).unwrap()
+}
+
+/// Puts TLS, with a certificate of this authority, before what answers at a plain address; its address.
+async fn behind_tls(plain: &str, authority: &Authority) -> String {
+    let (names, valid) = (vec!["127.0.0.1".to_owned()], Duration::from_secs(3600));
+    let issued = authority.issue(&Request { name: "marathon".to_owned(), names, now_ms: now_ms(), valid }).unwrap();
+    let chain = vec![CertificateDer::from_pem_slice(issued.certificate_pem.as_bytes()).unwrap()];
+    let key = PrivateKeyDer::from_pem_slice(issued.key.pem().as_bytes()).unwrap();
+    let config =
+        ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider())).with_safe_default_protocol_versions().unwrap();
+    let acceptor = TlsAcceptor::from(Arc::new(config.with_no_client_auth().with_single_cert(chain, key).unwrap()));
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let (address, plain) = (format!("https://{}", listener.local_addr().unwrap()), plain.trim_start_matches("http://").to_owned());
+    tokio::spawn(async move {
+        while let Ok((socket, _)) = listener.accept().await {
+            let (handshake, inside) = (acceptor.accept(socket), TcpStream::connect(plain.clone()));
+            tokio::spawn(async move { tokio::io::copy_bidirectional(&mut handshake.await?, &mut inside.await?).await });
+        }
+    });
+    address
+}
+
+#[tokio::test]
+async fn a_marathon_behind_tls_is_asked_only_if_its_authority_is_trusted() {
+    let mut rig = Rig::new().await;
+    let [own, strange] = ["own", "strange"].map(|name| Authority::new(name, now_ms()).unwrap());
+    rig.spec.access = Some(Access { authority: Some(own.certificate_pem().to_owned()), identity: Identity::Nobody });
+    let (ours, theirs) = (behind_tls(&rig.backend.marathon(), &own).await, behind_tls(&rig.backend.marathon(), &strange).await);
+
+    let error = rig.at(&theirs, &theirs).create(&rig.mark(1, 1), &container()).await.unwrap_err();
+    assert!(error.class() == Class::Broken && error.to_string().contains("certificate"), "{error}");
+    assert_eq!(rig.there().1, 0, "a stranger was told something");
+    assert_eq!(rig.at(&ours, &theirs).look().await.unwrap_err().class(), Class::Broken, "nor is a strange master believed");
+
+    let engine = rig.at(&ours, &ours);
+    assert!(!engine.look().await.unwrap().nodes.is_empty());
+    engine.create(&rig.mark(1, 1), &container()).await.unwrap();
+    assert_eq!(rig.there().1, 1);
 }
 
 #[tokio::test]

@@ -1,5 +1,6 @@
 //! Stacks of a real cloud (`scripts/openstack.sh`): made for every coe, grown, shrunk by a named machine, given a further node group, another trust and
-//! another authority, and gone with all that belonged to them. Volumes of containers come and go with one of them.
+//! another authority, upgraded and healed by a named machine, and gone with all that belonged to them, a load balancer in no stack included. Volumes of
+//! containers come and go with one of them.
 //!
 //! Nova's hypervisor there is its own fake: its machines are written down and never run. So these tests say in the place of each how its boot went;
 //! what the boot scripts do is not tried here.
@@ -28,6 +29,7 @@ use model::{
 use openstack::{
     Credentials, Limits, Realm, Scope, Session, Target, User, Wire,
     cinder::{self, Wish},
+    octavia::{self, Balancer},
 };
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
@@ -151,6 +153,29 @@ impl Cloud {
         assert_eq!(self.provisioner.look(spec).await.unwrap(), None);
     }
 
+    /// The id of the image of each machine, as Nova shows it.
+    async fn images(&self, spec: &ClusterSpec) -> BTreeMap<String, Value> {
+        let mut images = BTreeMap::new();
+        for node in self.provisioner.nodes(spec).await.unwrap().unwrap() {
+            let shown: Value = self.session.get(Target::NOVA, &format!("/servers/{}", node.external_id)).await.unwrap();
+            images.insert(node.external_id, shown["server"]["image"]["id"].clone());
+        }
+        images
+    }
+
+    /// Until a load balancer has this status; `None`: until it is gone.
+    async fn balancer_is(&self, id: &str, wanted: Option<&str>) {
+        for _ in 0..PATIENCE {
+            let status = octavia::show(&self.session, id).await.unwrap().map(|balancer| balancer.provisioning_status);
+            if status.as_deref() == wanted {
+                return;
+            }
+            assert_ne!(status.as_deref(), Some("ERROR"));
+            tokio::time::sleep(SOON).await;
+        }
+        panic!("the load balancer never comes to be {wanted:?}");
+    }
+
     /// Ids of the machines that are no masters.
     async fn minions(&self, spec: &ClusterSpec) -> BTreeSet<String> {
         let nodes = self.provisioner.nodes(spec).await.unwrap().unwrap();
@@ -246,6 +271,70 @@ async fn turned(cloud: &Cloud, spec: &ClusterSpec) {
     }
 }
 
+/// The minion that is named is rebuilt with another image, and no other machine; then a new one, of the group's image, takes its place.
+async fn renewed(cloud: &Cloud, spec: &ClusterSpec) {
+    let to = TemplateWish { image_id: "no-distro".to_owned(), ..spec.template.clone() };
+    let found: Value = cloud.session.get(Target::GLANCE, &format!("/images?name={}", to.image_id)).await.unwrap();
+    let (before, mut images) = (cloud.minions(spec).await, cloud.images(spec).await);
+    let named: Vec<String> = before.iter().take(1).cloned().collect();
+    let old = images.insert(named[0].clone(), found["images"][0]["id"].clone()).unwrap();
+    assert_ne!(images[&named[0]], old);
+    let upgrade = mark(spec, 8);
+    cloud.settled(spec, Boot::Well, async || cloud.provisioner.upgrade(&upgrade, spec, &to, &named).await).await.unwrap();
+    assert_eq!(cloud.images(spec).await, images);
+
+    let replace = mark(spec, 9);
+    cloud.settled(spec, Boot::Well, async || cloud.provisioner.replace_node(&replace, spec, &named[0]).await).await.unwrap();
+    let after = cloud.minions(spec).await;
+    assert!(after.len() == before.len() && before.difference(&after).eq(&named), "{named:?} {before:?} {after:?}");
+    assert!(cloud.images(spec).await.values().all(|image| *image == old));
+    assert!(!cloud.things().await["servers"].contains(&named[0]));
+}
+
+/// A load balancer in the cluster's subnet, as its cloud provider makes one for a service; `None`, and said so, where there is no Octavia.
+async fn burdened(cloud: &Cloud, spec: &ClusterSpec) -> Option<Balancer> {
+    let subnets: Value = cloud.session.get(Target::NEUTRON, &format!("/subnets?tags=jeroboam.cluster%3D{}", spec.id)).await.unwrap();
+    let description = format!("Kubernetes external service default/web from cluster {}", spec.id);
+    let wish = json!({"loadbalancer": {"name": "web", "description": description, "vip_subnet_id": subnets["subnets"][0]["id"]}});
+    let made = cloud.session.call(Target::OCTAVIA, Method::POST, "/lbaas/loadbalancers", Some(&wish)).await;
+    if matches!(made, Err(openstack::Error::NoEndpoint { .. })) {
+        println!("SKIPPED: the load balancer of a service, for this cloud has no Octavia; `make openstack` has one");
+        return None;
+    }
+    let made: Value = serde_json::from_slice(&made.unwrap().body).unwrap();
+    let balancer: Balancer = serde_json::from_value(made["loadbalancer"].clone()).unwrap();
+    cloud.balancer_is(&balancer.id, Some("ACTIVE")).await;
+    Some(balancer)
+}
+
+/// A deletion begins with that load balancer, and leaves the stack alone as long as it sees it.
+async fn unburdened(cloud: &Cloud, spec: &ClusterSpec, balancer: &Balancer) {
+    cloud.balancer_is(&balancer.id, Some("ACTIVE")).await;
+    assert!(matches!(cloud.provisioner.delete(&mark(spec, 100), spec).await.unwrap(), Progress::Working { .. }));
+    cloud.balancer_is(&balancer.id, None).await;
+    assert_eq!(cloud.provisioner.look(spec).await.unwrap().unwrap().phase, Phase::Ready);
+    // Elsewhere its port goes with it; here a little later (`scripts/openstack/vip_ports.py`), which is not waited for.
+    let port = format!("/ports/{}", balancer.vip_port_id.as_ref().unwrap());
+    let answer = cloud.session.ask(Target::NEUTRON, Method::DELETE, &port, None, &[]).await.unwrap();
+    assert!(matches!(answer.status.as_u16(), 204 | 404), "{}", answer.message());
+}
+
+/// Machines without a hypervisor are asked for with ports of their kind and a config drive. There is no Ironic: Nova's fake plays them, too.
+async fn bare(cloud: &Cloud) {
+    let mut spec = spec("swarm", 6);
+    (spec.template.server_type, spec.wish.docker_volume_size) = ("bm".to_owned(), None);
+    assert_eq!(cloud.made(&spec, 1, Boot::Well).await.phase, Phase::Ready);
+    let servers = cloud.images(&spec).await;
+    assert_eq!(servers.len(), 2);
+    for server in servers.keys() {
+        let ports: Value = cloud.session.get(Target::NEUTRON, &format!("/ports?device_id={server}")).await.unwrap();
+        assert_eq!(ports["ports"][0]["binding:vnic_type"], "baremetal");
+        let shown: Value = cloud.session.get(Target::NOVA, &format!("/servers/{server}")).await.unwrap();
+        assert_eq!(shown["server"]["config_drive"], "True");
+    }
+    cloud.gone(&spec).await;
+}
+
 /// Two volumes of a container, of which one is lent, are attached once, whoever owns the cluster, and go; that of another container goes with the
 /// cluster, which is the caller's matter.
 async fn kept(cloud: &Cloud, spec: &ClusterSpec) {
@@ -289,6 +378,13 @@ async fn a_kubernetes_lives_in_a_real_cloud_and_leaves_nothing_behind() {
     let made = cloud.made(&kubernetes, 1, Boot::Well).await;
     assert_eq!((&made.phase, made.master_addresses.len(), made.node_addresses.len()), (&Phase::Ready, 1, 2));
     assert_eq!(made.api_address, Some(format!("https://{}:6443", made.master_addresses[0])));
+    for (kind, by, count) in
+        [("networks", "tags", 1), ("subnets", "tags", 1), ("routers", "tags", 1), ("security-groups", "description", 3)]
+    {
+        let path = format!("/{kind}?{by}=jeroboam.cluster%3D{}", kubernetes.id);
+        let found: Value = cloud.session.get(Target::NEUTRON, &path).await.unwrap();
+        assert_eq!(found[kind.replace('-', "_")].as_array().unwrap().len(), count, "{path}");
+    }
     resized(&cloud, &mut kubernetes).await;
     cloud.gone(&kubernetes).await;
     assert_eq!(cloud.things().await, before);
@@ -304,9 +400,15 @@ async fn stacks_of_every_kind_in_a_real_cloud_leave_nothing_behind() {
     let before = cloud.things().await;
 
     let mut kubernetes = spec("kubernetes", 5);
+    kubernetes.groups[1].node_count = 2;
     assert_eq!(cloud.made(&kubernetes, 1, Boot::Well).await.phase, Phase::Ready);
+    let balancer = burdened(&cloud, &kubernetes).await;
     pooled(&cloud, &mut kubernetes).await;
     turned(&cloud, &kubernetes).await;
+    renewed(&cloud, &kubernetes).await;
+    if let Some(balancer) = &balancer {
+        unburdened(&cloud, &kubernetes, balancer).await;
+    }
     cloud.gone(&kubernetes).await;
 
     for (number, coe) in [(2, "swarm-mode"), (3, "mesos")] {
@@ -327,6 +429,8 @@ async fn stacks_of_every_kind_in_a_real_cloud_leave_nothing_behind() {
     cloud.speak(&swarm, Boot::Well).await;
     assert_eq!(cloud.made(&swarm, 2, Boot::Well).await.phase, Phase::Ready);
     cloud.gone(&swarm).await;
+
+    bare(&cloud).await;
 
     assert_eq!(cloud.things().await, before);
 }

@@ -1,6 +1,7 @@
 //! The engine for Kubernetes and the provisioner `attach`: against a server that plays one and its faults, and against a real one where there is one.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
+mod between;
 mod fake;
 mod faults;
 mod played;

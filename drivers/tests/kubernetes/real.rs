@@ -1,19 +1,22 @@
 //! Against a real server: the one whose kubeconfig is at `JEROBOAM_TEST_KUBERNETES`, which `scripts/kubernetes.sh env` prints. Where there is none
 //! each test says SKIPPED.
 
-use std::{io::Write, path::PathBuf, sync::Arc};
+use std::{io::Write, path::PathBuf, sync::Arc, time::Duration};
 
 use drivers::{
-    Engine, LogOptions, Mark, Progress,
+    About, Access, Engine, LogOptions, Mark, Progress, WorkloadSpec,
     contract::{self, Verdict},
     kubernetes::{Client, KubernetesEngine, kubeconfig},
 };
 use futures::StreamExt;
-use model::{id::ClusterId, workload::WorkloadStatus};
+use model::{
+    id::ClusterId,
+    workload::{WorkloadKind, WorkloadStatus},
+};
 use serde_json::json;
 use uuid::Uuid;
 
-use super::{place, pod};
+use super::{between::Between, place, pod};
 
 /// Runs on any server without being brought there: hollow nodes run nothing, real ones have it from the script.
 const IMAGE: &str = "jeroboam-test:1";
@@ -38,6 +41,19 @@ fn engine(cluster: ClusterId) -> Option<Arc<dyn Engine>> {
     let server = kubeconfig::read(&path).unwrap();
     let client = Client::new(&server.address, server.access).unwrap();
     Some(Arc::new(KubernetesEngine::new(Arc::new(client), cluster, None)))
+}
+
+/// Another one, with something between it and the server.
+async fn troubled(cluster: ClusterId) -> (Between, KubernetesEngine) {
+    let between = Between::start(&PathBuf::from(std::env::var_os("JEROBOAM_TEST_KUBERNETES").unwrap())).await;
+    let client = Client::new(&between.address, Access::default()).unwrap();
+    (between, KubernetesEngine::new(Arc::new(client), cluster, None))
+}
+
+async fn withdrawn(engine: &dyn Engine, mark: &Mark, wanted: &WorkloadSpec) {
+    while engine.withdraw(mark, wanted.id, &wanted.name).await.unwrap() != Progress::Done(()) {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
 }
 
 /// Runs a part of the suite, and leaves nothing of the cluster behind.
@@ -77,21 +93,64 @@ async fn what_happens_is_told() {
     let mut hints = engine.watch().unwrap().hints;
     let told = async {
         while let Some(hint) = hints.next().await {
-            if hint.unwrap().about == drivers::About::Workload(wanted.id) {
+            if hint.unwrap().about == About::Workload(wanted.id) {
                 return;
             }
         }
         panic!("the stream ended");
     };
     let acts = async {
-        tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+        tokio::time::sleep(Duration::from_secs(1)).await;
         engine.apply(&mark, &wanted).await.unwrap();
     };
-    let both = tokio::time::timeout(std::time::Duration::from_secs(30), async { tokio::join!(told, acts) }).await;
-    while engine.withdraw(&mark, wanted.id, &wanted.name).await.unwrap() != Progress::Done(()) {
-        tokio::time::sleep(std::time::Duration::from_secs(1)).await;
-    }
+    let both = tokio::time::timeout(Duration::from_secs(30), async { tokio::join!(told, acts) }).await;
+    withdrawn(&*engine, &mark, &wanted).await;
     both.unwrap();
+}
+
+#[tokio::test]
+async fn a_watch_that_the_server_has_forgotten_is_begun_anew() {
+    let cluster = ClusterId::new(Uuid::from_u128(fresh()));
+    let Some(engine) = engine(cluster) else { return };
+    let (between, watcher) = troubled(cluster).await;
+    let mark = Mark { cluster, epoch: 1, operation: Uuid::from_u128(1).into() };
+    let mut wanted = pod(&format!("anew-{:x}", fresh() >> 100));
+    wanted.id = Uuid::from_u128(fresh()).into();
+    // No machine takes it, so it goes at once.
+    wanted.manifest["spec"]["nodeSelector"] = json!({"nowhere": "yes"});
+    let mut hints = watcher.watch().unwrap().hints;
+    let told = async {
+        let mut told = Vec::new();
+        while !told.contains(&About::Workload(wanted.id)) {
+            told.push(hints.next().await.unwrap().unwrap().about);
+        }
+        told
+    };
+    let acts = async {
+        between.until(4).await;
+        engine.apply(&mark, &wanted).await.unwrap();
+    };
+    let both = tokio::time::timeout(Duration::from_secs(120), async { tokio::join!(told, acts) }).await;
+    withdrawn(&*engine, &mark, &wanted).await;
+    assert_eq!(between.noted(), [("list", 200), ("watch", 410), ("list", 200), ("watch", 200)]);
+    assert!(both.unwrap().0.contains(&About::Machines), "nobody was told that anything may have happened");
+}
+
+/// Of a service, because nobody else changes one.
+#[tokio::test]
+async fn an_apply_that_meets_another_change_looks_again() {
+    let cluster = ClusterId::new(Uuid::from_u128(fresh()));
+    let Some(engine) = engine(cluster) else { return };
+    let (between, late) = troubled(cluster).await;
+    let mark = |epoch: u64| Mark { cluster, epoch, operation: Uuid::from_u128(1).into() };
+    let mut wanted = pod(&format!("disputed-{:x}", fresh() >> 100));
+    (wanted.id, wanted.name.kind) = (Uuid::from_u128(fresh()).into(), WorkloadKind::Service);
+    wanted.manifest["spec"] = json!({"ports": [{"port": 80}]});
+    engine.apply(&mark(1), &wanted).await.unwrap();
+    let led = late.apply(&mark(2), &wanted).await;
+    withdrawn(&*engine, &mark(2), &wanted).await;
+    assert_eq!(between.noted(), [("apply", 409), ("apply", 200)]);
+    assert!(matches!(&led, Ok(Progress::Done(seen)) if seen.epoch == 2), "{led:?}");
 }
 
 /// Only a real kubelet has logs and runs commands.
@@ -115,7 +174,7 @@ async fn logs_and_executions_of_a_pod() {
         if seen.is_some_and(|seen| seen.status == WorkloadStatus::Running) {
             break;
         }
-        tokio::time::sleep(std::time::Duration::from_millis(500)).await;
+        tokio::time::sleep(Duration::from_millis(500)).await;
     }
     let logs = engine.pod_logs(&wanted.name, None, &LogOptions::default()).await.unwrap();
     let logs: Vec<_> = logs.map(Result::unwrap).collect().await;
@@ -125,7 +184,5 @@ async fn logs_and_executions_of_a_pod() {
     let output = String::from_utf8(output.concat()).unwrap();
     assert!(output.contains("one\n") && output.contains("two\n"), "{output}");
     assert_eq!(execution.exit.await.unwrap(), Some(3));
-    while engine.withdraw(&mark, wanted.id, &wanted.name).await.unwrap() != Progress::Done(()) {
-        tokio::time::sleep(std::time::Duration::from_secs(1)).await;
-    }
+    withdrawn(&*engine, &mark, &wanted).await;
 }
