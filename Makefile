@@ -1,5 +1,5 @@
 # Everything there is to type. Each target is one line; what it does stands in scripts/.
-.PHONY: help demo up down test check lint bench chaos fuzz planted measure kubernetes kubelet boot openstack doc
+.PHONY: help demo up down test check lint bench chaos fuzz planted measure swarm kubernetes kubelet boot openstack doc
 .DEFAULT_GOAL := help
 
 help: ; @sed -n 's/^# \(make .*\)/\1/p' Makefile
@@ -25,8 +25,10 @@ fuzz: ; @scripts/fuzz.sh
 planted: ; @scripts/planted.sh
 # make measure     what requests, consensus and fail-over cost inside one process, printed
 measure: ; @scripts/measure.sh
-# make kubernetes  a bay of a real Kubernetes on this host, with pods, another authority and owners killed
-kubernetes: ; @scripts/chaos.sh local
+# make swarm       a swarm of machines on this host grows and shrinks; its owner and a machine die
+swarm: ; @scripts/chaos.sh swarm
+# make kubernetes  bays of a real Kubernetes on this host, with pods and another authority; owners, a node and the API server die
+kubernetes: ; @scripts/chaos.sh local && scripts/chaos.sh kubernetes
 # make kubelet     the engine for Kubernetes against a real 1.20 whose kubelet runs containers; JEROBOAM_KUBERNETES_VERSION=1.34 before it: a real 1.34
 kubelet: ; @scripts/kubelet.sh
 # make boot        the boot scripts of a swarm's and a Kubernetes' machines, in containers

@@ -20,7 +20,10 @@ use std::{
 };
 
 use serde_json::Value;
-use tokio::time::{Instant, sleep};
+use tokio::{
+    process::Command,
+    time::{Instant, sleep, timeout},
+};
 
 use crate::{
     Error,
@@ -35,6 +38,8 @@ use crate::{
 pub(crate) const TOKEN: &str = "chaos-admin-token";
 /// How long a command of the CLI may take.
 const COMMAND: Duration = Duration::from_secs(30);
+/// How long `doctor` may take: it asks a whole cloud.
+const DOCTOR: Duration = Duration::from_secs(120);
 /// How long a member may take to serve, and to vote.
 const START: Duration = Duration::from_secs(60);
 /// How long a member may take to stop.
@@ -169,8 +174,7 @@ impl Cluster {
         // A panic's place is enough; finding all names of a backtrace in a large binary takes a member seconds.
         program = program.with_environment("RUST_BACKTRACE", "0");
         for (key, value) in self.settings.tuning.iter().filter(|(_, value)| !is_list(value)) {
-            let key = format!("JEROBOAM__{}", key.to_uppercase().replace('.', "__"));
-            program = program.with_environment(&key, value);
+            program = program.with_environment(&variable(key), value);
         }
         let api = format!("127.0.0.1:{}", free_port()?);
         let endpoint = Endpoint::new(name, &format!("http://{api}"), self.settings.token.as_deref().unwrap_or(TOKEN))?;
@@ -393,6 +397,20 @@ impl Cluster {
         self.command(&all).await
     }
 
+    /// What `doctor` finds with the configuration of the first member, but for these keys.
+    pub async fn doctor(&self, otherwise: &[(&str, &str)]) -> Result<Vec<Value>, Error> {
+        let member = self.members.first().ok_or_else(|| Error::Setup("there is no member".to_owned()))?;
+        let mut command = Command::new(&self.settings.binary);
+        command.arg("--config").arg(member.folder.join("config.toml")).args(["doctor", "--json"]).kill_on_drop(true);
+        command.envs(self.settings.tuning.iter().filter(|(_, value)| !is_list(value)).map(|(key, value)| (variable(key), value)));
+        command.envs(otherwise.iter().map(|(key, value)| (variable(key), *value)));
+        let failed = |reason: String| Error::Program { program: "jeroboam doctor".to_owned(), reason };
+        let output = timeout(DOCTOR, command.output()).await.map_err(|_| Error::late("the doctor's findings", DOCTOR))?;
+        let output = output.map_err(|error| failed(error.to_string()))?;
+        // Its exit status is not 0 whenever it has found something to mend.
+        serde_json::from_slice(&output.stdout).map_err(|error| failed(format!("{error}: {}", String::from_utf8_lossy(&output.stderr))))
+    }
+
     /// Hands the leadership to another member.
     pub async fn transfer(&mut self) -> Result<(), Error> {
         self.admin(&["member", "transfer-leader"]).await.map(drop)
@@ -521,6 +539,11 @@ impl Member {
     fn running(&mut self) -> Option<&mut Self> {
         self.program.is_running().then_some(self)
     }
+}
+
+/// The environment variable for a key of the configuration.
+fn variable(key: &str) -> String {
+    format!("JEROBOAM__{}", key.to_uppercase().replace('.', "__"))
 }
 
 /// Whether a value is a list as TOML has it: it stands in the file, because a variable would be cut at each of its commas.

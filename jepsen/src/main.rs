@@ -304,16 +304,16 @@ enum Campaign {
         #[arg(long, default_value = "jeroboam/kubernetes-node:1", value_name = "IMAGE")]
         machines: String,
     },
-    /// Bays on a real OpenStack: two projects and what is the other's, bays that cannot be made, lives whose owners die; needs scripts/openstack.sh up
+    /// Bays on a real OpenStack: the doctor, two projects and what is the other's, bays that cannot be made, lives whose owners die; needs scripts/openstack.sh up
     Cloud {
         /// Only this part; may be repeated
         #[arg(long, value_parser = cloud::names())]
         only: Vec<String>,
-        /// Lives of a bay, in each of which its owner is killed four times
+        /// Lives of a bay; up to as many again, until its owner was killed at work four times for each
         #[arg(long, default_value_t = 5)]
         lives: u64,
     },
-    /// A short sample of each campaign
+    /// A short sample of failover, durability, linearizable, membership, race, churn, balancer, pairs, clients, rolling, containers, volumes
     Quick {
         /// Leave the containers out
         #[arg(long)]

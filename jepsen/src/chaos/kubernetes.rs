@@ -17,7 +17,7 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use super::{Options, Stage};
+use super::{Options, Stage, stage::sound};
 use crate::{
     Error,
     check::coverage::Coverage,
@@ -37,8 +37,10 @@ pub struct Plan {
     pub script: PathBuf,
 }
 
-/// Pods of a controller in the beginning, and later.
-const REPLICAS: (u64, u64) = (20, 5);
+/// Pods of a controller in the beginning, later, and after the API server's death.
+const REPLICAS: (u64, u64, u64) = (20, 5, 8);
+/// The port of a service is this and such a number.
+const PORT: u64 = 8000;
 /// Pods on their own, and services.
 const EACH: usize = 4;
 /// How long a member may take over one request: pods take their time to end.
@@ -49,6 +51,8 @@ const PATIENCE: Duration = Duration::from_secs(240);
 const REST: Duration = Duration::from_secs(180);
 /// How long a lost node may stay unseen, from its death on.
 const SEEN: Duration = Duration::from_secs(30);
+/// How long the API server stays dead after something was asked of it.
+const DEAD: Duration = Duration::from_secs(5);
 /// How long one question to the server may take.
 const ASKED: Duration = Duration::from_secs(10);
 
@@ -93,6 +97,14 @@ impl Server {
             Some((name, row.pointer("/status/readyReplicas").and_then(Value::as_u64).unwrap_or_default()))
         };
         Ok(rows.iter().filter_map(row).collect())
+    }
+
+    /// A field of one thing of a bay, `kind/name`; null where there is none.
+    async fn field(&self, bay: &str, thing: &str, pointer: &str) -> Result<Value, Error> {
+        let lost = |error: reqwest::Error| Error::Setup(format!("the server does not show {thing}: {error}"));
+        let answer = self.client.get(format!("{}/api/v1/namespaces/jeroboam-{bay}/{thing}", self.address)).send().await.map_err(lost)?;
+        let shown: Value = answer.json().await.map_err(lost)?;
+        Ok(shown.pointer(pointer).cloned().unwrap_or_default())
     }
 
     /// Whether the bay has a namespace.
@@ -147,10 +159,10 @@ fn manifest(collection: &str, name: &str, replicas: u64) -> Value {
     let pod = json!({"terminationGracePeriodSeconds": 1, "containers": [{"name": "c", "image": "jeroboam-test:1"}]});
     let spec = match collection {
         "pods" => pod,
-        "services" => json!({"ports": [{"port": 8000 + replicas}], "selector": labels}),
+        "services" => json!({"ports": [{"port": PORT + replicas}], "selector": labels}),
         _ => json!({"replicas": replicas, "selector": labels, "template": {"metadata": {"labels": labels}, "spec": pod}}),
     };
-    json!({"metadata": {"name": name, "labels": labels}, "spec": spec})
+    json!({"metadata": {"name": name, "labels": {"app": name, "size": replicas.to_string()}}, "spec": spec})
 }
 
 /// The word of a collection in the server's paths.
@@ -258,18 +270,36 @@ impl Run<'_> {
         Ok(told)
     }
 
-    /// Gives the controller another size.
+    /// The request that gives one of them the manifest of this size.
+    fn patch(&mut self, collection: &str, name: &str, replicas: u64) -> Request {
+        let patch = json!([{"op": "replace", "path": "/manifest", "value": manifest(collection, name, replicas).to_string()}]);
+        let path = format!("/v1/{collection}/{name}?bay_ident={}", self.bay);
+        Request::change(Method::PATCH, path, Some(patch), self.stage.chance.key())
+    }
+
+    /// Gives the controller another size, a pod another label, and a service another port.
     async fn change(&mut self, summary: &mut Summary) -> Result<(), Error> {
-        let value = manifest("rcs", "many", REPLICAS.1).to_string();
-        let patch = json!([{"op": "replace", "path": "/manifest", "value": value}]);
-        let path = format!("/v1/rcs/many?bay_ident={}", self.bay);
-        let request = Request::change(Method::PATCH, path, Some(patch), self.stage.chance.key());
+        let changed = [("rcs", "many"), ("pods", "pod-0"), ("services", "service-0")];
+        let requests = changed.into_iter().map(|(collection, name)| self.patch(collection, name, REPLICAS.1)).collect();
         let began = Instant::now();
-        let accepted = self.struck(vec![request], summary).await?;
+        let accepted = self.struck(requests, summary).await?;
         let told = BTreeMap::from([("rcs", vec!["many".to_owned()])]);
-        let right = self.rests(&told, REPLICAS.1, summary).await?;
-        self.row("changed", accepted, right, began);
+        let sized = self.rests(&told, REPLICAS.1, summary).await?;
+        let taken = self.until("a pod and a service being as they were changed", REST, async |run| run.is_changed().await).await;
+        if let Err(error) = &taken {
+            summary.finding(error.to_string());
+        }
+        self.row("changed", accepted, sized && taken.is_ok(), began);
         Ok(())
+    }
+
+    /// Whether the server has the pod's new label, and the service's new port in the place of the old one.
+    async fn is_changed(&self) -> Result<bool, Error> {
+        let label = self.server.field(&self.bay, "pods/pod-0", "/metadata/labels/size").await?;
+        let port = self.server.field(&self.bay, "services/service-0", "/spec/ports/0/port").await?;
+        let second = self.server.field(&self.bay, "services/service-0", "/spec/ports/1").await?;
+        let size = REPLICAS.1.to_string();
+        Ok(label.as_str() == Some(size.as_str()) && port.as_u64() == Some(PORT + REPLICAS.1) && second.is_null())
     }
 
     async fn withdraw(&mut self, told: &Told, summary: &mut Summary) -> Result<(), Error> {
@@ -347,7 +377,7 @@ impl Run<'_> {
         self.until("a healthy bay again", REST, async |run| Ok(run.shown("health_status").await? == "HEALTHY")).await.map(|_| ())
     }
 
-    /// The API server dies under a request, which is carried out when it is back.
+    /// The controller is given another size while the API server is dead, and has it when that is back.
     async fn lose_the_server(&mut self, summary: &mut Summary) -> Result<(), Error> {
         let began = Instant::now();
         self.part("stop", "api").await?;
@@ -355,19 +385,24 @@ impl Run<'_> {
         if let Err(error) = &unseen {
             summary.finding(error.to_string());
         }
-        let value = manifest("rcs", "many", REPLICAS.1).to_string();
-        let patch = json!([{"op": "replace", "path": "/manifest", "value": value}]);
-        let path = format!("/v1/rcs/many?bay_ident={}", self.bay);
-        let request = Request::change(Method::PATCH, path, Some(patch), self.stage.chance.key());
-        let hopper = self.hopper.clone();
-        let (answer, back) = tokio::join!(hopper.send(&request), self.part("start", "api"));
+        let request = self.patch("rcs", "many", REPLICAS.2);
+        let (answer, back) = tokio::join!(self.hopper.send(&request), async {
+            sleep(DEAD).await;
+            self.part("start", "api").await
+        });
         back?;
-        if !matches!(answer, Answer::Done(_)) {
-            summary.note(format!("what was asked of a dead API server came to {answer:?}"));
+        self.until("a healthy bay again", REST, async |run| Ok(run.shown("health_status").await? == "HEALTHY")).await?;
+        // What was accepted has to come about by itself; only what was not is asked for again.
+        let mut accepted = matches!(answer, Answer::Done(_));
+        if !accepted {
+            summary.note(format!("what was asked of a dead API server came to {answer:?}, and is asked for again"));
+            let again = self.patch("rcs", "many", REPLICAS.2);
+            accepted = sound(&self.hopper, &again, summary).await.is_some();
         }
-        let back = self.until("a healthy bay again", REST, async |run| Ok(run.shown("health_status").await? == "HEALTHY")).await;
-        self.row("the API server dies and is back", 1, unseen.is_ok() && back.is_ok(), began);
-        back.map(|_| ())
+        let told = BTreeMap::from([("rcs", vec!["many".to_owned()])]);
+        let sized = self.rests(&told, REPLICAS.2, summary).await?;
+        self.row("another size while the API server is dead", usize::from(accepted), unseen.is_ok() && sized, began);
+        Ok(())
     }
 
     async fn remove_bay(&mut self, summary: &mut Summary) -> Result<(), Error> {

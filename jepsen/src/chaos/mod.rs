@@ -9,7 +9,7 @@
 //!   [`calls`], [`fuzz`], [`kubernetes`], [`volumes`], [`swarm`], [`secrets`], [`authorities`],
 //!   [`local`], [`cloud`]: one campaign each.
 //! * [`matrix`]: every fault point with every fault.
-//! * [`quick`]: a short sample of each.
+//! * [`quick`]: a short sample of some.
 
 pub mod authorities;
 pub mod balancer;

@@ -1,4 +1,4 @@
-//! A short sample of every campaign, for `make test`.
+//! A short sample of some campaigns, for `make test`.
 //!
 //! The same code with small numbers. Figures are shown but not held against their targets: on a busy machine a sample of
 //! three says nothing about a median. What must not happen must not happen here either.
@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::{Options, balancer, churn, clients, containers, durability, failover, linearizable, membership, pairs, race, rolling, volumes};
 use crate::{Error, report::Summary};
 
-/// Runs a sample of each campaign; `without_docker` leaves the containers out on purpose.
+/// Runs the samples; `without_docker` leaves the containers out on purpose.
 pub async fn run(options: &Options, without_docker: bool) -> Summary {
     let options = Options { targets: false, ..options.clone() };
     let mut summary = Summary::default();

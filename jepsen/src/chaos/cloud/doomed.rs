@@ -36,12 +36,18 @@ fn doom(words: &'static str, template: Value, bay: Value, reason: &'static [&'st
 }
 
 /// All of them; `network` has no router.
-fn all(network: &str) -> [Doom; 5] {
+fn all(network: &str) -> [Doom; 6] {
     [
         doom("more than the quota", json!({"docker_volume_size": 100_000}), json!({}), &["quota"]),
         doom("no such image", json!({"image_id": "no-such-image"}), json!({}), &["no-such-image"]),
         doom("no such flavor", json!({"flavor_id": "no-such-flavor"}), json!({}), &["no-such-flavor"]),
         doom("a network without a way out", json!({"fixed_network": network}), json!({}), &["reachable"]),
+        doom(
+            "a template that Heat finds invalid",
+            json!({"labels": {"flannel_network_cidr": "wide"}}),
+            json!({}),
+            &["flannel_network_cidr"],
+        ),
         doom("machines that never come up", json!({}), json!({"create_timeout": 2}), &["timed out", "timeout", "deadline"]),
     ]
 }
@@ -77,7 +83,7 @@ pub(super) async fn run(options: &Options, cloud: &Cloud) -> Result<Summary, Err
     if options.targets && slowest > SOON {
         summary.missed(format!("a bay failed {} ms after its stack had, {} may pass", slowest.as_millis(), SOON.as_millis()));
     }
-    summary.coverage("doomed", Coverage::default().with("bays that failed", failed, 5));
+    summary.coverage("doomed", Coverage::default().with("bays that failed", failed, 6));
     cloud.stacks.must(Method::DELETE, NETWORK, &format!("/networks/{network}"), None).await?;
     stage.last_questions(&mut summary).await?;
     stage.cluster.stop().await?;

@@ -4,6 +4,8 @@
 //! Octavia and Keystone. Its machines are only written down, so the tests say in the place of each that it has booted, and `engine` answers in the place of masters.
 //!
 //! * `lives`: a bay of Kubernetes is made, grows, shrinks by a node that is named, and goes, while its owner is killed at random moments of each.
+//!   Afterwards tokens, trustees' passwords and private keys are looked for in all that the members have written.
+//! * `doctor`: `jeroboam doctor` finds this cloud fit, and a wrong password.
 //! * `tenants`: two projects, neither of which sees, uses or removes what is the other's.
 //! * `doomed`: bays that cannot be made say why.
 //! * `volumes`: containers get volumes of Cinder and give them back, while their owner is killed.
@@ -11,6 +13,7 @@
 //! Stacks are made in projects that each run makes for itself, so whatever is there in the end was left. What stays are those projects and their users.
 //! Where the cloud has a Barbican, the keys of bays' authorities are kept there.
 
+mod doctor;
 mod doomed;
 mod engine;
 mod lives;
@@ -41,7 +44,7 @@ use crate::{
 pub struct Plan {
     /// Only these parts; empty: all.
     pub only: Vec<String>,
-    /// Lives of a bay.
+    /// Lives of a bay, at least.
     pub lives: u64,
 }
 
@@ -53,7 +56,7 @@ pub struct Ground {
 }
 
 /// The parts.
-const PARTS: [&str; 4] = ["tenants", "doomed", "volumes", "lives"];
+const PARTS: [&str; 5] = ["doctor", "tenants", "doomed", "volumes", "lives"];
 /// The key pair that bays name; whoever asks for one has it.
 const KEYPAIR: &str = "chaos";
 const PUBLIC_KEY: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIJ1m4sMZzAF8rBLfeFeVGIAyDnA9G3QPJmcfGgm7yPbz test";
@@ -110,6 +113,7 @@ pub async fn run(options: &Options, ground: &Ground, plan: &Plan) -> Result<Summ
         // A token is good for an hour: each part begins with new ones.
         cloud.renew().await?;
         let result = match part {
+            "doctor" => doctor::run(options, &cloud).await,
             "tenants" => tenants::run(options, &cloud).await,
             "doomed" => doomed::run(options, &cloud).await,
             "volumes" => volumes::run(options, &cloud).await,
@@ -285,6 +289,13 @@ impl Cloud {
             summary.finding(format!("one stack should have been made for the bay {bay}, and there were {ever:?}"));
         }
         Ok(ever.len() == 1)
+    }
+
+    /// The passwords that the machines of a bay were told for its trustee.
+    async fn passwords(&self, bay: &str) -> Result<BTreeSet<String>, Error> {
+        let servers = self.stacks.list(COMPUTE, "/servers/detail", "servers").await?;
+        let told = servers.iter().filter_map(|server| server.get("metadata")).filter(|told| text(told, "jeroboam.cluster") == bay);
+        Ok(told.map(|told| text(told, "jeroboam.trustee_password").to_owned()).filter(|password| !password.is_empty()).collect())
     }
 
     /// The machines of a bay that are no masters, by the ids of their servers.

@@ -7,7 +7,7 @@
 //!
 //! That the search finds what is there is shown by texts of the same kind that are no secret.
 
-mod needles;
+pub(super) mod needles;
 
 use std::{
     path::Path,
@@ -86,10 +86,11 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     secret.add("the secret of the members' user in the cloud", heat::SECRET);
     secret.add("a user's token", TOKEN);
     secret.add("a private key in PEM", "PRIVATE KEY-----");
-    let names = stage.cluster.names();
+    let mut places = places(&stage.cluster.names());
+    places.push(BACKUP.to_owned());
     // What still runs writes, and removes what it has written.
     stage.cluster.stop().await?;
-    let known = judge(&stage.folder, &names, (&secret, &open), &mut summary)?;
+    let known = judge(&stage.folder, &places, (&secret, &open), &mut summary)?;
     for failed in reads.failed.iter().take(5) {
         summary.finding(format!("a read failed while the members' key was replaced: {failed}"));
     }
@@ -261,14 +262,18 @@ async fn read(member: Endpoint, pairs: Arc<Vec<Pair>>, reads: Arc<Mutex<Reads>>,
     }
 }
 
-/// Looks for secrets in all that the members have written, the backup included; in how many places it found what is none.
-fn judge(folder: &Path, names: &[String], (secret, open): (&Needles, &Needles), summary: &mut Summary) -> Result<u64, Error> {
+/// Where members of these names write, in the folder of their run.
+pub(super) fn places(names: &[String]) -> Vec<String> {
+    names.iter().flat_map(|name| [name.clone(), format!("{name}.log")]).collect()
+}
+
+/// Looks for secrets in all files of these places; in how many places it found what is none.
+pub(super) fn judge(folder: &Path, places: &[String], (secret, open): (&Needles, &Needles), summary: &mut Summary) -> Result<u64, Error> {
     let columns = ["where", "files", "MiB", "secrets in the clear", "files with what is no secret"];
     let mut table = Table::new("what the members have written", &columns);
-    let places = names.iter().flat_map(|name| [name.clone(), format!("{name}.log")]).chain([BACKUP.to_owned()]);
     let mut known = 0;
     for place in places {
-        let all = files(&folder.join(&place))?;
+        let all = files(&folder.join(place))?;
         let (mut bytes, mut hits, mut plain) = (0, 0_u64, 0_u64);
         for file in &all {
             let text = std::fs::read(file).map_err(Error::file("read", file))?;
@@ -281,7 +286,7 @@ fn judge(folder: &Path, names: &[String], (secret, open): (&Needles, &Needles), 
             }
         }
         known += u64::from(plain > 0);
-        table.row(&[place, all.len().to_string(), (bytes >> 20).to_string(), hits.to_string(), plain.to_string()]);
+        table.row(&[place.clone(), all.len().to_string(), (bytes >> 20).to_string(), hits.to_string(), plain.to_string()]);
     }
     summary.table(table);
     Ok(known)

@@ -11,6 +11,8 @@ use crate::{Chance, Error};
 const HEAD: usize = 8;
 /// The letters of base64. Of random ones nothing repeats itself, so what compresses data leaves them whole.
 const LETTERS: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+/// How every P-256 key in PKCS #8 begins.
+const ANY_KEY: &str = "MIGHAgEAMBMGByqGSM49AgEGCCqGSM49AwEHBG0wawIBAQQg";
 
 /// Texts that nobody else has made up.
 pub(super) fn canary(chance: &mut Chance) -> String {
@@ -22,7 +24,7 @@ type Text = (String, Vec<u8>);
 
 /// What is looked for.
 #[derive(Debug, Default)]
-pub(super) struct Needles {
+pub(in crate::chaos) struct Needles {
     by_head: HashMap<[u8; HEAD], Vec<Text>>,
     /// Their first bytes: most places of a file are passed over by these alone.
     first: BTreeSet<u8>,
@@ -30,7 +32,7 @@ pub(super) struct Needles {
 
 impl Needles {
     /// Adds a text, and what it is.
-    pub(super) fn add(&mut self, what: &str, text: impl AsRef<[u8]>) {
+    pub(in crate::chaos) fn add(&mut self, what: &str, text: impl AsRef<[u8]>) {
         let text = text.as_ref();
         let Some(head) = text.first_chunk::<HEAD>() else { return };
         self.first.extend(text.first());
@@ -48,8 +50,15 @@ impl Needles {
         }
     }
 
+    /// Adds what betrays a private key that is not known here.
+    pub(in crate::chaos) fn add_any_key(&mut self) {
+        self.add("a private key in PEM", "PRIVATE KEY-----");
+        self.add("a private key in base64", ANY_KEY);
+        self.add("a private key in DER", decoded(ANY_KEY));
+    }
+
     /// How many texts there are.
-    pub(super) fn count(&self) -> usize {
+    pub(in crate::chaos) fn count(&self) -> usize {
         self.by_head.values().map(Vec::len).sum()
     }
 
@@ -134,6 +143,14 @@ AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA
         }
         // What all such keys have.
         assert!(needles.found(b"MIGHAgEAMBMGByqGSM49AgEGCCqGSM49AwEHBG0wawIBAQQg").is_empty());
+    }
+
+    #[test]
+    fn a_key_that_is_not_known_is_found_by_its_form() {
+        let mut needles = Needles::default();
+        needles.add_any_key();
+        assert_eq!(needles.found(PEM.as_bytes()), BTreeSet::from(["a private key in PEM", "a private key in base64"]));
+        assert_eq!(needles.found(&decoded(PEM.lines().nth(1).unwrap())), BTreeSet::from(["a private key in DER"]));
     }
 
     #[test]
