@@ -6,4 +6,4 @@ trap 'scripts/kubernetes.sh down' EXIT
 scripts/kubernetes.sh down
 scripts/kubernetes.sh up kubelet
 # shellcheck disable=SC2046 # names and values are words
-env $(scripts/kubernetes.sh env) cargo test --locked -p drivers --test kubernetes
+env $(scripts/kubernetes.sh env) cargo test --locked --workspace --test kubernetes
