@@ -12,7 +12,9 @@ finish() {
     [ "$started_docker" = no ] || scripts/docker.sh down
 }
 trap finish EXIT
-cargo build --locked --workspace --bin jeroboam --bin chaos
+# The campaigns hold figures against targets, so they run optimised. Apart, so that the member has the features of the packaged one.
+cargo_release build --release --locked --package jeroboam
+cargo_release build --release --locked --package jepsen
 # Only these two need it.
 case " ${*:-matrix} " in *" matrix "* | *" authorities "*) scripts/faulty.sh ;; esac
 # Only bays on this host need machines.
@@ -36,7 +38,7 @@ chaos() {
         scripts/kubernetes.sh up
     fi
     # shellcheck disable=SC2046 # names and values are words
-    env $(scripts/kubernetes.sh env) "$CARGO_TARGET_DIR/debug/chaos" --jeroboam "$CARGO_TARGET_DIR/debug/jeroboam" "$@" || status=$?
+    env $(scripts/kubernetes.sh env) "$CARGO_TARGET_DIR/release/chaos" --jeroboam "$CARGO_TARGET_DIR/release/jeroboam" "$@" || status=$?
     [ "$with_kubernetes" = no ] || scripts/kubernetes.sh down
     return "$status"
 }

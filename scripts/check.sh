@@ -1,6 +1,9 @@
 #!/usr/bin/env bash
-# Before every commit: formatting, lints, unit tests. Under three minutes once built.
+# Before every commit: lints, and every test that needs no external service.
 . "$(dirname "$0")/env.sh"
 . scripts/step.sh
-scripts/lint.sh
-step "unit tests" cargo test --workspace --lib --bins --locked
+scripts/install.sh
+lint
+step "building the tests" cargo test --workspace --no-run --locked
+JEROBOAM_TEST_DOCKER=none step "tests" scripts/run-tests.sh
+summarize check

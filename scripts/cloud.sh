@@ -8,5 +8,5 @@ trap 'scripts/openstack.sh down' EXIT
 scripts/openstack.sh up neutron cinder heat glance nova barbican octavia
 # shellcheck disable=SC2046 # names and values are words
 export $(scripts/openstack.sh env) JEROBOAM_TEST_ALL_STACKS=1
-step "drivers on a real OpenStack" cargo test --workspace --locked --test it --test stacks --test barbican real_cloud -- --show-output
+step "drivers on a real OpenStack" cargo test --workspace --locked --test it real_cloud -- --show-output
 "$CARGO_TARGET_DIR/debug/chaos" --jeroboam "$CARGO_TARGET_DIR/debug/jeroboam" cloud "$@"

@@ -16,3 +16,5 @@ fail() { printf '%s: %s\n' "$(basename "$0" .sh)" "$*" >&2; exit 1; }
 # What comes from elsewhere, cannot be had now and can be done without: step.sh goes on after this status.
 lack() { printf 'SKIPPED: %s\n' "$*" >&2; exit 77; }
 as_root() { if [ "$(id -u)" = 0 ]; then "$@"; elif command -v sudo >/dev/null; then sudo "$@"; else fail "needs root or sudo for: $*"; fi; }
+
+. scripts/toolchain.sh

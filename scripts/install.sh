@@ -22,6 +22,10 @@ command:/usr/lib/cni/bridge   containernetworking-plugins
 command:/lib/systemd/systemd  systemd
 command:wrk                   wrk
 command:mkfs.ext4             e2fsprogs
+command:shellcheck            shellcheck
+command:jq                    jq
+command:dpkg-shlibdeps        dpkg-dev
+command:mmdebstrap            mmdebstrap
 command:perl                  perl
 command:openssl               openssl
 command:python3               python3
@@ -60,7 +64,9 @@ if [ "${#missing[@]}" -gt 0 ]; then
     fi
 fi
 
-command -v cargo >/dev/null || fail "there is no Rust toolchain; see https://rustup.rs, then try again"
+install_rocksdb
+
+type -P cargo >/dev/null || fail "there is no Rust toolchain; see https://rustup.rs, then try again"
 wanted=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
 found=$(rustc --version | awk '{print $2}')
 [ "$(printf '%s\n' "$wanted" "$found" | sort -V | head -n 1)" = "$wanted" ] || fail "Rust $wanted or newer is needed, this is $found (rustup update)"

@@ -6,4 +6,5 @@ trap 'scripts/kubernetes.sh down' EXIT
 scripts/kubernetes.sh down
 scripts/kubernetes.sh up kubelet
 # shellcheck disable=SC2046 # names and values are words
-env $(scripts/kubernetes.sh env) cargo test --locked --workspace --test kubernetes
+export $(scripts/kubernetes.sh env)
+cargo test --locked --workspace --test it kubernetes::

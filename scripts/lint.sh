@@ -3,5 +3,4 @@
 . "$(dirname "$0")/env.sh"
 . scripts/step.sh
 scripts/install.sh
-step "formatting" cargo fmt --all -- --check
-step "lints" cargo clippy --workspace --all-targets --locked -- -D warnings
+lint

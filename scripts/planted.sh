@@ -5,5 +5,5 @@
 mkdir -p "$JEROBOAM_CACHE/logs"
 messages="$JEROBOAM_CACHE/logs/planted.json"
 cargo build --locked --workspace --bin planted
-cargo test "${with_faults[@]}" --test it --test conducting --test adopting --no-run --message-format=json >"$messages"
+cargo test "${with_faults[@]}" --test it --no-run --message-format=json >"$messages"
 exec "$CARGO_TARGET_DIR/debug/planted" "$messages" "$@"

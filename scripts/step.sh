@@ -2,23 +2,49 @@
 # lacks (env.sh) is counted and told, and the run goes on.
 logs="$JEROBOAM_CACHE/logs"
 mkdir -p "$logs"
-steps_skipped=0
+step_logs=()
+
+# One line for each test, campaign or step in these logs that did not run.
+skips() { grep -ahoE 'SKIPPED.*|\.\.\. ignored.*' "$@" | sed 's/^\.\.\. ignored,\?/SKIPPED:/' || true; }
 
 step() {
-    local name="$1" log began status=0
+    local name="$1" log began skipped status=0
     shift
     log="$logs/${name// /-}.log"
     began=$SECONDS
     printf '%-52s' "$name"
     if [ -n "${VERBOSE:-}" ]; then echo; "$@" 2>&1 | tee "$log" || status=$?; else "$@" >"$log" 2>&1 </dev/null || status=$?; fi
-    if [ "$status" = 0 ]; then
+    step_logs+=("$log")
+    skipped=$(skips "$log" | wc -l)
+    if [ "$status" = 0 ] && [ "$skipped" = 0 ]; then
         printf 'ok   %4d s\n' $((SECONDS - began))
-    elif [ "$status" = 77 ] && grep '^SKIPPED' "$log"; then
-        steps_skipped=$((steps_skipped + 1))
+    elif [ "$status" = 0 ]; then
+        printf 'ok   %4d s, %d skipped\n' $((SECONDS - began)) "$skipped"
+    elif [ "$status" = 77 ] && [ "$skipped" != 0 ]; then
+        echo skipped
     else
         printf 'FAILED after %d s\n' $((SECONDS - began))
         tail -n 60 "$log"
         echo "the whole output: $log"
         exit 1
     fi
+}
+
+lint() {
+    step "formatting" cargo fmt --all -- --check
+    step "shellcheck" scripts/lint-shell.sh
+    step "clippy" cargo clippy --workspace --all-targets --locked -- -D warnings
+}
+
+# summarize NAME: lists what was skipped, with reasons, and prints the totals.
+summarize() {
+    local log passed=0 count
+    for log in "${step_logs[@]}"; do
+        count=$(awk '/^test result: ok/ {sum += $4} END {print sum + 0}' "$log")
+        # To cargo, a test that has skipped itself has passed.
+        [ "$count" = 0 ] || passed=$((passed + count - $(grep -ac SKIPPED "$log" || true)))
+    done
+    skips "${step_logs[@]}" | sort | uniq -c
+    echo "$passed passed, 0 failed, $(skips "${step_logs[@]}" | wc -l) skipped"
+    bold "$1: PASS ($SECONDS s)"
 }

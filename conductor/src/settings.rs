@@ -37,6 +37,8 @@ pub struct Settings {
     pub look: Duration,
     /// How often the leader looks whether the work is spread evenly.
     pub balance: Duration,
+    /// Whether the leader raises the cluster version as soon as all members support the new one.
+    pub auto_finalize: bool,
     /// Events that are kept, and besides for sinks; `None`: as it stands.
     pub events: Option<(u64, u64)>,
     /// The key of the members, which opens what clusters keep secret. Without it this member has nothing to show to engines that ask for a
@@ -63,6 +65,7 @@ impl Default for Settings {
             collect: Duration::from_secs(15),
             look: Duration::from_secs(1),
             balance: Duration::from_secs(10),
+            auto_finalize: false,
             events: None,
             keeper: None,
             key_store: None,

@@ -80,7 +80,8 @@ pub struct Member {
 }
 
 /// A way in for one new member.
-struct Ticket {
+#[derive(Debug)]
+pub struct Ticket {
     number: u64,
     token: Option<String>,
 }
@@ -131,6 +132,11 @@ impl Cluster {
         self.roster.clone()
     }
 
+    /// Uses another binary for commands and for members that are added from now on.
+    pub fn use_binary(&mut self, binary: &Path) {
+        binary.clone_into(&mut self.settings.binary);
+    }
+
     /// Names of all members, running or not.
     #[must_use]
     pub fn names(&self) -> Vec<String> {
@@ -150,6 +156,11 @@ impl Cluster {
     /// Makes a member, starts it and waits until it serves (and votes, when it shall). Returns its name.
     pub async fn add(&mut self, joins: Joins) -> Result<String, Error> {
         let ticket = if self.members.is_empty() { Ticket { number: 1, token: None } } else { self.invite().await? };
+        self.admit(ticket, joins).await
+    }
+
+    /// [`Self::add`] with a ticket from [`Self::invite`].
+    pub async fn admit(&mut self, ticket: Ticket, joins: Joins) -> Result<String, Error> {
         let first = ticket.token.is_none();
         let name = format!("n{}", ticket.number);
         self.certify(ticket.number).await?;
@@ -184,7 +195,7 @@ impl Cluster {
     }
 
     /// The number and the token for one new member, as the CLI tells a person.
-    async fn invite(&mut self) -> Result<Ticket, Error> {
+    pub async fn invite(&mut self) -> Result<Ticket, Error> {
         let out = self.admin(&["member", "add"]).await?;
         let number = out.split("number ").nth(1).and_then(|rest| rest.split(|one: char| !one.is_ascii_digit()).next());
         let number = number.and_then(|number| number.parse().ok());

@@ -14,7 +14,7 @@ use jepsen::{
     Chance, Error, Verdict,
     chaos::{
         Options, authorities, balancer, calls, churn, clients, cloud, containers, durability, failover, fuzz, hang, kubernetes,
-        linearizable, local, matrix, membership, pairs, quick, race, rolling, scale, secrets, stacks, storm, swarm, volumes,
+        linearizable, local, matrix, membership, pairs, quick, race, rolling, scale, secrets, stacks, storm, swarm, upgrade, volumes,
     },
     history,
     report::Summary,
@@ -144,6 +144,12 @@ enum Campaign {
         /// Clients of each bay, each with one container at a time
         #[arg(long, default_value_t = 2)]
         clients: usize,
+    },
+    /// A rolling upgrade from the previous release, a rollback, a second upgrade and its finalization, under load
+    Upgrade {
+        /// The binary of the previous release; `scripts/build-previous.sh` builds it
+        #[arg(long, value_name = "FILE")]
+        previous: PathBuf,
     },
     /// A backend that gives no answer for one bay in twenty; the others must be as quick as ever
     Hang {
@@ -315,6 +321,9 @@ enum Campaign {
     },
     /// A short sample of failover, durability, linearizable, membership, race, churn, balancer, pairs, clients, rolling, containers, volumes
     Quick {
+        /// Only this sample; may be repeated
+        #[arg(long, value_parser = quick::SAMPLES)]
+        only: Vec<String>,
         /// Leave the containers out
         #[arg(long)]
         without_docker: bool,
@@ -398,6 +407,7 @@ async fn campaign(campaign: &Campaign, options: &Options) -> Result<Summary, Err
         Campaign::Rolling { rounds, bays, clients } => {
             rolling::run(options, rolling::Plan { rounds: *rounds, bays: *bays, clients: *clients, short: false }).await
         }
+        Campaign::Upgrade { previous } => upgrade::run(options, previous).await,
         Campaign::Hang { bays, rounds } => hang::run(options, hang::Plan { bays: *bays, rounds: *rounds }).await,
         Campaign::Storm { bays, rate, rounds, spell } => {
             storm::run(options, storm::Plan { bays: *bays, rate: *rate, rounds: *rounds, spell: Duration::from_secs(*spell) }).await
@@ -437,7 +447,7 @@ async fn campaign(campaign: &Campaign, options: &Options) -> Result<Summary, Err
         Campaign::Cloud { only, lives } => {
             cloud::run(options, &cloud::Ground::find().map_err(Error::Setup)?, &cloud::Plan { only: only.clone(), lives: *lives }).await
         }
-        Campaign::Quick { without_docker } => Ok(quick::run(options, *without_docker).await),
+        Campaign::Quick { only, without_docker } => Ok(quick::run(options, only, *without_docker).await),
         Campaign::Judge { file } => Err(Error::Setup(format!("{} is judged without a cluster", file.display()))),
     }
 }

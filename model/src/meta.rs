@@ -17,7 +17,7 @@ pub struct Meta {
     /// Log time: the greatest time stamped into an entry so far, milliseconds.
     #[prost(uint64, tag = "1")]
     pub at_ms: u64,
-    /// The replicated cluster version; 0 in a new state means 1, see `version`.
+    /// The replicated cluster version; 0 in an empty state means `version::FIRST`.
     #[prost(uint32, tag = "2")]
     pub version: u32,
     /// Greatest member number given so far.

@@ -7,7 +7,9 @@
 //! * an entry beyond the *cluster* version is refused by all, because some member may not know it;
 //! * the cluster version goes up only when every member's record says that its program supports it, and never comes down.
 //!
-//! What each version brought stands in [`needed`]. The leader's conductor raises it as soon as it may, so people need not.
+//! A change to the behaviour of an existing command (a limit, a refusal, a message, an index row) makes members diverge just as a new command
+//! does, but silently. It therefore gets a [`Gate`], and apply keeps the old behaviour until the cluster version opens that gate. The golden
+//! logs in `tests/compat` catch a change that has none.
 
 use crate::{
     Change,
@@ -22,11 +24,28 @@ use crate::{
 };
 
 /// The newest cluster version this build knows.
-pub const VERSION: u32 = 4;
+pub const VERSION: u32 = 5;
 
-/// The cluster version of a new state, and the least one that this build writes. Builds that know only versions before it were never released:
+/// The cluster version of an empty state, and the least one that this build writes. Builds that know only versions before it were never released:
 /// they stop at the first entry of this one, in words, and do not guess.
 pub const FIRST: u32 = 4;
+
+/// A change to the behaviour of apply that takes effect with a cluster version.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Gate {
+    /// The record of an unused join token does not keep the cluster version from being raised.
+    InvitationsDoNotBlockRaise,
+}
+
+impl Gate {
+    /// Whether the new behaviour applies at this cluster version.
+    pub const fn is_open(self, cluster_version: u32) -> bool {
+        let since = match self {
+            Self::InvitationsDoNotBlockRaise => 5,
+        };
+        cluster_version >= since
+    }
+}
 
 /// The cluster version that stands in the row of single values.
 pub fn of(meta: &Meta) -> u32 {
@@ -70,8 +89,9 @@ pub(crate) fn raise(context: &mut Context<'_>, command: &RaiseVersion) -> Answer
     if command.version < present {
         return refuse(Class::Conflict, "version-lower", format!("the cluster version is {present} and never comes down"));
     }
+    let skip_invitations = Gate::InvitationsDoNotBlockRaise.is_open(present);
     for member in record::all::<Member>(context.tables)? {
-        if member.version_max < command.version {
+        if member.version_max < command.version && !(skip_invitations && member.is_invitation()) {
             let message = format!("member {} supports cluster version {} only; upgrade it first", member.number, member.version_max);
             return refuse(Class::Conflict, "member-too-old", message);
         }

@@ -203,6 +203,7 @@ fn conductor_settings(config: &Config) -> conductor::Settings {
         margin: config.conductor.margin,
         looks: config.conductor.looks,
         unseen: config.conductor.unseen,
+        auto_finalize: config.cluster.auto_finalize,
         events: Some((config.events.keep, config.events.backlog)),
         ..conductor::Settings::default()
     }

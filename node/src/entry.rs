@@ -71,6 +71,7 @@ async fn open(config: &Config, disk: Arc<RocksDisk>, expected: Option<Uuid>, sea
     let token = config.cluster.token.as_ref().map(|secret| token(secret.expose(), &config.cluster.join)).transpose();
     if DataFolder::exists(&*disk).map_err(folder_error)? {
         let store = Store::open(disk, Expect { cluster: expected, member: None }).map_err(folder_error)?;
+        require_supported_version(config, &store)?;
         let identity = store.identity();
         if store.log.last_index() > 0 || store.state.applied().is_some() || store.log.vote().is_some() {
             return Ok((store, Way::Again));
@@ -101,6 +102,17 @@ async fn open(config: &Config, disk: Arc<RocksDisk>, expected: Option<Uuid>, sea
     }
     let store = Store::create(disk, cluster, member.0).await.map_err(folder_error)?;
     Ok((store, way))
+}
+
+/// Refuses a rollback past a finalized upgrade at once; apply would only notice it at the next entry, after serving reads.
+fn require_supported_version(config: &Config, store: &Store) -> Result<(), Error> {
+    let view = store.state.view().map_err(folder_error)?;
+    let version = model::meta::cluster_version(&*view).map_err(|fault| Error::Folder(fault.to_string()))?;
+    if version <= model::VERSION {
+        return Ok(());
+    }
+    let (directory, supported) = (config.member.data_dir.display(), model::VERSION);
+    Err(Error::Folder(format!("{directory} is at cluster version {version}, and this program supports {supported}; install a newer one")))
 }
 
 fn nothing_to_do(config: &Config) -> Error {

@@ -24,6 +24,7 @@ mod client;
 pub mod config;
 pub mod control;
 mod core_dumps;
+mod dev;
 mod doctor;
 mod entry;
 mod error;
@@ -41,6 +42,7 @@ mod sealing;
 mod serve;
 mod shutdown;
 mod sources;
+mod systemd;
 mod telemetry;
 mod tls;
 

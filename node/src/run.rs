@@ -5,16 +5,16 @@ use std::{sync::Arc, time::Duration};
 use raft::seam::{Executor, OsChance, OsWall, Seams, Tcp};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use crate::{Error, boot, config::Config, core_dumps, runtime::Runtimes, shutdown, telemetry};
+use crate::{Error, boot, config::Config, core_dumps, runtime::Runtimes, shutdown, systemd, telemetry};
 
 /// What is still on the main runtime's blocking threads after the stop may take this long.
 const LAST: Duration = Duration::from_millis(500);
 
-/// Runs a member until it is told to stop or cannot go on.
+/// Runs a member until it is told to stop or cannot go on. `listening` is called once its ports are open.
 ///
 /// # Errors
 /// Whatever ended it but a graceful stop.
-pub(crate) fn run(config: Config) -> Result<(), Error> {
+pub(crate) fn run(config: Config, listening: impl FnOnce() -> Result<(), Error>) -> Result<(), Error> {
     if !config.runtime.core_dumps {
         core_dumps::forbid()?;
     }
@@ -27,7 +27,7 @@ pub(crate) fn run(config: Config) -> Result<(), Error> {
         raft: Executor::new(runtimes.raft.handle().clone()),
         rest: Executor::new(runtimes.rest.handle().clone()),
     };
-    let ended = runtimes.rest.block_on(live(config, seams));
+    let ended = runtimes.rest.block_on(live(config, seams, listening));
     if let Err(error @ Error::Fatal(_)) = &ended {
         tracing::error!(%error, "the member ends");
     }
@@ -36,7 +36,7 @@ pub(crate) fn run(config: Config) -> Result<(), Error> {
     ended
 }
 
-async fn live(config: Config, seams: Seams) -> Result<(), Error> {
+async fn live(config: Config, seams: Seams, listening: impl FnOnce() -> Result<(), Error>) -> Result<(), Error> {
     let mut signals = Signals::new()?;
     let limits = config.stop;
     let running = tokio::select! {
@@ -46,10 +46,14 @@ async fn live(config: Config, seams: Seams) -> Result<(), Error> {
             return Ok(());
         }
     };
+    systemd::ready();
+    listening()?;
     tokio::select! {
         name = signals.next() => tracing::info!(signal = name, "stopping"),
         reason = running.fatal() => return Err(Error::Fatal(reason)),
+        never = systemd::watchdog() => match never {},
     }
+    systemd::stopping();
     tokio::select! {
         () = shutdown::stop(running, limits) => Ok(()),
         name = signals.next() => {

@@ -395,7 +395,7 @@ async fn watch_for_the_end(inner: Arc<Inner>) {
     shared.end("");
 }
 
-/// Has the cluster's first member counted, once it leads.
+/// Sets the version of a new cluster and records its first member, once that member leads.
 async fn first_record(inner: Arc<Inner>) {
     let shared = &inner.shared;
     let own = shared.identity.member;
@@ -407,7 +407,12 @@ async fn first_record(inner: Arc<Inner>) {
                     let addresses = inner.addresses(own).unwrap_or_default();
                     let Addresses { peer, api, name } = addresses;
                     let record = MemberRecord { name, peer_address: peer, api_address: api, ..MemberRecord::default() };
-                    match membership::join_member(&inner, record, deadline).await {
+                    // The version comes first, so that a start that is interrupted between the two entries repeats both.
+                    let recorded = async {
+                        crate::upgrade::finalize(&inner, None, deadline).await?;
+                        membership::join_member(&inner, record, deadline).await
+                    };
+                    match recorded.await {
                         Ok(_) => return,
                         Err(error) => tracing::debug!(%error, "the first member is not counted yet"),
                     }

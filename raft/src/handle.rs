@@ -206,6 +206,22 @@ impl Handle {
         membership::create_token(&self.inner, life, deadline).await
     }
 
+    /// Reports which members hold back an upgrade, according to `view`.
+    ///
+    /// # Errors
+    /// [`Error::Storage`].
+    pub fn upgrade(&self, view: &dyn View) -> Result<crate::Upgrade, Error> {
+        crate::upgrade::status(&self.inner, view)
+    }
+
+    /// Raises the cluster version to this program's, and returns the previous one. Repeating it changes nothing.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] while a member runs an older program; otherwise as [`Handle::write`].
+    pub async fn finalize_upgrade(&self, actor: Option<Actor>, deadline: Instant) -> Result<u32, Error> {
+        crate::upgrade::finalize(&self.inner, actor, deadline).await
+    }
+
     /// Adds a member that does not vote. [`crate::join`] asks for this by itself.
     ///
     /// # Errors

@@ -52,6 +52,7 @@ mod store_suite;
 mod tasks;
 pub mod tls;
 mod types;
+mod upgrade;
 
 pub use answer::{Answer, ByteStream, Refused};
 pub use boot::{Boot, Member, bootstrap, join, recover, restart};
@@ -63,3 +64,4 @@ pub use model::MemberId;
 pub use settings::Settings;
 pub use status::{Leadership, LogEntry, PeerStatus, Role, Status};
 pub use tls::PeerTls;
+pub use upgrade::Upgrade;

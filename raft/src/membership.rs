@@ -22,7 +22,11 @@ use std::{
 
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD as BASE64};
 use bytes::Bytes;
-use model::{MemberId, command, member::Member, outcome::Class};
+use model::{
+    MemberId, command,
+    member::{INVITATION, Member},
+    outcome::Class,
+};
 use openraft::{
     ChangeMembers, Instant as _,
     async_runtime::watch::WatchReceiver,
@@ -84,8 +88,6 @@ struct TokenRecord {
 const TOKEN: &str = "jeroboam-join-";
 /// Bytes of a token's secret.
 const SECRET: usize = 24;
-/// Begins the name of a member's record as long as the member has not joined.
-const RESERVED: &str = "joining";
 /// A pause between two attempts at something that has to wait for other things.
 const PAUSE: Duration = Duration::from_millis(50);
 /// A learner may be promoted when it is at most this many entries behind.
@@ -144,7 +146,7 @@ pub(crate) async fn create_token(inner: &Inner, life: Duration, deadline: Instan
     let mut secret = [0; SECRET];
     shared.seams.chance.fill(&mut secret);
     let expires_ms = shared.clock.now_ms().saturating_add(u64::try_from(life.as_millis()).unwrap_or(u64::MAX));
-    let name = format!("{RESERVED}:{}:{expires_ms}", digest(&secret));
+    let name = format!("{INVITATION}:{}:{expires_ms}", digest(&secret));
     let member = join_member(inner, Member { name, ..Member::default() }, deadline).await?;
     let contacts = Seats::of(inner).stored.nodes().map(|(id, addresses)| (MemberId(*id), addresses.peer.clone())).collect();
     Ok(JoinToken { cluster: shared.identity.cluster, member, contacts, secret: Bytes::copy_from_slice(&secret) })
@@ -537,7 +539,7 @@ async fn check_token(inner: &Inner, member: MemberId, secret: &[u8], deadline: I
     let name = record.ok_or_else(wrong)?.name;
     let mut parts = name.split(':');
     let (title, expected, expires) = (parts.next(), parts.next(), parts.next());
-    if title != Some(RESERVED) || expected != Some(digest(secret).as_str()) {
+    if title != Some(INVITATION) || expected != Some(digest(secret).as_str()) {
         return Err(wrong());
     }
     let expires: u64 = expires.and_then(|text| text.parse().ok()).ok_or_else(wrong)?;

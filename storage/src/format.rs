@@ -1,6 +1,7 @@
 //! What is on the disk, by version: each with its date and the reason it came.
 //!
-//! A build reads every version of this list and writes the newest that the cluster version allows; a folder with a version that is not
+//! A build reads every version of this list and writes [`Format::NEWEST`], so a second version needs a gate on the cluster version,
+//! or it ends rollback. A folder with a version that is not
 //! on the list was written by a newer program and is refused in words. Versions are never reused and never removed from the list.
 
 use crate::error::Error;

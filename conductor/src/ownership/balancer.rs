@@ -20,7 +20,7 @@ use std::{
 
 use model::{
     MemberId,
-    command::{Assign, Assignment, Balance, Command, RaiseVersion},
+    command::{Assign, Assignment, Balance, Command},
     member::Member,
     operation, ownership,
 };
@@ -158,7 +158,9 @@ impl Desk {
         if !be_sure(shared, reign).await? {
             return Ok(()); // nothing is planned and nobody forgiven in doubt
         }
-        raise(shared, self.mirror.raisable()).await?;
+        if shared.settings.auto_finalize && self.mirror.version < model::VERSION {
+            finalize_upgrade(shared).await?;
+        }
         let aim = self.aim(shared, reign).await?;
         let mut candidates: Vec<Candidate> = self.mirror.members.values().map(|member| candidate(member, reign.grants)).collect();
         leave_to_openers(&mut candidates, &self.mirror.members, shared.registry.securing());
@@ -222,12 +224,12 @@ async fn be_sure(shared: &Shared, reign: &Reign<'_>) -> Result<bool, Halt> {
     Ok(!reign.doubt.load(Ordering::Relaxed))
 }
 
-/// Puts the newest cluster version in force that all members support.
-async fn raise(shared: &Shared, version: Option<u32>) -> Result<(), Halt> {
-    let Some(version) = version else { return Ok(()) };
-    match shared.write(Command::RaiseVersion(RaiseVersion { version })).await? {
-        Ok(_) => tracing::info!(version, "the cluster version is raised: all members support it"),
-        Err(refusal) => tracing::debug!(version, %refusal.message, "the cluster version is not raised"),
+/// Raises the cluster version if all members support the new one.
+async fn finalize_upgrade(shared: &Shared) -> Result<(), Halt> {
+    match shared.handle.finalize_upgrade(None, shared.deadline()).await {
+        Ok(previous) => tracing::info!(previous, version = model::VERSION, "finalized the upgrade"),
+        Err(raft::Error::Refused(reason)) => tracing::debug!(reason, "the upgrade cannot be finalized yet"),
+        Err(error) => return Err(error.into()),
     }
     Ok(())
 }

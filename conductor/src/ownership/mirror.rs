@@ -139,12 +139,6 @@ impl Mirror {
     pub(crate) fn is_held(&self, cluster: ClusterId, epoch: u64) -> bool {
         self.clusters.get(cluster).is_some_and(|holding| holding.epoch == epoch && holding.owner.is_some())
     }
-
-    /// The version to which the cluster can be raised: all members support it and it is not in force yet.
-    pub(crate) fn raisable(&self) -> Option<u32> {
-        let supported = self.members.values().map(|member| member.version_max).min()?.min(model::VERSION);
-        (supported > self.version).then_some(supported)
-    }
 }
 
 fn weight(view: &dyn View, id: ClusterId) -> Result<u64, Fault> {

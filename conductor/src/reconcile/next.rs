@@ -104,7 +104,7 @@ impl Machines {
 impl Facts {
     /// How long a call that is not create-or-adopt has to wait, so that nothing older can take effect after it; zero: not at all.
     ///
-    /// This is the rule that the model in `tests/lease_model` insists on: also when the old call's step has been taken up again and ended
+    /// This is the rule that the model in `tests/lease-model` insists on: also when the old call's step has been taken up again and ended
     /// since, and also for calls of one's own.
     pub fn noise(&self) -> Duration {
         self.unclear.max(self.own)

@@ -2,7 +2,7 @@
 //!
 //! It speaks to the traits only and makes no difference between backends, so a driver's own tests consist of starting its backend and
 //! calling these functions; a backend scripted for a test has to pass them too. Each returns the first sentence that does not hold.
-//! A driver that refuses a group of calls altogether (pausing in swarm mode) leaves that group out, and says why in the table of `tests/rows`, which
+//! A driver that refuses a group of calls altogether (pausing in swarm mode) leaves that group out, and says why in the table of `tests/it/rows`, which
 //! knows of every driver and every function here and becomes the page `CONTRACT.md`.
 //!
 //! The ids are the caller's, so that the suite draws no random numbers; they must never have been used with the same backend.

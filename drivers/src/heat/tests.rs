@@ -1,6 +1,6 @@
 //! The templates against each other and against what they are told.
 
-#[path = "../../tests/sealed/mod.rs"]
+#[path = "../../tests/it/sealed.rs"]
 mod sealed;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -4,7 +4,7 @@
 //! nothing until the time is over that he has asked for.
 //!
 //! Deliberately absent: everything that runs, and with it removals, versions that are compared and lists in portions. A server that has these is in
-//! `drivers/tests/kubernetes`.
+//! `drivers/tests/it/kubernetes`.
 
 use std::{collections::BTreeMap, time::Duration};
 

@@ -7,7 +7,7 @@
 //! * [`failover`], [`durability`], [`linearizable`], [`membership`], [`containers`], [`race`],
 //!   [`churn`], [`rolling`], [`hang`], [`storm`], [`scale`], [`balancer`], [`pairs`], [`clients`], [`stacks`],
 //!   [`calls`], [`fuzz`], [`kubernetes`], [`volumes`], [`swarm`], [`secrets`], [`authorities`],
-//!   [`local`], [`cloud`]: one campaign each.
+//!   [`local`], [`cloud`], [`upgrade`]: one campaign each.
 //! * [`matrix`]: every fault point with every fault.
 //! * [`quick`]: a short sample of some.
 
@@ -39,6 +39,7 @@ pub mod stacks;
 pub mod stage;
 pub mod storm;
 pub mod swarm;
+pub mod upgrade;
 pub mod volumes;
 
 pub use stage::{Options, Stage};

@@ -236,7 +236,7 @@ impl Stage {
     }
 
     /// Digests of all members at one index; `None` when they do not stand still.
-    async fn replicas(&self) -> Option<Vec<Finding>> {
+    pub(super) async fn replicas(&self) -> Option<Vec<Finding>> {
         let started = Instant::now();
         let members = self.hopper.roster().all();
         while started.elapsed() < REST {

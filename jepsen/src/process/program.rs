@@ -55,6 +55,11 @@ impl Program {
         self.environment.extend(value.map(|value| (name.to_owned(), value.to_owned())));
     }
 
+    /// Runs another binary from the next start on.
+    pub fn set_binary(&mut self, binary: &Path) {
+        binary.clone_into(&mut self.binary);
+    }
+
     /// The name in messages.
     #[must_use]
     pub fn name(&self) -> &Arc<str> {

@@ -21,7 +21,7 @@ pub(super) fn check(view: &(impl View + ?Sized), wrong: &mut Vec<String>) -> Res
     let meta = Meta::read(view)?;
     let members: Vec<Member> = record::all(view)?;
     serials("member", meta.members, members.iter().map(|member| member.number), wrong);
-    for member in members.iter().filter(|member| member.version_max.max(version::FIRST) < version::of(&meta)) {
+    for member in members.iter().filter(|member| !member.is_invitation() && member.version_max.max(version::FIRST) < version::of(&meta)) {
         wrong.push(format!("member {} cannot follow cluster version {}", member.number, version::of(&meta)));
     }
     let quotas: Vec<Quota> = record::all(view)?;

@@ -54,7 +54,15 @@ pub struct Member {
     pub opens_secrets: bool,
 }
 
+/// The prefix of the name in a record that reserves a member number for a join token.
+pub const INVITATION: &str = "joining";
+
 impl Member {
+    /// Whether this record only reserves a number: no process has announced its start under it.
+    pub fn is_invitation(&self) -> bool {
+        self.incarnation == 0 && self.name.split_once(':').is_some_and(|(prefix, _)| prefix == INVITATION)
+    }
+
     /// Its number.
     pub fn id(&self) -> MemberId {
         MemberId(self.number)

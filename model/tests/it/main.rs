@@ -8,6 +8,7 @@ mod entry;
 mod event;
 mod federation;
 mod format;
+mod golden;
 mod lists;
 mod member;
 mod node;

@@ -72,6 +72,19 @@ fn the_version_goes_up_only_with_everybody() {
 }
 
 #[test]
+fn an_unused_join_token_blocks_a_raise_only_at_version_four() {
+    let refusal_at = |version| {
+        let mut world = World::at_version(version);
+        let invitation = Member { name: "joining:digest:1".to_owned(), version_max: version, ..Member::default() };
+        world.done(Command::MemberJoin(MemberJoin { member: invitation }));
+        world.done(Command::MemberJoin(MemberJoin { member: Member { incarnation: 1, version_max: version, ..Member::default() } }));
+        world.refused(Command::RaiseVersion(RaiseVersion { version: version + 1 })).message
+    };
+    assert!(refusal_at(4).starts_with("member 1 supports"), "version 4 must refuse as its release does");
+    assert!(refusal_at(5).starts_with("member 2 supports"));
+}
+
+#[test]
 fn an_entry_of_a_newer_version_stops_the_member() {
     let mut world = World::new();
     let newer = Proposal { min_version: VERSION + 1, ..proposal(actor("p"), Command::Expire(Expire { limit: 1 })) };

@@ -540,6 +540,7 @@ impl Pair {
         self.at_ms += 1;
         let payload = proposal.encode_to_vec();
         let entry = Entry { index: self.index, term: 1, at_ms: self.at_ms, payload: &payload };
+        crate::golden::record(&entry);
         let applied = apply(&mut self.left, &entry).map_err(|fault| TestCaseError::fail(fault.to_string()))?;
         let other = apply(&mut self.right, &entry).map_err(|fault| TestCaseError::fail(fault.to_string()))?;
         prop_assert_eq!(&applied, &other);

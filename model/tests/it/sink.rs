@@ -82,7 +82,7 @@ fn fill(world: &mut World, events: u64) {
         let number = u128::from(world.index) + 100;
         let wish = TemplateWish { name: "t".to_owned(), ..TemplateWish::default() };
         let create = Command::TemplateCreate(TemplateCreate { id: id(number), wish });
-        world.propose(&crate::world::proposal(crate::world::actor("p1"), create));
+        world.propose_in_bulk(&crate::world::proposal(crate::world::actor("p1"), create));
     }
 }
 

@@ -67,13 +67,20 @@ impl World {
     pub(crate) fn new() -> Self {
         #[cfg(feature = "faults")]
         model::planted::arm().unwrap();
-        Self { at_ms: 1_000, ..Self::default() }
+        Self::at_version(model::VERSION)
+    }
+
+    pub(crate) fn at_version(version: u32) -> Self {
+        let mut world = Self { at_ms: 1_000, ..Self::default() };
+        model::record::put(&mut world.tables, &model::meta::Meta { version, ..Default::default() }).unwrap();
+        world
     }
 
     pub(crate) fn payload(&mut self, payload: &[u8]) -> Result<Applied, Fault> {
         self.index += 1;
         self.at_ms += 1;
         let entry = Entry { index: self.index, term: 1, at_ms: self.at_ms, payload };
+        crate::golden::record(&entry);
         let rehearsed = model::rehearse(&self.tables, &entry).map(|(applied, state)| (applied, all(&state)));
         let mut tables = self.tables.clone();
         let applied = apply(&mut tables, &entry)?;
@@ -81,6 +88,22 @@ impl World {
         self.tables = tables;
         self.changes.clone_from(&applied.changes);
         Ok(applied)
+    }
+
+    /// [`Self::propose`] for thousands of like entries. Copying the state for each would take minutes, so the rows of the dry run are compared only
+    /// when the entry drops old events; its outcome always is.
+    pub(crate) fn propose_in_bulk(&mut self, proposal: &Proposal) {
+        let payload = proposal.encode_to_vec();
+        let entry = Entry { index: self.index + 1, term: 1, at_ms: self.at_ms + 1, payload: &payload };
+        let floor = |state: &dyn View| model::event::query::floor(state).unwrap();
+        let (rehearsed, floor_after) = model::rehearse(&self.tables, &entry).map(|(applied, state)| (applied, floor(&state))).unwrap();
+        if floor_after != floor(&self.tables) {
+            self.propose(proposal);
+            return;
+        }
+        crate::golden::record(&entry);
+        assert_eq!(apply(&mut self.tables, &entry), Ok(rehearsed));
+        (self.index, self.at_ms) = (entry.index, entry.at_ms);
     }
 
     pub(crate) fn propose(&mut self, proposal: &Proposal) -> Applied {

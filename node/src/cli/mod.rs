@@ -1,9 +1,9 @@
 //! The command line: what can be asked, and where the answers come from.
 //!
-//! `server` runs a member. `status`, `events`, `member`, `ownership`, `operation`, `secrets` and `snapshot` talk to a running one through the socket
+//! `server` runs a member. `status`, `events`, `member`, `ownership`, `operation`, `secrets`, `upgrade` and `snapshot` talk to a running one through the socket
 //! in its data folder (see [`crate::control`]); the member's own user may, and root. From elsewhere an administrator of the cloud does,
 //! by `clouds.yaml` or the `OS_*` variables. `doctor`, `pki`, `policy`, `recover`, `completion`,
-//! `config` and `secrets store` need none.
+//! `man`, `config` and `secrets store` need none.
 //! Every failure is one line on standard error, `jeroboam: …`, and an exit status ([`crate::Error::exit_code`]).
 
 mod completion;
@@ -12,6 +12,7 @@ mod doctor;
 mod events;
 #[cfg(feature = "faults")]
 mod fault;
+mod man;
 mod member;
 mod operation;
 mod ownership;
@@ -23,6 +24,7 @@ mod server;
 mod snapshot;
 mod status;
 mod table;
+mod upgrade;
 
 use std::{ffi::OsString, path::PathBuf, process::ExitCode};
 
@@ -35,9 +37,11 @@ use crate::{
     control,
 };
 
+const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("JEROBOAM_BUILD_COMMIT"), ")");
+
 /// Container clusters as a service: one binary for every member.
 #[derive(Parser)]
-#[command(name = "jeroboam", version, propagate_version = true, max_term_width = 110)]
+#[command(name = "jeroboam", version = VERSION, propagate_version = true, max_term_width = 110)]
 struct Cli {
     #[command(flatten)]
     common: Common,
@@ -99,12 +103,17 @@ enum Command {
     /// List the rules of who may do what, print them as a file, or ask them (no member need run)
     #[command(subcommand)]
     Policy(policy::Policy),
+    /// Show the progress of a rolling upgrade, or finalize it
+    #[command(subcommand)]
+    Upgrade(upgrade::Upgrade),
     /// Take a snapshot of the state now and shorten the log
     Snapshot(snapshot::Snapshot),
     /// Start again from one member's folder after a majority of the voters was lost for good (offline)
     Recover(recover::Recover),
     /// Print a completion script for a shell
     Completion(completion::Completion),
+    /// Write man pages into a directory
+    Man(man::Man),
     /// Show the configuration in force, or all keys with their defaults
     #[command(subcommand)]
     Config(configuration::Configuration),
@@ -118,7 +127,13 @@ impl Command {
     fn asks_a_member(&self) -> bool {
         match self {
             Self::Secrets(secrets) => !matches!(secrets, secrets::Secrets::Store { .. }),
-            Self::Status(_) | Self::Events(_) | Self::Member(_) | Self::Ownership(_) | Self::Operation(_) | Self::Snapshot(_) => true,
+            Self::Status(_)
+            | Self::Events(_)
+            | Self::Member(_)
+            | Self::Ownership(_)
+            | Self::Operation(_)
+            | Self::Upgrade(_)
+            | Self::Snapshot(_) => true,
             _ => false,
         }
     }
@@ -159,9 +174,11 @@ fn run(cli: &Cli) -> Result<ExitCode, Error> {
         Command::Pki(pki) => pki.run(),
         Command::Secrets(secrets) => secrets.run(common),
         Command::Policy(policy) => policy.run(common),
+        Command::Upgrade(upgrade) => upgrade.run(common),
         Command::Snapshot(snapshot) => snapshot.run(common),
         Command::Recover(recover) => recover.run(common),
         Command::Completion(completion) => completion.run(),
+        Command::Man(man) => man.run(),
         Command::Config(configuration) => configuration.run(common),
         #[cfg(feature = "faults")]
         Command::Fault(fault) => fault.run(common),

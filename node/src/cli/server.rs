@@ -2,8 +2,13 @@
 
 use clap::Args;
 
-use super::Common;
-use crate::{Error, config::Config};
+use super::{Common, table::say};
+use crate::{
+    Error,
+    config::{Config, Sources},
+    dev::DevServer,
+    run::run,
+};
 
 /// Runs one member until it is told to stop (SIGTERM, SIGINT; a second one ends it at once).
 ///
@@ -11,6 +16,9 @@ use crate::{Error, config::Config};
 /// A folder that belongs to a member already is simply started again; both flags are ignored then.
 #[derive(Args)]
 pub(super) struct Server {
+    /// Run a single member for trying things out: no files to prepare, loopback only, temporary data unless --data-dir is given
+    #[arg(long)]
+    dev: bool,
     /// What people call this member (member.name)
     #[arg(long)]
     name: Option<String>,
@@ -54,7 +62,13 @@ pub(super) struct Server {
 
 impl Server {
     pub(super) fn run(&self, common: &Common) -> Result<(), Error> {
-        crate::run::run(Config::load(&common.sources(self.flags())?)?)
+        let sources = common.sources(self.flags())?;
+        if !self.dev {
+            return run(Config::load(&sources)?, || Ok(()));
+        }
+        // The machine's own configuration file belongs to its real member.
+        let dev = DevServer::prepare(Sources { file: common.config.clone(), ..sources })?;
+        run(dev.config.clone(), || say(&dev.banner()))
     }
 
     fn flags(&self) -> Vec<(&'static str, String, &'static str)> {

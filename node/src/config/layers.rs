@@ -116,6 +116,14 @@ impl Layers {
         super::read::policy(self)
     }
 
+    /// The source of a key's value.
+    ///
+    /// # Errors
+    /// If there is no such key.
+    pub fn origin(&self, key: &str) -> Result<&Origin, Error> {
+        Ok(self.get(key)?.1)
+    }
+
     /// All keys in alphabetical order.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&str, &Value, &Origin)> {
         self.values.iter().map(|(key, (value, origin))| (key.as_str(), value, origin))

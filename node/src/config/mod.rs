@@ -189,6 +189,8 @@ pub struct Cluster {
     pub token: Option<openstack::Secret>,
     /// Become a voter without being asked.
     pub promote: bool,
+    /// Raise the cluster version without `jeroboam upgrade finalize`.
+    pub auto_finalize: bool,
 }
 
 /// `[secrets]`

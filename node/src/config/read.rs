@@ -114,7 +114,7 @@ impl Read<'_> {
             return Err(self.wrong("cluster.bootstrap", "and a token to join with exclude each other"));
         }
         let token = token.map(|token| openstack::Secret::new(token.trim()));
-        Ok(Cluster { bootstrap, join, token, promote: self.flag("cluster.promote")? })
+        Ok(Cluster { bootstrap, join, token, promote: self.flag("cluster.promote")?, auto_finalize: self.flag("cluster.auto_finalize")? })
     }
 
     fn secrets(&self) -> Result<Secrets, Error> {

@@ -12,7 +12,7 @@ use serde_json::Value;
 use tokio::time::Instant;
 
 use super::{
-    Reply, Request, Snapped, Ticket, keys, operations, ownership, report,
+    Finalized, Reply, Request, Snapped, Ticket, keys, operations, ownership, report,
     reseal::reseal,
     story,
     wire::{Digest, Nothing},
@@ -53,6 +53,7 @@ impl Desk {
             Request::Token { valid_ms } => return self.ticket(Duration::from_millis(valid_ms)).await,
             Request::Events(asked) => return done(story::story(handle, &asked, Instant::now() + SHORT).await?),
             Request::Snapshot => return self.snapshot().await,
+            Request::FinalizeUpgrade => return self.finalize_upgrade(operator).await,
             Request::Digest => {
                 let (index, digest) = handle.digest().map_err(words)?;
                 return done(Digest { index, digest });
@@ -114,6 +115,11 @@ impl Desk {
         self.handle.compact().await.map_err(words)?;
         let status = self.handle.status();
         done(Snapped { snapshot: status.snapshot, purged: status.purged })
+    }
+
+    async fn finalize_upgrade(&self, operator: &Operator) -> Result<Reply, String> {
+        let previous_version = self.handle.finalize_upgrade(Some(operator.actor.clone()), Instant::now() + SHORT).await.map_err(words)?;
+        done(Finalized { previous_version, cluster_version: model::VERSION })
     }
 
     async fn drain(&self, operator: &Operator, member: u64, draining: bool) -> Result<Reply, String> {

@@ -25,8 +25,8 @@ pub use listen::Door;
 pub use remote::ask_cloud;
 pub use report::{METHOD, own_view};
 pub use wire::{
-    BayRow, Digest, EventRow, KeyRow, LeftRow, MemberRow, Nothing, OperationRow, Orphans, Pinned, Question, Renewed, Reply, Report,
-    Request, RollRow, Rotated, Sealing, Snapped, StepRow, Story, StoryOf, Successor, Ticket, TroubleRow,
+    BayRow, Digest, EventRow, Finalized, KeyRow, LeftRow, MemberRow, Nothing, OperationRow, Orphans, Pinned, Question, Renewed, Reply,
+    Report, Request, RollRow, Rotated, Sealing, Snapped, StepRow, Story, StoryOf, Successor, Ticket, TroubleRow, UpgradeStatus,
 };
 
 /// The socket's name in the data folder.

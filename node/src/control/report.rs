@@ -21,7 +21,7 @@ use secrets::Keeper;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use super::{BayRow, MemberRow, Report};
+use super::{BayRow, MemberRow, Report, UpgradeStatus};
 
 /// How long another member may take to say how far it is.
 const LOOK: Duration = Duration::from_millis(800);
@@ -72,6 +72,7 @@ pub(super) async fn report(handle: &Handle, bays: u32) -> Result<Report, String>
     let view: &dyn View = &*reading.view;
     let records = record::all::<Member>(view).map_err(|fault| fault.to_string())?;
     let rows = bay_rows(view, bays as usize)?;
+    let upgrade = Some(upgrade(handle, view)?);
     let voices = voices(handle, &status).await;
     let furthest = voices.values().flatten().map(|own| own.applied).max().unwrap_or(status.applied);
     let records: BTreeMap<MemberId, Member> = records.into_iter().map(|member| (member.id(), member)).collect();
@@ -122,7 +123,14 @@ pub(super) async fn report(handle: &Handle, bays: u32) -> Result<Report, String>
         members: members.collect(),
         bays: rows.first,
         bays_total: rows.total,
+        upgrade,
     })
+}
+
+fn upgrade(handle: &Handle, view: &dyn View) -> Result<UpgradeStatus, String> {
+    let raft::Upgrade { cluster_version, outdated } = handle.upgrade(view).map_err(|error| error.to_string())?;
+    let outdated_members = outdated.into_iter().map(|member| member.0).collect();
+    Ok(UpgradeStatus { cluster_version, supported_version: model::VERSION, outdated_members })
 }
 
 /// What every member of the group says of itself; `None`: it did not answer in time.

@@ -141,6 +141,8 @@ pub enum Request {
     },
     /// What happened to a bay: [`Story`].
     Events(StoryOf),
+    /// Raise the cluster version: [`Finalized`].
+    FinalizeUpgrade,
     /// Take a snapshot and purge: [`Snapped`].
     Snapshot,
     /// A digest over the whole state here: [`Digest`](struct@Digest).
@@ -302,6 +304,28 @@ pub struct Report {
     pub bays: Vec<BayRow>,
     /// How many bays there are.
     pub bays_total: u64,
+    /// The progress of an upgrade; `None` from members of version 0.1.
+    pub upgrade: Option<UpgradeStatus>,
+}
+
+/// The cluster version beside the one that the asked member supports.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct UpgradeStatus {
+    /// The cluster version in force.
+    pub cluster_version: u32,
+    /// The newest one that the asked member supports.
+    pub supported_version: u32,
+    /// The members that do not support it yet.
+    pub outdated_members: Vec<u64>,
+}
+
+/// The result of finalizing an upgrade.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Finalized {
+    /// The cluster version before the request.
+    pub previous_version: u32,
+    /// The cluster version now.
+    pub cluster_version: u32,
 }
 
 /// One member in a [`Report`].

@@ -2,6 +2,7 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{ErrorKind, Read, Seek, SeekFrom, Write};
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 
 use bytes::Bytes;
@@ -14,9 +15,9 @@ pub(crate) fn failed<'a>(doing: &'static str, path: &'a Path) -> impl Fn(std::io
     move |error| Error::io(format!("{doing} {}", path.display()), &error)
 }
 
-/// Makes a folder and its parents.
+/// Creates a directory and its parents, private to this user: the state holds tenants' manifests and environments unencrypted.
 pub(crate) fn make_folder(path: &Path) -> Result<(), Error> {
-    fs::create_dir_all(path).map_err(failed("making the folder", path))
+    fs::DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(failed("making the folder", path))
 }
 
 /// Syncs what a folder says about its files.

@@ -104,21 +104,11 @@ impl Kind {
         matches!(self, Self::Cluster | Self::Group)
     }
 
-    /// What is asked to find out whether this build has it; `None`: every build has.
-    pub(super) fn probe(self) -> Option<Request> {
-        match self {
-            Self::Federation => Some(Request::get("/v1/federations")),
-            // A cluster that is not there: the route answers that with 404, too, but with words of the cluster.
-            Self::Group => Some(Request::get("/v1/clusters/no-such-cluster/nodegroups").newest()),
-            _ => None,
-        }
-    }
-
     /// What must be complete before it may be changed, if anything.
     pub(super) fn rests_on(self, object: Option<&Object>, ground: &Ground) -> Option<String> {
         match self {
             Self::Bay | Self::Cluster => object.map(|object| object.path.clone()),
-            Self::Group => ground.grove.as_ref().map(|grove| format!("/v1/clusters/{grove}")),
+            Self::Group => Some(format!("/v1/clusters/{}", ground.grove)),
             _ => None,
         }
     }
@@ -133,7 +123,7 @@ impl Kind {
             Self::Bay => "/v1/bays",
             Self::Cluster => "/v1/clusters",
             Self::Federation => "/v1/federations",
-            Self::Group => return format!("/v1/clusters/{}/nodegroups", ground.grove.as_deref().unwrap_or_default()),
+            Self::Group => return format!("/v1/clusters/{}/nodegroups", ground.grove),
         };
         path.to_owned()
     }

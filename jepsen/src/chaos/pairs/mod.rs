@@ -6,7 +6,7 @@
 //! kill counts that fell into pairs, best between a write and its reads.
 //!
 //! * `kind`: which objects there are, how each is made, changed and removed, and what must be seen of it then.
-//! * `ground`: what the clients' objects stand on, and which kinds this build of the product has.
+//! * `ground`: what the clients' objects stand on.
 //! * `client`: one client. `seen`: what all of them saw, and what it says.
 //!
 //! Deliberately absent: key pairs and certificates (their making is told by other tests), and stale reads, which are asked for by a header.
@@ -62,9 +62,8 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     let balancer = Balancer::start(&stage.folder, &members)?;
     let front = Endpoint::new("haproxy", balancer.url(), crate::cluster::TOKEN)?;
     up(&front).await?;
-    let (kinds, absent) = ground::kinds(&stage).await?;
-    let kinds: Arc<[Kind]> = kinds.into();
-    let grounds = ground::lay(&mut stage, (plan.clients, options.image.as_str()), kinds.contains(&Kind::Group)).await?;
+    let kinds: Arc<[Kind]> = Kind::ALL.into();
+    let grounds = ground::lay(&mut stage, (plan.clients, options.image.as_str())).await?;
     let seen = Shared::default();
     let mut load = Load::default();
     for (number, ground) in grounds.into_iter().enumerate() {
@@ -83,9 +82,6 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     stage.last_questions(&mut summary).await?;
     let seen = std::mem::take(&mut *lock(&seen));
     judge(&seen, plan, (&*kinds, kills.as_slice()), &mut summary);
-    for kind in absent {
-        summary.note(format!("{kind}: SKIPPED, this build has no such route"));
-    }
     outside::judge(&backend, &stage.folder, &mut summary)?;
     balancer.stop().await?;
     stage.cluster.stop().await?;

@@ -74,7 +74,7 @@ fn show(rows: &[Row], found: &[Found]) {
         table.row(&[
             bug.name.to_owned(),
             bug.place.to_owned(),
-            format!("{} {}", check.target, check.test),
+            format!("{} {}", check.package, check.test),
             (if found.sound { "passes" } else { "FAILS" }).to_owned(),
             (if found.caught { "caught" } else { "NOT caught" }).to_owned(),
             format!("{:.1}", found.took.as_secs_f64()),

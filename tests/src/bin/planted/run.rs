@@ -14,8 +14,8 @@ use crate::table::{Bug, Check};
 /// How long one run may take.
 const LIMIT: Duration = Duration::from_secs(120);
 
-/// Test binaries by crate and name.
-pub(crate) type Built = BTreeMap<(String, String), PathBuf>;
+/// The integration test binary of each crate.
+pub(crate) type Built = BTreeMap<String, PathBuf>;
 
 /// Reads the messages of `cargo test --no-run --message-format=json`.
 pub(crate) fn built(messages: &str) -> Built {
@@ -24,8 +24,7 @@ pub(crate) fn built(messages: &str) -> Built {
         .filter_map(|artifact| {
             let program = artifact["executable"].as_str()?;
             let package = Path::new(artifact["manifest_path"].as_str()?).parent()?.file_name()?.to_str()?;
-            let target = artifact["target"]["name"].as_str()?;
-            Some(((package.to_owned(), target.to_owned()), program.into()))
+            (artifact["target"]["name"] == "it").then(|| (package.to_owned(), program.into()))
         })
         .collect()
 }
@@ -44,8 +43,8 @@ pub(crate) struct Found {
 
 /// Runs a check twice.
 pub(crate) fn check(built: &Built, bug: &Bug, check: Check) -> Found {
-    let Some(program) = built.get(&(check.package.to_owned(), check.target.to_owned())) else {
-        let words = format!("there is no test binary {} of {}", check.target, check.package);
+    let Some(program) = built.get(check.package) else {
+        let words = format!("there is no test binary of {}", check.package);
         return Found { sound: false, caught: false, words, took: Duration::ZERO };
     };
     let control = run(program, check.test, "");
@@ -125,7 +124,7 @@ mod tests {
 {"reason":"build-finished"}"#;
         let found = built(messages);
         assert_eq!(found.len(), 1);
-        assert_eq!(found[&("model".to_owned(), "it".to_owned())], PathBuf::from("/t/it-1"));
+        assert_eq!(found["model"], PathBuf::from("/t/it-1"));
     }
 
     #[test]

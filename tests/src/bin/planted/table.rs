@@ -21,18 +21,16 @@ pub(crate) struct Bug {
 pub(crate) struct Check {
     /// Its crate.
     pub(crate) package: &'static str,
-    /// The test binary.
-    pub(crate) target: &'static str,
     /// Its name with its modules.
     pub(crate) test: &'static str,
 }
 
 const fn model(test: &'static str) -> Check {
-    Check { package: "model", target: "it", test }
+    Check { package: "model", test }
 }
 
 const fn conducting(test: &'static str) -> Check {
-    Check { package: "conductor", target: "conducting", test }
+    Check { package: "conductor", test }
 }
 
 /// All of them.
@@ -85,8 +83,7 @@ pub(crate) const BUGS: [Bug; 11] = [
         place: "drivers/src/docker/containers.rs",
         checks: &[Check {
             package: "drivers",
-            target: "adopting",
-            test: "a_create_whose_answer_was_lost_is_adopted_by_the_next_owner_and_not_made_again",
+            test: "adopting::a_create_whose_answer_was_lost_is_adopted_by_the_next_owner_and_not_made_again",
         }],
     },
     Bug {
@@ -107,7 +104,7 @@ pub(crate) const BUGS: [Bug; 11] = [
         place: "model/src/cluster/create.rs",
         checks: &[
             model("quota::a_quota_is_never_passed_and_a_deletion_makes_room"),
-            Check { package: "api", target: "it", test: "clusters::of_many_creates_at_once_the_quota_lets_exactly_its_number_through" },
+            Check { package: "api", test: "clusters::of_many_creates_at_once_the_quota_lets_exactly_its_number_through" },
         ],
     },
     Bug {

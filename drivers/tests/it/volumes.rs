@@ -1,0 +1,226 @@
+//! Volumes of Cinder for containers, against a scripted cloud over real HTTP: made once whoever asks, in the cloud's own words where not, and gone with
+//! what they were made for.
+
+use std::{sync::Arc, time::Duration};
+
+use drivers::{ClusterSpec, ContainerSpec, Error, Mark, Progress, Provisioner, Registry, heat, registry::Settings};
+use jepsen::{
+    Chance, Clock,
+    backend::{
+        Backend, Journal, Script,
+        heat::{PROJECT, SECRET},
+    },
+};
+use model::{
+    container::{ContainerWish, Volume, volume::CINDER},
+    id::OperationId,
+    nodegroup::{DEFAULT_MASTER, DEFAULT_WORKER, NodeGroup},
+    template::TemplateWish,
+};
+use openstack::{Credentials, Secret};
+use uuid::Uuid;
+
+const SOON: Duration = Duration::from_millis(10);
+
+/// A cluster on a scripted cloud, and two members that take turns with it.
+struct Cloud {
+    backend: Backend,
+    members: [Arc<dyn Provisioner>; 2],
+    spec: ClusterSpec,
+}
+
+/// What a call came to; `None`: it is to be made again.
+fn came<T>(answer: Result<Progress<T>, Error>) -> Option<Result<T, Error>> {
+    match answer {
+        Ok(Progress::Done(done)) => Some(Ok(done)),
+        Ok(Progress::Working { .. }) | Err(Error::Busy { .. } | Error::Timeout(_)) => None,
+        Err(error) => Some(Err(error)),
+    }
+}
+
+impl Cloud {
+    async fn new() -> Self {
+        let backend = Backend::start(Clock::start(), Chance::seeded(1), Script::default(), Journal::default()).await.unwrap();
+        let group = |name: &str, node_count| NodeGroup { name: name.to_owned(), node_count, ..NodeGroup::default() };
+        let spec = ClusterSpec {
+            id: Uuid::from_u128(1).into(),
+            coe: "swarm".to_owned(),
+            driver: "heat".to_owned(),
+            template: TemplateWish { image_id: "i".to_owned(), tls_disabled: true, ..TemplateWish::default() },
+            groups: vec![group(DEFAULT_MASTER, 1), group(DEFAULT_WORKER, 2)],
+            ..ClusterSpec::default()
+        };
+        let member = || {
+            let heat = heat::Settings {
+                auth_url: backend.identity(),
+                region: Some("RegionOne".to_owned()),
+                credentials: Credentials::Application { id: "conductor-credential".to_owned(), secret: Secret::new(SECRET) },
+                authorities: None,
+                poll: SOON,
+                tenant_projects: false,
+                api_cidr: "10.9.0.0/24".to_owned(),
+            };
+            let registry = Registry::standard(&Settings { heat: Some(heat), ..Settings::default() }).unwrap();
+            registry.provisioner(&spec).unwrap()
+        };
+        let members = [member(), member()];
+        let cloud = Self { backend, members, spec };
+        let mut made = false;
+        for member in cloud.turns() {
+            made = came(member.create(&cloud.mark(), &cloud.spec).await).is_some();
+            if made {
+                break;
+            }
+            tokio::time::sleep(SOON).await;
+        }
+        assert!(made, "the cluster is never made");
+        cloud
+    }
+
+    fn turns(&self) -> impl Iterator<Item = &Arc<dyn Provisioner>> {
+        self.members.iter().cycle().take(600)
+    }
+
+    fn mark(&self) -> Mark {
+        Mark { cluster: self.spec.id, epoch: 1, operation: OperationId::new(Uuid::from_u128(9)) }
+    }
+
+    async fn attached(&self, container: &ContainerSpec) -> Result<ContainerSpec, Error> {
+        for (epoch, member) in (1..).zip(self.turns()) {
+            let mark = Mark { epoch, ..self.mark() };
+            if let Some(came) = came(member.attach_volumes(&mark, &self.spec, container).await) {
+                return came;
+            }
+            tokio::time::sleep(SOON).await;
+        }
+        panic!("the volumes are never attached")
+    }
+
+    async fn removed(&self, container: &ContainerSpec) {
+        for member in self.turns() {
+            if let Some(came) = came(member.remove_volumes(&self.mark(), &self.spec, container).await) {
+                return came.unwrap();
+            }
+            tokio::time::sleep(SOON).await;
+        }
+        panic!("the volumes are never removed")
+    }
+
+    /// The volumes that are there, each with its status and the machine that has it.
+    fn there(&self) -> Vec<(String, &'static str, Option<String>)> {
+        self.backend.look(|world, _| {
+            let all = world.heat.volumes.all().iter();
+            all.map(|(id, volume)| (id.clone(), volume.status, volume.server.clone())).collect()
+        })
+    }
+
+    fn plant(&self, project: &str) -> String {
+        self.backend.meddle(|world| world.heat.volumes.plant(project))
+    }
+}
+
+/// A container of the cloud's project with these volumes.
+fn container(number: u128, volumes: Vec<Volume>) -> ContainerSpec {
+    let volumes = volumes.into_iter().map(|volume| Volume { driver: Some(CINDER.to_owned()), ..volume }).collect();
+    let wish = ContainerWish { name: "c".to_owned(), image: "busybox".to_owned(), volumes, ..ContainerWish::default() };
+    ContainerSpec { id: Uuid::from_u128(number).into(), wish, project_id: PROJECT.to_owned(), machine: None }
+}
+
+fn sized(size: u32) -> Volume {
+    Volume { mount_path: "/data".to_owned(), size: Some(size), ..Volume::default() }
+}
+
+fn lent(id: &str) -> Volume {
+    Volume { mount_path: "/lent".to_owned(), id: Some(id.to_owned()), ..Volume::default() }
+}
+
+#[tokio::test]
+async fn volumes_are_made_once_and_go_with_their_container_whoever_hears_of_it() {
+    let cloud = Cloud::new().await;
+    let container = container(7, vec![sized(1), Volume { mount_path: "/more".to_owned(), ..sized(2) }]);
+    cloud.backend.play(Script { lost: 50, ..Script::default() });
+    let told = cloud.attached(&container).await.unwrap();
+    let there = cloud.there();
+    let nodes = cloud.members[0].nodes(&cloud.spec).await.unwrap().unwrap();
+    let master = nodes.into_iter().find(|node| node.master).unwrap();
+    assert_eq!(told.machine, Some(master.name));
+    assert!(there.iter().all(|(_, status, server)| *status == "in-use" && server.as_ref() == Some(&master.external_id)), "{there:?}");
+    let ids: Vec<_> = told.wish.volumes.iter().map(|volume| volume.id.clone().unwrap()).collect();
+    assert_eq!(ids, there.into_iter().map(|(id, ..)| id).collect::<Vec<_>>(), "two were asked for, and no other one was made");
+    assert_eq!(cloud.attached(&container).await.unwrap(), told, "to ask again changes nothing");
+    cloud.removed(&container).await;
+    cloud.removed(&container).await;
+    assert!(cloud.there().is_empty());
+}
+
+#[tokio::test]
+async fn a_container_gets_its_volumes_where_its_engine_wants_it_to_run() {
+    let cloud = Cloud::new().await;
+    let nodes = cloud.members[0].nodes(&cloud.spec).await.unwrap().unwrap();
+    let (one, other) = (&nodes[1], &nodes[2]);
+    let container = ContainerSpec { machine: Some(one.name.clone()), ..container(7, vec![sized(1)]) };
+    assert_eq!(cloud.attached(&container).await.unwrap().machine.as_ref(), Some(&one.name));
+    let later = ContainerSpec { machine: Some(other.name.clone()), ..container };
+    assert_eq!(cloud.attached(&later).await.unwrap().machine.as_ref(), Some(&one.name), "it runs where its volumes are");
+}
+
+#[tokio::test]
+async fn what_cinder_refuses_it_says_itself() {
+    let cloud = Cloud::new().await;
+    let slow = Volume { volume_type: Some("slow".to_owned()), ..sized(1) };
+    for (volume, words) in [(sized(5000), "VolumeSizeExceedsAvailableQuota"), (slow, "Volume type with name slow could not be found")] {
+        let container = container(7, vec![sized(1), Volume { mount_path: "/more".to_owned(), ..volume }]);
+        let error = cloud.attached(&container).await.unwrap_err();
+        assert!(matches!(&error, Error::Refused(said) if said.contains(words)), "{error:?}");
+        cloud.removed(&container).await;
+        assert!(cloud.there().is_empty());
+    }
+}
+
+#[tokio::test]
+async fn a_volume_that_cinder_cannot_make_says_why_and_another_attempt_makes_another_one() {
+    let cloud = Cloud::new().await;
+    let container = container(7, vec![sized(1)]);
+    cloud.backend.play(Script { stack_failed: 100, ..Script::default() });
+    let error = cloud.attached(&container).await.unwrap_err();
+    assert!(matches!(&error, Error::Refused(said) if said.contains("Could not find any available weighted backend")), "{error:?}");
+    cloud.backend.play(Script::default());
+    cloud.attached(&container).await.unwrap();
+    cloud.removed(&container).await;
+    assert!(cloud.there().is_empty());
+}
+
+#[tokio::test]
+async fn a_volume_is_lent_by_its_owner_and_stays() {
+    let cloud = Cloud::new().await;
+    let (own, foreign) = (cloud.plant(PROJECT), cloud.plant("somebody's"));
+    let borrower = container(7, vec![lent(&own), sized(1)]);
+    cloud.attached(&borrower).await.unwrap();
+    let made = cloud.there().into_iter().map(|(id, ..)| id).find(|id| *id != own && *id != foreign).unwrap();
+    let stranger = |id: &str| ContainerSpec { project_id: "other".to_owned(), ..container(8, vec![lent(id)]) };
+    for thief in [container(8, vec![lent(&foreign)]), container(8, vec![lent(&made)]), stranger(&own)] {
+        let error = cloud.attached(&thief).await.unwrap_err();
+        assert!(matches!(&error, Error::Refused(_)), "{error:?}");
+        cloud.removed(&thief).await;
+    }
+    assert_eq!(cloud.there().iter().filter(|(_, status, _)| *status == "in-use").count(), 2, "nobody takes away what is not his");
+    cloud.removed(&borrower).await;
+    assert_eq!(cloud.there(), [(own, "available", None), (foreign, "available", None)]);
+}
+
+#[tokio::test]
+async fn what_containers_had_goes_with_their_cluster() {
+    let cloud = Cloud::new().await;
+    let own = cloud.plant(PROJECT);
+    cloud.attached(&container(7, vec![sized(1), lent(&own)])).await.unwrap();
+    let tagged = cloud.members[0].tagged().await.unwrap();
+    assert_eq!(tagged.iter().map(|one| (one.cluster, one.what)).collect::<Vec<_>>(), [(cloud.spec.id, "stack"), (cloud.spec.id, "volume")]);
+    for member in cloud.turns() {
+        if came(member.delete(&cloud.mark(), &cloud.spec).await).is_some() {
+            break;
+        }
+        tokio::time::sleep(SOON).await;
+    }
+    assert_eq!(cloud.there(), [(own, "available", None)]);
+    assert!(cloud.members[0].tagged().await.unwrap().is_empty());
+}

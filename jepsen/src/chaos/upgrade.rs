@@ -1,0 +1,222 @@
+//! A rolling upgrade from the previous release, a rollback, a second upgrade and its finalization, all under load.
+//!
+//! Clients create templates and bays during every step. The load pauses between steps, so that the digests of members with different programs can
+//! be compared at one log index. Snapshots cross the version boundary in both directions, and a join token of the previous release stays unused
+//! until the end.
+
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
+
+use tokio::time::{Instant, sleep};
+
+use super::{Options, Stage, failover::made, outside};
+use crate::{
+    Error,
+    backend::{Backend, Journal, Script},
+    check::{coverage::Coverage, operation, sets},
+    cluster::{Cluster, Joins},
+    report::{Summary, Table},
+    rest::{Request, baymodel},
+    workload::{Load, bays::Bays, creates::Creates},
+};
+
+/// Template creates per second.
+const RATE: u64 = 50;
+/// Clients that create and delete bays.
+const BAY_CLIENTS: usize = 8;
+/// The load runs for this long before and after each step.
+const MARGIN: Duration = Duration::from_secs(1);
+/// The limit for a member to stop or catch up, and for the bays to complete.
+const LIMIT: Duration = Duration::from_secs(60);
+/// The template of the bays; it is not one of the counted creates.
+const TEMPLATE: &str = "bays";
+
+struct Run {
+    stage: Stage,
+    previous: PathBuf,
+    current: PathBuf,
+    bays: Bays,
+    steps: u64,
+    table: Table,
+    summary: Summary,
+}
+
+/// Runs the campaign from the binary `previous` to the one in `options`.
+pub async fn run(options: &Options, previous: &Path) -> Result<Summary, Error> {
+    let old = Options { binary: previous.to_owned(), ..options.clone() };
+    // A short log, so that a new member needs a snapshot.
+    let tuning = [("api.default_quota", "1000000"), ("raft.keep_entries", "100"), ("raft.purge_interval", "1s")];
+    let script = Script { change: (Duration::from_millis(50), Duration::from_millis(450)), ..Script::default() };
+    let (mut stage, backend) = Stage::with_backend(&old, "upgrade", 3, &tuning, (script, Journal::of_changes())).await?;
+    let key = stage.chance.key();
+    let template = made(&stage, baymodel::create(TEMPLATE, 0, key)).await?;
+    let mut run = Run {
+        bays: Bays::new(stage.hopper.clone(), &template),
+        stage,
+        previous: previous.to_owned(),
+        current: options.binary.clone(),
+        steps: 0,
+        table: Table::new("steps", &["step", "cluster version", "digests"]),
+        summary: Summary::default(),
+    };
+    run.scenario().await?;
+    run.judge(&backend).await
+}
+
+impl Run {
+    async fn scenario(&mut self) -> Result<(), Error> {
+        let (previous, current) = (self.previous.clone(), self.current.clone());
+        let token = self.stage.cluster.invite().await?;
+        let held = self.step("previous release", async |_| Ok(())).await?;
+
+        for name in ["n1", "n2", "n3"] {
+            self.held_step(&format!("upgrade {name}"), held, async |cluster| switch(cluster, name, &current).await).await?;
+            if name != "n3" {
+                self.expect_refused_finalize().await;
+            }
+        }
+        self.held_step("roll back n3 by replacing it", held, async |cluster| replace(cluster, "n3", &previous).await).await?;
+        self.expect_refused_finalize().await;
+        for name in ["n1", "n2"] {
+            self.held_step(&format!("roll back {name}"), held, async |cluster| switch(cluster, name, &previous).await).await?;
+        }
+
+        let remaining: Vec<String> = self.stage.cluster.names().into_iter().filter(|name| name != "n2").collect();
+        self.held_step("upgrade n2 by replacing it", held, async |cluster| replace(cluster, "n2", &current).await).await?;
+        for name in &remaining {
+            self.held_step(&format!("upgrade {name}"), held, async |cluster| switch(cluster, name, &current).await).await?;
+        }
+        let raised = self.step("finalize", async |cluster| cluster.tell("n1", &["upgrade", "finalize"]).await.map(drop)).await?;
+        if raised <= held {
+            self.summary.finding(format!("finalizing left the cluster version at {raised}"));
+        }
+
+        self.step("refuse a late rollback of n1", async |cluster| late_rollback(cluster, "n1", (&previous, &current)).await).await?;
+        self.step("join with the old token", async |cluster| cluster.admit(token, Joins::AsVoter).await.map(drop)).await.map(drop)
+    }
+
+    /// Performs `action` under load, compares the digests, and returns the cluster version.
+    async fn step(&mut self, name: &str, action: impl AsyncFnOnce(&mut Cluster) -> Result<(), Error>) -> Result<u64, Error> {
+        self.steps += 1;
+        let prefix = format!("step{}", self.steps);
+        let chance = self.stage.chance.fork(&prefix);
+        let creates = Creates::new(self.stage.hopper.clone(), Arc::clone(&self.stage.recorder));
+        let mut load = Load::default();
+        creates.run(&mut load, &prefix, RATE, chance.fork("creates"));
+        self.bays.run(&mut load, BAY_CLIENTS, &chance);
+        sleep(MARGIN).await;
+        action(&mut self.stage.cluster).await?;
+        sleep(MARGIN).await;
+        if !load.stop().await || creates.skipped() > 0 {
+            return Err(Error::Setup(format!("the clients did not keep up the load in the step \"{name}\"")));
+        }
+
+        let differences = self.stage.replicas().await.ok_or_else(|| Error::late(format!("one log index after \"{name}\""), LIMIT))?;
+        self.summary.findings(&differences, &[]);
+        let status = self.stage.cluster.member("n1")?.endpoint.ask(&Request::get("/v1/jeroboam/status"), LIMIT).await?;
+        let version =
+            status.body["cluster_version"].as_u64().ok_or_else(|| Error::Setup("the status has no cluster version".to_owned()))?;
+        self.table.row(&[name.to_owned(), version.to_string(), if differences.is_empty() { "equal" } else { "DIFFER" }.to_owned()]);
+        Ok(version)
+    }
+
+    /// A step after which the cluster version must still be `held`.
+    async fn held_step(&mut self, name: &str, held: u64, action: impl AsyncFnOnce(&mut Cluster) -> Result<(), Error>) -> Result<(), Error> {
+        let version = self.step(name, action).await?;
+        if version != held {
+            self.summary.finding(format!("the cluster version went from {held} to {version} in the step \"{name}\""));
+        }
+        Ok(())
+    }
+
+    /// Member n1 must run the current program.
+    async fn expect_refused_finalize(&mut self) {
+        self.stage.cluster.use_binary(&self.current);
+        match self.stage.cluster.tell("n1", &["upgrade", "finalize"]).await {
+            Err(error) if error.to_string().contains("upgrade or remove these members first") => {}
+            other => self.summary.finding(format!("finalizing beside a member of the previous release gave {other:?}")),
+        }
+    }
+
+    async fn judge(self, backend: &Backend) -> Result<Summary, Error> {
+        let Self { mut stage, bays, table, mut summary, .. } = self;
+        summary.table(table);
+        let deadline = Instant::now() + LIMIT;
+        let wrong = loop {
+            let listed = outside::list(stage.hopper.roster()).await.ok_or_else(|| Error::Setup("no member lists the bays".to_owned()))?;
+            let wrong = [bays.wrong(&listed.all), outside::left_of(&listed, backend)].concat();
+            if wrong.is_empty() || Instant::now() > deadline {
+                break wrong;
+            }
+            sleep(MARGIN).await;
+        };
+        summary.findings(&[wrong, bays.refusals()].concat(), &[]);
+
+        let events = stage.recorder.finish()?;
+        let mut lists = stage.lists().await?;
+        lists.values_mut().for_each(|list| list.retain(|listed| listed.name != TEMPLATE));
+        let report = sets::check(&operation::pair(&events), &lists);
+        summary.findings(&report.findings, &events);
+        let failed = (report.unknown + report.refused + bays.refusals().len()) as u64 + bays.unknown();
+        if failed > 0 {
+            summary.finding(format!("{failed} writes failed"));
+        }
+        let (templates, created) = (report.acknowledged as u64, bays.fates().len() as u64);
+        let mut writes = Table::new("writes", &["templates", "bays", "failed", "lost", "twice"]);
+        writes.row(&[templates, created, failed, report.lost as u64, report.twice as u64].map(|count| count.to_string()));
+        summary.table(writes);
+        summary.coverage("upgrade", Coverage::default().with("templates", templates, 1000).with("bays", created, 100));
+
+        stage.last_questions(&mut summary).await?;
+        outside::judge(backend, &stage.folder, &mut summary)?;
+        stage.cluster.stop().await?;
+        Ok(summary)
+    }
+}
+
+async fn stop(cluster: &mut Cluster, name: &str) -> Result<(), Error> {
+    let program = &mut cluster.member(name)?.program;
+    program.ask_to_stop()?;
+    let status = program.wait(LIMIT).await?;
+    if !status.success() {
+        cluster.complain(format!("{name} stopped with {status}"));
+    }
+    Ok(())
+}
+
+/// Restarts a member with another program and makes it the leader, so that each program leads the other one.
+async fn switch(cluster: &mut Cluster, name: &str, binary: &Path) -> Result<(), Error> {
+    stop(cluster, name).await?;
+    cluster.member(name)?.program.set_binary(binary);
+    cluster.restart(name).await?;
+    cluster.settled(LIMIT).await?;
+    let number = cluster.member(name)?.number.to_string();
+    cluster.tell(name, &["member", "transfer-leader", &number]).await.map(drop)
+}
+
+/// Replaces a member by a new one that runs `binary` and receives a snapshot from the other program.
+async fn replace(cluster: &mut Cluster, name: &str, binary: &Path) -> Result<(), Error> {
+    if cluster.statuses().await.iter().any(|status| status.purged == 0) {
+        return Err(Error::Setup("a log is still whole, so a new member would need no snapshot".to_owned()));
+    }
+    cluster.use_binary(binary);
+    cluster.add(Joins::AsVoter).await?;
+    cluster.remove(name).await
+}
+
+/// After finalization the previous release must stop with an error, and leave the data usable.
+async fn late_rollback(cluster: &mut Cluster, name: &str, (previous, current): (&Path, &Path)) -> Result<(), Error> {
+    stop(cluster, name).await?;
+    let program = &mut cluster.member(name)?.program;
+    program.set_binary(previous);
+    program.start()?;
+    let (status, message) = (program.wait(LIMIT).await?, program.last_line());
+    program.set_binary(current);
+    if status.success() || !message.contains("cluster version") {
+        cluster.complain(format!("the previous release ended on finalized data with {status}: {message}"));
+    }
+    cluster.restart(name).await
+}

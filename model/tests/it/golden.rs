@@ -1,0 +1,150 @@
+//! Golden logs: entries that an earlier release applied must still give the same outcomes and the same rows, byte for byte.
+//!
+//! A golden log holds every entry that the tests of this crate applied at one commit, a history per test. A line is `# test name`, or
+//! `index term time payload digest`. See docs/compatibility.md for how to record one.
+
+use std::{cell::RefCell, fmt::Write as _, fs::File, io::Write as _, path::Path, process};
+
+use bytes::Bytes;
+use model::{Command, Entry, Fault, KeyRange, MemoryTables, Proposal, Tables, View, Visit, apply, command::RaiseVersion, version};
+use prost::Message;
+use sha2::{Digest, Sha256};
+
+/// A state with a running checksum of its rows that does not depend on the order of writes.
+#[derive(Default)]
+struct Replica {
+    tables: MemoryTables,
+    checksum: u64,
+}
+
+fn hash(parts: [&[u8]; 2]) -> u64 {
+    let digest = Sha256::new().chain_update((parts[0].len() as u64).to_be_bytes()).chain_update(parts[0]).chain_update(parts[1]).finalize();
+    u64::from_be_bytes(digest[..8].try_into().unwrap())
+}
+
+impl Replica {
+    /// Applies an entry and returns a digest of its outcome and of the whole state after it.
+    fn apply(&mut self, entry: &Entry<'_>) -> Result<String, Fault> {
+        let outcome = apply(self, entry)?.outcome;
+        Ok(format!("{:016x}", hash([&self.checksum.to_be_bytes(), &outcome.encode_to_vec()])))
+    }
+}
+
+impl View for Replica {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
+        self.tables.get(key)
+    }
+
+    fn scan(&self, range: KeyRange, visit: &mut dyn FnMut(&[u8], &[u8]) -> Visit) -> Result<(), Fault> {
+        self.tables.scan(range, visit)
+    }
+}
+
+impl Tables for Replica {
+    fn put(&mut self, key: Vec<u8>, value: Vec<u8>) {
+        self.delete(key.clone());
+        self.checksum ^= hash([&key, &value]);
+        self.tables.put(key, value);
+    }
+
+    fn delete(&mut self, key: Vec<u8>) {
+        self.checksum ^= self.tables.rows().get(&key).map_or(0, |value| hash([&key, value]));
+        self.tables.delete(key);
+    }
+}
+
+struct Recorder {
+    file: File,
+    /// `None` after a fault, which ends a history.
+    replica: Option<Replica>,
+    index: u64,
+}
+
+impl Recorder {
+    fn begin_history(&mut self, test: &str) {
+        writeln!(self.file, "# {test}").unwrap();
+        self.replica = Some(Replica::default());
+        let command = Command::RaiseVersion(RaiseVersion { version: model::VERSION });
+        let payload = Proposal { min_version: version::needed(&command), command: Some(command), ..Proposal::default() }.encode_to_vec();
+        self.append(&Entry { index: 0, term: 0, at_ms: 0, payload: &payload });
+    }
+
+    fn append(&mut self, entry: &Entry<'_>) {
+        let Some(Ok(digest)) = self.replica.as_mut().map(|replica| replica.apply(entry)) else {
+            self.replica = None;
+            return;
+        };
+        let mut line = format!("{} {} {} ", entry.index, entry.term, entry.at_ms);
+        entry.payload.iter().for_each(|byte| write!(line, "{byte:02x}").unwrap());
+        writeln!(self.file, "{line} {digest}").unwrap();
+    }
+}
+
+/// Adds an entry to the running test's history, if `JEROBOAM_GOLDEN` names a directory to record into.
+pub(crate) fn record(entry: &Entry<'_>) {
+    thread_local!(static RECORDER: RefCell<Option<Recorder>> = const { RefCell::new(None) });
+    let Some(directory) = std::env::var_os("JEROBOAM_GOLDEN") else { return };
+    let test = std::thread::current().name().unwrap().to_owned();
+    RECORDER.with_borrow_mut(|recorder| {
+        let create = || Recorder { file: File::create(Path::new(&directory).join(&test)).unwrap(), replica: None, index: u64::MAX };
+        let recorder = recorder.get_or_insert_with(create);
+        if entry.index <= recorder.index {
+            recorder.begin_history(&test);
+        }
+        recorder.index = entry.index;
+        recorder.append(entry);
+    });
+}
+
+fn unhex(text: &str) -> Vec<u8> {
+    (0..text.len()).step_by(2).map(|at| u8::from_str_radix(&text[at..at + 2], 16).unwrap()).collect()
+}
+
+/// Replays a log and returns the number of its entries, or a description of the first one that differs.
+fn replay(log: &str) -> Result<usize, String> {
+    let (mut replica, mut test, mut entries) = (Replica::default(), "", 0);
+    for line in log.lines() {
+        if let Some(name) = line.strip_prefix("# ") {
+            (replica, test) = (Replica::default(), name);
+            continue;
+        }
+        let [index, term, at_ms, payload, expected] = line.split(' ').collect::<Vec<_>>().try_into().unwrap();
+        let payload = unhex(payload);
+        let entry = Entry { index: index.parse().unwrap(), term: term.parse().unwrap(), at_ms: at_ms.parse().unwrap(), payload: &payload };
+        let found = replica.apply(&entry);
+        if found.as_deref() != Ok(expected) {
+            let proposal = format!("{:?}", Proposal::decode(payload.as_slice()));
+            return Err(format!("entry {index} of {test} gives {found:?}, not {expected}: {proposal:.2000}"));
+        }
+        entries += 1;
+    }
+    Ok(entries)
+}
+
+fn golden_log(version: u32) -> String {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../tests/compat/fixtures/v{version}/golden.log.gz"));
+    let output = process::Command::new("gzip").arg("-dc").arg(path).output().unwrap();
+    assert!(output.status.success(), "no golden log for cluster version {version}: {}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).unwrap()
+}
+
+#[test]
+fn apply_is_unchanged_at_every_cluster_version() {
+    for version in version::FIRST..=model::VERSION {
+        let replayed = replay(&golden_log(version));
+        assert!(replayed.is_ok(), "apply has changed at cluster version {version}; put the change behind a version::Gate: {replayed:?}");
+        assert!(replayed.unwrap() > 10_000, "the golden log of version {version} is too short to cover apply");
+    }
+}
+
+#[test]
+fn a_replay_notices_one_differing_row() {
+    let log = golden_log(version::FIRST);
+    let mut lines: Vec<String> = log.lines().take(3).map(str::to_owned).collect();
+    assert_eq!(replay(&lines.join("\n")), Ok(2));
+    // Another log time changes only the row of single values.
+    let mut fields: Vec<&str> = lines[2].split(' ').collect();
+    fields[2] = "987654321";
+    lines[2] = fields.join(" ");
+    assert!(replay(&lines.join("\n")).unwrap_err().starts_with("entry 1 of "));
+}

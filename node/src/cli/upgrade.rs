@@ -1,0 +1,83 @@
+//! `jeroboam upgrade`
+
+use clap::Subcommand;
+use serde_json::json;
+
+use super::{
+    Common,
+    table::{coloured, say, table, text},
+};
+use crate::{
+    Error,
+    control::{Finalized, Report, Request, UpgradeStatus},
+};
+
+#[derive(Debug, Subcommand)]
+pub(super) enum Upgrade {
+    /// Show the cluster version, each member's program, and whether an upgrade can be finalized
+    Status {
+        /// As JSON
+        #[arg(long)]
+        json: bool,
+    },
+    /// Raise the cluster version once all members run the new program; a rollback is impossible afterwards
+    Finalize {
+        /// As JSON
+        #[arg(long)]
+        json: bool,
+    },
+}
+
+impl Upgrade {
+    pub(super) fn run(&self, common: &Common) -> Result<(), Error> {
+        match *self {
+            Self::Status { json } => status(common, json),
+            Self::Finalize { json } => finalize(common, json),
+        }
+    }
+}
+
+fn status(common: &Common, json: bool) -> Result<(), Error> {
+    let report: Report = common.ask(&Request::Status { bays: 0 })?;
+    let Some(upgrade) = &report.upgrade else {
+        let (member, program) = (report.asked, &report.program);
+        return Err(Error::Refused(format!(
+            "member {member} runs version {program}, which cannot report on upgrades; ask an upgraded member"
+        )));
+    };
+    if json {
+        return say(&format!("{}\n", json!(upgrade)));
+    }
+    let mut rows = table(&["MEMBER", "NAME", "PROGRAM", "STATE"]);
+    for member in report.members.iter().filter(|member| member.role != "invited") {
+        let current = !upgrade.outdated_members.contains(&member.number);
+        let state = coloured(if current { "up to date" } else { "needs upgrade" }, current);
+        rows.add_row(vec![member.number.to_string().into(), member.name.clone().into(), member.program.clone().into(), state]);
+    }
+    let headline = pending(upgrade).unwrap_or_else(|| format!("cluster version {}; no upgrade is pending\n", upgrade.cluster_version));
+    say(&format!("{headline}\n{}", text(&rows)))
+}
+
+fn finalize(common: &Common, json: bool) -> Result<(), Error> {
+    let finalized: Finalized = common.ask(&Request::FinalizeUpgrade)?;
+    let Finalized { previous_version, cluster_version } = finalized;
+    say(&if json {
+        format!("{}\n", json!(finalized))
+    } else if previous_version == cluster_version {
+        format!("the cluster version is already {cluster_version}\n")
+    } else {
+        format!("raised the cluster version from {previous_version} to {cluster_version}\n")
+    })
+}
+
+/// A line that names the next step of an unfinished upgrade.
+pub(super) fn pending(upgrade: &UpgradeStatus) -> Option<String> {
+    let UpgradeStatus { cluster_version, supported_version, outdated_members } = upgrade;
+    let next = if outdated_members.is_empty() {
+        "all members are upgraded, run `jeroboam upgrade finalize`".to_owned()
+    } else {
+        format!("members still to upgrade: {}", outdated_members.iter().map(u64::to_string).collect::<Vec<_>>().join(", "))
+    };
+    (cluster_version < supported_version)
+        .then(|| format!("upgrade from cluster version {cluster_version} to {supported_version} is not finalized; {next}\n"))
+}

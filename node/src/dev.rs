@@ -1,0 +1,130 @@
+//! `jeroboam server --dev`: a single member for trying the API, with generated credentials, on loopback only.
+
+use std::{
+    fs::{DirBuilder, OpenOptions},
+    io::Write as _,
+    net::ToSocketAddrs as _,
+    os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _},
+    path::Path,
+};
+
+use raft::seam::{Chance as _, OsChance};
+use tempfile::TempDir;
+
+use crate::{
+    Error, certificates,
+    config::{self, Config, Layers, Origin, Sources},
+};
+
+/// The subdirectory of the data directory that holds the generated files, and marks it as a development server's.
+const FILES: &str = "dev";
+/// Keys that `--dev` sets or cannot honour.
+const RESERVED: [&str; 8] = [
+    "api.tokens",
+    "api.tls_certificate",
+    "cluster.join",
+    "cluster.token",
+    "cluster.token_file",
+    "keystone.auth_url",
+    "peer.tls_dir",
+    "secrets.key_file",
+];
+
+/// A prepared development server. Dropping it deletes its data, unless the user chose the directory.
+#[derive(Debug)]
+pub(crate) struct DevServer {
+    pub(crate) config: Config,
+    token: openstack::Secret,
+    temporary: Option<TempDir>,
+}
+
+impl DevServer {
+    /// Creates the data directory, token and encryption key, or reuses those of an earlier run.
+    pub(crate) fn prepare(mut sources: Sources) -> Result<Self, Error> {
+        let given = Layers::load(&sources)?;
+        for key in RESERVED {
+            let origin = given.origin(key)?;
+            if *origin != Origin::Default {
+                return Err(config::Error(format!("{origin}: {key} cannot be used with --dev")).into());
+            }
+        }
+        let temporary = (*given.origin("member.data_dir")? == Origin::Default)
+            .then(|| tempfile::Builder::new().prefix("jeroboam-dev-").tempdir())
+            .transpose()
+            .map_err(Error::system("failed to create a temporary directory"))?;
+        let data_dir = temporary.as_ref().map_or_else(|| given.data_dir(), |temporary| Ok(temporary.path().join("data")))?;
+        let files = data_dir.join(FILES);
+        let text = |path: &Path| path.display().to_string();
+        let settings = [
+            ("member.data_dir", text(&data_dir)),
+            ("api.tokens", text(&files.join("tokens.toml"))),
+            ("secrets.key_file", text(&files.join(certificates::SECRETS))),
+            ("peer.insecure", "true".to_owned()),
+            ("cluster.bootstrap", "true".to_owned()),
+        ];
+        sources.flags.extend(settings.map(|(key, value)| (key.to_owned(), value, "--dev".to_owned())));
+        let config = Config::load(&sources)?;
+        require_loopback("api.listen", &config.api.listen)?;
+        require_loopback("peer.listen", &config.peer.listen)?;
+        if !files.exists() && data_dir.read_dir().is_ok_and(|mut entries| entries.next().is_some()) {
+            return Err(Error::Folder(format!("{} is not empty and was not created by --dev; choose another --data-dir", text(&data_dir))));
+        }
+        let token = credentials(&files)?;
+        Ok(Self { config, token: openstack::Secret::new(&token), temporary })
+    }
+
+    /// The text to print once the server is listening.
+    pub(crate) fn banner(&self) -> String {
+        let (address, token) = (&self.config.api.listen, self.token.expose());
+        let directory = self.config.member.data_dir.display().to_string();
+        let quoted = shlex::try_quote(&directory).unwrap_or_default();
+        let lifetime = if self.temporary.is_some() { "deleted on exit; --data-dir keeps it" } else { "kept on exit" };
+        format!(
+            r#"
+Jeroboam is running in development mode: one member, no TLS, loopback only.
+
+  API:    http://{address}  (reference: http://{address}/docs)
+  Token:  {token}  (administrator of project "dev")
+  Data:   {directory}  ({lifetime})
+
+Try these in another terminal. The bay needs access to a Docker Engine; delete it before you stop the server with Ctrl-C.
+
+  api() {{ curl -sS -w '\n' -H 'X-Auth-Token: {token}' -H 'Content-Type: application/json' "http://{address}/v1/$@"; }}
+  api baymodels -d '{{"name": "small", "coe": "swarm", "image_id": "busybox", "keypair_id": "dev"}}'
+  api bays -d '{{"name": "web", "baymodel_id": "small"}}'
+  api bays/web
+  jeroboam status --data-dir {quoted}
+  api bays/web -X DELETE
+
+"#
+        )
+    }
+}
+
+fn require_loopback(key: &str, address: &str) -> Result<(), config::Error> {
+    let mut resolved = address.to_socket_addrs().map_err(|error| config::Error(format!("{key}: failed to resolve {address}: {error}")))?;
+    if resolved.all(|socket| socket.ip().is_loopback()) {
+        return Ok(());
+    }
+    Err(config::Error(format!("{key}: --dev listens on loopback only, and {address} is not a loopback address")))
+}
+
+/// Creates the files that are missing in `directory`, and returns the token.
+fn credentials(directory: &Path) -> Result<String, Error> {
+    let failed = |path: &Path| Error::system(format!("failed to prepare {}", path.display()));
+    DirBuilder::new().recursive(true).mode(0o700).create(directory).map_err(failed(directory))?;
+    let key = directory.join(certificates::SECRETS);
+    if !key.exists() {
+        certificates::secrets_key(&key)?;
+    }
+    let path = directory.join("tokens.toml");
+    if !path.exists() {
+        let token = OsChance.uuid().simple();
+        let text = format!("[[token]]\ntoken = \"{token}\"\nproject_id = \"dev\"\nuser_id = \"dev\"\nroles = [\"admin\"]\n");
+        let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path);
+        file.and_then(|mut file| file.write_all(text.as_bytes())).map_err(failed(&path))?;
+    }
+    let table = std::fs::read_to_string(&path).map_err(failed(&path))?.parse::<toml::Table>().ok();
+    let token = table.and_then(|table| Some(table.get("token")?.get(0)?.get("token")?.as_str()?.to_owned()));
+    token.ok_or_else(|| config::Error(format!("{} holds no token; delete the file to get a new one", path.display())).into())
+}

@@ -1,0 +1,312 @@
+//! Members whose keys for secrets are in Barbican: in a small one that speaks real HTTP and can be broken, and in a real one.
+
+use std::{
+    process::{Child, Command, Output, Stdio},
+    sync::{Arc, Mutex},
+    time::{Duration, Instant},
+};
+
+use axum::{
+    Router,
+    body::{Body, Bytes},
+    extract::State,
+    response::Response,
+};
+use http::{Method, Uri};
+use openstack::{Credentials, Limits, Realm, Scope, Secret, Session, User, Wire, barbican};
+use serde_json::{Value, json};
+use tokio::net::TcpListener;
+
+/// Where a cloud is, who we are there (in a project of the same name), and what our keys are called.
+struct Cloud {
+    url: String,
+    user: String,
+    password: String,
+    keys: String,
+}
+
+impl Cloud {
+    fn session(&self) -> Session {
+        let domain = Realm::Name("Default".to_owned());
+        let user = User::Name { name: self.user.clone(), domain: domain.clone() };
+        let scope = Scope::ProjectNamed { name: self.user.clone(), domain };
+        let wire = Wire::new(Limits { whole: Duration::from_secs(60), ..Limits::default() }, None).unwrap();
+        Session::new(&self.url, Credentials::Password { user, password: Secret::new(&self.password), scope }, Arc::new(wire))
+    }
+}
+
+/// What the small cloud knows, and what is wrong with it.
+#[derive(Default)]
+struct World {
+    /// The name and the text of each secret that was not removed.
+    secrets: Vec<Option<(String, String)>>,
+    /// So many requests are answered with 503 first.
+    busy: u32,
+    /// All others are answered with this status; 0: as they should be.
+    refuses: u16,
+}
+
+impl World {
+    fn answer(&mut self, method: &str, path: &[&str], body: &Bytes) -> (u16, String) {
+        if self.busy > 0 {
+            self.busy -= 1;
+            return (503, String::new());
+        }
+        if self.refuses > 0 {
+            return (self.refuses, json!({ "description": "no" }).to_string());
+        }
+        match (method, path.first().map(|id| id.parse::<usize>().unwrap())) {
+            ("GET", None) => {
+                let rows = self.secrets.iter().enumerate().filter_map(|(place, secret)| Some(row(place, &secret.as_ref()?.0)));
+                (200, json!({ "secrets": rows.collect::<Vec<Value>>() }).to_string())
+            }
+            ("POST", None) => {
+                let told: Value = serde_json::from_slice(body).unwrap();
+                let word = |key: &str| told[key].as_str().unwrap().to_owned();
+                self.secrets.push(Some((word("name"), word("payload"))));
+                (201, row(self.secrets.len() - 1, "").to_string())
+            }
+            ("GET", Some(place)) => match &self.secrets[place] {
+                Some((_, text)) => (200, text.clone()),
+                None => (404, String::new()),
+            },
+            ("DELETE", Some(place)) => {
+                self.secrets[place] = None;
+                (204, String::new())
+            }
+            _ => panic!("nobody answers {method} {path:?}"),
+        }
+    }
+}
+
+/// A secret as it stands in lists: the later its place, the newer it is.
+fn row(place: usize, name: &str) -> Value {
+    let created = format!("2026-01-01T00:00:{place:02}");
+    json!({ "name": name, "created": created, "secret_ref": format!("http://192.0.2.1/v1/secrets/{place}") })
+}
+
+async fn answer(State((world, url)): State<(Arc<Mutex<World>>, String)>, method: Method, uri: Uri, body: Bytes) -> Response {
+    let path: Vec<&str> = uri.path().split('/').skip(1).collect();
+    let (status, text) = match path.as_slice() {
+        ["v3", "auth", "tokens"] => (201, token(&url).to_string()),
+        ["keys", "v1", "secrets", rest @ ..] => world.lock().unwrap().answer(method.as_str(), rest, &body),
+        _ => (404, String::new()),
+    };
+    Response::builder().status(status).header("x-subject-token", "t").body(Body::from(text)).unwrap()
+}
+
+/// One whose catalog names Barbican.
+fn token(url: &str) -> Value {
+    let endpoint = json!({ "interface": "public", "region_id": "here", "url": format!("{url}/keys") });
+    json!({ "token": {
+        "user": { "id": "u", "name": "jeroboam" }, "project": { "id": "p", "name": "jeroboam" }, "roles": [{ "id": "r", "name": "admin" }],
+        "issued_at": "2026-01-01T00:00:00.000000Z", "expires_at": "2026-01-01T01:00:00.000000Z",
+        "catalog": [{ "type": "key-manager", "endpoints": [endpoint] }],
+    } })
+}
+
+/// A small cloud, and the way to what it knows. It ends with the test's runtime.
+async fn small() -> (Cloud, Arc<Mutex<World>>) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let world = Arc::new(Mutex::new(World::default()));
+    let router = Router::new().fallback(answer).with_state((Arc::clone(&world), url.clone()));
+    tokio::spawn(async move { axum::serve(listener, router).await.unwrap() });
+    (Cloud { url, user: "jeroboam".to_owned(), password: "pw".to_owned(), keys: "members".to_owned() }, world)
+}
+
+/// A cluster of one member, with its keys in the Barbican of a cloud.
+struct Member {
+    folder: tempfile::TempDir,
+    settings: Vec<String>,
+    child: Option<Child>,
+}
+
+impl Member {
+    fn new(cloud: &Cloud) -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        let address = || std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+        let settings = vec![
+            format!("member.data_dir={}", folder.path().join("data").display()),
+            format!("api.listen={}", address()),
+            format!("peer.listen={}", address()),
+            "peer.insecure=true".to_owned(),
+            "cluster.bootstrap=true".to_owned(),
+            "drivers.docker.endpoint=".to_owned(),
+            "log.filter=error".to_owned(),
+            format!("keystone.auth_url={}", cloud.url),
+            format!("keystone.username={}", cloud.user),
+            format!("keystone.project_name={}", cloud.user),
+            format!("keystone.password={}", cloud.password),
+            "keystone.wait=30s".to_owned(),
+            format!("secrets.barbican={}", cloud.keys),
+            "secrets.key_reload=100ms".to_owned(),
+        ];
+        Self { folder, settings, child: None }
+    }
+
+    fn command(&self, arguments: &[&str]) -> Command {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_jeroboam"));
+        for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("JEROBOAM")) {
+            command.env_remove(name);
+        }
+        command.args(arguments).stdin(Stdio::null());
+        for setting in &self.settings {
+            command.args(["--set", setting.as_str()]);
+        }
+        command
+    }
+
+    fn ask(&self, arguments: &[&str]) -> Output {
+        self.command(arguments).output().unwrap()
+    }
+
+    /// What a command says that must succeed.
+    fn said(&self, arguments: &[&str]) -> String {
+        let output = self.ask(arguments);
+        assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8(output.stdout).unwrap()
+    }
+
+    /// Why it does not start.
+    fn refused(&self) -> String {
+        let output = self.ask(&["server"]);
+        let told = String::from_utf8(output.stderr).unwrap();
+        assert_eq!(output.status.code(), Some(2), "{told}");
+        told
+    }
+
+    /// Stores a new key, or that of a file; its name.
+    fn store(&self, file: &[&str]) -> String {
+        let told = self.said(&[&["secrets", "store"][..], file].concat());
+        told.strip_prefix("Barbican has ").and_then(|rest| rest.split(';').next()).unwrap().to_owned()
+    }
+
+    fn start(&mut self) {
+        self.child = Some(self.command(&["server"]).spawn().unwrap());
+    }
+
+    fn stop(&mut self) {
+        if let Some(mut child) = self.child.take() {
+            let _killed = child.kill();
+            let _ended = child.wait();
+        }
+    }
+
+    /// Waits until it has these keys and no others, and this one wraps the data keys of new bays; where it is empty, none.
+    fn until(&mut self, keys: &[&str], wraps: &str) {
+        let mut expected: Vec<(&str, bool)> = keys.iter().map(|key| (*key, *key == wraps)).collect();
+        expected.sort_unstable();
+        let began = Instant::now();
+        loop {
+            let output = self.ask(&["secrets", "status", "--json"]);
+            let shown: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
+            let rows = shown["keys"].as_array().into_iter().flatten();
+            let found: Vec<(&str, bool)> = rows.map(|row| (row["key"].as_str().unwrap(), row["wraps"] == true)).collect();
+            if found == expected {
+                return;
+            }
+            let ended = self.child.as_mut().unwrap().try_wait().unwrap();
+            assert!(ended.is_none() && began.elapsed() < Duration::from_secs(60), "{ended:?}, {found:?} instead of {expected:?}");
+            std::thread::park_timeout(Duration::from_millis(50));
+        }
+    }
+
+    /// What the doctor says of its keys: how it is, what was found, what is to be done.
+    fn examined(&self) -> [String; 3] {
+        let findings: Vec<Value> = serde_json::from_slice(&self.ask(&["doctor", "--json"]).stdout).unwrap();
+        let finding = findings.iter().find(|finding| finding["about"] == "secrets").unwrap();
+        ["verdict", "found", "cure"].map(|part| finding[part].as_str().unwrap().to_owned())
+    }
+}
+
+impl Drop for Member {
+    fn drop(&mut self) {
+        self.stop();
+    }
+}
+
+/// What an operator does with keys in Barbican, from the first one to their end.
+async fn used(cloud: &Cloud) {
+    let mut member = Member::new(cloud);
+    let told = member.refused();
+    assert!(told.contains(&format!("no secret called {}", cloud.keys)) && told.contains("`jeroboam secrets store` makes one"), "{told}");
+    let old = member.store(&[]);
+    member.start();
+    member.until(&[&old], "");
+    member.said(&["secrets", "rotate"]);
+    member.until(&[&old], &old);
+
+    let new = member.store(&[]);
+    member.until(&[&old, &new], &old);
+    member.said(&["secrets", "rotate"]);
+    member.until(&[&old, &new], &new);
+    member.stop();
+    member.start();
+    member.until(&[&old, &new], &new);
+    let [verdict, found, _] = member.examined();
+    assert_eq!((verdict.as_str(), found), ("good", format!("Barbican gives {new} and {old}")));
+
+    // Without the keys a member that runs goes on, and one that starts does not.
+    let session = cloud.session();
+    for id in barbican::named(&session, &cloud.keys).await.unwrap() {
+        barbican::remove(&session, &id).await.unwrap();
+    }
+    tokio::time::sleep(Duration::from_millis(500)).await;
+    member.until(&[&old, &new], &new);
+    member.stop();
+    assert!(member.refused().contains("no secret called"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn keys_are_taken_from_barbican_and_change_while_the_member_runs() {
+    let (cloud, _) = small().await;
+    used(&cloud).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_real_cloud_gives_the_keys_as_the_small_one_does() {
+    let Ok(url) = std::env::var("JEROBOAM_TEST_OPENSTACK") else {
+        println!("SKIPPED: no cloud (JEROBOAM_TEST_OPENSTACK); `scripts/openstack.sh up barbican` starts one");
+        return;
+    };
+    let password = std::env::var("JEROBOAM_TEST_OPENSTACK_PASSWORD").unwrap();
+    let cloud = Cloud { url, user: "demo".to_owned(), password, keys: format!("it-{}", std::process::id()) };
+    if let Err(error @ openstack::Error::NoEndpoint { .. }) = barbican::named(&cloud.session(), &cloud.keys).await {
+        println!("SKIPPED: {error}; `scripts/openstack.sh up barbican` starts it");
+        return;
+    }
+    used(&cloud).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_start_waits_for_a_barbican_that_is_busy_and_what_does_not_pass_is_said_with_its_cure() {
+    let (cloud, world) = small().await;
+    let mut member = Member::new(&cloud);
+    let key = member.store(&[]);
+    world.lock().unwrap().busy = 1;
+    member.start();
+    member.until(&[&key], "");
+
+    for (status, cure) in [(403, "the role member"), (406, "is no text")] {
+        world.lock().unwrap().refuses = status;
+        let told = member.refused();
+        assert!(told.contains("secrets.barbican: Barbican answered") && told.contains(cure), "{told}");
+        let [verdict, _, mended] = member.examined();
+        assert!(verdict == "mend" && mended.contains(cure), "{verdict} {mended}");
+    }
+    world.lock().unwrap().refuses = 0;
+    world.lock().unwrap().secrets.push(Some((cloud.keys.clone(), "geheim".to_owned())));
+    let told = member.refused();
+    assert!(told.contains("this is no key for secrets") && !told.contains("geheim"), "{told}");
+    member.until(&[&key], "");
+
+    // A key that was in a file so far goes there once, however often it is brought.
+    world.lock().unwrap().secrets.truncate(1);
+    let file = member.folder.path().join("key").display().to_string();
+    member.said(&["pki", "key", &file]);
+    let brought = member.store(&[&file]);
+    assert_eq!(member.store(&[&file]), brought);
+    assert_eq!(world.lock().unwrap().secrets.len(), 2);
+    member.until(&[&key, &brought], "");
+}

@@ -1,0 +1,37 @@
+//! The compatibility gate: this build against the fixture of every cluster version. See docs/compatibility.md.
+
+use std::path::Path;
+
+use compat::Fixture;
+
+fn fixtures() -> impl Iterator<Item = Fixture> {
+    (model::version::FIRST..=model::VERSION).map(Fixture::new)
+}
+
+fn binary() -> &'static Path {
+    Path::new(env!("CARGO_BIN_EXE_jeroboam"))
+}
+
+fn assert_unbroken(fixture: &Fixture, broken: &[String]) {
+    assert!(broken.is_empty(), "this build breaks {fixture:?}:\n{}", broken.join("\n"));
+}
+
+#[tokio::test]
+async fn released_data_opens_and_the_api_keeps_its_routes_fields_and_metrics() {
+    let check = |fixture: Fixture| async move { assert_unbroken(&fixture, &fixture.check_server(binary()).await.unwrap()) };
+    futures::future::join_all(fixtures().map(check)).await;
+}
+
+#[test]
+fn released_commands_flags_config_keys_and_exit_codes_still_work() {
+    for fixture in fixtures() {
+        assert_unbroken(&fixture, &fixture.check_command_line(binary()).unwrap());
+    }
+}
+
+#[test]
+fn released_make_targets_still_exist() {
+    for fixture in fixtures() {
+        assert_unbroken(&fixture, &fixture.check_make_targets(include_str!("../../../Makefile")).unwrap());
+    }
+}

@@ -1,0 +1,183 @@
+//! Starts members on restored data directories and writes down their behaviour.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use reqwest::{Method, RequestBuilder};
+use serde_json::{Map, Value};
+
+use crate::{
+    DIGESTS, Lines,
+    group::{Group, MEMBERS, json},
+    json::fields,
+    openapi,
+    populate::keyed_create,
+};
+
+/// Collections whose objects are read one by one, too.
+const COLLECTIONS: [&str; 11] =
+    ["baymodels", "bays", "clusters", "clustertemplates", "containers", "federations", "nodes", "pods", "rcs", "services", "x509keypairs"];
+
+/// Other paths whose bodies depend on the stored data alone.
+const STORED: [&str; 7] = [
+    "/v1/quotas",
+    "/v1/stats",
+    "/v1/certificates/stack",
+    "/v1/clusters/stack/nodegroups",
+    "/v1/clusters/stack/nodegroups/extra",
+    "/v1/clusters/stack/operations",
+    "/v1/clusters/stack/events?limit=8",
+];
+
+/// Commands that print JSON.
+const JSON_COMMANDS: [&str; 7] =
+    ["status", "member list", "ownership map", "operation list stack", "operation orphans", "secrets status", "events stack"];
+
+/// Series that need a periodic pass of the leader, or a refused request.
+const LATE_SERIES: [&str; 4] = ["bays", "audit_lag_events", "http_limited_total", "operation_seconds_count"];
+
+pub(crate) struct Observed {
+    /// Response bodies by request.
+    pub(crate) responses: Value,
+    /// Lists by the name of their file.
+    pub(crate) lists: Vec<(&'static str, Lines)>,
+}
+
+pub(crate) async fn observe(group: &mut Group) -> Result<Observed> {
+    let digests = digests(group).await?;
+
+    for member in MEMBERS {
+        group.start(member, &Vec::new())?;
+    }
+    group.wait_for(1, "/v1/stats", |_| true).await?;
+    let mut transcript = Transcript::default();
+    transcript.read_everything(group).await?;
+    let document = group.get(1, "/openapi.json").await?;
+    group.kill_all().await?;
+
+    let (_backend, mut settings) = group.backend().await?;
+    // The limit spares administrators, so it only serves to produce the metric of limited requests.
+    settings.extend([("api.project_rate", "1".to_owned()), ("api.project_burst", "1".to_owned())]);
+    for member in MEMBERS {
+        group.start(member, &settings)?;
+    }
+    finish_open_operations(group).await?;
+    let lists = vec![
+        (DIGESTS, digests),
+        ("routes.txt", openapi::routes(&document)),
+        ("fields.txt", openapi::fields(&document)),
+        ("headers.txt", transcript.headers),
+        ("cli-fields.txt", cli_fields(group).await?),
+        ("metrics.txt", metrics(group).await?),
+    ];
+    Ok(Observed { responses: transcript.bodies.into(), lists })
+}
+
+/// Starts each member alone. Without a quorum it replays its log as far as it knows it to be committed, and adds nothing.
+async fn digests(group: &mut Group) -> Result<Lines> {
+    let mut lines = Lines::new();
+    for member in MEMBERS {
+        group.start(member, &Vec::new())?;
+        let replayed = |status: &Value| status["applied"].as_u64() > Some(0) && status["applied"] == status["committed"];
+        group.wait_for(member, "/v1/jeroboam/status", replayed).await?;
+        let state = group.get(member, "/v1/jeroboam/digest").await?;
+        lines.insert(format!("member {member} at index {}: {}", state["applied"], state["digest"]));
+        group.kill_all().await?;
+    }
+    Ok(lines)
+}
+
+#[derive(Default)]
+struct Transcript {
+    bodies: Map<String, Value>,
+    headers: Lines,
+}
+
+impl Transcript {
+    async fn read_everything(&mut self, group: &Group) -> Result<()> {
+        for collection in COLLECTIONS {
+            let list = self.get(group, &format!("/v1/{collection}/detail")).await?;
+            let first = list[collection][0]["uuid"].as_str().with_context(|| format!("no {collection} are stored: {list}"))?;
+            self.get(group, &format!("/v1/{collection}/{first}")).await?;
+            let path = format!("/v1/{collection}");
+            self.send(format!("GET {path} without a version"), group.unversioned(1, Method::GET, &path)).await?;
+        }
+        for path in STORED {
+            self.get(group, path).await?;
+        }
+        self.send("POST /v1/baymodels again".to_owned(), keyed_create(group)).await.map(drop)
+    }
+
+    async fn get(&mut self, group: &Group, path: &str) -> Result<Value> {
+        self.send(format!("GET {path}"), group.request(1, Method::GET, path)).await
+    }
+
+    async fn send(&mut self, name: String, request: RequestBuilder) -> Result<Value> {
+        let response = request.send().await?;
+        let status = response.status();
+        let headers: Vec<String> = response.headers().keys().map(|header| format!("{name}: {status} {header}")).collect();
+        let body: Value = response.json().await?;
+        ensure!(status.is_success(), "{name} returned {status}: {body}");
+        self.headers.extend(headers);
+        self.bodies.insert(name, body.clone());
+        Ok(body)
+    }
+}
+
+async fn finish_open_operations(group: &Group) -> Result<()> {
+    for cluster in ["open-docker", "open-stack"] {
+        group.wait_for(1, &format!("/v1/clusters/{cluster}"), |body| body["status"] == "CREATE_COMPLETE").await?;
+    }
+    let deleted = |body: &Value| body["clusters"].as_array().is_some_and(|all| all.iter().all(|cluster| cluster["name"] != "doomed"));
+    group.wait_for(1, "/v1/clusters", deleted).await?;
+    // Signing needs the cluster's CA key, which the release has encrypted.
+    json(group.request(1, Method::POST, "/v1/certificates").json(&signing_request(group).await?)).await.map(drop)
+}
+
+async fn signing_request(group: &Group) -> Result<Value> {
+    let cluster = group.get(1, "/v1/clusters/stack").await?;
+    Ok(serde_json::json!({"cluster_uuid": cluster["uuid"], "csr": include_str!("../fixtures/request.csr")}))
+}
+
+async fn cli_fields(group: &Group) -> Result<Lines> {
+    let mut lines = Lines::new();
+    for command in JSON_COMMANDS {
+        let arguments: Vec<&str> = command.split(' ').chain(["--json"]).collect();
+        for value in serde_json::Deserializer::from_str(&group.command(1, &arguments).await?).into_iter() {
+            fields(&format!("{command}: "), &value?, &mut lines);
+        }
+    }
+    Ok(lines)
+}
+
+/// Collects metrics until the series that appear late are among them, or for half a minute.
+async fn metrics(group: &Group) -> Result<Lines> {
+    let mut lines = Lines::new();
+    for _ in 0..150 {
+        group.as_tenant(1, Method::GET, "/v1/bays").send().await?;
+        lines.extend(scrape(group).await?);
+        if LATE_SERIES.iter().all(|series| lines.contains(*series)) {
+            break;
+        }
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+    Ok(lines)
+}
+
+/// The families with their types, and the series with the names of their labels.
+async fn scrape(group: &Group) -> Result<Lines> {
+    let mut lines = Lines::new();
+    for member in MEMBERS {
+        let text = group.request(member, Method::GET, "/metrics").send().await?.error_for_status()?.text().await?;
+        for line in text.lines() {
+            if let Some(family) = line.strip_prefix("# TYPE ") {
+                lines.insert(family.to_owned());
+            } else if let Some((series, _)) = line.rsplit_once(' ').filter(|_| !line.starts_with('#')) {
+                let (name, labels) = series.split_once('{').unwrap_or((series, ""));
+                lines.insert(name.to_owned());
+                lines.extend(labels.split("\",").filter_map(|pair| Some(format!("{name}{{{}}}", pair.split_once('=')?.0))));
+            }
+        }
+    }
+    Ok(lines)
+}
