@@ -1,5 +1,5 @@
 # Everything there is to type. Each target is one line; what it does stands in scripts/.
-.PHONY: help demo up down test check lint bench chaos fuzz planted measure swarm kubernetes kubelet boot openstack doc
+.PHONY: help demo up down package test test-full check lint bench chaos fuzz planted measure swarm kubernetes kubelet boot openstack doc
 .DEFAULT_GOAL := help
 
 help: ; @sed -n 's/^# \(make .*\)/\1/p' Makefile
@@ -9,9 +9,13 @@ demo: ; @scripts/demo.sh
 up: ; @scripts/up.sh
 # make down        stop them and take their folder away
 down: ; @scripts/down.sh
-# make test        everything that can be proved on one machine: lints, tests, Docker, simulation, chaos
+# make package     build the release binary, a Debian package and an OCI image into dist/
+package: ; @scripts/package.sh
+# make test        lints, all unit and integration tests, the compatibility gate, samples of simulation and chaos
 test: ; @scripts/test.sh
-# make check       what to run before every commit: formatting, lints, unit tests
+# make test-full   the same with Kubernetes, a swarm and OpenStack, larger samples, planted bugs, upgrades and installations
+test-full: ; @scripts/test-full.sh
+# make check       before every commit: lints, and every test that needs no external service
 check: ; @scripts/check.sh
 # make lint        formatting and lints, warnings are errors
 lint: ; @scripts/lint.sh
