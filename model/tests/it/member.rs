@@ -28,14 +28,14 @@ fn numbers_are_given_once() {
 fn a_start_is_recorded_and_an_older_one_refused() {
     let mut world = World::new();
     world.join(3);
-    assert_eq!(world.refused(started(2, 1, 1)).class(), Class::Missing);
-    assert_eq!(world.refused(started(1, 2, 1)).class(), Class::Conflict);
+    assert_eq!(world.refused(started(2, 1, VERSION)).class(), Class::Missing);
+    assert_eq!(world.refused(started(1, 2, VERSION)).class(), Class::Conflict);
     world.done(Command::MemberDrain(MemberDrain { member: 1, draining: true }));
-    world.done(started(1, 4, 1));
+    world.done(started(1, 4, VERSION));
     assert_eq!(world.changes, [Change::Member(1)]);
     let member = stored(&world, 1).unwrap();
     assert_eq!((member.incarnation, member.peer_address.as_str(), member.draining), (4, "h:1", true));
-    world.done(started(1, 4, 1));
+    world.done(started(1, 4, VERSION));
     assert!(world.changes.is_empty());
 }
 
