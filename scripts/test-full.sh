@@ -20,6 +20,11 @@ on_openstack() (
 )
 
 lint_and_build
+step "packages" scripts/package.sh
+for method in deb image git; do step "installation from $method" scripts/test-install.sh "$method"; done
+step "planted bugs" scripts/planted.sh
+step "a member with fault points" scripts/faulty.sh
+step "the developers' manual" scripts/doc.sh
 step "two clients as published" scripts/clients.sh install "${clients[@]}"
 # Kubernetes and OpenStack run only while they are needed, because they are never idle.
 step "Kubernetes 1.20 (built once)" build_kubernetes
@@ -29,19 +34,14 @@ all_tests() (export_from scripts/kubernetes.sh env && JEROBOAM_TEST_SWARM=1 scri
 step "tests" all_tests
 scripts/kubernetes.sh down
 step "examples in the API docs" cargo test --workspace --doc --locked
-step "the developers' manual" scripts/doc.sh
 step "simulation: 200 seeds of the whole product" simulate whole --seeds 0..200
 step "simulation: 1,000 seeds of power loss" simulate power --seeds 0..1000
 
-step "packages" scripts/package.sh
-for method in deb image git; do step "installation from $method" scripts/test-install.sh "$method"; done
 chaos_member="$CARGO_TARGET_DIR/release/jeroboam"
 step "upgrade from a3c8d5e, rollback, upgrade" upgrade
 export_from scripts/clients.sh env "${clients[@]}"
 step "chaos on real members" chaos quick
 
-step "planted bugs" scripts/planted.sh
-step "a member with fault points" scripts/faulty.sh
 # Always the same cells, so that the result does not depend on luck; `make chaos` runs all of them.
 step "crash matrix: 40 cells" "$CARGO_TARGET_DIR/debug/chaos" matrix --sample 40 --seed 40
 # Last, because its services stay in Keystone's catalog.

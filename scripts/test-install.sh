@@ -21,7 +21,7 @@ name="jeroboam-install-$$"
 socket=/var/run/docker.sock
 bay=""
 
-docker() { as_root docker "$@"; }
+docker() { as_root env docker "$@"; }
 address() { echo "127.0.0.1:$((19600 + 10 * $1 + ${2:-0}))"; }
 
 # newest PATTERN: the latest file in the dist directory with such a name.

@@ -97,7 +97,8 @@ pub(crate) fn record(entry: &Entry<'_>) {
 }
 
 fn unhex(text: &str) -> Vec<u8> {
-    (0..text.len()).step_by(2).map(|at| u8::from_str_radix(&text[at..at + 2], 16).unwrap()).collect()
+    let nibble = |digit: u8| if digit < b'a' { digit - b'0' } else { digit - b'a' + 10 };
+    text.as_bytes().as_chunks().0.iter().map(|&[high, low]| nibble(high) << 4 | nibble(low)).collect()
 }
 
 /// Replays a log and returns the number of its entries, or a description of the first one that differs.

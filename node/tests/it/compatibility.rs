@@ -23,9 +23,14 @@ async fn released_data_opens_and_the_api_keeps_its_routes_fields_and_metrics() {
 }
 
 #[test]
-fn released_commands_flags_config_keys_and_exit_codes_still_work() {
+fn released_commands_and_flags_still_work() {
+    assert_eq!(Fixture::check_flags(fixtures(), binary()).unwrap(), [""; 0]);
+}
+
+#[test]
+fn released_config_keys_and_exit_codes_still_work() {
     for fixture in fixtures() {
-        assert_unbroken(&fixture, &fixture.check_command_line(binary()).unwrap());
+        assert_unbroken(&fixture, &fixture.check_config_and_exit_codes(binary()).unwrap());
     }
 }
 

@@ -71,12 +71,17 @@ impl Fixture {
         Ok(broken)
     }
 
-    /// Returns each command, flag, config key and exit code that `binary` has lost.
-    pub fn check_command_line(&self, binary: &Path) -> Result<Vec<String>> {
+    /// Returns each config key and exit code that `binary` has lost.
+    pub fn check_config_and_exit_codes(&self, binary: &Path) -> Result<Vec<String>> {
         let mut broken = self.missing(EXIT_CODES, &cli::exit_codes(binary)?)?;
-        broken.extend(cli::rejected_flags(binary, &self.lines(FLAGS)?)?);
         broken.extend(cli::rejected_config_keys(binary, &self.lines(CONFIG_KEYS)?)?);
         Ok(broken)
+    }
+
+    /// Returns each command and flag that `binary` has lost. Each costs a process, and most are in all fixtures, so they are checked together.
+    pub fn check_flags(fixtures: impl Iterator<Item = Self>, binary: &Path) -> Result<Vec<String>> {
+        let flags = fixtures.map(|fixture| fixture.lines(FLAGS)).collect::<Result<Vec<_>>>()?;
+        cli::rejected_flags(binary, &flags.into_iter().flatten().collect())
     }
 
     /// Returns each make target that `makefile` has lost.
