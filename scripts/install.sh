@@ -71,7 +71,7 @@ wanted=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
 found=$(rustc --version | awk '{print $2}')
 [ "$(printf '%s\n' "$wanted" "$found" | sort -V | head -n 1)" = "$wanted" ] || fail "Rust $wanted or newer is needed, this is $found (rustup update)"
 for part in clippy rustfmt; do
-    cargo "${part/rust/}" --version >/dev/null 2>&1 || { command -v rustup >/dev/null && rustup -q component add "$part" >/dev/null; } || true
+    command cargo "${part/rust/}" --version >/dev/null 2>&1 || { command -v rustup >/dev/null && rustup -q component add "$part" >/dev/null; } || true
 done
 
 # A disk that fills up in the middle of a build or a test says so in a hundred wrong ways.

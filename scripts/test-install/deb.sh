@@ -11,7 +11,7 @@ import_debian() {
     if [ ! -e "$archive" ]; then
         mapfile -t sources < <(find /etc/apt/sources.list /etc/apt/sources.list.d/debian.sources -size +0 2>/dev/null)
         as_root timeout 900 mmdebstrap --quiet --variant=apt --format=tar --include=systemd,adduser,ca-certificates \
-            --aptopt="$(apt-config dump Acquire::http Acquire::https)" "$release" "$archive.new" "${sources[@]}"
+            --aptopt="Acquire::Retries \"3\"; $(apt-config dump Acquire::http Acquire::https)" "$release" "$archive.new" "${sources[@]}"
         mv "$archive.new" "$archive"
     fi
     docker import "$archive" "$name" >/dev/null
