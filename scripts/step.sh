@@ -3,6 +3,7 @@
 logs="$JEROBOAM_CACHE/logs"
 mkdir -p "$logs"
 step_logs=()
+failed_steps=()
 
 # One line for each test, campaign or step in these logs that did not run.
 skips() { grep -ahoE 'SKIPPED.*|\.\.\. ignored.*' "$@" | sed 's/^\.\.\. ignored,\?/SKIPPED:/' || true; }
@@ -26,7 +27,8 @@ step() {
         printf 'FAILED after %d s\n' $((SECONDS - began))
         tail -n 60 "$log"
         echo "the whole output: $log"
-        exit 1
+        [ -n "${keep_going:-}" ] || exit 1
+        failed_steps+=("$name")
     fi
 }
 
@@ -45,6 +47,10 @@ summarize() {
         [ "$count" = 0 ] || passed=$((passed + count - $(grep -ac SKIPPED "$log" || true)))
     done
     skips "${step_logs[@]}" | sort | uniq -c
+    if [ "${#failed_steps[@]}" != 0 ]; then
+        printf 'FAILED: %s\n' "${failed_steps[@]}"
+        exit 1
+    fi
     echo "$passed passed, 0 failed, $(skips "${step_logs[@]}" | wc -l) skipped"
     bold "$1: PASS ($SECONDS s)"
 }

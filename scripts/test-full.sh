@@ -20,6 +20,8 @@ on_openstack() (
 )
 
 lint_and_build
+# The suite is long, so one run reports every failing step.
+keep_going=yes
 step "packages" scripts/package.sh
 for method in deb image git; do step "installation from $method" scripts/test-install.sh "$method"; done
 step "planted bugs" scripts/planted.sh
