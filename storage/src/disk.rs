@@ -24,6 +24,15 @@ pub enum Open {
     ReadOnly,
 }
 
+/// The size of the file system that holds a data directory, in bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Space {
+    /// Free for an unprivileged user.
+    pub available: u64,
+    /// Used and free.
+    pub total: u64,
+}
+
 /// Work for a disk's own thread.
 pub type Job = Box<dyn FnOnce() + Send>;
 
@@ -58,6 +67,16 @@ pub trait Disk: Send + Sync + 'static {
 
     /// How long a simulated disk takes for a job.
     fn delay(&self) -> Option<Duration> {
+        None
+    }
+
+    /// The first checksum mismatch that a read of the log or the state has met.
+    fn corruption(&self) -> Option<Error> {
+        None
+    }
+
+    /// The size of the file system; `None` if it is unknown.
+    fn space(&self) -> Option<Space> {
         None
     }
 

@@ -129,6 +129,11 @@ pub trait Engine: Send + Sync + 'static {
     /// A large range was deleted: give its space back in the background. Promises nothing.
     fn trim(&self);
 
+    /// Rewrites all files without their deleted rows. Needs as much free space as the remaining rows take.
+    fn compact(&self) -> Pending<()> {
+        Pending::ready(Ok(()))
+    }
+
     /// What it did so far.
     fn counters(&self) -> Counters;
 }

@@ -17,6 +17,7 @@ use crate::disk::Disk;
 use crate::error::Error;
 use crate::format::Format;
 use crate::places;
+use crate::repair::{self, Repair};
 use crate::sealed;
 
 const TITLE: &str = "jeroboam data folder";
@@ -105,7 +106,7 @@ impl DataFolder {
             return Err(Error::Damaged { folder: disk.name(), reason: "it holds databases but the file IDENTITY is missing".into() });
         }
         disk.replace(places::CREATING, b"a member is being created here\n")?;
-        for name in disk.list("")?.iter().filter(|name| is_ours(name)) {
+        for name in disk.list("")?.iter().filter(|name| is_ours(name) || [places::REPAIR, places::VERIFY].contains(&name.as_str())) {
             disk.remove(name)?;
         }
         Ok(())
@@ -127,6 +128,32 @@ impl DataFolder {
     pub fn fence(&mut self, reason: &str) -> Result<(), Error> {
         self.identity.fenced = Some(reason.to_owned());
         write(&*self.disk, &self.identity)
+    }
+
+    /// Raises the incarnation above `used`, durably: the directory was rolled back, and the member has used numbers that it forgot.
+    pub fn skip_incarnations(&mut self, used: u64) -> Result<(), Error> {
+        self.identity.incarnation = self.identity.incarnation.max(used.saturating_add(1));
+        write(&*self.disk, &self.identity)
+    }
+
+    /// Why the log or the vote may have gone backwards, if they may.
+    pub fn repair(&self) -> Result<Option<Repair>, Error> {
+        repair::read(&*self.disk)
+    }
+
+    /// Records durably that the log or the vote may have gone backwards.
+    pub fn mark_for_repair(&self, repair: &Repair) -> Result<(), Error> {
+        repair::mark(&*self.disk, repair)
+    }
+
+    /// Records that the log and the vote can be trusted again. If a crash undoes this, the repair is repeated.
+    pub fn finish_repair(&self) -> Result<(), Error> {
+        self.disk.remove(places::REPAIR)
+    }
+
+    /// The disk that the directory is on.
+    pub fn disk(&self) -> Arc<dyn Disk> {
+        self.disk.clone()
     }
 
     /// Gives the folder to another cluster or member: the last step of an offline recovery, after state and log were changed.

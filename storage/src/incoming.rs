@@ -6,8 +6,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use model::Visit;
 
-use crate::disk::{Disk, on_disk};
+use crate::disk::{Disk, Open, on_disk};
+use crate::engine::{Family, Kind, Range};
 use crate::error::Error;
 use crate::listing::Listing;
 use crate::pending::Pending;
@@ -105,6 +107,14 @@ impl Incoming {
                 disk.append(&format!("{}/{}", place.path, file.name), &[])?;
             }
             disk.sync(&place.path)?;
+            // The sender computes the files' checksums from its own disk, so only the engine's checksums reveal damage there.
+            // A database that does not open at all is refused by the installation.
+            if let Ok(engine) = disk.engine(&place.path, Kind::State, Open::ReadOnly)
+                && engine.scan(Family::Rows, Range::ALL, &mut |_, _| Visit::Continue).is_err()
+            {
+                let name = format!("at {}", listing.applied.index).into();
+                return Err(Error::Snapshot { name, reason: "its files are damaged on the sender's disk".into() });
+            }
             Ok(Received { place, listing })
         })
     }

@@ -6,6 +6,12 @@ pub(crate) const IDENTITY: &str = "IDENTITY";
 pub(crate) const CREATING: &str = "CREATING";
 /// Which folder holds the state.
 pub(crate) const CURRENT_STATE: &str = "CURRENT_STATE";
+/// Present while the log or the vote may have gone backwards.
+pub(crate) const REPAIR: &str = "REPAIR";
+/// Present after a checksum mismatch, until a start has read the whole state without one.
+pub(crate) const VERIFY: &str = "VERIFY";
+/// How far the log was synced.
+pub(crate) const WATERMARK: &str = "WATERMARK";
 /// The log's database.
 pub(crate) const LOG: &str = "log";
 /// Folders of the state's databases begin with this; a number follows.

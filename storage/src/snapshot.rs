@@ -27,6 +27,7 @@ use crate::pending::Pending;
 use crate::places;
 use crate::pointer;
 use crate::state::{self, Live, State};
+use crate::view::StateView;
 
 const LISTING: &str = ".listing";
 const LISTING_BYTES: usize = 64 << 20;
@@ -39,6 +40,8 @@ pub struct Snapshot(Arc<Held>);
 struct Held {
     name: String,
     listing: Listing,
+    /// Orders the snapshots of one index: a later one links fewer obsolete files.
+    serial: u64,
 }
 
 impl Snapshot {
@@ -82,6 +85,12 @@ struct Kept {
     made: u64,
 }
 
+impl Kept {
+    fn newest(&self) -> Option<&Arc<Held>> {
+        self.snapshots.values().max_by_key(|held| (held.listing.applied.index, held.serial))
+    }
+}
+
 impl Snapshots {
     /// Finds the snapshots on the disk and removes what an earlier life left unfinished.
     pub(crate) fn open(disk: Arc<dyn Disk>, state: State, incarnation: u64) -> Result<Self, Error> {
@@ -92,7 +101,7 @@ impl Snapshots {
             let path = listing_path(listed);
             match read_listing(&*disk, &path) {
                 Ok(listing) => {
-                    kept.snapshots.insert(listed.to_owned(), Arc::new(Held { name: listed.to_owned(), listing }));
+                    kept.snapshots.insert(listed.to_owned(), Arc::new(Held { name: listed.to_owned(), listing, serial: 0 }));
                 }
                 Err(error) => {
                     // A snapshot is a copy: without it a new one is built.
@@ -111,9 +120,12 @@ impl Snapshots {
 
     /// The newest snapshot.
     pub fn latest(&self) -> Option<Snapshot> {
-        let kept = lock(&self.0.kept);
-        let newest = kept.snapshots.values().max_by_key(|held| held.listing.applied.index);
-        newest.map(|held| Snapshot(held.clone()))
+        lock(&self.0.kept).newest().map(|held| Snapshot(held.clone()))
+    }
+
+    /// Computes [`StateView::digest`] on the disk's own thread.
+    pub fn digest(&self, view: Arc<StateView>) -> Pending<[u8; 32]> {
+        on_disk(&self.0.disk, move || view.digest(&[]))
     }
 
     /// Makes a snapshot of the state as it is, durable, and moves [`State::flushed_applied`] with it. Older ones go.
@@ -128,10 +140,10 @@ impl Snapshots {
                 return Err(Error::Refused("there is nothing to make a snapshot of".into()));
             };
             state::flush(live.clone()).await?;
-            let name = {
+            let (name, serial) = {
                 let mut kept = lock(&this.0.kept);
                 kept.made += 1;
-                format!("{:020}-{}-{}", mark.index, this.0.incarnation, kept.made)
+                (format!("{:020}-{}-{}", mark.index, this.0.incarnation, kept.made), kept.made)
             };
             let files = live.engine.checkpoint(&folder_path(&name)).await?;
             drop(live);
@@ -144,7 +156,7 @@ impl Snapshots {
                 drop(looked);
                 disk.replace(&listing_path(&name), &listing.encode())?;
                 model::fault_point!("storage::snapshot::listed");
-                let held = Arc::new(Held { name: name.clone(), listing });
+                let held = Arc::new(Held { name: name.clone(), listing, serial });
                 lock(&this.0.kept).snapshots.insert(name, held.clone());
                 this.prune()?;
                 Ok(Snapshot(held))
@@ -236,8 +248,8 @@ impl Snapshots {
     fn prune(&self) -> Result<(), Error> {
         let gone: Vec<String> = {
             let mut kept = lock(&self.0.kept);
-            let newest = kept.snapshots.values().map(|held| held.listing.applied.index).max();
-            let gone = kept.snapshots.values().filter(|held| Some(held.listing.applied.index) != newest && Arc::strong_count(held) == 1);
+            let newest = kept.newest().map(|held| held.name.clone());
+            let gone = kept.snapshots.values().filter(|held| Some(&held.name) != newest.as_ref() && Arc::strong_count(held) == 1);
             let gone: Vec<String> = gone.map(|held| held.name.clone()).collect();
             for name in &gone {
                 kept.snapshots.remove(name);

@@ -75,6 +75,11 @@ impl Store {
         let log = Log::open(disk.engine(places::LOG, Kind::Log, Open::Existing)?)?;
         let state = State::open(disk.engine(&current, Kind::State, Open::Existing)?)?;
         check(&disk, &log, &state)?;
+        if disk.read(places::VERIFY, 0, 1)?.is_some() {
+            // Opening the log has read all of it. If the state is readable too, the mismatch was not on the disk.
+            state.view()?.digest(&[])?;
+            disk.remove(places::VERIFY)?;
+        }
         let snapshots = Snapshots::open(disk, state.clone(), folder.identity().incarnation)?;
         Ok(Self { log, state, snapshots, folder })
     }

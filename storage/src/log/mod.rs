@@ -329,6 +329,18 @@ impl Log {
         self.engine.flush()
     }
 
+    /// Frees the disk space of purged entries now, instead of some time later.
+    pub fn compact(&self) -> Pending<()> {
+        let mut batch = Batch::default();
+        let mut state = lock(&self.state);
+        let Some(next) = state.purged_index().map(|purged| purged + 1) else { return Pending::ready(Ok(())) };
+        batch.delete_range(Family::Rows, &0_u64.to_be_bytes(), &next.to_be_bytes());
+        state.kept_from = next;
+        // A failure is sticky: the next append reports it.
+        drop(self.engine.submit(batch, Durability::Buffered));
+        self.engine.compact()
+    }
+
     /// What its engine did so far.
     pub fn counters(&self) -> Counters {
         self.engine.counters()

@@ -11,17 +11,20 @@ use crate::batch::{Batch, Change};
 use crate::disk::Open;
 use crate::engine::{Family, Kind, Range, VisitEach, Visitor};
 use crate::error::Error;
+use crate::rocks::corruption::Corruption;
 use crate::rocks::options;
 
 /// An open database and its name for errors.
 pub(crate) struct Database {
     db: DB,
     name: Arc<str>,
+    /// `None` for a snapshot that is only inspected: its damage does not concern the live data.
+    corruption: Option<Arc<Corruption>>,
 }
 
 impl Database {
     /// Opens or creates the database in `path`.
-    pub(crate) fn open(path: &Path, kind: Kind, open: Open, cache: &Cache) -> Result<Self, Error> {
+    pub(crate) fn open(path: &Path, kind: Kind, open: Open, cache: &Cache, corruption: &Arc<Corruption>) -> Result<Self, Error> {
         let name: Arc<str> = format!("the database {}", path.display()).into();
         let options = options::database(kind, open == Open::Create);
         let families = Family::ALL.map(|family| ColumnFamilyDescriptor::new(family.name(), options::family(kind, cache)));
@@ -29,7 +32,8 @@ impl Database {
             Open::ReadOnly => DB::open_cf_descriptors_read_only(&options, path, families, false),
             Open::Create | Open::Existing => DB::open_cf_descriptors(&options, path, families),
         };
-        Ok(Self { db: db.map_err(|error| translate(&name, "opening", &error))?, name })
+        let corruption = (open != Open::ReadOnly).then(|| corruption.clone());
+        Ok(Self { db: db.map_err(|error| translate(&name, "opening", &error))?, name, corruption })
     }
 
     /// The RocksDB handle, for snapshots and checkpoints.
@@ -39,7 +43,23 @@ impl Database {
 
     /// An error of RocksDB in our words.
     pub(crate) fn error(&self, doing: &str, error: &rocksdb::Error) -> Error {
-        translate(&self.name, doing, error)
+        let error = translate(&self.name, doing, error);
+        if let (Error::Corrupt { .. }, Some(corruption)) = (&error, &self.corruption) {
+            corruption.report(&error);
+        }
+        error
+    }
+
+    /// The sequence number of the last write.
+    pub(crate) fn sequence(&self) -> u64 {
+        self.db.latest_sequence_number()
+    }
+
+    /// Flushes, so that old write-ahead logs can be deleted, and compacts all rows.
+    pub(crate) fn compact(&self) -> Result<(), Error> {
+        self.flush(true)?;
+        self.db.compact_range_cf(self.family(Family::Rows)?, None::<&[u8]>, None::<&[u8]>);
+        Ok(())
     }
 
     /// Writes batches as one.

@@ -12,13 +12,16 @@ use bytes::Bytes;
 use rocksdb::Cache;
 use rustix::fs::{FlockOperation, flock};
 
-use crate::disk::{Disk, Job, Open};
+use crate::disk::{Disk, Job, Open, Space};
 use crate::engine::{Engine, Kind};
 use crate::error::Error;
 use crate::rocks::core::Core;
+use crate::rocks::corruption::Corruption;
 use crate::rocks::database::Database;
 use crate::rocks::desk::Desk;
-use crate::rocks::{Rocks, files, options};
+use crate::rocks::watermark::Watermark;
+use crate::rocks::{Rocks, files, options, wal};
+use crate::{places, repair};
 
 const LOCK: &str = "LOCK";
 
@@ -28,6 +31,7 @@ pub struct RocksDisk {
     desk: Arc<Desk>,
     cache: Cache,
     lock: Arc<File>,
+    corruption: Arc<Corruption>,
 }
 
 impl RocksDisk {
@@ -42,6 +46,7 @@ impl RocksDisk {
         Ok(Arc::new(Self {
             desk: Arc::new(Desk::start()?),
             cache: Cache::new_lru_cache(options::STATE_CACHE_BYTES),
+            corruption: Arc::new(Corruption::new(&root)),
             root,
             lock: Arc::new(lock),
         }))
@@ -50,17 +55,37 @@ impl RocksDisk {
     fn path(&self, place: &str) -> PathBuf {
         self.root.join(place)
     }
+
+    /// Opens the log for writing, and marks the directory for repair if the log may have lost acknowledged writes.
+    fn open_log(&self, path: &Path, open: Open) -> Result<(Database, Watermark), Error> {
+        if let Some(damage) = wal::check(path)? {
+            repair::mark(self, &damage)?;
+        }
+        let database = Database::open(path, Kind::Log, open, &self.cache, &self.corruption)?;
+        let watermark = Watermark::open(&self.root)?;
+        if open == Open::Existing
+            && let Some(damage) = watermark.check(database.sequence())?
+        {
+            repair::mark(self, &damage)?;
+        }
+        watermark.reset(database.sequence())?;
+        Ok((database, watermark))
+    }
 }
 
 impl Disk for RocksDisk {
     fn engine(&self, place: &str, kind: Kind, open: Open) -> Result<Arc<dyn Engine>, Error> {
         let path = self.path(place);
-        let database = Database::open(&path, kind, open, &self.cache)?;
+        let (database, watermark) = if place == places::LOG && kind == Kind::Log && open != Open::ReadOnly {
+            self.open_log(&path, open).map(|(database, watermark)| (database, Some(watermark)))?
+        } else {
+            (Database::open(&path, kind, open, &self.cache, &self.corruption)?, None)
+        };
         if open == Open::Create {
             path.parent().map_or(Ok(()), files::sync_directory)?;
         }
         let core = Core::new(database, kind, self.desk.clone(), self.root.clone(), self.lock.clone());
-        Ok(Arc::new(Rocks::start(core, open != Open::ReadOnly)?))
+        Ok(Arc::new(Rocks::start(core, open != Open::ReadOnly, watermark)?))
     }
 
     fn read(&self, path: &str, offset: u64, max: usize) -> Result<Option<Bytes>, Error> {
@@ -99,6 +124,15 @@ impl Disk for RocksDisk {
 
     fn run(&self, job: Job) {
         self.desk.run(job);
+    }
+
+    fn corruption(&self) -> Option<Error> {
+        self.corruption.get()
+    }
+
+    fn space(&self) -> Option<Space> {
+        let stats = rustix::fs::fstatvfs(&*self.lock).ok().filter(|stats| stats.f_blocks > 0)?;
+        Some(Space { available: stats.f_bavail.saturating_mul(stats.f_frsize), total: stats.f_blocks.saturating_mul(stats.f_frsize) })
     }
 
     fn name(&self) -> Arc<str> {

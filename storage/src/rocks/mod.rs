@@ -6,6 +6,7 @@
 //! crate; each is joined when its owner is dropped.
 
 mod core;
+mod corruption;
 mod database;
 mod desk;
 mod files;
@@ -14,6 +15,8 @@ mod held;
 mod options;
 mod queue;
 mod view;
+mod wal;
+mod watermark;
 
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -30,6 +33,7 @@ use crate::lock::lock;
 use crate::overlay::{Overlay, Seen};
 use crate::pending::{Flushed, Pending};
 use crate::rocks::core::Core;
+use crate::rocks::watermark::Watermark;
 
 pub use crate::rocks::folder::RocksDisk;
 
@@ -41,7 +45,7 @@ pub(crate) struct Rocks {
 
 impl Rocks {
     /// Takes an open database; a writable log gets its thread.
-    pub(crate) fn start(core: Core, writable: bool) -> Result<Self, Error> {
+    pub(crate) fn start(core: Core, writable: bool, watermark: Option<Watermark>) -> Result<Self, Error> {
         let core = Arc::new(core);
         if core.kind != Kind::Log || !writable {
             return Ok(Self { core, writer: None });
@@ -49,7 +53,7 @@ impl Rocks {
         let served = core.clone();
         let writer = std::thread::Builder::new()
             .name("storage-log".into())
-            .spawn(move || served.queue.serve(&served.database))
+            .spawn(move || served.queue.serve(&served.database, watermark.as_ref()))
             .map_err(|error| Error::io("starting the log thread", &error))?;
         Ok(Self { core, writer: Some(writer) })
     }
@@ -162,6 +166,13 @@ impl Engine for Rocks {
         if self.core.kind == Kind::Log {
             self.core.queue.trim();
         }
+    }
+
+    fn compact(&self) -> Pending<()> {
+        self.at_desk(|core| {
+            core.queue.settle()?;
+            core.database.compact()
+        })
     }
 
     fn counters(&self) -> Counters {

@@ -28,7 +28,7 @@ pub(crate) fn database(kind: Kind, create: bool) -> Options {
     options.set_stats_persist_period_sec(0);
     match kind {
         Kind::Log => {
-            // A torn record at the end was never acknowledged; anything else that does not check out is damage and refused.
+            // A torn record at the end was never acknowledged. `wal` and `watermark` detect damage that looks like one.
             options.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);
             // A recycled file's old records could pass for new ones behind a torn tail.
             options.set_recycle_log_file_num(0);
@@ -65,6 +65,8 @@ pub(crate) fn family(kind: Kind, cache: &Cache) -> Options {
             options.set_write_buffer_size(32 << 20);
             options.set_max_write_buffer_number(4);
             options.set_level_compaction_dynamic_level_bytes(true);
+            // A file full of deletions is compacted at once: on a full disk, no further writes come that would push it down.
+            options.add_compact_on_deletion_collector_factory(0, 0, 0.3);
             table.set_block_cache(cache);
             table.set_bloom_filter(10.0, false);
             // Indexes and filters stay in memory as long as their file is open, some 3 bytes for each row. In the cache those of a large file

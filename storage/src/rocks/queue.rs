@@ -17,6 +17,7 @@ use crate::error::Error;
 use crate::lock::lock;
 use crate::pending::{Flushed, Pending, Promise};
 use crate::rocks::database::Database;
+use crate::rocks::watermark::Watermark;
 
 /// Bytes that may wait before a submitter is held: only a stalled disk gets there, admission is limited above.
 const QUEUE_BYTES: usize = 64 << 20;
@@ -137,7 +138,7 @@ impl Queue {
     }
 
     /// The thread's life.
-    pub(crate) fn serve(&self, database: &Database) {
+    pub(crate) fn serve(&self, database: &Database, watermark: Option<&Watermark>) {
         let _ends = Ends(self);
         let plain = super::options::write(crate::engine::Kind::Log, false);
         let synced = super::options::write(crate::engine::Kind::Log, true);
@@ -148,6 +149,7 @@ impl Queue {
             } else {
                 database.write(group.batches.iter().map(|batch| &**batch), if group.sync { &synced } else { &plain })
             };
+            let result = result.and_then(|()| watermark.filter(|_| group.sync).map_or(Ok(()), |mark| mark.advance(database.sequence())));
             if let Err(error) = &result {
                 tracing::error!(%error, "the log cannot be written");
             }

@@ -3,6 +3,8 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use crate::disk::Space;
+
 /// What a crash leaves of the batches and bytes that were never flushed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum CrashKeeps {
@@ -30,6 +32,8 @@ pub struct Faults {
     pub rot: f64,
     /// Every write fails for want of space; sticky for the engine.
     pub full: bool,
+    /// The size that the disk reports; it limits nothing.
+    pub space: Option<Space>,
     /// What a crash leaves.
     pub crash: CrashKeeps,
 }

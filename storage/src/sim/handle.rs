@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use crate::disk::{Disk, Job, Open};
+use crate::disk::{Disk, Job, Open, Space};
 use crate::engine::{Engine, Kind};
 use crate::error::Error;
 use crate::sim::engine::SimEngine;
@@ -150,6 +150,10 @@ impl Disk for Handle {
 
     fn delay(&self) -> Option<Duration> {
         self.enter().ok().and_then(|mut world| world.delay())
+    }
+
+    fn space(&self) -> Option<Space> {
+        self.enter().ok()?.faults.space
     }
 
     fn name(&self) -> Arc<str> {

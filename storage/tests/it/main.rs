@@ -5,6 +5,7 @@ mod crash;
 mod engines;
 mod folder;
 mod log;
+mod repair;
 mod rig;
 mod snapshot;
 mod state;
