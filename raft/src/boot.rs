@@ -8,23 +8,21 @@ use openraft::{
     async_runtime::watch::WatchReceiver,
     errors::{InitializeError, RaftError},
 };
-use storage::{DataFolder, Store};
+use storage::Store;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use uuid::Uuid;
 
 use crate::{
     Consistency, Error, Handle, JoinToken, Leadership, PeerTls, Settings,
-    clock::Clock,
-    codec::{decode_entry, encode_entry},
-    driver, front,
-    inner::{Identity, Inner, Parts, Shared},
-    log_store::{LogStore, Watch},
+    codec::{decode_entry, decode_membership, encode_entry},
+    disk_monitor, divergence, driver, election, front, heartbeat,
+    inner::{Inner, Parts, Shared},
+    log_store::LogStore,
     membership::{self, Addresses},
     peer::{Gate, Network, Peers, PeersParts, accept},
-    reader, removal,
+    reader, removal, repair,
     seam::Seams,
     state_machine::{StateMachine, read_applied},
-    status::Tally,
     tasks::{Tasks, vital},
     types::{Entry, LeaderId, LogId, Membership, Payload, Raft, Vote, index_of},
 };
@@ -46,15 +44,13 @@ pub struct Boot {
     pub tls: Option<PeerTls>,
     /// `host:port` to listen on for other members.
     pub listen: String,
-    /// Where others reach it. Written into the membership once, when it becomes a member.
+    /// Where others reach it. Written into the membership when it becomes a member; see [`Handle::set_address`].
     pub addresses: Addresses,
 }
 
 /// A running member. Dropping it ends nothing: call [`Member::stop`].
 pub struct Member {
     handle: Handle,
-    /// Holds the data folder against a second process.
-    _folder: DataFolder,
 }
 
 impl std::fmt::Debug for Member {
@@ -66,7 +62,8 @@ impl std::fmt::Debug for Member {
 /// Starts the first member of a new cluster and makes it the cluster's one voter. The store must be fresh and for member 1.
 ///
 /// # Errors
-/// [`Error::Refused`] if the store is not fresh; [`Error::Fatal`] if Raft cannot start.
+/// [`Error::Refused`] if the store is not fresh; [`Error::Storage`] if members of an existing cluster call within
+/// [`Settings::bootstrap_wait`]; [`Error::Fatal`] if Raft cannot start.
 pub async fn bootstrap(boot: Boot, deadline: Instant) -> Result<Member, Error> {
     if boot.store.identity().member != 1 || boot.store.log.vote().is_some() {
         return Err(Error::Refused(String::from("a new cluster begins with member 1 and an empty data folder")));
@@ -75,6 +72,10 @@ pub async fn bootstrap(boot: Boot, deadline: Instant) -> Result<Member, Error> {
     let member = start(boot).await?;
     let inner = member.handle.inner.clone();
     let id = inner.shared.identity.member;
+    if let Ok(reason) = timeout(inner.shared.settings.bootstrap_wait, member.fatal()).await {
+        member.end().await;
+        return Err(Error::Storage(reason));
+    }
     match inner.raft.initialize(BTreeMap::from([(id.0, addresses)])).await {
         Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => {}
         Err(error) => return Err(Error::Fatal(error.to_string())),
@@ -144,6 +145,27 @@ pub struct Recovered {
     pub last: u64,
 }
 
+/// The addresses that a stopped member's own membership holds for it.
+///
+/// # Errors
+/// [`Error::Storage`].
+pub fn recorded_addresses(store: &Store) -> Result<Option<Addresses>, Error> {
+    let member = store.identity().member;
+    let mut found = decode_membership(store.state.membership().as_deref()).map_err(Error::storage)?.get_node(&member).cloned();
+    // The state may not have been flushed for long.
+    let mut next = store.state.applied().map_or(0, |mark| mark.index);
+    loop {
+        let entries = store.log.present(next..u64::MAX, 1 << 20).map_err(Error::storage)?;
+        let Some((last, _)) = entries.last() else { return Ok(found) };
+        next = last + 1;
+        for (_, bytes) in entries {
+            if let Payload::Membership(membership) = decode_entry(bytes).map_err(Error::storage)?.payload {
+                found = membership.get_node(&member).cloned().or(found);
+            }
+        }
+    }
+}
+
 /// Makes the one voter of a new cluster out of a stopped member whose cluster has lost its majority for good. Everything in this member's log
 /// is kept, also what was not known to be committed. The old members are fenced: they belong to a cluster of another id, which both ends of
 /// every connection check. Start it with [`restart`], have new members join, and remove the records of the old ones.
@@ -184,6 +206,8 @@ pub async fn recover(mut store: Store, addresses: Addresses, cluster: Uuid) -> R
     store.flush().await.map_err(Error::storage)?;
     let committed = store.log.committed().map_or(0, |mark| mark.index).max(index_of(applied.as_ref()));
     store.folder.adopt(cluster, member).map_err(Error::storage)?;
+    // The operator has accepted this log as the whole truth.
+    store.folder.finish_repair().map_err(Error::storage)?;
     Ok(Recovered { cluster, member: MemberId(member), committed, last: log_id.index })
 }
 
@@ -248,15 +272,6 @@ impl Member {
     }
 }
 
-impl Watch for Shared {
-    fn clock(&self) -> &Clock {
-        &self.clock
-    }
-    fn tally(&self) -> &Tally {
-        &self.tally
-    }
-}
-
 /// Starts everything, on Raft's runtime.
 async fn start(boot: Boot) -> Result<Member, Error> {
     let executor = boot.seams.raft.clone();
@@ -268,52 +283,71 @@ async fn start(boot: Boot) -> Result<Member, Error> {
 async fn start_here(boot: Boot, tasks: Arc<Tasks>) -> Result<Member, Error> {
     let Boot { store, seams, settings, tls, listen, addresses } = boot;
     let Store { log, state, snapshots, folder } = store;
-    let found = folder.identity();
-    let identity = Identity { cluster: found.cluster, member: MemberId(found.member), incarnation: found.incarnation };
-    let config = config(&settings, identity)?;
+    let config = config(&settings, folder.identity().cluster)?;
     let cannot_listen = |error: io::Error| Error::Refused(format!("cannot listen for members on {listen}: {error}"));
     let listener = seams.network.listen(&listen).await.map_err(cannot_listen)?;
     let applied = read_applied(state.applied()).map_err(Error::storage)?;
     let log_ms = last_time(&log, &seams)?;
-    let shared = Arc::new(Shared::new(Parts { identity, settings, seams, log, state, applied, log_ms, tasks }));
-    let settings = &shared.settings;
+    let shared = Arc::new(Shared::new(Parts { folder, settings, seams, log, state, applied, log_ms, tasks }));
+    let (identity, settings) = (shared.identity, &shared.settings);
     let peers = Arc::new(Peers::new(PeersParts {
         seams: shared.seams.clone(),
         tls: tls.clone(),
         cluster: identity.cluster,
         member: identity.member,
-        connect_within: settings.election_min,
+        connect_within: settings.rpc_timeout(),
         max_message: settings.max_message_bytes,
     }));
     let machine = StateMachine::new(shared.clone(), snapshots.clone()).map_err(Error::storage)?;
-    let log_store = LogStore::new(shared.log.clone(), shared.clone());
-    let network = Network::new(peers.clone(), settings.clone(), identity.member);
-    let raft = Raft::new(identity.member.0, Arc::new(config), network, log_store, machine)
+    let network = Network::new(peers.clone(), shared.clone());
+    let raft = Raft::new(identity.member.0, Arc::new(config), network, LogStore::new(shared.clone()), machine)
         .await
         .map_err(|fatal| Error::Fatal(shared.fatal.get().unwrap_or_else(|| fatal.to_string())))?;
-    let inner = Arc::new(Inner { shared: shared.clone(), raft, peers, snapshots, changing: tokio::sync::Mutex::default() });
+    let changing = tokio::sync::Mutex::default();
+    let inner = Arc::new(Inner { shared: shared.clone(), raft, peers, snapshots, started: Instant::now(), changing });
     let gate = Gate {
         cluster: identity.cluster,
         member: identity.member,
         tls,
         max_message: settings.max_message_bytes,
+        max_connections: settings.max_connections,
         inner: Arc::downgrade(&inner),
         tasks: shared.tasks.clone(),
     };
+    spawn_tasks(&inner, accept(Arc::new(gate), listener));
+    let member = Member { handle: Handle::new(inner.clone()) };
+    if let Err(error) = repair::check(&inner).await {
+        member.end().await;
+        return Err(error);
+    }
+    if let Some(recorded) = inner.addresses(identity.member).filter(|recorded| recorded.peer != addresses.peer) {
+        let advice = format!("jeroboam member set-address {} {}", identity.member, addresses.peer);
+        tracing::warn!(recorded = recorded.peer, "the cluster dials this member at another address; on a running member, run: {advice}");
+    }
+    let incarnation = shared.incarnation();
+    tracing::info!(member = %identity.member, cluster = %identity.cluster, incarnation, peer = addresses.peer, "the member is up");
+    Ok(member)
+}
+
+fn spawn_tasks(inner: &Arc<Inner>, accept: impl Future<Output = ()> + Send + 'static) {
+    let shared = &inner.shared;
     let tasks = &shared.tasks;
     let broken = || {
         let shared = shared.clone();
         move |words: String| shared.end(&words)
     };
-    tasks.spawn(vital("accept", accept(Arc::new(gate), listener), broken()));
+    tasks.spawn(vital("accept", accept, broken()));
     tasks.spawn(vital("leadership", follow_leadership(inner.clone()), broken()));
     tasks.spawn(vital("watch", watch_for_the_end(inner.clone()), broken()));
     tasks.spawn(vital("removal", removal::stand_still(inner.clone()), broken()));
+    tasks.spawn(vital("repair", repair::run(inner.clone()), broken()));
+    tasks.spawn(vital("election", election::run(inner.clone()), broken()));
+    tasks.spawn(vital("heartbeat", heartbeat::run(inner.clone()), broken()));
     tasks.spawn(vital("front", front::run(inner.clone()), broken()));
-    tasks.spawn_on(&shared.seams.rest, vital("reader", reader::run(inner.clone()), broken()));
     tasks.spawn(vital("driver", driver::run(inner.clone()), broken()));
-    tracing::info!(member = %identity.member, cluster = %identity.cluster, incarnation = identity.incarnation, peer = addresses.peer, "the member is up");
-    Ok(Member { handle: Handle { inner }, _folder: folder })
+    tasks.spawn(vital("divergence", divergence::run(inner.clone()), broken()));
+    tasks.spawn_on(&shared.seams.rest, vital("reader", reader::run(inner.clone()), broken()));
+    tasks.spawn_on(&shared.seams.rest, vital("disk monitor", disk_monitor::run(shared.clone()), broken()));
 }
 
 /// The time of the log's last entry; of the wall, in an empty log.
@@ -328,25 +362,31 @@ fn last_time(log: &storage::Log, seams: &Seams) -> Result<u64, Error> {
     }
 }
 
-fn config(settings: &Settings, identity: Identity) -> Result<Config, Error> {
+fn config(settings: &Settings, cluster: Uuid) -> Result<Config, Error> {
+    if settings.heartbeat.is_zero() || settings.heartbeat >= settings.election_min || settings.election_min >= settings.election_max {
+        return Err(Error::Refused(String::from("these timings cannot work: 0 < heartbeat < election_min < election_max must hold")));
+    }
     let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     Config {
-        cluster_name: identity.cluster.to_string(),
-        heartbeat_interval: millis(settings.heartbeat),
-        election_timeout_min: millis(settings.election_min),
-        election_timeout_max: millis(settings.election_max),
+        cluster_name: cluster.to_string(),
+        // The timers are in `election` and `heartbeat`. To openraft, these three are then only the timeout of a heartbeat, the timeout of a
+        // vote, and how long a leader without a quorum accepts proposals.
+        enable_tick: false,
+        enable_elect: false,
+        enable_heartbeat: false,
+        heartbeat_interval: millis(settings.rpc_timeout()),
+        election_timeout_min: millis(settings.rpc_timeout() * 2),
+        election_timeout_max: millis(settings.rpc_timeout() * 3),
         install_snapshot_timeout: millis(settings.snapshot_timeout),
         max_payload_entries: settings.max_append_entries,
         replication_lag_threshold: settings.lag_threshold,
         // Snapshots and purges are the driver's.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
-        // A leader that has lost its quorum must let the others elect; lease and election time are the least it may wait.
-        quorum_loss_probe_interval: Some(millis(settings.election_max * 2)),
-        enable_pre_vote: Some(true),
         // A leader that comes back must be elected again: what it had not applied may have been overtaken.
         enable_leader_restore: Some(false),
-        allow_log_reversion: Some(false),
+        // A follower that has lost entries is sent them again; `repair` keeps it from voting meanwhile.
+        allow_log_reversion: Some(true),
         backoff: String::from("20ms 40ms ...300ms"),
         ..Config::default()
     }
@@ -361,6 +401,7 @@ async fn follow_leadership(inner: Arc<Inner>) {
     loop {
         let (leader, term) = {
             let seen = metrics.borrow_and_update();
+            inner.peers.set_addresses(&seen.membership_config);
             (seen.current_leader.map(MemberId), seen.vote.leader_id.term)
         };
         // Nobody leads a member that was removed.

@@ -28,10 +28,14 @@ struct Words {
 pub(crate) struct Contact(Mutex<Words>);
 
 impl Contact {
-    /// The leader says now that the log is committed up to `committed`; `applied` is how far the state here is.
-    pub(crate) fn heard(&self, committed: u64, applied: u64) {
-        let word = Word { committed, at: Instant::now() };
+    /// The leader says that the log is committed up to `committed`, as of `age` ago; `applied` is how far the state here is.
+    pub(crate) fn heard(&self, committed: u64, applied: u64, age: Duration) {
+        let Some(at) = Instant::now().checked_sub(age) else { return };
+        let word = Word { committed, at };
         let mut words = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if words.newest.is_some_and(|newest| newest.at > at) {
+            return;
+        }
         words.settle(applied);
         words.newest = Some(word);
         if applied >= committed {
@@ -79,9 +83,10 @@ mod tests {
     async fn age_counts_from_the_last_word_that_is_covered() {
         let contact = Contact::default();
         assert_eq!(contact.age(0), None);
-        contact.heard(5, 5);
+        contact.heard(5, 5, Duration::ZERO);
         tokio::time::advance(Duration::from_millis(100)).await;
-        contact.heard(9, 5);
+        contact.heard(9, 5, Duration::ZERO);
+        contact.heard(3, 5, Duration::from_secs(1));
         tokio::time::advance(Duration::from_millis(10)).await;
         assert_eq!(contact.age(5), Some(Duration::from_millis(110)));
         assert_eq!(contact.age(9), Some(Duration::from_millis(10)));

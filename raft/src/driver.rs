@@ -11,20 +11,43 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use crate::{Error, inner::Inner, types::index_of};
 
+/// Entries kept in the log while the disk is nearly full.
+const KEEP_WHEN_LOW: u64 = 100;
+
 /// Looks every now and then until the member stops.
 pub(crate) async fn run(inner: Arc<Inner>) {
     let mut ticks = interval(inner.shared.settings.purge_interval);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
-        if let Err(error) = compact(&inner, false).await {
+        let compacted = if inner.shared.space.is_low() { reclaim(&inner).await } else { compact(&inner, false).await };
+        if let Err(error) = compacted {
             tracing::warn!(%error, "the log cannot be compacted");
         }
     }
 }
 
+/// Frees all the disk space that can be freed, so that deletions end a space alarm.
+async fn reclaim(inner: &Inner) -> Result<(), Error> {
+    let shared = &inner.shared;
+    if inner.snapshots.latest().is_some_and(|latest| latest.applied().index == shared.progress.applied()) {
+        // The snapshot still links the files that compactions have replaced since.
+        inner.snapshots.build().await.map_err(Error::storage)?;
+    }
+    purge(inner, true, shared.settings.keep_entries.min(KEEP_WHEN_LOW)).await?;
+    // A compaction copies the remaining entries, so it waits until the purge has taken effect.
+    if shared.log.purged().is_some_and(|purged| shared.log.last_index().saturating_sub(purged.index) <= KEEP_WHEN_LOW * 2) {
+        shared.log.compact().await.map_err(Error::storage)?;
+    }
+    Ok(())
+}
+
 /// Makes a snapshot if enough was applied since the last one (or anyhow), and purges what it makes superfluous.
 pub(crate) async fn compact(inner: &Inner, anyhow: bool) -> Result<(), Error> {
+    purge(inner, anyhow, inner.shared.settings.keep_entries).await
+}
+
+async fn purge(inner: &Inner, anyhow: bool, keep: u64) -> Result<(), Error> {
     let shared = &inner.shared;
     let step = shared.settings.purge_step;
     let applied = shared.progress.applied();
@@ -37,7 +60,7 @@ pub(crate) async fn compact(inner: &Inner, anyhow: bool) -> Result<(), Error> {
     let metrics = inner.raft.data_metrics().borrow_watched().clone();
     let flushed = shared.state.flushed_applied().map_or(0, |mark| mark.index);
     let safe = index_of(metrics.snapshot.as_ref()).min(flushed).min(shared.progress.applied());
-    let target = safe.saturating_sub(shared.settings.keep_entries);
+    let target = safe.saturating_sub(keep);
     let purged = index_of(metrics.purged.as_ref());
     if target >= purged.saturating_add(if anyhow { 1 } else { step }) {
         tracing::info!(purged, target, safe, "old entries of the log go");

@@ -142,7 +142,7 @@ impl Front {
         let Some(addresses) = self.inner.addresses(member) else { return Link::None };
         let (sender, receiver) = mpsc::channel(QUEUE);
         let peers = self.inner.peers.clone();
-        let within = self.shared().settings.election_min;
+        let within = self.shared().settings.rpc_timeout();
         let opening = Box::pin(async move {
             let to = Destination { member, address: &addresses.peer, purpose: Purpose::Front };
             peers.stream(to, method::FORWARD, ReceiverStream::new(receiver), within).await
@@ -176,7 +176,7 @@ impl Front {
 
     async fn send_to_own(&mut self) -> Result<(), Error> {
         let identity = self.shared().identity;
-        let author = Author { member: identity.member.0, incarnation: identity.incarnation };
+        let author = Author { member: identity.member.0, incarnation: self.shared().incarnation() };
         let proposer: Arc<dyn Proposer> = self.own.clone();
         let commands = self.shared().pending.take_unsent(BATCH, BATCH_BYTES);
         proposer::propose(&self.inner, author, commands, &proposer).await
@@ -192,7 +192,7 @@ impl Front {
                 return;
             }
             let commands = commands.into_iter().map(|write| ForwardCommand { sequence: write.sequence, payload: write.payload }).collect();
-            drop(place.send(wire::encode(&ForwardRequest { incarnation: self.shared().identity.incarnation, commands })));
+            drop(place.send(wire::encode(&ForwardRequest { incarnation: self.shared().incarnation(), commands })));
             model::fault_point!("raft::forward::sent", self.broken("it was cut"));
         }
     }

@@ -11,10 +11,11 @@ use tokio::{sync::watch, time::Instant};
 use uuid::Uuid;
 
 use crate::{
-    Answer, ByteStream, Changes, Error, JoinToken, Leadership, LogEntry, Status,
+    Answer, ByteStream, Changes, Error, JoinToken, Leadership, LogEntry, Status, Unready,
     inner::Inner,
     membership::{self, Addresses, Change},
     peer::calls,
+    readiness,
 };
 
 /// A state to read from, as of one log index.
@@ -79,9 +80,40 @@ impl std::fmt::Debug for Reading {
 #[derive(Clone, Debug)]
 pub struct Handle {
     pub(crate) inner: Arc<Inner>,
+    fail_fast: bool,
 }
 
 impl Handle {
+    pub(crate) const fn new(inner: Arc<Inner>) -> Self {
+        Self { inner, fail_fast: false }
+    }
+
+    /// A handle for clients' requests. While this member cannot serve, its reads and writes fail at once instead of at their deadline, so that
+    /// the client can go to another member. They still wait out an ordinary failover.
+    #[must_use]
+    pub fn fail_fast(self) -> Self {
+        Self { fail_fast: true, ..self }
+    }
+
+    /// Why this member cannot serve requests; `None` if it can.
+    pub fn unready(&self) -> Option<Unready> {
+        readiness::unready(&self.inner)
+    }
+
+    /// Runs a request that needs a quorum. `abandoned` gives its error if this member stops being able to serve meanwhile.
+    async fn with_quorum<T>(&self, request: impl Future<Output = Result<T, Error>>, abandoned: fn(Unready) -> Error) -> Result<T, Error> {
+        if self.fail_fast
+            && let Some(reason) = readiness::refusal(&self.inner)
+        {
+            return Err(refused(reason));
+        }
+        tokio::select! {
+            biased;
+            result = request => result,
+            reason = readiness::lost(&self.inner), if self.fail_fast => Err(abandoned(reason)),
+        }
+    }
+
     /// This member.
     pub fn member(&self) -> MemberId {
         self.inner.shared.identity.member
@@ -89,7 +121,7 @@ impl Handle {
 
     /// How many times this member has been started.
     pub fn incarnation(&self) -> u64 {
-        self.inner.shared.identity.incarnation
+        self.inner.shared.incarnation()
     }
 
     /// The cluster this member belongs to.
@@ -106,9 +138,9 @@ impl Handle {
     /// applied twice, when the leader changes meanwhile.
     ///
     /// # Errors
-    /// [`Error::NoLeader`], [`Error::Overloaded`] and [`Error::TooLarge`]: it was not accepted. [`Error::Timeout`], [`Error::Fatal`]: unknown.
+    /// [`Error::Timeout`], [`Error::Fatal`]: the outcome is unknown. Any other: it was not accepted.
     pub async fn write(&self, write: Write, deadline: Instant) -> Result<Written, Error> {
-        self.inner.write(write, deadline).await
+        self.with_quorum(Box::pin(self.inner.write(write, deadline)), |_| Error::Timeout).await
     }
 
     /// A state to read from.
@@ -116,7 +148,13 @@ impl Handle {
     /// # Errors
     /// [`Error::NoLeader`] or [`Error::Timeout`] if it was not fresh enough in time; never for [`Consistency::Stale`].
     pub async fn read(&self, consistency: Consistency, deadline: Instant) -> Result<Reading, Error> {
-        self.inner.read(consistency, deadline).await
+        let needs_quorum = match consistency {
+            Consistency::Linearizable => true,
+            Consistency::AtLeast(index) => index > self.inner.shared.progress.applied(),
+            Consistency::Stale => false,
+        };
+        let read = self.inner.read(consistency, deadline);
+        if needs_quorum { self.with_quorum(read, refused).await } else { read.await }
     }
 
     /// The index of an entry that covers everything acknowledged before this call: the answer of a read-index round that began after it.
@@ -125,7 +163,7 @@ impl Handle {
     /// # Errors
     /// [`Error::NoLeader`] or [`Error::Timeout`].
     pub async fn read_index(&self, deadline: Instant) -> Result<u64, Error> {
-        self.inner.read_index(deadline).await
+        self.with_quorum(self.inner.read_index(deadline), refused).await
     }
 
     /// Waits until this member has applied `index`.
@@ -262,6 +300,14 @@ impl Handle {
         membership::change(&self.inner, Change::Replace(old, new), deadline).await
     }
 
+    /// Records another peer address for a member. The member must no longer run at the old one.
+    ///
+    /// # Errors
+    /// As [`Handle::add_learner`].
+    pub async fn set_address(&self, member: MemberId, peer: String, deadline: Instant) -> Result<(), Error> {
+        membership::change(&self.inner, Change::SetAddress(member, peer), deadline).await
+    }
+
     /// Hands leadership to `to`, or to the most advanced other voter. Returns when another leader is seen here.
     ///
     /// # Errors
@@ -282,4 +328,8 @@ impl Handle {
     pub async fn fatal(&self) -> String {
         self.inner.shared.fatal.wait().await
     }
+}
+
+fn refused(reason: Unready) -> Error {
+    Error::NotNow(reason.as_str().to_owned())
 }

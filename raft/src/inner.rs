@@ -4,7 +4,7 @@
 
 use std::{
     sync::{
-        Arc, PoisonError, RwLock,
+        Arc, Mutex, MutexGuard, PoisonError, RwLock,
         atomic::{AtomicU64, AtomicUsize, Ordering},
     },
     time::Duration,
@@ -14,7 +14,7 @@ use bytes::Bytes;
 use model::{MemberId, Origin as ModelOrigin, Proposal};
 use openraft::async_runtime::watch::WatchReceiver;
 use prost::Message;
-use storage::{Log, Snapshots, State};
+use storage::{DataFolder, Disk, Log, Snapshots, State};
 use tokio::{
     sync::{broadcast, watch},
     time::{Instant, timeout_at},
@@ -27,14 +27,19 @@ use crate::{
     clock::Clock,
     codec,
     contact::Contact,
+    divergence::Checkpoints,
+    incarnation::{self, Incarnation},
     peer::Peers,
     pending::{Bounds, Pending, patience},
     progress::Progress,
     read_index::Rounds,
     reads::Reads,
+    repair::RepairState,
     seam::Seams,
+    space::{self, SpaceAlarm},
     status::{self, Tally},
     tasks::Tasks,
+    timing::Timing,
     types::Raft,
 };
 
@@ -43,7 +48,6 @@ use crate::{
 pub(crate) struct Identity {
     pub(crate) cluster: Uuid,
     pub(crate) member: MemberId,
-    pub(crate) incarnation: u64,
 }
 
 /// What exists before Raft does.
@@ -53,6 +57,13 @@ pub(crate) struct Shared {
     pub(crate) seams: Seams,
     pub(crate) log: Log,
     pub(crate) state: State,
+    pub(crate) disk: Arc<dyn Disk>,
+    folder: Mutex<DataFolder>,
+    pub(crate) incarnation: Incarnation,
+    pub(crate) repair: RepairState,
+    pub(crate) timing: Timing,
+    pub(crate) space: SpaceAlarm,
+    pub(crate) checkpoints: Checkpoints,
     pub(crate) clock: Clock,
     pub(crate) pending: Pending,
     pub(crate) progress: Progress,
@@ -63,7 +74,10 @@ pub(crate) struct Shared {
     pub(crate) bell: Bell,
     pub(crate) changes: broadcast::Sender<Arc<Committed>>,
     pub(crate) leadership: watch::Sender<Leadership>,
+    /// The leader's messages, by their arrival.
     pub(crate) contact: Contact,
+    /// The same, by when a quorum had last acknowledged their sender; on a leader, its own acknowledgements.
+    pub(crate) quorum: Contact,
     pub(crate) answers: Answers,
     pub(crate) fatal: Fatal,
     pub(crate) tasks: Arc<Tasks>,
@@ -82,7 +96,7 @@ impl std::fmt::Debug for Shared {
 
 /// What a member is made from, before its parts are.
 pub(crate) struct Parts {
-    pub(crate) identity: Identity,
+    pub(crate) folder: DataFolder,
     pub(crate) settings: Settings,
     pub(crate) seams: Seams,
     pub(crate) log: Log,
@@ -94,7 +108,7 @@ pub(crate) struct Parts {
 
 impl Shared {
     pub(crate) fn new(parts: Parts) -> Self {
-        let Parts { identity, settings, seams, log, state, applied, log_ms, tasks } = parts;
+        let Parts { folder, settings, seams, log, state, applied, log_ms, tasks } = parts;
         let bounds = Bounds {
             writes: settings.max_pending_writes,
             bytes: settings.max_pending_bytes,
@@ -103,7 +117,14 @@ impl Shared {
         };
         let index = applied.log_id.map_or(0, |id| id.index);
         Self {
-            identity,
+            identity: Identity { cluster: folder.identity().cluster, member: MemberId(folder.identity().member) },
+            incarnation: Incarnation::new(folder.identity().incarnation),
+            disk: folder.disk(),
+            folder: Mutex::new(folder),
+            repair: RepairState::default(),
+            timing: Timing::new(&settings),
+            space: SpaceAlarm::default(),
+            checkpoints: Checkpoints::default(),
             log,
             state,
             clock: Clock::new(log_ms.max(applied.at_ms)),
@@ -115,6 +136,7 @@ impl Shared {
             changes: broadcast::Sender::new(settings.changes_capacity),
             leadership: watch::Sender::new(Leadership { leader: None, term: 0, since: Instant::now() }),
             contact: Contact::default(),
+            quorum: Contact::default(),
             answers: Answers::default(),
             fatal: Fatal::default(),
             tasks,
@@ -124,6 +146,14 @@ impl Shared {
             settings,
             seams,
         }
+    }
+
+    pub(crate) fn incarnation(&self) -> u64 {
+        self.incarnation.get()
+    }
+
+    pub(crate) fn folder(&self) -> MutexGuard<'_, DataFolder> {
+        self.folder.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The member cannot go on, for this reason unless there was one before: whoever waits is told.
@@ -214,6 +244,7 @@ pub(crate) struct Inner {
     pub(crate) raft: Raft,
     pub(crate) peers: Arc<Peers>,
     pub(crate) snapshots: Snapshots,
+    pub(crate) started: Instant,
     /// One change of the membership at a time is started here.
     pub(crate) changing: tokio::sync::Mutex<()>,
 }
@@ -229,6 +260,10 @@ impl Inner {
         let shared = &self.shared;
         self.alive()?;
         let Write { command, actor, key } = write;
+        if space::grows(&command) && shared.space.is_raised() {
+            let reason = "a member's disk is nearly full; reads and deletes work, and other changes will once there is space again";
+            return Err(Error::NotNow(reason.to_owned()));
+        }
         let mut proposal = Proposal {
             origin: None,
             actor,
@@ -243,8 +278,9 @@ impl Inner {
         if size > limit {
             return Err(Error::TooLarge { size, limit });
         }
+        incarnation::verify(self, deadline).await?;
         let (sequence, answer) = shared.pending.accept(|sequence| {
-            proposal.origin = Some(ModelOrigin { member: identity.member.0, incarnation: identity.incarnation, sequence });
+            proposal.origin = Some(ModelOrigin { member: identity.member.0, incarnation: shared.incarnation(), sequence });
             Ok(Bytes::from(proposal.encode_to_vec()))
         })?;
         // A caller that goes away must not leave its write to be sent again and again.

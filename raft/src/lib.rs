@@ -16,6 +16,7 @@
 //! * The state's marks (applied id, membership) are in the same batch as the rows. The log is purged only up to what is *flushed* in the state.
 //! * A linearizable read joins only a read-index round that was not sent yet when the read arrived.
 //! * A fault of the storage, an unknown command or a fatal error of openraft stops the member with a reason ([`Member::fatal`]); nothing panics.
+//! * A member whose log or vote may have gone backwards neither votes nor follows until its peers have bounded the loss (`repair`).
 //! * Log time never goes back: apply takes the greater of the entry's time and the last one.
 //! * Every connection names the cluster's id and the member it means to reach; both ends check (and with TLS the certificate proves it).
 //!
@@ -28,39 +29,51 @@ pub mod changes;
 mod clock;
 mod codec;
 mod contact;
+mod disk_monitor;
+mod divergence;
 mod driver;
+mod election;
 mod error;
 mod front;
 pub mod handle;
+mod heartbeat;
+mod incarnation;
 mod inner;
 mod log_store;
 pub mod membership;
 mod peer;
 mod pending;
+mod position;
 mod progress;
 mod proposer;
 mod read_index;
 mod reader;
+mod readiness;
 mod reads;
+mod rebootstrap;
 mod removal;
+mod repair;
 pub mod seam;
 pub mod settings;
+mod space;
 mod state_machine;
 pub mod status;
 #[cfg(test)]
 mod store_suite;
 mod tasks;
+mod timing;
 pub mod tls;
 mod types;
 mod upgrade;
 
 pub use answer::{Answer, ByteStream, Refused};
-pub use boot::{Boot, Member, bootstrap, join, recover, restart};
+pub use boot::{Boot, Member, bootstrap, join, recorded_addresses, recover, restart};
 pub use changes::{Changed, Changes, Committed};
 pub use error::Error;
 pub use handle::{Consistency, Handle, Reading, Write, Written};
 pub use membership::{Addresses, JoinToken};
 pub use model::MemberId;
+pub use readiness::Unready;
 pub use settings::Settings;
 pub use status::{Leadership, LogEntry, PeerStatus, Role, Status};
 pub use tls::PeerTls;

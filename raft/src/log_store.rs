@@ -13,12 +13,10 @@ use openraft::{
 };
 use prost::Message;
 use storage::{Log, Mark};
-use tokio::time::Instant;
 
 use crate::{
-    clock::Clock,
     codec::{self, VoteRecord, decode_entry, decode_log_id, encode_entry, encode_log_id},
-    status::Tally,
+    inner::Shared,
     types::{Entry, LogId, Payload, Types, Vote},
 };
 
@@ -29,20 +27,12 @@ const BATCH_BYTES: usize = 2 << 20;
 #[derive(Clone)]
 pub(crate) struct LogStore {
     log: Log,
-    watch: Arc<dyn Watch>,
-}
-
-/// Who is told of what is appended.
-pub(crate) trait Watch: Send + Sync + 'static {
-    /// Where the time of entries goes.
-    fn clock(&self) -> &Clock;
-    /// Where flushes are counted.
-    fn tally(&self) -> &Tally;
+    shared: Arc<Shared>,
 }
 
 impl LogStore {
-    pub(crate) const fn new(log: Log, watch: Arc<dyn Watch>) -> Self {
-        Self { log, watch }
+    pub(crate) fn new(shared: Arc<Shared>) -> Self {
+        Self { log: shared.log.clone(), shared }
     }
 
     fn read(&self, range: impl RangeBounds<u64>, max_bytes: usize) -> io::Result<Vec<Entry>> {
@@ -169,7 +159,10 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
-        self.log.save_vote(Bytes::from(VoteRecord::from(*vote).encode_to_vec())).await?;
+        let began = self.shared.timing.flush_began();
+        let saved = self.log.save_vote(Bytes::from(VoteRecord::from(*vote).encode_to_vec())).await;
+        self.shared.timing.flush_ended(began);
+        saved?;
         model::fault_point!("raft::vote::saved");
         Ok(())
     }
@@ -203,11 +196,12 @@ impl RaftLogStorage<Types> for LogStore {
             encoded.push((entry.log_id.index, encode_entry(entry)));
         }
         model::fault_point!("raft::log::append");
-        self.watch.clock().seen(newest);
-        let (watch, count, begun) = (self.watch.clone(), encoded.len(), Instant::now());
+        self.shared.clock.seen(newest);
+        let (shared, count, began) = (self.shared.clone(), encoded.len(), self.shared.timing.flush_began());
         self.log.append(encoded).then(move |result| {
             model::fault_point!("raft::log::flushed");
-            watch.tally().flushed(count, begun.elapsed());
+            shared.tally.flushed(count, began.elapsed());
+            shared.timing.flush_ended(began);
             callback.io_completed(result.map_err(Into::into));
         });
         Ok(())

@@ -168,6 +168,7 @@ pub(crate) enum Change {
     Remove(MemberId),
     Replace(MemberId, MemberId),
     Transfer(Option<MemberId>),
+    SetAddress(MemberId, String),
 }
 
 /// Why a change was not made.
@@ -233,6 +234,10 @@ fn encode_change(change: &Change, within: Duration) -> ChangeRequest {
         Change::Remove(member) => (ChangeKind::Remove, member.0, 0),
         Change::Replace(old, new) => (ChangeKind::Replace, old.0, new.0),
         Change::Transfer(to) => (ChangeKind::Transfer, to.map_or(0, |to| to.0), 0),
+        Change::SetAddress(member, peer) => {
+            request.peer.clone_from(peer);
+            (ChangeKind::SetAddress, member.0, 0)
+        }
     };
     request.kind = kind.into();
     request.member = member;
@@ -249,6 +254,7 @@ fn decode_change(request: ChangeRequest) -> Option<Change> {
         ChangeKind::Remove => Change::Remove(member),
         ChangeKind::Replace => Change::Replace(member, MemberId(request.other)),
         ChangeKind::Transfer => Change::Transfer((member.0 != 0).then_some(member)),
+        ChangeKind::SetAddress => Change::SetAddress(member, request.peer),
         ChangeKind::Unknown => return None,
     })
 }
@@ -301,6 +307,7 @@ async fn carry_out(inner: &Arc<Inner>, change: &Change, deadline: Instant) -> Re
         Change::Remove(member) => remove(inner, &seats, *member, deadline).await,
         Change::Replace(old, new) => replace(inner, &seats, *old, *new, deadline).await,
         Change::Transfer(to) => hand_over(inner, &seats, *to).await,
+        Change::SetAddress(member, peer) => set_address(inner, &seats, *member, peer).await,
     }
 }
 
@@ -320,7 +327,7 @@ impl Seats {
     fn of(inner: &Inner) -> Self {
         let metrics = inner.raft.metrics().borrow_watched().clone();
         let own = inner.shared.identity.member;
-        let limit = (inner.shared.settings.election_max * 3).max(Duration::from_secs(1));
+        let limit = (inner.shared.timing.lease() * 3).max(Duration::from_secs(1));
         let mut living: BTreeSet<u64> = metrics
             .heartbeat
             .iter()
@@ -373,6 +380,17 @@ async fn add_learner(inner: &Inner, seats: &Seats, member: MemberId, addresses: 
         Some(present) => Err(No::refused(format!("member {member} is known already, at {}", present.peer))),
         None => raft_change(inner, ChangeMembers::AddNodes([(member.0, addresses.clone())].into()), true).await,
     }
+}
+
+async fn set_address(inner: &Inner, seats: &Seats, member: MemberId, peer: &str) -> Result<(), No> {
+    seats.known(member)?;
+    match seats.stored.nodes().find(|(_, node)| node.peer == peer) {
+        Some((holder, _)) if *holder == member.0 => return Ok(()),
+        Some((holder, _)) => return Err(No::refused(format!("{peer} is the address of member {holder}"))),
+        None => {}
+    }
+    let addresses = Addresses { peer: peer.to_owned(), ..seats.node(member).cloned().unwrap_or_default() };
+    raft_change(inner, ChangeMembers::SetNodes([(member.0, addresses)].into()), true).await
 }
 
 /// Waits until a member has caught up.
@@ -486,7 +504,7 @@ async fn hand_over(inner: &Arc<Inner>, seats: &Seats, to: Option<MemberId>) -> R
     let own = seats.own;
     inner.raft.trigger().transfer_leader(target.0).await.map_err(|fatal| No::Later(fatal.to_string()))?;
     let taken_over = leadership.wait_for(|seen| seen.leader.is_some_and(|leader| leader != own));
-    match tokio::time::timeout(inner.shared.settings.election_max * 3, taken_over).await {
+    match tokio::time::timeout(inner.shared.timing.lease() * 3, taken_over).await {
         Ok(Ok(_)) => Ok(()),
         _ => Err(No::Later(format!("member {target} has not taken over"))),
     }

@@ -90,6 +90,12 @@ impl Pending {
         Ok((sequence, receiver))
     }
 
+    /// Whether this start can have made the proposal. One that nobody waits for any more cannot be compared, and does no harm.
+    pub(crate) fn issued(&self, sequence: u64, payload: &Bytes) -> bool {
+        let mut table = self.table();
+        sequence < table.first + table.slots.len() as u64 && table.slot(sequence).is_none_or(|slot| slot.payload == *payload)
+    }
+
     /// Its entry was applied.
     pub(crate) fn applied(&self, sequence: u64, index: u64, outcome: Outcome) {
         let slot = self.table().take(sequence);

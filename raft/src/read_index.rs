@@ -125,7 +125,7 @@ impl Claim {
 }
 
 /// Whether those who agree are a majority of each set.
-fn majority(voters: &[BTreeSet<u64>], agreed: &BTreeSet<u64>) -> bool {
+pub(crate) fn majority(voters: &[BTreeSet<u64>], agreed: &BTreeSet<u64>) -> bool {
     voters.iter().all(|set| set.intersection(agreed).count() * 2 > set.len())
 }
 
@@ -135,7 +135,7 @@ pub(crate) async fn round(inner: &Inner, word: Option<Word>) -> Option<u64> {
     let began = Instant::now();
     let own = inner.shared.identity.member.0;
     let claim = inner.raft.with_raft_state(move |state| Claim::of(state, own)).await.ok()??;
-    let deadline = began + inner.shared.settings.election_max;
+    let deadline = began + inner.shared.timing.lease();
     let agreed = claim.agreed(own, word);
     if !confirmed(inner, &claim, agreed, deadline).await {
         tracing::debug!(index = claim.index, "a read-index round came to nothing");

@@ -23,8 +23,6 @@ use crate::{
 
 /// How long the task rests after a round that came to nothing, unless the leadership changes.
 const REST: Duration = Duration::from_millis(10);
-/// How much longer than the leader itself it waits for a round.
-const SLACK: Duration = Duration::from_millis(50);
 
 /// Runs until the member stops.
 pub(crate) async fn run(inner: Arc<Inner>) {
@@ -54,7 +52,7 @@ async fn follow(inner: &Arc<Inner>, leader: Option<MemberId>, round: &mut Vec<Wa
         let index = if leader == shared.identity.member {
             own(inner).await
         } else {
-            timeout(shared.settings.election_max + SLACK, ask(inner, leader, &mut line)).await.unwrap_or(None)
+            timeout(shared.settings.rpc_timeout(), ask(inner, leader, &mut line)).await.unwrap_or(None)
         };
         let reads = std::mem::take(round);
         match index {
@@ -78,13 +76,13 @@ async fn own(inner: &Arc<Inner>) -> Option<u64> {
 /// A round of another member, over the line that is open or a new one.
 async fn ask(inner: &Inner, leader: MemberId, idle: &mut Option<Line>) -> Option<u64> {
     // Not before the readers were taken: it is to count for all of them. One that cannot be read is no word: the leader asks the others then.
-    let vote = inner.shared.log.vote().and_then(|bytes| codec::decode("vote", bytes).ok());
+    let vote = inner.shared.log.vote().filter(|_| inner.shared.repair.trusts_vote()).and_then(|bytes| codec::decode("vote", bytes).ok());
     let question = wire::encode(&ReadIndexRequest { vote });
     let (line, ReadIndexAnswer { index }) = match idle.take() {
         Some(line) => line.ask(question).await?,
         None => {
             let to = Destination { member: leader, address: &inner.addresses(leader)?.peer, purpose: Purpose::Read };
-            Box::pin(Line::open(&inner.peers, to, method::READ_INDEX, question, inner.shared.settings.election_max)).await?
+            Box::pin(Line::open(&inner.peers, to, method::READ_INDEX, question, inner.shared.settings.rpc_timeout())).await?
         }
     };
     *idle = Some(line);

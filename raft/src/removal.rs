@@ -76,11 +76,10 @@ pub(crate) fn refusal(member: MemberId) -> Status {
     Status::with_metadata(Code::PermissionDenied, format!("member {member} was removed from the cluster"), head)
 }
 
-/// Stands still once this member has been told.
+/// Logs the removal once this member has been told.
 pub(crate) async fn stand_still(inner: Arc<Inner>) {
     let mut told = inner.peers.removal().told();
     if told.wait_for(|told| *told).await.is_ok() {
-        inner.raft.runtime_config().elect(false);
         tracing::error!(
             member = %inner.shared.identity.member,
             "this member was removed from the cluster: it stands still; stop it, and let it join under a new number with a token and an empty data folder"

@@ -7,7 +7,7 @@ use std::time::Duration;
 pub struct Settings {
     /// How often a leader says that it lives. Default 50 ms.
     pub heartbeat: Duration,
-    /// The shortest time without a leader after which a member asks for votes. Every deadline of Raft's own calls is below it. Default 150 ms.
+    /// The shortest time without a leader after which a member asks for votes. It grows with the measured latency. Default 150 ms.
     pub election_min: Duration,
     /// The longest such time, and the length of a leader's lease. Default 300 ms.
     pub election_max: Duration,
@@ -42,6 +42,21 @@ pub struct Settings {
     pub changes_capacity: usize,
     /// How long a graceful stop waits for another member to take over. Default 2 s.
     pub transfer_timeout: Duration,
+    /// How long a bootstrap listens for members of an existing cluster before it creates a new one. Default 0.
+    pub bootstrap_wait: Duration,
+    /// With fewer free bytes than this (or than half the file system), the space alarm is raised. Default 1 GiB.
+    pub space_reserve: u64,
+    /// How often, in log time, members compare their state digests. Must be equal on all members. Default 10 minutes.
+    pub digest_interval: Duration,
+    /// Connections from other members that may be open at once. Default 1,024.
+    pub max_connections: usize,
+}
+
+impl Settings {
+    /// The limit of a connection's set-up and of Raft's own RPCs. No failover waits for it, so it can cover any usable round trip.
+    pub(crate) fn rpc_timeout(&self) -> Duration {
+        self.election_max.max(Duration::from_secs(2))
+    }
 }
 
 impl Default for Settings {
@@ -65,6 +80,10 @@ impl Default for Settings {
             snapshot_timeout: Duration::from_secs(600),
             changes_capacity: 4_096,
             transfer_timeout: Duration::from_secs(2),
+            bootstrap_wait: Duration::ZERO,
+            space_reserve: 1 << 30,
+            digest_interval: Duration::from_secs(600),
+            max_connections: 1_024,
         }
     }
 }

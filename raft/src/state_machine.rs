@@ -23,6 +23,7 @@ use storage::{Listing, Mark, Received, Snapshots, Transaction};
 use crate::{
     Committed,
     codec::{self, AppliedRecord, decode_applied, decode_membership, encode_membership},
+    incarnation,
     inner::Shared,
     types::{Command, Entry, LogId, Payload, Snapshot, SnapshotMeta, StoredMembership, Types},
 };
@@ -117,13 +118,17 @@ impl StateMachine {
         let index = log_id.index;
         let term = log_id.leader_id.term;
         let entry = model::Entry { index, term, at_ms, payload: &command.payload };
+        let (shared, origin) = (&self.shared, command.origin);
+        let own = origin.member == shared.identity.member.0 && origin.incarnation >= shared.incarnation();
+        if own && (origin.incarnation > shared.incarnation() || !shared.pending.issued(origin.sequence, &command.payload)) {
+            return Err(io::Error::other(incarnation::reused(shared, origin.incarnation)));
+        }
         let applied = model::apply(&mut batch.transaction, &entry).map_err(|fault| {
             self.shared.fatal.set(format!("entry {index} cannot be applied: {fault}"));
             io::Error::other(fault)
         })?;
-        let identity = self.shared.identity;
-        if command.origin.member == identity.member.0 && command.origin.incarnation == identity.incarnation {
-            batch.outcomes.push((command.origin.sequence, index, applied.outcome));
+        if own {
+            batch.outcomes.push((origin.sequence, index, applied.outcome));
         }
         if !applied.changes.is_empty() {
             batch.committed.push(Committed { index, changes: applied.changes, everything: false });
@@ -173,14 +178,21 @@ impl StateMachine {
     where
         Strm: Stream<Item = io::Result<EntryResponder<Types>>> + Unpin + OptionalSend,
     {
+        let digest_interval = self.shared.settings.digest_interval.as_millis();
         let mut batch = self.begin();
         while let Some(item) = entries.next().await {
             let (entry, responder) = item?;
+            let period = |batch: &Batch| u128::from(batch.applied.at_ms).checked_div(digest_interval);
+            let before = period(&batch);
             self.apply_entry(&mut batch, entry)?;
+            let checkpoint = period(&batch) != before;
             batch.responders.extend(responder);
-            if batch.entries >= BATCH || batch.transaction.size() >= BATCH_BYTES {
+            if checkpoint || batch.entries >= BATCH || batch.transaction.size() >= BATCH_BYTES {
                 let full = std::mem::replace(&mut batch, self.begin());
                 self.commit(full)?;
+                if checkpoint {
+                    self.shared.checkpoints.reach(self.shared.state.view()?);
+                }
                 batch = self.begin();
                 // Others of this runtime come first now: a heartbeat must not wait for a long replay.
                 tokio::task::yield_now().await;

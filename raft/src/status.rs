@@ -2,7 +2,7 @@
 //! that must be safe.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::atomic::{AtomicU64, Ordering},
     time::Duration,
 };
@@ -13,9 +13,10 @@ use openraft::{Instant as _, ServerState, async_runtime::watch::WatchReceiver};
 use tokio::time::Instant;
 
 use crate::{
-    Error, codec,
+    Error, Unready, codec,
     inner::Inner,
     membership::Addresses,
+    readiness,
     types::{StoredMembership, index_of},
 };
 
@@ -82,8 +83,18 @@ pub struct Status {
     pub role: Role,
     /// The term it is in.
     pub term: u64,
-    /// Who leads, as far as it knows.
+    /// Who leads, as far as it knows; `None` also when that leader has not been heard with a quorum for too long.
     pub leader: Option<MemberId>,
+    /// Why it cannot serve requests; `None` if it can.
+    pub unready: Option<Unready>,
+    /// Whether creates are refused, because some member's disk is nearly full.
+    pub space_alarm: bool,
+    /// The members whose state digest differed from this member's when they were last compared.
+    pub diverged: BTreeSet<MemberId>,
+    /// The last entry at which its state digest was compared with another member's; 0 if none since the start.
+    pub compared: u64,
+    /// The measured round trip or fsync time that the election timeouts follow.
+    pub latency: Duration,
     /// The last applied entry.
     pub applied: u64,
     /// The last entry it knows to be committed.
@@ -203,13 +214,20 @@ pub(crate) fn of(inner: &Inner) -> Status {
     let leads = metrics.state == ServerState::Leader;
     let quorum_age = if leads { metrics.last_quorum_acked.as_ref().map(|acked| acked.elapsed()) } else { shared.contact.silence() };
     let (voters, learners) = split(membership);
+    let unready = readiness::unready(inner);
+    let heard = shared.quorum.silence().unwrap_or_else(|| inner.started.elapsed()) < shared.timing.outage();
     Status {
         member: identity.member,
         cluster: identity.cluster,
-        incarnation: identity.incarnation,
+        incarnation: shared.incarnation(),
         role: if fatal { Role::Stopped } else { role(metrics.state) },
         term: metrics.current_term,
-        leader: metrics.current_leader.map(MemberId),
+        leader: metrics.current_leader.filter(|_| heard).map(MemberId),
+        unready,
+        space_alarm: shared.space.is_raised(),
+        diverged: shared.checkpoints.mismatched().into_iter().filter(|member| membership.get_node(&member.0).is_some()).collect(),
+        compared: shared.checkpoints.compared(),
+        latency: shared.timing.latency(),
         applied: shared.progress.applied(),
         committed: index_of(metrics.local_committed.as_ref()),
         last_log: metrics.last_log_index.unwrap_or(0),

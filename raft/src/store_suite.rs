@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use model::MemberId;
 use openraft::{
     StorageError,
     testing::log::{StoreBuilder, Suite},
@@ -14,7 +13,7 @@ use uuid::Uuid;
 use crate::{
     Settings,
     codec::AppliedRecord,
-    inner::{Identity, Parts, Shared},
+    inner::{Parts, Shared},
     log_store::LogStore,
     seam::{Executor, OsChance, OsWall, Seams, Tcp},
     state_machine::StateMachine,
@@ -28,14 +27,13 @@ fn seams() -> Seams {
 }
 
 async fn open(disk: Arc<dyn Disk>) -> (LogStore, StateMachine) {
-    let Store { log, state, snapshots, .. } = Store::create(disk, Uuid::from_u128(1), 1).await.unwrap();
+    let Store { log, state, snapshots, folder } = Store::create(disk, Uuid::from_u128(1), 1).await.unwrap();
     let seams = seams();
-    let identity = Identity { cluster: Uuid::from_u128(1), member: MemberId(1), incarnation: 1 };
     let tasks = Arc::new(Tasks::new(seams.raft.clone(), 1));
     let applied = AppliedRecord::default();
-    let parts = Parts { identity, settings: Settings::default(), seams, log: log.clone(), state, applied, log_ms: 0, tasks };
+    let parts = Parts { folder, settings: Settings::default(), seams, log, state, applied, log_ms: 0, tasks };
     let shared = Arc::new(Shared::new(parts));
-    (LogStore::new(log, shared.clone()), StateMachine::new(shared, snapshots).unwrap().with_gaps())
+    (LogStore::new(shared.clone()), StateMachine::new(shared, snapshots).unwrap().with_gaps())
 }
 
 struct OnRocks;

@@ -26,7 +26,7 @@ use super::{
     connect::{self, Target},
     raw::Raw,
 };
-use crate::{PeerTls, removal::Removal, seam::Seams};
+use crate::{PeerTls, removal::Removal, seam::Seams, types::StoredMembership};
 
 /// Heads of every request.
 pub(crate) const CLUSTER: HeaderName = HeaderName::from_static("jeroboam-cluster");
@@ -78,6 +78,8 @@ pub(crate) struct Peers {
     connect_within: Duration,
     max_message: usize,
     open: Mutex<Open>,
+    /// The addresses in the current membership.
+    addresses: Mutex<BTreeMap<MemberId, Arc<str>>>,
     removal: Removal,
 }
 
@@ -104,7 +106,7 @@ impl Peers {
     pub(crate) fn new(parts: PeersParts) -> Self {
         let PeersParts { seams, tls, cluster, member, connect_within, max_message } = parts;
         let removal = Removal::of(member);
-        Self { seams, tls, cluster, member, connect_within, max_message, open: Mutex::default(), removal }
+        Self { seams, tls, cluster, member, connect_within, max_message, open: Mutex::default(), addresses: Mutex::default(), removal }
     }
 
     fn channel(&self, to: Destination<'_>) -> Result<Channel, CallError> {
@@ -142,6 +144,16 @@ impl Peers {
         let executor = if purpose == Purpose::Read { &self.seams.rest } else { &self.seams.raft };
         let _inside = executor.handle().enter();
         Ok(endpoint.connect_with_connector_lazy(tower::service_fn(move |_: Uri| connect::open(target.clone()))))
+    }
+
+    /// Takes the addresses of a new membership. openraft keeps its replication streams when only an address changes.
+    pub(crate) fn set_addresses(&self, membership: &StoredMembership) {
+        let addresses = membership.nodes().map(|(id, node)| (MemberId(*id), node.peer.as_str().into())).collect();
+        *self.addresses.lock().unwrap_or_else(PoisonError::into_inner) = addresses;
+    }
+
+    pub(crate) fn address(&self, member: MemberId) -> Option<Arc<str>> {
+        self.addresses.lock().unwrap_or_else(PoisonError::into_inner).get(&member).cloned()
     }
 
     /// Forgets the connections to a member that has left.

@@ -13,6 +13,7 @@ mod connect;
 pub(crate) mod forward;
 mod line;
 mod network;
+pub(crate) mod poll;
 mod raft_server;
 mod raw;
 mod server;
@@ -38,6 +39,8 @@ pub(crate) mod method {
     pub(crate) const TRANSFER: &str = "/jeroboam.peer.v1.Raft/Transfer";
     /// A snapshot, in parts.
     pub(crate) const SNAPSHOT: &str = "/jeroboam.peer.v1.Raft/Snapshot";
+    /// The state digest at a checkpoint.
+    pub(crate) const DIGEST: &str = "/jeroboam.peer.v1.Front/Digest";
     /// Commands of a follower.
     pub(crate) const FORWARD: &str = "/jeroboam.peer.v1.Front/Forward";
     /// Read-index rounds for a follower's readers: a stream of questions, each answered before the next one comes.

@@ -21,14 +21,15 @@ use openraft::{
         TransferLeaderResponse, VoteRequest, VoteResponse,
     },
 };
+use tokio::time::Instant;
 
 use super::{
     client::{CallError, Destination, Peers, Purpose},
     method, snapshot, wire,
 };
 use crate::{
-    Settings,
     codec::Undecodable,
+    inner::Shared,
     membership::Addresses,
     state_machine::SnapshotData,
     types::{Snapshot, Types, Vote},
@@ -38,24 +39,17 @@ use crate::{
 #[derive(Clone, Debug)]
 pub(crate) struct Network {
     peers: Arc<Peers>,
-    settings: Settings,
-    member: MemberId,
+    shared: Arc<Shared>,
 }
 
 impl Network {
-    pub(crate) const fn new(peers: Arc<Peers>, settings: Settings, member: MemberId) -> Self {
-        Self { peers, settings, member }
+    pub(crate) const fn new(peers: Arc<Peers>, shared: Arc<Shared>) -> Self {
+        Self { peers, shared }
     }
 
     fn connection(&self, to: u64, addresses: &Addresses, purpose: Purpose) -> Connection {
-        Connection {
-            peers: self.peers.clone(),
-            settings: self.settings.clone(),
-            member: self.member,
-            to: MemberId(to),
-            address: addresses.peer.as_str().into(),
-            purpose,
-        }
+        let Self { peers, shared } = self.clone();
+        Connection { peers, shared, to: MemberId(to), address: addresses.peer.as_str().into(), purpose, round_trip: None }
     }
 }
 
@@ -79,11 +73,12 @@ impl RaftNetworkFactory<Types> for Network {
 #[derive(Clone, Debug)]
 pub(crate) struct Connection {
     peers: Arc<Peers>,
-    settings: Settings,
-    member: MemberId,
+    shared: Arc<Shared>,
     to: MemberId,
     address: Arc<str>,
     purpose: Purpose,
+    /// How long the last heartbeat took, until the next one has told the follower.
+    round_trip: Option<Duration>,
 }
 
 type Result<T, E = RPCError<Types>> = std::result::Result<T, E>;
@@ -95,7 +90,7 @@ impl Connection {
 
     fn failed(&self, action: RPCTypes, error: CallError) -> RPCError<Types> {
         match error {
-            CallError::Timeout(timeout) => Timeout { action, id: self.member.0, target: self.to.0, timeout }.into(),
+            CallError::Timeout(timeout) => Timeout { action, id: self.shared.identity.member.0, target: self.to.0, timeout }.into(),
             CallError::Failed(reason) => NetworkError::from_string(format!("member {}: {reason}", self.to)).into(),
         }
     }
@@ -103,6 +98,15 @@ impl Connection {
     async fn ask(&self, action: RPCTypes, path: &'static str, body: Bytes, within: Duration) -> Result<Bytes> {
         self.peers.unary(self.destination(), path, body, within).await.map_err(|error| self.failed(action, error))
     }
+}
+
+/// Adds the leader's health to an append.
+fn encode_append(shared: &Shared, request: AppendEntriesRequest<Types>, round_trip: Option<Duration>) -> Bytes {
+    let mut request = wire::AppendRequest::from(request);
+    request.quorum_age_ms = shared.quorum.silence().map_or(0, |age| u64::try_from(age.as_millis()).unwrap_or(u64::MAX));
+    request.round_trip_us = round_trip.and_then(|took| u64::try_from(took.as_micros()).ok());
+    request.space_alarm = shared.space.is_raised();
+    wire::encode(&request)
 }
 
 fn undecodable(error: &Undecodable) -> RPCError<Types> {
@@ -136,16 +140,31 @@ impl RaftNetworkV2<Types> for Connection {
             let Some(first) = input.next().await else {
                 return Ok(stream::empty().boxed() as BoxStream<'s, _>);
             };
-            let requests = stream::iter([first]).chain(input).map(|request| wire::encode(&wire::AppendRequest::from(request)));
+            if let Some(address) = self.peers.address(self.to) {
+                self.address = address;
+            }
+            let (shared, round_trip, began) = (self.shared.clone(), self.round_trip.take(), Instant::now());
+            let requests = stream::iter([first]).chain(input).map(move |request| encode_append(&shared, request, round_trip));
             // The stream lives as long as it is used; keep-alive pings of the connection end it when the other member falls silent.
             let answers = self
                 .peers
-                .stream(self.destination(), method::APPEND_STREAM, requests, self.settings.election_min)
+                .stream(self.destination(), method::APPEND_STREAM, requests, self.shared.settings.rpc_timeout())
                 .await
                 .map_err(|error| self.failed(RPCTypes::AppendEntries, error))?;
             let to = self.to;
             let answers = answers.map(move |answer| match answer {
-                Ok(bytes) => read::<wire::AppendAnswer>("append answer", bytes)?.into_stream_result().map_err(|error| undecodable(&error)),
+                Ok(bytes) => {
+                    let answer: wire::AppendAnswer = read("append answer", bytes)?;
+                    if answer.low_space {
+                        self.shared.space.reported();
+                    }
+                    // openraft opens a stream for each heartbeat.
+                    if self.purpose == Purpose::Beat {
+                        self.round_trip = Some(began.elapsed());
+                        self.shared.timing.round_trip(began.elapsed());
+                    }
+                    answer.into_stream_result().map_err(|error| undecodable(&error))
+                }
                 Err(status) => Err(NetworkError::from_string(format!("member {to}: {}: {}", status.code(), status.message())).into()),
             });
             let answers: BoxStream<'s, _> = answers.boxed();
@@ -159,12 +178,6 @@ impl RaftNetworkV2<Types> for Connection {
         read::<wire::VoteAnswer>("vote answer", answer).map(Into::into)
     }
 
-    async fn pre_vote(&mut self, rpc: VoteRequest<Types>, option: RPCOption) -> Result<VoteResponse<Types>> {
-        let body = wire::encode(&wire::VoteRequest::from(rpc));
-        let answer = self.ask(RPCTypes::Vote, method::PRE_VOTE, body, option.soft_ttl()).await?;
-        read::<wire::VoteAnswer>("vote answer", answer).map(Into::into)
-    }
-
     async fn full_snapshot(
         &mut self,
         vote: Vote,
@@ -172,8 +185,8 @@ impl RaftNetworkV2<Types> for Connection {
         cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
-        let within = self.settings.snapshot_timeout;
-        let parts = snapshot::parts(vote, snapshot, self.settings.snapshot_bytes_per_second)
+        let within = self.shared.settings.snapshot_timeout;
+        let parts = snapshot::parts(vote, snapshot, self.shared.settings.snapshot_bytes_per_second)
             .map_err(|error| NetworkError::new(&io::Error::other(error)))?;
         let sent = self.peers.unary_of_stream(self.destination(), method::SNAPSHOT, parts, within);
         let answer = tokio::select! {

@@ -35,16 +35,14 @@ use super::{
     snapshot,
 };
 use crate::{
-    PeerTls,
+    PeerTls, divergence,
     inner::Inner,
-    membership, read_index, removal,
+    membership, read_index, rebootstrap, removal,
     seam::{BoxedIo, Listener},
     tasks::Tasks,
     tls,
 };
 
-/// How many connections may be open at once.
-const CONNECTIONS: usize = 1_024;
 /// How long a hand-shake may take.
 const HAND_SHAKE: Duration = Duration::from_secs(5);
 /// A pause after a failed accept (out of file descriptors, for example).
@@ -56,6 +54,7 @@ pub(crate) struct Gate {
     pub(crate) member: MemberId,
     pub(crate) tls: Option<PeerTls>,
     pub(crate) max_message: usize,
+    pub(crate) max_connections: usize,
     /// Weak, so that the server does not keep a stopped member alive.
     pub(crate) inner: Weak<Inner>,
     pub(crate) tasks: Arc<Tasks>,
@@ -63,7 +62,7 @@ pub(crate) struct Gate {
 
 /// Accepts until the member stops.
 pub(crate) async fn accept(gate: Arc<Gate>, mut listener: Box<dyn Listener>) {
-    let free = Arc::new(Semaphore::new(CONNECTIONS));
+    let free = Arc::new(Semaphore::new(gate.max_connections));
     loop {
         let Ok(permit) = free.clone().acquire_owned().await else { return };
         match listener.accept().await {
@@ -120,16 +119,22 @@ struct Desk {
 
 impl Desk {
     /// Who asks, if they may.
-    fn admit(&self, head: &HeaderMap) -> Result<MemberId, Status> {
+    fn admit(&self, path: &str, head: &HeaderMap) -> Result<MemberId, Status> {
         let text = |name: &HeaderName| head.get(name).and_then(|value| value.to_str().ok());
         let gate = &self.gate;
+        let from = text(&FROM).and_then(|id| id.parse().ok()).map(MemberId);
         if text(&CLUSTER).and_then(|id| Uuid::parse_str(id).ok()) != Some(gate.cluster) {
+            // Without certificates, a second bootstrap draws a new cluster id.
+            if let (None, Some("1"), Some(from), Some(inner)) = (&gate.tls, text(&TO), from, gate.inner.upgrade())
+                && is_raft(path)
+            {
+                rebootstrap::detect(&inner, from);
+            }
             return Err(Status::permission_denied(format!("this member belongs to cluster {}", gate.cluster)));
         }
         if text(&TO).and_then(|id| id.parse().ok()) != Some(gate.member.0) {
             return Err(Status::failed_precondition(format!("this is member {}", gate.member)));
         }
-        let from = text(&FROM).and_then(|id| id.parse().ok()).map(MemberId);
         let from = from.filter(|from| *from != gate.member).ok_or_else(|| Status::invalid_argument("no sender"))?;
         if gate.tls.is_some() && !self.certificate.as_ref().is_some_and(|certificate| tls::is_for(certificate, gate.cluster, from)) {
             return Err(Status::unauthenticated(format!("the certificate is not the one of member {from}")));
@@ -151,7 +156,7 @@ impl Service<http::Request<Incoming>> for Desk {
         let desk = self.clone();
         let tasks = self.gate.tasks.clone();
         Box::pin(tasks.seeded(async move {
-            let from = match desk.admit(request.headers()) {
+            let from = match desk.admit(request.uri().path(), request.headers()) {
                 Ok(from) => from,
                 Err(status) => return Ok(status.into_http()),
             };
@@ -177,6 +182,12 @@ impl Desk {
         if !matches!(path, method::JOIN | method::CHANGE) && removal::was_removed(&inner, from) {
             return Err(removal::refusal(from));
         }
+        if is_raft(path) && rebootstrap::detect(&inner, from) {
+            return Err(Status::failed_precondition("this member has lost its data directory"));
+        }
+        if matches!(path, method::APPEND_STREAM | method::APPEND | method::SNAPSHOT) {
+            raft_server::may_follow(&inner).await?;
+        }
         match path {
             method::APPEND_STREAM => return Ok(raft_server::append_stream(inner, messages).boxed()),
             method::FORWARD => return Ok(forward::serve(inner, from, messages).boxed()),
@@ -187,9 +198,10 @@ impl Desk {
         let answer = match path {
             method::APPEND => raft_server::append(&inner, first(messages).await?).await?,
             method::VOTE => raft_server::vote(&inner, first(messages).await?).await?,
-            method::PRE_VOTE => raft_server::pre_vote(&inner, first(messages).await?).await?,
+            method::PRE_VOTE => raft_server::pre_vote(&inner, from, first(messages).await?).await?,
             method::TRANSFER => raft_server::transfer(&inner, first(messages).await?).await?,
             method::SNAPSHOT => snapshot::receive(&inner, messages).await?,
+            method::DIGEST => divergence::serve(&inner, first(messages).await?)?,
             method::CALL => calls::answer(&inner, from, first(messages).await?).await?,
             method::CHANGE => membership::answer_change(&inner, first(messages).await?).await?,
             method::JOIN => membership::answer_join(&inner, from, first(messages).await?).await?,
@@ -197,6 +209,10 @@ impl Desk {
         };
         Ok(futures::stream::once(std::future::ready(Ok(answer))).boxed())
     }
+}
+
+fn is_raft(path: &str) -> bool {
+    matches!(path, method::APPEND_STREAM | method::APPEND | method::SNAPSHOT | method::VOTE | method::PRE_VOTE | method::TRANSFER)
 }
 
 /// The one message of a unary request.

@@ -28,6 +28,9 @@ pub(crate) struct VoteRequest {
     last_log_id: Option<LogIdRecord>,
     #[prost(bool, tag = "3")]
     leadership_transfer: bool,
+    /// The sender does not campaign; it wants [`ProbeDetails`].
+    #[prost(bool, tag = "4")]
+    pub(crate) probe: bool,
 }
 
 impl From<openraft::raft::VoteRequest<Types>> for VoteRequest {
@@ -36,6 +39,7 @@ impl From<openraft::raft::VoteRequest<Types>> for VoteRequest {
             vote: request.vote.into(),
             last_log_id: request.last_log_id.map(Into::into),
             leadership_transfer: request.leadership_transfer,
+            probe: false,
         }
     }
 }
@@ -57,11 +61,31 @@ pub(crate) struct VoteAnswer {
     granted: bool,
     #[prost(message, optional, tag = "3")]
     last_log_id: Option<LogIdRecord>,
+    /// Absent from version 0.1.
+    #[prost(message, optional, tag = "4")]
+    pub(crate) probe: Option<ProbeDetails>,
+}
+
+/// Facts that help the prober to find out whether its data has gone backwards, and how far.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct ProbeDetails {
+    /// The responder's own log or vote may have gone backwards.
+    #[prost(bool, tag = "1")]
+    pub(crate) repairing: bool,
+    /// The prober's latest incarnation in the responder's state.
+    #[prost(uint64, tag = "2")]
+    pub(crate) incarnation: u64,
+    /// From a leader: the last entry that the prober has acknowledged.
+    #[prost(uint64, tag = "3")]
+    pub(crate) matched: u64,
+    /// The responder's membership, encoded as it is stored.
+    #[prost(bytes = "bytes", optional, tag = "4")]
+    pub(crate) membership: Option<Bytes>,
 }
 
 impl From<openraft::raft::VoteResponse<Types>> for VoteAnswer {
     fn from(answer: openraft::raft::VoteResponse<Types>) -> Self {
-        Self { vote: answer.vote.into(), granted: answer.vote_granted, last_log_id: answer.last_log_id.map(Into::into) }
+        Self { vote: answer.vote.into(), granted: answer.vote_granted, last_log_id: answer.last_log_id.map(Into::into), probe: None }
     }
 }
 
@@ -82,6 +106,15 @@ pub(crate) struct AppendRequest {
     entries: Vec<EntryRecord>,
     #[prost(message, optional, tag = "4")]
     committed: Option<LogIdRecord>,
+    /// Milliseconds since a quorum acknowledged the sender.
+    #[prost(uint64, tag = "5")]
+    pub(crate) quorum_age_ms: u64,
+    /// In a heartbeat: how long the previous one took, in microseconds.
+    #[prost(uint64, optional, tag = "6")]
+    pub(crate) round_trip_us: Option<u64>,
+    /// Some member is low on disk space.
+    #[prost(bool, tag = "7")]
+    pub(crate) space_alarm: bool,
 }
 
 impl From<openraft::raft::AppendEntriesRequest<Types>> for AppendRequest {
@@ -91,6 +124,7 @@ impl From<openraft::raft::AppendEntriesRequest<Types>> for AppendRequest {
             previous: request.prev_log_id.map(Into::into),
             entries: request.entries.into_iter().map(Into::into).collect(),
             committed: request.leader_commit.map(Into::into),
+            ..Self::default()
         }
     }
 }
@@ -127,6 +161,9 @@ pub(crate) struct AppendAnswer {
     /// The higher vote.
     #[prost(message, optional, tag = "3")]
     vote: Option<VoteRecord>,
+    /// The follower is low on disk space.
+    #[prost(bool, tag = "4")]
+    pub(crate) low_space: bool,
 }
 
 /// What became of an append.
@@ -153,7 +190,7 @@ impl From<AppendResponse> for AppendAnswer {
             AppendResponse::Conflict => (Appended::Conflict, None, None),
             AppendResponse::HigherVote(vote) => (Appended::HigherVote, None, Some(vote.into())),
         };
-        Self { result: result.into(), log_id, vote }
+        Self { result: result.into(), log_id, vote, low_space: false }
     }
 }
 
@@ -184,9 +221,9 @@ type StreamError = openraft::raft::StreamAppendError<Types>;
 impl From<StreamResult> for AppendAnswer {
     fn from(result: StreamResult) -> Self {
         match result {
-            Ok(matched) => Self { result: Appended::Success.into(), log_id: matched.map(Into::into), vote: None },
-            Err(StreamError::Conflict(at)) => Self { result: Appended::Conflict.into(), log_id: Some(at.into()), vote: None },
-            Err(StreamError::HigherVote(vote)) => Self { result: Appended::HigherVote.into(), log_id: None, vote: Some(vote.into()) },
+            Ok(matched) => Self { result: Appended::Success.into(), log_id: matched.map(Into::into), ..Self::default() },
+            Err(StreamError::Conflict(at)) => Self { result: Appended::Conflict.into(), log_id: Some(at.into()), ..Self::default() },
+            Err(StreamError::HigherVote(vote)) => Self { result: Appended::HigherVote.into(), vote: Some(vote.into()), ..Self::default() },
         }
     }
 }
@@ -344,6 +381,20 @@ pub(crate) struct ReadIndexAnswer {
     pub(crate) index: Option<u64>,
 }
 
+/// Asks for the state digest at a checkpoint.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub(crate) struct DigestRequest {
+    #[prost(uint64, tag = "1")]
+    pub(crate) index: u64,
+}
+
+/// The digest, if the member has it.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct DigestResponse {
+    #[prost(bytes = "bytes", optional, tag = "1")]
+    pub(crate) digest: Option<Bytes>,
+}
+
 /// A question to the rest of the process.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct CallRequest {
@@ -397,6 +448,7 @@ pub(crate) enum ChangeKind {
     Remove = 4,
     Replace = 5,
     Transfer = 6,
+    SetAddress = 7,
 }
 
 /// What became of it. Also the answer to a join.

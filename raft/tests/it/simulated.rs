@@ -1,0 +1,132 @@
+//! Voters on simulated disks and links. Tests use it with tokio's clock paused, so their durations are simulated and do not depend on the machine.
+
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+
+use model::MemberId;
+use raft::{
+    Addresses, Boot, Handle, Member, Settings,
+    seam::{Chance, Seams},
+};
+use storage::{Expect, SimDisk, State, Store};
+use tokio::time::{Instant, sleep};
+use uuid::Uuid;
+
+use crate::{
+    cluster::{create, done, fresh_name, seams, soon},
+    links::{Host, Links},
+};
+
+pub(crate) const CLUSTER: Uuid = Uuid::from_u128(17);
+
+/// `SplitMix64`.
+#[derive(Debug)]
+struct Seeded(AtomicU64);
+
+impl Chance for Seeded {
+    fn fill(&self, bytes: &mut [u8]) {
+        for chunk in bytes.chunks_mut(8) {
+            let mut z = self.0.fetch_add(0x9e37_79b9_7f4a_7c15, Ordering::Relaxed);
+            z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+            z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+            chunk.copy_from_slice(&(z ^ (z >> 31)).to_le_bytes()[..chunk.len()]);
+        }
+    }
+}
+
+pub(crate) struct Simulated {
+    pub(crate) settings: Settings,
+    pub(crate) links: Arc<Mutex<Links>>,
+    pub(crate) disks: BTreeMap<u64, SimDisk>,
+    pub(crate) members: BTreeMap<u64, Member>,
+    /// The states of the running members, for tests that damage one.
+    pub(crate) states: BTreeMap<u64, State>,
+    chance: Arc<Seeded>,
+}
+
+impl Simulated {
+    /// Voters 1 to `count`, led by member 1, each of which has made a write.
+    pub(crate) async fn of(count: u64, settings: Settings) -> Self {
+        let disks = (1..=count).map(|id| (id, SimDisk::new(id))).collect();
+        let chance = Arc::new(Seeded(AtomicU64::new(count)));
+        let mut cluster = Self { settings, links: Arc::default(), disks, members: BTreeMap::new(), states: BTreeMap::new(), chance };
+        for id in 1..=count {
+            let boot = cluster.boot(id, Store::create(cluster.disks[&id].attach(), CLUSTER, id).await.unwrap());
+            let member = match id {
+                1 => raft::bootstrap(boot, soon()).await,
+                _ => raft::join(boot, &cluster.handle(1).create_token(Duration::from_secs(60), soon()).await.unwrap(), soon()).await,
+            };
+            cluster.members.insert(id, member.unwrap());
+            cluster.handle(1).promote(MemberId(id), soon()).await.unwrap();
+            cluster.write(id).await;
+        }
+        cluster.settle().await;
+        cluster
+    }
+
+    pub(crate) fn boot(&mut self, id: u64, store: Store) -> Boot {
+        self.states.insert(id, store.state.clone());
+        let seams = Seams { network: Arc::new(Host { member: id, links: self.links.clone() }), chance: self.chance.clone(), ..seams() };
+        let peer = format!("member-{id}:1");
+        Boot {
+            store,
+            seams,
+            settings: self.settings.clone(),
+            tls: None,
+            listen: peer.clone(),
+            addresses: Addresses { peer, ..Addresses::default() },
+        }
+    }
+
+    pub(crate) fn open(&self, id: u64) -> Result<Store, storage::Error> {
+        Store::open(self.disks[&id].attach(), Expect::default())
+    }
+
+    pub(crate) fn handle(&self, id: u64) -> Handle {
+        self.members[&id].handle()
+    }
+
+    /// Creates a record through a member, and returns its name.
+    pub(crate) async fn write(&self, id: u64) -> String {
+        let name = fresh_name();
+        done(self.handle(id).write(create(&name, 1), soon()).await.unwrap());
+        name
+    }
+
+    pub(crate) async fn kill(&mut self, id: u64) {
+        self.members.remove(&id).unwrap().abort().await;
+        self.disks[&id].crash();
+    }
+
+    pub(crate) async fn restart(&mut self, id: u64) {
+        let boot = self.boot(id, self.open(id).unwrap());
+        self.members.insert(id, raft::restart(boot).await.unwrap());
+    }
+
+    pub(crate) fn isolate(&self, members: &[u64]) {
+        self.links.lock().unwrap().isolated = members.iter().copied().collect();
+    }
+
+    /// Waits until all running members are ready under one leader and have equal states, and returns the leader.
+    pub(crate) async fn settle(&self) -> u64 {
+        let view = |member: &Member| (member.handle().unready(), member.handle().status().leader, member.handle().digest().unwrap());
+        let deadline = soon();
+        loop {
+            let views: Vec<_> = self.members.values().map(view).collect();
+            if let (None, Some(leader), _) = views[0]
+                && self.members.contains_key(&leader.0)
+                && views.iter().all(|view| *view == views[0])
+            {
+                return leader.0;
+            }
+            assert!(Instant::now() < deadline, "{views:?}");
+            sleep(Duration::from_millis(20)).await;
+        }
+    }
+}
