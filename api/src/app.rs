@@ -52,7 +52,7 @@ impl App {
         let answers = Arc::new(Places::new(room, room / 8));
         let guard = Guard::new(&settings);
         let shared = Shared {
-            handle,
+            handle: handle.fail_fast(),
             identity,
             policy,
             settings,

@@ -1,7 +1,7 @@
 //! Is this member alive, and may clients be sent to it?
 //!
-//! *Alive* is answered by whoever can answer at all: a member without a leader must not be killed for it. *Ready* means a leader is known
-//! and this member is not stopping and was not removed.
+//! *Alive* is answered by whoever can answer at all: a member without a leader must not be killed for it. *Ready* means that this member
+//! is not stopping, and that consensus can serve it (`raft::Unready`).
 
 use axum::body::Body;
 use http::StatusCode;
@@ -23,12 +23,10 @@ pub(crate) async fn live(_: &Call<'_>) -> Result<Reply, Error> {
 
 /// `GET /readyz` and `GET /healthcheck`
 pub(crate) async fn ready(call: &Call<'_>) -> Result<Reply, Error> {
-    let leader = call.app.handle.leadership().borrow().leader;
-    let (healthy, reason) = match leader {
+    let (healthy, reason) = match call.app.handle.unready() {
         _ if call.app.stopping.is_cancelled() => (false, "stopping"),
-        _ if call.app.handle.removed() => (false, "this member was removed from the cluster"),
-        None => (false, "no leader is known"),
-        Some(_) => (true, "ready"),
+        Some(reason) => (false, reason.as_str()),
+        None => (true, "ready"),
     };
     let status = if healthy { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     let reply = Reply::json(status, &Health { name: "jeroboam", healthy, reason })?;

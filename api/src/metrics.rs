@@ -116,13 +116,19 @@ fn named(method: &Method) -> &'static str {
 fn consensus(text: &mut String, handle: &Handle) {
     let status = handle.status();
     let counters = status.counters;
-    let leads = u64::from(status.role == Role::Leader);
-    let quorum_age_ms = status.quorum_age.map_or(0, |age| u64::try_from(age.as_millis()).unwrap_or(u64::MAX));
+    let leads = u64::from(status.role == Role::Leader && status.leader.is_some());
+    let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
+    let quorum_age_ms = status.quorum_age.map_or(0, millis);
     let size = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
-    let gauges: [(&str, &str, u64); 15] = [
+    let gauges: [(&str, &str, u64); 20] = [
         ("raft_term", "The term this member is in", status.term),
         ("raft_is_leader", "1 if this member leads", leads),
-        ("raft_has_leader", "1 if this member knows a leader", u64::from(status.leader.is_some())),
+        ("raft_has_leader", "1 if this member has recently heard a leader with a quorum", u64::from(status.leader.is_some())),
+        ("raft_ready", "1 if this member can serve requests", u64::from(status.unready.is_none())),
+        ("raft_space_alarm", "1 if creates are refused because a member's disk is nearly full", u64::from(status.space_alarm)),
+        ("raft_digest_mismatches", "Members whose state digest differs from this member's", size(status.diverged.len())),
+        ("raft_digest_compared_index", "The last entry at which the state digest was compared", status.compared),
+        ("raft_latency_milliseconds", "The round trip or fsync time that election timeouts follow", millis(status.latency)),
         ("raft_applied_index", "The last applied entry", status.applied),
         ("raft_committed_index", "The last entry known to be committed", status.committed),
         ("raft_last_log_index", "The last entry of the log", status.last_log),

@@ -120,7 +120,11 @@ pub fn issue(folder: &Path, wish: &Wish) -> Result<PathBuf, Error> {
     let request = Request { name, names, now_ms: OsWall.now_ms(), valid: wish.valid };
     let issued = authority.issue(&request).map_err(failed(&format!("a certificate for member {}", wish.member)))?;
     model::fault_point!("certificate::member::signed");
-    let target = folder.join(format!("member-{}", wish.member));
+    let mut target = folder.join(format!("member-{}", wish.member));
+    // A recovered member keeps its number in a cluster with a new id.
+    if cluster_id(&target)?.is_some_and(|existing| existing != cluster) {
+        target = folder.join(format!("member-{}-{cluster}", wish.member));
+    }
     if fs::read_dir(&target).is_ok_and(|mut files| files.next().is_some()) {
         return Err(already(&target));
     }

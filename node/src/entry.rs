@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | a member | anything | it starts again |
 //! | a member that was never let in | a token for it | it asks again |
-//! | nothing | `cluster.bootstrap` | it begins a new cluster as member 1 |
+//! | nothing | `cluster.bootstrap` | it begins a new cluster as member 1, unless members of an existing one call |
 //! | nothing | a token | it joins as the member the token names |
 //! | nothing | nothing | a line that says so |
 //!
@@ -25,6 +25,9 @@ const JOIN: Duration = Duration::from_secs(60);
 
 /// The first member of a cluster leads it after this long at the latest.
 const BOOTSTRAP: Duration = Duration::from_secs(30);
+
+/// A bootstrap listens this long for members of an existing cluster. They dial again at least once a second.
+const BOOTSTRAP_WAIT: Duration = Duration::from_millis(1_500);
 
 /// A member in its cluster.
 #[derive(Debug)]
@@ -62,6 +65,7 @@ pub(crate) async fn enter(config: &Config, seams: &Seams) -> Result<Entered, Err
     };
     let member = member.map_err(|error| match error {
         raft::Error::Storage(reason) => Error::Folder(reason),
+        raft::Error::Fatal(reason) => Error::Fatal(reason),
         other => Error::Membership(other.to_string()),
     })?;
     Ok(Entered { member, joined, tls })
@@ -75,6 +79,9 @@ async fn open(config: &Config, disk: Arc<RocksDisk>, expected: Option<Uuid>, sea
         let identity = store.identity();
         if store.log.last_index() > 0 || store.state.applied().is_some() || store.log.vote().is_some() {
             return Ok((store, Way::Again));
+        }
+        if let Some(repair) = store.folder.repair().map_err(folder_error)?.filter(|repair| repair.certain) {
+            return Err(Error::Folder(format!("{} holds no usable log: {}", config.member.data_dir.display(), repair.reason)));
         }
         // It was made and never let in (or never came to lead itself).
         let way = match token? {
@@ -145,7 +152,7 @@ fn boot(config: &Config, seams: &Seams, store: Store, tls: Option<PeerTls>) -> B
     Boot {
         store,
         seams: seams.clone(),
-        settings: config.raft.clone(),
+        settings: raft::Settings { bootstrap_wait: BOOTSTRAP_WAIT, ..config.raft.clone() },
         tls,
         listen: config.peer.listen.clone(),
         addresses: Addresses { peer: config.peer.advertise.clone(), api: config.api.advertise.clone(), name: config.member.name.clone() },
@@ -171,5 +178,9 @@ pub(crate) fn address_error(address: &str, key: &'static str) -> impl FnOnce(std
 }
 
 fn folder_error(error: storage::Error) -> Error {
-    Error::Folder(error.to_string())
+    match error {
+        // Space can be freed, so a supervisor should try again; the status of a bad directory tells it not to.
+        storage::Error::NoSpace { .. } => Error::Fatal(error.to_string()),
+        _ => Error::Folder(error.to_string()),
+    }
 }

@@ -3,9 +3,8 @@
 use std::{sync::Arc, time::Duration};
 
 use raft::seam::{Executor, OsChance, OsWall, Seams, Tcp};
-use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use crate::{Error, boot, config::Config, core_dumps, runtime::Runtimes, shutdown, systemd, telemetry};
+use crate::{Error, boot, config::Config, core_dumps, open_files, runtime::Runtimes, shutdown, signals::Signals, systemd, telemetry};
 
 /// What is still on the main runtime's blocking threads after the stop may take this long.
 const LAST: Duration = Duration::from_millis(500);
@@ -14,11 +13,12 @@ const LAST: Duration = Duration::from_millis(500);
 ///
 /// # Errors
 /// Whatever ended it but a graceful stop.
-pub(crate) fn run(config: Config, listening: impl FnOnce() -> Result<(), Error>) -> Result<(), Error> {
+pub(crate) fn run(mut config: Config, listening: impl FnOnce() -> Result<(), Error>) -> Result<(), Error> {
     if !config.runtime.core_dumps {
         core_dumps::forbid()?;
     }
     telemetry::start(&config.log)?;
+    open_files::fit(&mut config);
     let runtimes = Runtimes::start(config.runtime)?;
     let seams = Seams {
         chance: Arc::new(OsChance),
@@ -59,27 +59,6 @@ async fn live(config: Config, seams: Seams, listening: impl FnOnce() -> Result<(
         name = signals.next() => {
             tracing::warn!(signal = name, "a second signal: ending at once");
             Err(Error::Fatal("a second signal ended it before its stop was complete; nothing acknowledged is lost".to_owned()))
-        }
-    }
-}
-
-/// SIGTERM and SIGINT.
-struct Signals {
-    terminate: Signal,
-    interrupt: Signal,
-}
-
-impl Signals {
-    fn new() -> Result<Self, Error> {
-        let listen = |kind| signal(kind).map_err(Error::system("signals"));
-        Ok(Self { terminate: listen(SignalKind::terminate())?, interrupt: listen(SignalKind::interrupt())? })
-    }
-
-    /// Cancel safe.
-    async fn next(&mut self) -> &'static str {
-        tokio::select! {
-            _ = self.terminate.recv() => "SIGTERM",
-            _ = self.interrupt.recv() => "SIGINT",
         }
     }
 }

@@ -66,7 +66,7 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply, Error> {
         learners: status.learners.keys().map(|member| member.0).collect(),
         changing: status.changing,
         draining: record.draining,
-        ready: status.leader.is_some() && !call.app.stopping.is_cancelled(),
+        ready: status.unready.is_none() && !call.app.stopping.is_cancelled(),
         version: env!("CARGO_PKG_VERSION"),
         cluster_version: model::meta::cluster_version(&*reading.view)?,
         uptime_s: call.app.started.elapsed().as_secs(),

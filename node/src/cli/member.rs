@@ -51,6 +51,14 @@ pub(super) enum Member {
         /// Its number
         member: u64,
     },
+    /// Record the new peer address of a member that has moved; it must no longer run at the old one
+    SetAddress {
+        /// Its number
+        member: u64,
+        /// Its peer.advertise
+        #[arg(value_name = "HOST:PORT")]
+        peer: String,
+    },
     /// Hand the leadership over
     TransferLeader {
         /// To which member; the most advanced one if not said
@@ -79,6 +87,9 @@ impl Member {
             Self::Remove { member } => {
                 let done = format!("member {member} is removed; its process may be stopped and its folder deleted");
                 (Request::Remove { member }, done)
+            }
+            Self::SetAddress { member, ref peer } => {
+                (Request::SetAddress { member, peer: peer.clone() }, format!("member {member} is dialled at {peer} now"))
             }
             Self::TransferLeader { member } => (Request::Transfer { to: member }, "another member leads now".to_owned()),
             Self::Drain { member } => {
@@ -144,9 +155,11 @@ fn add(common: &Common, valid: std::time::Duration, quiet: bool) -> Result<(), E
     let (security, certificates) = if ticket.insecure {
         ("--insecure", "Start the new member so:\n\n".to_owned())
     } else {
+        // After `jeroboam recover`, the cluster's id is no longer the one that the CA's directory names.
+        let cluster = ticket.token.parse::<raft::JoinToken>().map_err(|error| Error::Refused(error.to_string()))?.cluster;
         let first = format!(
             "First make its certificate, where the cluster's authority is kept, and copy the folder it names to the new machine:\n\n    \
-             jeroboam pki member {} --dir PKI\n\nThen start it there:\n\n",
+             jeroboam pki member {} --dir PKI --cluster {cluster}\n\nThen start it there:\n\n",
             ticket.member
         );
         ("--tls-dir CERTIFICATES", first)

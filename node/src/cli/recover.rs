@@ -11,7 +11,7 @@ use storage::{DataFolder, Disk, Expect, RocksDisk, Store};
 use uuid::Uuid;
 
 use super::{Common, table::say};
-use crate::Error;
+use crate::{Error, config::Origin};
 
 /// Starts again from one member's folder after a majority of the voters was lost for good.
 ///
@@ -23,7 +23,7 @@ pub(super) struct Recover {
     /// Do it; without this flag, only look
     #[arg(long)]
     yes: bool,
-    /// Where the other members will reach this one
+    /// Where the other members will reach this one; by default the configured address, or else the recorded one
     #[arg(long, value_name = "HOST:PORT")]
     peer: Option<String>,
     /// The new cluster's id; made up if not given. With TLS its certificates must be made for that id
@@ -56,19 +56,25 @@ impl Recover {
             ));
         }
         let config = crate::config::Layers::load(&common.sources(Vec::new())?)?;
-        let peer = match &self.peer {
-            Some(peer) => peer.clone(),
-            None => config.peer_address()?,
+        let recorded = raft::recorded_addresses(&store).map_err(|error| Error::Folder(error.to_string()))?;
+        let configured = *config.origin("peer.advertise")? != Origin::Default || *config.origin("peer.listen")? != Origin::Default;
+        let peer = match (&self.peer, &recorded) {
+            (Some(peer), _) => peer.clone(),
+            (None, _) if configured => config.peer_address()?,
+            (None, Some(recorded)) => recorded.peer.clone(),
+            (None, None) => return Err(Error::Folder(format!("{shown} records no address for this member; give one with --peer"))),
         };
-        let addresses = Addresses { peer, ..Addresses::default() };
+        let addresses = Addresses { peer: peer.clone(), ..recorded.unwrap_or_default() };
         let cluster = self.cluster.unwrap_or_else(|| OsChance.uuid());
         let done = raft::recover(store, addresses, cluster).await.map_err(|error| Error::Folder(error.to_string()))?;
+        let raft::boot::Recovered { cluster, member, committed, last } = done;
         say(&format!(
-            "{shown} is now the one voter, member {}, of the new cluster {}\n\
-             entries up to {} are kept; up to {} were known to be committed\n\
-             next: make its certificate (jeroboam pki member {} --cluster {}), start it, remove the records of the old members\n\
-             (jeroboam member remove), and let new ones join with tokens and empty folders\n",
-            done.member, done.cluster, done.last, done.committed, done.member, done.cluster
+            "{shown} is now the one voter, member {member}, of the new cluster {cluster}\n\
+             entries up to {last} are kept; up to {committed} were known to be committed\n\
+             new members will dial it at {peer}\n\n\
+             With TLS, create its new certificate where the CA is kept, and make the printed directory its peer.tls_dir:\n\n    \
+             jeroboam pki member {member} --dir PKI --cluster {cluster}\n\n\
+             Then start it, run `jeroboam member remove NUMBER` for each old member, and `jeroboam member add` for each new one.\n"
         ))
     }
 }

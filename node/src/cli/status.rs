@@ -13,6 +13,8 @@ use crate::{
 };
 
 /// Shows the cluster as the member asked sees it: members with their roles and how far they are, bays with their owners.
+///
+/// The exit status is 1 if the cluster cannot write, as that member sees it. With --json it is 0 whenever a report is printed.
 #[derive(Debug, Args)]
 pub(super) struct Status {
     /// As JSON
@@ -29,7 +31,25 @@ impl Status {
         if self.json {
             return say(&(serde_json::json!(report).to_string() + "\n"));
         }
-        say(&format!("{}\n{}\n{}", headline(&report), members(&report), bays(&report)))
+        say(&format!("{}\n{}\n{}", headline(&report), members(&report), bays(&report)))?;
+        outage(&report).map_or(Ok(()), |reason| Err(Error::Refused(format!("member {} cannot write: {reason}", report.asked))))
+    }
+}
+
+/// The number of voters that responded, and of all voters.
+fn count_voters(report: &Report) -> (usize, usize) {
+    let voters = report.members.iter().filter(|member| member.voter);
+    (voters.clone().filter(|member| member.reachable).count(), voters.count())
+}
+
+/// Why the asked member cannot write, if it cannot.
+fn outage(report: &Report) -> Option<&str> {
+    let (alive, voters) = count_voters(report);
+    match (&report.unready, report.leader) {
+        (Some(reason), _) => Some(reason),
+        (None, None) => Some("no leader is known"),
+        // A linearizable read proves a quorum, even if this member cannot reach it itself.
+        (None, Some(_)) => (report.stale_ms.is_some() && alive <= voters / 2).then_some("no quorum of the voters responds"),
     }
 }
 
@@ -38,10 +58,10 @@ fn headline(report: &Report) -> String {
         Some(leader) => format!("member {leader} leads term {}", report.term),
         None => format!("no leader (term {})", report.term),
     };
-    let voters = report.members.iter().filter(|member| member.voter).count();
-    let alive = report.members.iter().filter(|member| member.voter && member.reachable).count();
-    let health = match (report.leader, alive, voters) {
-        (None, ..) => "cannot write",
+    let (alive, voters) = count_voters(report);
+    let health = match (outage(report), alive, voters) {
+        (Some(_), ..) => "cannot write",
+        _ if !report.alarms.is_empty() => "alarm",
         (_, alive, voters) if alive == voters => "healthy",
         (_, alive, voters) if alive > voters / 2 + 1 => "degraded",
         _ => "degraded, one more loss stops it",
@@ -50,8 +70,9 @@ fn headline(report: &Report) -> String {
     let bays = if report.bays_total == 1 { "1 bay".to_owned() } else { format!("{} bays", report.bays_total) };
     let age = report.stale_ms.map_or_else(String::new, |age| format!("as member {} saw it {age} ms ago or earlier\n", report.asked));
     let upgrade = report.upgrade.as_ref().and_then(super::upgrade::pending).unwrap_or_default();
+    let alarms: String = report.alarms.iter().map(|alarm| format!("alarm: {alarm}\n")).collect();
     format!(
-        "cluster {}: {health}\n{leader}; {alive} of {voters} voters up, {quorum} needed; {bays}; log at {}; version {}\n{age}{upgrade}",
+        "cluster {}: {health}\n{leader}; {alive} of {voters} voters up, {quorum} needed; {bays}; log at {}; version {}\n{alarms}{age}{upgrade}",
         report.cluster, report.applied, report.program
     )
 }
@@ -114,6 +135,15 @@ mod tests {
         report.members.iter_mut().for_each(|member| member.reachable = true);
         assert!(headline(&report).contains("healthy"), "{}", headline(&report));
         report.leader = None;
+        assert!(headline(&report).contains("cannot write"), "{}", headline(&report));
+    }
+
+    #[test]
+    fn a_remembered_leader_without_a_quorum_is_an_outage() {
+        let mut report = Report { stale_ms: Some(900), ..report() };
+        assert_eq!(outage(&report), None);
+        report.members[1].reachable = false;
+        assert_eq!(outage(&report), Some("no quorum of the voters responds"));
         assert!(headline(&report).contains("cannot write"), "{}", headline(&report));
     }
 

@@ -83,6 +83,7 @@ impl Desk {
             Request::Promote { member } => handle.promote(MemberId(member), change).await,
             Request::Demote { member } => handle.demote(MemberId(member), change).await,
             Request::Replace { old, new } => handle.replace(MemberId(old), MemberId(new), change).await,
+            Request::SetAddress { member, peer } => handle.set_address(MemberId(member), peer_address(peer)?, change).await,
             Request::Remove { member } => handle.remove(MemberId(member), change).await,
             #[cfg(feature = "faults")]
             Request::Fault { orders } => {
@@ -145,6 +146,14 @@ impl Control for Desk {
 pub(super) async fn write(handle: &Handle, operator: &Operator, command: Command) -> Result<model::Done, String> {
     let written = handle.write(operator.write(command), Instant::now() + SHORT).await.map_err(words)?;
     written.outcome.into_result().map_err(|refusal| refusal.message)
+}
+
+fn peer_address(text: String) -> Result<String, String> {
+    let authority = text.parse::<http::uri::Authority>().ok().filter(|authority| !authority.host().is_empty() && !text.contains('@'));
+    match authority.and_then(|authority| authority.port_u16()) {
+        Some(1..) => Ok(text),
+        _ => Err(format!("{text:?} is not a peer address; write HOST:PORT")),
+    }
 }
 
 pub(super) fn words(error: raft::Error) -> String {

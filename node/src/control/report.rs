@@ -124,7 +124,15 @@ pub(super) async fn report(handle: &Handle, bays: u32) -> Result<Report, String>
         bays: rows.first,
         bays_total: rows.total,
         upgrade,
+        unready: status.unready.filter(|_| stale_ms.is_some()).map(|reason| reason.as_str().to_owned()),
+        alarms: alarms(&status),
     })
+}
+
+fn alarms(status: &raft::Status) -> Vec<String> {
+    let space = status.space_alarm.then(|| "a member's disk is nearly full; creates and updates are refused".to_owned());
+    let diverged = status.diverged.iter().map(|other| format!("the state digests of members {} and {other} differ", status.member));
+    space.into_iter().chain(diverged).collect()
 }
 
 fn upgrade(handle: &Handle, view: &dyn View) -> Result<UpgradeStatus, String> {

@@ -40,6 +40,13 @@ pub enum Request {
         /// Its number.
         member: u64,
     },
+    /// Record another peer address for a member.
+    SetAddress {
+        /// Its number.
+        member: u64,
+        /// `host:port`.
+        peer: String,
+    },
     /// Hand the leadership over.
     Transfer {
         /// To whom; `None`: the most advanced.
@@ -306,6 +313,11 @@ pub struct Report {
     pub bays_total: u64,
     /// The progress of an upgrade; `None` from members of version 0.1.
     pub upgrade: Option<UpgradeStatus>,
+    /// Why the asked member cannot serve requests; `None` if it can.
+    pub unready: Option<String>,
+    /// The active alarms, in words.
+    #[serde(default)]
+    pub alarms: Vec<String>,
 }
 
 /// The cluster version beside the one that the asked member supports.

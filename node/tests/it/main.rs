@@ -24,6 +24,7 @@ mod compatibility;
 mod dev;
 mod packaging;
 mod protection;
+mod robustness;
 mod secrets;
 mod upgrade;
 
@@ -387,21 +388,34 @@ fn members_join_by_token_and_change_their_places_under_tls() {
     assert!(complaint(&refused).contains("9 is not a member"), "{}", complaint(&refused));
     assert_eq!(third.stop(), Some(0));
     // One of two voters is no majority: the state can be seen, with its age, and nothing can be changed.
-    first.status_with("as member 1 saw it");
+    let status = first.ask(&["status"]);
+    let shown = String::from_utf8_lossy(&status.stdout);
+    assert!(shown.contains(": cannot write\n") && shown.contains("as member 1 saw it"), "{shown}");
+    assert_eq!(status.status.code(), Some(1));
 
     // The majority is lost for good.
     assert_eq!(first.stop(), Some(0));
     let data = first.folder.to_str().unwrap().to_owned();
     let looked = said(&run(&["recover", "--data-dir", &data]));
     assert!(looked.contains("run this again with --yes"), "{looked}");
-    let done = said(&run(&["recover", "--data-dir", &data, "--peer", &first.peer, "--yes"]));
-    let cluster = done.split("new cluster ").nth(1).and_then(|rest| rest.split_whitespace().next()).unwrap().to_owned();
+    let done = said(&run(&["recover", "--data-dir", &data, "--yes"]));
+    assert!(done.contains(&format!("dial it at {}", first.peer)), "{done}");
     let old = first.command(&[]).output().unwrap();
     assert_eq!(old.status.code(), Some(3), "{}", complaint(&old));
-    std::fs::remove_dir_all(pki.join("member-1")).unwrap();
-    said(&run(&["pki", "member", "1", "--dir", pki.to_str().unwrap(), "--cluster", &cluster]));
+    // The printed commands work as they stand.
+    let certificate = |instructions: &str| {
+        let command = instructions.lines().find_map(|line| line.trim().strip_prefix("jeroboam pki ")).unwrap();
+        let arguments = command.split(' ').map(|word| if word == "PKI" { pki.to_str().unwrap() } else { word });
+        vec!["--tls-dir".to_owned(), said(&run(&["pki"].into_iter().chain(arguments).collect::<Vec<_>>())).trim().to_owned()]
+    };
+    first.security = certificate(&done);
     first.start(&[]);
     first.status_with("1 of 1 voters up");
+    let invitation = said(&first.ask(&["member", "add"]));
+    let mut fourth = Member::new(&folder.path().join("4"));
+    fourth.security = certificate(&invitation);
+    fourth.start(&["--token", invitation.split_whitespace().find(|word| word.starts_with("jeroboam-join-")).unwrap()]);
+    first.status_with("2 of 2 voters up");
     assert_eq!(first.stop(), Some(0));
 }
 

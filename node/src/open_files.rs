@@ -1,0 +1,46 @@
+//! Keeps connections from using up the file descriptors that the databases need.
+
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+use crate::config::Config;
+
+/// For the databases (512 files each), snapshots and the drivers' connections.
+const RESERVED: usize = 2_048;
+
+/// Raises the soft limit of open files to the hard one, and lowers the limits of connections until they fit.
+pub(crate) fn fit(config: &mut Config) {
+    let hard = getrlimit(Resource::Nofile).maximum;
+    if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: hard, maximum: hard }) {
+        tracing::warn!(%error, "failed to raise the limit of open files");
+    }
+    let Some(limit) = getrlimit(Resource::Nofile).current.and_then(|limit| usize::try_from(limit).ok()) else { return };
+    let wanted = (config.api.connections, config.raft.max_connections);
+    let (api, peers) = share(limit, wanted);
+    if (api, peers) != wanted {
+        tracing::warn!(
+            limit,
+            api,
+            peers,
+            "the limit of open files allows fewer connections than configured; raise it (LimitNOFILE=, ulimit -n)"
+        );
+    }
+    (config.api.connections, config.raft.max_connections) = (api, peers);
+}
+
+/// The connections of clients and of members that fit into `limit` descriptors.
+fn share(limit: usize, (api, peers): (usize, usize)) -> (usize, usize) {
+    let free = limit - RESERVED.min(limit / 2);
+    let peers = peers.min(free / 2).max(1);
+    (api.min(free.saturating_sub(peers)).max(1), peers)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn connections_leave_descriptors_for_the_databases() {
+        let shares = [65_536, 8_192, 256].map(|limit| share(limit, (10_000, 1_024)));
+        assert_eq!(shares, [(10_000, 1_024), (5_120, 1_024), (64, 64)]);
+    }
+}
