@@ -99,8 +99,9 @@ pub(crate) async fn run(inner: Arc<Inner>) {
 
 async fn compare(inner: &Inner, index: u64, own: &Bytes) {
     let shared = &inner.shared;
-    let membership = inner.raft.server_metrics().borrow_watched().membership_config.clone();
-    let mut unknown: BTreeSet<u64> = membership.nodes().map(|(id, _)| *id).filter(|id| *id != shared.identity.member.0).collect();
+    // Read anew each time: a member that replays its log reaches checkpoints under memberships that are long gone.
+    let membership = || inner.raft.server_metrics().borrow_watched().membership_config.clone();
+    let mut unknown: BTreeSet<u64> = membership().nodes().map(|(id, _)| *id).filter(|id| *id != shared.identity.member.0).collect();
     let mut holders: BTreeMap<Bytes, BTreeSet<u64>> = BTreeMap::new();
     for attempt in 0..ATTEMPTS {
         if unknown.is_empty() {
@@ -120,7 +121,7 @@ async fn compare(inner: &Inner, index: u64, own: &Bytes) {
             state.mismatched.insert(MemberId(member));
             holders.entry(digest).or_default().insert(member);
         }
-        if let Some(quorum) = holders.values().find(|holders| majority(membership.get_joint_config(), holders)) {
+        if let Some(quorum) = holders.values().find(|holders| majority(membership().get_joint_config(), holders)) {
             let reason = format!("its state at entry {index} differs from the one that members {quorum:?} agree on");
             if let Err(error) = shared.folder().fence(&reason) {
                 tracing::error!(%error, "failed to fence the data directory");

@@ -84,8 +84,9 @@ async fn time_elections(inner: &Inner) -> Result<(), Error> {
     // An error means that Raft has stopped, which is reported elsewhere.
     while let Ok(view) = RaftView::of(inner).await {
         let term = view.vote.leader_id.term;
-        if view.vote.committed {
-            led_term = Some(term);
+        if view.vote.committed && led_term.replace(term) != Some(term) {
+            // Otherwise the members that lost the last race would keep their long timeouts.
+            timeout = draw();
         }
         if view.state == ServerState::Leader || !view.voter || !shared.repair.is_intact() || *inner.peers.removal().told().borrow() {
             sleep(shared.settings.heartbeat).await;

@@ -339,6 +339,7 @@ impl Inner {
         if let Ok(outcome) = timeout_at(patience(deadline, settings.leader_wait), &mut answer).await {
             return outcome.unwrap_or_else(|_| Err(self.gone()));
         }
+        self.alive()?;
         if self.shared.leadership.borrow().leader.is_none() {
             return Err(Error::NoLeader { retry_after });
         }
