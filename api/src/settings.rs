@@ -53,6 +53,8 @@ pub struct Settings {
     pub default_quota: u32,
     /// Which drivers clusters may get.
     pub drivers: Drivers,
+    /// Whether Keystone users other than administrators may create `local` clusters with privileged nodes. Default: no.
+    pub tenant_machines: bool,
     /// Whether the list of services shows all members as one, as tools of a single conductor expect it. Default: one row per member.
     pub one_service: bool,
     /// How long a token with which a member may join is good. Default 1 h.
@@ -97,6 +99,7 @@ impl Default for Settings {
             keep_alive: Duration::from_secs(15),
             default_quota: model::quota::DEFAULT_CLUSTERS,
             drivers: Drivers::default(),
+            tenant_machines: false,
             one_service: false,
             join_token_life: Duration::from_secs(3600),
             lookups: None,

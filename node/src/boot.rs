@@ -227,6 +227,7 @@ fn api_settings(config: &Config) -> api::Settings {
         max_watches: config.api.watches,
         default_quota: config.api.default_quota,
         drivers: config.api.drivers.clone(),
+        tenant_machines: config.tenant_machines,
         one_service: config.api.one_service,
         reach: config.api.reach.clone(),
         trusts: config.trusts.is_some(),
@@ -240,6 +241,17 @@ mod tests {
     use raft::seam::{Executor, OsChance, OsWall, Tcp};
 
     use super::*;
+
+    fn config(flags: &[(&str, &str)]) -> Config {
+        let flags = [("peer.insecure", "true")].iter().chain(flags).map(|(key, value)| ((*key).into(), (*value).into(), "--set".into()));
+        Config::load(&config::Sources { flags: flags.collect(), ..config::Sources::default() }).unwrap()
+    }
+
+    #[test]
+    fn privileged_nodes_for_tenants_are_opt_in() {
+        assert!(!api_settings(&config(&[])).tenant_machines);
+        assert!(api_settings(&config(&[("drivers.docker.tenant_machines", "true")])).tenant_machines);
+    }
 
     #[tokio::test]
     async fn a_part_that_breaks_is_told_of() {

@@ -6,6 +6,7 @@ pub(crate) mod current;
 pub(crate) mod driver;
 pub(crate) mod events;
 pub(crate) mod operations;
+pub(crate) mod privileged;
 pub(crate) mod several;
 mod shape;
 pub(crate) mod trust;

@@ -18,7 +18,7 @@ use model::{
 use raft::Reading;
 use uuid::Uuid;
 
-use super::{driver, trust};
+use super::{driver, privileged, trust};
 use crate::{
     call::{Applied, Call, ident, one},
     decode::Given,
@@ -243,6 +243,7 @@ fn composed(call: &Call<'_>, view: &dyn View, asked: Asked) -> Result<(ClusterCr
     let found = template::query::find(view, ident(&asked.template), call.own())?;
     let template = one(found, "template", &asked.template)?;
     let driver = driver::choose(view, &template.wish, &call.app.settings.drivers)?;
+    privileged::allow(call, &driver, &template.wish.coe)?;
     if model::planted!("m16") {
         let bound = u64::from(call.app.settings.default_quota);
         if query::count_of_project(view, &call.caller.project_id)? >= bound {
@@ -265,7 +266,8 @@ fn composed(call: &Call<'_>, view: &dyn View, asked: Asked) -> Result<(ClusterCr
         driver: driver.clone(),
         default_quota: call.app.settings.default_quota,
         secrets: trust::first(call, (id, &driver), seal::first_authorities(call, view, id, &template.wish.coe)?)?,
-        template_revision: 0,
+        // Apply copies the COE from the template, which must therefore still be the one that was checked above.
+        template_revision: if privileged::restricted(call, &driver) { template.revision } else { 0 },
     };
     let cluster = Cluster {
         id,

@@ -9,7 +9,11 @@ use model::{
     workload::{self, WorkloadKind},
 };
 
-use crate::{call::Call, cluster::operations as clusters, error::Error};
+use crate::{
+    call::Call,
+    cluster::{operations as clusters, privileged},
+    error::Error,
+};
 
 /// The rule of what an operation of this kind does; `workload`: to what, if to one.
 fn rule(kind: Kind, workload: Option<WorkloadKind>) -> Cow<'static, str> {
@@ -38,6 +42,9 @@ pub(super) fn allow(call: &Call<'_>, view: &(impl View + ?Sized), operation: &Op
         Subject::Cluster => {
             let Some(cluster) = cluster::query::by_id(view, operation.cluster)? else { return Ok(()) };
             clusters::allow(call, &rule(kind, None), &cluster)?;
+            if kind == Kind::ClusterCreate {
+                privileged::allow(call, &cluster.driver, &cluster.coe)?;
+            }
             if operation.force { clusters::allow(call, "cluster:force_delete", &cluster) } else { Ok(()) }
         }
         Subject::Container(id) => {

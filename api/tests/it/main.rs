@@ -24,6 +24,7 @@ mod openapi;
 mod operations;
 mod owner;
 mod policy;
+mod privileged;
 mod quotas;
 mod rows;
 mod schema;

@@ -3,8 +3,8 @@
 //! A machine is called after its cluster, its group and its number; the outer engine holds that name unique, and it is the machine's host name, so
 //! that its cluster knows it by the same one. What its engine keeps lies in a volume without a name, which goes with it.
 //!
-//! A container that runs an engine may do nearly all that the host may: whoever commands such an engine commands this host. That is no more than
-//! what the coe `swarm` gives on the same host, and as little a wall between tenants who distrust each other. It is not called privileged, because
+//! A container that runs an engine may do nearly all that the host may: its user is root on this host, so behind Keystone the API reserves
+//! such clusters for administrators (`drivers.docker.tenant_machines`). The container does not use Docker's privileged flag, because
 //! a host that is a container or a small virtual machine itself may lack a capability and can give no more than it has.
 
 use bollard::{

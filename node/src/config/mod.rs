@@ -55,6 +55,8 @@ pub struct Config {
     pub audit: Audit,
     /// The Docker Engine, if there is one.
     pub docker: Option<String>,
+    /// Whether Keystone users other than administrators may run privileged nodes on it.
+    pub tenant_machines: bool,
     /// The cloud whose Heat makes bays, if there is one.
     pub heat: Option<drivers::heat::Settings>,
     /// The Kubernetes servers that bays are put on, if there are any.

@@ -35,6 +35,7 @@ pub(super) fn config(layers: &Layers) -> Result<Config, Error> {
         events: read.events()?,
         audit: read.audit()?,
         docker: read.optional("drivers.docker.endpoint", Read::docker_endpoint)?,
+        tenant_machines: read.flag("drivers.docker.tenant_machines")?,
         heat: read.optional("drivers.heat.auth_url", Read::heat)?,
         attach: read.attach("drivers.attach.kubeconfigs")?,
         marathon: read.marathon("drivers.marathon.servers")?,
