@@ -22,6 +22,7 @@ use tokio::time::Instant;
 
 use crate::{
     cluster::decide::ROTATE,
+    placement,
     reconcile::{next::done, picture::Picture},
     shared::Shared,
 };
@@ -86,6 +87,11 @@ impl Shared {
 
     /// An engine for what was provisioned for a cluster, with what it is to be shown.
     pub(crate) async fn connect(&self, spec: &ClusterSpec, provisioned: &Provisioned) -> Result<Arc<dyn Engine>, Error> {
+        if let Some(recorded) = &spec.engine_id
+            && self.registry.engine_id(&spec.driver).await?.as_ref() != Some(recorded)
+        {
+            return Err(placement::wrong_engine(self, recorded));
+        }
         let asks = self.registry.secures(spec) && provisioned.api_address.as_deref().is_some_and(speaks_tls);
         if !asks {
             return self.registry.connect(spec, provisioned);

@@ -37,6 +37,8 @@ mod expire;
 
 pub mod metrics;
 
+mod placement;
+
 pub mod reseal;
 
 mod run;

@@ -35,6 +35,8 @@ pub mod error;
 
 pub mod trust;
 
+pub mod engine_id;
+
 pub mod spec;
 
 pub mod seen;

@@ -59,6 +59,12 @@ pub trait Provisioner: Send + Sync {
         false
     }
 
+    /// Queries the ID of this member's Docker Engine, for a provisioner whose backend can differ from member to member. A cluster then belongs
+    /// to members with the same ID. Bound: [`limit::LOOK`](crate::limit::LOOK).
+    async fn engine_id(&self) -> Result<Option<String>, Error> {
+        Ok(None)
+    }
+
     /// What is there, found by tag. Bound: [`limit::LOOK`](crate::limit::LOOK).
     async fn look(&self, cluster: &ClusterSpec) -> Result<Option<Provisioned>, Error>;
 

@@ -3,12 +3,17 @@
 //! Driver and coe names are words, not an enum of the model: a member announces those it has, and a cluster is given only to a member
 //! that can serve it, so a rolling upgrade may bring a driver that the older members lack.
 
-use std::{collections::BTreeMap, fmt, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    fmt,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
 
 use crate::{
     attach::{self, Attach},
     docker::{Client, DockerConnector},
     engine::{Connector, Engine},
+    engine_id,
     error::Error,
     heat::{self, Heat},
     kubernetes::KubernetesConnector,
@@ -42,6 +47,8 @@ pub struct Registry {
     provisioners: BTreeMap<String, Arc<dyn Provisioner>>,
     connectors: BTreeMap<String, Arc<dyn Connector>>,
     trusts: Option<Arc<dyn Trusts>>,
+    /// The last result of [`Self::query_engine_id`] for each driver; shared between clones.
+    engine_ids: Arc<Mutex<BTreeMap<String, Option<String>>>>,
 }
 
 impl Registry {
@@ -111,9 +118,46 @@ impl Registry {
         self.trusts.clone().ok_or_else(|| Error::Broken(none.to_owned()))
     }
 
-    /// Names of the provisioners: what a member announces as its drivers.
+    /// The drivers that a member announces: the names of its provisioners, and `NAME@ENGINE` for each whose engine ID is known.
     pub fn names(&self) -> Vec<String> {
-        self.provisioners.keys().cloned().collect()
+        let ids = self.engine_ids();
+        let engines = ids.iter().filter(|(_, id)| id.is_some()).map(|(driver, id)| engine_id::join(driver, id.as_deref()));
+        self.provisioners.keys().cloned().chain(engines).collect()
+    }
+
+    /// The ID of the Docker Engine behind a driver, if it has one. Queries the engine only if it has never responded before.
+    pub async fn engine_id(&self, driver: &str) -> Result<Option<String>, Error> {
+        let cached = self.engine_ids().get(driver).cloned();
+        match cached {
+            Some(id) => Ok(id),
+            None => self.query_engine_id(driver).await,
+        }
+    }
+
+    /// Queries and caches the ID of the Docker Engine behind a driver. A failed query keeps the cached ID.
+    pub async fn query_engine_id(&self, driver: &str) -> Result<Option<String>, Error> {
+        let Some(provisioner) = self.provisioners.get(driver) else { return Ok(None) };
+        let mut id = provisioner.engine_id().await?;
+        let known = self.engine_ids().get(driver) == Some(&id);
+        // Podman's Docker API returns a random ID for each request, which identifies nothing.
+        if !known && id != provisioner.engine_id().await? {
+            id = None;
+        }
+        self.engine_ids().insert(driver.to_owned(), id.clone());
+        Ok(id)
+    }
+
+    /// Queries the engine IDs of all drivers, so that [`Self::names`] is current.
+    pub async fn refresh_engine_ids(&self) {
+        for driver in self.provisioners.keys() {
+            if let Err(error) = self.query_engine_id(driver).await {
+                tracing::debug!(driver, %error, "cannot query the engine ID");
+            }
+        }
+    }
+
+    fn engine_ids(&self) -> MutexGuard<'_, BTreeMap<String, Option<String>>> {
+        self.engine_ids.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// All provisioners with their names.

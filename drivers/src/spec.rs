@@ -8,7 +8,7 @@ use model::{
     template::TemplateWish,
 };
 
-use crate::{access::Access, authorities::Authorities, trust::Trust};
+use crate::{access::Access, authorities::Authorities, engine_id, trust::Trust};
 
 /// A cluster as a provisioner is told of it.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -31,6 +31,8 @@ pub struct ClusterSpec {
     pub groups: Vec<NodeGroup>,
     /// The provisioner's own id of it as recorded, if one was.
     pub backend_id: Option<String>,
+    /// The ID of the Docker Engine that holds it, if one is recorded.
+    pub engine_id: Option<String>,
     /// What its endpoint is shown, where the cluster has credentials of its own.
     pub access: Option<Access>,
     /// Its authorities, where what its provisioner makes trusts them.
@@ -42,6 +44,7 @@ pub struct ClusterSpec {
 impl ClusterSpec {
     /// The spec of a stored cluster, its template and its groups.
     pub fn new(cluster: &Cluster, template: TemplateWish, groups: Vec<NodeGroup>) -> Self {
+        let (backend_id, engine_id) = engine_id::recorded(cluster);
         Self {
             id: cluster.id,
             project_id: cluster.project_id.clone(),
@@ -51,7 +54,8 @@ impl ClusterSpec {
             wish: cluster.wanted.clone(),
             template,
             groups,
-            backend_id: cluster.observed.as_ref().and_then(|observed| observed.backend_id.clone()),
+            backend_id: backend_id.map(str::to_owned),
+            engine_id: engine_id.map(str::to_owned),
             access: None,
             authorities: Authorities::default(),
             trust: None,

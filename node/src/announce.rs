@@ -1,11 +1,15 @@
 //! A member that has started says so in the log: its incarnation, addresses, drivers and version. The leader gives it bays from then on,
 //! and none that it held before count any more. A member that has just joined asks, once it has caught up, to vote.
+//!
+//! The drivers include the ID of the member's Docker Engine. The engine can start late or be replaced, so the member announces again when
+//! that ID changes.
 
 use std::time::Duration;
 
+use drivers::Registry;
 use model::{Command, command::MemberStarted, member::Member};
 use raft::{Handle, handle::Write, seam::Seams};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::config::Config;
@@ -17,15 +21,19 @@ const CATCH_UP: Duration = Duration::from_secs(30);
 /// Between attempts.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// What is said.
-pub(crate) fn record(config: &Config, handle: &Handle, seams: &Seams, drivers: Vec<String>, opens_secrets: bool) -> Member {
+/// How long the first announcement waits for the Docker Engine's ID.
+const ENGINE_WAIT: Duration = Duration::from_secs(2);
+/// Between queries for that ID.
+const ENGINE_POLL: Duration = Duration::from_secs(10);
+
+/// The member's record, without the drivers, which [`run`] adds.
+pub(crate) fn record(config: &Config, handle: &Handle, seams: &Seams, opens_secrets: bool) -> Member {
     Member {
         number: handle.member().0,
         name: config.member.name.clone(),
         peer_address: config.peer.advertise.clone(),
         api_address: config.api.advertise.clone(),
         incarnation: handle.incarnation(),
-        drivers,
         opens_secrets,
         version_max: model::version::VERSION,
         zone: config.member.zone.clone(),
@@ -36,17 +44,37 @@ pub(crate) fn record(config: &Config, handle: &Handle, seams: &Seams, drivers: V
     }
 }
 
-/// Says it until it is applied, then asks to vote if `promote`; ends when told to stop.
-pub(crate) async fn run(handle: Handle, record: Member, promote: bool, stop: CancellationToken) {
+/// Announces the member, asks to vote if `promote`, and keeps the announced drivers current until it is stopped.
+pub(crate) async fn run(handle: Handle, record: Member, registry: Registry, promote: bool, stop: CancellationToken) {
     let work = async {
-        say(&handle, record).await;
-        if promote {
-            vote(&handle).await;
+        if timeout(ENGINE_WAIT, registry.refresh_engine_ids()).await.is_err() {
+            tracing::warn!("the Docker Engine does not respond; its ID will be announced later");
         }
+        let record = Member { drivers: registry.names(), ..record };
+        say(&handle, record.clone()).await;
+        let promotion = async {
+            if promote {
+                vote(&handle).await;
+            }
+        };
+        tokio::join!(promotion, follow_engine(&handle, &registry, record));
     };
     tokio::select! {
         () = work => {}
         () = stop.cancelled() => {}
+    }
+}
+
+async fn follow_engine(handle: &Handle, registry: &Registry, mut record: Member) {
+    loop {
+        sleep(ENGINE_POLL).await;
+        registry.refresh_engine_ids().await;
+        let drivers = registry.names();
+        if drivers != record.drivers {
+            tracing::info!(?drivers, "the Docker Engine's ID has changed");
+            record.drivers = drivers;
+            say(handle, record.clone()).await;
+        }
     }
 }
 

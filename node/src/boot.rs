@@ -123,9 +123,9 @@ pub async fn boot(config: Config, seams: Seams) -> Result<Running, Error> {
     model::fault_point!("node::boot::entered");
     let handle = entered.member.handle();
     sealing::fits(keeper.as_ref(), &handle).await?;
-    let (drivers, opens_secrets) = (registry.names(), keeper.is_some());
+    let opens_secrets = keeper.is_some();
     let settings = conductor::Settings { keeper: keeper.clone(), key_store: key_store.clone(), ..conductor_settings(&config) };
-    let conductor = Conductor::new(handle.clone(), registry, settings, seams.chance.clone());
+    let conductor = Conductor::new(handle.clone(), registry.clone(), settings, seams.chance.clone());
     let conductor = conductor.with_sinks(audit::sinks(&config.audit, &config.member.name, handle.cluster())?);
     handle.serve(Arc::new(Answers::new(handle.clone(), keeper.clone(), conductor.answers())));
     let (tell, broken) = watch::channel(None);
@@ -140,7 +140,7 @@ pub async fn boot(config: Config, seams: Seams) -> Result<Running, Error> {
     let serve = Serve::new(listener, api::router(app.clone()), config.api.clone(), tls);
     let limit = config.stop.requests;
     let door = Door::open(&config.member.data_dir)?;
-    let record = announce::record(&config, &handle, &seams, drivers, opens_secrets);
+    let record = announce::record(&config, &handle, &seams, opens_secrets);
     let promote = entered.joined && config.cluster.promote;
     tracing::info!(member = %handle.member(), api = config.api.listen, peer = config.peer.listen, "serving");
     Ok(Running {
@@ -150,7 +150,7 @@ pub async fn boot(config: Config, seams: Seams) -> Result<Running, Error> {
         broken,
         serve: Part::start(&seams, ("REST listener", &tell), |stop| serve.run(stop, limit)),
         door: Part::start(&seams, ("control socket", &tell), |stop| door.run(desk, stop)),
-        announce: Part::start(&seams, ("announcement", &tell), |stop| announce::run(handle, record, promote, stop)),
+        announce: Part::start(&seams, ("announcement", &tell), |stop| announce::run(handle, record, registry, promote, stop)),
         renew: Part::start(&seams, ("look at files", &tell), |stop| renew::run(renewals, keys, stop)),
     })
 }

@@ -83,7 +83,7 @@ impl Shape<'_> {
         map.serialize_entry("master_count", &counts.masters)?;
         map.serialize_entry("bay_create_timeout", &cluster.wanted.create_timeout)?;
         map.serialize_entry("links", &link::links(self.base, COLLECTION, cluster.id))?;
-        map.serialize_entry("stack_id", &cluster.observed.as_ref().and_then(|observed| observed.backend_id.as_deref()))?;
+        map.serialize_entry("stack_id", &cluster.observed.as_ref().and_then(super::driver::backend_id))?;
         map.serialize_entry("status", cluster.status().word())
     }
 

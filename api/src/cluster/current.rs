@@ -72,7 +72,7 @@ impl Shape<'_> {
         map.serialize_entry("create_timeout", &wanted.create_timeout)?;
         map.serialize_entry("links", &link::links(self.base, COLLECTION, cluster.id))?;
         let backend = if self.version >= version::BACKEND_AS_CLUSTER_ID { "cluster_id" } else { "stack_id" };
-        map.serialize_entry(backend, &observed.and_then(|observed| observed.backend_id.as_deref()))?;
+        map.serialize_entry(backend, &observed.and_then(super::driver::backend_id))?;
         map.serialize_entry("status", cluster.status().word())?;
         map.serialize_entry("health_status", &observed.and_then(|observed| observed.health).map(shape::health_word))?;
         // Echoed like this by the original, whatever was asked for.

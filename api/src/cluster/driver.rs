@@ -5,7 +5,7 @@
 //! for them keep their meaning, and each is carried out by the driver of ours for its engine. A cluster that no member of this
 //! configuration could make is refused at once, in plain words.
 
-use model::{Fault, View, member, template::TemplateWish};
+use model::{Fault, View, cluster::Observed, member, template::TemplateWish};
 
 use crate::{decode::fields::shortened, error::Error, settings::Drivers};
 
@@ -22,6 +22,14 @@ const MAGNUM: [(&str, &str, &str, &str); 7] = [
 
 /// Drivers of ours, announced or not.
 const OWN: [&str; 4] = ["attach", "heat", "local", "marathon"];
+
+/// Precedes the ID of a Docker Engine in announced drivers and in stored backend ids (`drivers::engine_id`).
+const ENGINE: char = '@';
+
+/// The provisioner's id of a cluster, without the ID of its Docker Engine.
+pub(crate) fn backend_id(observed: &Observed) -> Option<&str> {
+    observed.backend_id.as_deref()?.split(ENGINE).next().filter(|id| !id.is_empty())
+}
 
 /// The usual driver of an engine, where there is one.
 fn usual(coe: &str) -> Option<&'static str> {
@@ -143,7 +151,7 @@ fn enabled(driver: &str, drivers: &Drivers) -> Result<(), Error> {
 }
 
 fn announced(view: &(impl View + ?Sized), driver: &str) -> Result<bool, Fault> {
-    Ok(member::query::all(view)?.iter().any(|member| member.drivers.iter().any(|name| name == driver)))
+    Ok(!driver.contains(ENGINE) && member::query::all(view)?.iter().any(|member| member.drivers.iter().any(|name| name == driver)))
 }
 
 #[cfg(test)]
@@ -192,6 +200,13 @@ mod tests {
     fn machines_of_a_cloud_get_no_other_credentials_than_a_trust() {
         assert_eq!(entrusts("heat", false).unwrap_err().status(), 400);
         assert!(entrusts("heat", true).is_ok() && entrusts("racks", false).is_ok());
+    }
+
+    #[test]
+    fn the_engine_is_not_part_of_the_backend_id() {
+        for (stored, shown) in [("net", Some("net")), ("net@engine", Some("net")), ("@engine", None)] {
+            assert_eq!(backend_id(&Observed { backend_id: Some(stored.to_owned()), ..Observed::default() }), shown);
+        }
     }
 
     #[test]

@@ -176,7 +176,7 @@ impl Row for Cluster {
             "floating_ip_enabled" => Key::from(wanted.floating_ip_enabled),
             "master_lb_enabled" => Key::from(wanted.master_lb_enabled),
             "labels" => Key::Text(wanted.labels.iter().map(|(key, value)| format!("{key}={value},")).collect()),
-            "stack_id" => seen(|seen| seen.backend_id.as_deref()),
+            "stack_id" => seen(super::driver::backend_id),
             "api_address" => seen(|seen| seen.api_address.as_deref()),
             "coe_version" => seen(|seen| seen.coe_version.as_deref()),
             "container_version" => seen(|seen| seen.container_version.as_deref()),

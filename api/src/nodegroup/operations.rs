@@ -49,7 +49,7 @@ impl Whole {
         Ok(Self {
             inherited: cluster.wanted.labels.clone(),
             project_id: cluster.project_id.clone(),
-            backend_id: cluster.observed.as_ref().and_then(|observed| observed.backend_id.clone()).filter(|_| group.is_default),
+            backend_id: cluster.observed.as_ref().and_then(driver::backend_id).filter(|_| group.is_default).map(str::to_owned),
             group,
             addresses,
         })

@@ -15,6 +15,7 @@ async fn a_template_names_a_driver_there_is() {
     let server = Server::start().await;
     let named = |driver: &str| format!(r#"{{"name":"n","coe":"swarm","image_id":"i","driver":"{driver}"}}"#);
     server.post("/v1/clustertemplates", &named("nonsense")).send().await.is(400);
+    server.post("/v1/clustertemplates", &named("local@engine")).send().await.is(400);
     for driver in ["local", "heat", "attach", "marathon", "racks", "swarm_fedora_atomic_v1", "mesos_ubuntu_v1"] {
         server.post("/v1/clustertemplates", &named(driver)).send().await.is(201);
     }

@@ -91,7 +91,7 @@ async fn end(handle: &Handle, operation: &Operation, epoch: u64) {
         cluster: operation.cluster,
         epoch,
         observed: (operation.subject() == Subject::Cluster).then(|| Observed {
-            backend_id: Some("net-1".to_owned()),
+            backend_id: Some("net-1@engine".to_owned()),
             api_address: Some("tcp://192.0.2.1:2376".to_owned()),
             node_addresses: vec!["192.0.2.1".to_owned()],
             ..Observed::default()

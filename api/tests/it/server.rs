@@ -156,7 +156,7 @@ impl Server {
             number: 1,
             name: "one".to_owned(),
             incarnation: handle.incarnation(),
-            drivers: ["attach", "local", "racks"].map(str::to_owned).into(),
+            drivers: ["attach", "local", "racks", "local@engine"].map(str::to_owned).into(),
             version_max: model::VERSION,
             weight: 100,
             ..Record::default()

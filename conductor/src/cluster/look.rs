@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use drivers::{ClusterSpec, EngineSeen, Error, Provisioned, limit, seen::NodeSeen};
+use drivers::{ClusterSpec, EngineSeen, Error, Provisioned, engine_id, limit, seen::NodeSeen};
 use model::{
     cluster::{Cluster, Health, Observed, heal},
     command::Sighting,
@@ -89,7 +89,9 @@ pub(crate) async fn endpoint(shared: &Shared, spec: &ClusterSpec, provisioned: &
 async fn look_endpoint(shared: &Shared, spec: &ClusterSpec, provisioned: &Provisioned) -> Result<Look, Error> {
     let kept = shared.registry.provisioner(spec)?.nodes(spec).await?;
     let seen = shared.connect(spec, provisioned).await?.look().await?;
-    Ok(look(spec.id, provisioned, seen, kept))
+    // The provisioner has just found the cluster on this member's engine.
+    let backend_id = engine_id::join(&provisioned.backend_id, shared.registry.engine_id(&spec.driver).await?.as_deref());
+    Ok(look(spec.id, &Provisioned { backend_id, ..provisioned.clone() }, seen, kept))
 }
 
 /// Machines as their provisioner keeps them; one that the engine knows, too, by its name or its address, must be ready there as well.

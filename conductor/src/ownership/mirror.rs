@@ -8,6 +8,7 @@ use std::{
     time::Duration,
 };
 
+use drivers::engine_id;
 use model::{
     Change, MemberId, View,
     cluster::{self, Cluster},
@@ -77,7 +78,7 @@ impl Mirror {
                 self.read_members(view)?;
                 Ok(true)
             }
-            Change::Cluster(id) if self.clusters.get(id).is_some() && ownership::query::of(view, id)?.is_some() => Ok(false),
+            Change::Cluster(id) if self.is_current(view, id)? => Ok(false),
             Change::Cluster(id) | Change::Ownership(id) => {
                 let work = self.clusters.remove(id).map(|known| known.work);
                 if let Some(cluster) = cluster::query::by_id(view, id)? {
@@ -90,6 +91,13 @@ impl Mirror {
             }
             _ => Ok(false),
         }
+    }
+
+    /// Whether the mirror already has everything that a plan needs from a cluster's record.
+    fn is_current(&self, view: &dyn View, id: ClusterId) -> Result<bool, Fault> {
+        let Some(known) = self.clusters.get(id) else { return Ok(false) };
+        let same_engine = cluster::query::by_id(view, id)?.is_some_and(|cluster| required_driver(&cluster) == known.driver);
+        Ok(same_engine && ownership::query::of(view, id)?.is_some())
     }
 
     /// Weighs all clusters afresh.
@@ -147,11 +155,16 @@ fn weight(view: &dyn View, id: ClusterId) -> Result<u64, Fault> {
     Ok(work(counts.masters.saturating_add(counts.nodes), u32::try_from(open).unwrap_or(u32::MAX)))
 }
 
+/// The cluster's driver, qualified by its Docker Engine if one is recorded.
+fn required_driver(cluster: &Cluster) -> String {
+    engine_id::join(&cluster.driver, engine_id::recorded(cluster).1)
+}
+
 fn holding(cluster: &Cluster, row: Option<&Ownership>, work: u64) -> Holding {
     Holding {
         cluster: cluster.id,
         name: cluster.wanted.name.clone(),
-        driver: cluster.driver.clone(),
+        driver: required_driver(cluster),
         work,
         zone: cluster.wanted.labels.get(ZONE).cloned().unwrap_or_default(),
         pin: row.and_then(Ownership::pinned),

@@ -10,6 +10,8 @@
 //! 5. Balance begins when a member carries more than [`BOUND`] per cent of the mean, takes as few clusters as bring it down to [`SETTLED`],
 //!    and moves none where that would only swap the roles. The gap between the two keeps plans still while work comes and goes.
 //! 6. A pin to a member that cannot serve is not obeyed and not forgotten: the plan says why, and obeys it when that has changed.
+//! 7. A cluster on one Docker Engine (`local@ENGINE`) goes only to members with that engine, and waits while those are down. If no member
+//!    announces the engine, any member with the driver may own the cluster in order to report that; it hands over when the engine is back.
 //!
 //! *Work* is what a cluster costs its owner ([`Holding::work`]); a member's *share* is its work for its weight, and the mean is over those
 //! that may be given something. A plan is a value: it can be carried out ([`Plan::commands`], [`Plan::handover`]), sent, and read
@@ -85,7 +87,7 @@ pub struct Holding {
     pub cluster: ClusterId,
     /// Its name, for people.
     pub name: String,
-    /// The driver it needs.
+    /// The driver it needs, as `NAME@ENGINE` if it lives on one Docker Engine.
     pub driver: String,
     /// What it costs its owner, see [`work`].
     pub work: u64,
@@ -171,6 +173,8 @@ pub enum Choice {
     Zone,
     /// It has the least work for its weight.
     Least,
+    /// It has the cluster's Docker Engine, and the owner does not.
+    Engine,
 }
 
 /// A cluster that nobody can take.
@@ -369,6 +373,8 @@ impl<'a> Sorted<'a> {
             self.leaving.push((holding, Reason::Pinned));
         } else if member.draining {
             self.leaving.push((holding, Reason::Drain));
+        } else if aim >= Aim::Bounded && board.misplaced(holding) {
+            self.leaving.push((holding, Reason::Balance));
         } else if aim >= Aim::Bounded && holding.pin != Some(owner) {
             self.staying.push(holding);
         }

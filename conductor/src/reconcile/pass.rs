@@ -12,7 +12,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use drivers::{ContainerSeen, Engine, EngineSeen, Error, Mark, NodeSeen, WorkloadSeen};
+use drivers::{ClusterSpec, ContainerSeen, Engine, EngineSeen, Error, Mark, NodeSeen, Provisioned, WorkloadSeen};
 use model::{
     Page,
     cluster::{self, Cluster, Health, heal},
@@ -30,6 +30,7 @@ use tokio::time::timeout;
 use crate::{
     cluster::look,
     error::Halt,
+    placement::{self, Intent},
     reconcile::picture::{self, Picture},
     shared::Shared,
     workload,
@@ -67,14 +68,14 @@ impl Seen {
 }
 
 /// Looks. `None`: there is no endpoint to look at yet.
-pub(crate) async fn look(shared: &Shared, picture: &Picture) -> Result<Option<Seen>, Halt> {
+pub(crate) async fn look(shared: &Shared, picture: &Picture, epoch: u64) -> Result<Option<Seen>, Halt> {
     let Some(provisioned) = picture.provisioned() else { return Ok(None) };
     let reading = shared.handle.read(Consistency::Stale, shared.deadline()).await?;
     let (before, known) = (reading.index, keys(&reading.view, picture.cluster.id)?);
     drop(reading);
     let bound = drivers::limit::LOOK + Duration::from_secs(1);
     let late = || Error::Timeout("the look took too long".to_owned());
-    let engine = match shared.connect(&picture.spec, &provisioned).await {
+    let engine = match Box::pin(connect(shared, picture, epoch, &provisioned)).await {
         Ok(engine) => engine,
         Err(error) => {
             return Ok(Some(Seen { engine: Err(error), asked: false, containers: None, workloads: None, kept: None, before, known }));
@@ -92,6 +93,16 @@ pub(crate) async fn look(shared: &Shared, picture: &Picture) -> Result<Option<Se
     shared.metrics.looked(seen.is_ok());
     let kept = if seen.is_ok() && minds_machines(picture) { kept(shared, picture, bound).await } else { None };
     Ok(Some(Seen { engine: seen, asked: true, containers, workloads, kept, before, known }))
+}
+
+/// Connects for a poll, after checking and if necessary recording the cluster's Docker Engine.
+async fn connect(shared: &Shared, picture: &Picture, epoch: u64, provisioned: &Provisioned) -> Result<Arc<dyn Engine>, Error> {
+    // An open operation records the engine itself, and a second write could overwrite its result.
+    if picture.cluster.operation.is_some() {
+        return shared.connect(&picture.spec, provisioned).await;
+    }
+    let engine_id = placement::verify(shared, picture.cluster.id, epoch, Intent::Use).await?;
+    shared.connect(&ClusterSpec { engine_id, ..picture.spec.clone() }, provisioned).await
 }
 
 /// Whether it matters just now which machines are ready.

@@ -28,6 +28,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     cluster::{self, act::Job},
     error::Halt,
+    placement::{self, Intent},
     reconcile::{
         hazard,
         next::{Plan, RENEWED},
@@ -199,6 +200,7 @@ impl Step {
         let mark = Mark { cluster: self.cluster, epoch, operation: self.operation.id };
         model::fault_point!("step::call::before");
         let mut renew_at = Instant::now() + RENEWED;
+        self.verify_engine(step).await?;
         loop {
             let effect = match &self.act {
                 Act::Cluster(spec) => cluster::act::call(&self.shared, (step, self.operation.kind(), job), &mark, spec).await?,
@@ -221,6 +223,17 @@ impl Step {
                 }
             }
         }
+    }
+
+    /// Fails if the step would act on another Docker Engine than the cluster's.
+    async fn verify_engine(&self, step: &str) -> Result<(), Error> {
+        let intent = match (&self.act, step) {
+            (Act::Cluster(_), cluster::decide::LEND | cluster::decide::RETURN) => return Ok(()),
+            (Act::Cluster(_), cluster::decide::CREATE) => Intent::Create,
+            (Act::Cluster(_), _) => Intent::Change,
+            _ => Intent::Use,
+        };
+        placement::verify(&self.shared, self.cluster, self.epoch, intent).await.map(drop)
     }
 
     /// With the machines that are there after a batch: the next one is picked from what was seen. Where nobody says, the next look will.
@@ -285,7 +298,11 @@ impl Step {
         if self.operation.returns && self.plan.name != cluster::decide::RETURN {
             end.returned = matches!(self.call(cluster::decide::RETURN).await, Ok(Some(Heard::Answer(Ok(_)))));
         }
-        match cluster::look::left(&self.shared, spec, &self.plan.target).await {
+        let left = async {
+            placement::verify(&self.shared, self.cluster, self.epoch, Intent::Use).await?;
+            cluster::look::left(&self.shared, spec, &self.plan.target).await
+        };
+        match Box::pin(left).await {
             Ok(left) => end.left = left,
             Err(error) => {
                 tracing::warn!(cluster = %self.cluster, %error, "nobody can say what a forced deletion leaves; the records stand in");

@@ -563,7 +563,7 @@ impl Worker {
         let caller = |step| self.shared.caller(self.cluster, self.post.epoch, step);
         self.watching = pass::engine(&self.shared, picture).await.ok().and_then(|engine| self.watches.watch(engine));
         let began = Instant::now();
-        let seen = if deleting { None } else { caller("look").makes(pass::look(&self.shared, picture)).await? };
+        let seen = if deleting { None } else { caller("look").makes(pass::look(&self.shared, picture, self.post.epoch)).await? };
         self.looked = (Instant::now(), began.elapsed());
         model::fault_point!("look::cluster::after", Err(raft::Error::Timeout.into()));
         let Some(seen) = seen else { return Ok(false) };

@@ -111,6 +111,8 @@ pub(crate) struct One {
 pub(crate) struct Group {
     receiver: Receiver,
     pub(crate) outside: Outside,
+    /// Members that have a backend of their own instead of `outside`.
+    separate: BTreeMap<u64, Outside>,
     wires: Arc<Mutex<Wires>>,
     pub(crate) chance: Arc<Counting>,
     pub(crate) members: BTreeMap<u64, One>,
@@ -126,11 +128,21 @@ impl Group {
 
     /// With somebody who is given the events.
     pub(crate) async fn listened(receiver: Receiver) -> Self {
+        Self::with(receiver, BTreeMap::new()).await
+    }
+
+    /// With one backend for each member.
+    pub(crate) async fn with_backends(backends: [&Outside; 3]) -> Self {
+        Self::with(Receiver::default(), (1..).zip(backends.map(Outside::clone)).collect()).await
+    }
+
+    async fn with(receiver: Receiver, separate: BTreeMap<u64, Outside>) -> Self {
         #[cfg(feature = "faults")]
         model::planted::arm().unwrap();
         let mut group = Self {
             receiver,
             outside: Outside::default(),
+            separate,
             wires: Arc::default(),
             chance: Arc::default(),
             members: BTreeMap::new(),
@@ -172,7 +184,10 @@ impl Group {
 
     async fn enlist(&mut self, number: u64, member: Member, disk: SimDisk) {
         let handle = member.handle();
-        let conductor = Conductor::new(handle.clone(), self.outside.registry(), Settings::default(), self.chance.clone());
+        let registry = self.separate.get(&number).unwrap_or(&self.outside).registry();
+        registry.refresh_engine_ids().await;
+        let drivers = registry.names().into_iter().filter(|name| name.starts_with("local")).collect();
+        let conductor = Conductor::new(handle.clone(), registry, Settings::default(), self.chance.clone());
         let conductor = conductor.with_sinks(self.receiver.sinks(number));
         handle.serve(self.ways.under(conductor.answers()));
         let stop = CancellationToken::new();
@@ -189,7 +204,6 @@ impl Group {
             }
         };
         let record = timeout(LIMIT, record).await.unwrap();
-        let drivers = vec!["local".to_owned()];
         let member = member::Member { drivers, incarnation: handle.incarnation(), version_max: model::VERSION, ..record };
         self.write(Command::MemberStarted(MemberStarted { member })).await;
     }

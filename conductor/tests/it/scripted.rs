@@ -64,7 +64,9 @@ pub(crate) struct Called {
 
 #[derive(Default)]
 pub(crate) struct World {
-    networks: BTreeMap<ClusterId, u64>,
+    /// The ID that the engine reports, if any.
+    pub(crate) engine_id: Option<String>,
+    pub(crate) networks: BTreeMap<ClusterId, u64>,
     containers: BTreeMap<ContainerId, ContainerSeen>,
     /// Workloads; whether each is on its way out.
     pub(crate) workloads: BTreeMap<WorkloadId, (WorkloadSeen, bool)>,
@@ -340,6 +342,9 @@ fn found(number: u64) -> Provisioned {
 impl Provisioner for Outside {
     fn coes(&self) -> &[&'static str] {
         &["swarm", "kubernetes"]
+    }
+    async fn engine_id(&self) -> Result<Option<String>, Error> {
+        Ok(self.world(|world| world.engine_id.clone()))
     }
     async fn look(&self, cluster: &ClusterSpec) -> Result<Option<Provisioned>, Error> {
         let id = cluster.id;

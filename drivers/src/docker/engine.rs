@@ -19,7 +19,7 @@ use crate::{
     },
     engine::{Connector, Engine, Execution, LogOptions, Watch},
     error::Error,
-    limit,
+    limit, local,
     mark::Mark,
     seen::{ContainerSeen, EngineSeen, Provisioned},
     spec::{ClusterSpec, ContainerSpec},
@@ -170,6 +170,10 @@ impl DockerConnector {
 
 impl Connector for DockerConnector {
     fn connect(&self, cluster: &ClusterSpec, provisioned: &Provisioned) -> Result<Arc<dyn Engine>, Error> {
+        // The recorded address is the creating member's, and may lead to another engine from this host.
+        if let Some(own) = self.known.first().filter(|_| cluster.driver == local::NAME) {
+            return Ok(Arc::new(DockerEngine::new(Arc::clone(own), provisioned.network.clone())));
+        }
         let address = provisioned.api_address.as_deref();
         let address = address.ok_or_else(|| Error::Broken("the address of the cluster's engine is not known yet".to_owned()))?;
         Ok(Arc::new(DockerEngine::new(self.client(address, cluster.access.as_ref())?, provisioned.network.clone())))

@@ -32,7 +32,7 @@ use model::template::TemplateWish;
 
 use self::machines::{Group, Machine};
 use crate::{
-    docker::{Client, DockerConnector, containers, networks, volumes, within},
+    docker::{Client, DockerConnector, Fault, containers, networks, volumes, within},
     error::Error,
     limit,
     mark::Mark,
@@ -186,6 +186,11 @@ impl Local {
 impl Provisioner for Local {
     fn coes(&self) -> &[&'static str] {
         &["swarm", MODE, KUBERNETES]
+    }
+
+    async fn engine_id(&self) -> Result<Option<String>, Error> {
+        let info = async { self.client.docker()?.info().await.map_err(|failure| Error::from(Fault::from(failure))) };
+        Ok(within(limit::LOOK, "report its ID", info).await?.id.filter(|id| !id.is_empty()))
     }
 
     async fn look(&self, cluster: &ClusterSpec) -> Result<Option<Provisioned>, Error> {

@@ -6,6 +6,7 @@ mod containers;
 
 mod adopting;
 mod docker;
+mod engine_id;
 mod heat;
 mod kubernetes;
 mod mesos;

@@ -22,6 +22,7 @@ mod barbican;
 mod cloud;
 mod compatibility;
 mod dev;
+mod engine_id;
 mod packaging;
 mod protection;
 mod secrets;

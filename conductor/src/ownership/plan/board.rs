@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use drivers::engine_id;
 use model::{MemberId, ownership::Reason};
 
 use super::{BOUND, Candidate, Choice, Holding, Lack, Load, Move, Seat, Standing};
@@ -94,7 +95,7 @@ impl<'a> Board<'a> {
     /// What a member lacks to be given something that needs this driver; `None`: nothing.
     pub(super) fn lack(&self, member: MemberId, driver: &str) -> Option<Lack> {
         let Some(candidate) = self.member(member) else { return Some(Lack::Member) };
-        if !candidate.drivers.contains(driver) {
+        if !self.has(candidate, driver) {
             return Some(Lack::Driver(driver.to_owned()));
         }
         if candidate.standing != Standing::Present {
@@ -104,7 +105,22 @@ impl<'a> Board<'a> {
     }
 
     fn can(&self, candidate: &Candidate, driver: &str) -> bool {
-        open(candidate) && candidate.drivers.contains(driver)
+        open(candidate) && self.has(candidate, driver)
+    }
+
+    /// Whether a member has the driver and its Docker Engine. An engine that no member announces is not required.
+    fn has(&self, candidate: &Candidate, driver: &str) -> bool {
+        let announced = || self.members.values().any(|place| place.candidate.drivers.contains(driver));
+        candidate.drivers.contains(engine_id::split(driver).0) && (candidate.drivers.contains(driver) || !announced())
+    }
+
+    /// Whether the owner lacks the cluster's Docker Engine, and a member that has it can take over.
+    pub(super) fn misplaced(&self, holding: &Holding) -> bool {
+        let driver = holding.driver.as_str();
+        let owner = holding.owner.and_then(|(owner, _)| self.member(owner));
+        engine_id::split(driver).1.is_some()
+            && owner.is_some_and(|owner| !owner.drivers.contains(driver))
+            && self.members.values().any(|place| place.candidate.drivers.contains(driver) && self.can(place.candidate, driver))
     }
 
     /// Whether there is no choice for it: its pin, or its restarted owner, can take it.
@@ -130,11 +146,12 @@ impl<'a> Board<'a> {
             (self.share(place, holding.work), elsewhere, self.zone_share(&candidate.zone), candidate.member)
         };
         let near = fits().filter(|place| !holding.zone.is_empty() && place.candidate.zone == holding.zone).min_by_key(by_share);
+        let choice = |usual| if self.misplaced(holding) { Choice::Engine } else { usual };
         if let Some(near) = near.filter(|near| !self.beyond(self.share(near, holding.work), BOUND)) {
-            return Ok((near.candidate.member, Choice::Zone));
+            return Ok((near.candidate.member, choice(Choice::Zone)));
         }
         let least = fits().min_by_key(by_share).ok_or_else(|| self.lack_of_all(&holding.driver))?;
-        Ok((least.candidate.member, Choice::Least))
+        Ok((least.candidate.member, choice(Choice::Least)))
     }
 
     /// Why nobody can take it: the lack that all have, if it is one.

@@ -147,6 +147,7 @@ impl Move {
             Choice::Own => format!("{why}; it gets its own back"),
             Choice::Zone => format!("{why}; member {to} is in its zone"),
             Choice::Least => format!("{why}; member {to} has the least work for its weight"),
+            Choice::Engine => format!("member {to} has its Docker Engine, and {from} does not"),
         }
     }
 }

@@ -316,3 +316,45 @@ handed over by their owner: 1
     assert!(planned.to_string().contains("it never had an owner"), "{planned}");
     assert!(plan(&three(), &[], Aim::Even).to_string().ends_with("\nnothing moves\n"));
 }
+
+fn with_engines(engines: [&str; 3]) -> Vec<Candidate> {
+    let mut members = three();
+    for (member, engine) in members.iter_mut().zip(engines) {
+        member.drivers.insert(format!("local@{engine}"));
+    }
+    members
+}
+
+fn on_engine(holding: Holding, engine: &str) -> Holding {
+    Holding { driver: format!("local@{engine}"), ..holding }
+}
+
+#[test]
+fn a_cluster_moves_only_between_members_with_its_engine() {
+    let mut members = with_engines(["a", "b", "a"]);
+    let holdings: Vec<Holding> = (1..=9).map(|number| on_engine(held(number, 1), "a")).collect();
+    let targets = |moves: &[Move]| moves.iter().map(|one| one.to.0).collect::<BTreeSet<_>>();
+    assert_eq!(targets(&plan(&members, &holdings, Aim::Even).handover), BTreeSet::from([3]));
+    members[0].standing = Standing::Lost;
+    assert_eq!(targets(&plan(&members, &holdings, Aim::Urgent).assign), BTreeSet::from([3]));
+    members[2].standing = Standing::Lost;
+    let waiting = plan(&members, &holdings, Aim::Even);
+    assert!(waiting.is_empty() && waiting.stuck.len() == 9, "{waiting}");
+}
+
+#[test]
+fn a_pin_to_a_member_with_another_engine_is_not_obeyed() {
+    let planned = plan(&with_engines(["a", "b", "a"]), &[on_engine(pinned(held(1, 1), 2), "a")], Aim::Wishes);
+    assert!(planned.is_empty());
+    assert_eq!(planned.unmet[0].lack, Lack::Driver("local@a".to_owned()));
+}
+
+#[test]
+fn a_cluster_whose_engine_is_missing_gets_an_owner_until_the_engine_is_back() {
+    let members = with_engines(["b", "b", "b"]);
+    assert_eq!(plan(&members, &[on_engine(new(1), "a")], Aim::Urgent).assign.len(), 1);
+    let owned = [on_engine(held(1, 1), "a")];
+    assert!(plan(&members, &owned, Aim::Bounded).is_empty());
+    let back = plan(&with_engines(["b", "b", "a"]), &owned, Aim::Bounded).handover;
+    assert_eq!(back.iter().map(Move::why).collect::<Vec<_>>(), ["member 3 has its Docker Engine, and member 1 does not"]);
+}
