@@ -74,10 +74,10 @@ impl Registry {
             let trusts = trust::Keystone::new(settings.clone()).map_err(|error| about("keystone.cafile", &error))?;
             registry = registry.with_trusts(Arc::new(trusts));
         }
-        let mut servers = Vec::new();
+        let mut kubernetes = KubernetesConnector::default();
         if let Some(settings) = &settings.attach {
             let attach = Attach::new(settings.clone()).map_err(|error| about("drivers.attach", &error))?;
-            servers = attach.clients();
+            kubernetes = KubernetesConnector::new(&attach);
             registry = registry.with_provisioner(attach::NAME, Arc::new(attach));
         }
         let marathon = settings.marathon.clone().map(Marathon::new).transpose().map_err(|error| about("drivers.marathon", &error))?;
@@ -85,7 +85,7 @@ impl Registry {
         if let Some(marathon) = marathon {
             registry = registry.with_provisioner(mesos::NAME, Arc::new(marathon));
         }
-        let registry = registry.with_connector("kubernetes", Arc::new(KubernetesConnector::new(servers)));
+        let registry = registry.with_connector("kubernetes", Arc::new(kubernetes));
         let registry = registry.with_connector("swarm-mode", Arc::new(SwarmConnector::new(known.clone())));
         Ok(registry.with_connector("swarm", Arc::new(DockerConnector::new(known))))
     }

@@ -26,7 +26,7 @@ use crate::{
         fault::Fault,
         kubeconfig::Server,
         object::{MANAGER, Marks, list, text},
-        policy,
+        pod_security, policy,
     },
     limit,
     mark::{self, Mark},
@@ -51,6 +51,8 @@ const LOOKS: u32 = 5;
 pub struct Settings {
     /// Them.
     pub servers: BTreeMap<String, Server>,
+    /// Turns pod security off: manifests are not checked, and namespaces are not labelled.
+    pub allow_privileged: bool,
 }
 
 /// The namespace of a cluster.
@@ -62,6 +64,7 @@ pub(crate) fn namespace(cluster: ClusterId) -> String {
 #[derive(Debug)]
 pub struct Attach {
     servers: BTreeMap<String, Arc<Client>>,
+    allow_privileged: bool,
 }
 
 impl Attach {
@@ -71,12 +74,16 @@ impl Attach {
             .servers
             .into_iter()
             .map(|(name, server)| Ok::<_, Error>((name, Arc::new(Client::new(&server.address, server.access)?))));
-        Ok(Self { servers: clients.collect::<Result<_, Error>>()? })
+        Ok(Self { servers: clients.collect::<Result<_, Error>>()?, allow_privileged: settings.allow_privileged })
     }
 
     /// The clients of all servers, so that the engine uses the same ones.
-    pub fn clients(&self) -> Vec<Arc<Client>> {
+    pub(crate) fn clients(&self) -> Vec<Arc<Client>> {
         self.servers.values().cloned().collect()
+    }
+
+    pub(crate) fn allows_privileged(&self) -> bool {
+        self.allow_privileged
     }
 
     fn server(&self, cluster: &ClusterSpec) -> Result<&Arc<Client>, Error> {
@@ -107,14 +114,15 @@ impl Attach {
             let made = match client.get(&path(cluster.id)).await? {
                 Some(found) => Ok(found),
                 None => {
-                    client.object(Method::POST, &format!("/api/v1/namespaces?fieldManager={MANAGER}"), &Content::Object(wanted(mark))).await
+                    let namespace = Content::Object(wanted(mark, self.allow_privileged));
+                    client.object(Method::POST, &format!("/api/v1/namespaces?fieldManager={MANAGER}"), &namespace).await
                 }
             };
-            let marks = match made {
-                Ok(made) => Marks::read(&made),
+            let made = match made {
                 Err(fault) if fault.is(409) => continue,
-                Err(fault) => return Err(fault),
+                made => made?,
             };
+            let marks = Marks::read(&made);
             if marks.cluster != Some(cluster.id) {
                 let words =
                     format!("there is a namespace {} already that was not made by this service; it is left alone", namespace(cluster.id));
@@ -122,6 +130,9 @@ impl Attach {
             }
             if marks.leaving {
                 return Ok(Progress::Working { look_again: SOON });
+            }
+            if !self.allow_privileged {
+                label_pod_security(client, cluster.id, &made).await?;
             }
             let pods = pods(client).await?;
             policy::apply(client, mark, &namespace(cluster.id), &pods).await?;
@@ -167,16 +178,37 @@ fn path(cluster: ClusterId) -> String {
 }
 
 /// The namespace as it is made.
-fn wanted(mark: &Mark) -> Value {
+fn wanted(mark: &Mark, allow_privileged: bool) -> Value {
+    let mut labels = BTreeMap::from([(mark::CLUSTER, mark.cluster.to_string())]);
+    if !allow_privileged {
+        labels.insert(pod_security::LABEL.0, pod_security::LABEL.1.to_owned());
+    }
     json!({
         "apiVersion": "v1",
         "kind": "Namespace",
         "metadata": {
             "name": namespace(mark.cluster),
-            "labels": {mark::CLUSTER: mark.cluster.to_string()},
+            "labels": labels,
             "annotations": {mark::EPOCH: mark.epoch.to_string(), mark::OPERATION: mark.operation.to_string()},
         },
     })
+}
+
+/// Adds the pod security label to a namespace that has none. A level that the server's administrator has chosen stays.
+async fn label_pod_security(client: &Client, cluster: ClusterId, namespace: &Value) -> Result<(), Fault> {
+    let (name, level) = pod_security::LABEL;
+    if namespace.pointer("/metadata/labels").is_some_and(|labels| labels.get(name).is_some()) {
+        return Ok(());
+    }
+    let patch = Content::Merge(json!({"metadata": {"labels": {name: level}}}));
+    match client.object(Method::PATCH, &format!("{}?fieldManager={MANAGER}", path(cluster)), &patch).await {
+        // Version 0.1.0 needed no right to patch namespaces, and the engine checks manifests without the label too.
+        Err(fault) if fault.is(403) => {
+            tracing::warn!(%cluster, "cannot add the pod security label: the kubeconfig may not patch namespaces");
+            Ok(())
+        }
+        patched => patched.map(drop),
+    }
 }
 
 fn provisioned(client: &Client, cluster: ClusterId, marks: &Marks) -> Provisioned {
@@ -273,7 +305,7 @@ mod tests {
 
     fn attach(names: &[&str]) -> Attach {
         let server = |name: &&str| ((*name).to_owned(), Server { address: format!("https://{name}:6443"), access: Access::default() });
-        Attach::new(Settings { servers: names.iter().map(server).collect() }).unwrap()
+        Attach::new(Settings { servers: names.iter().map(server).collect(), ..Settings::default() }).unwrap()
     }
 
     fn named(name: Option<&str>) -> ClusterSpec {

@@ -7,7 +7,7 @@ use std::{
 
 use crate::{
     access::Access,
-    attach,
+    attach::{self, Attach},
     engine::{Connector, Engine},
     error::Error,
     kubernetes::{Client, KubernetesEngine},
@@ -24,13 +24,14 @@ const KEPT: usize = 1024;
 #[derive(Debug, Default)]
 pub struct KubernetesConnector {
     known: Vec<Arc<Client>>,
+    allow_privileged: bool,
     made: Mutex<BTreeMap<String, Arc<Client>>>,
 }
 
 impl KubernetesConnector {
-    /// A connector that uses these clients for their addresses and makes new ones for others.
-    pub fn new(known: Vec<Arc<Client>>) -> Self {
-        Self { known, made: Mutex::default() }
+    /// A connector that uses the clients and the pod security setting of `attach` for the clusters of that driver.
+    pub fn new(attach: &Attach) -> Self {
+        Self { known: attach.clients(), allow_privileged: attach.allows_privileged(), made: Mutex::default() }
     }
 
     fn client(&self, address: &str, access: Option<&Access>) -> Result<Arc<Client>, Error> {
@@ -59,7 +60,8 @@ impl Connector for KubernetesConnector {
         let address = address.ok_or_else(|| Error::Broken("the address of the cluster's API is not known yet".to_owned()))?;
         let client = self.client(address, cluster.access.as_ref())?;
         let home = (cluster.driver == attach::NAME).then(|| attach::namespace(cluster.id));
-        Ok(Arc::new(KubernetesEngine::new(client, cluster.id, home)))
+        let engine = KubernetesEngine::new(client, cluster.id, home);
+        Ok(Arc::new(if self.allow_privileged { engine.allow_privileged() } else { engine }))
     }
 }
 
@@ -71,7 +73,7 @@ mod tests {
     #[test]
     fn a_server_has_one_client_as_long_as_its_credentials_stay() {
         let known = Arc::new(Client::new("https://10.0.0.1:6443", Access::default()).unwrap());
-        let connector = KubernetesConnector::new(vec![Arc::clone(&known)]);
+        let connector = KubernetesConnector { known: vec![Arc::clone(&known)], ..KubernetesConnector::default() };
         assert!(Arc::ptr_eq(&connector.client("https://10.0.0.1:6443", None).unwrap(), &known));
         let token = |token: &str| Access { authority: None, identity: Identity::Token(token.to_owned()) };
         let first = connector.client("https://10.0.0.2:6443", Some(&token("a"))).unwrap();

@@ -20,7 +20,7 @@ use crate::{
         client::{Client, Content, encoded, within},
         fault::{Answer, Fault},
         object::{self, DEFAULT, list, text},
-        output, sight, watch,
+        output, pod_security, sight, watch,
     },
     limit,
     mark::Mark,
@@ -41,12 +41,20 @@ pub struct KubernetesEngine {
     cluster: ClusterId,
     /// The one namespace that the cluster has on a server that others use, too.
     home: Option<String>,
+    /// Whether manifests must pass [`pod_security`].
+    enforce_pod_security: bool,
 }
 
 impl KubernetesEngine {
     /// An engine for the cluster's server; `home`: the one namespace that it has there, if it shares it.
     pub fn new(client: Arc<Client>, cluster: ClusterId, home: Option<String>) -> Self {
-        Self { client, cluster, home }
+        Self { client, cluster, enforce_pod_security: home.is_some(), home }
+    }
+
+    /// Turns off the pod security check that applies on a shared server.
+    #[must_use]
+    pub fn allow_privileged(self) -> Self {
+        Self { enforce_pod_security: false, ..self }
     }
 
     /// The name as the server has it.
@@ -148,6 +156,9 @@ impl Engine for KubernetesEngine {
 
     async fn apply(&self, mark: &Mark, workload: &WorkloadSpec) -> Result<Progress<WorkloadSeen>, Error> {
         let outside = WorkloadSpec { name: self.outside(&workload.name)?, ..workload.clone() };
+        if self.enforce_pod_security {
+            pod_security::check(workload.name.kind, &workload.manifest)?;
+        }
         let object = within(limit::CHANGE, "apply the manifest", apply::apply(&self.client, mark, &outside)).await?;
         let unmarked = || Error::Broken("the Kubernetes API shows no marks on what it was told to mark".to_owned());
         self.seen(workload.name.kind, &object).map(Progress::Done).ok_or_else(unmarked)

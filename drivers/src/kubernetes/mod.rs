@@ -16,7 +16,8 @@
 //!
 //! # Namespaces
 //! A cluster with a server of its own has all its namespaces. Of a server that several share ([`attach`](crate::attach)) each cluster has one
-//! namespace, which its users call `default`, and no other; a network policy keeps the pods of others out (`policy.rs`).
+//! namespace, which its users call `default`, and no other; a network policy keeps the pods of others out (`policy.rs`), and
+//! manifests that could reach the nodes are rejected (`pod_security.rs`).
 //!
 //! # Absent on purpose
 //! The library's own retries (the worker's matter), its caches, and every kind of object that these three do not need.
@@ -29,6 +30,7 @@ pub(crate) mod fault;
 pub mod kubeconfig;
 pub(crate) mod object;
 mod output;
+pub(crate) mod pod_security;
 pub(crate) mod policy;
 mod sight;
 mod watch;

@@ -331,7 +331,10 @@ fn merge(world: &mut World, path: &str, said: &Value) -> Said {
     }
     let changes: Map<String, Value> = said["metadata"].as_object().cloned().unwrap_or_default();
     for (key, value) in changes {
-        object["metadata"][&key] = value;
+        match (&mut object["metadata"][&key], value) {
+            (Value::Object(entries), Value::Object(more)) => entries.extend(more),
+            (field, value) => *field = value,
+        }
     }
     world.set(path, object);
     (StatusCode::OK, world.objects[path].clone())

@@ -4,6 +4,7 @@ mod between;
 mod fake;
 mod faults;
 mod played;
+mod pod_security;
 mod real;
 
 use std::sync::Arc;

@@ -3,10 +3,7 @@
 use std::collections::BTreeMap;
 
 use drivers::{
-    About, Access, Caller, ClusterSpec, Hint, Progress, Registry,
-    attach::{self, Attach},
-    contract,
-    kubernetes::{KubernetesConnector, kubeconfig::Server},
+    About, Access, Caller, ClusterSpec, Hint, Progress, Registry, attach, contract, kubernetes::kubeconfig::Server, registry::Settings,
 };
 use futures::{StreamExt, stream::BoxStream};
 use model::{MemberId, cluster::Health, workload::WorkloadKind};
@@ -93,11 +90,13 @@ async fn a_watch_tells_of_machines_and_of_ours_and_goes_on_after_what_was_forgot
 }
 
 pub(super) fn attached(fake: &Fake) -> Registry {
+    attached_with(fake, false)
+}
+
+pub(super) fn attached_with(fake: &Fake, allow_privileged: bool) -> Registry {
     let server = Server { address: fake.address.clone(), access: Access::default() };
-    let attach = Attach::new(attach::Settings { servers: BTreeMap::from([("lab".to_owned(), server)]) }).unwrap();
-    let connector = KubernetesConnector::new(attach.clients());
-    let registry = Registry::new().with_provisioner(attach::NAME, std::sync::Arc::new(attach));
-    registry.with_connector("kubernetes", std::sync::Arc::new(connector))
+    let attach = attach::Settings { servers: BTreeMap::from([("lab".to_owned(), server)]), allow_privileged };
+    Registry::standard(&Settings { attach: Some(attach), ..Settings::default() }).unwrap()
 }
 
 pub(super) fn bay(number: u128) -> ClusterSpec {

@@ -10,7 +10,8 @@ use super::{Error, Read};
 impl Read<'_> {
     /// Each entry is `name=file`; none turns the driver off.
     pub(super) fn attach(&self, key: &str) -> Result<Option<attach::Settings>, Error> {
-        let mut settings = attach::Settings::default();
+        let allow_privileged = self.flag("drivers.attach.allow_privileged")?;
+        let mut settings = attach::Settings { allow_privileged, ..attach::Settings::default() };
         for entry in self.list(key)? {
             let Some((name, path)) = entry.split_once('=').filter(|(name, path)| !name.is_empty() && !path.is_empty()) else {
                 return Err(self.wrong(key, "must be a list of texts such as \"lab=/etc/jeroboam/lab.kubeconfig\""));
@@ -25,5 +26,26 @@ impl Read<'_> {
     pub(super) fn reach(&self, key: &str) -> Result<Reach, Error> {
         let ranges: Result<Vec<Range>, _> = self.list(key)?.iter().map(|range| range.parse()).collect();
         ranges.map(|allowed| Reach { allowed }).map_err(|error| self.wrong(key, &error.to_string()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::config::{Config, Sources};
+
+    #[test]
+    fn pod_security_is_on_unless_it_is_turned_off() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let kubeconfig = "current-context: c\nclusters: [{name: k, cluster: {server: 'http://127.0.0.1:1'}}]\n\
+                          contexts: [{name: c, context: {cluster: k}}]\n";
+        std::fs::write(&file, kubeconfig).unwrap();
+        let servers = format!("lab={}", file.path().display());
+        let allowed = |more: &[(&str, &str)]| {
+            let flags = [&[("peer.insecure", "true"), ("drivers.attach.kubeconfigs", servers.as_str())], more].concat();
+            let flags = flags.into_iter().map(|(key, value)| (key.into(), value.into(), "--set".into())).collect();
+            Config::load(&Sources { flags, ..Sources::default() }).unwrap().attach.unwrap().allow_privileged
+        };
+        assert!(!allowed(&[]));
+        assert!(allowed(&[("drivers.attach.allow_privileged", "true")]));
     }
 }
