@@ -65,6 +65,12 @@ pub trait Provisioner: Send + Sync {
         Ok(None)
     }
 
+    /// Rejects addresses that a member must not connect to. A provisioner whose addresses a tenant can influence has to implement this. It is
+    /// called before every connection, so it also covers addresses that an earlier version has stored.
+    fn check_addresses(&self, _provisioned: &Provisioned) -> Result<(), Error> {
+        Ok(())
+    }
+
     /// What is there, found by tag. Bound: [`limit::LOOK`](crate::limit::LOOK).
     async fn look(&self, cluster: &ClusterSpec) -> Result<Option<Provisioned>, Error>;
 

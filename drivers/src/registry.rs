@@ -60,10 +60,10 @@ impl Registry {
     /// All drivers of this program, as far as `settings` turn them on. Errors are about the settings and name them; nothing is opened.
     pub fn standard(settings: &Settings) -> Result<Self, Error> {
         let mut registry = Self::new();
-        let mut known = Vec::new();
+        let mut own = None;
         if let Some(address) = &settings.local {
             let client = Arc::new(Client::new(address).map_err(|error| about("drivers.docker.endpoint", &error))?);
-            known.push(Arc::clone(&client));
+            own = Some(Arc::clone(&client));
             registry = registry.with_provisioner(local::NAME, Arc::new(Local::new(client)));
         }
         if let Some(settings) = &settings.heat {
@@ -86,8 +86,8 @@ impl Registry {
             registry = registry.with_provisioner(mesos::NAME, Arc::new(marathon));
         }
         let registry = registry.with_connector("kubernetes", Arc::new(kubernetes));
-        let registry = registry.with_connector("swarm-mode", Arc::new(SwarmConnector::new(known.clone())));
-        Ok(registry.with_connector("swarm", Arc::new(DockerConnector::new(known))))
+        let registry = registry.with_connector("swarm-mode", Arc::new(SwarmConnector::new(own.clone())));
+        Ok(registry.with_connector("swarm", Arc::new(DockerConnector::new(own))))
     }
 
     /// With one more provisioner; a second of the same name replaces the first.
@@ -195,6 +195,9 @@ impl Registry {
     pub fn connect(&self, cluster: &ClusterSpec, provisioned: &Provisioned) -> Result<Arc<dyn Engine>, Error> {
         let found = self.connectors.get(&cluster.coe);
         let found = found.ok_or_else(|| Error::Refused(format!("this member cannot speak to the coe {:?}", cluster.coe)))?;
+        if let Some(provisioner) = self.provisioners.get(&cluster.driver) {
+            provisioner.check_addresses(provisioned)?;
+        }
         found.connect(cluster, provisioned)
     }
 }

@@ -2,6 +2,7 @@
 
 use std::{
     collections::BTreeMap,
+    net::SocketAddr,
     sync::{Arc, Mutex, PoisonError},
 };
 
@@ -131,11 +132,11 @@ impl Engine for DockerEngine {
 
 /// Connects to Docker endpoints: the coe `swarm`.
 ///
-/// A provisioner that has a client for the address already shares it by being made with the same one. Others are made when they are needed and kept,
+/// Only clusters of the driver `local` get the client of the member's own engine. Other clients are created on demand and kept,
 /// so that looks at the same endpoint share connections. An engine is spoken to over TLS where the cluster brings something to show it.
 #[derive(Debug, Default)]
 pub struct DockerConnector {
-    known: Vec<Arc<Client>>,
+    own: Option<Arc<Client>>,
     made: Mutex<BTreeMap<String, Arc<Client>>>,
 }
 
@@ -143,15 +144,15 @@ pub struct DockerConnector {
 const KEPT: usize = 1024;
 
 impl DockerConnector {
-    /// A connector that uses these clients for their addresses and makes new ones for others.
-    pub fn new(known: Vec<Arc<Client>>) -> Self {
-        Self { known, made: Mutex::default() }
+    /// `own` is the client of the member's own engine, if it has one.
+    pub fn new(own: Option<Arc<Client>>) -> Self {
+        Self { own, made: Mutex::default() }
     }
 
-    /// The client of an address, with what it is shown if it speaks TLS.
+    /// The client for a cluster's own engine, with the credentials for TLS if there are any.
     pub(crate) fn client(&self, address: &str, access: Option<&Access>) -> Result<Arc<Client>, Error> {
-        if let Some(known) = self.known.iter().find(|client| access.is_none() && client.address() == address) {
-            return Ok(Arc::clone(known));
+        if self.is_reserved(address) {
+            return Err(Error::Refused(format!("{address} is reserved for the driver local and cannot be the engine of this cluster")));
         }
         let mut made = self.made.lock().unwrap_or_else(PoisonError::into_inner);
         // Credentials are replaced now and then: a client that shows others is no longer wanted.
@@ -166,12 +167,23 @@ impl DockerConnector {
         made.insert(address.to_owned(), Arc::clone(&client));
         Ok(client)
     }
+
+    /// Whether the address is a socket file or the member's own engine. Loopback addresses are left to the provisioner's check, which
+    /// accepts them only in a test setup.
+    fn is_reserved(&self, address: &str) -> bool {
+        let socket = |address: &str| {
+            let socket: SocketAddr = address.split_once("://")?.1.parse().ok()?;
+            Some((socket.ip().to_canonical(), socket.port())).filter(|(ip, _)| !ip.is_loopback())
+        };
+        let own = self.own.as_ref().and_then(|own| socket(own.address()));
+        address.starts_with("unix://") || (own.is_some() && own == socket(address))
+    }
 }
 
 impl Connector for DockerConnector {
     fn connect(&self, cluster: &ClusterSpec, provisioned: &Provisioned) -> Result<Arc<dyn Engine>, Error> {
         // The recorded address is the creating member's, and may lead to another engine from this host.
-        if let Some(own) = self.known.first().filter(|_| cluster.driver == local::NAME) {
+        if let Some(own) = self.own.as_ref().filter(|_| cluster.driver == local::NAME) {
             return Ok(Arc::new(DockerEngine::new(Arc::clone(own), provisioned.network.clone())));
         }
         let address = provisioned.api_address.as_deref();
@@ -186,9 +198,7 @@ mod tests {
 
     #[test]
     fn an_endpoint_has_one_client_and_not_too_many_are_kept() {
-        let known = Arc::new(Client::new("unix:///run/docker.sock").unwrap());
-        let connector = DockerConnector::new(vec![Arc::clone(&known)]);
-        assert!(Arc::ptr_eq(&connector.client("unix:///run/docker.sock", None).unwrap(), &known));
+        let connector = DockerConnector::default();
         let first = connector.client("tcp://10.0.0.1:2375", None).unwrap();
         assert!(Arc::ptr_eq(&connector.client("tcp://10.0.0.1:2375", None).unwrap(), &first));
         assert!(connector.client("nonsense", None).is_err());

@@ -1,6 +1,6 @@
 //! Pure: the machines of a stack, and the parameters that remove, replace or upgrade some of them.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, net::IpAddr};
 
 use model::{cluster::Status, template::TemplateWish};
 use serde_json::{Map, Value, json};
@@ -42,7 +42,7 @@ pub(super) fn nodes(spec: &ClusterSpec, stack: &Stack, part: Part, broken: &BTre
         (stack.by_number(&part.its("addresses")), stack.map(&part.its("images")), stack.parameter(&part.its("image")));
     let node = |(number, id): (u64, String)| NodeSeen {
         name: part.machine(number),
-        address: addresses.get(&number).cloned(),
+        address: addresses.get(&number).filter(|address| address.parse::<IpAddr>().is_ok()).cloned(),
         image: own.get(&number.to_string()).cloned().or_else(|| common.clone()),
         group: Some(group.to_owned()),
         master: part == Part::Masters,

@@ -24,6 +24,7 @@
 //! it wants a step of an operation of its own. Labels and taints of machines that are there, when those of their node group change. And a real
 //! fence: Heat compares nothing.
 
+mod addresses;
 mod cloud;
 mod coe;
 mod machines;
@@ -73,12 +74,14 @@ const AT_ONCE: usize = 8;
 #[derive(Debug)]
 pub struct Heat {
     projects: Projects,
+    api_cidr: String,
 }
 
 impl Heat {
     /// Opens nothing; errors are about the settings.
     pub fn new(settings: Settings) -> Result<Self, Error> {
-        Projects::new(settings).map(|projects| Self { projects })
+        let api_cidr = settings.api_cidr.clone();
+        Projects::new(settings).map(|projects| Self { projects, api_cidr })
     }
 }
 
@@ -86,6 +89,10 @@ impl Heat {
 impl Provisioner for Heat {
     fn coes(&self) -> &[&'static str] {
         &coe::NAMES
+    }
+
+    fn check_addresses(&self, provisioned: &Provisioned) -> Result<(), Error> {
+        addresses::check(provisioned, &self.api_cidr)
     }
 
     async fn look(&self, cluster: &ClusterSpec) -> Result<Option<Provisioned>, Error> {

@@ -20,7 +20,7 @@ const KEPT: usize = 1024;
 
 /// Connects to Kubernetes APIs: the coe `kubernetes`.
 ///
-/// What a server is shown comes with the cluster, or is known here by the server's address.
+/// Credentials come with the cluster. Only clusters of the driver `attach`, which are confined to a namespace, get the operator's.
 #[derive(Debug, Default)]
 pub struct KubernetesConnector {
     known: Vec<Arc<Client>>,
@@ -35,10 +35,6 @@ impl KubernetesConnector {
     }
 
     fn client(&self, address: &str, access: Option<&Access>) -> Result<Arc<Client>, Error> {
-        let known = self.known.iter().find(|client| client.address() == address);
-        if let Some(known) = known.filter(|_| access.is_none()) {
-            return Ok(Arc::clone(known));
-        }
         let access = access.cloned().unwrap_or_default();
         let mut made = self.made.lock().unwrap_or_else(PoisonError::into_inner);
         // Credentials are replaced now and then: a client that shows others is no longer wanted.
@@ -58,8 +54,11 @@ impl Connector for KubernetesConnector {
     fn connect(&self, cluster: &ClusterSpec, provisioned: &Provisioned) -> Result<Arc<dyn Engine>, Error> {
         let address = provisioned.api_address.as_deref();
         let address = address.ok_or_else(|| Error::Broken("the address of the cluster's API is not known yet".to_owned()))?;
-        let client = self.client(address, cluster.access.as_ref())?;
         let home = (cluster.driver == attach::NAME).then(|| attach::namespace(cluster.id));
+        let client = match self.known.iter().find(|client| home.is_some() && client.address() == address) {
+            Some(known) => Arc::clone(known),
+            None => self.client(address, cluster.access.as_ref())?,
+        };
         let engine = KubernetesEngine::new(client, cluster.id, home);
         Ok(Arc::new(if self.allow_privileged { engine.allow_privileged() } else { engine }))
     }
@@ -72,9 +71,7 @@ mod tests {
 
     #[test]
     fn a_server_has_one_client_as_long_as_its_credentials_stay() {
-        let known = Arc::new(Client::new("https://10.0.0.1:6443", Access::default()).unwrap());
-        let connector = KubernetesConnector { known: vec![Arc::clone(&known)], ..KubernetesConnector::default() };
-        assert!(Arc::ptr_eq(&connector.client("https://10.0.0.1:6443", None).unwrap(), &known));
+        let connector = KubernetesConnector::default();
         let token = |token: &str| Access { authority: None, identity: Identity::Token(token.to_owned()) };
         let first = connector.client("https://10.0.0.2:6443", Some(&token("a"))).unwrap();
         assert!(Arc::ptr_eq(&connector.client("https://10.0.0.2:6443", Some(&token("a"))).unwrap(), &first));

@@ -12,7 +12,7 @@ use super::{
     client::{Client, within},
     containers::{self, Change},
     nodes,
-    provision::Marathon,
+    provision::{Marathon, NAME},
     workloads,
 };
 use crate::{
@@ -106,7 +106,7 @@ pub struct MesosConnector {
 const KEPT: usize = 1024;
 
 impl MesosConnector {
-    /// A connector that uses the clients of these Marathons for what is on them, with their credentials.
+    /// A connector that uses the operator's clients of these Marathons for the clusters of the driver `marathon`, and for no others.
     pub fn new(attached: Option<&Marathon>) -> Self {
         Self { known: attached.map(Marathon::clients).unwrap_or_default(), made: Mutex::default() }
     }
@@ -116,7 +116,7 @@ impl MesosConnector {
         let address = address.ok_or_else(|| Error::Broken("the address of the cluster's Marathon is not known yet".to_owned()))?;
         let hosts = &provisioned.master_addresses;
         let known = self.known.iter().find(|client| client.address() == address && client.hosts() == hosts.as_slice());
-        if let (Some(client), None) = (known, &cluster.access) {
+        if let Some(client) = known.filter(|_| cluster.driver == NAME) {
             return Ok(Arc::clone(client));
         }
         let access = cluster.access.clone().unwrap_or_default();

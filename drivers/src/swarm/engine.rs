@@ -1,12 +1,16 @@
 //! The engine trait over a manager of a swarm: bounds here, the doing in the neighbouring files.
 
-use std::sync::Arc;
+use std::{
+    net::{IpAddr, SocketAddr},
+    sync::Arc,
+};
 
 use async_trait::async_trait;
 use bollard::models::TaskState;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use http::uri::Authority;
+use manifest::Reach;
 use model::id::{ClusterId, ContainerId};
 use tokio::time::Instant;
 
@@ -63,19 +67,20 @@ impl SwarmEngine {
         }
         let shown = docker.inspect_node(node).await.map_err(|failure| failed(failure.into()))?;
         let host = shown.status.and_then(|status| status.addr).unwrap_or_default();
-        let address = beside(self.manager.address(), &host).ok_or_else(|| {
-            Error::Refused("the container runs on a machine whose engine cannot be reached: the manager is behind a socket file".to_owned())
-        })?;
+        let address = beside(self.manager.address(), &host)
+            .ok_or_else(|| Error::Refused("the container runs on a node for which the swarm reports no usable IP address".to_owned()))?;
         Ok((self.clients.client(&address, self.manager.access())?, id))
     }
 }
 
-/// Where the engine of another machine answers: as the manager's does, on the same port.
+/// Where the engine of another machine answers: as the manager's does, on the same port. The tenant controls the manager that reports `host`,
+/// so it must be an IP address, and may be a loopback address only if the manager's is.
 pub(super) fn beside(manager: &str, host: &str) -> Option<String> {
     let (scheme, authority) = manager.split_once("://").filter(|(scheme, _)| matches!(*scheme, "tcp" | "http" | "https"))?;
     let port = authority.parse::<Authority>().ok()?.port_u16()?;
-    let host = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
-    (!host.is_empty()).then(|| format!("{scheme}://{host}:{port}"))
+    let host: IpAddr = host.parse().ok()?;
+    let both_loopback = host.is_loopback() && authority.parse::<SocketAddr>().is_ok_and(|manager| manager.ip().is_loopback());
+    (both_loopback || Reach::default().allows(host)).then(|| format!("{scheme}://{}", SocketAddr::new(host, port)))
 }
 
 #[async_trait]
@@ -165,9 +170,9 @@ pub struct SwarmConnector {
 }
 
 impl SwarmConnector {
-    /// A connector that uses these clients for their addresses and makes new ones for others.
-    pub fn new(known: Vec<Arc<Client>>) -> Self {
-        Self { clients: Arc::new(DockerConnector::new(known)) }
+    /// `own` is the client of the member's own engine, which no swarm may name as one of its nodes.
+    pub fn new(own: Option<Arc<Client>>) -> Self {
+        Self { clients: Arc::new(DockerConnector::new(own)) }
     }
 }
 
@@ -192,5 +197,13 @@ mod tests {
         for (manager, host) in [("unix:///run/docker.sock", "10.0.0.2"), ("tcp://10.0.0.1:2375", "")] {
             assert_eq!(beside(manager, host), None);
         }
+    }
+
+    #[test]
+    fn a_manager_cannot_redirect_the_member_to_its_own_host() {
+        for host in ["127.0.0.1", "::1", "::ffff:127.0.0.1", "0.0.0.0", "169.254.169.254", "localhost"] {
+            assert_eq!(beside("tcp://10.0.0.1:2375", host), None, "{host}");
+        }
+        assert_eq!(beside("tcp://127.0.0.1:1", "127.0.0.2").as_deref(), Some("tcp://127.0.0.2:1"));
     }
 }

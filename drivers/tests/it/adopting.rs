@@ -34,7 +34,7 @@ impl Rig {
         model::planted::arm().unwrap();
         let backend = Backend::start(Clock::start(), Chance::seeded(1), Script::default(), Journal::default()).await.unwrap();
         let client = Arc::new(Client::new(&backend.endpoint()).unwrap());
-        let connector = DockerConnector::new(vec![Arc::clone(&client)]);
+        let connector = DockerConnector::new(Some(Arc::clone(&client)));
         let registry = Registry::new().with_provisioner("local", Arc::new(Local::new(client))).with_connector("swarm", Arc::new(connector));
         let (coe, driver) = ("swarm".to_owned(), "local".to_owned());
         Self { backend, registry, spec: ClusterSpec { id: Uuid::from_u128(7).into(), coe, driver, ..ClusterSpec::default() } }

@@ -57,7 +57,7 @@ impl Cloud {
             authorities: None,
             poll: SOON,
             tenant_projects: false,
-            api_cidr: "10.9.0.0/24".to_owned(),
+            api_cidr: "127.0.0.0/8".to_owned(),
         };
         Registry::standard(&Settings { heat: Some(heat), ..Settings::default() }).unwrap()
     }
@@ -101,7 +101,7 @@ fn somewhere() -> heat::Settings {
         authorities: None,
         poll: SOON,
         tenant_projects: false,
-        api_cidr: "10.9.0.0/24".to_owned(),
+        api_cidr: "127.0.0.0/8".to_owned(),
     }
 }
 
@@ -454,6 +454,21 @@ async fn a_stack_whose_last_update_failed_is_healed_all_the_same() {
     settled(|| provisioner.replace_node(&heal, &spec, &broken)).await.unwrap();
     let healed = provisioner.nodes(&spec).await.unwrap().unwrap();
     assert!(healed.iter().all(|node| node.ready && node.external_id != broken), "{healed:?}");
+}
+
+/// The scripted Heat reports a loopback address, as an edited stack could.
+#[tokio::test]
+async fn a_stack_with_an_invalid_address_is_not_contacted_but_can_be_deleted() {
+    let cloud = Cloud::new().await;
+    let heat = heat::Settings { auth_url: cloud.backend.identity(), api_cidr: "10.9.0.0/24".to_owned(), ..somewhere() };
+    let registry = Registry::standard(&Settings { heat: Some(heat), ..Settings::default() }).unwrap();
+    let (provisioner, spec) = (registry.provisioner(&spec(1)).unwrap(), spec(1));
+    let created = made(&*provisioner, &spec, 1).await.unwrap();
+    let refused = registry.connect(&spec, &created).map(drop).unwrap_err();
+    assert!(refused.to_string().contains("the stack's api_address \"tcp://127.0.0.1:"), "{refused}");
+    let mark = mark(&spec, 1, 2);
+    settled(|| provisioner.delete(&mark, &spec)).await.unwrap();
+    assert_eq!(cloud.stacks(&spec), (1, 0));
 }
 
 #[test]

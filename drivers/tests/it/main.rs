@@ -4,6 +4,7 @@
 #[macro_use]
 mod containers;
 
+mod addresses;
 mod adopting;
 mod docker;
 mod engine_id;

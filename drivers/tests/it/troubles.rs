@@ -32,7 +32,7 @@ impl Rig {
             authorities: None,
             poll: Duration::from_millis(10),
             tenant_projects: false,
-            api_cidr: "10.9.0.0/24".to_owned(),
+            api_cidr: "127.0.0.0/8".to_owned(),
         };
         let server = mesos::Server { address: backend.marathon(), masters: vec![backend.marathon()], ..mesos::Server::default() };
         let settings = Settings {

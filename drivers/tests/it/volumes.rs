@@ -58,7 +58,7 @@ impl Cloud {
                 authorities: None,
                 poll: SOON,
                 tenant_projects: false,
-                api_cidr: "10.9.0.0/24".to_owned(),
+                api_cidr: "127.0.0.0/8".to_owned(),
             };
             let registry = Registry::standard(&Settings { heat: Some(heat), ..Settings::default() }).unwrap();
             registry.provisioner(&spec).unwrap()
