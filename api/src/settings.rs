@@ -67,6 +67,8 @@ pub struct Settings {
     pub key_store: Option<Arc<KeyStore>>,
     /// Whether clusters are lent a trust with the token of who makes them. Default: no.
     pub trusts: bool,
+    /// The drivers that ask for such a trust; clusters of other drivers get none. Default: none.
+    pub trust_drivers: &'static [&'static str],
     /// How much a source may ask of this member. Default: as much as it likes.
     pub source_rate: Option<Rate>,
     /// How much a project may ask of this member. Default: as much as it likes.
@@ -106,6 +108,7 @@ impl Default for Settings {
             keeper: None,
             key_store: None,
             trusts: false,
+            trust_drivers: &[],
             source_rate: None,
             project_rate: None,
             cors_origins: Vec::new(),

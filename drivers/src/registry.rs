@@ -26,6 +26,10 @@ use crate::{
     trust::{self, Trusts},
 };
 
+/// The drivers that ask for a Keystone trust for their clusters. A constant, because the member that accepts a request need not have the
+/// cluster's driver turned on.
+pub const TRUST_DRIVERS: &[&str] = &[heat::NAME];
+
 /// What the drivers are told at start.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Settings {

@@ -231,6 +231,7 @@ fn api_settings(config: &Config) -> api::Settings {
         one_service: config.api.one_service,
         reach: config.api.reach.clone(),
         trusts: config.trusts.is_some(),
+        trust_drivers: drivers::registry::TRUST_DRIVERS,
         auth_uri: config.keystone.as_ref().map_or(usual.auth_uri, |keystone| keystone.advertised.clone()),
         ..usual
     }
@@ -251,6 +252,11 @@ mod tests {
     fn privileged_nodes_for_tenants_are_opt_in() {
         assert!(!api_settings(&config(&[])).tenant_machines);
         assert!(api_settings(&config(&[("drivers.docker.tenant_machines", "true")])).tenant_machines);
+    }
+
+    #[test]
+    fn only_heat_asks_for_trusts_even_on_a_member_without_it() {
+        assert_eq!(api_settings(&config(&[])).trust_drivers, ["heat"]);
     }
 
     #[tokio::test]

@@ -1,16 +1,13 @@
 //! Whether a cluster is lent a trust, and with what: the token of who asks, sealed, which its owner uses once.
 //!
-//! Only what runs in the cloud may need one: a cluster of any other driver is lent nothing.
+//! A trust delegates the user's roles to the cluster's nodes, so only clusters of drivers that ask for one get one.
 
 use model::{View, cluster::Cluster, id::ClusterId, safe::Secrets};
 
 use crate::{call::Call, error::Error, seal};
 
-/// Drivers whose clusters run where no machine asks the cloud for anything.
-const ELSEWHERE: [&str; 3] = ["attach", "local", "marathon"];
-
 fn lends(call: &Call<'_>, driver: &str) -> bool {
-    call.app.settings.trusts && !ELSEWHERE.contains(&driver)
+    call.app.settings.trusts && call.app.settings.trust_drivers.contains(&driver)
 }
 
 /// The first secrets of a cluster, and with what it is lent a trust.

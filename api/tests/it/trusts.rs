@@ -22,7 +22,7 @@ use crate::{
 
 /// A member that has trusts lent, with a cluster `r` in the cloud that `colleague` has asked for. Nobody owns it, so its operations wait.
 async fn begun(disk: Arc<dyn Disk>) -> Server {
-    let server = Server::start_on(disk, |settings| settings.trusts = true).await;
+    let server = Server::start_on(disk, |settings| (settings.trusts, settings.trust_drivers) = (true, &["racks"])).await;
     racks(&server).await;
     server.post("/v1/clusters", r#"{"name":"r","cluster_template_id":"racks"}"#).as_("colleague").send().await.is(202);
     server
@@ -66,6 +66,17 @@ async fn what_runs_outside_of_the_cloud_is_lent_nothing() {
     server.post("/v1/clustertemplates", r#"{"name":"t","coe":"swarm","image_id":"i"}"#).send().await.is(201);
     server.post("/v1/clusters", r#"{"name":"l","cluster_template_id":"t"}"#).send().await.is(202);
     assert_eq!(last(&server, "l").await.1, None);
+}
+
+#[tokio::test]
+async fn a_driver_that_does_not_ask_for_a_trust_gets_none() {
+    let server = Server::start_with(|settings| settings.trusts = true).await;
+    racks(&server).await;
+    server.post("/v1/clusters", r#"{"name":"r","cluster_template_id":"racks"}"#).send().await.is(202);
+    assert_eq!(last(&server, "r").await.1, None);
+    complete(&server).await;
+    server.ask("PATCH", "/v1/credentials/r").at("1.12").send().await.is(202);
+    assert_eq!(last(&server, "r").await.1, None);
 }
 
 /// See `canaries`: what is sealed would be found.
