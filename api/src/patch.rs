@@ -207,6 +207,9 @@ fn parsed(root: &str, value: Value) -> Result<Value, Error> {
 }
 
 #[cfg(test)]
+mod fuzz;
+
+#[cfg(test)]
 mod tests {
     use super::*;
 

@@ -13,6 +13,7 @@ use api::Framing;
 /// What is kept of a line: longer than any name and value that matter here.
 const LINE_MAX: usize = 128;
 
+#[derive(Debug, PartialEq, Eq)]
 enum Place {
     /// Before a request: empty lines are passed over.
     Start,
@@ -129,6 +130,9 @@ impl Scan {
         };
     }
 }
+
+#[cfg(test)]
+mod fuzz;
 
 #[cfg(test)]
 mod tests {

@@ -136,21 +136,38 @@ impl Reader<'_> {
 
 fn escape(chars: &mut std::str::CharIndices<'_>) -> Option<char> {
     let (_, char) = chars.next()?;
-    let digits = match char {
+    let code = match char {
+        'b' => return Some('\u{8}'),
+        'f' => return Some('\u{c}'),
         'n' => return Some('\n'),
         'r' => return Some('\r'),
         't' => return Some('\t'),
         '\\' | '\'' | '"' | '/' => return Some(char),
-        'x' => 2,
-        'u' => 4,
+        'x' => hex(chars, 2)?,
+        'u' => utf16(chars)?,
+        'U' => hex(chars, 8)?,
         _ => return None,
     };
-    let mut code = 0;
-    for _ in 0..digits {
-        code = code * 16 + chars.next()?.1.to_digit(16)?;
-    }
     char::from_u32(code).filter(|char| *char != '\0')
 }
+
+/// The code point after `\u`. JSON writes one beyond U+FFFF as two escapes, a surrogate pair.
+fn utf16(chars: &mut std::str::CharIndices<'_>) -> Option<u32> {
+    let first = u16::try_from(hex(chars, 4)?).ok()?;
+    if !(0xd800..0xdc00).contains(&first) {
+        return Some(first.into());
+    }
+    ((chars.next()?.1, chars.next()?.1) == ('\\', 'u')).then_some(())?;
+    let second = u16::try_from(hex(chars, 4)?).ok()?;
+    char::decode_utf16([first, second]).next()?.ok().map(u32::from)
+}
+
+fn hex(chars: &mut std::str::CharIndices<'_>, digits: usize) -> Option<u32> {
+    (0..digits).try_fold(0, |code, _| Some(code * 16 + chars.next()?.1.to_digit(16)?))
+}
+
+#[cfg(test)]
+mod fuzz;
 
 #[cfg(test)]
 mod tests {
@@ -168,6 +185,14 @@ mod tests {
         assert_eq!(parse("'it\\'s \\u00e9'"), Some(text("it's é")));
         assert_eq!(parse("()"), Some(Value::List(Vec::new())));
         assert_eq!(parse("{'a': 1, 'b': 2, 'a': 3}"), parse("{'b': 2, 'a': 3}"));
+    }
+
+    #[test]
+    fn all_escapes_of_json_and_of_repr_are_read() {
+        assert_eq!(parse(r#""\b\f\ud83d\ude00\U0001f600""#), Some(text("\u{8}\u{c}\u{1f600}\u{1f600}")));
+        for bad in [r"'\ud83d'", r"'\ud83d\u0041'", r"'\ude00'", r"'\U00110000'", r"'\Uffffffff'", r"'\U00000000'"] {
+            assert_eq!(parse(bad), None, "{bad}");
+        }
     }
 
     /// As many as a body has room for. Each compared with all others they take half a minute.

@@ -15,6 +15,10 @@ const NAMESPACE: &str = "default";
 const NAME_MAX: usize = 253;
 /// What Kubernetes Services called a port without a name in 2015.
 const PORT_NAME: &str = "k8s-service";
+/// The most bytes of scalars after YAML aliases are expanded. This is more than etcd stores for one object by default.
+const EXPANDED_MAX: usize = 4 * MANIFEST_MAX;
+/// The most characters of a manifest that an error repeats.
+const QUOTED_MAX: usize = 200;
 
 /// The object that a text is: JSON where it begins with a brace, YAML otherwise.
 ///
@@ -27,8 +31,9 @@ pub fn object(text: &str) -> Result<Map<String, Value>, Error> {
     let value: Value = if text.trim_start().starts_with('{') {
         serde_json::from_str(text).map_err(|error| Error(format!("the manifest is no JSON: {error}")))?
     } else {
-        let first = |words: String| words.lines().next().unwrap_or_default().to_owned();
-        serde_saphyr::from_str(text).map_err(|error| Error(format!("the manifest is no YAML: {}", first(error.to_string()))))?
+        let options = serde_saphyr::options! { budget: serde_saphyr::budget! { max_total_scalar_bytes: EXPANDED_MAX } };
+        let read = serde_saphyr::from_str_with_options(text, options);
+        read.map_err(|error| Error(format!("the manifest is no YAML: {}", excerpt(&error))))?
     };
     match value {
         Value::Object(object) => Ok(object),
@@ -78,6 +83,11 @@ pub fn wish(kind: WorkloadKind, text: &str, url: Option<String>) -> Result<Workl
     Ok(wish)
 }
 
+/// The beginning of the first line, for an error message.
+fn excerpt(text: &impl ToString) -> String {
+    text.to_string().chars().take_while(|char| *char != '\n').take(QUOTED_MAX).collect()
+}
+
 /// A pointer as people write it.
 fn words(pointer: &str) -> String {
     pointer.trim_start_matches('/').replace('/', ".")
@@ -88,7 +98,7 @@ fn said(whole: &Value, pointer: &str, word: &str) -> Result<(), Error> {
     match whole.pointer(pointer) {
         None | Some(Value::Null) => Ok(()),
         Some(Value::String(found)) if found == word => Ok(()),
-        Some(found) => wrong(format!("{} of the manifest is {found}, not {word}", words(pointer))),
+        Some(found) => wrong(format!("{} of the manifest is {}, not {word}", words(pointer), excerpt(found))),
     }
 }
 
@@ -110,7 +120,7 @@ fn texts_at(whole: &Value, pointer: &str) -> Result<BTreeMap<String, String>, Er
     map.iter()
         .map(|(key, value)| match value {
             Value::String(text) => Ok((key.clone(), text.clone())),
-            _ => wrong(format!("{}.{key} of the manifest is no text; write it in quotes", words(pointer))),
+            _ => wrong(format!("{}.{} of the manifest is no text; write it in quotes", words(pointer), excerpt(key))),
         })
         .collect()
 }
@@ -165,6 +175,9 @@ fn fits(name: &str, what: &str, max: usize, besides: fn(u8) -> bool) -> Result<(
     }
     wrong(format!("{what} of the manifest is no name: {max} small letters, digits and dashes at most"))
 }
+
+#[cfg(test)]
+mod fuzz;
 
 #[cfg(test)]
 mod tests {
@@ -235,5 +248,10 @@ mod tests {
             format!("{text}a{number}: &a{number} [{}]\n", before.trim_end_matches(", "))
         });
         assert!(object(&laughs).is_err());
+        let long = "x".repeat(100_000);
+        assert!(object(&format!("a: &a {long}\nb: [{}]", "*a, ".repeat(90))).is_err());
+        for text in [format!("kind: {long}"), format!(r#"{{"metadata": {{"name": "a", "labels": {{"{long}": 1}}}}}}"#)] {
+            assert!(said_of(WorkloadKind::Pod, &text).len() < 2 * QUOTED_MAX);
+        }
     }
 }

@@ -19,7 +19,7 @@ pub enum Error {
     /// Rules refer to each other in a circle.
     #[error("rules refer to each other in a circle: {0}")]
     Circle(String),
-    /// A check would ask another server.
+    /// A rule would ask another server, or take too many checks.
     #[error("rule {rule}: {reason}")]
     Rule {
         /// Which.

@@ -17,10 +17,11 @@
 //! member starts, and not again while it runs. What Magnum allowed before it knew the role reader (`enforce_new_defaults = False`) is not
 //! allowed beside today's defaults: a file can say so.
 //!
-//! Read in this order: `check`, `parse`, `file`, `folder`, `defaults`, `classic`.
+//! Read in this order: `check`, `parse`, `file`, `folder`, `cost`, `defaults`, `classic`.
 
 mod check;
 pub(crate) mod classic;
+mod cost;
 mod defaults;
 mod file;
 mod folder;
@@ -133,29 +134,34 @@ impl Policy {
     }
 
     /// # Errors
-    /// Rules that lead back to themselves, or too deep.
+    /// Rules that lead back to themselves, go too deep, or take too many checks.
     fn sound(&self) -> Result<(), Error> {
+        let mut verified = BTreeMap::new();
         for name in self.rules.keys() {
-            self.follow(name, &mut vec![name])?;
+            self.follow(name, &mut vec![name], &mut verified)?;
         }
-        Ok(())
+        cost::check(self)
     }
 
-    fn follow<'a>(&'a self, name: &str, path: &mut Vec<&'a str>) -> Result<(), Error> {
-        let Some(check) = self.rules.get(name) else { return Ok(()) };
+    /// `verified` holds the greatest depth at which each rule has passed, so that a shared rule is not walked once for every path to it.
+    fn follow<'a>(&'a self, name: &'a str, path: &mut Vec<&'a str>, verified: &mut BTreeMap<&'a str, usize>) -> Result<(), Error> {
+        let Some(check) = self.rules.get(name).filter(|_| verified.get(name) < Some(&path.len())) else { return Ok(()) };
         for next in check.refers() {
             if path.contains(&next) || path.len() >= DEPTH {
                 path.push(next);
                 return Err(Error::Circle(path.join(" -> ")));
             }
             path.push(next);
-            self.follow(next, path)?;
+            self.follow(next, path, verified)?;
             path.pop();
         }
+        verified.insert(name, path.len());
         Ok(())
     }
 }
 
+#[cfg(test)]
+mod fuzz;
 #[cfg(test)]
 mod golden;
 #[cfg(test)]

@@ -17,7 +17,7 @@ use crate::decode::literal;
 use crate::decode::value::Value;
 
 /// How deep parentheses and `not` may go.
-const DEPTH: usize = 64;
+pub(super) const DEPTH: usize = 64;
 
 /// Why a text is no check.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
