@@ -53,6 +53,8 @@ pub struct Settings {
     pub default_quota: u32,
     /// Which drivers clusters may get.
     pub drivers: Drivers,
+    /// Whether Keystone users other than administrators may create `local` clusters with privileged nodes. Default: no.
+    pub tenant_machines: bool,
     /// Whether the list of services shows all members as one, as tools of a single conductor expect it. Default: one row per member.
     pub one_service: bool,
     /// How long a token with which a member may join is good. Default 1 h.
@@ -65,6 +67,8 @@ pub struct Settings {
     pub key_store: Option<Arc<KeyStore>>,
     /// Whether clusters are lent a trust with the token of who makes them. Default: no.
     pub trusts: bool,
+    /// The drivers that ask for such a trust; clusters of other drivers get none. Default: none.
+    pub trust_drivers: &'static [&'static str],
     /// How much a source may ask of this member. Default: as much as it likes.
     pub source_rate: Option<Rate>,
     /// How much a project may ask of this member. Default: as much as it likes.
@@ -97,12 +101,14 @@ impl Default for Settings {
             keep_alive: Duration::from_secs(15),
             default_quota: model::quota::DEFAULT_CLUSTERS,
             drivers: Drivers::default(),
+            tenant_machines: false,
             one_service: false,
             join_token_life: Duration::from_secs(3600),
             lookups: None,
             keeper: None,
             key_store: None,
             trusts: false,
+            trust_drivers: &[],
             source_rate: None,
             project_rate: None,
             cors_origins: Vec::new(),

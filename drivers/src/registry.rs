@@ -3,12 +3,17 @@
 //! Driver and coe names are words, not an enum of the model: a member announces those it has, and a cluster is given only to a member
 //! that can serve it, so a rolling upgrade may bring a driver that the older members lack.
 
-use std::{collections::BTreeMap, fmt, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    fmt,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
 
 use crate::{
     attach::{self, Attach},
     docker::{Client, DockerConnector},
     engine::{Connector, Engine},
+    engine_id,
     error::Error,
     heat::{self, Heat},
     kubernetes::KubernetesConnector,
@@ -20,6 +25,10 @@ use crate::{
     swarm::SwarmConnector,
     trust::{self, Trusts},
 };
+
+/// The drivers that ask for a Keystone trust for their clusters. A constant, because the member that accepts a request need not have the
+/// cluster's driver turned on.
+pub const TRUST_DRIVERS: &[&str] = &[heat::NAME];
 
 /// What the drivers are told at start.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -42,6 +51,8 @@ pub struct Registry {
     provisioners: BTreeMap<String, Arc<dyn Provisioner>>,
     connectors: BTreeMap<String, Arc<dyn Connector>>,
     trusts: Option<Arc<dyn Trusts>>,
+    /// The last result of [`Self::query_engine_id`] for each driver; shared between clones.
+    engine_ids: Arc<Mutex<BTreeMap<String, Option<String>>>>,
 }
 
 impl Registry {
@@ -53,10 +64,10 @@ impl Registry {
     /// All drivers of this program, as far as `settings` turn them on. Errors are about the settings and name them; nothing is opened.
     pub fn standard(settings: &Settings) -> Result<Self, Error> {
         let mut registry = Self::new();
-        let mut known = Vec::new();
+        let mut own = None;
         if let Some(address) = &settings.local {
             let client = Arc::new(Client::new(address).map_err(|error| about("drivers.docker.endpoint", &error))?);
-            known.push(Arc::clone(&client));
+            own = Some(Arc::clone(&client));
             registry = registry.with_provisioner(local::NAME, Arc::new(Local::new(client)));
         }
         if let Some(settings) = &settings.heat {
@@ -67,10 +78,10 @@ impl Registry {
             let trusts = trust::Keystone::new(settings.clone()).map_err(|error| about("keystone.cafile", &error))?;
             registry = registry.with_trusts(Arc::new(trusts));
         }
-        let mut servers = Vec::new();
+        let mut kubernetes = KubernetesConnector::default();
         if let Some(settings) = &settings.attach {
             let attach = Attach::new(settings.clone()).map_err(|error| about("drivers.attach", &error))?;
-            servers = attach.clients();
+            kubernetes = KubernetesConnector::new(&attach);
             registry = registry.with_provisioner(attach::NAME, Arc::new(attach));
         }
         let marathon = settings.marathon.clone().map(Marathon::new).transpose().map_err(|error| about("drivers.marathon", &error))?;
@@ -78,9 +89,9 @@ impl Registry {
         if let Some(marathon) = marathon {
             registry = registry.with_provisioner(mesos::NAME, Arc::new(marathon));
         }
-        let registry = registry.with_connector("kubernetes", Arc::new(KubernetesConnector::new(servers)));
-        let registry = registry.with_connector("swarm-mode", Arc::new(SwarmConnector::new(known.clone())));
-        Ok(registry.with_connector("swarm", Arc::new(DockerConnector::new(known))))
+        let registry = registry.with_connector("kubernetes", Arc::new(kubernetes));
+        let registry = registry.with_connector("swarm-mode", Arc::new(SwarmConnector::new(own.clone())));
+        Ok(registry.with_connector("swarm", Arc::new(DockerConnector::new(own))))
     }
 
     /// With one more provisioner; a second of the same name replaces the first.
@@ -111,9 +122,46 @@ impl Registry {
         self.trusts.clone().ok_or_else(|| Error::Broken(none.to_owned()))
     }
 
-    /// Names of the provisioners: what a member announces as its drivers.
+    /// The drivers that a member announces: the names of its provisioners, and `NAME@ENGINE` for each whose engine ID is known.
     pub fn names(&self) -> Vec<String> {
-        self.provisioners.keys().cloned().collect()
+        let ids = self.engine_ids();
+        let engines = ids.iter().filter(|(_, id)| id.is_some()).map(|(driver, id)| engine_id::join(driver, id.as_deref()));
+        self.provisioners.keys().cloned().chain(engines).collect()
+    }
+
+    /// The ID of the Docker Engine behind a driver, if it has one. Queries the engine only if it has never responded before.
+    pub async fn engine_id(&self, driver: &str) -> Result<Option<String>, Error> {
+        let cached = self.engine_ids().get(driver).cloned();
+        match cached {
+            Some(id) => Ok(id),
+            None => self.query_engine_id(driver).await,
+        }
+    }
+
+    /// Queries and caches the ID of the Docker Engine behind a driver. A failed query keeps the cached ID.
+    pub async fn query_engine_id(&self, driver: &str) -> Result<Option<String>, Error> {
+        let Some(provisioner) = self.provisioners.get(driver) else { return Ok(None) };
+        let mut id = provisioner.engine_id().await?;
+        let known = self.engine_ids().get(driver) == Some(&id);
+        // Podman's Docker API returns a random ID for each request, which identifies nothing.
+        if !known && id != provisioner.engine_id().await? {
+            id = None;
+        }
+        self.engine_ids().insert(driver.to_owned(), id.clone());
+        Ok(id)
+    }
+
+    /// Queries the engine IDs of all drivers, so that [`Self::names`] is current.
+    pub async fn refresh_engine_ids(&self) {
+        for driver in self.provisioners.keys() {
+            if let Err(error) = self.query_engine_id(driver).await {
+                tracing::debug!(driver, %error, "cannot query the engine ID");
+            }
+        }
+    }
+
+    fn engine_ids(&self) -> MutexGuard<'_, BTreeMap<String, Option<String>>> {
+        self.engine_ids.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// All provisioners with their names.
@@ -151,6 +199,9 @@ impl Registry {
     pub fn connect(&self, cluster: &ClusterSpec, provisioned: &Provisioned) -> Result<Arc<dyn Engine>, Error> {
         let found = self.connectors.get(&cluster.coe);
         let found = found.ok_or_else(|| Error::Refused(format!("this member cannot speak to the coe {:?}", cluster.coe)))?;
+        if let Some(provisioner) = self.provisioners.get(&cluster.driver) {
+            provisioner.check_addresses(provisioned)?;
+        }
         found.connect(cluster, provisioned)
     }
 }

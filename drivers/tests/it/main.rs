@@ -4,8 +4,10 @@
 #[macro_use]
 mod containers;
 
+mod addresses;
 mod adopting;
 mod docker;
+mod engine_id;
 mod heat;
 mod kubernetes;
 mod mesos;
