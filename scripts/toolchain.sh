@@ -41,7 +41,8 @@ use_ccache() { if command -v ccache >/dev/null; then export CC="${CC:-ccache gcc
 # Cargo for tests and the demo, with conda-forge's RocksDB where install.sh could install it.
 cargo() (
     use_ccache
-    discard_other_checkout dev
+    # These read no build products, so they must not take the target directory from a build in another checkout.
+    case "${1:-}" in fmt | metadata | tree) ;; *) discard_other_checkout dev ;; esac
     if wants_prebuilt_rocksdb && [ -e "$rocksdb_prefix/installed" ]; then
         export ROCKSDB_LIB_DIR="$rocksdb_prefix/lib"
         export "CARGO_TARGET_$(uname -m | tr '[:lower:]' '[:upper:]')_UNKNOWN_LINUX_GNU_RUSTFLAGS=-C link-arg=-Wl,-rpath,$ROCKSDB_LIB_DIR"
