@@ -1,7 +1,9 @@
 //! Breadth-first search over all states: the first broken one with the shortest way to it, or the proof that there is none and that
 //! from every state the work can still be finished.
 
-use rustc_hash::FxHashMap;
+use std::hash::BuildHasher as _;
+
+use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use crate::{
     design::Design,
@@ -20,10 +22,32 @@ pub(crate) struct Found {
     pub(crate) stuck: Option<Vec<(Event, State)>>,
 }
 
+#[derive(Default)]
 struct Graph {
     states: Vec<State>,
     from: Vec<(u32, Event)>,
+    /// The position of each state, by its hash. Memory accesses dominate the search, and a table of whole states is four times as large.
+    positions: FxHashMap<u64, u32>,
+    /// From and to, in the order of the search.
     edges: Vec<(u32, u32)>,
+}
+
+impl Graph {
+    /// The position of a state, which is added if it is new.
+    fn position(&mut self, state: State, from: (u32, Event)) -> u32 {
+        let mut key = FxBuildHasher.hash_one(state);
+        loop {
+            let position = *self.positions.entry(key).or_insert_with(|| {
+                self.states.push(state);
+                self.from.push(from);
+                u32::try_from(self.states.len() - 1).unwrap()
+            });
+            if self.states[position as usize] == state {
+                return position;
+            }
+            key = key.wrapping_add(1);
+        }
+    }
 }
 
 /// More states than this is a mistake in the model.
@@ -31,8 +55,8 @@ const STATES_MAX: usize = 6_000_000;
 
 /// Explores a design until the first state that breaks `property` (any property if `None`).
 pub(crate) fn explore(design: &Design, property: Option<Property>) -> Found {
-    let mut graph = Graph { states: vec![State::first(design)], from: vec![(0, Event::Tick)], edges: Vec::new() };
-    let mut known: FxHashMap<State, u32> = FxHashMap::from_iter([(State::first(design), 0)]);
+    let mut graph = Graph::default();
+    graph.position(State::first(design), (0, Event::Tick));
     let mut at = 0;
     while at < graph.states.len() {
         let state = graph.states[at];
@@ -40,18 +64,14 @@ pub(crate) fn explore(design: &Design, property: Option<Property>) -> Found {
         if let Some(broken) = state.broken(design).into_iter().find(|broken| property.is_none_or(|property| property == *broken)) {
             return Found { states: graph.states.len(), broken: Some((broken, way(&graph, here))), stuck: None };
         }
-        for (event, next) in state.next(design) {
-            let there = *known.entry(next).or_insert_with(|| {
-                graph.states.push(next);
-                graph.from.push((here, event));
-                u32::try_from(graph.states.len() - 1).unwrap()
-            });
-            graph.edges.push((there, here));
+        for (event, next) in state.next(design).into_iter().filter(|(_, next)| *next != state) {
+            let there = graph.position(next, (here, event));
+            graph.edges.push((here, there));
         }
         assert!(graph.states.len() < STATES_MAX, "the model has no bound");
         at += 1;
     }
-    let stuck = stuck(design, &mut graph);
+    let stuck = stuck(design, &graph);
     Found { states: graph.states.len(), broken: None, stuck }
 }
 
@@ -66,23 +86,14 @@ fn way(graph: &Graph, mut at: u32) -> Vec<(Event, State)> {
     way
 }
 
-/// Walks backwards from all finished states; whatever is not met cannot finish.
-fn stuck(design: &Design, graph: &mut Graph) -> Option<Vec<(Event, State)>> {
-    graph.edges.sort_unstable();
-    let mut can = vec![false; graph.states.len()];
-    let mut todo: Vec<u32> = Vec::new();
-    for (at, state) in graph.states.iter().enumerate() {
-        if state.finished(design) {
-            can[at] = true;
-            todo.push(u32::try_from(at).unwrap());
-        }
-    }
-    while let Some(there) = todo.pop() {
-        let first = graph.edges.partition_point(|(to, _)| *to < there);
-        for (_, here) in graph.edges[first..].iter().take_while(|(to, _)| *to == there) {
-            if !can[*here as usize] {
-                can[*here as usize] = true;
-                todo.push(*here);
+/// Marks the states that lead to a finished one; the rest cannot finish. Most edges lead to later states, so a few passes from the end suffice.
+fn stuck(design: &Design, graph: &Graph) -> Option<Vec<(Event, State)>> {
+    let mut can: Vec<bool> = graph.states.iter().map(|state| state.finished(design)).collect();
+    let mut changed = true;
+    while std::mem::take(&mut changed) {
+        for &(here, there) in graph.edges.iter().rev() {
+            if !can[here as usize] && can[there as usize] {
+                (can[here as usize], changed) = (true, true);
             }
         }
     }
