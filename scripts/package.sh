@@ -6,8 +6,9 @@ output=$(realpath -m "${1:-dist}")
 scripts/install.sh
 # A build from an archive sets these itself.
 export JEROBOAM_COMMIT="${JEROBOAM_COMMIT:-$(git describe --always --abbrev=7 --dirty --exclude '*' 2>/dev/null || true)}"
-export SOURCE_DATE_EPOCH="${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || date +%s)}"
 cargo_release build --release --locked --package jeroboam
+# Not before the build: every crate with C code is recompiled when this variable changes.
+export SOURCE_DATE_EPOCH="${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || date +%s)}"
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT

@@ -8,6 +8,10 @@ clients=(magnum-2.17.0 openstack-5.0.0)
 # Kubernetes 1.20 is built from the source package of bookworm; where that is impossible, a current version is fetched.
 build_kubernetes() (scripts/kubernetes.sh build || lack "Kubernetes 1.20 cannot be built here; 1.34 takes its place")
 
+# The chaos steps run the release build. It is copied, because `cargo install` moves its own out of the target directory.
+chaos_member="$JEROBOAM_CACHE/jeroboam-release"
+build_packages() { rm -f "$chaos_member" && scripts/package.sh && cp "$CARGO_TARGET_DIR/release/jeroboam" "$chaos_member"; }
+
 upgrade() {
     local previous
     previous=$(scripts/build-previous.sh) && chaos upgrade --previous "$previous"
@@ -22,7 +26,7 @@ on_openstack() (
 lint_and_build
 # The suite is long, so one run reports every failing step.
 keep_going=yes
-step "packages" scripts/package.sh
+step "packages" build_packages
 for method in deb image git; do step "installation from $method" scripts/test-install.sh "$method"; done
 step "planted bugs" scripts/planted.sh
 step "a member with fault points" scripts/faulty.sh
@@ -39,7 +43,6 @@ step "examples in the API docs" cargo test --workspace --doc --locked
 step "simulation: 200 seeds of the whole product" simulate whole --seeds 0..200
 step "simulation: 1,000 seeds of power loss" simulate power --seeds 0..1000
 
-chaos_member="$CARGO_TARGET_DIR/release/jeroboam"
 step "upgrade from a3c8d5e, rollback, upgrade" upgrade
 export_from scripts/clients.sh env "${clients[@]}"
 step "chaos on real members" chaos quick
