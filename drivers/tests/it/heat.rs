@@ -460,7 +460,8 @@ async fn a_stack_whose_last_update_failed_is_healed_all_the_same() {
 #[tokio::test]
 async fn a_stack_with_an_invalid_address_is_not_contacted_but_can_be_deleted() {
     let cloud = Cloud::new().await;
-    let heat = heat::Settings { auth_url: cloud.backend.identity(), api_cidr: "10.9.0.0/24".to_owned(), ..somewhere() };
+    let region = Some("RegionOne".to_owned());
+    let heat = heat::Settings { auth_url: cloud.backend.identity(), region, api_cidr: "10.9.0.0/24".to_owned(), ..somewhere() };
     let registry = Registry::standard(&Settings { heat: Some(heat), ..Settings::default() }).unwrap();
     let (provisioner, spec) = (registry.provisioner(&spec(1)).unwrap(), spec(1));
     let created = made(&*provisioner, &spec, 1).await.unwrap();
