@@ -9,15 +9,19 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use crate::{inner::Inner, types::index_of};
 
+pub(crate) fn is_only_voter(inner: &Inner) -> bool {
+    inner.raft.server_metrics().borrow_watched().membership_config.voter_ids().eq([inner.shared.identity.member.0])
+}
+
 /// On a leader: the time since a quorum last acknowledged it, or elected it.
 pub(crate) fn quorum_age(inner: &Inner) -> Option<Duration> {
-    let elected = inner.shared.leadership.borrow().since;
+    let (elected, alone) = (inner.shared.leadership.borrow().since, is_only_voter(inner));
     let metrics = inner.raft.metrics();
     let metrics = metrics.borrow_watched();
     if metrics.state != ServerState::Leader {
         return None;
     }
-    if metrics.membership_config.voter_ids().all(|voter| voter == inner.shared.identity.member.0) {
+    if alone {
         return Some(Duration::ZERO);
     }
     Some(metrics.last_quorum_acked.as_ref().map_or_else(|| elected.elapsed(), |acked| acked.elapsed()))

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use crate::inner::Inner;
+use crate::{heartbeat, inner::Inner};
 
 /// How often a waiting request checks whether it can still be served.
 const POLL: Duration = Duration::from_millis(200);
@@ -59,7 +59,7 @@ pub(crate) fn unready(inner: &Inner) -> Option<Unready> {
         Unready::DiskStalled
     } else if !shared.repair.is_intact() {
         Unready::Repairing
-    } else if recent(shared.quorum.age(shared.progress.applied())) {
+    } else if recent(shared.quorum.age(shared.progress.applied())) || leads_alone(inner) {
         return shared.leadership.borrow().leader.is_none().then_some(Unready::Electing);
     } else if inner.started.elapsed() < outage {
         Unready::Electing
@@ -68,6 +68,11 @@ pub(crate) fn unready(inner: &Inner) -> Option<Unready> {
     } else {
         Unready::NoQuorum
     })
+}
+
+/// The only voter is its own quorum, also just after its process was paused.
+pub(crate) fn leads_alone(inner: &Inner) -> bool {
+    heartbeat::is_only_voter(inner) && heartbeat::quorum_age(inner).is_some()
 }
 
 /// Why a new request should be refused instead of waiting.

@@ -215,7 +215,8 @@ pub(crate) fn of(inner: &Inner) -> Status {
     let quorum_age = if leads { metrics.last_quorum_acked.as_ref().map(|acked| acked.elapsed()) } else { shared.contact.silence() };
     let (voters, learners) = split(membership);
     let unready = readiness::unready(inner);
-    let heard = shared.quorum.silence().unwrap_or_else(|| inner.started.elapsed()) < shared.timing.outage();
+    let heard =
+        shared.quorum.silence().unwrap_or_else(|| inner.started.elapsed()) < shared.timing.outage() || readiness::leads_alone(inner);
     Status {
         member: identity.member,
         cluster: identity.cluster,

@@ -1,6 +1,10 @@
 //! Signals, a low limit of open files, and a lost disk, against the real program.
 
-use std::{net::TcpStream, process::Command};
+use std::{
+    net::TcpStream,
+    process::Command,
+    time::{Duration, Instant},
+};
 
 use nix::{
     sys::signal::{Signal, kill},
@@ -47,6 +51,10 @@ fn a_first_member_that_lost_its_disk_refuses_to_bootstrap() {
         assert_eq!(refused.status.code(), Some(3));
         assert!(complaint(&refused).contains("member 2 of an existing cluster"), "{}", complaint(&refused));
     }
-    assert_eq!(get(&second.listen, "/readyz").0, "HTTP/1.1 503 Service Unavailable");
+    let began = Instant::now();
+    while !get(&second.listen, "/readyz").1.contains("no leader with a quorum") {
+        assert!(began.elapsed() < Duration::from_secs(30), "the survivor of a lost quorum stays ready");
+        std::thread::park_timeout(Duration::from_millis(50));
+    }
     assert!(get(&second.listen, "/metrics").1.contains("\nraft_has_leader 0\n"));
 }

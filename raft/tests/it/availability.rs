@@ -89,6 +89,15 @@ async fn a_follower_of_a_leader_without_a_quorum_is_not_ready() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_only_voter_is_ready_straight_after_a_pause() {
+    let cluster = Simulated::of(1, Settings::default()).await;
+    let pause = std::pin::pin!(tokio::time::advance(ms(5_000)));
+    // One poll moves the clock without letting the member's tasks run.
+    assert!(futures::FutureExt::now_or_never(pause).is_none());
+    assert_eq!(cluster.handle(1).unready(), None);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_client_waits_out_an_ordinary_failover() {
     let mut cluster = Simulated::of(3, Settings::default()).await;
     cluster.kill(1).await;

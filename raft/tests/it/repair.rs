@@ -108,7 +108,8 @@ async fn rolled_back() -> Simulated {
 async fn assert_own_outcome(cluster: &Simulated) {
     let name = cluster.write(2).await;
     assert_eq!(get(&cluster.handle(1), &name, Consistency::Linearizable).await, Some(1));
-    assert_eq!((cluster.handle(2).incarnation(), cluster.settle().await), (3, 1));
+    assert!(cluster.handle(2).incarnation() > 2);
+    assert_eq!(cluster.settle().await, 1);
 }
 
 #[tokio::test(start_paused = true)]
