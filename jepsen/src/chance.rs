@@ -3,7 +3,10 @@
 //! The same seed makes the same choices of targets, delays and operations. It cannot make the same
 //! interleaving: the members are real processes.
 
-use rand::{Rng, RngCore, SeedableRng, seq::IndexedRandom};
+use rand::{
+    Rng, RngCore, SeedableRng,
+    seq::{IndexedRandom, SliceRandom},
+};
 use rand_chacha::ChaCha8Rng;
 
 /// A seeded source of chance; independent streams are forked by label.
@@ -50,6 +53,11 @@ impl Chance {
     /// One of the items, `None` when there is none.
     pub fn pick<'a, T>(&mut self, items: &'a [T]) -> Option<&'a T> {
         items.choose(&mut self.stream)
+    }
+
+    /// Puts the items into a random order.
+    pub fn shuffle<T>(&mut self, items: &mut [T]) {
+        items.shuffle(&mut self.stream);
     }
 
     /// 128 random bits as hexadecimal, for idempotency keys.

@@ -13,8 +13,9 @@
 //! numbers of the others.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, VecDeque},
     fs,
+    net::Ipv4Addr,
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -62,6 +63,21 @@ pub struct Settings {
     pub data: Option<PathBuf>,
     /// An administrator's token, where `tuning` names a Keystone; otherwise a fixed one from a file of tokens.
     pub token: Option<String>,
+    /// The hosts of the next members, in order. A member without one listens on loopback.
+    pub placements: VecDeque<Placement>,
+}
+
+/// A host for one member.
+#[derive(Clone, Debug)]
+pub struct Placement {
+    /// The host's address. The member has all of its ports to itself.
+    pub address: Ipv4Addr,
+    /// The command prefix that executes a program on the host.
+    pub launcher: Vec<String>,
+    /// Additional environment variables of the member.
+    pub environment: Vec<(String, String)>,
+    /// The member's data directory.
+    pub data: PathBuf,
 }
 
 /// One member: its process and how to talk to it.
@@ -176,7 +192,12 @@ impl Cluster {
         Ok(name)
     }
 
-    fn make(&self, name: &str, ticket: &Ticket) -> Result<Member, Error> {
+    /// Supplies the host for a member that will be added.
+    pub fn place_next(&mut self, placement: Placement) {
+        self.settings.placements.push_back(placement);
+    }
+
+    fn make(&mut self, name: &str, ticket: &Ticket) -> Result<Member, Error> {
         let folder = self.settings.folder.join(name);
         fs::create_dir_all(&folder).map_err(Error::file("make", &folder))?;
         let arguments = ["--config", &text(&folder.join("config.toml")), "server"].map(str::to_owned).to_vec();
@@ -187,10 +208,15 @@ impl Cluster {
         for (key, value) in self.settings.tuning.iter().filter(|(_, value)| !is_list(value)) {
             program = program.with_environment(&variable(key), value);
         }
-        let api = format!("127.0.0.1:{}", free_port()?);
+        let (api, peer, data) = if let Some(host) = self.settings.placements.pop_front() {
+            program = host.environment.iter().fold(program, |program, (name, value)| program.with_environment(name, value));
+            program = program.with_launcher(host.launcher);
+            (format!("{}:9511", host.address), format!("{}:9512", host.address), host.data)
+        } else {
+            let data = self.settings.data.as_ref().map_or_else(|| folder.join("data"), |disk| disk.join(name));
+            (format!("127.0.0.1:{}", free_port()?), format!("127.0.0.1:{}", free_port()?), data)
+        };
         let endpoint = Endpoint::new(name, &format!("http://{api}"), self.settings.token.as_deref().unwrap_or(TOKEN))?;
-        let peer = format!("127.0.0.1:{}", free_port()?);
-        let data = self.settings.data.as_ref().map_or_else(|| folder.join("data"), |disk| disk.join(name));
         Ok(Member { program, endpoint, number: ticket.number, folder, data, peer, api })
     }
 
@@ -545,6 +571,12 @@ impl Member {
     #[must_use]
     pub fn address(&self) -> &str {
         &self.api
+    }
+
+    /// Its data directory.
+    #[must_use]
+    pub fn data(&self) -> &Path {
+        &self.data
     }
 
     fn running(&mut self) -> Option<&mut Self> {

@@ -1,6 +1,7 @@
 //! `chaos`: breaks a cluster of real members and judges what their clients saw.
 //!
-//! Exit status: 0 the verdict is true, 1 it is false, 2 it is unknown (too little was broken, or the harness failed).
+//! Exit status: 0 the verdict is true, 1 it is false, 2 it is unknown (too little was broken, or the harness failed),
+//! 77 this machine cannot run the testbed.
 
 use std::{
     collections::BTreeMap,
@@ -13,21 +14,24 @@ use clap::{Parser, Subcommand};
 use jepsen::{
     Chance, Error, Verdict,
     chaos::{
-        Options, authorities, balancer, calls, churn, clients, cloud, containers, durability, failover, fuzz, hang, kubernetes,
+        Options, authorities, balancer, calls, churn, clients, cloud, containers, durability, failover, faults, fuzz, hang, kubernetes,
         linearizable, local, matrix, membership, pairs, quick, race, rolling, scale, secrets, stacks, storm, swarm, upgrade, volumes,
     },
     history,
     report::Summary,
+    testbed::sandbox,
 };
 use nix::sys::statvfs::statvfs;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Free bytes that a campaign asks for: the whole ones leave logs, data and histories of up to half of that.
 const ROOM: u64 = 4 << 30;
+/// The exit status that the test scripts count as a skipped step.
+const SKIPPED: u8 = 77;
 
 /// Breaks a cluster of real Jeroboam members and judges what their clients saw.
 ///
-/// Exit status: 0 verdict true, 1 false, 2 unknown. Histories and logs are kept unless the verdict is true.
+/// Exit status: 0 verdict true, 1 false, 2 unknown, 77 skipped. Histories and logs are kept unless the verdict is true.
 #[derive(Debug, Parser)]
 #[command(name = "chaos", version)]
 struct Cli {
@@ -319,6 +323,16 @@ enum Campaign {
         #[arg(long, default_value_t = 5)]
         lives: u64,
     },
+    /// Seeded, overlapping network, disk, clock and process faults, with each member in its own network namespace; needs root
+    Faults(faults::SeededPlan),
+    /// Scripted scenarios of data loss, full disks, false health and slow failover, on the same testbed; needs root
+    Scenarios(faults::ScenarioPlan),
+    /// One run of `faults` or `scenarios`, inside its namespaces
+    #[command(name = faults::Job::SUBCOMMAND, hide = true)]
+    SandboxedRun {
+        /// The job as JSON
+        job: String,
+    },
     /// A short sample of failover, durability, linearizable, membership, race, churn, balancer, pairs, clients, rolling, containers, volumes
     Quick {
         /// Only this sample; may be repeated
@@ -335,9 +349,22 @@ enum Campaign {
     },
 }
 
+impl Campaign {
+    fn uses_testbed(&self) -> bool {
+        matches!(self, Self::Faults(_) | Self::Scenarios(_))
+    }
+}
+
 #[tokio::main]
 async fn main() -> ExitCode {
-    match run(Cli::parse()).await {
+    let cli = Cli::parse();
+    if cli.campaign.uses_testbed()
+        && let Some(reason) = sandbox::missing_prerequisite().await
+    {
+        println!("SKIPPED: the fault testbed cannot run here: {reason}");
+        return SKIPPED.into();
+    }
+    match run(cli).await {
         Ok(verdict) => verdict.into(),
         Err(error) => {
             eprintln!("chaos: {error}\nverdict: unknown");
@@ -353,6 +380,10 @@ async fn run(cli: Cli) -> Result<Verdict, Error> {
         println!("{summary}");
         return Ok(summary.verdict());
     }
+    if let Campaign::SandboxedRun { job } = &cli.campaign {
+        let job: faults::Job = serde_json::from_str(job).map_err(|error| Error::Setup(format!("cannot read the job: {error}")))?;
+        return job.execute().await;
+    }
     let seed = cli.seed.unwrap_or_else(Chance::fresh_seed);
     let binary = cli.bin.clone().map_or_else(|| find("jeroboam"), Ok)?;
     let folder = folder(&cli)?;
@@ -367,6 +398,10 @@ async fn run(cli: Cli) -> Result<Verdict, Error> {
     summary.add("chaos", result);
     println!("{summary}");
     let verdict = summary.verdict();
+    if cli.campaign.uses_testbed() {
+        // The reports stay. The directories of the runs that passed are removed already.
+        return Ok(verdict);
+    }
     if verdict == Verdict::True && !cli.keep {
         std::fs::remove_dir_all(&folder).map_err(Error::file("remove", &folder))?;
     } else {
@@ -447,6 +482,9 @@ async fn campaign(campaign: &Campaign, options: &Options) -> Result<Summary, Err
         Campaign::Cloud { only, lives } => {
             cloud::run(options, &cloud::Ground::find().map_err(Error::Setup)?, &cloud::Plan { only: only.clone(), lives: *lives }).await
         }
+        Campaign::Faults(plan) => faults::run_seeds(options, plan).await,
+        Campaign::Scenarios(plan) => faults::run_scenarios(options, plan).await,
+        Campaign::SandboxedRun { .. } => Err(Error::Setup("a sandboxed run is not a campaign".to_owned())),
         Campaign::Quick { only, without_docker } => Ok(quick::run(options, only, *without_docker).await),
         Campaign::Judge { file } => Err(Error::Setup(format!("{} is judged without a cluster", file.display()))),
     }
@@ -476,7 +514,7 @@ fn crash_matrix(campaign: &Campaign) -> Result<matrix::Plan, Error> {
 fn options(cli: &Cli, binary: PathBuf, seed: u64, folder: &Path) -> Options {
     let tuning: BTreeMap<String, String> = cli.set.iter().cloned().collect();
     let (targets, image) = (!cli.no_targets, cli.image.clone());
-    Options { binary, seed, folder: folder.to_owned(), tuning, targets, image, token: None }
+    Options { binary, seed, folder: folder.to_owned(), tuning, targets, keep: cli.keep, image, token: None }
 }
 
 /// A full disk in the middle of a campaign would read like a fault of the members.
@@ -495,7 +533,8 @@ fn room(folder: &Path) -> Result<(), Error> {
 fn folder(cli: &Cli) -> Result<PathBuf, Error> {
     if let Some(folder) = &cli.folder {
         std::fs::create_dir_all(folder).map_err(Error::file("make", folder))?;
-        return Ok(folder.clone());
+        // Absolute, because `ip` takes a relative path for the name of a network namespace.
+        return std::path::absolute(folder).map_err(Error::file("resolve", folder));
     }
     // Short: the members' control sockets lie below it, and the system allows them 107 bytes.
     let made = tempfile::Builder::new().prefix("chaos-").tempdir();

@@ -6,7 +6,7 @@
 use std::{
     collections::BTreeSet,
     convert::Infallible,
-    net::SocketAddr,
+    net::{Ipv4Addr, SocketAddr},
     path::Path,
     sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock},
     time::Duration,
@@ -116,8 +116,13 @@ struct Lost;
 impl Backend {
     /// Listens on a free port of 127.0.0.1.
     pub async fn start(clock: Clock, chance: Chance, script: Script, journal: Journal) -> Result<Self, Error> {
+        Self::start_on(Ipv4Addr::LOCALHOST, clock, chance, script, journal).await
+    }
+
+    /// Listens on a free port of `host`.
+    pub async fn start_on(host: Ipv4Addr, clock: Clock, chance: Chance, script: Script, journal: Journal) -> Result<Self, Error> {
         let failed = |error: std::io::Error| Error::Setup(format!("the scripted backend cannot listen: {error}"));
-        let listener = TcpListener::bind("127.0.0.1:0").await.map_err(failed)?;
+        let listener = TcpListener::bind((host, 0)).await.map_err(failed)?;
         let address = listener.local_addr().map_err(failed)?;
         let inner = Inner {
             clock,

@@ -25,7 +25,7 @@ use super::{
 use crate::{
     Chance, Error,
     backend::{Backend, Journal, Script},
-    check::{Finding, Outcome, coverage::Coverage, inventory, operation, statuses::Statuses},
+    check::{Finding, Outcome, coverage::Coverage, effects, inventory, operation, statuses::Statuses},
     nemesis::{Fault, Target},
     report::{Progress, Summary, Table},
     rest::{self, Endpoint, Roster, bay, baymodel, container},
@@ -84,30 +84,11 @@ async fn part(options: &Options, name: &str, plan: Plan, fence: bool) -> Result<
     backend.play(Script::troubled(fence));
     let mut counts = Counts::default();
     let trouble = work.disturb(options, &mut stage, &backend, &plan, &mut counts).await;
-    std::mem::take(&mut work.load).stop().await;
+    work.stop_clients().await;
     backend.play(Script { fence, ..Script::default() });
     trouble?;
-    let wrong = work.rest(&stage, &backend).await?;
-    std::mem::take(&mut work.watch).stop().await;
     let mut summary = Summary::default();
-    stage.last_questions(&mut summary).await?;
-    summary.findings(&wrong, &[]);
-    let operations = operation::pair(&stage.recorder.finish()?);
-    let count = |outcome| operations.iter().filter(|one| one.outcome == outcome).count() as u64;
-    let ended = Ended {
-        statuses: work.seen.statuses(),
-        accepted: count(Outcome::Ok) + work.bays.fates().len() as u64,
-        unknown: count(Outcome::Unknown) + work.bays.unknown(),
-        refusals: work.refusals,
-        wrong,
-    };
-    let report = outside::judge(&backend, &stage.folder, &mut summary)?;
-    if ended.unknown > 0 {
-        summary.finding(format!("{} requests had no outcome within {} s", ended.unknown, PATIENCE.as_secs()));
-    }
-    summary.findings(&ended.refusals, &[]);
-    summary.findings(ended.statuses.findings(), &[]);
-    summary.table(outside::invariants(&report, &ended, fence));
+    let report = work.judge(&mut stage, &backend, &mut summary).await?;
     if report.stale_attempted < plan.stale {
         summary.note(format!("{name}: only {} stale calls were tried: this run proved nothing of them", report.stale_attempted));
     }
@@ -122,7 +103,7 @@ async fn part(options: &Options, name: &str, plan: Plan, fence: bool) -> Result<
             .with("changes of owner", owners, plan.changes)
             .with("stale calls tried", report.stale_attempted, plan.stale)
             .with("rebalances", counts.rebalances, plan.changes.div_ceil(MOST_CHANGES))
-            .with("lists of statuses", ended.statuses.seen(), counts.all() * 5)
+            .with("lists of statuses", work.seen.statuses().seen(), counts.all() * 5)
             .with("bays and containers worked on", work.objects, plan.changes / 10),
     );
     stage.cluster.stop().await?;
@@ -202,18 +183,19 @@ impl Sampler {
 }
 
 /// Everything that goes on beside the faults.
-struct Work {
+pub(super) struct Work {
     load: Load,
     watch: Load,
     seen: Sampler,
     bays: Bays,
     containers: Vec<(String, Containers)>,
     refusals: Vec<Finding>,
-    objects: u64,
+    /// Bays and containers that clients worked on; set by [`Work::judge`].
+    pub(super) objects: u64,
 }
 
 impl Work {
-    async fn begin(stage: &Stage, backend: &Backend, plan: &Plan) -> Result<Self, Error> {
+    pub(super) async fn begin(stage: &Stage, backend: &Backend, plan: &Plan) -> Result<Self, Error> {
         let mut chance = stage.chance.fork("work");
         let model = made(stage, baymodel::create("churn", 0, chance.key())).await?;
         let mut kept = Vec::new();
@@ -239,6 +221,36 @@ impl Work {
         }
         watch.add(seen.clone().run(stage.hopper.roster().clone(), watch.stop_signal()));
         Ok(Self { load, watch, seen, bays, containers, refusals: Vec::new(), objects: 0 })
+    }
+
+    /// Lets each client finish its request in flight.
+    pub(super) async fn stop_clients(&mut self) {
+        std::mem::take(&mut self.load).stop().await;
+    }
+
+    /// Waits for open operations to end, then checks the API's lists and the backend's journal against the responses to the clients.
+    pub(super) async fn judge(&mut self, stage: &mut Stage, backend: &Backend, summary: &mut Summary) -> Result<effects::Report, Error> {
+        let wrong = self.rest(stage, backend).await?;
+        std::mem::take(&mut self.watch).stop().await;
+        stage.last_questions(summary).await?;
+        summary.findings(&wrong, &[]);
+        let operations = operation::pair(&stage.recorder.finish()?);
+        let count = |outcome| operations.iter().filter(|one| one.outcome == outcome).count() as u64;
+        let ended = Ended {
+            statuses: self.seen.statuses(),
+            accepted: count(Outcome::Ok) + self.bays.fates().len() as u64,
+            unknown: count(Outcome::Unknown) + self.bays.unknown(),
+            refusals: std::mem::take(&mut self.refusals),
+            wrong,
+        };
+        let report = outside::judge(backend, &stage.folder, summary)?;
+        if ended.unknown > 0 {
+            summary.finding(format!("{} requests had no outcome within {} s", ended.unknown, PATIENCE.as_secs()));
+        }
+        summary.findings(&ended.refusals, &[]);
+        summary.findings(ended.statuses.findings(), &[]);
+        summary.table(outside::invariants(&report, &ended, backend.script().fence));
+        Ok(report)
     }
 
     /// Faults, one after the other, until owners have changed often enough and stale calls were tried.

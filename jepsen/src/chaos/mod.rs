@@ -9,6 +9,7 @@
 //!   [`calls`], [`fuzz`], [`kubernetes`], [`volumes`], [`swarm`], [`secrets`], [`authorities`],
 //!   [`local`], [`cloud`], [`upgrade`]: one campaign each.
 //! * [`matrix`]: every fault point with every fault.
+//! * [`faults`]: seeded and scripted network, disk and clock faults on the testbed.
 //! * [`quick`]: a short sample of some.
 
 pub mod authorities;
@@ -20,6 +21,7 @@ pub mod cloud;
 pub mod containers;
 pub mod durability;
 pub mod failover;
+pub mod faults;
 pub mod fuzz;
 pub mod hang;
 pub mod kubernetes;

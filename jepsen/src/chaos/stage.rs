@@ -7,13 +7,14 @@ use std::{
     time::Duration,
 };
 
+use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
 use crate::{
     Chance, Clock, Error,
     backend::{Backend, Journal, Script, heat},
     check::{Finding, replicas, sets},
-    cluster::{Cluster, Settings},
+    cluster::{Cluster, Placement, Settings},
     history::Recorder,
     nemesis::Fault,
     process::Disk,
@@ -22,7 +23,7 @@ use crate::{
 };
 
 /// How a campaign is run.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Options {
     /// The product's binary.
     pub binary: PathBuf,
@@ -34,6 +35,8 @@ pub struct Options {
     pub tuning: BTreeMap<String, String>,
     /// Whether figures worse than their targets make the verdict false.
     pub targets: bool,
+    /// Whether the directory of a run that passed is kept.
+    pub keep: bool,
     /// The image of the containers.
     pub image: String,
     /// An administrator's token, where `tuning` names a Keystone.
@@ -104,7 +107,7 @@ impl Stage {
 
     /// The same, with the members' data folders on a disk that can lose power.
     pub async fn on(options: &Options, name: &str, size: usize, tuning: &[(&str, &str)], disk: Option<&Disk>) -> Result<Self, Error> {
-        Self::set_at(Clock::start(), options, name, size, tuning, disk).await
+        Self::set_at(Clock::start(), options, name, size, tuning, disk, Vec::new()).await
     }
 
     /// The same, with a scripted backend in the place of a Docker Engine; both read the same clock.
@@ -119,7 +122,7 @@ impl Stage {
         let endpoint = backend.endpoint();
         let mut tuning = tuning.to_vec();
         tuning.push(("drivers.docker.endpoint", &endpoint));
-        Ok((Self::set_at(clock, options, name, size, &tuning, None).await?, backend))
+        Ok((Self::set_at(clock, options, name, size, &tuning, None, Vec::new()).await?, backend))
     }
 
     /// The same, with a scripted cloud for the driver `heat` beside the scripted engine.
@@ -146,7 +149,18 @@ impl Stage {
             ("drivers.heat.api_cidr", "127.0.0.0/8"),
             ("drivers.heat.poll", "200ms"),
         ]);
-        Ok((Self::set_at(clock, options, name, size, &tuning, None).await?, backend))
+        Ok((Self::set_at(clock, options, name, size, &tuning, None, Vec::new()).await?, backend))
+    }
+
+    /// Starts one member on each of the hosts.
+    pub async fn on_hosts(
+        clock: Clock,
+        options: &Options,
+        name: &str,
+        tuning: &[(&str, &str)],
+        hosts: Vec<Placement>,
+    ) -> Result<Self, Error> {
+        Self::set_at(clock, options, name, hosts.len(), tuning, None, hosts).await
     }
 
     async fn set_at(
@@ -156,6 +170,7 @@ impl Stage {
         size: usize,
         tuning: &[(&str, &str)],
         disk: Option<&Disk>,
+        hosts: Vec<Placement>,
     ) -> Result<Self, Error> {
         let folder = options.folder.join(name);
         std::fs::create_dir_all(&folder).map_err(Error::file("make", &folder))?;
@@ -168,6 +183,7 @@ impl Stage {
             tuning: keys,
             data: disk.map(|disk| disk.path().to_owned()),
             token: options.token.clone(),
+            placements: hosts.into(),
         };
         let cluster = Cluster::start(settings).await?;
         let recorder = Arc::new(Recorder::create(&folder, clock)?);

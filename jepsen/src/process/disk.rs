@@ -12,7 +12,7 @@ use std::{
 
 use tokio::time::{Instant, sleep};
 
-use super::run;
+use super::{run, tool};
 use crate::Error;
 
 /// How long a command may take.
@@ -35,12 +35,17 @@ impl Disk {
     /// # Errors
     /// [`Error::Setup`] when this machine does not allow it.
     pub async fn create(folder: &Path, megabytes: u64) -> Result<Self, Error> {
+        Self::create_with(folder, megabytes, &[]).await
+    }
+
+    /// The same, with additional options for `mkfs.ext4`.
+    pub async fn create_with(folder: &Path, megabytes: u64, options: &[&str]) -> Result<Self, Error> {
         let disk = Self { image: folder.join("disk.img"), mounted: folder.join("disk") };
         fs::create_dir_all(&disk.mounted).map_err(Error::file("make", &disk.mounted))?;
         let file = fs::File::create(&disk.image).map_err(Error::file("make", &disk.image))?;
         file.set_len(megabytes << 20).map_err(Error::file("size", &disk.image))?;
-        let missing = |error: Error| Error::Setup(format!("a disk that loses power needs root, loop devices and ext4: {error}"));
-        command("mkfs.ext4", &["-q", "-F", &text(&disk.image)]).await.map_err(missing)?;
+        let missing = |error: Error| Error::Setup(format!("a disk image needs root, loop devices and ext4: {error}"));
+        command("mkfs.ext4", &[options, &["-q", "-F", &text(&disk.image)]].concat()).await.map_err(missing)?;
         disk.mount().await.map_err(missing)?;
         Ok(disk)
     }
@@ -93,12 +98,6 @@ impl Drop for Disk {
 
 async fn command(name: &str, arguments: &[&str]) -> Result<(), Error> {
     run(&tool(name), arguments, COMMAND).await.map(drop)
-}
-
-/// Debian keeps some of them where ordinary users do not look.
-fn tool(name: &str) -> PathBuf {
-    let found = ["/usr/sbin", "/sbin", "/usr/bin", "/bin"].iter().map(|folder| Path::new(folder).join(name)).find(|path| path.is_file());
-    found.unwrap_or_else(|| PathBuf::from(name))
 }
 
 fn text(path: &Path) -> String {

@@ -8,8 +8,10 @@ mod balancer;
 mod disk;
 mod port;
 mod program;
+mod tools;
 
 pub use balancer::Balancer;
 pub use disk::Disk;
 pub use port::free_port;
 pub use program::{Program, run};
+pub use tools::{find_tool, run_tool, tool};

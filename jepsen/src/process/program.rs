@@ -27,6 +27,7 @@ const TICK_MS: u64 = 10;
 #[derive(Debug)]
 pub struct Program {
     name: Arc<str>,
+    launcher: Vec<String>,
     binary: PathBuf,
     arguments: Vec<String>,
     environment: Vec<(String, String)>,
@@ -39,7 +40,14 @@ impl Program {
     /// Not started yet. Everything it prints is appended to `log`.
     #[must_use]
     pub fn new(name: &str, binary: &Path, arguments: Vec<String>, log: PathBuf) -> Self {
-        Self { name: name.into(), binary: binary.to_owned(), arguments, environment: Vec::new(), log, child: None, starts: 0 }
+        let (launcher, environment) = (Vec::new(), Vec::new());
+        Self { name: name.into(), launcher, binary: binary.to_owned(), arguments, environment, log, child: None, starts: 0 }
+    }
+
+    /// Starts the program through a command prefix. The prefix must `exec` the program, so that signals reach it.
+    #[must_use]
+    pub fn with_launcher(self, launcher: Vec<String>) -> Self {
+        Self { launcher, ..self }
     }
 
     /// Adds an environment variable for the next start.
@@ -81,7 +89,11 @@ impl Program {
         let mut out = self.open_log()?;
         writeln!(out, "--- start {} of {}", self.starts, self.name).map_err(Error::file("write", &self.log))?;
         let errors = out.try_clone().map_err(Error::file("open", &self.log))?;
-        let child = Command::new(&self.binary)
+        let mut command = Command::new(self.launcher.first().map_or(self.binary.as_path(), Path::new));
+        if let Some((_, options)) = self.launcher.split_first() {
+            command.args(options).arg(&self.binary);
+        }
+        let child = command
             .args(&self.arguments)
             .envs(self.environment.iter().map(|(name, value)| (name, value)))
             .stdin(Stdio::null())

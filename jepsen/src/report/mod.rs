@@ -1,5 +1,6 @@
 //! What a person reads: tables, progress, the verdict.
 
+pub mod html;
 mod progress;
 mod summary;
 mod table;

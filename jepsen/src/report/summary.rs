@@ -94,6 +94,15 @@ impl Summary {
         self.harness.extend(other.harness);
     }
 
+    /// One line for each reason why the verdict is not true, violations first.
+    #[must_use]
+    pub fn problems(&self) -> Vec<String> {
+        let reported = self.findings.iter().chain(&self.missed).chain(&self.harness);
+        let reported = reported.map(|words| words.lines().next().unwrap_or_default().to_owned());
+        let counters = self.coverage.iter().flat_map(|(_, coverage)| coverage.counters()).filter(|one| one.count < one.least);
+        reported.chain(counters.map(|one| format!("too few {}: {} of {}", one.name, one.count, one.least))).collect()
+    }
+
     /// False when something was found or a target missed; unknown when coverage was not reached.
     #[must_use]
     pub fn verdict(&self) -> Verdict {
@@ -159,7 +168,8 @@ mod tests {
         let mut summary = Summary::default();
         summary.coverage("x", Coverage::default().with("kills", 0, 1));
         assert_eq!(summary.verdict(), Verdict::Unknown);
-        summary.finding("lost");
+        summary.finding("lost\nhistory");
+        assert_eq!(summary.problems(), ["lost", "too few kills: 0 of 1"]);
         assert_eq!(summary.verdict(), Verdict::False);
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use reqwest::Method;
 use serde_json::Value;
 
-use super::{Endpoint, Request};
+use super::{Attempt, Endpoint, Request};
 use crate::{Error, check::replicas::Replica};
 
 /// A question of the harness is not a workload: short, and asked again.
@@ -65,6 +65,11 @@ pub async fn status(member: &Endpoint) -> Result<Status, Error> {
         voters: numbers(reply.body.get("voters")),
         learners: numbers(reply.body.get("learners")),
     })
+}
+
+/// Whether a member responds to `/readyz` with 200.
+pub async fn is_ready(member: &Endpoint) -> bool {
+    matches!(member.send(&Request::get("/readyz"), LIMIT).await, Attempt::Answered(reply) if reply.status == 200)
 }
 
 /// Asks a member for the digest of its whole state, and the index it was taken at.

@@ -1,0 +1,167 @@
+//! One run as a process of its own: the supervisor's side and the sandbox's side.
+//!
+//! The job travels as JSON on the command line, and its result as `result.json` in the run directory.
+
+use std::{
+    collections::BTreeMap,
+    fs::{self, File},
+    path::PathBuf,
+    process::Stdio,
+    time::Duration,
+};
+
+use clap::ValueEnum;
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, timeout};
+
+use super::{
+    cli_name,
+    run::{FaultRun, RunSettings},
+    scenario::Scenario,
+    seeded, write,
+};
+use crate::{
+    Error, Verdict,
+    chaos::Options,
+    nemesis::spec::FaultKind,
+    report::{
+        Summary,
+        html::{self, RunResult, Timeline},
+    },
+    testbed::sandbox,
+};
+
+/// The limit for one run, enforced by killing its sandbox. Every wait inside a run has a shorter limit.
+const RUN_LIMIT: Duration = Duration::from_secs(600);
+
+/// The content of a run.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) enum Task {
+    Seeded(seeded::Setup),
+    Scenario(Scenario),
+}
+
+/// One run on a testbed.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Job {
+    options: Options,
+    task: Task,
+}
+
+impl Job {
+    /// The hidden subcommand of `chaos` that calls [`Job::execute`].
+    pub const SUBCOMMAND: &str = "sandboxed-run";
+
+    pub(super) fn new(options: Options, task: Task) -> Self {
+        Self { options, task }
+    }
+
+    fn name(&self) -> String {
+        match &self.task {
+            Task::Seeded(_) => format!("seed-{}", self.options.seed),
+            Task::Scenario(scenario) => cli_name(scenario),
+        }
+    }
+
+    fn directory(&self) -> PathBuf {
+        self.options.folder.join(self.name())
+    }
+
+    /// The arguments of `chaos` that repeat this run.
+    fn command(&self) -> String {
+        let mut command = match &self.task {
+            Task::Seeded(setup) => format!("faults --members {} --workload {}", setup.members, cli_name(&setup.workload)),
+            Task::Scenario(scenario) => format!("scenarios --only {}", cli_name(scenario)),
+        };
+        if let Task::Seeded(setup) = &self.task
+            && setup.kinds != FaultKind::value_variants()
+        {
+            command += &format!(" --faults {}", setup.kinds.iter().map(cli_name).collect::<Vec<_>>().join(","));
+        }
+        let tuning: String = self.options.tuning.iter().map(|(key, value)| format!(" --set {key}={value}")).collect();
+        format!("{command} --seed {}{tuning}", self.options.seed)
+    }
+
+    /// Runs the job in a new sandbox. A sandbox that ends without a result gives the verdict unknown.
+    pub(super) async fn run_in_sandbox(&self) -> Result<RunResult, Error> {
+        let (directory, started) = (self.directory(), Instant::now());
+        // Fails if the directory exists: members must not start on the data of an earlier campaign.
+        fs::create_dir(&directory).map_err(Error::file("create", &directory))?;
+        let result = match self.await_sandbox().await {
+            Ok(result) => result,
+            Err(error) => {
+                let mut summary = Summary::default();
+                summary.error("sandbox", &error);
+                self.report(&summary, &Timeline::default(), 0, started)?
+            }
+        };
+        if result.verdict == Verdict::True && !self.options.keep {
+            fs::remove_dir_all(&directory).map_err(Error::file("remove", &directory))?;
+        }
+        Ok(result)
+    }
+
+    async fn await_sandbox(&self) -> Result<RunResult, Error> {
+        let failed = |reason: String| Error::Program { program: format!("chaos {}", Self::SUBCOMMAND), reason };
+        let (errors, result) = (self.directory().join("stderr.txt"), self.directory().join("result.json"));
+        let mut command = sandbox::command(&std::env::current_exe().map_err(|error| failed(error.to_string()))?);
+        command.arg(Self::SUBCOMMAND).arg(serde_json::to_string(self).map_err(|error| failed(error.to_string()))?);
+        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(File::create(&errors).map_err(Error::file("create", &errors))?);
+        let status = timeout(RUN_LIMIT, command.status()).await.map_err(|_| failed(format!("killed after {} s", RUN_LIMIT.as_secs())))?;
+        let status = status.map_err(|error| failed(error.to_string()))?;
+        let result = fs::read(&result).ok().and_then(|json| serde_json::from_slice(&json).ok());
+        result.ok_or_else(|| failed(format!("no result, {status}: {}", fs::read_to_string(&errors).unwrap_or_default())))
+    }
+
+    /// Runs the job in this process, which must be in a sandbox, and writes its report and its result.
+    pub async fn execute(&self) -> Result<Verdict, Error> {
+        let started = Instant::now();
+        let (mut summary, mut timeline, mut owner_changes) = (Summary::default(), Timeline::default(), 0);
+        match FaultRun::start(&self.options, &self.name(), self.settings()).await {
+            Ok(mut run) => {
+                let outcome = match &self.task {
+                    Task::Seeded(setup) => Box::pin(setup.run(&mut run, self.options.seed)).await,
+                    Task::Scenario(scenario) => Box::pin(scenario.run(&mut run)).await,
+                };
+                timeline = run.timeline();
+                owner_changes = run.backend.look(|_, journal| journal.changes_of_owner());
+                summary = run.summary;
+                if let Err(error) = outcome {
+                    summary.error("run", &error);
+                }
+            }
+            Err(error) => summary.error("start", &error),
+        }
+        let result = self.report(&summary, &timeline, owner_changes, started)?;
+        let json = serde_json::to_string(&result).map_err(|error| Error::Setup(format!("cannot encode the result: {error}")))?;
+        write(&self.directory().join("result.json"), &json)?;
+        Ok(result.verdict)
+    }
+
+    fn settings(&self) -> RunSettings {
+        match &self.task {
+            Task::Seeded(setup) => setup.settings(self.options.seed),
+            Task::Scenario(scenario) => scenario.settings(),
+        }
+    }
+
+    /// Writes the run's page beside its directory, where it outlives the directory of a run that passed.
+    fn report(&self, summary: &Summary, timeline: &Timeline, owner_changes: u64, started: Instant) -> Result<RunResult, Error> {
+        let mut installed = BTreeMap::new();
+        for fault in timeline.faults.iter().filter(|fault| fault.evidence.is_some()) {
+            *installed.entry(fault.spec.kind()).or_default() += 1;
+        }
+        let result = RunResult {
+            name: self.name(),
+            command: self.command(),
+            verdict: summary.verdict(),
+            seconds: started.elapsed().as_secs_f64(),
+            installed,
+            owner_changes,
+            problems: summary.problems(),
+            details: summary.to_string(),
+        };
+        write(&self.directory().with_extension("html"), &html::run_page(&result, timeline))?;
+        Ok(result)
+    }
+}

@@ -1,0 +1,151 @@
+//! The operator's part after all faults are healed, and the rules for members that exit.
+//!
+//! A member that has exited is restarted once, as a service manager would. If it exits again after it has lost data, it is removed
+//! and a new member joins. Every other member must serve.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use futures::future::join_all;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::run::{FaultRun, UNRECORDED};
+use crate::{
+    Error,
+    cluster::Joins,
+    nemesis::injector::MemberExit,
+    rest::{Endpoint, Request, admin, baymodel},
+};
+
+/// The limit from the last heal until every member serves or has stopped.
+const RECOVERY: Duration = Duration::from_secs(30);
+/// The limit for one probe of a member.
+const PROBE: Duration = Duration::from_secs(3);
+const POLL: Duration = Duration::from_millis(100);
+
+/// An exit message is clear if it has one of these words, which name a storage problem.
+const PROBLEM_WORDS: [&str; 17] = [
+    "damage",
+    "corrupt",
+    "checksum",
+    "missing",
+    "no such file",
+    "not found",
+    "lost",
+    "truncat",
+    "older",
+    "behind",
+    "restored",
+    "empty",
+    "wiped",
+    "bootstrap",
+    "token",
+    "space",
+    "disk is full",
+];
+
+/// Brings the cluster back to its full size with all members serving. Returns whether that succeeded; if not, adds a finding.
+pub(super) async fn restore_service(run: &mut FaultRun) -> Result<bool, Error> {
+    let Some(stopped) = await_members(run).await? else { return Ok(false) };
+    if let Some(intact) = stopped.iter().find(|member| !run.injector.has_lost_data(member)) {
+        run.summary.finding(format!("liveness: {intact} exits again after a restart, although its data was not damaged"));
+        return Ok(false);
+    }
+    if stopped.is_empty() {
+        return Ok(true);
+    }
+    // All removals come first: a stopped voter counts against the quorum of the enlarged cluster.
+    for member in &stopped {
+        run.stage.cluster.remove(member).await?;
+    }
+    for member in &stopped {
+        run.stage.cluster.place_next(run.injector.testbed.add_host().await?);
+        let successor = run.stage.cluster.add(Joins::AsVoter).await?;
+        run.summary.note(format!("{member} had stopped and was replaced by {successor}"));
+    }
+    // Each round replaces members that have lost data by new ones, so the recursion ends.
+    Box::pin(restore_service(run)).await
+}
+
+/// Waits until each member serves or has exited after its restart. Returns the latter, or `None` after a finding.
+async fn await_members(run: &mut FaultRun) -> Result<Option<Vec<String>>, Error> {
+    let (deadline, mut restarted) = (Instant::now() + RECOVERY, BTreeSet::new());
+    loop {
+        run.injector.collect_exits(&mut run.stage.cluster).await?;
+        let (mut running, mut stopped) = (Vec::new(), Vec::new());
+        for member in run.stage.cluster.members() {
+            let name = member.endpoint.name.to_string();
+            if member.program.ended_by_itself().is_none() && !member.program.is_running() {
+                if !restarted.insert(name.clone()) {
+                    stopped.push(name);
+                    continue;
+                }
+                member.program.start()?;
+            }
+            running.push(member.endpoint.clone());
+        }
+        let key = run.stage.chance.key();
+        let failures: Vec<String> =
+            join_all(running.iter().map(|member| probe(member, &key))).await.into_iter().filter_map(Result::err).collect();
+        if failures.is_empty() {
+            return Ok(Some(stopped));
+        }
+        if Instant::now() >= deadline {
+            let (limit, failures) = (RECOVERY.as_secs(), failures.join("; "));
+            run.summary.finding(format!("liveness: {limit} s after the last heal, {failures}; stopped: {stopped:?}"));
+            return Ok(None);
+        }
+        sleep(POLL).await;
+    }
+}
+
+/// Succeeds if a member is ready, serves a linearizable read and a write, and can read its whole state.
+async fn probe(member: &Endpoint, key: &str) -> Result<(), String> {
+    let name = &member.name;
+    if !admin::is_ready(member).await {
+        return Err(format!("{name} runs but is not ready"));
+    }
+    let failed = |error: Error| format!("{name} is ready but does not serve: {error}");
+    member.ask(&Request::get("/v1/baymodels?limit=1"), PROBE).await.map_err(failed)?;
+    // The digest reads every row, so a member finds latent damage now and not in the middle of the final checks.
+    timeout(PROBE, admin::replica(member)).await.map_err(|_| failed(Error::late("its digest", PROBE)))?.map_err(failed)?;
+    member.ask(&baymodel::create(&format!("{UNRECORDED}{name}"), 0, format!("{key}-{name}")), PROBE).await.map(drop).map_err(failed)
+}
+
+/// Adds a finding for each exit that breaks the rules, and a note for each other one.
+pub(super) fn check_exits(run: &mut FaultRun) {
+    for exit in run.injector.exits() {
+        match objection(exit) {
+            Some(objection) => run.summary.finding(format!("{} {objection}: {}", exit.member, exit.message)),
+            None => run.summary.note(format!("{} stopped with a clear message: {}", exit.member, exit.message)),
+        }
+    }
+}
+
+fn objection(exit: &MemberExit) -> Option<&'static str> {
+    let message = exit.message.to_lowercase();
+    match exit.code {
+        _ if !exit.after_storage_fault => Some("exited although its storage was intact"),
+        None => Some("was ended by a signal"),
+        Some(0) => Some("exited with status 0"),
+        Some(_) if !PROBLEM_WORDS.iter().any(|word| message.contains(word)) => Some("exited without naming the problem"),
+        Some(_) => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_exit_needs_a_cause_a_status_and_a_message() {
+        let accepted = |code, message: &str, after_storage_fault| {
+            objection(&MemberExit { member: "n1".into(), noticed: 0, code, message: message.into(), after_storage_fault }).is_none()
+        };
+        let clear = "jeroboam: the log is damaged";
+        assert!(accepted(Some(3), clear, true));
+        assert!(!accepted(Some(3), clear, false));
+        assert!(!accepted(Some(0), clear, true));
+        assert!(!accepted(None, clear, true));
+        assert!(!accepted(Some(5), "jeroboam: an error occurred", true));
+    }
+}

@@ -1,0 +1,234 @@
+//! The fault schedule of one seed: a pure function of the seed, the cluster size and the permitted kinds.
+//!
+//! Faults come in bursts, so that they overlap and the cluster still makes progress in between. A whole run has no more faults that
+//! lose data than a minority has members. That is stricter than waiting until a victim is ready again: damage can stay undetected
+//! in a member that is ready.
+
+use std::time::Duration;
+
+use super::{
+    damage::{Damage, FileKind, Method},
+    spec::{FaultKind, FaultSpec},
+};
+use crate::Chance;
+
+const BURSTS: u64 = 3;
+const BURST_INTERVAL_MS: u64 = 4000;
+/// The faults of a burst start within this time of each other. It is shorter than the shortest fault, so they all overlap.
+const BURST_SPREAD_MS: u64 = 900;
+const DURATION_MS: (u64, u64) = (1000, 2800);
+/// The duration of the first fault: long enough for a lease to expire and for bays to move.
+const LONG_DURATION_MS: (u64, u64) = (3500, 5000);
+
+/// One planned fault.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ScheduledFault {
+    /// The fault.
+    pub spec: FaultSpec,
+    /// Its start, counted from the start of the schedule.
+    pub start: Duration,
+    /// The time until it is healed.
+    pub duration: Duration,
+    /// The number of victims.
+    pub victims: usize,
+    /// Whether the leader at that moment is the first victim.
+    pub leader_first: bool,
+    /// The order in which members, by position in the cluster, become victims.
+    pub order: Vec<usize>,
+}
+
+/// An action on a fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Action {
+    /// Install it.
+    Begin,
+    /// Switch a flapping partition on or off.
+    Toggle,
+    /// Heal it.
+    End,
+}
+
+/// The faults of one run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Schedule {
+    /// The faults, by start.
+    pub faults: Vec<ScheduledFault>,
+    /// Whether all members restart once before the faults. That leaves SST files of the log to damage, and makes the copy for a
+    /// rollback one of a stopped member instead of a running one.
+    pub restart_first: bool,
+}
+
+impl Schedule {
+    /// Generates the schedule of a seed from the permitted kinds.
+    #[must_use]
+    pub fn generate(seed: u64, members: usize, kinds: &[FaultKind]) -> Self {
+        let mut chance = Chance::seeded(seed).fork("schedule");
+        let (mut lossy, transient): (Vec<_>, Vec<_>) = kinds.iter().copied().partition(|kind| kind.loses_data());
+        if lossy.contains(&FaultKind::Damage) {
+            // Damage has far more variants than the other two.
+            lossy.extend([FaultKind::Damage; 3]);
+        }
+        let mut faults = Vec::new();
+        for burst in 0..BURSTS {
+            for _ in 0..chance.between(2, 4) {
+                let Some(&kind) = chance.pick(&transient) else { break };
+                let start = burst * BURST_INTERVAL_MS + chance.between(1, BURST_SPREAD_MS);
+                let duration = if faults.is_empty() { LONG_DURATION_MS } else { DURATION_MS };
+                faults.push(plan(kind, start, duration, members, &mut chance));
+            }
+        }
+        for _ in 0..minority(members) {
+            if let Some(&kind) = chance.pick(&lossy)
+                && (transient.is_empty() || chance.percent(85))
+            {
+                // First in its burst, while a victim is still free; not in the first burst, so that there is data to lose.
+                let start = chance.between(1, BURSTS) * BURST_INTERVAL_MS;
+                faults.push(plan(kind, start, DURATION_MS, members, &mut chance));
+            }
+        }
+        faults.sort_by_key(|fault| fault.start);
+        let needs_tables = faults.iter().any(|fault| matches!(fault.spec, FaultSpec::Damage(damage) if damage.file == FileKind::LogTable));
+        Self { faults, restart_first: needs_tables || chance.percent(30) }
+    }
+
+    /// Whether a fault of this kind is planned.
+    #[must_use]
+    pub fn contains(&self, kind: FaultKind) -> bool {
+        self.faults.iter().any(|fault| fault.spec.kind() == kind)
+    }
+
+    /// All actions in order of time, each with the index of its fault.
+    #[must_use]
+    pub fn actions(&self) -> Vec<(Duration, usize, Action)> {
+        let mut actions = Vec::new();
+        for (index, fault) in self.faults.iter().enumerate() {
+            let end = fault.start + fault.duration;
+            actions.extend([(fault.start, index, Action::Begin), (end, index, Action::End)]);
+            if let FaultSpec::Flapping(interval) = fault.spec {
+                let toggles = (1..).map(|count| fault.start + interval * count).take_while(|at| *at < end);
+                actions.extend(toggles.map(|at| (at, index, Action::Toggle)));
+            }
+        }
+        actions.sort_unstable();
+        actions
+    }
+}
+
+fn minority(members: usize) -> usize {
+    members.saturating_sub(1) / 2
+}
+
+fn plan(kind: FaultKind, start_ms: u64, (shortest, longest): (u64, u64), members: usize, chance: &mut Chance) -> ScheduledFault {
+    let some = 1 + usize::try_from(chance.between(0, minority(members) as u64)).unwrap_or(0);
+    let victims = match kind {
+        FaultKind::Damage | FaultKind::Rollback | FaultKind::Wipe => 1,
+        FaultKind::Bridge => minority(members),
+        FaultKind::Loss | FaultKind::Delay | FaultKind::SlowDisk if chance.percent(40) => members,
+        FaultKind::Kill | FaultKind::HungDisk | FaultKind::FullDisk if chance.percent(15) => members,
+        _ => some,
+    };
+    let mut order: Vec<usize> = (0..members).collect();
+    chance.shuffle(&mut order);
+    ScheduledFault {
+        spec: parameters(kind, chance),
+        start: Duration::from_millis(start_ms),
+        duration: Duration::from_millis(chance.between(shortest, longest)),
+        victims,
+        leader_first: chance.percent(50),
+        order,
+    }
+}
+
+fn parameters(kind: FaultKind, chance: &mut Chance) -> FaultSpec {
+    match kind {
+        FaultKind::Partition => FaultSpec::Partition,
+        FaultKind::OneWay => FaultSpec::OneWay { inbound: chance.percent(50) },
+        FaultKind::Bridge => FaultSpec::Bridge,
+        FaultKind::Flapping => FaultSpec::Flapping(Duration::from_millis(chance.between(150, 600))),
+        FaultKind::Loss => FaultSpec::Loss(one_of([10, 20, 30, 50], chance)),
+        FaultKind::Delay => FaultSpec::Delay(Duration::from_millis(one_of([10, 40, 100, 250], chance))),
+        FaultKind::SlowDisk => FaultSpec::SlowDisk(Duration::from_millis(one_of([20, 80, 200, 500], chance))),
+        FaultKind::HungDisk => FaultSpec::HungDisk,
+        FaultKind::FullDisk => FaultSpec::FullDisk { leave: 0 },
+        FaultKind::ClockJump => FaultSpec::ClockJump(one_of([-86_400, -3600, -10, 10, 3600, 86_400], chance)),
+        FaultKind::Kill => FaultSpec::Kill,
+        FaultKind::Pause => FaultSpec::Pause,
+        FaultKind::Damage => FaultSpec::Damage(damage(chance)),
+        FaultKind::Rollback => FaultSpec::Rollback,
+        FaultKind::Wipe => FaultSpec::Wipe,
+    }
+}
+
+fn damage(chance: &mut Chance) -> Damage {
+    // The write-ahead log holds the newest acknowledged writes and the vote, so it gets a larger share.
+    let file = if chance.percent(20) { FileKind::LogWal } else { one_of(FileKind::ALL, chance) };
+    let method = if file == FileKind::LogWal && chance.percent(30) {
+        Method::RecordLength
+    } else {
+        one_of([Method::FlipBit, Method::FlipBit, Method::ZeroSector, Method::Truncate, Method::Delete], chance)
+    };
+    Damage { file, method, position: usize::try_from(chance.between(0, 1 << 31)).unwrap_or(0) }
+}
+
+fn one_of<T: Copy, const N: usize>(choices: [T; N], chance: &mut Chance) -> T {
+    chance.pick(&choices).copied().unwrap_or(choices[0])
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use clap::ValueEnum;
+
+    use super::*;
+
+    fn schedule(seed: u64, members: usize) -> Schedule {
+        Schedule::generate(seed, members, FaultKind::value_variants())
+    }
+
+    #[test]
+    fn the_seed_decides_the_schedule() {
+        assert_eq!(schedule(7, 3), schedule(7, 3));
+        assert_ne!(schedule(7, 3), schedule(8, 3));
+    }
+
+    #[test]
+    fn data_is_lost_on_a_minority_at_most() {
+        for (members, limit) in [(3, 1), (5, 2)] {
+            let victims =
+                |seed| schedule(seed, members).faults.iter().filter(|one| one.spec.kind().loses_data()).map(|one| one.victims).sum();
+            assert_eq!((0..1000).map(victims).max(), Some::<usize>(limit));
+        }
+    }
+
+    #[test]
+    fn every_fault_overlaps_another() {
+        for seed in 0..200 {
+            let faults = schedule(seed, 3).faults;
+            for fault in &faults {
+                let overlaps =
+                    |other: &&ScheduledFault| other.start < fault.start + fault.duration && fault.start < other.start + other.duration;
+                assert!(faults.iter().filter(overlaps).count() >= 2, "seed {seed}: {fault:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn two_hundred_seeds_cover_every_fault_and_every_file() {
+        let specs: Vec<FaultSpec> = (0..200).flat_map(|seed| schedule(seed, 3).faults).map(|fault| fault.spec).collect();
+        let kinds: BTreeSet<_> = specs.iter().map(|spec| spec.kind()).collect();
+        let files: BTreeSet<_> =
+            specs.iter().filter_map(|spec| if let FaultSpec::Damage(one) = spec { Some(one.file) } else { None }).collect();
+        assert_eq!((kinds.len(), files.len()), (FaultKind::value_variants().len(), FileKind::ALL.len()));
+    }
+
+    #[test]
+    fn a_flapping_partition_toggles_between_its_begin_and_its_end() {
+        let mut schedule = Schedule::generate(1, 3, &[FaultKind::Flapping]);
+        assert!(schedule.faults.iter().all(|fault| fault.spec.kind() == FaultKind::Flapping));
+        schedule.faults.truncate(1);
+        let actions: Vec<Action> = schedule.actions().into_iter().map(|(_, _, action)| action).collect();
+        let [Action::Begin, toggles @ .., Action::End] = actions.as_slice() else { panic!("{actions:?}") };
+        assert!(toggles.len() >= 5 && toggles.iter().all(|action| *action == Action::Toggle));
+    }
+}
