@@ -7,7 +7,7 @@
 //!
 //! The caller is handed down beside the call, like a tracing span, and not in each signature: nothing a driver decides may depend on
 //! it. It is taken when a call begins, so a stream that is read later, by another task, still carries the caller that opened it. A watch is
-//! made for all clusters at an endpoint and has no caller; neither has a member's periodic query for the ID of its Docker Engine.
+//! made for all clusters at an endpoint and has no caller. A member's periodic query for the ID of its Docker Engine names the nil cluster.
 
 use std::{fmt::Display, future::Future};
 

@@ -6,8 +6,8 @@
 
 use std::time::Duration;
 
-use drivers::Registry;
-use model::{Command, command::MemberStarted, member::Member};
+use drivers::{Caller, Registry};
+use model::{Command, command::MemberStarted, id::ClusterId, member::Member};
 use raft::{Handle, handle::Write, seam::Seams};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -47,7 +47,7 @@ pub(crate) fn record(config: &Config, handle: &Handle, seams: &Seams, opens_secr
 /// Announces the member, asks to vote if `promote`, and keeps the announced drivers current until it is stopped.
 pub(crate) async fn run(handle: Handle, record: Member, registry: Registry, promote: bool, stop: CancellationToken) {
     let work = async {
-        if timeout(ENGINE_WAIT, registry.refresh_engine_ids()).await.is_err() {
+        if timeout(ENGINE_WAIT, query_engines(&handle, &registry)).await.is_err() {
             tracing::warn!("the Docker Engine does not respond; its ID will be announced later");
         }
         let record = Member { drivers: registry.names(), ..record };
@@ -65,10 +65,17 @@ pub(crate) async fn run(handle: Handle, record: Member, registry: Registry, prom
     }
 }
 
+/// The query is for no bay, so its caller has the nil id and no epoch.
+async fn query_engines(handle: &Handle, registry: &Registry) {
+    let (member, incarnation) = (handle.member(), handle.incarnation());
+    let caller = Caller { member, incarnation, cluster: ClusterId::default(), epoch: 0, operation: None, step: "engine-id" };
+    caller.makes(registry.refresh_engine_ids()).await;
+}
+
 async fn follow_engine(handle: &Handle, registry: &Registry, mut record: Member) {
     loop {
         sleep(ENGINE_POLL).await;
-        registry.refresh_engine_ids().await;
+        query_engines(handle, registry).await;
         let drivers = registry.names();
         if drivers != record.drivers {
             tracing::info!(?drivers, "the Docker Engine's ID has changed");

@@ -268,8 +268,17 @@ impl Inner {
             self.state().journal.listen(ask.verb());
             return Ok(Response::new(StreamBody::new(lines.map(|line| Ok(Frame::data(line)))).boxed_unsync()));
         }
-        let caller = Caller::read(&head.headers);
-        let line = self.state().journal.arrive(self.clock.now(), caller.as_ref(), ask.verb(), ask.changes(), ask.key());
+        let (caller, line) = match Caller::read(&head.headers) {
+            // A member asks for the engine's ID on behalf of no bay, so this is no poll of one.
+            Some(caller) if &*caller.step == "engine-id" && ask == Ask::Engine("info") => {
+                self.state().journal.listen(ask.verb());
+                (None, None)
+            }
+            caller => {
+                let line = self.state().journal.arrive(self.clock.now(), caller.as_ref(), ask.verb(), ask.changes(), ask.key());
+                (caller, line)
+            }
+        };
         let fate = self.fate(&ask, caller.as_ref());
         let (tell, told) = oneshot::channel();
         let own = Arc::clone(&self);
