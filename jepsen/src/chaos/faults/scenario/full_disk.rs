@@ -83,10 +83,12 @@ async fn fill_until_refused(run: &mut FaultRun, members: &[Endpoint]) -> Result<
     Ok(false)
 }
 
+type Expectation = fn(&Attempt) -> bool;
+
 async fn check_alarmed_member(run: &mut FaultRun, member: &Endpoint, template: &str) {
     let read = baymodel::read(template);
     let delete = Request::change(Method::DELETE, read.path.clone(), None, run.stage.chance.key());
-    let checks: [(&str, Request, fn(&Attempt) -> bool); 5] = [
+    let checks: [(&str, Request, Expectation); 5] = [
         ("stay ready, or no balancer would send it deletes", Request::get("/readyz"), succeeded),
         ("refuse a create", large_template(run), refused_for_space),
         ("serve a read", read.clone(), succeeded),
