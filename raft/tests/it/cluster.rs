@@ -62,9 +62,11 @@ pub(crate) fn settings() -> Settings {
     }
 }
 
+/// A port below the range of outgoing connections, which could take it while the member is down. Other test binaries use other ranges.
 fn free_address() -> String {
-    let socket = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    socket.local_addr().unwrap().to_string()
+    static NEXT: AtomicU64 = AtomicU64::new(0);
+    let next = |_| format!("127.0.0.1:{}", 12_500 + (u64::from(std::process::id()) * 131 + NEXT.fetch_add(1, Ordering::Relaxed)) % 2_500);
+    (0..2_500).map(next).find(|address| std::net::TcpListener::bind(address).is_ok()).unwrap()
 }
 
 impl Cluster {
