@@ -95,8 +95,8 @@ async fn time_elections(inner: &Inner) -> Result<(), Error> {
         let failed = term.saturating_sub(*led_term.get_or_insert(term) + 1);
         let backoff = 1 << u32::try_from(failed).map_or(DOUBLINGS, |failed| failed.min(DOUBLINGS));
         let due = attempted.unwrap_or(view.refreshed).max(view.lease_end(inner)) + shared.timing.scale(timeout) * backoff;
-        let alone = attempted.is_none() && view.state != ServerState::Candidate && view.membership.voter_ids().count() == 1;
-        let alone = alone && view.membership.voter_ids().all(|voter| voter == shared.identity.member.0);
+        let only_voter = view.membership.voter_ids().eq([shared.identity.member.0]);
+        let alone = only_voter && attempted.is_none() && view.state != ServerState::Candidate;
         if !alone && Instant::now() < due {
             sleep_until(due.min(Instant::now() + max)).await;
             continue;

@@ -88,6 +88,14 @@ fn unmark(mark: Option<Mark>) -> io::Result<Option<LogId>> {
     mark.map(|mark| decode_log_id(&mark.id)).transpose().map_err(Into::into)
 }
 
+/// The id of the last entry, or of the last purged one if the log is empty.
+pub(crate) fn last_log_id(log: &Log) -> io::Result<Option<LogId>> {
+    match log.last()? {
+        Some((_, bytes)) => Ok(Some(decode_entry(bytes)?.log_id)),
+        None => unmark(log.purged()),
+    }
+}
+
 impl RaftLogReader<Types> for LogStore {
     async fn try_get_log_entries<RB>(&mut self, range: RB) -> io::Result<Vec<Entry>>
     where
@@ -146,12 +154,7 @@ impl RaftLogStorage<Types> for LogStore {
     type LogReader = Self;
 
     async fn get_log_state(&mut self) -> io::Result<LogState<Types>> {
-        let last_purged_log_id = unmark(self.log.purged())?;
-        let last_log_id = match self.log.last()? {
-            Some((_, bytes)) => Some(decode_entry(bytes)?.log_id),
-            None => last_purged_log_id,
-        };
-        Ok(LogState { last_purged_log_id, last_log_id })
+        Ok(LogState { last_purged_log_id: unmark(self.log.purged())?, last_log_id: last_log_id(&self.log)? })
     }
 
     async fn get_log_reader(&mut self) -> Self {

@@ -4,8 +4,9 @@ use openraft::raft::VoteRequest;
 
 use crate::{
     Error,
-    codec::{self, VoteRecord, decode_entry, decode_log_id},
+    codec::{self, VoteRecord},
     inner::{Inner, Shared},
+    log_store::last_log_id,
     state_machine::read_applied,
     types::{LeaderId, LogId, Vote},
 };
@@ -24,10 +25,7 @@ impl Position {
             Some(bytes) => codec::decode::<VoteRecord>("vote", bytes).map_err(Error::storage)?.into(),
             None => Vote { leader_id: LeaderId { term: 0, node_id: shared.identity.member.0 }, committed: false },
         };
-        let logged = match shared.log.last().map_err(Error::storage)? {
-            Some((_, bytes)) => Some(decode_entry(bytes).map_err(Error::storage)?.log_id),
-            None => shared.log.purged().map(|mark| decode_log_id(&mark.id)).transpose().map_err(Error::storage)?,
-        };
+        let logged = last_log_id(&shared.log).map_err(Error::storage)?;
         // An installed snapshot is acknowledged before the log is purged up to it.
         let applied = read_applied(shared.state.applied()).map_err(Error::storage)?.log_id.map(Into::into);
         Ok(Self { vote, last: logged.max(applied) })

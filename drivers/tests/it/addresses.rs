@@ -33,7 +33,7 @@ fn spec(driver: &str, coe: &str) -> ClusterSpec {
     ClusterSpec { driver: driver.to_owned(), coe: coe.to_owned(), ..ClusterSpec::default() }
 }
 
-fn at(address: &str) -> Provisioned {
+pub(crate) fn at(address: &str) -> Provisioned {
     Provisioned {
         backend_id: "stack".to_owned(),
         phase: Phase::Ready,

@@ -4,7 +4,7 @@ use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
 use axum::{Json, Router, http::Uri, serve::Listener};
 use certificates::{Authority, Request};
-use drivers::{Access, Authorities, Class, ClusterSpec, Error, Identity, Phase, Provisioned, Registry, registry::Settings};
+use drivers::{Access, Authorities, Class, ClusterSpec, Error, Identity, Registry, registry::Settings};
 use futures::FutureExt as _;
 use model::{
     id::ClusterId,
@@ -123,15 +123,7 @@ async fn engine(own: &Authority, clients: &[&Authority]) -> String {
 /// The version of the engine at an address that is shown this.
 async fn version(coe: &str, address: &str, access: Access) -> Result<Option<String>, Error> {
     let spec = ClusterSpec { coe: coe.to_owned(), access: Some(access), ..ClusterSpec::default() };
-    let provisioned = Provisioned {
-        backend_id: "given".to_owned(),
-        phase: Phase::Ready,
-        api_address: Some(address.to_owned()),
-        network: None,
-        master_addresses: Vec::new(),
-        node_addresses: Vec::new(),
-        epoch: None,
-    };
+    let provisioned = crate::addresses::at(address);
     let engine = Registry::standard(&Settings::default())?.connect(&spec, &provisioned)?;
     engine.look().await.map(|seen| seen.coe_version)
 }
