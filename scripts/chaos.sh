@@ -48,4 +48,9 @@ for campaign in failover durability linearizable membership containers volumes r
     bold "$campaign"
     chaos "$campaign" || status=$?
 done
+bold "scenarios and combined faults"
+chaos scenarios || status=$?
+for members in 3 5; do
+    for workload in registers ownership; do chaos faults --seeds 0..50 --members "$members" --workload "$workload" || status=$?; done
+done
 exit "$status"

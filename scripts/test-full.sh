@@ -47,6 +47,11 @@ step "upgrade from a3c8d5e, rollback, upgrade" upgrade
 export_from scripts/clients.sh env "${clients[@]}"
 step "chaos on real members" chaos quick
 
+testbed() { "$CARGO_TARGET_DIR/debug/chaos" --jeroboam "$chaos_member" "$@"; }
+step "fault scenarios" testbed scenarios
+step "combined faults: registers, 3 members" testbed faults --seeds 0..6
+step "combined faults: ownership, 5 members" testbed faults --seeds 0..3 --members 5 --workload ownership
+
 # Always the same cells, so that the result does not depend on luck; `make chaos` runs all of them.
 step "crash matrix: 40 cells" "$CARGO_TARGET_DIR/debug/chaos" matrix --sample 40 --seed 40
 # Last, because its services stay in Keystone's catalog.

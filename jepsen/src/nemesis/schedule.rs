@@ -74,7 +74,13 @@ impl Schedule {
                 let Some(&kind) = chance.pick(&transient) else { break };
                 let start = burst * BURST_INTERVAL_MS + chance.between(1, BURST_SPREAD_MS);
                 let duration = if faults.is_empty() { LONG_DURATION_MS } else { DURATION_MS };
-                faults.push(plan(kind, start, duration, members, &mut chance));
+                let mut fault = plan(kind, start, duration, members, &mut chance);
+                if kind == FaultKind::Kill && fault.victims == members {
+                    // No other fault finds a victim meanwhile, so this one comes last in its burst and ends before the next.
+                    fault.start = Duration::from_millis(burst * BURST_INTERVAL_MS + BURST_SPREAD_MS);
+                    fault.duration = fault.duration.min(Duration::from_millis(DURATION_MS.1));
+                }
+                faults.push(fault);
             }
         }
         for _ in 0..minority(members) {
