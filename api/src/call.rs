@@ -234,7 +234,13 @@ impl Call<'_> {
             request_id: self.id.clone(),
             all_projects: self.admin,
             global_request_id: self.global_id.clone(),
+            default_quota: None,
         }
+    }
+
+    /// [`Self::actor`] with the default quota that applies to `command`.
+    pub(crate) fn actor_of(&self, command: &Command) -> Actor {
+        Actor { default_quota: crate::quota::defaults::for_command(self, command), ..self.actor() }
     }
 
     /// Puts a command into the log for the caller and waits until it is applied here.
@@ -245,7 +251,7 @@ impl Call<'_> {
         if self.wishes.dry_run {
             return Err(Error::broken("a dry run came to a write"));
         }
-        let write = Write { command, actor: Some(self.actor()), key: self.wishes.key.clone() };
+        let write = Write { actor: Some(self.actor_of(&command)), command, key: self.wishes.key.clone() };
         model::fault_point!("api::admission::before");
         let written = self.app.handle.write(write, self.deadline).await?;
         model::fault_point!("api::admission::after", Err(raft::Error::Timeout.into()));

@@ -74,5 +74,6 @@ pub use cluster::NODES_MAX;
 pub use guard::{Framing, Peer, Rate, cors::is_origin, grouped};
 pub use lookup::{Lookups, Service as LookupService, Settings as LookupSettings};
 pub use operation::held;
+pub use quota::defaults::DefaultQuotas;
 pub use router::{router, routes};
 pub use settings::{Drivers, Settings};

@@ -33,7 +33,7 @@ pub(crate) fn rehearse<'v>(
 ) -> Result<(Done, Rehearsal<'v>), Error> {
     let handle = &call.app.handle;
     let proposal = Proposal {
-        actor: Some(call.actor()),
+        actor: Some(call.actor_of(&command)),
         wall_ms: handle.seams().wall.now_ms(),
         min_version: model::version::needed(&command),
         command: Some(command),

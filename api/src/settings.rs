@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use openstack::KeyStore;
 use secrets::Keeper;
 
-use crate::{admin::control::Control, guard::Rate, lookup::Lookups};
+use crate::{admin::control::Control, guard::Rate, lookup::Lookups, quota::defaults::DefaultQuotas};
 
 /// Which drivers clusters may get.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -51,6 +51,8 @@ pub struct Settings {
     pub keep_alive: Duration,
     /// Clusters a project may have when it has no quota of its own.
     pub default_quota: u32,
+    /// The same for the other resources. Default: unlimited.
+    pub default_quotas: DefaultQuotas,
     /// Which drivers clusters may get.
     pub drivers: Drivers,
     /// Whether Keystone users other than administrators may create `local` clusters with privileged nodes. Default: no.
@@ -100,6 +102,7 @@ impl Default for Settings {
             max_watches: 256,
             keep_alive: Duration::from_secs(15),
             default_quota: model::quota::DEFAULT_CLUSTERS,
+            default_quotas: DefaultQuotas::new(),
             drivers: Drivers::default(),
             tenant_machines: false,
             one_service: false,

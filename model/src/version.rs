@@ -19,12 +19,12 @@ use crate::{
     member::Member,
     meta::Meta,
     outcome::{Class, Refusal},
-    record,
+    quota, record,
     tables::Fault,
 };
 
 /// The newest cluster version this build knows.
-pub const VERSION: u32 = 5;
+pub const VERSION: u32 = 6;
 
 /// The cluster version of an empty state, and the least one that this build writes. Builds that know only versions before it were never released:
 /// they stop at the first entry of this one, in words, and do not guess.
@@ -35,6 +35,8 @@ pub const FIRST: u32 = 4;
 pub enum Gate {
     /// The record of an unused join token does not keep the cluster version from being raised.
     InvitationsDoNotBlockRaise,
+    /// Quotas limit every [`quota::Resource`], not only clusters.
+    QuotasForAllResources,
 }
 
 impl Gate {
@@ -42,6 +44,7 @@ impl Gate {
     pub const fn is_open(self, cluster_version: u32) -> bool {
         let since = match self {
             Self::InvitationsDoNotBlockRaise => 5,
+            Self::QuotasForAllResources => 6,
         };
         cluster_version >= since
     }
@@ -98,6 +101,9 @@ pub(crate) fn raise(context: &mut Context<'_>, command: &RaiseVersion) -> Answer
     }
     if command.version > VERSION {
         return Err(Fault::TooNew { index: context.index, needed: command.version, supported: VERSION }.into());
+    }
+    if Gate::QuotasForAllResources.is_open(command.version) && !Gate::QuotasForAllResources.is_open(present) {
+        quota::counter::initialize(context.tables)?;
     }
     context.meta.version = command.version;
     context.changes.push(Change::Version);

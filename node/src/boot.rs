@@ -226,6 +226,7 @@ fn api_settings(config: &Config) -> api::Settings {
         container_timeout: config.api.container_timeout,
         max_watches: config.api.watches,
         default_quota: config.api.default_quota,
+        default_quotas: config.quotas.clone(),
         drivers: config.api.drivers.clone(),
         tenant_machines: config.tenant_machines,
         one_service: config.api.one_service,

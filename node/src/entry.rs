@@ -26,9 +26,6 @@ const JOIN: Duration = Duration::from_secs(60);
 /// The first member of a cluster leads it after this long at the latest.
 const BOOTSTRAP: Duration = Duration::from_secs(30);
 
-/// A bootstrap listens this long for members of an existing cluster. They dial again at least once a second.
-const BOOTSTRAP_WAIT: Duration = Duration::from_millis(1_500);
-
 /// A member in its cluster.
 #[derive(Debug)]
 pub(crate) struct Entered {
@@ -60,12 +57,11 @@ pub(crate) async fn enter(config: &Config, seams: &Seams) -> Result<Entered, Err
     let started = Instant::now();
     let (member, joined) = match way {
         Way::Again => (raft::restart(boot).await, false),
-        Way::Bootstrap => (raft::bootstrap(boot, started + BOOTSTRAP).await, false),
+        Way::Bootstrap => (raft::bootstrap(boot, started + config.raft.bootstrap_wait + BOOTSTRAP).await, false),
         Way::Join(token) => (raft::join(boot, &token, started + JOIN).await, true),
     };
     let member = member.map_err(|error| match error {
         raft::Error::Storage(reason) => Error::Folder(reason),
-        raft::Error::Fatal(reason) => Error::Fatal(reason),
         other => Error::Membership(other.to_string()),
     })?;
     Ok(Entered { member, joined, tls })
@@ -78,6 +74,9 @@ async fn open(config: &Config, disk: Arc<RocksDisk>, expected: Option<Uuid>, sea
         require_supported_version(config, &store)?;
         let identity = store.identity();
         if store.log.last_index() > 0 || store.state.applied().is_some() || store.log.vote().is_some() {
+            if config.cluster.bootstrap && has_had_peers(&store) {
+                tracing::warn!("remove cluster.bootstrap: after a disk loss it can start a second, empty cluster");
+            }
             return Ok((store, Way::Again));
         }
         if let Some(repair) = store.folder.repair().map_err(folder_error)?.filter(|repair| repair.certain) {
@@ -109,6 +108,10 @@ async fn open(config: &Config, disk: Arc<RocksDisk>, expected: Option<Uuid>, sea
     }
     let store = Store::create(disk, cluster, member.0).await.map_err(folder_error)?;
     Ok((store, way))
+}
+
+fn has_had_peers(store: &Store) -> bool {
+    store.state.view().is_ok_and(|view| model::meta::Meta::read(&*view).is_ok_and(|meta| meta.members > 1))
 }
 
 /// Refuses a rollback past a finalized upgrade at once; apply would only notice it at the next entry, after serving reads.
@@ -152,7 +155,7 @@ fn boot(config: &Config, seams: &Seams, store: Store, tls: Option<PeerTls>) -> B
     Boot {
         store,
         seams: seams.clone(),
-        settings: raft::Settings { bootstrap_wait: BOOTSTRAP_WAIT, ..config.raft.clone() },
+        settings: config.raft.clone(),
         tls,
         listen: config.peer.listen.clone(),
         addresses: Addresses { peer: config.peer.advertise.clone(), api: config.api.advertise.clone(), name: config.member.name.clone() },

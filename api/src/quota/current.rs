@@ -1,10 +1,13 @@
 //! Quotas on the wire. A change is a plain object here, as it always was, and no JSON-Patch.
 
 use http::StatusCode;
-use model::quota::{CLUSTER, Quota};
+use model::quota::{CLUSTER, Quota, Resource};
 use serde::{Serialize, Serializer, ser::SerializeMap};
 
-use super::operations::{self, Found};
+use super::{
+    defaults,
+    operations::{self, Found},
+};
 use crate::{call::Call, decode::Fields, error::Error, reply::Reply, time::Shown};
 
 const COLLECTION: &str = "quotas";
@@ -31,7 +34,7 @@ impl Serialize for Shape<'_> {
 /// What holds for a project without a quota of its own.
 #[derive(Serialize)]
 struct Usual<'a> {
-    hard_limit: u32,
+    hard_limit: i64,
     project_id: &'a str,
     resource: &'static str,
 }
@@ -57,7 +60,11 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply, Error> {
     let project_id = call.param(0);
     match operations::show(call, project_id, call.param(1)).await? {
         Some(quota) => Ok(Reply::ok(&Shape(&quota))?.revision(quota.revision)),
-        None => Reply::ok(&Usual { hard_limit: call.app.settings.default_quota, project_id, resource: CLUSTER }),
+        None => {
+            // Magnum returns the default for clusters under any name that it does not know.
+            let resource = Resource::named(call.param(1)).unwrap_or(Resource::Cluster);
+            Reply::ok(&Usual { hard_limit: defaults::shown(call, resource), project_id, resource: resource.name() })
+        }
     }
 }
 
@@ -68,13 +75,13 @@ fn limit(fields: &mut Fields) -> u32 {
 
 /// How much, for whom, of what.
 fn read_new(fields: &mut Fields) -> (u32, String, String) {
-    (limit(fields), fields.required("project_id"), fields.choice("resource", &[CLUSTER]).or(CLUSTER.to_owned()))
+    (limit(fields), fields.required("project_id"), fields.choice("resource", &Resource::ALL.map(Resource::name)).or(CLUSTER.to_owned()))
 }
 
 /// How much; whose and of what the path says.
 fn read_changed(fields: &mut Fields) -> u32 {
     fields.text("project_id");
-    fields.choice("resource", &[CLUSTER]);
+    fields.choice("resource", &Resource::ALL.map(Resource::name));
     limit(fields)
 }
 

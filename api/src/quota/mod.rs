@@ -1,4 +1,5 @@
-//! `/v1/quotas`: how many clusters a project may have.
+//! `/v1/quotas`: how many objects of each kind a project may have.
 
 pub(crate) mod current;
+pub(crate) mod defaults;
 mod operations;

@@ -1,9 +1,10 @@
 //! What can be done with quotas.
 
 use model::{
-    Command, Page,
+    Class, Command, Page,
     command::{QuotaDelete, QuotaSet},
-    quota::{Quota, query},
+    quota::{CLUSTER, Quota, query},
+    version::Gate,
 };
 use uuid::Uuid;
 
@@ -59,6 +60,12 @@ pub(super) async fn create(call: &Call<'_>, project_id: String, resource: String
     let known = call.app.identity.has_project(&project_id).await.map_err(|error| Error::busy(error.to_string()))?;
     if !known {
         return Err(Error::missing(format!("project {} could not be found", shortened(&project_id))));
+    }
+    if resource != CLUSTER && !Gate::QuotasForAllResources.is_open(model::meta::cluster_version(&*call.read_newest().await?.view)?) {
+        return Err(Error::class(
+            Class::Conflict,
+            format!("a quota for {resource} needs cluster version 6; run `jeroboam upgrade finalize`"),
+        ));
     }
     set(call, QuotaSet { project_id, resource, hard_limit, create: Some(true) }).await
 }

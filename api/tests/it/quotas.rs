@@ -1,5 +1,6 @@
 //! `/v1/quotas` and `/v1/stats`.
 
+use model::quota::Resource;
 use serde_json::json;
 
 use crate::{clusters::with_template, server::Server};
@@ -39,7 +40,7 @@ async fn what_makes_no_sense_is_a_400() {
         "{}",
         r#"{"project_id": ""}"#,
         r#"{"project_id": "a", "hard_limit": -1}"#,
-        r#"{"project_id": "a", "resource": "Pod"}"#,
+        r#"{"project_id": "a", "resource": "Volume"}"#,
         r#"{"project_id": "a", "id": 5}"#,
         r#"{"project_id": "a", "more": 1}"#,
     ] {
@@ -89,4 +90,26 @@ async fn stats_count_clusters_and_all_their_machines() {
     );
     server.get("/v1/stats?project_id=b").send().await.is(403);
     assert_eq!(server.get("/v1/stats").as_("other").send().await.is(200).json(), json!({ "clusters": 0, "nodes": 0 }));
+}
+
+#[tokio::test]
+async fn a_tenant_cannot_create_templates_without_limit() {
+    let server = Server::start_with(|settings| settings.default_quotas = [(Resource::ClusterTemplate, 2)].into()).await;
+    let template = r#"{"name": "t", "coe": "swarm", "image_id": "i"}"#;
+    let create = |token| server.post("/v1/clustertemplates", template).as_(token).send();
+    let first = create("member").await.is(201).json();
+    create("colleague").await.is(201);
+    let refused = create("member").await.is(403).json();
+    assert_eq!(refused["errors"][0]["detail"], "quota exceeded for ClusterTemplate: the limit is 2, and the project has 2");
+    create("other").await.is(201);
+    server.ask("DELETE", &format!("/v1/clustertemplates/{}", first["uuid"].as_str().unwrap())).send().await.is(204);
+    create("member").await.is(201);
+    create("admin").await.is(201);
+
+    let shown = server.get("/v1/quotas/a/ClusterTemplate").send().await.is(200).json();
+    assert_eq!(shown, json!({ "hard_limit": 2, "project_id": "a", "resource": "ClusterTemplate" }));
+    assert_eq!(server.get("/v1/quotas/a/Pod").send().await.is(200).json()["hard_limit"], -1);
+    server.post("/v1/quotas", r#"{"project_id": "a", "resource": "ClusterTemplate", "hard_limit": 4}"#).as_("admin").send().await.is(201);
+    create("member").await.is(201);
+    create("admin").await.is(403);
 }

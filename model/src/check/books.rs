@@ -9,7 +9,7 @@ use crate::{
     federation::{Federation, MEMBERS},
     member::Member,
     meta::Meta,
-    quota::{Quota, USAGE, Usage},
+    quota::{Quota, USAGE, Usage, counter},
     record,
     remember::{ORIGIN_WINDOW, RememberedKey, RememberedProposal, key::KeyCount, origin},
     sink::{self, Sink},
@@ -37,6 +37,7 @@ pub(super) fn check(view: &(impl View + ?Sized), wrong: &mut Vec<String>) -> Res
     events(view, &meta, wrong)?;
     keys(view, &meta, wrong)?;
     usages(view, wrong)?;
+    counters(view, &meta, wrong)?;
     if origin::latest(view)? != meta.latest {
         wrong.push("the latest proposals are not those of the window".to_owned());
     }
@@ -103,6 +104,21 @@ fn usages(view: &(impl View + ?Sized), wrong: &mut Vec<String>) -> Result<(), Fa
     })?;
     wrong.extend(counts.keys().map(|project| format!("the clusters of project {project} are not counted")));
     fault.map_or(Ok(()), Err)
+}
+
+/// The quota counters equal a recount, and do not exist before their cluster version.
+fn counters(view: &(impl View + ?Sized), meta: &Meta, wrong: &mut Vec<String>) -> Result<(), Fault> {
+    let expected = if version::Gate::QuotasForAllResources.is_open(version::of(meta)) { counter::recount(view)? } else { Vec::new() };
+    let mut stored = Vec::new();
+    view.scan(KeyRange::prefix(&[table::META, counter::PREFIX]), &mut |key, value| {
+        stored.push(record::decode::<counter::Counter>(key, value));
+        Visit::Continue
+    })?;
+    let stored = stored.into_iter().collect::<Result<Vec<_>, _>>()?;
+    if stored != expected {
+        wrong.push(format!("the quota counters are {stored:?}, but a recount gives {expected:?}"));
+    }
+    Ok(())
 }
 
 fn keys(view: &(impl View + ?Sized), meta: &Meta, wrong: &mut Vec<String>) -> Result<(), Fault> {

@@ -13,7 +13,9 @@ use crate::{
         end::{End, supersede},
         history,
     },
-    ownership, quota, record, safe,
+    ownership,
+    quota::{self, Resource, counter},
+    record, safe,
     tables::Fault,
     workload,
 };
@@ -76,7 +78,7 @@ fn settle(context: &mut Context<'_>, previous: &Cluster, operation: &Operation, 
     context.changes.push(Change::Cluster(cluster.id));
     context.event(Note::cluster(&cluster, "status").of(operation).because(end.reason.as_deref()).epoch(end.epoch));
     if operation.kind().groups() {
-        return nodegroup::apply::ended(context, cluster.id, end.state == State::Succeeded, end.reason.as_deref());
+        return nodegroup::apply::ended(context, &cluster, end.state == State::Succeeded, end.reason.as_deref());
     }
     let groups = nodegroup::query::of_cluster(context.tables, cluster.id)?;
     let target = groups.iter().find(|group| resize::about(operation.group, group));
@@ -94,11 +96,13 @@ fn remove(context: &mut Context<'_>, cluster: &Cluster, operation: &Operation, e
     supersede(context, cluster, "the cluster is gone", |_| true)?;
     for container in container::query::of_cluster(context.tables, cluster.id, &crate::Page::ALL)? {
         record::delete(context.tables, &container);
+        counter::release(context.tables, Resource::Container, &container.project_id)?;
         context.changes.push(Change::Container(container.id, cluster.id));
         context.event(Note::container(&container, "deleted").of(operation).epoch(epoch));
     }
     for workload in workload::query::all_of(context.tables, cluster.id)? {
         record::delete(context.tables, &workload);
+        counter::release(context.tables, workload.wish.kind().into(), &workload.project_id)?;
         context.changes.push(Change::Workload(workload.id, cluster.id));
         context.event(Note::workload(&workload, "deleted").of(operation).epoch(epoch));
     }
@@ -107,10 +111,11 @@ fn remove(context: &mut Context<'_>, cluster: &Cluster, operation: &Operation, e
         context.changes.push(Change::Node(node.id));
     }
     for group in nodegroup::query::of_cluster(context.tables, cluster.id)? {
-        record::delete(context.tables, &group);
+        nodegroup::apply::remove(context, cluster, &group)?;
     }
     for pair in keypair::query::of_cluster(context.tables, cluster.id)? {
         record::delete(context.tables, &pair);
+        counter::release(context.tables, Resource::X509KeyPair, &pair.project_id)?;
         context.event(Note::key_pair(&pair, "deleted").of(operation).epoch(epoch));
     }
     safe::apply::remove(context, cluster.id)?;

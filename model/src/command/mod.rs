@@ -106,6 +106,10 @@ pub struct Actor {
     /// The id under which the client itself, or who asked it, knows the request; empty where it named none.
     #[prost(string, tag = "90")]
     pub global_request_id: String,
+    /// The limit for the resource that the command creates, if the project has no quota for it. `None`: unlimited. Ignored by all members
+    /// below cluster version 6, so it may be written at any version.
+    #[prost(uint32, optional, tag = "91")]
+    pub default_quota: Option<u32>,
 }
 
 /// A client's idempotency key with the digest of what it asked for.

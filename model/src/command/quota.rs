@@ -8,7 +8,7 @@ pub struct QuotaSet {
     /// Keystone project.
     #[prost(string, tag = "1")]
     pub project_id: String,
-    /// `Cluster`.
+    /// The name of a [`crate::quota::Resource`].
     #[prost(string, tag = "2")]
     pub resource: String,
     /// The limit.
@@ -25,7 +25,7 @@ pub struct QuotaDelete {
     /// Keystone project.
     #[prost(string, tag = "1")]
     pub project_id: String,
-    /// `Cluster`.
+    /// The name of a [`crate::quota::Resource`].
     #[prost(string, tag = "2")]
     pub resource: String,
 }

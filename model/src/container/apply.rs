@@ -11,6 +11,7 @@ use crate::{
     id::{ClusterId, ContainerId, OperationId},
     operation::{self, Kind, Operation, Request, end::supersede},
     outcome::{Class, Done},
+    quota::{Resource, counter},
     record,
     tables::Fault,
     template, weight,
@@ -19,6 +20,7 @@ use crate::{
 /// Makes a container; its engine hears of it when the operation's turn comes.
 pub(crate) fn create(context: &mut Context<'_>, command: &ContainerCreate) -> Answer {
     let (cluster, wish) = hosting(context, command)?;
+    counter::charge_actor(context, Resource::Container)?;
     let container = Container {
         id: command.id,
         serial: context.serial(|meta| &mut meta.containers),

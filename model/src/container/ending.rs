@@ -6,6 +6,7 @@ use crate::{
     context::Context,
     event::Note,
     operation::{self, Kind, Operation, State, end::End},
+    quota::{Resource, counter},
     record,
     tables::Fault,
 };
@@ -21,6 +22,7 @@ pub(crate) fn ended(context: &mut Context<'_>, operation: &Operation, end: &End)
     let succeeded = end.state == State::Succeeded;
     if succeeded && operation.kind() == Kind::ContainerDelete {
         record::delete(context.tables, &previous);
+        counter::release(context.tables, Resource::Container, &previous.project_id)?;
         context.changes.push(Change::Container(previous.id, previous.cluster));
         context.event(Note::container(&previous, "deleted").of(operation).end(end.state).epoch(end.epoch));
         return Ok(());

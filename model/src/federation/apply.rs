@@ -9,6 +9,7 @@ use crate::{
     federation::{Federation, MEMBERS, query},
     id::FederationId,
     outcome::Class,
+    quota::{Resource, counter},
     record,
 };
 
@@ -50,6 +51,7 @@ fn create(context: &mut Context<'_>, wish: &Federation) -> Answer {
     }
     visible(context, wish.host)?;
     joined(context, wish, &Federation::default())?;
+    counter::charge_actor(context, Resource::Federation)?;
     let federation = Federation {
         serial: context.serial(|meta| &mut meta.federations),
         revision: context.index,
@@ -83,6 +85,7 @@ fn delete(context: &mut Context<'_>, id: FederationId, expected: u64) -> Answer 
     let federation = find(context, id)?;
     still_at(expected, federation.revision)?;
     record::delete(context.tables, &federation);
+    counter::release(context.tables, Resource::Federation, &federation.project_id)?;
     told(context, &federation, "deleted")
 }
 

@@ -8,6 +8,7 @@ use crate::{
     event::Note,
     keypair::{KeyPair, PER_CLUSTER, query},
     outcome::Class,
+    quota::{Resource, counter},
     record::{self, Index},
     safe::{
         self,
@@ -18,6 +19,7 @@ use crate::{
 /// Makes a key pair.
 pub(crate) fn create(context: &mut Context<'_>, command: &KeyPairCreate) -> Answer {
     let cluster = hosting(context, command)?;
+    counter::charge_actor(context, Resource::X509KeyPair)?;
     if let Some(secrets) = &command.secrets {
         safe::apply::keep(context, cluster.id, secrets)?;
     }
@@ -70,6 +72,7 @@ pub(crate) fn delete(context: &mut Context<'_>, command: &KeyPairDelete) -> Answ
     };
     still_at(command.expected_revision, pair.revision)?;
     record::delete(context.tables, &pair);
+    counter::release(context.tables, Resource::X509KeyPair, &pair.project_id)?;
     context.changes.push(Change::Cluster(pair.cluster));
     context.event(Note::key_pair(&pair, "deleted"));
     done_to(pair.id.bytes(), context.index)

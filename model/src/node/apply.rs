@@ -8,6 +8,7 @@ use crate::{
     id::NodeId,
     node::{Node, query},
     outcome::Class,
+    quota::{Resource, counter},
     record,
 };
 
@@ -17,6 +18,7 @@ pub(crate) fn create(context: &mut Context<'_>, command: &NodeCreate) -> Answer 
     if record::exists::<Node>(context.tables, wish.id.bytes())? {
         return refuse(Class::Conflict, "node-exists", format!("there is a node {} already", wish.id));
     }
+    counter::charge_actor(context, Resource::Node)?;
     let node = Node {
         serial: context.serial(|meta| &mut meta.nodes),
         revision: context.index,
@@ -70,6 +72,7 @@ pub(crate) fn delete(context: &mut Context<'_>, command: &NodeDelete) -> Answer 
     let node = changeable(context, command.id)?;
     still_at(command.expected_revision, node.revision)?;
     record::delete(context.tables, &node);
+    counter::release(context.tables, Resource::Node, &node.project_id)?;
     context.changes.push(Change::Node(node.id));
     context.event(Note::node(&node, "deleted"));
     done_to(node.id.bytes(), context.index)

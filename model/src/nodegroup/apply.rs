@@ -23,6 +23,7 @@ use crate::{
     nodegroup::{NodeGroup, ROLE_MASTER, query},
     operation::{self, Kind, Machine, Operation, Request, Roll, end::supersede},
     outcome::{Class, Done, Refusal},
+    quota::{Resource, counter},
     record,
     tables::Fault,
 };
@@ -45,6 +46,7 @@ pub(crate) fn create(context: &mut Context<'_>, command: &NodeGroupCreate) -> An
     operation::free(context, command.operation)?;
     allowed(context, &cluster, wish)?;
     let running = gives_way(context, &cluster)?;
+    counter::charge(context, Resource::NodeGroup, &cluster.project_id)?;
     let group = NodeGroup {
         serial: context.serial(|meta| &mut meta.node_groups),
         revision: context.index,
@@ -231,11 +233,11 @@ fn leaving(context: &Context<'_>, cluster: ClusterId, running: Option<Operation>
 }
 
 /// Work on groups has ended: each group that was in progress ends as its own status says.
-pub(crate) fn ended(context: &mut Context<'_>, cluster: ClusterId, succeeded: bool, reason: Option<&str>) -> Result<(), Fault> {
-    for previous in query::of_cluster(context.tables, cluster)?.iter().filter(|group| group.status().in_progress()) {
+pub(crate) fn ended(context: &mut Context<'_>, cluster: &Cluster, succeeded: bool, reason: Option<&str>) -> Result<(), Fault> {
+    for previous in query::of_cluster(context.tables, cluster.id)?.iter().filter(|group| group.status().in_progress()) {
         let status = match (previous.status(), succeeded) {
             (Status::DeleteInProgress, true) => {
-                record::delete(context.tables, previous);
+                remove(context, cluster, previous)?;
                 continue;
             }
             (Status::DeleteInProgress, false) => Status::DeleteFailed,
@@ -246,6 +248,12 @@ pub(crate) fn ended(context: &mut Context<'_>, cluster: ClusterId, succeeded: bo
         };
         store(context, previous, NodeGroup { status: status.into(), status_reason: reason.map(str::to_owned), ..previous.clone() });
     }
-    context.changes.push(Change::Cluster(cluster));
+    context.changes.push(Change::Cluster(cluster.id));
     Ok(())
+}
+
+/// Deletes the record of a group of `cluster`.
+pub(crate) fn remove(context: &mut Context<'_>, cluster: &Cluster, group: &NodeGroup) -> Result<(), Fault> {
+    record::delete(context.tables, group);
+    if group.is_default { Ok(()) } else { counter::release(context.tables, Resource::NodeGroup, &cluster.project_id) }
 }

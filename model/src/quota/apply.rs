@@ -6,15 +6,20 @@ use crate::{
     context::{Answer, Context, Stop, done, refuse},
     event::Note,
     outcome::{Class, Done},
-    quota::{CLUSTER, Quota, query},
+    quota::{CLUSTER, Quota, Resource, query},
     record,
+    version::{self, Gate},
 };
 
-fn known(resource: &str) -> Result<(), Stop> {
-    if resource == CLUSTER {
-        return Ok(());
+fn known(context: &Context<'_>, resource: &str) -> Result<(), Stop> {
+    match (Resource::named(resource), Gate::QuotasForAllResources.is_open(version::of(&context.meta))) {
+        (Some(Resource::Cluster), _) | (Some(_), true) => Ok(()),
+        (_, false) => refuse(Class::Invalid, "resource-unknown", format!("there are quotas for {CLUSTER} only")),
+        (None, true) => {
+            let names = Resource::ALL.map(Resource::name).join(", ");
+            refuse(Class::Invalid, "resource-unknown", format!("the resource must be one of {names}"))
+        }
     }
-    refuse(Class::Invalid, "resource-unknown", format!("there are quotas for {CLUSTER} only"))
 }
 
 fn note(quota: &Quota, action: &'static str) -> Note {
@@ -24,7 +29,7 @@ fn note(quota: &Quota, action: &'static str) -> Note {
 
 /// Sets a quota.
 pub(crate) fn set(context: &mut Context<'_>, command: &QuotaSet) -> Answer {
-    known(&command.resource)?;
+    known(context, &command.resource)?;
     let previous = query::of(context.tables, &command.project_id, &command.resource)?;
     let quota = match (&previous, command.create) {
         (Some(_), Some(true)) => return refuse(Class::Conflict, "quota-exists", "the project has a quota for this resource already"),
@@ -50,7 +55,7 @@ pub(crate) fn set(context: &mut Context<'_>, command: &QuotaSet) -> Answer {
 
 /// Removes a quota.
 pub(crate) fn delete(context: &mut Context<'_>, command: &QuotaDelete) -> Answer {
-    known(&command.resource)?;
+    known(context, &command.resource)?;
     let Some(quota) = query::of(context.tables, &command.project_id, &command.resource)? else {
         return refuse(Class::Missing, "quota-missing", "the project has no quota for this resource");
     };

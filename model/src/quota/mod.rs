@@ -6,7 +6,11 @@
 use prost::Message;
 
 pub(crate) mod apply;
+pub(crate) mod counter;
 pub mod query;
+mod resource;
+
+pub use resource::Resource;
 
 use crate::{
     record::{self, Index, Record, text_key},
@@ -16,8 +20,8 @@ use crate::{
 /// Clusters a project may have when no quota says otherwise (Magnum's `max_clusters_per_project`).
 pub const DEFAULT_CLUSTERS: u32 = 20;
 
-/// The resource whose number is limited: clusters.
-pub const CLUSTER: &str = "Cluster";
+/// The name of Magnum's only resource.
+pub const CLUSTER: &str = Resource::Cluster.name();
 
 /// A quota as stored.
 #[derive(Clone, PartialEq, Message)]
@@ -31,7 +35,7 @@ pub struct Quota {
     /// Keystone project.
     #[prost(string, tag = "3")]
     pub project_id: String,
-    /// `Cluster`.
+    /// The name of a [`Resource`].
     #[prost(string, tag = "4")]
     pub resource: String,
     /// The limit.

@@ -7,6 +7,7 @@ use crate::{
     event::Note,
     id::TemplateId,
     outcome::{Class, Refusal},
+    quota::{Resource, counter},
     record,
     template::{Template, TemplateWish, query},
 };
@@ -16,6 +17,7 @@ pub(crate) fn create(context: &mut Context<'_>, command: TemplateCreate) -> Answ
     if record::exists::<Template>(context.tables, command.id.bytes())? {
         return refuse(Class::Conflict, "template-exists", format!("there is a template {} already", command.id));
     }
+    counter::charge_actor(context, Resource::ClusterTemplate)?;
     let template = Template {
         id: command.id,
         serial: context.serial(|meta| &mut meta.templates),
@@ -88,6 +90,7 @@ pub(crate) fn delete(context: &mut Context<'_>, command: &TemplateDelete) -> Ans
         return refuse(Class::Invalid, "template-referenced", format!("clusters use template {}; delete them first", command.id));
     }
     record::delete(context.tables, &template);
+    counter::release(context.tables, Resource::ClusterTemplate, &template.project_id)?;
     context.changes.push(Change::Template(template.id));
     context.event(Note::template(&template, "deleted"));
     done_to(template.id.bytes(), context.index)

@@ -11,6 +11,7 @@ use crate::{
     id::{OperationId, WorkloadId},
     operation::{self, Kind, Operation, Request, end::supersede},
     outcome::{Class, Done},
+    quota::counter,
     record,
     tables::Fault,
     weight,
@@ -20,6 +21,7 @@ use crate::{
 /// Makes a workload; its engine hears of it when the operation's turn comes.
 pub(crate) fn create(context: &mut Context<'_>, command: &WorkloadCreate) -> Answer {
     let cluster = hosting(context, command)?;
+    counter::charge_actor(context, command.wish.kind().into())?;
     let workload = Workload {
         id: command.id,
         serial: context.serial(|meta| &mut meta.workloads),

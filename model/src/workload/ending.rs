@@ -5,6 +5,7 @@ use crate::{
     context::Context,
     event::Note,
     operation::{Kind, Operation, State, end::End},
+    quota::counter,
     record,
     tables::Fault,
     workload::{Workload, WorkloadStatus, query},
@@ -21,6 +22,7 @@ pub(crate) fn ended(context: &mut Context<'_>, operation: &Operation, end: &End)
     let succeeded = end.state == State::Succeeded;
     if succeeded && operation.kind() == Kind::WorkloadDelete {
         record::delete(context.tables, &previous);
+        counter::release(context.tables, previous.wish.kind().into(), &previous.project_id)?;
         context.changes.push(Change::Workload(previous.id, previous.cluster));
         context.event(Note::workload(&previous, "deleted").of(operation).end(end.state).epoch(end.epoch));
         return Ok(());

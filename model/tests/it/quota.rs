@@ -1,13 +1,18 @@
 //! Quotas.
 
 use model::{
-    Class, Command, MemoryTables, Page, Scope,
+    Actor, Class, Command, MemoryTables, Page, Scope,
     command::*,
-    quota::{Quota, query},
+    federation::Federation,
+    node::Node,
+    nodegroup::NodeGroup,
+    operation::State,
+    quota::{Quota, Resource, query},
     record,
+    workload::{WorkloadKind, WorkloadWish},
 };
 
-use crate::world::{World, cluster_wish, id};
+use crate::world::{World, actor, cluster_wish, container_create, id};
 
 fn set(hard_limit: u32, create: Option<bool>) -> Command {
     Command::QuotaSet(QuotaSet { project_id: "p1".to_owned(), resource: "Cluster".to_owned(), hard_limit, create })
@@ -26,7 +31,7 @@ fn a_quota_is_set_changed_and_removed() {
     let delete = Command::QuotaDelete(QuotaDelete { project_id: "p1".to_owned(), resource: "Cluster".to_owned() });
     world.done(delete.clone());
     assert_eq!(world.refused(delete).class(), Class::Missing);
-    let unknown = QuotaSet { project_id: "p1".to_owned(), resource: "Node".to_owned(), hard_limit: 1, create: None };
+    let unknown = QuotaSet { project_id: "p1".to_owned(), resource: "Volume".to_owned(), hard_limit: 1, create: None };
     assert_eq!(world.refused(Command::QuotaSet(unknown)).class(), Class::Invalid);
 }
 
@@ -70,7 +75,92 @@ fn a_quota_is_never_passed_and_a_deletion_makes_room() {
     let epoch = world.assign(id(100), member, 1, 0);
     world.done(Command::ClusterDelete(ClusterDelete { id: id(100), operation: id(60), ..ClusterDelete::default() }));
     assert_eq!(world.refused(create(301)).class(), Class::OverQuota, "it is there until it is gone");
-    world.end(id(60), epoch, model::operation::State::Succeeded).unwrap();
+    world.end(id(60), epoch, State::Succeeded).unwrap();
     world.done(create(301));
     assert_eq!(world.refused(create(302)).class(), Class::OverQuota);
+}
+
+/// A complete Mesos cluster, which hosts every kind of object, and its epoch.
+fn with_cluster(mut world: World) -> (World, u64) {
+    let member = world.join(1);
+    let template = world.template(1, "mesos");
+    let cluster = world.cluster(10, template);
+    let epoch = world.assign(cluster, member, 1, 0);
+    world.end(id(1_000_010), epoch, State::Succeeded).unwrap();
+    (world, epoch)
+}
+
+fn create(resource: Resource, number: u128) -> Command {
+    let (cluster, name, operation) = (id(10), format!("n{number}"), id(1_000_000 + number));
+    let workload = |kind: WorkloadKind| {
+        let wish = WorkloadWish { kind: kind.into(), namespace: "default".to_owned(), name: name.clone(), ..WorkloadWish::default() };
+        Command::WorkloadCreate(WorkloadCreate { id: id(number), cluster, wish, operation, timeout_ms: 60_000 })
+    };
+    match resource {
+        Resource::Cluster => Command::ClusterCreate(cluster_wish(number, id(1))),
+        Resource::ClusterTemplate => Command::TemplateCreate(TemplateCreate { id: id(number), ..TemplateCreate::default() }),
+        Resource::NodeGroup => {
+            let group = NodeGroup { id: id(number), cluster, name, role: "worker".to_owned(), ..NodeGroup::default() };
+            Command::NodeGroupCreate(NodeGroupCreate { group, operation })
+        }
+        Resource::Node => Command::NodeCreate(NodeCreate { node: Node { id: id(number), ..Node::default() } }),
+        Resource::Container => container_create(cluster, number),
+        Resource::Pod => workload(WorkloadKind::Pod),
+        Resource::Service => workload(WorkloadKind::Service),
+        Resource::ReplicationController => workload(WorkloadKind::ReplicationController),
+        Resource::X509KeyPair => Command::KeyPairCreate(KeyPairCreate { id: id(number), cluster, ..KeyPairCreate::default() }),
+        Resource::Federation => {
+            let federation = Federation { id: id(number), name, host: cluster, ..Federation::default() };
+            Command::FederationSet(FederationSet { federation, expected_revision: 0, change: FederationChange::Create.into() })
+        }
+    }
+}
+
+fn limited(limit: u32) -> Actor {
+    Actor { default_quota: Some(limit), ..actor("p1") }
+}
+
+fn set_for(resource: Resource, hard_limit: u32) -> Command {
+    Command::QuotaSet(QuotaSet { project_id: "p1".to_owned(), resource: resource.name().to_owned(), hard_limit, create: None })
+}
+
+/// Every resource but clusters, with the number of objects that [`with_cluster`] has made of it.
+fn counted() -> impl Iterator<Item = (Resource, u32)> {
+    let others = Resource::ALL.into_iter().filter(|resource| *resource != Resource::Cluster);
+    others.map(|resource| (resource, u32::from(resource == Resource::ClusterTemplate)))
+}
+
+// `World` compares the counters with a recount after every command, so the tests of each kind also cover its deletion.
+#[test]
+fn every_resource_has_a_default_limit_that_a_quota_overrides() {
+    for (resource, existing) in counted() {
+        let (mut world, epoch) = with_cluster(World::new());
+        assert_eq!(Resource::created_by(&create(resource, 20)), Some(resource));
+        world.try_as(limited(existing + 1), create(resource, 20)).unwrap();
+        let refused = world.refused_as(limited(existing + 1), create(resource, 21));
+        assert_eq!(refused, (Class::OverQuota, "quota-exceeded".to_owned()), "{resource:?}");
+        world.done(set_for(resource, existing + 2));
+        world.try_as(limited(0), create(resource, 21)).unwrap();
+        assert_eq!(world.refused(create(resource, 22)).class(), Class::OverQuota, "{resource:?}");
+        world.done(Command::ClusterDelete(ClusterDelete { id: id(10), operation: id(60), ..ClusterDelete::default() }));
+        world.end(id(60), epoch, State::Succeeded).unwrap();
+    }
+}
+
+#[test]
+fn the_raise_counts_existing_objects_and_keeps_those_above_the_limit() {
+    for (resource, existing) in counted() {
+        let (mut world, _) = with_cluster(World::at_version(5));
+        assert_eq!(world.refused(set_for(resource, 1)).code, "resource-unknown");
+        for number in [20, 21] {
+            world.try_as(limited(0), create(resource, number)).unwrap();
+        }
+        world.done(Command::RaiseVersion(RaiseVersion { version: 6 }));
+        let refusal = world.try_as(limited(1), create(resource, 22)).unwrap_err();
+        assert_eq!(
+            refusal.message,
+            format!("quota exceeded for {}: the limit is 1, and the project has {}", resource.name(), existing + 2)
+        );
+        world.try_as(limited(existing + 3), create(resource, 22)).unwrap();
+    }
 }

@@ -374,13 +374,16 @@ fn asked() -> impl Strategy<Value = Asked> {
         1 => key_pairs(),
         2 => workloads(),
     ];
-    let actor = (prop_oneof![8 => Just("p1"), 1 => Just("p2")], any::<bool>()).prop_map(|(project, all_projects)| Actor {
-        project_id: project.to_owned(),
-        user_id: "u".to_owned(),
-        request_id: "r".to_owned(),
-        all_projects,
-        ..Actor::default()
-    });
+    let limit = proptest::option::weighted(0.2, 0_u32..3);
+    let actor =
+        (prop_oneof![8 => Just("p1"), 1 => Just("p2")], any::<bool>(), limit).prop_map(|(project, all_projects, default_quota)| Actor {
+            default_quota,
+            project_id: project.to_owned(),
+            user_id: "u".to_owned(),
+            request_id: "r".to_owned(),
+            all_projects,
+            ..Actor::default()
+        });
     let origin = proptest::option::weighted(
         0.5,
         (1_u64..4, 1_u64..3, 1_u64..9).prop_map(|(member, incarnation, sequence)| Origin { member, incarnation, sequence }),

@@ -67,7 +67,7 @@ fn proposals_may_come_in_any_order() {
     assert_eq!(world.propose(&from(1, 1, 3, create(3))).outcome, third.outcome);
     assert_eq!(world.propose(&from(1, 1, 1, create(1))).outcome, first.outcome);
     // A state of before there was such a field does not say which proposal is the latest: the window does.
-    let meta: Meta = record::all(&world.tables).unwrap().remove(0);
+    let meta = Meta::read(&world.tables).unwrap();
     record::put(&mut world.tables, &Meta { latest: Vec::new(), ..meta }).unwrap();
     world.propose(&from(1, 1, 2, create(2))).outcome.into_result().unwrap();
     assert_eq!(world.propose(&from(1, 1, 3, create(3))).outcome, third.outcome);

@@ -33,6 +33,8 @@ pub struct Config {
     pub member: Member,
     /// How clients reach it.
     pub api: Api,
+    /// Limits of projects that have no quota of their own.
+    pub quotas: api::DefaultQuotas,
     /// Whose tokens are taken, if not those of a file.
     pub keystone: Option<Keystone>,
     /// Who lends clusters trusts there, if anybody does.

@@ -6,6 +6,7 @@ mod heat;
 mod keystone;
 mod lookups;
 mod marathon;
+mod quota;
 mod trusts;
 
 use std::{path::PathBuf, time::Duration};
@@ -24,6 +25,7 @@ pub(super) fn config(layers: &Layers) -> Result<Config, Error> {
     Ok(Config {
         member: read.member()?,
         api: read.api()?,
+        quotas: read.quotas()?,
         trusts: read.trusts(keystone.as_ref())?,
         keystone,
         lookups: read.lookups()?,
@@ -165,6 +167,8 @@ impl Read<'_> {
             max_pending_writes: self.number("raft.max_pending_writes", 1, 8_192)?,
             leader_wait: self.duration("raft.leader_wait")?,
             transfer_timeout: self.duration("stop.transfer")?,
+            bootstrap_wait: self.duration("cluster.bootstrap_wait")?,
+            space_reserve: self.number("member.space_reserve_bytes", 1 << 20, i64::MAX)?,
             ..raft::Settings::default()
         })
     }
@@ -353,7 +357,9 @@ mod tests {
     #[test]
     fn the_defaults_of_consensus_are_those_of_the_crate() {
         let ours = load(&[("peer.insecure", "true")]).unwrap().raft;
-        assert_eq!(format!("{ours:?}"), format!("{:?}", raft::Settings::default()));
+        // The crate's default does not wait at a bootstrap, which would slow down its tests.
+        let theirs = raft::Settings { bootstrap_wait: Duration::from_millis(1_500), ..raft::Settings::default() };
+        assert_eq!(format!("{ours:?}"), format!("{theirs:?}"));
     }
 
     #[test]

@@ -295,7 +295,7 @@ pub(super) const ROWS: &[Row] = &[
         collection("POST", "/v1/quotas", MADE).body(r#"{"project_id":"{fresh}"}"#).admin().wrong(&[
             body(400, ""),
             body(400, "{}"),
-            body(400, r#"{"project_id":"q","resource":"Pod"}"#),
+            body(400, r#"{"project_id":"q","resource":"Volume"}"#),
             body(400, r#"{"project_id":"q","hard_limit":-1}"#),
             body(409, r#"{"project_id":"{project}"}"#),
         ]),

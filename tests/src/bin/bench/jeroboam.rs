@@ -96,6 +96,7 @@ impl Cluster {
             .args(["--listen", &format!("127.0.0.1:{port}"), "--peer-listen", &format!("127.0.0.1:{}", port + 1)])
             .arg("--tls-dir")
             .arg(self.folder.join(format!("pki/member-{number}")))
+            .args(["--set", "quota.templates=1000000000"])
             .args(self.settings.set.iter().flat_map(|pair| ["--set", pair.as_str()]))
             .args(entry)
             .stdin(Stdio::null())
