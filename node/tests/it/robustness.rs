@@ -1,7 +1,9 @@
-//! Signals, a low limit of open files, and a lost disk, against the real program.
+//! Signals, a low limit of open files, damaged and lost disks, changed addresses and greedy tenants, against the real program.
 
 use std::{
     net::TcpStream,
+    os::unix::fs::FileExt as _,
+    path::Path,
     process::Command,
     time::{Duration, Instant},
 };
@@ -11,20 +13,50 @@ use nix::{
     unistd::Pid,
 };
 
-use crate::{Member, complaint, get, said};
+use crate::{Member, complaint, free_port, get, post, said, send};
+
+#[track_caller]
+fn wait_until(description: &str, mut holds: impl FnMut() -> bool) {
+    let began = Instant::now();
+    while !holds() {
+        assert!(began.elapsed() < Duration::from_secs(30), "timed out waiting until {description}");
+        std::thread::park_timeout(Duration::from_millis(50));
+    }
+}
+
+/// A cluster of one member, to which the token of [`post`] belongs to a tenant.
+fn with_tenant(folder: &Path) -> Member {
+    let tokens = folder.join("tokens.toml");
+    std::fs::write(&tokens, "[[token]]\ntoken = \"secret\"\nproject_id = \"p\"\nuser_id = \"u\"\nroles = [\"member\"]\n").unwrap();
+    let mut member = Member::new(folder);
+    member.start(&["--bootstrap", "--tokens", tokens.to_str().unwrap()]);
+    member.status();
+    member
+}
+
+fn create_template(member: &Member, label: &str) -> (String, String) {
+    post(&member.listen, "/v1/baymodels", &format!(r#"{{"name":"t","coe":"swarm","image_id":"i","labels":{{"l":"{label}"}}}}"#))
+}
 
 #[test]
-fn stray_signals_and_idle_connections_do_not_kill_a_member() {
+fn stray_signals_do_not_kill_a_member() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut member = with_tenant(folder.path());
+    let pid = Pid::from_raw(i32::try_from(member.child.as_ref().unwrap().id()).unwrap());
+    for signal in [Signal::SIGHUP, Signal::SIGUSR1, Signal::SIGUSR2] {
+        kill(pid, signal).unwrap();
+        member.status();
+    }
+    assert_eq!(member.stop(), Some(0));
+}
+
+#[test]
+fn idle_connections_do_not_exhaust_a_low_file_limit() {
     let folder = tempfile::tempdir().unwrap();
     let mut member = Member::new(folder.path());
     let limited = ["-c", "ulimit -n 200 && exec \"$@\"", "sh", env!("CARGO_BIN_EXE_jeroboam")];
-    let child = Command::new("sh").args(limited).args(member.arguments()).arg("--bootstrap").spawn().unwrap();
-    let pid = Pid::from_raw(i32::try_from(child.id()).unwrap());
-    member.child = Some(child);
+    member.child = Some(Command::new("sh").args(limited).args(member.arguments()).arg("--bootstrap").spawn().unwrap());
     member.status();
-    for signal in [Signal::SIGHUP, Signal::SIGUSR1, Signal::SIGUSR2] {
-        kill(pid, signal).unwrap();
-    }
     // More than the limit together; those that are not accepted fit into the listeners' backlogs.
     let connect = |address| (0..110).map(move |_| TcpStream::connect(address).unwrap());
     let idle: Vec<TcpStream> = connect(&member.listen).chain(connect(&member.peer)).collect();
@@ -33,6 +65,66 @@ fn stray_signals_and_idle_connections_do_not_kill_a_member() {
     drop(idle);
     assert_eq!(get(&member.listen, "/readyz").0, "HTTP/1.1 200 OK");
     assert_eq!(member.stop(), Some(0));
+}
+
+#[test]
+fn the_default_quota_stops_a_tenant_at_a_thousand_templates() {
+    let folder = tempfile::tempdir().unwrap();
+    let member = with_tenant(folder.path());
+    let created = |_| (0..101).filter(|_| create_template(&member, "x").0.contains("201")).count();
+    let created: usize = std::thread::scope(|scope| {
+        let clients: Vec<_> = (0..10).map(|client| scope.spawn(move || created(client))).collect();
+        clients.into_iter().map(|client| client.join().unwrap()).sum()
+    });
+    assert_eq!(created, 1000);
+    let (status, body) = create_template(&member, "x");
+    assert!(status.contains("403") && body.contains("quota exceeded for ClusterTemplate"), "{status} {body}");
+}
+
+#[test]
+fn a_checksum_mismatch_stops_a_running_member() {
+    const MARKER: &str = "this-label-will-be-damaged";
+    let folder = tempfile::tempdir().unwrap();
+    let mut member = with_tenant(folder.path());
+    assert!(create_template(&member, MARKER).0.contains("201"));
+    // The snapshot flushes the state into a table file, of which no block is cached yet.
+    said(&member.ask(&["snapshot"]));
+    let files = std::fs::read_dir(member.folder.join("state-000001")).unwrap().map(|entry| entry.unwrap().path());
+    let mut damaged = 0;
+    for path in files.filter(|path| path.extension().is_some_and(|extension| extension == "sst")) {
+        let (bytes, file) = (std::fs::read(&path).unwrap(), std::fs::File::options().write(true).open(&path).unwrap());
+        for (offset, _) in (0..).zip(bytes.windows(MARKER.len())).filter(|(_, window)| *window == MARKER.as_bytes()) {
+            file.write_all_at(b"!", offset).unwrap();
+            damaged += 1;
+        }
+    }
+    assert!(damaged > 0);
+    // The member may exit before it responds.
+    let listen = member.listen.clone();
+    let response = std::thread::spawn(move || send(&listen, "GET", "/v1/baymodels", "")).join();
+    assert!(!response.is_ok_and(|(status, _)| status.contains("200")), "the damaged block was served");
+    let child = member.child.as_mut().unwrap();
+    wait_until("the member exits", || child.try_wait().unwrap().is_some());
+    assert_eq!(child.wait().unwrap().code(), Some(5));
+}
+
+#[test]
+fn a_changed_peer_address_gives_a_warning_and_can_be_recorded() {
+    let folder = tempfile::tempdir().unwrap();
+    let [mut first, mut moved] = ["1", "2"].map(|name| Member::new(&folder.path().join(name)));
+    first.start(&["--bootstrap"]);
+    first.status();
+    // A learner, so that the first member keeps its quorum.
+    moved.start(&["--token", said(&first.ask(&["member", "add", "--quiet"])).trim(), "--set", "cluster.promote=false"]);
+    moved.status();
+    assert_eq!(moved.stop(), Some(0));
+    let log = folder.path().join("log");
+    (moved.peer, moved.log.1) = (format!("127.0.0.1:{}", free_port()), Some(log.clone()));
+    moved.start(&[]);
+    wait_until("the member warns", || std::fs::read_to_string(&log).unwrap().contains("member set-address"));
+    said(&first.ask(&["member", "set-address", "2", &moved.peer]));
+    moved.status();
+    assert_eq!(get(&moved.listen, "/readyz").0, "HTTP/1.1 200 OK");
 }
 
 #[test]
@@ -51,10 +143,6 @@ fn a_first_member_that_lost_its_disk_refuses_to_bootstrap() {
         assert_eq!(refused.status.code(), Some(3));
         assert!(complaint(&refused).contains("member 2 of an existing cluster"), "{}", complaint(&refused));
     }
-    let began = Instant::now();
-    while !get(&second.listen, "/readyz").1.contains("no leader with a quorum") {
-        assert!(began.elapsed() < Duration::from_secs(30), "the survivor of a lost quorum stays ready");
-        std::thread::park_timeout(Duration::from_millis(50));
-    }
+    wait_until("the survivor is not ready", || get(&second.listen, "/readyz").1.contains("no leader with a quorum"));
     assert!(get(&second.listen, "/metrics").1.contains("\nraft_has_leader 0\n"));
 }
