@@ -56,10 +56,15 @@ const OURS_UNFENCED: Design = Design { wait_earlier: true, fence: false, pause_b
 const HANDING_FENCED: Design = Design { handovers: 1, troubles: [1, 1, 0], ..OURS_FENCED };
 const HANDING_UNFENCED: Design = Design { handovers: 1, troubles: [1, 1, 1], ..OURS_UNFENCED };
 
+/// Searches with few troubles first: a way to the failure under a smaller budget is one under the design's own, and far cheaper to find.
 fn fails(name: &str, design: &Design, property: Property) {
-    let found = explore(design, Some(property));
-    let (broken, way) = found.broken.unwrap_or_else(|| panic!("{name}: no {property:?} in {} states", found.states));
-    println!("{name}: {broken:?} after {} events ({} states seen)\n{}", way.len(), found.states, tell(&way));
+    let [disturbances, losses, elections] = design.troubles;
+    let mut budgets: Vec<[u8; 3]> =
+        (0..=disturbances).flat_map(|one| (0..=losses).flat_map(move |two| (0..=elections).map(move |three| [one, two, three]))).collect();
+    budgets.sort_by_key(|budget| budget.iter().sum::<u8>());
+    let found = budgets.into_iter().find_map(|troubles| explore(&Design { troubles, ..*design }, Some(property)).broken);
+    let (broken, way) = found.unwrap_or_else(|| panic!("{name}: no {property:?} in any state"));
+    println!("{name}: {broken:?} after {} events\n{}", way.len(), tell(&way));
 }
 
 fn never(name: &str, design: &Design, property: Property) {
