@@ -13,7 +13,7 @@ use nix::{
     unistd::Pid,
 };
 
-use crate::{Member, complaint, free_port, get, post, said, send};
+use crate::{Member, complaint, free_port, get, post, run, said, send};
 
 #[track_caller]
 fn wait_until(description: &str, mut holds: impl FnMut() -> bool) {
@@ -55,11 +55,12 @@ fn idle_connections_do_not_exhaust_a_low_file_limit() {
     let folder = tempfile::tempdir().unwrap();
     let mut member = Member::new(folder.path());
     let limited = ["-c", "ulimit -n 200 && exec \"$@\"", "sh", env!("CARGO_BIN_EXE_jeroboam")];
-    member.child = Some(Command::new("sh").args(limited).args(member.arguments()).arg("--bootstrap").spawn().unwrap());
+    let patient = ["--bootstrap", "--set", "api.header_timeout=5m", "--set", "api.connections_per_source=1000"];
+    member.child = Some(Command::new("sh").args(limited).args(member.arguments()).args(patient).spawn().unwrap());
     member.status();
-    // More than the limit together; those that are not accepted fit into the listeners' backlogs.
-    let connect = |address| (0..110).map(move |_| TcpStream::connect(address).unwrap());
-    let idle: Vec<TcpStream> = connect(&member.listen).chain(connect(&member.peer)).collect();
+    // Those that are not accepted fit into the listeners' backlogs.
+    let connect = |address, count| (0..count).map(move |_| TcpStream::connect(address).unwrap());
+    let idle: Vec<TcpStream> = connect(&member.listen, 175).chain(connect(&member.peer, 110)).collect();
     // A snapshot opens files.
     said(&member.ask(&["snapshot"]));
     drop(idle);
@@ -125,6 +126,21 @@ fn a_changed_peer_address_gives_a_warning_and_can_be_recorded() {
     said(&first.ask(&["member", "set-address", "2", &moved.peer]));
     moved.status();
     assert_eq!(get(&moved.listen, "/readyz").0, "HTTP/1.1 200 OK");
+}
+
+#[test]
+fn a_member_recovered_without_a_config_keeps_its_address() {
+    let folder = tempfile::tempdir().unwrap();
+    let [mut first, mut second] = ["1", "2"].map(|name| Member::new(&folder.path().join(name)));
+    first.start(&["--bootstrap"]);
+    first.status();
+    assert_eq!(first.stop(), Some(0));
+    said(&run(&["recover", "--data-dir", first.folder.to_str().unwrap(), "--yes"]));
+    first.start(&[]);
+    first.status();
+    // The token names the recorded address.
+    second.start(&["--token", said(&first.ask(&["member", "add", "--quiet"])).trim()]);
+    second.status_with("2 of 2 voters up");
 }
 
 #[test]
