@@ -178,13 +178,17 @@ fn set(project: &str, hard_limit: u32) -> Command {
 
 #[tokio::test(start_paused = true)]
 async fn a_write_that_is_forwarded_again_is_applied_once() {
-    // A follower that catches up before its link is back need not forward again: one group in four shows nothing.
-    for _ in 0..12 {
-        break_the_link_at_each_step_of_a_write().await;
+    // In about one group in four, no step falls between the commit and the answer.
+    for _ in 0..20 {
+        if break_the_link_at_each_step_of_a_write().await > 0 {
+            return;
+        }
     }
+    panic!("no link broke between the log and the answer: this has shown nothing");
 }
 
-async fn break_the_link_at_each_step_of_a_write() {
+/// Returns the number of writes that were committed and then forwarded again.
+async fn break_the_link_at_each_step_of_a_write() -> u64 {
     let group = Group::new().await;
     let leader = group.leader().unwrap().0;
     let follower = (1..=3).find(|member| *member != leader).unwrap();
@@ -208,17 +212,20 @@ async fn break_the_link_at_each_step_of_a_write() {
         if arrived {
             group.write(set(&project, 2)).await;
         }
+        shown += u64::from(arrived && !first.is_finished());
+        // A follower that caught up first would learn the outcome from the log, and would not forward again.
+        group.heal_outbound();
+        sleep(Duration::from_secs(2)).await;
         group.heal();
         first.await.unwrap().unwrap().outcome.into_result().unwrap();
         sleep(Duration::from_secs(1)).await;
         if arrived {
-            shown += 1;
             assert_eq!(limit().await, Some(2), "an older write has come again after a newer one");
         }
     }
-    assert!(shown > 0, "no link broke between the log and the answer: this has shown nothing");
     let resent = group.members[&follower].member.handle().status().counters.resent;
     assert!(resent >= shown, "{resent} of {shown} were forwarded again");
+    shown
 }
 
 #[tokio::test(start_paused = true)]

@@ -44,6 +44,8 @@ use crate::{
 struct Wires {
     doors: BTreeMap<String, mpsc::Sender<DuplexStream>>,
     cut: BTreeSet<String>,
+    /// Of the hosts in `cut`, those that may open connections themselves.
+    outbound: BTreeSet<String>,
     /// Ends the connections of a host.
     alive: BTreeMap<String, CancellationToken>,
 }
@@ -62,7 +64,7 @@ impl Network for Plug {
     async fn connect(&self, address: &str) -> io::Result<BoxedIo> {
         let (door, tokens) = {
             let mut wires = self.wires.lock().unwrap();
-            let refused = wires.cut.contains(&self.own) || wires.cut.contains(address);
+            let refused = (wires.cut.contains(&self.own) && !wires.outbound.contains(&self.own)) || wires.cut.contains(address);
             let door = wires.doors.get(address).filter(|_| !refused).cloned().ok_or(io::ErrorKind::ConnectionRefused)?;
             let token = |wires: &mut Wires, host: &str| wires.alive.entry(host.to_owned()).or_default().clone();
             (door, (token(&mut wires, &self.own), token(&mut wires, address)))
@@ -338,8 +340,16 @@ impl Group {
         }
     }
 
+    /// Lets severed members dial out again, while nobody can dial them.
+    pub(crate) fn heal_outbound(&self) {
+        let mut wires = self.wires.lock().unwrap();
+        wires.outbound = wires.cut.clone();
+    }
+
     pub(crate) fn heal(&self) {
-        self.wires.lock().unwrap().cut.clear();
+        let mut wires = self.wires.lock().unwrap();
+        wires.cut.clear();
+        wires.outbound.clear();
     }
 
     pub(crate) fn leader(&self) -> Option<MemberId> {
