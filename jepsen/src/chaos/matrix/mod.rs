@@ -71,7 +71,7 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     if plan.docker {
         docker::nothing_left().await?;
     }
-    no_trace(&options.binary)?;
+    no_trace(&options.binary).await?;
     let points = points(&plan).await?;
     let mut cells = cell::all(&points, &plan.faults, plan.runs, plan.docker, &mut chance);
     if let Some(size) = plan.sample {
@@ -93,12 +93,15 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
 }
 
 /// The real binary must know nothing of fault points.
-fn no_trace(binary: &Path) -> Result<(), Error> {
-    let bytes = std::fs::read(binary).map_err(Error::file("read", binary))?;
-    let holds = |words: &str| bytes.windows(words.len()).any(|window| window == words.as_bytes());
-    match POINTS.iter().find(|point| holds(point.name)) {
-        Some(point) => Err(Error::Setup(format!("{} holds the fault point {}: it is no real build", binary.display(), point.name))),
-        None => Ok(()),
+async fn no_trace(binary: &Path) -> Result<(), Error> {
+    // A search in this unoptimised crate would take minutes on a binary with debug information.
+    let mut grep = tokio::process::Command::new("grep");
+    grep.env("LC_ALL", "C").arg("-aoF").args(POINTS.iter().flat_map(|point| ["-e", point.name])).arg("--").arg(binary);
+    let output = grep.output().await.map_err(Error::file("search", binary))?;
+    match (String::from_utf8_lossy(&output.stdout).lines().next(), output.status.code()) {
+        (Some(point), _) => Err(Error::Setup(format!("{} holds the fault point {point}: it is no real build", binary.display()))),
+        (None, Some(1)) => Ok(()),
+        (None, _) => Err(Error::Setup(format!("cannot search {}: {}", binary.display(), String::from_utf8_lossy(&output.stderr).trim()))),
     }
 }
 
