@@ -50,7 +50,8 @@ for campaign in failover durability linearizable membership containers volumes r
 done
 bold "scenarios and combined faults"
 chaos scenarios || status=$?
-for members in 3 5; do
-    for workload in registers ownership; do chaos faults --seeds 0..50 --members "$members" --workload "$workload" || status=$?; done
-done
+chaos faults --seeds 0..100 || status=$?
+chaos faults --seeds 100..150 --workload ownership || status=$?
+chaos faults --seeds 150..175 --members 5 || status=$?
+chaos faults --seeds 175..200 --members 5 --workload ownership || status=$?
 exit "$status"
