@@ -69,7 +69,7 @@ pub async fn bootstrap(boot: Boot, deadline: Instant) -> Result<Member, Error> {
         return Err(Error::Refused(String::from("a new cluster begins with member 1 and an empty data folder")));
     }
     let addresses = boot.addresses.clone();
-    let member = start(boot).await?;
+    let member = start(boot, Admission::Settled).await?;
     let inner = member.handle.inner.clone();
     let id = inner.shared.identity.member;
     if let Ok(reason) = timeout(inner.shared.settings.bootstrap_wait, member.fatal()).await {
@@ -89,7 +89,7 @@ pub async fn bootstrap(boot: Boot, deadline: Instant) -> Result<Member, Error> {
 /// # Errors
 /// [`Error::Fatal`] if Raft cannot start, for example because the log is damaged.
 pub async fn restart(boot: Boot) -> Result<Member, Error> {
-    let member = start(boot).await?;
+    let member = start(boot, Admission::Settled).await?;
     let inner = member.handle.inner.clone();
     if inner.shared.identity.member == MemberId(1) {
         // The very first start may have ended before the cluster knew its first member.
@@ -109,14 +109,14 @@ pub async fn join(boot: Boot, token: &JoinToken, deadline: Instant) -> Result<Me
         return Err(Error::Refused(words));
     }
     let addresses = boot.addresses.clone();
-    let member = start(boot).await?;
+    let member = start(boot, Admission::Pending).await?;
     let inner = &member.handle.inner;
     let mut last = Error::Refused(String::from("the token names nobody to ask"));
     loop {
         for (contact, address) in &token.contacts {
             let until = deadline.min(Instant::now() + Duration::from_secs(10));
             match membership::ask_to_join(&inner.peers, token, (*contact, address), &addresses, until).await {
-                Ok(()) => return Ok(member),
+                Ok(()) => return take_part(member).await,
                 Err(Error::Refused(reason)) => {
                     member.stop().await;
                     return Err(Error::Refused(reason));
@@ -272,15 +272,32 @@ impl Member {
     }
 }
 
+/// Whether a starting member is known to belong to its cluster.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Admission {
+    Settled,
+    /// Its token may be a used one: it would then be a wiped voter, whose vote could elect a leader without the committed entries.
+    Pending,
+}
+
+/// Lets a started member vote and follow, as far as its data allows. Until then such requests wait.
+async fn take_part(member: Member) -> Result<Member, Error> {
+    if let Err(error) = repair::check(&member.handle.inner).await {
+        member.end().await;
+        return Err(error);
+    }
+    Ok(member)
+}
+
 /// Starts everything, on Raft's runtime.
-async fn start(boot: Boot) -> Result<Member, Error> {
+async fn start(boot: Boot, admission: Admission) -> Result<Member, Error> {
     let executor = boot.seams.raft.clone();
     let tasks = Arc::new(Tasks::new(executor.clone(), boot.seams.chance.number()));
-    let started = executor.spawn(tasks.clone().seeded(start_here(boot, tasks)));
+    let started = executor.spawn(tasks.clone().seeded(start_here(boot, tasks, admission)));
     started.await.map_err(|error| Error::Fatal(format!("the start broke off: {error}")))?
 }
 
-async fn start_here(boot: Boot, tasks: Arc<Tasks>) -> Result<Member, Error> {
+async fn start_here(boot: Boot, tasks: Arc<Tasks>, admission: Admission) -> Result<Member, Error> {
     let Boot { store, seams, settings, tls, listen, addresses } = boot;
     let Store { log, state, snapshots, folder } = store;
     let config = config(&settings, folder.identity().cluster)?;
@@ -316,10 +333,7 @@ async fn start_here(boot: Boot, tasks: Arc<Tasks>) -> Result<Member, Error> {
     };
     spawn_tasks(&inner, accept(Arc::new(gate), listener));
     let member = Member { handle: Handle::new(inner.clone()) };
-    if let Err(error) = repair::check(&inner).await {
-        member.end().await;
-        return Err(error);
-    }
+    let member = if admission == Admission::Settled { take_part(member).await? } else { member };
     if let Some(recorded) = inner.addresses(identity.member).filter(|recorded| recorded.peer != addresses.peer) {
         let advice = format!("jeroboam member set-address {} {}", identity.member, addresses.peer);
         tracing::warn!(recorded = recorded.peer, "the cluster dials this member at another address; on a running member, run: {advice}");

@@ -539,6 +539,10 @@ pub(crate) async fn answer_join(inner: &Arc<Inner>, from: MemberId, body: Bytes)
 
 async fn let_in(inner: &Arc<Inner>, from: MemberId, request: JoinRequest, deadline: Instant) -> Result<(), No> {
     check_token(inner, from, &request.secret, deadline).await?;
+    // Only a member without data asks, and a voter has had some.
+    if Seats::of(inner).voters.contains(&from.0) {
+        return Err(No::refused(format!("member {from} is a voter that has lost its data; remove it, and join with a new token")));
+    }
     let addresses = Addresses { peer: request.peer, api: request.api, name: request.name };
     if addresses.peer.is_empty() {
         return Err(No::refused("a member needs an address on which the others reach it"));

@@ -46,7 +46,7 @@ const REMINDER: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
-    /// The probe at start has not ended.
+    /// The probe at start has not ended, or the join token has not been accepted yet.
     Checking,
     /// Step 1.
     Probing,
@@ -66,7 +66,7 @@ impl Default for RepairState {
 }
 
 impl RepairState {
-    /// Waits for the end of the probe at start, which takes at most [`START_PROBE`].
+    /// Waits for the end of the probe at start, which takes at most [`START_PROBE`], and of a join.
     pub(crate) async fn checked(&self) {
         // The sender lives as long as `self`.
         drop(self.0.subscribe().wait_for(|phase| *phase != Phase::Checking).await);
@@ -108,7 +108,7 @@ pub(crate) fn details(inner: &Inner, from: MemberId) -> Result<wire::ProbeDetail
     let shared = &inner.shared;
     let metrics = inner.raft.metrics().borrow_watched().clone();
     Ok(wire::ProbeDetails {
-        repairing: shared.folder().repair().map_err(Error::storage)?.is_some(),
+        repairing: !shared.repair.is_intact(),
         incarnation: incarnation::latest(&*shared.state.view().map_err(Error::storage)?, from)?,
         matched: index_of(metrics.replication.as_ref().and_then(|matched| matched.get(&from.0)?.as_ref())),
         membership: Some(encode_membership(&metrics.membership_config)),

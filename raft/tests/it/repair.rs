@@ -144,6 +144,25 @@ async fn a_wiped_first_member_does_not_bootstrap_again() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_wiped_voter_with_its_used_token_elects_no_leader_and_is_refused() {
+    let mut cluster = Simulated::of(3, Settings::default()).await;
+    cluster.kill(3).await;
+    let acknowledged = cluster.write(1).await;
+    cluster.kill(1).await;
+    cluster.kill(2).await;
+    cluster.restart(3).await;
+    let boot = cluster.boot(2, Store::create(SimDisk::new(2).attach(), CLUSTER, 2).await.unwrap());
+    let token = cluster.tokens[&2].clone();
+    let joining = tokio::spawn(async move { raft::join(boot, &token, Instant::now() + 10 * A_WHILE).await });
+    assert!(matches!(cluster.handle(3).write(create(&fresh_name(), 1), Instant::now() + A_WHILE).await, Err(Error::NoLeader { .. })));
+
+    cluster.restart(1).await;
+    assert!(matches!(joining.await.unwrap(), Err(Error::Refused(reason)) if reason.contains("has lost its data")));
+    cluster.settle().await;
+    assert_eq!(get(&cluster.handle(3), &acknowledged, Consistency::Linearizable).await, Some(1));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_second_bootstrap_behind_a_partition_stops_at_first_contact() {
     let mut cluster = Simulated::of(3, Settings::default()).await;
     cluster.kill(1).await;

@@ -11,7 +11,7 @@ use std::{
 
 use model::MemberId;
 use raft::{
-    Addresses, Boot, Handle, Member, Settings,
+    Addresses, Boot, Handle, JoinToken, Member, Settings,
     seam::{Chance, Seams},
 };
 use storage::{Expect, SimDisk, State, Store};
@@ -47,6 +47,8 @@ pub(crate) struct Simulated {
     pub(crate) members: BTreeMap<u64, Member>,
     /// The states of the running members, for tests that damage one.
     pub(crate) states: BTreeMap<u64, State>,
+    /// The tokens with which the members joined.
+    pub(crate) tokens: BTreeMap<u64, JoinToken>,
     chance: Arc<Seeded>,
 }
 
@@ -55,12 +57,16 @@ impl Simulated {
     pub(crate) async fn of(count: u64, settings: Settings) -> Self {
         let disks = (1..=count).map(|id| (id, SimDisk::new(id))).collect();
         let chance = Arc::new(Seeded(AtomicU64::new(count)));
-        let mut cluster = Self { settings, links: Arc::default(), disks, members: BTreeMap::new(), states: BTreeMap::new(), chance };
+        let (members, states, tokens) = Default::default();
+        let mut cluster = Self { settings, links: Arc::default(), disks, members, states, tokens, chance };
         for id in 1..=count {
             let boot = cluster.boot(id, Store::create(cluster.disks[&id].attach(), CLUSTER, id).await.unwrap());
             let member = match id {
                 1 => raft::bootstrap(boot, soon()).await,
-                _ => raft::join(boot, &cluster.handle(1).create_token(Duration::from_secs(60), soon()).await.unwrap(), soon()).await,
+                _ => {
+                    let token = cluster.handle(1).create_token(Duration::from_secs(60), soon()).await.unwrap();
+                    raft::join(boot, cluster.tokens.entry(id).or_insert(token), soon()).await
+                }
             };
             cluster.members.insert(id, member.unwrap());
             cluster.handle(1).promote(MemberId(id), soon()).await.unwrap();
