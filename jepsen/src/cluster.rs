@@ -579,6 +579,14 @@ impl Member {
         &self.data
     }
 
+    /// Sets `cluster.bootstrap_wait` for its next starts.
+    pub fn set_bootstrap_wait(&self, duration: &str) -> Result<(), Error> {
+        let path = self.folder.join("config.toml");
+        let config = fs::read_to_string(&path).map_err(Error::file("read", &path))?;
+        // `[cluster]` is the last table.
+        fs::write(&path, format!("{config}bootstrap_wait = {duration:?}\n")).map_err(Error::file("write", &path))
+    }
+
     fn running(&mut self) -> Option<&mut Self> {
         self.program.is_running().then_some(self)
     }

@@ -154,6 +154,10 @@ async fn prepare(run: &mut FaultRun, schedule: &Schedule) -> Result<(), Error> {
     sleep(WARM_UP).await;
     cluster.compact().await;
     for name in cluster.names() {
+        if schedule.contains(FaultKind::Wipe) {
+            // As docs/failures.md tells an operator who keeps `bootstrap`: other faults can hide all peers for longer than the default.
+            cluster.member(&name)?.set_bootstrap_wait("10m")?;
+        }
         if schedule.restart_first {
             cluster.member(&name)?.program.kill().await?;
         }
