@@ -78,11 +78,11 @@ fn read_new(fields: &mut Fields) -> (u32, String, String) {
     (limit(fields), fields.required("project_id"), fields.choice("resource", &Resource::ALL.map(Resource::name)).or(CLUSTER.to_owned()))
 }
 
-/// How much; whose and of what the path says.
-fn read_changed(fields: &mut Fields) -> u32 {
+/// The new limit, and the resource that the body names; empty if it names none.
+fn read_changed(fields: &mut Fields) -> (u32, String) {
     fields.text("project_id");
-    fields.choice("resource", &Resource::ALL.map(Resource::name));
-    limit(fields)
+    let resource = fields.choice("resource", &Resource::ALL.map(Resource::name)).or(String::new());
+    (limit(fields), resource)
 }
 
 /// What a client may say of a new one.
@@ -108,8 +108,11 @@ pub(crate) async fn create(call: &Call<'_>) -> Result<Reply, Error> {
 pub(crate) async fn update(call: &Call<'_>) -> Result<Reply, Error> {
     call.allow("quota:update")?;
     let mut fields = call.fields()?;
-    let hard_limit = read_changed(&mut fields);
+    let (hard_limit, resource) = read_changed(&mut fields);
     fields.finish()?;
+    if !resource.is_empty() && resource != call.param(1) {
+        return Err(Error::invalid(format!("the body names the resource {resource}, but the path names another")));
+    }
     reply(StatusCode::ACCEPTED, &operations::update(call, call.param(0), call.param(1), hard_limit).await?)
 }
 

@@ -22,6 +22,7 @@ async fn a_quota_from_its_making_to_its_end() {
     let changed =
         server.patch(path, r#"{"hard_limit": 7, "project_id": "a", "resource": "Cluster"}"#).as_("admin").send().await.is(202).json();
     assert_eq!(changed["hard_limit"], 7);
+    server.patch(path, r#"{"hard_limit": 9, "resource": "Pod"}"#).as_("admin").send().await.is(400);
     let emptied = server.patch(path, "{}").as_("admin").send().await.is(202).json();
     assert_eq!(emptied["hard_limit"], 1, "nothing said means one");
     server.patch("/v1/quotas/b/Cluster", "{}").as_("admin").send().await.is(404);
