@@ -1,5 +1,5 @@
 # Sourced by openstack.sh: Magnum's own API with 1,000 public templates, for `bench.sh peer` to ask beside ours. It has no conductor, a driver that makes nothing, and
-# stands in no catalog.
+# stands in no catalog. With JEROBOAM_MAGNUM_CONDUCTOR=1 it starts without templates and with a conductor.
 
 magnum_configure() {
     cat >"$etc/magnum.conf" <<CONF
@@ -37,6 +37,11 @@ magnum_start() {
     magnum_configure
     maria_have magnum
     quietly magnum-schema "$venv/bin/magnum-db-manage" --config-file "$etc/magnum.conf" upgrade
-    magnum_fill
+    if [ -n "${JEROBOAM_MAGNUM_CONDUCTOR:-}" ]; then
+        printf '[conductor]\nworkers = 1\n' >>"$etc/magnum.conf"
+        PYTHONPATH="$PWD/$parts/idle" begin magnum-conductor "$venv/bin/magnum-conductor" --config-file "$etc/magnum.conf"
+    else
+        magnum_fill
+    fi
     PYTHONPATH="$PWD/$parts/idle" begin_api magnum magnum.wsgi.api:application "${port[magnum]}" --config-file "$etc/magnum.conf"
 }
