@@ -1,5 +1,5 @@
 # Everything there is to type. Each target is one line; what it does stands in scripts/.
-.PHONY: help demo up down package test test-full check lint bench chaos fuzz planted measure swarm kubernetes kubelet boot openstack doc
+.PHONY: help demo up down package test test-full check lint bench chaos fuzz planted measure swarm kubernetes kubelet boot openstack conformance doc
 .DEFAULT_GOAL := help
 
 help: ; @sed -n 's/^# \(make .*\)/\1/p' Makefile
@@ -39,5 +39,7 @@ kubelet: ; @scripts/kubelet.sh
 boot: ; @scripts/boot.sh swarm-mode && scripts/boot.sh kubernetes
 # make openstack   drivers and members against a real OpenStack, with owners killed; half an hour
 openstack: ; @scripts/cloud.sh
+# make conformance Magnum's tempest plugin, OpenTofu and Horizon's API layer against three members behind a real Keystone
+conformance: ; @scripts/install.sh && scripts/cargo.sh build --workspace --bins --locked && scripts/conformance.sh
 # make doc         the developers' manual
 doc: ; @scripts/doc.sh

@@ -56,4 +56,6 @@ step "combined faults: ownership, 5 members" testbed faults --seeds 0..3 --membe
 step "crash matrix: 40 cells" "$CARGO_TARGET_DIR/debug/chaos" matrix --sample 40 --seed 40
 # Last, because its services stay in Keystone's catalog.
 step "tests on OpenStack" on_openstack
+# Reuses the OpenStack of the previous step.
+step "tempest, OpenTofu and Horizon" scripts/conformance.sh
 summarize test-full
