@@ -5,6 +5,7 @@
 
 use crate::{
     apply::Change,
+    cluster::Cluster,
     command::Actor,
     event::{Event, Note},
     id::ClusterId,
@@ -13,6 +14,7 @@ use crate::{
     ownership, record,
     scope::Scope,
     tables::{Fault, Tables},
+    version::{self, Gate},
 };
 
 /// What the application of one entry carries along.
@@ -86,6 +88,18 @@ impl<'a> Context<'a> {
     /// Which objects the asking one sees.
     pub(crate) fn scope(&self) -> Scope<'_> {
         Scope::of(&self.actor)
+    }
+
+    /// Whether the cluster version has reached `gate`.
+    pub(crate) fn is_open(&self, gate: Gate) -> bool {
+        gate.is_open(version::of(&self.meta))
+    }
+
+    /// Writes a command's warning, if it has one, to the cluster's events.
+    pub(crate) fn warn(&mut self, cluster: &Cluster, warning: Option<&str>) {
+        if warning.is_some() && self.is_open(Gate::Warnings) {
+            self.event(Note::cluster(cluster, "warning").because(warning));
+        }
     }
 
     /// Writes an event.

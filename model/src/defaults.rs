@@ -38,6 +38,12 @@ pub fn network_driver(coe: &str) -> &'static str {
     if coe == "kubernetes" { "flannel" } else { "docker" }
 }
 
+/// Parses a boolean in any spelling that Magnum accepts.
+pub fn boolean(text: &str) -> Option<bool> {
+    let among = |words: [&str; 6]| words.iter().any(|word| word.eq_ignore_ascii_case(text));
+    (among(["1", "t", "true", "on", "y", "yes"]).then_some(true)).or_else(|| among(["0", "f", "false", "off", "n", "no"]).then_some(false))
+}
+
 /// A name for an object that came without one: a Greek letter, a number from 1 to 24 and the kind, chosen by two random numbers.
 pub fn name(letter: u64, number: u64, kind: &str) -> String {
     let place = usize::try_from(letter % 24).unwrap_or_default();

@@ -39,6 +39,8 @@ pub mod table {
     pub const OWNERSHIP: u8 = b'o';
     /// Quotas by project and resource.
     pub const QUOTA: u8 = b'q';
+    /// Recently removed nodes by cluster.
+    pub const REMOVED_NODES: u8 = b'r';
     /// What clusters keep secret, by cluster.
     pub const SAFE: u8 = b'v';
     /// Sinks of events by name.

@@ -24,7 +24,7 @@ use crate::{
 };
 
 /// The newest cluster version this build knows.
-pub const VERSION: u32 = 6;
+pub const VERSION: u32 = 7;
 
 /// The cluster version of an empty state, and the least one that this build writes. Builds that know only versions before it were never released:
 /// they stop at the first entry of this one, in words, and do not guess.
@@ -37,6 +37,10 @@ pub enum Gate {
     InvitationsDoNotBlockRaise,
     /// Quotas limit every [`quota::Resource`], not only clusters.
     QuotasForAllResources,
+    /// Resizes and node group changes are merged or queued ([`crate::nodegroup::change`]), and removed nodes are remembered.
+    MergedGroupChanges,
+    /// Commands may carry a warning, which becomes an event.
+    Warnings,
 }
 
 impl Gate {
@@ -45,6 +49,7 @@ impl Gate {
         let since = match self {
             Self::InvitationsDoNotBlockRaise => 5,
             Self::QuotasForAllResources => 6,
+            Self::MergedGroupChanges | Self::Warnings => 7,
         };
         cluster_version >= since
     }

@@ -41,7 +41,7 @@ impl Picture {
     pub(crate) fn read(view: &dyn View, id: ClusterId, (young, waited): (bool, bool)) -> Result<Option<Self>, Fault> {
         let Some(cluster) = cluster::query::by_id(view, id)? else { return Ok(None) };
         let template = template::query::by_id(view, cluster.template_id)?.map(|template| template.wish).unwrap_or_default();
-        let groups = nodegroup::query::of_cluster(view, id)?;
+        let groups = nodegroup::queue::groups_in_effect(view, &cluster)?;
         let spec = ClusterSpec::new(&cluster, template, groups);
         let open = operation::query::open(view, id)?;
         let mut containers = BTreeMap::new();

@@ -11,6 +11,7 @@ mod lending;
 mod listening;
 mod looking;
 mod outbox;
+mod overlap;
 mod placement;
 mod racks;
 mod rig;

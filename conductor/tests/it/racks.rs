@@ -105,6 +105,19 @@ impl Racks {
         }
     }
 
+    /// Like Heat, replaces the nodes whose removal would take their group below its size.
+    fn add_replacements(&mut self, spec: &ClusterSpec, leaving: &[String]) {
+        self.settle();
+        for group in &spec.groups {
+            let slots = self.clusters.entry(spec.id).or_default();
+            let staying = slots.iter().filter(|slot| slot.seen.group.as_ref() == Some(&group.name) && slot.then.is_none());
+            let (leave, stay): (Vec<_>, Vec<_>) = staying.partition(|slot| leaving.contains(&slot.seen.external_id));
+            for _ in 0..usize::try_from(group.node_count).unwrap().saturating_sub(stay.len()).min(leave.len()) {
+                self.add(spec.id, group);
+            }
+        }
+    }
+
     /// Begins to work on those of these machines that are not as they should be; whether all are.
     fn work(&mut self, cluster: ClusterId, names: &[String], then: &Then) -> bool {
         self.settle();
@@ -216,7 +229,10 @@ impl Provisioner for Grouped {
     }
     async fn remove_nodes(&self, mark: &Mark, cluster: &ClusterSpec, nodes: &[String]) -> Result<Progress<()>, Error> {
         let nodes = nodes.to_vec();
-        let work = move |world: &mut World, spec: ClusterSpec| progress(world.racks.work(spec.id, &nodes, &Then::Gone));
+        let work = move |world: &mut World, spec: ClusterSpec| {
+            world.racks.add_replacements(&spec, &nodes);
+            progress(world.racks.work(spec.id, &nodes, &Then::Gone))
+        };
         self.on(("nodes.remove", mark.epoch), cluster, work).await
     }
     async fn replace_node(&self, mark: &Mark, cluster: &ClusterSpec, node: &str) -> Result<Progress<()>, Error> {

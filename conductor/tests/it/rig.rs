@@ -65,6 +65,7 @@ impl Counting {
             default_quota: 10_000,
             secrets: None,
             template_revision: 0,
+            warning: None,
         }
     }
 }

@@ -250,7 +250,7 @@ async fn node_groups_come_and_go_with_their_machines_though_the_owner_dies() {
     let bay = racks(&rig, &[]).await;
     let (group, made, gone) = (NodeGroupId::new(rig.uuid()), OperationId::new(rig.uuid()), OperationId::new(rig.uuid()));
     let wish = NodeGroup { id: group, cluster: bay, name: "gpu".to_owned(), role: "gpu".to_owned(), node_count: 2, ..NodeGroup::default() };
-    rig.done(Command::NodeGroupCreate(NodeGroupCreate { group: wish, operation: made })).await;
+    rig.done(Command::NodeGroupCreate(NodeGroupCreate { group: wish, operation: made, warning: None })).await;
     assert_eq!(rig.ended(made).await.state(), State::Succeeded);
     assert_eq!(names(&rig, bay)[6..], ["gpu-007", "gpu-008"]);
     rig.until("its machines are seen", |view| {
@@ -272,7 +272,7 @@ async fn a_failed_machine_of_a_group_that_is_to_go_is_left_alone_and_hides_no_ot
     let bay = racks(&rig, &[("auto_healing_enabled", "true"), ("auto_healing_after", "60")]).await;
     let (group, made, gone) = (NodeGroupId::new(rig.uuid()), OperationId::new(rig.uuid()), OperationId::new(rig.uuid()));
     let wish = NodeGroup { id: group, cluster: bay, name: "gpu".to_owned(), role: "gpu".to_owned(), node_count: 1, ..NodeGroup::default() };
-    rig.done(Command::NodeGroupCreate(NodeGroupCreate { group: wish, operation: made })).await;
+    rig.done(Command::NodeGroupCreate(NodeGroupCreate { group: wish, operation: made, warning: None })).await;
     assert_eq!(rig.ended(made).await.state(), State::Succeeded);
     rig.until("its machine is seen", |view| {
         model::node::query::of_cluster(view, bay).unwrap().into_iter().find(|node| node.group.as_deref() == Some("gpu")).map(drop)

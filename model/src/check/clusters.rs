@@ -9,7 +9,7 @@ use crate::{
     id::ClusterId,
     member::Member,
     meta::Meta,
-    node::Node,
+    node::{Node, removed::RemovedNodes},
     nodegroup::{DEFAULT_MASTER, DEFAULT_WORKER, NodeGroup},
     ownership::Ownership,
     record,
@@ -122,6 +122,9 @@ fn nodes(view: &(impl View + ?Sized), meta: &Meta, clusters: &Clusters, wrong: &
         if node.cluster.is_some_and(|cluster| !clusters.contains_key(&cluster)) {
             wrong.push(format!("node {} belongs to a cluster that is gone", node.id));
         }
+    }
+    for removed in record::all::<RemovedNodes>(view)?.iter().filter(|removed| !clusters.contains_key(&removed.cluster)) {
+        wrong.push(format!("deleted cluster {} still has a list of removed nodes", removed.cluster));
     }
     Ok(())
 }

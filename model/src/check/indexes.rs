@@ -9,7 +9,7 @@ use crate::{
     federation::Federation,
     keypair::KeyPair,
     member::Member,
-    node::Node,
+    node::{Node, removed::RemovedNodes},
     nodegroup::NodeGroup,
     operation::Operation,
     ownership::Ownership,
@@ -38,6 +38,7 @@ pub(super) fn check(view: &(impl View + ?Sized), wrong: &mut Vec<String>) -> Res
     keyed::<Quota>(view, &mut rows, wrong)?;
     keyed::<RememberedKey>(view, &mut rows, wrong)?;
     keyed::<RememberedProposal>(view, &mut rows, wrong)?;
+    keyed::<RemovedNodes>(view, &mut rows, wrong)?;
     keyed::<Safe>(view, &mut rows, wrong)?;
     keyed::<Sink>(view, &mut rows, wrong)?;
     keyed::<Template>(view, &mut rows, wrong)?;
@@ -108,7 +109,7 @@ fn keyed<R: Record>(view: &(impl View + ?Sized), rows: &mut BTreeMap<Vec<u8>, Ve
 }
 
 fn known_tables(view: &(impl View + ?Sized), wrong: &mut Vec<String>) -> Result<(), Fault> {
-    const TABLES: [u8; 19] = [
+    const TABLES: [u8; 20] = [
         table::CLUSTER,
         table::CONTAINER,
         table::EVENT,
@@ -124,6 +125,7 @@ fn known_tables(view: &(impl View + ?Sized), wrong: &mut Vec<String>) -> Result<
         table::ORIGIN,
         table::OWNERSHIP,
         table::QUOTA,
+        table::REMOVED_NODES,
         table::SAFE,
         table::SINK,
         table::TEMPLATE,

@@ -157,11 +157,13 @@ fn of_group(operation: &Operation, groups: &[NodeGroup], wrong: &mut Vec<String>
 
 /// The status of a cluster is in progress exactly while one operation on the cluster itself is open, and it names that one.
 fn in_progress(cluster: &Cluster, operations: &[Operation], wrong: &mut Vec<String>) {
-    let open: Vec<_> = operations
-        .iter()
-        .filter(|operation| operation.cluster == cluster.id && operation.open() && operation.subject() == Subject::Cluster)
-        .map(|operation| operation.id)
-        .collect();
+    let own = |operation: &&Operation| operation.cluster == cluster.id && operation.open() && operation.subject() == Subject::Cluster;
+    let ids =
+        |queued: bool| operations.iter().filter(own).filter(|operation| operation.queued == queued).map(|operation| operation.id).collect();
+    let (open, queued): (Vec<_>, Vec<_>) = (ids(false), ids(true));
+    if queued != Vec::from_iter(cluster.queued_operation) || (open.is_empty() && !queued.is_empty()) {
+        wrong.push(format!("cluster {} names {:?} as queued, but {queued:?} wait for {open:?}", cluster.id, cluster.queued_operation));
+    }
     let named: Vec<_> = cluster.operation.into_iter().collect();
     if open != named || cluster.status().in_progress() == open.is_empty() {
         wrong.push(format!("cluster {} is {}, names {named:?}, and these are open: {open:?}", cluster.id, cluster.status().word()));

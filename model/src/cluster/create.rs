@@ -51,6 +51,7 @@ pub(crate) fn begin(context: &mut Context<'_>, previous: &Cluster, status: Statu
         status: status.into(),
         status_reason: None,
         operation: Some(operation),
+        queued_operation: None,
         next_template_id: None,
         updated_ms: Some(context.wall_ms),
         ..previous.clone()
@@ -102,6 +103,7 @@ pub(crate) fn create(context: &mut Context<'_>, command: &ClusterCreate) -> Answ
     let lender = safe::lend(context, cluster.id, command.secrets.as_ref())?;
     let request = Request::new(command.operation, &cluster, Kind::ClusterCreate, timeout_ms(&cluster.wanted));
     operation::accept(context, Request { lender, ..request })?;
+    context.warn(&cluster, command.warning.as_deref());
     Ok(Done { number: cluster.serial, ..accepted(&cluster, command.operation) })
 }
 

@@ -7,7 +7,7 @@ use crate::{
     context::Context,
     event::Note,
     keypair, node, nodegroup,
-    nodegroup::NodeGroup,
+    nodegroup::{NodeGroup, change, queue},
     operation::{
         Kind, Operation, State,
         end::{End, supersede},
@@ -20,21 +20,36 @@ use crate::{
     workload,
 };
 
-/// An operation on a cluster itself has ended.
+/// Applies the end of an operation to its cluster, and starts the queued operation or a rollback.
 pub(crate) fn ended(context: &mut Context<'_>, operation: &Operation, end: &End) -> Result<(), Fault> {
+    if operation.queued {
+        return queue::withdraw(context, operation);
+    }
     let present = |cluster: &Cluster| cluster.operation == Some(operation.id) || crate::planted!("m17");
     let cluster = query::by_id(context.tables, operation.cluster)?.filter(present);
     let Some(cluster) = cluster else {
         return Ok(());
     };
-    let succeeded = end.state == State::Succeeded;
-    if succeeded && operation.kind() == Kind::ClusterDelete {
+    if end.state == State::Succeeded && operation.kind() == Kind::ClusterDelete {
         return remove(context, &cluster, operation, end.epoch);
     }
+    let Some(queued) = queue::of_cluster(context.tables, &cluster)? else {
+        conclude(context, &cluster, operation, end)?;
+        return rollback::follow(context, operation);
+    };
+    // No rollback is needed: the queued operation reconciles all groups, including those whose size is restored here.
+    queue::revert(context, &queued)?;
+    conclude(context, &cluster, operation, end)?;
+    queue::promote(context, &queued, operation)
+}
+
+/// Sets the final status, and restores the sizes of a failed resize.
+fn conclude(context: &mut Context<'_>, cluster: &Cluster, operation: &Operation, end: &End) -> Result<(), Fault> {
+    let succeeded = end.state == State::Succeeded;
     if operation.rollback_of.is_some() {
         let (status, reason) =
             if succeeded { (Status::RollbackComplete, &cluster.status_reason) } else { (Status::RollbackFailed, &end.reason) };
-        return settle(context, &cluster, operation, status, &End { reason: reason.clone(), ..end.clone() });
+        return settle(context, cluster, operation, status, &End { reason: reason.clone(), ..end.clone() });
     }
     let status = match (operation.kind(), succeeded) {
         (kind, true) if kind.updates() => Status::UpdateComplete,
@@ -43,22 +58,24 @@ pub(crate) fn ended(context: &mut Context<'_>, operation: &Operation, end: &End)
         (_, true) => Status::CreateComplete,
         (_, false) => Status::CreateFailed,
     };
-    if status == Status::UpdateFailed
-        && let Some(node_count) = operation.previous_node_count
-    {
-        resize::set_node_count(context, &cluster, operation.group, node_count)?;
+    if status == Status::UpdateFailed {
+        change::restore_sizes(context, operation)?;
+        if let Some(node_count) = operation.previous_node_count.filter(|_| operation.group_changes.is_empty()) {
+            resize::set_node_count(context, cluster, operation.group, node_count)?;
+        }
     }
-    settle(context, &cluster, operation, status, end)?;
-    rollback::follow(context, operation)
+    settle(context, cluster, operation, status, end)
 }
 
 /// Gives a cluster and the node groups that the operation was about the status it ended with.
 fn settle(context: &mut Context<'_>, previous: &Cluster, operation: &Operation, status: Status, end: &End) -> Result<(), Fault> {
+    let earlier_failure = operation.earlier_failure.clone().filter(|_| end.state == State::Succeeded);
     let mut cluster = Cluster {
         revision: context.index,
-        status: status.into(),
-        status_reason: end.reason.clone(),
+        status: if earlier_failure.is_some() { Status::UpdateFailed } else { status }.into(),
+        status_reason: earlier_failure.or_else(|| end.reason.clone()),
         operation: None,
+        queued_operation: None,
         next_template_id: None,
         updated_ms: Some(context.wall_ms),
         ..previous.clone()
@@ -76,14 +93,15 @@ fn settle(context: &mut Context<'_>, previous: &Cluster, operation: &Operation, 
     }
     record::replace(context.tables, Some(previous), &cluster);
     context.changes.push(Change::Cluster(cluster.id));
-    context.event(Note::cluster(&cluster, "status").of(operation).because(end.reason.as_deref()).epoch(end.epoch));
-    if operation.kind().groups() {
+    context.event(Note::cluster(&cluster, "status").of(operation).because(cluster.status_reason.as_deref()).epoch(end.epoch));
+    if operation.rollback_of.is_none() && (operation.kind().groups() || !operation.group_changes.is_empty()) {
         return nodegroup::apply::ended(context, &cluster, end.state == State::Succeeded, end.reason.as_deref());
     }
     let groups = nodegroup::query::of_cluster(context.tables, cluster.id)?;
     let target = groups.iter().find(|group| resize::about(operation.group, group));
     let about = |group: &NodeGroup| match operation.kind() {
         Kind::ClusterUpgrade => target.is_some_and(|target| upgrade::about(target, group)),
+        _ if !operation.group_changes.is_empty() => operation.group_changes.iter().any(|change| change.group == group.id),
         kind if kind.rolls() => target.is_some_and(|target| target.id == group.id),
         _ => group.status().in_progress(),
     };
@@ -119,6 +137,7 @@ fn remove(context: &mut Context<'_>, cluster: &Cluster, operation: &Operation, e
         context.event(Note::key_pair(&pair, "deleted").of(operation).epoch(epoch));
     }
     safe::apply::remove(context, cluster.id)?;
+    node::removed::forget(context, cluster.id)?;
     // While there is still somebody who owns it.
     context.event(Note::cluster(cluster, "deleted").of(operation).epoch(epoch));
     if let Some(ownership) = ownership::query::of(context.tables, cluster.id)? {

@@ -49,7 +49,7 @@ pub fn pushed(cluster: &Cluster) -> bool {
 }
 
 fn enabled(cluster: &Cluster) -> bool {
-    label(cluster, "auto_healing_enabled").is_some_and(|value| matches!(value.as_str(), "true" | "1" | "yes" | "on" | "t" | "y"))
+    label(cluster, "auto_healing_enabled").is_some_and(|value| crate::defaults::boolean(&value) == Some(true))
 }
 
 fn has_agent(cluster: &Cluster) -> bool {

@@ -88,6 +88,9 @@ pub struct Cluster {
     /// The greatest number that any were given: those of an operation that failed may be half there, and no others get theirs.
     #[prost(uint64, tag = "160")]
     pub credentials_last: u64,
+    /// The node group change that starts when `operation` ends.
+    #[prost(message, optional, tag = "180")]
+    pub queued_operation: Option<OperationId>,
 }
 
 /// The fields of a cluster that its user decides. Absent means "null" on the wire (or the template's value, copied at creation).

@@ -29,9 +29,8 @@ pub(crate) fn reset(context: &mut Context<'_>, command: &ClusterReset) -> Answer
     if previous.status() == status {
         return done_to(previous.id.bytes(), previous.revision);
     }
-    if let Some(id) = previous.operation
-        && let Some(running) = operation::query::by_id(context.tables, id)?
-    {
+    for id in [previous.operation, previous.queued_operation].into_iter().flatten() {
+        let Some(running) = operation::query::by_id(context.tables, id)? else { continue };
         let reason = Some(format!("an operator set the status of the cluster to {}", status.word()));
         close(context, &running, &End { state: State::Cancelled, reason, ..End::default() })?;
     }
@@ -41,6 +40,7 @@ pub(crate) fn reset(context: &mut Context<'_>, command: &ClusterReset) -> Answer
         status: status.into(),
         status_reason: reason.clone(),
         operation: None,
+        queued_operation: None,
         next_template_id: None,
         updated_ms: Some(context.wall_ms),
         ..previous.clone()

@@ -9,35 +9,50 @@ use crate::{
         Cluster, Status,
         create::{begin, set_group_status, timeout_ms},
         query,
-        resize::{about, condemned},
+        resize::about,
     },
     context::Context,
-    nodegroup,
-    operation::{self, Operation, Request, Roll, State},
+    legacy,
+    nodegroup::{self, change::GroupChange, removal},
+    operation::{self, Kind, Operation, Request, Roll, State},
     record,
     tables::Fault,
 };
 
-/// Begins the way back from an operation that has just ended, if there is to be one.
+/// Starts the rollback of an operation that has just ended, if it failed and asked for one.
 pub(super) fn follow(context: &mut Context<'_>, ended: &Operation) -> Result<(), Fault> {
-    let (State::Failed, Some(id), Some(node_count)) = (ended.state(), ended.rollback, ended.previous_node_count) else { return Ok(()) };
+    let (State::Failed, Some(id)) = (ended.state(), ended.rollback) else { return Ok(()) };
     let Some(cluster) = query::by_id(context.tables, ended.cluster)? else { return Ok(()) };
-    let group = nodegroup::query::of_cluster(context.tables, cluster.id)?.into_iter().find(|group| about(ended.group, group));
+    let back = |change: &GroupChange| GroupChange { node_count: Some(change.previous_node_count), ..change.clone() };
+    // A group that the failed operation created has no earlier size, and keeps its failed status.
+    let resized = |change: &&GroupChange| change.node_count.is_some() && change.status() == Status::UpdateInProgress;
+    let group_changes: Vec<GroupChange> = ended.group_changes.iter().filter(resized).map(back).collect();
+    let mut groups = nodegroup::query::of_cluster(context.tables, cluster.id)?;
+    groups.retain(|group| match ended.group_changes.is_empty() {
+        true => ended.previous_node_count.is_some() && about(ended.group, group),
+        false => group_changes.iter().any(|change| change.group == group.id),
+    });
     let taken = record::exists::<Operation>(context.tables, id.bytes())?;
-    let Some(group) = group.filter(|_| !taken) else { return Ok(()) };
-    let half_gone = ended.roll.as_ref().map(|roll| roll.batch.clone()).unwrap_or_default();
-    let condemned = condemned(context, &group, (node_count, &[]), half_gone)?;
+    let Some(first) = groups.first().filter(|_| !taken) else { return Ok(()) };
+    let half_removed = ended.roll.as_ref().map(|roll| roll.batch.clone()).unwrap_or_default();
+    let waiting = match group_changes.is_empty() {
+        true => legacy::resize::condemned(context, first, (first.node_count, &[]), half_removed)?,
+        false => removal::select(context.tables, cluster.id, &group_changes, half_removed)?,
+    };
     let begun = begin(context, &cluster, Status::RollbackInProgress, id);
-    // It stays when the rollback has succeeded: why the bay is not as it was asked for.
+    // The reason outlasts a successful rollback, to tell why the cluster does not have the requested size.
     let cluster = Cluster { status_reason: ended.reason.clone(), ..begun.clone() };
     record::replace(context.tables, Some(&begun), &cluster);
-    set_group_status(context, &cluster, Status::RollbackInProgress, ended.reason.as_deref(), |other| other.id == group.id)?;
+    let rolled_back = |other: &nodegroup::NodeGroup| groups.iter().any(|group| group.id == other.id);
+    set_group_status(context, &cluster, Status::RollbackInProgress, ended.reason.as_deref(), rolled_back)?;
+    let same_group = ended.kind().resizes() && about(ended.group, first);
     let request = Request {
-        node_count: Some(node_count),
+        node_count: Some(first.node_count),
         rollback_of: Some(ended.id),
-        group: ended.group,
-        roll: (!condemned.is_empty()).then(|| Roll::new(0, condemned)),
-        ..Request::new(id, &cluster, ended.kind(), timeout_ms(&cluster.wanted))
+        group: if same_group { ended.group } else { Some(first.id) },
+        roll: (!waiting.is_empty()).then(|| Roll::new(0, waiting)),
+        group_changes,
+        ..Request::new(id, &cluster, if same_group { ended.kind() } else { Kind::ClusterResize }, timeout_ms(&cluster.wanted))
     };
     operation::accept(context, request)
 }

@@ -143,16 +143,14 @@ fn store(context: &mut Context<'_>, previous: &Container, container: &Container,
 fn see_nodes(context: &mut Context<'_>, cluster: &Cluster, seen: &Sighting) -> Result<bool, Fault> {
     let mut changed = false;
     if seen.nodes_seen {
-        for node in node::query::of_cluster(context.tables, cluster.id)? {
-            if !seen.nodes.iter().any(|other| other.id == node.id) {
-                record::delete(context.tables, &node);
-                context.changes.push(Change::Node(node.id));
-                context.event(Note::node(&node, "deleted").epoch(seen.epoch));
-                changed = true;
-            }
-        }
+        let present: BTreeSet<_> = seen.nodes.iter().map(|node| node.id).collect();
+        let mut missing = node::query::of_cluster(context.tables, cluster.id)?;
+        missing.retain(|node| !present.contains(&node.id));
+        changed = !missing.is_empty();
+        node::removed::delete(context, cluster.id, &missing, seen.epoch, false)?;
     }
-    for node in &seen.nodes {
+    let removed = if seen.nodes.is_empty() { BTreeSet::new() } else { node::removed::just_removed(context, cluster.id)? };
+    for node in seen.nodes.iter().filter(|node| !removed.contains(&node.id)) {
         changed |= see_node(context, cluster, node, seen.epoch)?;
     }
     Ok(changed)

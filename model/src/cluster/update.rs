@@ -4,7 +4,7 @@ use crate::{
     Change,
     cluster::{
         Cluster, Observed, Status, query,
-        resize::{Target, lead},
+        resize::{Target, submit},
     },
     command::{ClusterUpdate, HealthReport},
     context::{Answer, Context, Stop, refuse, still_at},
@@ -51,7 +51,7 @@ pub(crate) fn update(context: &mut Context<'_>, command: &ClusterUpdate) -> Answ
             retry_of: None,
             rollback: command.rollback,
         };
-        return lead(context, (&previous, cluster), &target);
+        return submit(context, (&previous, cluster), &target);
     }
     if cluster != previous {
         cluster.revision = context.index;
@@ -65,7 +65,7 @@ pub(crate) fn update(context: &mut Context<'_>, command: &ClusterUpdate) -> Answ
 }
 
 /// Refuses a change in a status that does not take it.
-pub(super) fn changeable(cluster: &Cluster, resize: bool) -> Result<(), Stop> {
+pub(crate) fn changeable(cluster: &Cluster, resize: bool) -> Result<(), Stop> {
     let status = cluster.status();
     if status.changeable() || (resize && status == Status::UpdateInProgress) {
         return Ok(());

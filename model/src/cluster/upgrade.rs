@@ -33,7 +33,9 @@ pub(crate) fn upgrade(context: &mut Context<'_>, command: &ClusterUpgrade) -> An
     let group = group(context, &cluster, command.group)?;
     let template = allowed(context, &cluster, &group, command.template)?;
     let waiting = machines(context, &cluster, &group)?;
-    start(context, &cluster, (&group, template.id), Roll::new(command.max_batch_size, waiting), (command.operation, None))
+    let done = start(context, &cluster, (&group, template.id), Roll::new(command.max_batch_size, waiting), (command.operation, None))?;
+    context.warn(&cluster, command.warning.as_deref());
+    Ok(done)
 }
 
 /// Goes on with an upgrade that did not come to its end: the machines that it had half done come first.

@@ -50,6 +50,9 @@ pub struct ClusterCreate {
     /// Only if the template has this revision, from which the wish was made; 0: any.
     #[prost(uint64, tag = "130")]
     pub template_revision: u64,
+    /// Settings of the request that have no effect, for the cluster's events. Ignored below cluster version 7.
+    #[prost(string, optional, tag = "180")]
+    pub warning: Option<String>,
 }
 
 /// Change a cluster.
@@ -129,7 +132,7 @@ pub struct ClusterResize {
     /// The new size.
     #[prost(uint32, tag = "4")]
     pub node_count: u32,
-    /// Machines to remove: the backend's own ids, our ids, or names. What the group does not have is passed over.
+    /// Nodes to remove, in any form that `node::reference` resolves.
     #[prost(string, repeated, tag = "5")]
     pub remove: Vec<String>,
     /// At most so many are removed at a time; 0: all at once.
@@ -161,6 +164,9 @@ pub struct ClusterUpgrade {
     /// Id of the operation.
     #[prost(message, required, tag = "6")]
     pub operation: OperationId,
+    /// Settings of the request that have no effect, for the cluster's events. Ignored below cluster version 7.
+    #[prost(string, optional, tag = "180")]
+    pub warning: Option<String>,
 }
 
 /// Give a cluster a new authority and new credentials.

@@ -16,6 +16,9 @@ pub struct NodeGroupCreate {
     /// Id of the operation.
     #[prost(message, required, tag = "2")]
     pub operation: OperationId,
+    /// Settings of the request that have no effect, for the cluster's events. Ignored below cluster version 7.
+    #[prost(string, optional, tag = "180")]
+    pub warning: Option<String>,
 }
 
 /// Change what a client may change of a node group; its size is `ClusterResize`'s matter.
@@ -30,6 +33,9 @@ pub struct NodeGroupUpdate {
     /// Id of the operation; used when there is something to do.
     #[prost(message, required, tag = "3")]
     pub operation: OperationId,
+    /// Settings of the request that have no effect, for the cluster's events. Ignored below cluster version 7.
+    #[prost(string, optional, tag = "180")]
+    pub warning: Option<String>,
 }
 
 /// Remove a node group with its machines.

@@ -75,7 +75,7 @@ impl More {
 /// How a cluster's status sounds in an event.
 fn of_status(action: &str, status: Status) -> Verdict {
     match (action, status) {
-        ("observed" | "expiring", _) => Verdict::None,
+        ("observed" | "expiring" | "warning", _) => Verdict::None,
         ("deleted", _) => Verdict::Success,
         (_, status) if status.in_progress() => Verdict::Pending,
         (_, status) if status.failed() => Verdict::Failure,

@@ -6,6 +6,8 @@ use prost::Message;
 
 pub(crate) mod apply;
 pub mod query;
+pub(crate) mod reference;
+pub(crate) mod removed;
 
 use crate::{
     id::{ClusterId, NodeId, OperationId},

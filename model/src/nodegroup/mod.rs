@@ -6,7 +6,10 @@ use std::collections::BTreeMap;
 use prost::Message;
 
 pub mod apply;
+pub mod change;
 pub mod query;
+pub mod queue;
+pub(crate) mod removal;
 
 use crate::{
     cluster::Status,

@@ -6,6 +6,7 @@ use crate::{
     context::{Context, Stop, refuse},
     event::Note,
     id::{ContainerId, NodeGroupId, OperationId, TemplateId, WorkloadId},
+    nodegroup::change::GroupChange,
     operation::{Failure, Kind, Operation, Roll, State, history, query},
     outcome::Class,
     record,
@@ -68,6 +69,12 @@ pub(crate) struct Request<'a> {
     pub(crate) lender: Option<Lender>,
     /// Whether trusts are given back at its end.
     pub(crate) returns: bool,
+    /// The node groups that it changes.
+    pub(crate) group_changes: Vec<GroupChange>,
+    /// Whether it waits for the cluster's running operation.
+    pub(crate) queued: bool,
+    /// See [`Operation::earlier_failure`].
+    pub(crate) earlier_failure: Option<String>,
 }
 
 impl<'a> Request<'a> {
@@ -94,6 +101,9 @@ impl<'a> Request<'a> {
             credentials: 0,
             lender: None,
             returns: false,
+            group_changes: Vec::new(),
+            queued: false,
+            earlier_failure: None,
         }
     }
 }
@@ -116,6 +126,8 @@ pub(crate) fn room(context: &Context<'_>, cluster: &Cluster) -> Result<(), Stop>
 
 /// Records the operation; the caller has checked that it may be.
 pub(crate) fn accept(context: &mut Context<'_>, request: Request<'_>) -> Result<(), Fault> {
+    // A queued operation must outlast the running one. It gets its real deadline when it starts.
+    let wait_ms = if request.queued { LONGEST_MS } else { 0 };
     let operation = Operation {
         id: request.id,
         cluster: request.cluster.id,
@@ -123,7 +135,7 @@ pub(crate) fn accept(context: &mut Context<'_>, request: Request<'_>) -> Result<
         kind: request.kind.into(),
         state: State::Open.into(),
         steps: Vec::new(),
-        deadline_ms: deadline_ms(context, request.timeout_ms),
+        deadline_ms: deadline_ms(context, request.timeout_ms).saturating_add(wait_ms),
         reason: None,
         accepted: context.index,
         accepted_ms: context.at_ms,
@@ -151,6 +163,9 @@ pub(crate) fn accept(context: &mut Context<'_>, request: Request<'_>) -> Result<
         pod_container: request.pod_container,
         lender: request.lender,
         returns: request.returns,
+        group_changes: request.group_changes,
+        queued: request.queued,
+        earlier_failure: request.earlier_failure,
     };
     let first = operation.kind() == Kind::ClusterCreate && operation.retry_of.is_none();
     if !first {

@@ -7,6 +7,7 @@ use crate::{
     context::{Answer, Context, Stop, refuse},
     event::Note,
     id::OperationId,
+    node,
     operation::{
         Failure, Kind, LEFT_LIMIT, Left, Operation, State, Step, StepOutcome, Subject, TROUBLES, Trouble,
         end::{self, End},
@@ -26,6 +27,9 @@ fn reported(context: &Context<'_>, id: OperationId, epoch: u64) -> Result<Operat
         return refuse(Class::Missing, "operation-missing", format!("there is no operation {id}"));
     };
     ownership::apply::current(context.tables, operation.cluster, epoch)?;
+    if operation.queued && operation.open() {
+        return refuse(Class::Conflict, "operation-queued", format!("operation {id} is queued and has not started"));
+    }
     Ok(operation)
 }
 
@@ -145,7 +149,10 @@ pub(crate) fn step_end(context: &mut Context<'_>, command: &StepEnd) -> Answer {
     }
     if first && outcome == StepOutcome::Done {
         if previous.open() {
-            roll::complete(&mut operation, &command.name);
+            let batch = roll::complete(&mut operation, &command.name);
+            if operation.kind() != Kind::ClusterUpgrade {
+                node::removed::confirm(context, operation.cluster, &batch, command.epoch)?;
+            }
         }
         entrusted(context, &mut operation, command.lent.as_ref())?;
     }

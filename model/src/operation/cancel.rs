@@ -4,6 +4,7 @@ use crate::{
     command::OperationCancel,
     context::{Answer, Context, Stop, refuse},
     id::OperationId,
+    nodegroup::change::GroupChange,
     operation::{
         Operation, State,
         apply::{done, ended},
@@ -29,7 +30,7 @@ pub(crate) fn cancel(context: &mut Context<'_>, command: &OperationCancel) -> An
         State::Cancelled => return Ok(done(context, &operation)),
         _ => return Err(ended(&operation)),
     }
-    if operation.kind().removes() {
+    if operation.kind().removes() || (operation.queued && operation.group_changes.iter().any(GroupChange::deletes)) {
         let message = format!("operation {} is a deletion: what it has removed does not come back, so it is not called off", operation.id);
         return refuse(Class::Conflict, "deletion-final", message);
     }

@@ -18,7 +18,8 @@ use crate::{
 pub(super) fn expire(context: &mut Context<'_>, limit: usize) -> Result<usize, Fault> {
     let due = history::due_keys(context, Index::OperationByDeadline, limit)?;
     for id in &due {
-        if let Some(operation) = record::get::<Operation>(context.tables, id)? {
+        // An operation that was queued has a new deadline if the one before it has just ended.
+        if let Some(operation) = record::get::<Operation>(context.tables, id)?.filter(|operation| operation.deadline_ms <= context.at_ms) {
             let how = overdue(context, &operation)?;
             end(context, &operation, how)?;
         }

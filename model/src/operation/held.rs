@@ -13,6 +13,8 @@ use crate::{
 /// Why no batch is begun.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Held {
+    /// It waits for the cluster's running operation.
+    Queued,
     /// Somebody paused it.
     Paused {
         /// The event that tells of it, if it is still kept.
@@ -33,6 +35,9 @@ pub enum Held {
 
 /// Why an open operation begins no batch; `None`: it does, one is under work, or it does not work on machines.
 pub fn held(view: &(impl View + ?Sized), operation: &Operation) -> Result<Option<Held>, Fault> {
+    if operation.queued && operation.open() {
+        return Ok(Some(Held::Queued));
+    }
     let Some(roll) = operation.roll.as_ref().filter(|_| operation.open()) else { return Ok(None) };
     let nodes = node::query::of_cluster(view, operation.cluster)?;
     Ok(match (roll.pick(&nodes), roll.waiting.first()) {

@@ -13,6 +13,7 @@ use prost::Message;
 
 use crate::{
     id::{ClusterId, ContainerId, NodeGroupId, OperationId, TemplateId, WorkloadId},
+    nodegroup::change::GroupChange,
     record::{Index, Record},
     safe::Lender,
     tables::table,
@@ -144,6 +145,15 @@ pub struct Operation {
     /// Whether trusts are given back at its end: all of a cluster that goes, or the one before that which it brings.
     #[prost(bool, tag = "121")]
     pub returns: bool,
+    /// The node groups that it creates, changes, resizes or deletes, including those of the operations that it superseded.
+    #[prost(message, repeated, tag = "180")]
+    pub group_changes: Vec<GroupChange>,
+    /// Whether it waits for the cluster's running operation.
+    #[prost(bool, tag = "181")]
+    pub queued: bool,
+    /// Why the operation that it waited for failed. The cluster reports this failure even if this operation succeeds.
+    #[prost(string, optional, tag = "182")]
+    pub earlier_failure: Option<String>,
 }
 
 /// What an operation is about: those on one thing run one after the other.

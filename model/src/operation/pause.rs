@@ -23,6 +23,10 @@ pub(crate) fn pause(context: &mut Context<'_>, command: &OperationPause) -> Answ
     if !previous.open() {
         return Err(ended(&previous));
     }
+    if previous.queued {
+        let message = format!("operation {} is queued and cannot be paused before it starts; cancel it instead", previous.id);
+        return refuse(Class::Invalid, "operation-unpausable", message);
+    }
     let roll = previous.roll.as_ref().filter(|_| previous.kind() != Kind::ClusterHeal);
     let Some(roll) = roll else {
         let message = format!("{} does not go batch by batch, so it cannot be paused; cancel it instead", previous.kind().word());

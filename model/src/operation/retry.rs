@@ -7,13 +7,14 @@ use crate::{
     command::{ClusterDelete, OperationRetry},
     container,
     context::{Answer, Context, Stop, refuse},
-    nodegroup,
+    legacy, nodegroup,
     operation::{Kind, Operation, State, apply::ended, cancel::visible, free, query},
     outcome::Class,
     safe::{
         Secrets,
         apply::{Brings, acceptable},
     },
+    version::Gate,
     workload,
 };
 
@@ -31,12 +32,13 @@ pub(crate) fn retry(context: &mut Context<'_>, command: &OperationRetry) -> Answ
     last(context, &old)?;
     let secrets = lender(context, &old, command.secrets.as_ref())?;
     match old.kind() {
+        kind if kind.leads() && context.is_open(Gate::MergedGroupChanges) => nodegroup::change::retry(context, &old, command.retry),
         Kind::ClusterCreate => cluster::create::again(context, &old, command.retry, secrets),
-        Kind::ClusterUpdate | Kind::ClusterResize => cluster::resize::again(context, &old, command.retry),
+        Kind::ClusterUpdate | Kind::ClusterResize => legacy::resize::again(context, &old, command.retry),
         Kind::ClusterUpgrade => cluster::upgrade::again(context, &old, command.retry),
         Kind::ClusterRotate => cluster::rotate::again(context, &old, command.retry),
         Kind::ClusterCredentials => cluster::credentials::again(context, &old, command.retry, secrets),
-        Kind::NodeGroupCreate | Kind::NodeGroupUpdate | Kind::NodeGroupDelete => nodegroup::apply::again(context, &old, command.retry),
+        Kind::NodeGroupCreate | Kind::NodeGroupUpdate | Kind::NodeGroupDelete => legacy::nodegroup::again(context, &old, command.retry),
         Kind::ClusterHeal => cluster::heal::again(context, &old, command.retry),
         Kind::ClusterDelete => {
             let delete = ClusterDelete { id: old.cluster, expected_revision: 0, operation: command.retry, force: old.force };

@@ -76,6 +76,9 @@ pub struct Machine {
     /// Whether it belongs to the masters.
     #[prost(bool, tag = "4")]
     pub master: bool,
+    /// Whether it is removed whatever size a later request asks for: a request named it, or its removal has begun.
+    #[prost(bool, tag = "5")]
+    pub pinned: bool,
 }
 
 /// What comes next.
@@ -97,7 +100,7 @@ impl Machine {
     /// The machine of a record, if the backend keeps it in a group.
     pub fn of(node: &Node) -> Option<Self> {
         let (external_id, group) = (node.external_id.clone()?, node.group.clone()?);
-        Some(Self { external_id, name: node.name.clone().unwrap_or_default(), group, master: node.master })
+        Some(Self { external_id, name: node.name.clone().unwrap_or_default(), group, master: node.master, pinned: false })
     }
     /// Whether this is the record of the machine.
     pub fn is(&self, node: &Node) -> bool {
@@ -207,13 +210,12 @@ pub(super) fn begin(context: &Context<'_>, operation: &mut Operation, step: &str
     Ok(())
 }
 
-/// A step was done; if it was that of a batch, the batch is over.
-pub(super) fn complete(operation: &mut Operation, step: &str) {
+/// Ends the current batch if `step` is its step, and returns its nodes.
+pub(super) fn complete(operation: &mut Operation, step: &str) -> Vec<Machine> {
     let begun = operation.begun();
-    if let Some(roll) = operation.roll.as_mut().filter(|roll| roll.step == step && !roll.batch.is_empty()) {
-        roll.done = roll.done.saturating_add(u32::try_from(roll.batch.len()).unwrap_or(u32::MAX));
-        (roll.fresh, roll.beside) = (0, 0);
-        roll.batch.clear();
-        roll.spent = begun;
-    }
+    let Some(roll) = operation.roll.as_mut().filter(|roll| roll.step == step && !roll.batch.is_empty()) else { return Vec::new() };
+    roll.done = roll.done.saturating_add(u32::try_from(roll.batch.len()).unwrap_or(u32::MAX));
+    (roll.fresh, roll.beside) = (0, 0);
+    roll.spent = begun;
+    std::mem::take(&mut roll.batch)
 }

@@ -59,7 +59,7 @@ pub fn stuck(view: &(impl View + ?Sized), operation: &Operation, now_ms: u64) ->
     if unowned && since(operation.accepted_ms) > PATIENCE_MS {
         return Ok(Some(Stuck::NoOwner));
     }
-    if operation.paused() && operation.open_step().is_none() {
+    if operation.queued || (operation.paused() && operation.open_step().is_none()) {
         return Ok(None);
     }
     let Some(step) = operation.steps.last() else {

@@ -9,6 +9,7 @@ mod event;
 mod federation;
 mod format;
 mod golden;
+mod group_changes;
 mod lists;
 mod member;
 mod node;

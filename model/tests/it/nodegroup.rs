@@ -30,12 +30,12 @@ impl Groups {
     }
 
     fn make(&mut self, group: NodeGroup, operation: u128) -> Result<Done, Refusal> {
-        self.world.ask(Command::NodeGroupCreate(NodeGroupCreate { group, operation: id(operation) }))
+        self.world.ask(Command::NodeGroupCreate(NodeGroupCreate { group, operation: id(operation), warning: None }))
     }
 
     fn change(&mut self, group: NodeGroup, operation: u128) -> Result<Done, Refusal> {
         let expected_revision = self.group(group.id.uuid().as_u128()).revision;
-        self.world.ask(Command::NodeGroupUpdate(NodeGroupUpdate { group, expected_revision, operation: id(operation) }))
+        self.world.ask(Command::NodeGroupUpdate(NodeGroupUpdate { group, expected_revision, operation: id(operation), warning: None }))
     }
 
     fn remove(&mut self, number: u128, operation: u128) -> Result<Done, Refusal> {
@@ -134,8 +134,6 @@ fn what_makes_no_sense_is_refused() {
     assert_eq!(refused, (Class::Missing, "nodegroup-missing".to_owned()));
     let zero = NodeGroup { max_node_count: Some(0), ..wish(20, "g") };
     groups.make(zero, 50).unwrap();
-    let busy = ClusterUpdate { id: id(10), node_count: Some(1), operation: id(51), ..ClusterUpdate::default() };
-    assert_eq!(groups.world.refused(Command::ClusterUpdate(busy)).code, "cluster-not-idle");
     let group = NodeGroup { min_node_count: 1, ..groups.group(20) };
     assert_eq!(groups.change(group, 51).unwrap_err().code, "nodegroup-not-idle");
 }
@@ -189,7 +187,6 @@ fn a_cluster_takes_its_groups_along_and_credentials_are_counted() {
     let credentials = ClusterCredentials { id: id(10), expected_revision: 0, operation: id(50), secrets: None };
     groups.world.done(Command::ClusterCredentials(credentials));
     assert_eq!((groups.operation(50).kind(), groups.operation(50).credentials), (Kind::ClusterCredentials, 1));
-    assert_eq!(groups.make(wish(20, "a"), 51).unwrap_err().code, "cluster-not-idle");
     groups.end(50, State::Succeeded);
     let cluster = cluster::query::by_id(&groups.world.tables, id(10)).unwrap().unwrap();
     assert_eq!((cluster.credentials, cluster.status()), (1, Status::UpdateComplete));

@@ -101,7 +101,7 @@ fn create(resource: Resource, number: u128) -> Command {
         Resource::ClusterTemplate => Command::TemplateCreate(TemplateCreate { id: id(number), ..TemplateCreate::default() }),
         Resource::NodeGroup => {
             let group = NodeGroup { id: id(number), cluster, name, role: "worker".to_owned(), ..NodeGroup::default() };
-            Command::NodeGroupCreate(NodeGroupCreate { group, operation })
+            Command::NodeGroupCreate(NodeGroupCreate { group, operation, warning: None })
         }
         Resource::Node => Command::NodeCreate(NodeCreate { node: Node { id: id(number), ..Node::default() } }),
         Resource::Container => container_create(cluster, number),

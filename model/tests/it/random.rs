@@ -161,7 +161,7 @@ fn rolling() -> impl Strategy<Value = Command> {
             Command::ClusterResize(ClusterResize { id: cluster, expected_revision: 0, group, node_count, remove, max_batch_size, operation: id(operation) })
         }),
         3 => (some(), some(), group(), 0_u32..3, operation()).prop_map(|(cluster, template, group, max_batch_size, operation)| {
-            Command::ClusterUpgrade(ClusterUpgrade { id: cluster, expected_revision: 0, template, group, max_batch_size, operation: id(operation) })
+            Command::ClusterUpgrade(ClusterUpgrade { id: cluster, expected_revision: 0, template, group, max_batch_size, operation: id(operation), warning: None })
         }),
         1 => (some(), expected(), operation()).prop_map(|(cluster, expected_revision, operation)| {
             Command::ClusterRotate(ClusterRotate { id: cluster, expected_revision, operation: id(operation), secrets: None })
@@ -232,10 +232,10 @@ fn groups() -> impl Strategy<Value = Command> {
     let wished = move || (some(), some(), "[ab]", 0_u32..3, proptest::option::of(0_u32..3)).prop_map(wish);
     prop_oneof![
         4 => (wished(), operation()).prop_map(|(group, operation)| {
-            Command::NodeGroupCreate(NodeGroupCreate { group, operation: id(operation) })
+            Command::NodeGroupCreate(NodeGroupCreate { group, operation: id(operation), warning: None })
         }),
         2 => (wished(), present(), operation()).prop_map(|(group, expected_revision, operation)| {
-            Command::NodeGroupUpdate(NodeGroupUpdate { group, expected_revision, operation: id(operation) })
+            Command::NodeGroupUpdate(NodeGroupUpdate { group, expected_revision, operation: id(operation), warning: None })
         }),
         2 => (some(), expected(), operation()).prop_map(|(group, expected_revision, operation)| {
             Command::NodeGroupDelete(NodeGroupDelete { id: group, expected_revision, operation: id(operation) })

@@ -19,11 +19,11 @@ use model::{
 
 use crate::world::{World, actor, admin, cluster_wish, id};
 
-const WORKER: u128 = 2_000_020;
+pub(crate) const WORKER: u128 = 2_000_020;
 const MASTER: u128 = 2_000_021;
 
 /// A machine of the cluster's backend: `w…` works, `m…` is a master, `g…` is of the group gpu; a `!` behind says that it is not ready.
-fn machine(word: &str) -> Node {
+pub(crate) fn machine(word: &str) -> Node {
     let (name, not_ready) = word.strip_suffix('!').map_or((word, false), |name| (name, true));
     let master = name.starts_with('m');
     let group = match name.chars().next() {
@@ -42,19 +42,22 @@ fn machine(word: &str) -> Node {
     }
 }
 
-struct Bay {
-    world: World,
-    epoch: u64,
+pub(crate) struct Bay {
+    pub(crate) world: World,
+    pub(crate) epoch: u64,
 }
 
 impl Bay {
     /// A complete cluster with these machines.
-    fn with(machines: &[&str]) -> Self {
+    pub(crate) fn with(machines: &[&str]) -> Self {
         Self::labelled(machines, &[])
     }
 
-    fn labelled(machines: &[&str], labels: &[(&str, &str)]) -> Self {
-        let mut world = World::new();
+    pub(crate) fn labelled(machines: &[&str], labels: &[(&str, &str)]) -> Self {
+        Self::in_world(World::new(), machines, labels)
+    }
+
+    pub(crate) fn in_world(mut world: World, machines: &[&str], labels: &[(&str, &str)]) -> Self {
         let member = world.join(1);
         let template = world.template(1, "swarm");
         let mut create = cluster_wish(10, template);
@@ -68,23 +71,23 @@ impl Bay {
     }
 
     /// The owner sees exactly these machines.
-    fn see(&mut self, machines: &[&str]) {
+    pub(crate) fn see(&mut self, machines: &[&str]) {
         let nodes = machines.iter().map(|word| machine(word)).collect();
         let sighting = Sighting { cluster: id(10), epoch: self.epoch, nodes, nodes_seen: true, ..Sighting::default() };
         self.world.done(Command::Observe(Observe { sightings: vec![sighting] }));
     }
 
-    fn next_owner(&mut self) {
+    pub(crate) fn next_owner(&mut self) {
         self.epoch = self.world.assign(id(10), 1, 1, self.epoch);
     }
 
-    fn begin(&mut self, operation: u128) -> Result<Done, Refusal> {
+    pub(crate) fn begin(&mut self, operation: u128) -> Result<Done, Refusal> {
         let begin =
             StepBegin { operation: id(operation), epoch: self.epoch, name: "batch".to_owned(), batch: true, ..StepBegin::default() };
         self.world.ask(Command::StepBegin(begin))
     }
 
-    fn end(&mut self, operation: u128, outcome: StepOutcome) {
+    pub(crate) fn end(&mut self, operation: u128, outcome: StepOutcome) {
         let end = StepEnd {
             operation: id(operation),
             epoch: self.epoch,
@@ -95,42 +98,42 @@ impl Bay {
         self.world.done(Command::StepEnd(end));
     }
 
-    fn operation(&self, number: u128) -> Operation {
+    pub(crate) fn operation(&self, number: u128) -> Operation {
         query::by_id(&self.world.tables, id(number)).unwrap().unwrap()
     }
 
-    fn roll(&self, number: u128) -> Roll {
+    pub(crate) fn roll(&self, number: u128) -> Roll {
         self.operation(number).roll.unwrap()
     }
 
-    fn batch(&self, number: u128) -> Vec<String> {
+    pub(crate) fn batch(&self, number: u128) -> Vec<String> {
         names(&self.roll(number).batch)
     }
 
-    fn held(&self, number: u128) -> Option<Held> {
+    pub(crate) fn held(&self, number: u128) -> Option<Held> {
         held(&self.world.tables, &self.operation(number)).unwrap()
     }
 
-    fn cluster(&self) -> Cluster {
+    pub(crate) fn cluster(&self) -> Cluster {
         cluster::query::by_id(&self.world.tables, id(10)).unwrap().unwrap()
     }
 
-    fn group(&self, number: u128) -> NodeGroup {
+    pub(crate) fn group(&self, number: u128) -> NodeGroup {
         nodegroup::query::by_id(&self.world.tables, id(number)).unwrap().unwrap()
     }
 
-    fn node(&self, name: &str) -> Option<Node> {
+    pub(crate) fn node(&self, name: &str) -> Option<Node> {
         node::query::by_id(&self.world.tables, machine(name).id).unwrap()
     }
 
-    fn resize(&mut self, node_count: u32, remove: &[&str], max_batch_size: u32, operation: u128) -> Result<Done, Refusal> {
+    pub(crate) fn resize(&mut self, node_count: u32, remove: &[&str], max_batch_size: u32, operation: u128) -> Result<Done, Refusal> {
         let remove = remove.iter().map(|name| (*name).to_owned()).collect();
         let operation = id(operation);
         let command = ClusterResize { id: id(10), node_count, remove, max_batch_size, operation, ..ClusterResize::default() };
         self.world.ask(Command::ClusterResize(command))
     }
 
-    fn upgrade(&mut self, template: u128, max_batch_size: u32, operation: u128) -> Result<Done, Refusal> {
+    pub(crate) fn upgrade(&mut self, template: u128, max_batch_size: u32, operation: u128) -> Result<Done, Refusal> {
         let operation = id(operation);
         self.world.ask(Command::ClusterUpgrade(ClusterUpgrade {
             id: id(10),
@@ -141,28 +144,28 @@ impl Bay {
         }))
     }
 
-    fn pause(&mut self, operation: u128, paused: bool) -> Result<Done, Refusal> {
+    pub(crate) fn pause(&mut self, operation: u128, paused: bool) -> Result<Done, Refusal> {
         self.world.ask(Command::OperationPause(OperationPause { operation: id(operation), paused }))
     }
 
-    fn heal(&mut self, name: &str, operation: u128) -> Result<Done, Refusal> {
+    pub(crate) fn heal(&mut self, name: &str, operation: u128) -> Result<Done, Refusal> {
         let (node, epoch, operation) = (machine(name).id, self.epoch, id(operation));
         self.world.ask(Command::ClusterHeal(ClusterHeal { id: id(10), epoch, node, operation }))
     }
 
-    fn retry(&mut self, operation: u128, retry: u128) -> Result<Done, Refusal> {
+    pub(crate) fn retry(&mut self, operation: u128, retry: u128) -> Result<Done, Refusal> {
         self.world.ask(Command::OperationRetry(OperationRetry { operation: id(operation), retry: id(retry), secrets: None }))
     }
 }
 
-fn names(machines: &[Machine]) -> Vec<String> {
+pub(crate) fn names(machines: &[Machine]) -> Vec<String> {
     machines.iter().map(|machine| machine.external_id.clone()).collect()
 }
 
 #[test]
 fn named_machines_go_first_then_those_that_are_down_then_the_youngest() {
     let mut bay = Bay::with(&["w1", "w2!", "w3", "w4", "m1"]);
-    bay.resize(1, &["node-w1", "unknown"], 0, 50).unwrap();
+    bay.resize(1, &["node-w1"], 0, 50).unwrap();
     assert_eq!(names(&bay.roll(50).waiting), ["w1", "w2", "w4"]);
     let (operation, group) = (bay.operation(50), bay.group(WORKER));
     assert_eq!((operation.kind(), operation.previous_node_count, group.node_count), (Kind::ClusterResize, Some(2), 1));
@@ -211,7 +214,7 @@ fn what_is_down_counts_and_a_full_number_stops_the_work() {
 }
 
 #[test]
-fn a_later_size_takes_over_what_was_half_removed_and_no_other_change_does() {
+fn a_later_size_takes_over_a_half_removed_batch() {
     let mut bay = Bay::with(&["w1", "w2", "w3", "w4"]);
     bay.resize(2, &["w1"], 1, 50).unwrap();
     bay.begin(50).unwrap();
@@ -225,9 +228,6 @@ fn a_later_size_takes_over_what_was_half_removed_and_no_other_change_does() {
     bay.world.done(Command::OperationCancel(OperationCancel { operation: id(52) }));
     let rotate = ClusterRotate { id: id(10), operation: id(53), ..ClusterRotate::default() };
     bay.world.done(Command::ClusterRotate(rotate));
-    assert_eq!(bay.resize(1, &[], 0, 54).unwrap_err().code, "cluster-not-idle");
-    let update = ClusterUpdate { id: id(10), node_count: Some(1), operation: id(54), ..ClusterUpdate::default() };
-    assert_eq!(bay.world.refused(Command::ClusterUpdate(update)).code, "cluster-not-idle");
     bay.world.end(id(53), bay.epoch, State::Succeeded).unwrap();
     assert_eq!((bay.cluster().credentials, bay.cluster().status()), (1, Status::UpdateComplete));
 }
@@ -378,7 +378,7 @@ fn a_machine_is_replaced_once_for_each_failure_whoever_owns_the_cluster() {
 fn machines_of_a_group_that_is_to_go_are_neither_replaced_nor_upgraded() {
     let mut bay = Bay::labelled(&["w1"], &[("auto_healing_enabled", "true"), ("auto_healing_after", "0")]);
     let gpu = NodeGroup { id: id(30), cluster: id(10), name: "gpu".to_owned(), role: "gpu".to_owned(), ..NodeGroup::default() };
-    bay.world.done(Command::NodeGroupCreate(NodeGroupCreate { group: gpu, operation: id(50) }));
+    bay.world.done(Command::NodeGroupCreate(NodeGroupCreate { group: gpu, operation: id(50), warning: None }));
     bay.world.end(id(50), bay.epoch, State::Succeeded).unwrap();
     bay.see(&["w1!", "g1!"]);
     bay.world.done(Command::NodeGroupDelete(NodeGroupDelete { id: id(30), expected_revision: 0, operation: id(51) }));

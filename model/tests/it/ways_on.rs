@@ -280,7 +280,7 @@ fn a_node_group_that_was_removed_before_was_not_the_bay() {
     let mut world = World::new();
     let (cluster, epoch) = world.ready();
     let group = NodeGroup { id: id(30), cluster, name: "gpu".to_owned(), role: "gpu".to_owned(), ..NodeGroup::default() };
-    world.done(Command::NodeGroupCreate(NodeGroupCreate { group, operation: id(31) }));
+    world.done(Command::NodeGroupCreate(NodeGroupCreate { group, operation: id(31), warning: None }));
     world.end(id(31), epoch, State::Succeeded).unwrap();
     world.done(Command::NodeGroupDelete(NodeGroupDelete { id: id(30), expected_revision: 0, operation: id(32) }));
     let (name, target) = ("provision".to_owned(), "jeroboam-10/nodes/1".to_owned());

@@ -226,6 +226,7 @@ pub(crate) fn cluster_wish(number: u128, template_id: TemplateId) -> ClusterCrea
         default_quota: 3,
         secrets: None,
         template_revision: 0,
+        warning: None,
     }
 }
 

@@ -1,0 +1,107 @@
+//! The capabilities that a driver declares, so that the API can reject an impossible request without calling the driver.
+//!
+//! They are pure functions of the request, and do not depend on a member's configuration: the member that accepts a request need not have
+//! the cluster's driver enabled. Apply never uses them. An error is a message for the client.
+
+use std::fmt::Debug;
+
+use crate::{cluster::ClusterWish, nodegroup::NodeGroup, template::TemplateWish};
+
+/// A cluster's spec together with its template.
+#[derive(Clone, Copy, Debug)]
+pub struct Subject<'a> {
+    /// The cluster's spec, with the template's defaults filled in.
+    pub cluster: &'a ClusterWish,
+    /// Its template.
+    pub template: &'a TemplateWish,
+}
+
+/// A label or field that Magnum documents.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Setting<'a> {
+    /// A label of a cluster.
+    Label(&'a str),
+    /// A field of a template or a cluster.
+    Field(&'a str),
+    /// A label or field with which a node group differs from its cluster.
+    Group(&'a str),
+}
+
+/// The declaration of one driver. The defaults describe a driver for an existing endpoint that has no nodes of its own.
+pub trait Capabilities: Debug + Sync {
+    /// The name that templates and members use.
+    fn name(&self) -> &'static str;
+
+    /// The COEs that the driver supports.
+    fn coes(&self) -> &'static [&'static str];
+
+    /// Whether a template without a driver may get this one.
+    fn is_default_for(&self, _coe: &str) -> bool {
+        false
+    }
+
+    /// Whether the driver is also a default for server types and distributions that none of Magnum's drivers supports.
+    fn accepts_any_image(&self) -> bool {
+        false
+    }
+
+    /// Whether clusters get a Keystone trust, which delegates the user's roles to their nodes.
+    fn uses_trust(&self) -> bool {
+        false
+    }
+
+    /// Whether the nodes of a cluster are privileged containers on a member's host.
+    fn has_privileged_nodes(&self, _coe: &str) -> bool {
+        false
+    }
+
+    /// The most nodes in one node group, if the driver has a limit.
+    fn max_group_size(&self, _coe: &str) -> Option<u32> {
+        None
+    }
+
+    /// Whether `setting` has an effect on the cluster.
+    fn honours(&self, _subject: Subject<'_>, _setting: Setting<'_>) -> bool {
+        false
+    }
+
+    /// Checks a new cluster.
+    fn check_create(&self, _subject: Subject<'_>, _master_count: u32) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// Checks an additional node group.
+    fn check_new_group(&self, _subject: Subject<'_>, _group: &NodeGroup) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// Checks the node labels and taints of a new or changed node group.
+    fn check_node_labels(&self, _subject: Subject<'_>, _group: &NodeGroup) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// Checks an upgrade; `masters` tells whether it includes the masters.
+    fn check_upgrade(&self, _subject: Subject<'_>, _masters: bool) -> Result<(), String> {
+        Err(self.unsupported("upgrade a cluster"))
+    }
+
+    /// Checks a rotation of the cluster's CAs.
+    fn check_ca_rotation(&self) -> Result<(), String> {
+        Err(self.unsupported("rotate a cluster's CA"))
+    }
+
+    /// Checks a rotation of the cluster's credentials; `has_trust` tells whether the request delegates a new trust.
+    fn check_credential_rotation(&self, _has_trust: bool) -> Result<(), String> {
+        Err(self.unsupported("rotate a cluster's credentials"))
+    }
+
+    /// Checks that a kubeconfig signed by the cluster's CA gives access.
+    fn check_kubeconfig(&self) -> Result<(), String> {
+        Err(self.unsupported("issue a kubeconfig"))
+    }
+
+    /// The message for an action that is up to the administrator of the endpoint.
+    fn unsupported(&self, action: &str) -> String {
+        format!("driver {} cannot {action}: it uses an externally managed endpoint; ask the endpoint's administrator", self.name())
+    }
+}

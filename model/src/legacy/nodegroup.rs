@@ -1,0 +1,89 @@
+//! Node group changes below [`Gate::MergedGroupChanges`](crate::version::Gate): one supersedes another, and any other running operation,
+//! such as a resize, refuses it.
+
+use crate::{
+    cluster::{
+        Cluster, Status,
+        create::{begin, timeout_ms},
+        upgrade::idle,
+    },
+    context::{Answer, Context, Stop},
+    id::{ClusterId, NodeGroupId, OperationId},
+    node,
+    nodegroup::{
+        apply::{condemn, done, find, store},
+        change::{Edit, take_up},
+        query,
+    },
+    operation::{self, Kind, Machine, Operation, Request, Roll, end::supersede},
+    record,
+    tables::Fault,
+};
+
+/// A change that has passed all checks.
+pub(crate) struct Work {
+    pub(crate) kind: Kind,
+    pub(crate) group: NodeGroupId,
+    pub(crate) operation: OperationId,
+    pub(crate) retry_of: Option<OperationId>,
+}
+
+/// Stores a changed group and starts its operation.
+pub(crate) fn submit(context: &mut Context<'_>, cluster: &Cluster, running: Option<Operation>, work: &Work, edit: Edit) -> Answer {
+    match &edit.before {
+        Some(before) => store(context, before, edit.after),
+        None => record::replace(context.tables, None, &edit.after),
+    }
+    start(context, cluster, running, work)
+}
+
+/// Does again what has failed.
+pub(crate) fn again(context: &mut Context<'_>, old: &Operation, id: OperationId) -> Answer {
+    let (previous, cluster) = find(context, old.group.unwrap_or_default())?;
+    let running = gives_way(context, &cluster)?;
+    if old.kind() == Kind::NodeGroupDelete {
+        store(context, &previous, condemn(&previous));
+    }
+    start(context, &cluster, running, &Work { kind: old.kind(), group: previous.id, operation: id, retry_of: Some(old.id) })
+}
+
+/// The work on groups that runs, if one does; anything else that runs does not give way.
+pub(crate) fn gives_way(context: &Context<'_>, cluster: &Cluster) -> Result<Option<Operation>, Stop> {
+    operation::room(context, cluster)?;
+    let running = cluster.operation.map(|id| operation::query::by_id(context.tables, id)).transpose()?.flatten();
+    match running.filter(|running| running.kind().groups()) {
+        Some(running) => Ok(Some(running)),
+        None => idle(cluster).map(|()| None),
+    }
+}
+
+/// Begins work on groups; what runs gives way, and what had failed is tried again.
+fn start(context: &mut Context<'_>, previous: &Cluster, running: Option<Operation>, work: &Work) -> Answer {
+    supersede(context, previous, "a later work on node groups took its place and goes on with it", |other| {
+        Some(other.id) == previous.operation
+    })?;
+    let cluster = begin(context, previous, Status::UpdateInProgress, work.operation);
+    take_up(context, cluster.id, Some(work.group))?;
+    let waiting = leaving(context, cluster.id, running)?;
+    let request = Request {
+        retry_of: work.retry_of,
+        group: Some(work.group),
+        roll: (!waiting.is_empty()).then(|| Roll::new(0, waiting)),
+        ..Request::new(work.operation, &cluster, work.kind, timeout_ms(&cluster.wanted))
+    };
+    operation::accept(context, request)?;
+    let group = query::by_id(context.tables, work.group)?.unwrap_or_default();
+    Ok(done(&group, context.index, Some(work.operation)))
+}
+
+/// The machines that go: those that the work before had to remove, and all of groups that are to go.
+fn leaving(context: &Context<'_>, cluster: ClusterId, running: Option<Operation>) -> Result<Vec<Machine>, Fault> {
+    let groups = query::of_cluster(context.tables, cluster)?;
+    let going = |name: &str| groups.iter().any(|group| group.name == name && group.status() == Status::DeleteInProgress);
+    let mut leaving = running.and_then(|running| running.roll).map(|roll| roll.resume()).unwrap_or_default();
+    for node in node::query::of_cluster(context.tables, cluster)? {
+        let machine = Machine::of(&node).filter(|machine| going(&machine.group) && !leaving.iter().any(|other| other.is(&node)));
+        leaving.extend(machine);
+    }
+    Ok(leaving)
+}

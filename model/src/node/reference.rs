@@ -1,0 +1,89 @@
+//! Resolves the entries of a resize's `nodes_to_remove`.
+//!
+//! An entry is a server ID, a Kubernetes provider ID (`openstack:///SERVER`), the node's own UUID, its name, its server's name, its address,
+//! or its index in the group, which is the number at the end of its name.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
+};
+
+use uuid::Uuid;
+
+use crate::{
+    context::{Stop, refuse},
+    id::ClusterId,
+    node::{self, Node, removed},
+    nodegroup::NodeGroup,
+    operation::Machine,
+    outcome::Class,
+    tables::View,
+};
+
+/// The nodes of `group` that `entries` name, in the order of their creation. An entry for a node that is already removed names none; an
+/// unknown or ambiguous entry is refused.
+pub(crate) fn resolve(view: &(impl View + ?Sized), group: &NodeGroup, entries: &[String]) -> Result<Vec<Machine>, Stop> {
+    if entries.is_empty() {
+        return Ok(Vec::new());
+    }
+    let in_group = |node: &Node| node.group.as_ref() == Some(&group.name) && node.external_id.is_some();
+    let (nodes, others): (Vec<Node>, Vec<Node>) = node::query::of_cluster(view, group.cluster)?.into_iter().partition(in_group);
+    let mut live: BTreeMap<String, Vec<usize>> = BTreeMap::new();
+    for (index, node) in nodes.iter().enumerate() {
+        aliases(group.cluster, node).into_iter().for_each(|alias| live.entry(alias).or_default().push(index));
+    }
+    let ids: BTreeSet<_> = nodes.iter().map(|node| node.id).collect();
+    let gone = removed::of_cluster(view, group.cluster)?.into_iter().filter(|gone| in_group(&gone.node) && !ids.contains(&gone.node.id));
+    let gone: BTreeSet<String> = gone.flat_map(|gone| aliases(group.cluster, &gone.node)).collect();
+
+    let mut selected = BTreeSet::new();
+    for entry in entries {
+        let alias = normalize(entry);
+        // Neutron reuses addresses, so a repeated request would otherwise remove the node that has the address now.
+        let reused = gone.contains(&alias) && alias.parse::<IpAddr>().is_ok();
+        match live.get(&alias).map(Vec::as_slice) {
+            Some([index]) if !reused => selected.extend([*index]),
+            Some(_) => {
+                let message = format!("nodes_to_remove: {entry:?} matches more than one current or removed node; use the server ID");
+                return refuse(Class::Invalid, "node-ambiguous", message);
+            }
+            None if gone.contains(&alias) => {}
+            None => return refuse(Class::Invalid, "node-unknown", unknown(group, entry, &others)),
+        }
+    }
+    Ok(selected.into_iter().filter_map(|index| nodes.get(index)).filter_map(Machine::of).collect())
+}
+
+fn unknown(group: &NodeGroup, entry: &str, others: &[Node]) -> String {
+    let alias = normalize(entry);
+    // Every group has its own indexes, so an index says nothing about another group.
+    let elsewhere = others.iter().find(|node| alias.parse::<u64>().is_err() && aliases(group.cluster, node).contains(&alias));
+    let hint = match elsewhere.map(|node| &node.group) {
+        Some(Some(other)) => format!("it belongs to node group {other}"),
+        Some(None) => "the cluster's driver cannot remove this node".to_owned(),
+        None => "use a node's server ID, name, address or index".to_owned(),
+    };
+    format!("nodes_to_remove: {entry:?} is not a node of node group {}; {hint}", group.name)
+}
+
+/// The normalized entries that name `node`.
+fn aliases(cluster: ClusterId, node: &Node) -> BTreeSet<String> {
+    let mut aliases: BTreeSet<String> =
+        [&node.external_id, &node.name, &node.address].into_iter().flatten().map(|text| normalize(text)).collect();
+    aliases.insert(node.id.uuid().to_string());
+    if let Some((prefix, index)) = node.name.as_deref().and_then(|name| name.rsplit_once('-'))
+        && let Ok(index) = index.parse::<u64>()
+    {
+        aliases.extend([index.to_string(), format!("jeroboam-{cluster}-{prefix}-{index}")]);
+    }
+    aliases
+}
+
+/// The one spelling of a UUID, an index or an address; other text is unchanged.
+fn normalize(entry: &str) -> String {
+    let entry = entry.strip_prefix("openstack://").and_then(|rest| rest.split_once('/')).map_or(entry, |(_region, server)| server);
+    (Uuid::try_parse(entry).map(|uuid| uuid.to_string()).ok())
+        .or_else(|| entry.parse::<u64>().map(|index| index.to_string()).ok())
+        .or_else(|| entry.parse::<IpAddr>().map(|address| address.to_string()).ok())
+        .unwrap_or_else(|| entry.to_owned())
+}

@@ -1,0 +1,258 @@
+//! Merges resizes and node group changes, so that node groups do not block each other.
+//!
+//! A request writes the group's new spec at once. A cluster runs one operation at a time, and a provisioner reconciles all groups in one
+//! call, so the request's operation supersedes the running change and inherits its work: the groups that it changed, their sizes before it,
+//! and the nodes that it must remove. Behind any other operation (an upgrade, a healing, a rotation, a rollback, or a paused change) the
+//! request waits in the [`queue`](super::queue), where later requests are merged with it in the same way.
+//!
+//! If the merged operation fails, every group that it resized gets its earlier size back. A retry repeats all of its changes.
+
+use prost::Message;
+
+use crate::{
+    Change,
+    cluster::{
+        Cluster, Status,
+        create::{accepted, begin, timeout_ms},
+        resize::about,
+        update::visible,
+        upgrade::idle,
+    },
+    context::{Answer, Context, Stop},
+    event::Note,
+    id::{ClusterId, NodeGroupId, OperationId},
+    nodegroup::{
+        NodeGroup,
+        apply::{condemn, done, store},
+        query, removal,
+    },
+    operation::{self, Kind, Machine, Operation, Request, Roll, end::supersede},
+    record,
+    tables::Fault,
+};
+
+/// The effect of an operation on one node group.
+#[derive(Clone, PartialEq, Message)]
+pub struct GroupChange {
+    /// The group.
+    #[prost(message, required, tag = "1")]
+    pub group: NodeGroupId,
+    /// The requested size, if the operation resizes the group.
+    #[prost(uint32, optional, tag = "2")]
+    pub node_count: Option<u32>,
+    /// The size before the operation.
+    #[prost(uint32, tag = "3")]
+    pub previous_node_count: u32,
+    /// The group's status during the operation.
+    #[prost(enumeration = "Status", tag = "4")]
+    pub status: i32,
+    /// The status before the operation; `None` if the operation creates the group.
+    #[prost(enumeration = "Status", optional, tag = "5")]
+    pub previous_status: Option<i32>,
+}
+
+impl GroupChange {
+    /// Whether the operation deletes the group.
+    pub fn deletes(&self) -> bool {
+        self.status() == Status::DeleteInProgress
+    }
+}
+
+/// Where a new change runs.
+pub(crate) struct Slot {
+    /// The operation that it supersedes.
+    pub(crate) earlier: Option<Operation>,
+    /// Whether it waits for the running operation.
+    pub(crate) queued: bool,
+}
+
+impl Slot {
+    /// Finds the slot, or refuses if the cluster takes no change. `resized` is the group of a resize, which may replace a paused resize of
+    /// the same group.
+    pub(crate) fn find(context: &Context<'_>, cluster: &Cluster, resized: Option<&NodeGroup>) -> Result<Self, Stop> {
+        operation::room(context, cluster)?;
+        let load = |id: Option<OperationId>| id.map_or(Ok(None), |id| operation::query::by_id(context.tables, id));
+        let updating = matches!(cluster.status(), Status::UpdateInProgress | Status::RollbackInProgress);
+        let Some(running) = load(cluster.operation)?.filter(|_| updating) else {
+            return idle(cluster).map(|()| Self { earlier: None, queued: false });
+        };
+        let replaces_paused = running.kind().resizes() && resized.is_some_and(|group| about(running.group, group));
+        let merges = running.kind().leads() && running.rollback_of.is_none() && (!running.paused() || replaces_paused);
+        Ok(match load(cluster.queued_operation)? {
+            None if merges => Self { earlier: Some(running), queued: false },
+            earlier => Self { earlier, queued: true },
+        })
+    }
+}
+
+/// A node group before and after a request.
+pub(crate) struct Edit {
+    /// `None` for a new group.
+    pub(crate) before: Option<NodeGroup>,
+    pub(crate) after: NodeGroup,
+    /// Whether the request sets the size, which may be the current one.
+    pub(crate) resizes: bool,
+}
+
+/// A request that has passed all checks.
+pub(crate) struct Submission {
+    pub(crate) operation: OperationId,
+    pub(crate) kind: Kind,
+    /// The group that the operation is reported under.
+    pub(crate) group: Option<NodeGroupId>,
+    pub(crate) edits: Vec<Edit>,
+    /// Nodes that the request names.
+    pub(crate) remove: Vec<Machine>,
+    /// The most nodes to remove at a time; 0 for no limit.
+    pub(crate) batch_max: u32,
+    pub(crate) retry_of: Option<OperationId>,
+    pub(crate) rollback: Option<OperationId>,
+}
+
+impl Submission {
+    pub(crate) fn new(operation: OperationId, kind: Kind, group: Option<NodeGroupId>) -> Self {
+        Self { operation, kind, group, edits: Vec::new(), remove: Vec::new(), batch_max: 0, retry_of: None, rollback: None }
+    }
+}
+
+/// Stores the edits and accepts an operation that covers them and the superseded operation. Returns the updated cluster.
+pub(crate) fn submit(context: &mut Context<'_>, cluster: &Cluster, slot: Slot, submission: Submission) -> Result<Cluster, Fault> {
+    let Slot { earlier, queued } = slot;
+    let mut changes = earlier.as_ref().map_or(Ok(Vec::new()), |earlier| changes_of(context, earlier))?;
+    let edited = submission.edits.first().map(|edit| edit.after.id);
+    let other_groups = changes.iter().any(|change| Some(change.group) != edited);
+    for edit in submission.edits {
+        apply_edit(context, &mut changes, edit);
+    }
+    let earlier_id = earlier.as_ref().map(|earlier| earlier.id);
+    supersede(context, cluster, "merged into a later change of the node groups", |other| Some(other.id) == earlier_id)?;
+    let cluster = if queued {
+        enqueue(context, cluster, submission.operation)
+    } else {
+        take_up(context, cluster.id, None)?;
+        begin(context, cluster, Status::UpdateInProgress, submission.operation)
+    };
+    let earlier = earlier.unwrap_or_default();
+    let waiting = removal::select(context.tables, cluster.id, &changes, [removal::pinned(&earlier), submission.remove].concat())?;
+    // A resize replaces the options of an earlier resize of its group, but not those that were given for other groups.
+    let inherits = other_groups || !submission.kind.resizes();
+    let earlier_max = earlier.roll.as_ref().filter(|_| inherits).map_or(0, |roll| roll.batch_max);
+    let batch_max = [submission.batch_max, earlier_max].into_iter().filter(|max| *max != 0).min().unwrap_or(0);
+    let groups = query::of_cluster(context.tables, cluster.id)?;
+    let reported = groups.iter().find(|group| about(submission.group, group)).filter(|_| submission.kind.resizes());
+    let resize = changes.iter().find(|change| reported.is_some_and(|group| group.id == change.group));
+    let request = Request {
+        previous_node_count: resize.map(|change| change.previous_node_count),
+        node_count: resize.and_then(|change| change.node_count),
+        retry_of: submission.retry_of,
+        rollback: submission.rollback.or(earlier.rollback.filter(|_| inherits)),
+        group: submission.group,
+        roll: (!waiting.is_empty() || (queued && batch_max != 0)).then(|| Roll::new(batch_max, waiting)),
+        group_changes: changes,
+        queued,
+        earlier_failure: earlier.earlier_failure,
+        ..Request::new(submission.operation, &cluster, submission.kind, timeout_ms(&cluster.wanted))
+    };
+    operation::accept(context, request)?;
+    Ok(cluster)
+}
+
+/// Repeats all changes of a failed or cancelled operation.
+pub(crate) fn retry(context: &mut Context<'_>, old: &Operation, id: OperationId) -> Answer {
+    let cluster = visible(context, old.cluster)?;
+    let slot = Slot::find(context, &cluster, None)?;
+    let mut edits = Vec::new();
+    for change in changes_of(context, old)? {
+        let Some(before) = query::by_id(context.tables, change.group)? else { continue };
+        let node_count = change.node_count.filter(|_| !before.leaves());
+        let after = NodeGroup { node_count: node_count.unwrap_or(before.node_count), ..before.clone() };
+        edits.push(Edit { before: Some(before), after, resizes: node_count.is_some() });
+    }
+    let reported = edits.iter().map(|edit| &edit.after).find(|group| old.kind().groups() && Some(group.id) == old.group).cloned();
+    let submission = Submission {
+        edits,
+        remove: removal::pinned(old),
+        batch_max: old.roll.as_ref().map_or(0, |roll| roll.batch_max),
+        retry_of: Some(old.id),
+        rollback: old.rollback,
+        ..Submission::new(id, old.kind(), old.group)
+    };
+    let cluster = submit(context, &cluster, slot, submission)?;
+    Ok(reported.map_or_else(|| accepted(&cluster, id), |group| done(&group, context.index, Some(id))))
+}
+
+/// Gives every group that a failed operation resized its earlier size.
+pub(crate) fn restore_sizes(context: &mut Context<'_>, operation: &Operation) -> Result<(), Fault> {
+    for change in operation.group_changes.iter().filter(|change| change.node_count.is_some()) {
+        if let Some(group) = query::by_id(context.tables, change.group)?.filter(|group| !group.leaves()) {
+            store(context, &group, NodeGroup { node_count: change.previous_node_count, ..group.clone() });
+        }
+    }
+    Ok(())
+}
+
+/// Puts groups whose creation or deletion failed back in progress, because the next call reconciles all groups. So is `target`.
+pub(crate) fn take_up(context: &mut Context<'_>, cluster: ClusterId, target: Option<NodeGroupId>) -> Result<(), Fault> {
+    for previous in &query::of_cluster(context.tables, cluster)? {
+        let status = match previous.status() {
+            Status::DeleteFailed if !previous.is_default => {
+                store(context, previous, condemn(previous));
+                continue;
+            }
+            Status::CreateFailed if !previous.is_default => Status::CreateInProgress,
+            status if Some(previous.id) == target && !status.in_progress() => Status::UpdateInProgress,
+            _ => continue,
+        };
+        store(context, previous, NodeGroup { status: status.into(), status_reason: None, ..previous.clone() });
+    }
+    Ok(())
+}
+
+/// The changes of an operation. One that was accepted below cluster version 7 records only its own group.
+fn changes_of(context: &Context<'_>, operation: &Operation) -> Result<Vec<GroupChange>, Fault> {
+    if !operation.group_changes.is_empty() {
+        return Ok(operation.group_changes.clone());
+    }
+    let groups = query::of_cluster(context.tables, operation.cluster)?;
+    let change = |group: &NodeGroup| GroupChange {
+        group: group.id,
+        node_count: operation.node_count,
+        previous_node_count: operation.previous_node_count.unwrap_or(group.node_count),
+        status: group.status,
+        previous_status: Some(group.status),
+    };
+    Ok(groups.iter().filter(|group| about(operation.group, group)).map(change).collect())
+}
+
+fn apply_edit(context: &mut Context<'_>, changes: &mut Vec<GroupChange>, edit: Edit) {
+    let Edit { before, after, resizes } = edit;
+    let status = match after.status() {
+        _ if after.is_default => Status::UpdateInProgress,
+        Status::DeleteInProgress | Status::DeleteFailed => Status::DeleteInProgress,
+        Status::CreateInProgress | Status::CreateFailed => Status::CreateInProgress,
+        _ => Status::UpdateInProgress,
+    };
+    let earlier = changes.iter().position(|change| change.group == after.id).map(|index| changes.remove(index));
+    let first = earlier.unwrap_or_else(|| GroupChange {
+        group: after.id,
+        previous_node_count: before.as_ref().unwrap_or(&after).node_count,
+        previous_status: before.as_ref().map(|before| before.status),
+        ..GroupChange::default()
+    });
+    let node_count = resizes.then_some(after.node_count).or(first.node_count).filter(|_| status != Status::DeleteInProgress);
+    changes.push(GroupChange { node_count, status: status.into(), ..first });
+    let after = NodeGroup { status: status.into(), status_reason: None, ..after };
+    match before {
+        Some(before) => store(context, &before, after),
+        None => record::replace(context.tables, None, &after),
+    }
+}
+
+fn enqueue(context: &mut Context<'_>, previous: &Cluster, operation: OperationId) -> Cluster {
+    let cluster =
+        Cluster { revision: context.index, queued_operation: Some(operation), updated_ms: Some(context.wall_ms), ..previous.clone() };
+    record::replace(context.tables, Some(previous), &cluster);
+    context.changes.push(Change::Cluster(cluster.id));
+    context.event(Note::cluster(&cluster, "updated"));
+    cluster
+}

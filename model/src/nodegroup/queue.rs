@@ -1,0 +1,96 @@
+//! The node group change that waits for a cluster's running operation. There is at most one, because later requests merge with it.
+//!
+//! Clients see the queued change at once, but the running operation must not act on it: a healing that saw a smaller size would remove
+//! nodes that the resize did not select. [`groups_in_effect`] therefore gives the owner the groups as they were before the change.
+
+use crate::{
+    Change,
+    cluster::{
+        self, Cluster, Status,
+        create::{begin, timeout_ms},
+    },
+    context::Context,
+    event::Note,
+    nodegroup::{
+        NodeGroup,
+        apply::{condemn, store},
+        change::{GroupChange, take_up},
+        query, removal,
+    },
+    operation::{self, Operation, Roll, State},
+    record,
+    tables::{Fault, View},
+};
+
+/// The cluster's node groups without the effects of its queued change.
+pub fn groups_in_effect(view: &(impl View + ?Sized), cluster: &Cluster) -> Result<Vec<NodeGroup>, Fault> {
+    let groups = query::of_cluster(view, cluster.id)?;
+    let Some(queued) = of_cluster(view, cluster)? else { return Ok(groups) };
+    let in_effect = |group: NodeGroup| match queued.group_changes.iter().find(|change| change.group == group.id) {
+        Some(change) => reverted(&group, change),
+        None => Some(group),
+    };
+    Ok(groups.into_iter().filter_map(in_effect).collect())
+}
+
+/// The cluster's queued operation.
+pub(crate) fn of_cluster(view: &(impl View + ?Sized), cluster: &Cluster) -> Result<Option<Operation>, Fault> {
+    cluster.queued_operation.map_or(Ok(None), |id| operation::query::by_id(view, id))
+}
+
+/// The group before `change`; `None` if the change creates it.
+fn reverted(group: &NodeGroup, change: &GroupChange) -> Option<NodeGroup> {
+    Some(NodeGroup { status: change.previous_status?, node_count: change.previous_node_count, ..group.clone() })
+}
+
+/// Takes the queued changes out of the stored groups. A group that they create is left as failed.
+pub(crate) fn revert(context: &mut Context<'_>, queued: &Operation) -> Result<(), Fault> {
+    for change in &queued.group_changes {
+        let Some(group) = query::by_id(context.tables, change.group)? else { continue };
+        let failed = || NodeGroup { status: Status::CreateFailed.into(), status_reason: queued.reason.clone(), ..group.clone() };
+        store(context, &group, reverted(&group, change).unwrap_or_else(failed));
+    }
+    Ok(())
+}
+
+/// Removes a cancelled operation from the queue. The running operation is not affected.
+pub(crate) fn withdraw(context: &mut Context<'_>, queued: &Operation) -> Result<(), Fault> {
+    let Some(previous) = cluster::query::by_id(context.tables, queued.cluster)? else { return Ok(()) };
+    revert(context, queued)?;
+    let cluster = Cluster { revision: context.index, queued_operation: None, updated_ms: Some(context.wall_ms), ..previous.clone() };
+    record::replace(context.tables, Some(&previous), &cluster);
+    context.changes.push(Change::Cluster(cluster.id));
+    Ok(())
+}
+
+/// Starts the queued operation after `ended`, whose result was applied to the [`revert`]ed groups.
+pub(crate) fn promote(context: &mut Context<'_>, queued: &Operation, ended: &Operation) -> Result<(), Fault> {
+    let Some(cluster) = cluster::query::by_id(context.tables, queued.cluster)? else { return Ok(()) };
+    let mut group_changes = Vec::new();
+    for change in &queued.group_changes {
+        let Some(before) = query::by_id(context.tables, change.group)? else { continue };
+        let node_count = change.node_count.unwrap_or(before.node_count);
+        let changed = NodeGroup { node_count, status: change.status, status_reason: None, ..before.clone() };
+        store(context, &before, if change.deletes() { condemn(&before) } else { changed });
+        group_changes.push(GroupChange { previous_node_count: before.node_count, ..change.clone() });
+    }
+    take_up(context, cluster.id, None)?;
+    let cluster = begin(context, &cluster, Status::UpdateInProgress, queued.id);
+    // The operation that ended may have replaced nodes or left a batch half removed, so the surplus is selected again.
+    let half_removed = ended.roll.as_ref().filter(|_| ended.kind().leads()).map(|roll| roll.batch.clone()).unwrap_or_default();
+    let waiting = removal::select(context.tables, cluster.id, &group_changes, [half_removed, removal::pinned(queued)].concat())?;
+    let batch_max = queued.roll.as_ref().map_or(0, |roll| roll.batch_max);
+    let failure = || format!("{} failed: {}", ended.kind().word(), ended.reason.as_deref().unwrap_or("no reason was given"));
+    let operation = Operation {
+        queued: false,
+        deadline_ms: operation::deadline_ms(context, timeout_ms(&cluster.wanted)),
+        roll: (!waiting.is_empty()).then(|| Roll::new(batch_max, waiting)),
+        group_changes,
+        earlier_failure: (ended.state() == State::Failed).then(failure).or_else(|| ended.earlier_failure.clone()),
+        ..queued.clone()
+    };
+    record::replace(context.tables, Some(queued), &operation);
+    context.changes.push(Change::Operation(operation.id, operation.cluster));
+    context.event(Note::operation(&operation, "started").end(State::Open));
+    Ok(())
+}
