@@ -9,6 +9,8 @@
 
 use std::collections::{BTreeMap, btree_map::Entry};
 
+use model::Class;
+
 use crate::{
     decode::{Complaints, Fields, Given, Object, Value, fields::shortened, json, literal, scalar},
     error::Error,
@@ -23,6 +25,25 @@ pub(crate) struct Rules {
     pub(crate) fixed: &'static [&'static str],
     /// Fields that are dictionaries, or lists.
     pub(crate) dictionaries: &'static [&'static str],
+}
+
+impl Rules {
+    /// Replaces a 404 with the 400 of a malformed patch, because Magnum validates a patch before it looks the object up.
+    pub(crate) fn prefer_malformed(&self, body: &[u8], error: Error) -> Error {
+        if error.is(Class::Missing) { each(body, self, |_| Ok(())).err().unwrap_or(error) } else { error }
+    }
+
+    /// The checks that do not depend on the object.
+    fn permit(&self, operation: Operation) -> Result<Operation, Error> {
+        let root = operation.root.as_str();
+        if INTERNAL.contains(&root) || self.internal.contains(&root) {
+            return Err(Error::invalid(format!("{root} is set by the server and cannot be changed")));
+        }
+        if operation.verb == Verb::Remove && operation.entry.is_none() && self.fixed.contains(&root) {
+            return Err(Error::invalid(format!("{root} cannot be removed")));
+        }
+        Ok(operation)
+    }
 }
 
 /// Fields no kind of object lets be changed.
@@ -62,24 +83,11 @@ pub(crate) fn apply(document: Object, body: &[u8], rules: &Rules) -> Result<Fiel
 /// # Errors
 /// As [`apply`].
 pub(crate) fn apply_noting(mut document: Object, body: &[u8], rules: &Rules, named: &mut Vec<String>) -> Result<Fields, Error> {
-    let Value::List(items) = json(body)? else {
-        return Err(Error::invalid("a patch is a list of operations"));
-    };
-    if items.len() > OPERATIONS_MAX {
-        return Err(Error::invalid(format!("a patch has {OPERATIONS_MAX} operations at most")));
-    }
-    let mut complaints = Complaints::default();
     let mut open = BTreeMap::new();
-    for (position, item) in items.into_iter().enumerate() {
-        let outcome = read(item).and_then(|operation| {
-            named.push(operation.root.clone());
-            perform(&mut document, &mut open, operation, rules)
-        });
-        if let Err(error) = outcome {
-            complaints.add(error.within(&format!("operation {}", position + 1)).to_string());
-        }
-    }
-    complaints.finish()?;
+    each(body, rules, |operation| {
+        named.push(operation.root.clone());
+        perform(&mut document, &mut open, operation, rules)
+    })?;
     for (name, field) in &mut document {
         if let Some(entries) = open.remove(name.as_str()) {
             *field = Value::Map(entries.into_iter().collect());
@@ -87,6 +95,23 @@ pub(crate) fn apply_noting(mut document: Object, body: &[u8], rules: &Rules, nam
     }
     document.retain(|(_, value)| *value != Value::Null);
     Ok(Fields::new(document))
+}
+
+/// Parses a patch and passes each valid operation to `visit`. Fails with the errors of all operations.
+fn each(body: &[u8], rules: &Rules, mut visit: impl FnMut(Operation) -> Result<(), Error>) -> Result<(), Error> {
+    let Value::List(items) = json(body)? else {
+        return Err(Error::invalid("a patch is a list of operations"));
+    };
+    if items.len() > OPERATIONS_MAX {
+        return Err(Error::invalid(format!("a patch has {OPERATIONS_MAX} operations at most")));
+    }
+    let mut complaints = Complaints::default();
+    for (position, item) in items.into_iter().enumerate() {
+        if let Err(error) = read(item).and_then(|operation| rules.permit(operation)).and_then(&mut visit) {
+            complaints.add(error.within(&format!("operation {}", position + 1)).to_string());
+        }
+    }
+    complaints.finish()
 }
 
 fn read(item: Value) -> Result<Operation, Error> {
@@ -132,9 +157,6 @@ fn split(path: &str) -> Option<(String, Option<String>)> {
 
 fn perform(document: &mut Object, open: &mut BTreeMap<String, Entries>, operation: Operation, rules: &Rules) -> Result<(), Error> {
     let Operation { verb, root, entry, value } = operation;
-    if INTERNAL.contains(&root.as_str()) || rules.internal.contains(&root.as_str()) {
-        return Err(Error::invalid(format!("{root} is set by the server and cannot be changed")));
-    }
     let dictionary = rules.dictionaries.contains(&root.as_str());
     let Some((_, field)) = document.iter_mut().find(|(name, _)| *name == root) else {
         return Err(Error::invalid(format!("there is no field {:?}", shortened(&root))));
@@ -151,9 +173,6 @@ fn perform(document: &mut Object, open: &mut BTreeMap<String, Entries>, operatio
                 _ => false,
             };
             *field = match (verb, value) {
-                (Verb::Remove, _) if rules.fixed.contains(&root.as_str()) => {
-                    return Err(Error::invalid(format!("{root} cannot be removed")));
-                }
                 (Verb::Remove, _) => Value::Null,
                 (Verb::Add, _) if !empty => return Err(Error::invalid(format!("{root} has a value already; use replace"))),
                 (_, Some(value)) if dictionary => parsed(&root, value)?,

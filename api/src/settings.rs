@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use model::driver::Capabilities;
 use openstack::KeyStore;
 use secrets::Keeper;
 
@@ -69,8 +70,8 @@ pub struct Settings {
     pub key_store: Option<Arc<KeyStore>>,
     /// Whether clusters are lent a trust with the token of who makes them. Default: no.
     pub trusts: bool,
-    /// The drivers that ask for such a trust; clusters of other drivers get none. Default: none.
-    pub trust_drivers: &'static [&'static str],
+    /// The declarations of the drivers that this release knows, in order of preference. Default: none.
+    pub catalog: &'static [&'static dyn Capabilities],
     /// How much a source may ask of this member. Default: as much as it likes.
     pub source_rate: Option<Rate>,
     /// How much a project may ask of this member. Default: as much as it likes.
@@ -111,7 +112,7 @@ impl Default for Settings {
             keeper: None,
             key_store: None,
             trusts: false,
-            trust_drivers: &[],
+            catalog: &[],
             source_rate: None,
             project_rate: None,
             cors_origins: Vec::new(),

@@ -95,7 +95,7 @@ pub trait Provisioner: Send + Sync {
         Ok(None)
     }
 
-    /// Removes these machines, and puts none in their place.
+    /// Removes these nodes. If a group would fall below its size in `cluster`, the provisioner may add replacements in the same call.
     async fn remove_nodes(&self, _mark: &Mark, cluster: &ClusterSpec, _nodes: &[String]) -> Result<Progress<()>, Error> {
         unsupported(cluster, "remove single nodes")
     }

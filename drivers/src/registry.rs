@@ -9,6 +9,8 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
+use model::driver::Capabilities;
+
 use crate::{
     attach::{self, Attach},
     docker::{Client, DockerConnector},
@@ -26,9 +28,9 @@ use crate::{
     trust::{self, Trusts},
 };
 
-/// The drivers that ask for a Keystone trust for their clusters. A constant, because the member that accepts a request need not have the
-/// cluster's driver turned on.
-pub const TRUST_DRIVERS: &[&str] = &[heat::NAME];
+/// The declarations of all drivers, enabled or not. For a template without a driver, an earlier one is preferred.
+pub const CATALOG: &[&dyn Capabilities] =
+    &[&local::LocalCapabilities, &mesos::MarathonCapabilities, &heat::HeatCapabilities, &attach::AttachCapabilities];
 
 /// What the drivers are told at start.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

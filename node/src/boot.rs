@@ -232,7 +232,7 @@ fn api_settings(config: &Config) -> api::Settings {
         one_service: config.api.one_service,
         reach: config.api.reach.clone(),
         trusts: config.trusts.is_some(),
-        trust_drivers: drivers::registry::TRUST_DRIVERS,
+        catalog: drivers::registry::CATALOG,
         auth_uri: config.keystone.as_ref().map_or(usual.auth_uri, |keystone| keystone.advertised.clone()),
         ..usual
     }
@@ -257,7 +257,8 @@ mod tests {
 
     #[test]
     fn only_heat_asks_for_trusts_even_on_a_member_without_it() {
-        assert_eq!(api_settings(&config(&[])).trust_drivers, ["heat"]);
+        let with_trust = api_settings(&config(&[])).catalog.iter().filter(|driver| driver.uses_trust());
+        assert_eq!(with_trust.map(|driver| driver.name()).collect::<Vec<_>>(), ["heat"]);
     }
 
     #[tokio::test]

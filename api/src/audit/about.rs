@@ -40,7 +40,7 @@ pub(super) fn about(event: &Event) -> Option<About<'_>> {
 /// Of a cluster itself; its operations say the same once more and are left out.
 fn of_cluster(event: &Event) -> Option<&'static str> {
     match event.action.as_str() {
-        "observed" | "expiring" => None,
+        "observed" | "expiring" | "warning" => None,
         "created" => Some("create"),
         "deleting" | "deleted" => Some("delete"),
         "status" if event.detail.starts_with("CREATE") => Some("create"),

@@ -97,6 +97,7 @@ pub(super) async fn rotate(call: &Call<'_>) -> Result<Changed, Error> {
     loop {
         let changed = operations::act(call, call.own(), |view, whole, expected_revision| {
             operations::allow(call, "certificate:rotate_ca", &whole.cluster)?;
+            driver::check(call, &whole.cluster.driver, |driver| driver.check_ca_rotation())?;
             let id = whole.cluster.id;
             let secrets = seal::authorities(call, view, id, &whole.cluster.coe)?;
             let operation = OperationId::new(call.uuid());
@@ -117,7 +118,7 @@ pub(super) async fn access(call: &Call<'_>) -> Result<Access, Error> {
     if cluster.coe != "kubernetes" {
         return Err(Error::invalid(format!("a kubeconfig is for clusters of the coe kubernetes; this one is {}", cluster.coe)));
     }
-    driver::admits(&cluster.driver)?;
+    driver::check(call, &cluster.driver, |driver| driver.check_kubeconfig())?;
     let Some(api_address) = cluster.observed.as_ref().and_then(|observed| observed.api_address.clone()) else {
         return Err(Error::class(Class::Conflict, "the cluster has no api_address yet; wait until it is complete"));
     };

@@ -4,7 +4,7 @@
 
 use http::StatusCode;
 use model::{
-    Class, Command, Ident,
+    Class, Command, Found, Ident,
     cluster::Cluster,
     command::{ClusterResize, ClusterUpgrade},
     id::{NodeGroupId, OperationId},
@@ -14,7 +14,7 @@ use model::{
 use serde::Serialize;
 
 use super::{
-    current, driver,
+    admission, current,
     operations::{self, Whole},
     shape,
 };
@@ -25,7 +25,7 @@ use crate::{
         fields::{Kind, shortened},
     },
     error::Error,
-    rehearsal,
+    lookup, rehearsal,
     reply::Reply,
     version::{self, Version},
 };
@@ -100,10 +100,10 @@ struct Resize {
 }
 
 fn read_resize(fields: &mut Fields, version: Version) -> Resize {
-    let least = u32::from(version < version::ZERO_NODES);
-    let given = fields.integer("node_count", least, shape::NODES_MAX);
+    let present = fields.has("node_count");
+    let given = shape::node_count(fields, version);
     Resize {
-        node_count: fields.mandatory("node_count", given, false),
+        node_count: fields.mandatory("node_count", given, present),
         remove: names(fields, "nodes_to_remove"),
         named: fields.text("nodegroup").some(),
         max_batch_size: fields.integer("max_batch_size", 1, shape::NODES_MAX).or(0),
@@ -124,6 +124,7 @@ pub(crate) async fn resize(call: &Call<'_>) -> Result<Reply, Error> {
     fields.finish()?;
     let changed = operations::act(call, call.own(), |_, whole, expected_revision| {
         operations::allow(call, "cluster:resize", &whole.cluster)?;
+        admission::group_size(call, &whole.cluster.driver, &whole.cluster.coe, node_count)?;
         Ok(Command::ClusterResize(ClusterResize {
             id: whole.cluster.id,
             expected_revision,
@@ -168,18 +169,35 @@ pub(crate) async fn upgrade(call: &Call<'_>) -> Result<Reply, Error> {
     let mut fields = call.fields()?;
     let Upgrade { wanted, max_batch_size, named } = read_upgrade(&mut fields);
     fields.finish()?;
+    check_image(call, &wanted).await?;
     let changed = operations::act(call, scope, |view, whole, expected_revision| {
         operations::allow(call, "cluster:upgrade", &whole.cluster)?;
-        driver::changes_machines(&whole.cluster.driver, "be upgraded")?;
         let template = one(template::query::find(view, ident(&wanted), call.wide())?, "template", &wanted)?;
+        let current = template::query::by_id(view, whole.cluster.template_id)?.unwrap_or_default();
+        let group = group(whole, named.as_deref())?;
+        let masters = !whole.groups.iter().any(|other| Some(other.id) == group && !other.is_default);
+        let warning = admission::upgrade(call, &whole.cluster, (&current.wish, &template.wish), masters)?;
         Ok(Command::ClusterUpgrade(ClusterUpgrade {
             id: whole.cluster.id,
             expected_revision,
             template: template.id,
-            group: group(whole, named.as_deref())?,
+            group,
             max_batch_size,
+            warning,
             operation: OperationId::new(call.uuid()),
         }))
     });
     answer(call, &changed.await?).await
+}
+
+/// Checks that the image of an upgrade's template still exists. A missing template is reported later.
+async fn check_image(call: &Call<'_>, template: &str) -> Result<(), Error> {
+    if call.app.settings.lookups.is_none() {
+        return Ok(());
+    }
+    let reading = call.read_newest().await?;
+    let found = template::query::find(&*reading.view, ident(template), call.wide())?;
+    let (None, Found::One(template)) = (call.remembered(&reading)?, found) else { return Ok(()) };
+    drop(reading);
+    lookup::machines(call, None, Some(&template.wish.image_id), &template.wish.labels).await
 }

@@ -181,16 +181,16 @@ fn read(fields: &mut Fields) -> Asked {
         docker_volume_size: fields.integer("docker_volume_size", 1, i32::MAX.unsigned_abs()).some(),
         labels: fields.dictionary("labels").or(BTreeMap::new()),
         merge_labels: false,
-        flavor_id: fields.text("flavor_id").some(),
-        master_flavor_id: fields.text("master_flavor_id").some(),
+        flavor_id: fields.optional_text("flavor_id"),
+        master_flavor_id: fields.optional_text("master_flavor_id"),
         create_timeout: match fields.integer("bay_create_timeout", 0, shape::MINUTES_MAX) {
             Given::Absent => Some(defaults::CLASSIC_CREATE_TIMEOUT_MIN),
             Given::Null => None,
             Given::Set(minutes) => Some(minutes),
         },
-        discovery_url: fields.text("discovery_url").some(),
-        fixed_network: fields.text("fixed_network").some(),
-        fixed_subnet: fields.text("fixed_subnet").some(),
+        discovery_url: fields.optional_text("discovery_url"),
+        fixed_network: fields.optional_text("fixed_network"),
+        fixed_subnet: fields.optional_text("fixed_subnet"),
         floating_ip_enabled: fields.boolean("floating_ip_enabled"),
         master_lb_enabled: fields.boolean("master_lb_enabled"),
     }
@@ -233,7 +233,8 @@ fn fixed(whole: &Whole) -> Object {
 
 /// `PATCH /v1/bays/{bay}`
 pub(crate) async fn update(call: &Call<'_>) -> Result<Reply, Error> {
-    let read = |whole: &Whole| shape::read_patch(call, whole, fixed(whole), &PATCH, 1);
-    let changed = operations::update(call, call.param(0), read).await?;
+    let read =
+        |whole: &Whole| shape::read_patch(call, whole, fixed(whole), &PATCH, |fields| fields.integer("node_count", 1, shape::NODES_MAX));
+    let changed = operations::update(call, call.param(0), read).await.map_err(|error| PATCH.prefer_malformed(&call.body, error))?;
     answered(call, StatusCode::OK, &changed).await
 }

@@ -156,11 +156,6 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply, Error> {
     Ok(Reply::ok(&shape(call, &whole, true))?.revision(whole.cluster.revision))
 }
 
-/// The smallest size at this version.
-fn least(version: Version) -> u32 {
-    u32::from(version < version::ZERO_NODES)
-}
-
 fn read(fields: &mut Fields, version: Version) -> Asked {
     fields.read_only(&READ_ONLY);
     shape::health(fields);
@@ -169,22 +164,22 @@ fn read(fields: &mut Fields, version: Version) -> Asked {
     Asked {
         name: shape::name(fields),
         template: fields.required("cluster_template_id"),
-        keypair: fields.text("keypair").some(),
-        node_count: fields.integer("node_count", least(version), shape::NODES_MAX).or(defaults::NODE_COUNT),
+        keypair: fields.optional_text("keypair"),
+        node_count: shape::node_count(fields, version).or(defaults::NODE_COUNT),
         master_count: shape::master_count(fields),
         docker_volume_size: fields.integer("docker_volume_size", 1, i32::MAX.unsigned_abs()).some(),
         labels: fields.dictionary("labels").or(BTreeMap::new()),
         merge_labels: fields.boolean("merge_labels").or(false),
-        flavor_id: fields.text("flavor_id").some(),
-        master_flavor_id: fields.text("master_flavor_id").some(),
+        flavor_id: fields.optional_text("flavor_id"),
+        master_flavor_id: fields.optional_text("master_flavor_id"),
         create_timeout: match fields.integer("create_timeout", 0, shape::MINUTES_MAX) {
             Given::Absent => Some(defaults::CREATE_TIMEOUT_MIN),
             Given::Null => None,
             Given::Set(minutes) => Some(minutes),
         },
-        discovery_url: fields.text("discovery_url").some(),
-        fixed_network: fields.text("fixed_network").some(),
-        fixed_subnet: fields.text("fixed_subnet").some(),
+        discovery_url: fields.optional_text("discovery_url"),
+        fixed_network: fields.optional_text("fixed_network"),
+        fixed_subnet: fields.optional_text("fixed_subnet"),
         floating_ip_enabled: fields.boolean("floating_ip_enabled"),
         master_lb_enabled: fields.boolean("master_lb_enabled"),
     }
@@ -237,8 +232,9 @@ fn fixed(whole: &Whole) -> Object {
 
 /// `PATCH /v1/clusters/{cluster}`
 pub(crate) async fn update(call: &Call<'_>) -> Result<Reply, Error> {
-    let read = |whole: &Whole| shape::read_patch(call, whole, fixed(whole), &PATCH, least(call.version));
-    answer(call, &operations::update(call, call.param(0), read).await?).await
+    let read = |whole: &Whole| shape::read_patch(call, whole, fixed(whole), &PATCH, |fields| shape::node_count(fields, call.version));
+    let changed = operations::update(call, call.param(0), read).await.map_err(|error| PATCH.prefer_malformed(&call.body, error))?;
+    answer(call, &changed).await
 }
 
 /// `DELETE /v1/clusters/{cluster}`: nothing is shown, so that it serves the other vocabulary, too.

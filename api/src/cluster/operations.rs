@@ -10,6 +10,7 @@ use model::{
     cluster::{Cluster, ClusterWish, query},
     command::{ClusterCreate, ClusterDelete, ClusterUpdate, HealthReport},
     defaults,
+    driver::Subject,
     id::{ClusterId, NodeGroupId, OperationId, TemplateId},
     nodegroup::{self, DEFAULT_WORKER, NodeGroup, query::Counts},
     operation::{self, Operation},
@@ -18,7 +19,7 @@ use model::{
 use raft::Reading;
 use uuid::Uuid;
 
-use super::{driver, privileged, trust};
+use super::{admission, driver, privileged, trust};
 use crate::{
     call::{Applied, Call, ident, one},
     decode::Given,
@@ -242,7 +243,7 @@ async fn make(call: &Call<'_>, wish: Wished, missing: Class) -> Result<Changed, 
 fn composed(call: &Call<'_>, view: &dyn View, asked: Asked) -> Result<(ClusterCreate, Whole, Template), Error> {
     let found = template::query::find(view, ident(&asked.template), call.own())?;
     let template = one(found, "template", &asked.template)?;
-    let driver = driver::choose(view, &template.wish, &call.app.settings.drivers)?;
+    let driver = driver::choose(view, &template.wish, &call.app.settings)?;
     privileged::allow(call, &driver, &template.wish.coe)?;
     if model::planted!("m16") {
         let bound = u64::from(call.app.settings.default_quota);
@@ -252,7 +253,7 @@ fn composed(call: &Call<'_>, view: &dyn View, asked: Asked) -> Result<(ClusterCr
     }
     let (node_count, master_count) = (asked.node_count, asked.master_count);
     let wish = inherit(call, asked, &template);
-    sound(&wish, &template, master_count)?;
+    let warning = admission::create(call, &driver, Subject { cluster: &wish, template: &template.wish }, (master_count, node_count))?;
     let id = ClusterId::new(call.uuid());
     let command = ClusterCreate {
         id,
@@ -268,6 +269,7 @@ fn composed(call: &Call<'_>, view: &dyn View, asked: Asked) -> Result<(ClusterCr
         secrets: trust::first(call, (id, &driver), seal::first_authorities(call, view, id, &template.wish.coe)?)?,
         // Apply copies the COE from the template, which must therefore still be the one that was checked above.
         template_revision: if privileged::restricted(call, &driver) { template.revision } else { 0 },
+        warning,
     };
     let cluster = Cluster {
         id,
@@ -315,18 +317,6 @@ fn inherit(call: &Call<'_>, asked: Asked, template: &Template) -> ClusterWish {
     }
 }
 
-/// # Errors
-/// 400 for what does not go together.
-fn sound(wish: &ClusterWish, template: &Template, master_count: u32) -> Result<(), Error> {
-    if master_count > 1 && !wish.master_lb_enabled {
-        return Err(Error::invalid("more than one master needs master_lb_enabled"));
-    }
-    if template.wish.docker_storage_driver.as_deref() == Some("devicemapper") && wish.docker_volume_size.is_some_and(|size| size < 3) {
-        return Err(Error::invalid("docker_volume_size must be at least 3 with the storage driver devicemapper"));
-    }
-    Ok(())
-}
-
 /// Changes a cluster: `change` reads the patch against the present state, again when somebody else was faster.
 pub(super) async fn update(call: &Call<'_>, name: &str, change: impl Fn(&Whole) -> Result<Change, Error>) -> Result<Changed, Error> {
     call.allow_some("cluster:update")?;
@@ -343,6 +333,7 @@ pub(super) async fn update(call: &Call<'_>, name: &str, change: impl Fn(&Whole) 
         let whole = Whole::of(&*reading.view, cluster)?;
         call.check_revision(whole.cluster.revision)?;
         let Change { node_count, health, rollback } = change(&whole)?;
+        admission::group_size(call, &whole.cluster.driver, &whole.cluster.coe, node_count.unwrap_or(0))?;
         let command = ClusterUpdate {
             id: whole.cluster.id,
             expected_revision: whole.cluster.revision,

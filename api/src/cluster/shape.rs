@@ -16,7 +16,7 @@ use crate::{
     error::Error,
     page::{Key, Row},
     patch::{self, Rules},
-    version,
+    version::{self, Version},
 };
 
 /// The longest name.
@@ -53,12 +53,16 @@ pub(super) fn master_count(fields: &mut Fields) -> u32 {
     count
 }
 
-/// Complains about a size of the root volume that is none, the one label that is looked at here.
-pub(crate) fn root_volume(fields: &mut Fields, labels: &BTreeMap<String, String>) {
-    const LABEL: &str = "boot_volume_size";
-    if labels.get(LABEL).is_some_and(|size| size.trim().parse::<u32>().is_err()) {
-        fields.complain(format!("the label {LABEL} must be a number of gigabytes"));
+/// Reads `node_count`. Zero needs API version 1.10.
+pub(super) fn node_count(fields: &mut Fields, version: Version) -> Given<u32> {
+    let given = fields.integer("node_count", 0, NODES_MAX);
+    if given == Given::Set(0) && version < version::ZERO_NODES {
+        let needed = version::ZERO_NODES;
+        fields.complain(format!(
+            "a node_count of 0 needs API version {needed}; send the header OpenStack-API-Version: container-infra {needed}"
+        ));
     }
+    given
 }
 
 /// How labels differ from those they were laid over.
@@ -102,7 +106,13 @@ pub(super) fn changeable(whole: &Whole) -> Object {
 }
 
 /// Reads a patch of a cluster whose other fields, under their names on the wire, are `fixed`.
-pub(super) fn read_patch(call: &Call<'_>, whole: &Whole, fixed: Object, rules: &Rules, least: u32) -> Result<Change, Error> {
+pub(super) fn read_patch(
+    call: &Call<'_>,
+    whole: &Whole,
+    fixed: Object,
+    rules: &Rules,
+    read_count: impl Fn(&mut Fields) -> Given<u32>,
+) -> Result<Change, Error> {
     if call.query.get("rollback").is_some() && call.version < version::ROLLBACK {
         return Err(Error::invalid("there is no query parameter rollback before version 1.3"));
     }
@@ -113,8 +123,8 @@ pub(super) fn read_patch(call: &Call<'_>, whole: &Whole, fixed: Object, rules: &
     let mut fields = patch::apply_noting(document, &call.body, rules, &mut named)?;
     let named = |name: &str| named.iter().any(|root| root == name);
     // A size that is not touched may be one that this version could not ask for.
-    let least = if named("node_count") { least } else { 0 };
-    let node_count = fields.integer("node_count", least, NODES_MAX).or(model::defaults::NODE_COUNT);
+    let node_count = if named("node_count") { read_count(&mut fields) } else { fields.integer("node_count", 0, NODES_MAX) };
+    let node_count = node_count.or(model::defaults::NODE_COUNT);
     let health = health(&mut fields);
     let reason = fields.dictionary_within("health_status_reason", REASON_BYTES).some();
     for (name, before) in fixed {

@@ -7,7 +7,7 @@ use model::{View, cluster::Cluster, id::ClusterId, safe::Secrets};
 use crate::{call::Call, error::Error, seal};
 
 fn lends(call: &Call<'_>, driver: &str) -> bool {
-    call.app.settings.trusts && call.app.settings.trust_drivers.contains(&driver)
+    call.app.settings.trusts && super::driver::capabilities(call, driver).is_some_and(|driver| driver.uses_trust())
 }
 
 /// The first secrets of a cluster, and with what it is lent a trust.

@@ -167,7 +167,8 @@ pub(crate) async fn update(call: &Call<'_>) -> Result<Reply, Error> {
         fields.finish()?;
         Ok(wish)
     })
-    .await?;
+    .await
+    .map_err(|error| PATCH.prefer_malformed(&call.body, error))?;
     Ok(reply(call, StatusCode::OK, &changed.container)?.replayed(changed.replayed))
 }
 

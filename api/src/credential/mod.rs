@@ -19,10 +19,9 @@ pub(crate) async fn rotate(call: &Call<'_>) -> Result<Reply, Error> {
     loop {
         let changed = operations::act(call, call.own(), |view, whole, expected_revision| {
             operations::allow(call, "credential:rotate", &whole.cluster)?;
-            driver::changes_machines(&whole.cluster.driver, "get new credentials")?;
             let (id, operation) = (whole.cluster.id, OperationId::new(call.uuid()));
             let secrets = trust::another(call, view, &whole.cluster)?;
-            driver::entrusts(&whole.cluster.driver, secrets.is_some())?;
+            driver::check(call, &whole.cluster.driver, |driver| driver.check_credential_rotation(secrets.is_some()))?;
             Ok(Command::ClusterCredentials(ClusterCredentials { id, expected_revision, operation, secrets }))
         });
         match changed.await {

@@ -181,6 +181,11 @@ impl Fields {
         self.text_within(key, 1, TEXT_MAX)
     }
 
+    /// An optional text. Horizon sends an empty string for a field that was left blank, so that counts as absent.
+    pub(crate) fn optional_text(&mut self, key: &str) -> Option<String> {
+        self.text_within(key, 0, TEXT_MAX).some().filter(|text| !text.is_empty())
+    }
+
     /// A text of so many characters.
     pub(crate) fn text_within(&mut self, key: &str, min: usize, max: usize) -> Given<String> {
         self.note(key, || Kind::Text { min, max });

@@ -1,5 +1,7 @@
 //! Conversions of single values, as lenient as Magnum's.
 
+pub(crate) use model::defaults::boolean as word;
+
 use super::Value;
 
 /// An integer: a number, a float (cut), a boolean (0 or 1) or a text of digits.
@@ -35,19 +37,6 @@ pub(crate) fn boolean(value: &Value) -> Option<bool> {
         Value::Integer(0) => Some(false),
         Value::Integer(1) => Some(true),
         _ => None,
-    }
-}
-
-/// A boolean as a word.
-pub(crate) fn word(text: &str) -> Option<bool> {
-    const TRUE: [&str; 6] = ["1", "t", "true", "on", "y", "yes"];
-    const FALSE: [&str; 6] = ["0", "f", "false", "off", "n", "no"];
-    if TRUE.iter().any(|word| word.eq_ignore_ascii_case(text)) {
-        Some(true)
-    } else if FALSE.iter().any(|word| word.eq_ignore_ascii_case(text)) {
-        Some(false)
-    } else {
-        None
     }
 }
 

@@ -166,7 +166,7 @@ pub(crate) async fn update(call: &Call<'_>) -> Result<Reply, Error> {
         fields.finish()?;
         Ok(Change::Properties(properties))
     });
-    accepted(&changed.await?)
+    accepted(&changed.await.map_err(|error| if joins.is_some() { error } else { PATCH.prefer_malformed(&call.body, error) })?)
 }
 
 /// `DELETE /v1/federations/{federation}`

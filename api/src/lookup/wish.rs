@@ -59,7 +59,11 @@ pub(crate) async fn cluster(call: &Call<'_>, wish: &ClusterWish, template: &Temp
         wish.fixed_subnet.as_deref().map(Question::FixedSubnet),
         wish.keypair.as_deref().map(Question::Keypair),
     ]);
-    lookups.ask(call, &questions).await.map(drop)
+    let facts = lookups.ask(call, &questions).await?;
+    match questions.iter().zip(facts).find(|(_, fact)| *fact == Fact::Disk(0) && root_volume(&wish.labels) == 0) {
+        Some((flavor, _)) => Err(diskless(flavor.ident())),
+        None => Ok(()),
+    }
 }
 
 /// Looks up what the machines of a new node group with these labels are made of, as far as the group says so itself.

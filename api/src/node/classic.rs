@@ -111,7 +111,8 @@ pub(crate) async fn update(call: &Call<'_>) -> Result<Reply, Error> {
         fields.finish()?;
         Ok(changed)
     })
-    .await?;
+    .await
+    .map_err(|error| PATCH.prefer_malformed(&call.body, error))?;
     Ok(reply(call, StatusCode::OK, &changed.node)?.replayed(changed.replayed))
 }
 

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     call::Call,
-    cluster::{NODES_MAX, root_volume, write_differences},
+    cluster::{NODES_MAX, write_differences},
     decode::{Fields, Object, Value},
     error::Error,
     link,
@@ -155,11 +155,10 @@ fn read(fields: &mut Fields) -> (Asked, Result<Marks, Error>) {
         docker_volume_size: fields.integer("docker_volume_size", 1, i32::MAX.unsigned_abs()).some(),
         labels: fields.dictionary("labels").or(BTreeMap::new()),
         merge_labels: fields.boolean("merge_labels").or(false),
-        flavor_id: fields.text("flavor_id").some(),
-        image_id: fields.text("image_id").some(),
+        flavor_id: fields.optional_text("flavor_id"),
+        image_id: fields.optional_text("image_id"),
         marks: Marks::default(),
     };
-    root_volume(fields, &asked.labels);
     (asked, marks)
 }
 
@@ -201,7 +200,7 @@ pub(crate) async fn update(call: &Call<'_>) -> Result<Reply, Error> {
         fields.finish()?;
         Ok(Change { bounds, marks: marks? })
     });
-    accepted(call, &changed.await?)
+    accepted(call, &changed.await.map_err(|error| PATCH.prefer_malformed(&call.body, error))?)
 }
 
 /// `DELETE /v1/clusters/{cluster}/nodegroups/{nodegroup}`

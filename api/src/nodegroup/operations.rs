@@ -16,7 +16,7 @@ use uuid::Uuid;
 use super::marks;
 use crate::{
     call::{Applied, Call, ident, one},
-    cluster::{driver, operations},
+    cluster::{admission, driver, operations},
     decode::fields::shortened,
     error::Error,
     lookup,
@@ -164,7 +164,6 @@ pub(super) async fn create(call: &Call<'_>, asked: Asked) -> Result<Changed, Err
     }
     let cluster = cluster_of(call, &*reading.view, call.own())?;
     operations::allow(call, "nodegroup:create", &cluster)?;
-    driver::keeps_groups(&cluster.driver, &cluster.coe)?;
     let addressed = cluster.observed.as_ref().is_some_and(|seen| seen.api_address.as_deref().is_some_and(|address| !address.is_empty()));
     if !addressed {
         return Err(Error::class(Class::Conflict, "the cluster has no address yet; make node groups when it is complete"));
@@ -173,7 +172,6 @@ pub(super) async fn create(call: &Call<'_>, asked: Asked) -> Result<Changed, Err
     let template = template::query::by_id(&*reading.view, cluster.template_id)?.unwrap_or_default();
     drop(reading);
     let labels = overlaid(&cluster.wanted.labels, asked.labels, asked.merge_labels);
-    lookup::machines(call, asked.flavor_id.as_deref(), asked.image_id.as_deref(), &labels).await?;
     let group = NodeGroup {
         id: NodeGroupId::new(call.uuid()),
         cluster: cluster.id,
@@ -182,16 +180,18 @@ pub(super) async fn create(call: &Call<'_>, asked: Asked) -> Result<Changed, Err
         node_count: asked.node_count,
         min_node_count: asked.bounds.0,
         max_node_count: asked.bounds.1,
-        flavor_id: asked.flavor_id.or_else(|| cluster.wanted.flavor_id.clone()),
-        image_id: asked.image_id.or(Some(template.wish.image_id)),
+        flavor_id: asked.flavor_id.clone().or_else(|| cluster.wanted.flavor_id.clone()),
+        image_id: asked.image_id.clone().or_else(|| Some(template.wish.image_id.clone())),
         docker_volume_size: asked.docker_volume_size,
         labels,
         node_labels: asked.marks.labels,
         node_taints: asked.marks.taints,
         ..NodeGroup::default()
     };
+    let warning = admission::create_group(call, &cluster, &template.wish, &group)?;
+    lookup::machines(call, asked.flavor_id.as_deref(), asked.image_id.as_deref(), &group.labels).await?;
     let whole = Whole { group: group.clone(), inherited: cluster.wanted.labels, project_id: cluster.project_id, ..Whole::default() };
-    let command = NodeGroupCreate { group, operation: OperationId::new(call.uuid()) };
+    let command = NodeGroupCreate { group, operation: OperationId::new(call.uuid()), warning };
     let applied = call.write(Command::NodeGroupCreate(command)).await?;
     settled(call, &applied, whole).await
 }
@@ -217,11 +217,13 @@ pub(super) async fn update(call: &Call<'_>, change: impl Fn(&NodeGroup) -> Resul
         let cluster = cluster_of(call, &*reading.view, call.own())?;
         let previous = named(call, &*reading.view, &cluster, "nodegroup:update")?;
         let whole = Whole::of(&*reading.view, &cluster, previous.clone())?;
+        let template = template::query::by_id(&*reading.view, cluster.template_id)?.unwrap_or_default();
         drop(reading);
         call.check_revision(previous.revision)?;
         let Change { bounds, marks } = change(&previous)?;
         marks.sound(previous.role == model::nodegroup::ROLE_MASTER)?;
         let expected_revision = previous.revision;
+        let relabels = (&marks.labels, &marks.taints) != (&previous.node_labels, &previous.node_taints);
         let group = NodeGroup {
             min_node_count: bounds.0,
             max_node_count: bounds.1,
@@ -229,7 +231,8 @@ pub(super) async fn update(call: &Call<'_>, change: impl Fn(&NodeGroup) -> Resul
             node_taints: marks.taints,
             ..previous
         };
-        let command = NodeGroupUpdate { group, expected_revision, operation: OperationId::new(call.uuid()) };
+        let warning = if relabels { admission::relabel_group(call, &cluster, &template.wish, &group)? } else { None };
+        let command = NodeGroupUpdate { group, expected_revision, operation: OperationId::new(call.uuid()), warning };
         match call.write(Command::NodeGroupUpdate(command)).await {
             Ok(applied) => return settled(call, &applied, whole).await,
             Err(error) if call.again(attempt, &error) => attempt += 1,

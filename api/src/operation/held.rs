@@ -31,6 +31,7 @@ pub fn of_cluster(view: &(impl View + ?Sized), cluster: &Cluster) -> Result<Opti
 
 fn words(held: &Held, id: OperationId) -> String {
     match held {
+        Held::Queued => "queued; it starts when the cluster's running operation ends".to_owned(),
         Held::Paused { event, waiting } => {
             let by = event.as_ref().map(|event| format!(" by {} at {}", event.user_id, Shown(event.at_ms))).unwrap_or_default();
             let resume = format!("POST /v1/operations/{id}/resume or `jeroboam operation resume {id}`");

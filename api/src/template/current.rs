@@ -59,7 +59,8 @@ pub(crate) async fn create(call: &Call<'_>) -> Result<Reply, Error> {
 
 /// `PATCH /v1/clustertemplates/{template}`
 pub(crate) async fn update(call: &Call<'_>) -> Result<Reply, Error> {
-    let changed = operations::update(call, call.param(0), |wish| shape::read_patch(wish, &call.body)).await?;
+    let changed = operations::update(call, call.param(0), |wish| shape::read_patch(wish, &call.body)).await;
+    let changed = changed.map_err(|error| shape::PATCH.prefer_malformed(&call.body, error))?;
     Ok(reply(call, StatusCode::OK, &changed.template)?.replayed(changed.replayed))
 }
 

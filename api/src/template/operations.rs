@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 use crate::{
     call::{Applied, Call, ident, one},
-    cluster::driver,
+    cluster::{driver, labels},
     error::Error,
     lookup,
     page::Wanted,
@@ -76,8 +76,9 @@ pub(super) async fn create(call: &Call<'_>, id: Option<Uuid>, mut wish: Template
             return settled(call, &applied, Template::default()).await;
         }
     }
+    labels::validate(&wish.labels)?;
     if let Some(driver) = &wish.driver {
-        driver::known(&*call.read().await?.view, driver)?;
+        driver::known(call, &*call.read().await?.view, driver)?;
     }
     lookup::template(call, &mut wish, None).await?;
     let chance = &call.app.handle.seams().chance;
@@ -117,8 +118,11 @@ pub(super) async fn update(
         allow(call, "clustertemplate:update", &template)?;
         call.check_revision(template.revision)?;
         let mut wish = change(&template.wish)?;
+        if wish.labels != template.wish.labels {
+            labels::validate(&wish.labels)?;
+        }
         if let Some(driver) = wish.driver.as_ref().filter(|driver| Some(*driver) != template.wish.driver.as_ref()) {
-            driver::known(&*reading.view, driver)?;
+            driver::known(call, &*reading.view, driver)?;
         }
         drop(reading);
         if wish.name.is_empty() {

@@ -8,7 +8,6 @@ use model::{
 use uuid::Uuid;
 
 use crate::{
-    cluster::root_volume,
     decode::{self, Fields, Given, Object, Value},
     error::Error,
     json::{Writer, Written},
@@ -31,7 +30,7 @@ pub(super) struct Asked {
 const READ_ONLY: [&str; 5] = ["project_id", "user_id", "links", "created_at", "updated_at"];
 
 /// What a patch may touch.
-const PATCH: Rules = Rules {
+pub(super) const PATCH: Rules = Rules {
     internal: &[],
     fixed: &[
         "coe",
@@ -126,7 +125,6 @@ fn read(fields: &mut Fields) -> TemplateWish {
         ssh_authorized_key: fields.text_within("ssh_authorized_key", 1, 16_384).some(),
         coe,
     };
-    root_volume(fields, &wish.labels);
     if wish.docker_storage_driver.as_deref() == Some("devicemapper") && wish.docker_volume_size.is_some_and(|size| size < 3) {
         fields.complain("docker_volume_size must be at least 3 with the storage driver devicemapper");
     }
@@ -145,7 +143,7 @@ fn nameservers(fields: &mut Fields) -> Option<String> {
 
 fn network_driver(fields: &mut Fields, coe: &str) -> Option<String> {
     let supported: &[&str] = match coe {
-        "kubernetes" => &["flannel", "calico"],
+        "kubernetes" => &["flannel", "calico", "cilium"],
         "swarm" => &["docker", "flannel"],
         _ => &["docker"],
     };
@@ -339,7 +337,6 @@ mod tests {
             (r#"{"coe":"swarm","image_id":"i","apiserver_port":80}"#, "apiserver_port"),
             (r#"{"coe":"swarm","image_id":"i","labels":{"a":null}}"#, "labels"),
             (r#"{"coe":"swarm","image_id":"i","server_type":"pod"}"#, "server_type"),
-            (r#"{"coe":"swarm","image_id":"i","labels":{"boot_volume_size":"big"}}"#, "boot_volume_size"),
         ] {
             let error = read_text(text).unwrap_err();
             assert_eq!(error.status(), 400);

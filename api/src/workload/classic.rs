@@ -146,7 +146,8 @@ pub(crate) async fn create(call: &Call<'_>, collection: &'static Collection) -> 
 
 /// `PATCH /v1/<collection>/{id}`: another manifest, and nothing else.
 pub(crate) async fn update(call: &Call<'_>, collection: &'static Collection) -> Result<Reply, Error> {
-    let changed = operations::update(call, collection, &about(call), |wish| patched(call, collection, wish)).await?;
+    let changed = operations::update(call, collection, &about(call), |wish| patched(call, collection, wish)).await;
+    let changed = changed.map_err(|error| rules(collection).prefer_malformed(&call.body, error))?;
     Ok(reply(call, collection, StatusCode::OK, &changed.workload)?.replayed(changed.replayed))
 }
 
@@ -174,11 +175,14 @@ pub(crate) async fn execute(call: &Call<'_>, collection: &'static Collection) ->
     Reply::ok(&Output { output: output::execute(call, collection, &about(call), (call.query.get("container"), command)).await? })
 }
 
+fn rules(collection: &Collection) -> Rules {
+    Rules { internal: collection.internal, fixed: &["bay_uuid"], dictionaries: &[] }
+}
+
 /// What a patch leads to: the field that it names decides.
 fn patched(call: &Call<'_>, collection: &Collection, wish: &WorkloadWish) -> Result<Source, Error> {
-    let rules = Rules { internal: collection.internal, fixed: &["bay_uuid"], dictionaries: &[] };
     let mut named = Vec::new();
-    let mut fields = patch::apply_noting(document(wish), &call.body, &rules, &mut named)?;
+    let mut fields = patch::apply_noting(document(wish), &call.body, &rules(collection), &mut named)?;
     let named = |field: &str| named.iter().any(|name| name == field);
     if !named("manifest") {
         fields.ignore(&["manifest"]);

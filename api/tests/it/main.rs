@@ -3,6 +3,7 @@
 
 mod actions;
 mod admin;
+mod admission;
 mod battery;
 mod canaries;
 mod certificates;

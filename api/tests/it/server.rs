@@ -169,6 +169,7 @@ impl Server {
             body_timeout: Duration::from_millis(300),
             container_timeout: Duration::from_secs(5),
             keeper: Some(keeper()),
+            catalog: drivers::registry::CATALOG,
             ..Settings::default()
         };
         set(&mut settings);
@@ -182,7 +183,7 @@ impl Server {
 
     /// Another API over the same member, as another member would have it.
     pub(crate) fn beside(&self, set: impl FnOnce(&mut Settings)) -> Router {
-        let mut settings = Settings { request_timeout: Duration::from_secs(5), ..Settings::default() };
+        let mut settings = Settings { request_timeout: Duration::from_secs(5), catalog: drivers::registry::CATALOG, ..Settings::default() };
         set(&mut settings);
         api::router(App::new(self.handle.clone(), tokens(), Policy::default(), settings))
     }

@@ -22,7 +22,7 @@ use crate::{
 
 /// A member that has trusts lent, with a cluster `r` in the cloud that `colleague` has asked for. Nobody owns it, so its operations wait.
 async fn begun(disk: Arc<dyn Disk>) -> Server {
-    let server = Server::start_on(disk, |settings| (settings.trusts, settings.trust_drivers) = (true, &["racks"])).await;
+    let server = Server::start_on(disk, |settings| (settings.trusts, settings.catalog) = (true, CATALOG)).await;
     racks(&server).await;
     server.post("/v1/clusters", r#"{"name":"r","cluster_template_id":"racks"}"#).as_("colleague").send().await.is(202);
     server
@@ -90,3 +90,24 @@ async fn the_token_lies_in_no_file() {
     assert_eq!(holding(&path, &[b"colleague".to_vec()]), Vec::<String>::new());
     assert_ne!(holding(&path, &[sealed]), Vec::<String>::new());
 }
+
+/// A driver that asks for a trust.
+#[derive(Debug)]
+struct Racks;
+
+impl model::driver::Capabilities for Racks {
+    fn name(&self) -> &'static str {
+        "racks"
+    }
+    fn coes(&self) -> &'static [&'static str] {
+        &model::defaults::COES
+    }
+    fn uses_trust(&self) -> bool {
+        true
+    }
+    fn check_credential_rotation(&self, _has_trust: bool) -> Result<(), String> {
+        Ok(())
+    }
+}
+
+const CATALOG: &[&dyn model::driver::Capabilities] = &[&drivers::local::LocalCapabilities, &Racks];

@@ -67,6 +67,20 @@ pub struct Attach {
     allow_privileged: bool,
 }
 
+/// The declaration of the driver `attach`.
+#[derive(Debug)]
+pub struct AttachCapabilities;
+
+impl model::driver::Capabilities for AttachCapabilities {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn coes(&self) -> &'static [&'static str] {
+        &["kubernetes"]
+    }
+}
+
 impl Attach {
     /// Clusters on these servers. Errors are about their addresses.
     pub fn new(settings: Settings) -> Result<Self, Error> {

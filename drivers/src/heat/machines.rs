@@ -53,14 +53,15 @@ pub(super) fn nodes(spec: &ClusterSpec, stack: &Stack, part: Part, broken: &BTre
     stack.by_number(&part.its("ids")).into_iter().map(node).collect()
 }
 
-/// Those of these minions that are still there go, and their groups are smaller by so many.
-pub(super) fn removal(stack: &Stack, nodes: &[String]) -> Result<Map<String, Value>, Error> {
+/// The parameters that remove `nodes`. A group shrinks no further than to its requested size; Heat replaces the rest in the same update.
+pub(super) fn removal(spec: &ClusterSpec, stack: &Stack, nodes: &[String]) -> Result<Map<String, Value>, Error> {
     let (mut told, mut removed) = (Map::new(), Vec::new());
     for part in Part::all(stack).into_iter().filter(|part| *part != Part::Masters) {
         let there = stack.by_number(&part.its("ids"));
         let left = there.values().filter(|id| !nodes.contains(id)).count();
         if left < there.len() {
-            told.insert(part.count(), json!(left));
+            let requested = spec.groups.iter().find(|group| Part::of(group) == part).map_or(0, |group| group.node_count);
+            told.insert(part.count(), json!(usize::try_from(requested).unwrap_or(usize::MAX).clamp(left, there.len())));
             removed.extend(there.into_values().filter(|id| nodes.contains(id)));
         }
     }

@@ -25,6 +25,7 @@
 //! fence: Heat compares nothing.
 
 mod addresses;
+mod capabilities;
 mod cloud;
 mod coe;
 mod machines;
@@ -45,6 +46,7 @@ use async_trait::async_trait;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use model::template::TemplateWish;
 
+pub use capabilities::HeatCapabilities;
 pub(crate) use cloud::Named;
 pub use settings::Settings;
 
@@ -140,7 +142,8 @@ impl Provisioner for Heat {
     }
 
     async fn remove_nodes(&self, mark: &Mark, cluster: &ClusterSpec, nodes: &[String]) -> Result<Progress<()>, Error> {
-        within(limit::PROVISION, "remove machines", self.projects.of(cluster).lead(mark, cluster, |stack| removal(stack, nodes))).await
+        within(limit::PROVISION, "remove machines", self.projects.of(cluster).lead(mark, cluster, |stack| removal(cluster, stack, nodes)))
+            .await
     }
 
     async fn replace_node(&self, mark: &Mark, cluster: &ClusterSpec, node: &str) -> Result<Progress<()>, Error> {

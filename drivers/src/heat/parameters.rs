@@ -9,7 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use certificates::PrivateKey;
-use model::{defaults, nodegroup::NodeGroup, safe::Purpose};
+use model::{cluster::ClusterWish, defaults, nodegroup::NodeGroup, safe::Purpose};
 use serde_json::{Map, Value, json};
 
 use crate::{
@@ -71,7 +71,7 @@ fn first(spec: &ClusterSpec, part: Part, group: Option<&NodeGroup>) -> Result<Ma
 }
 
 /// Gigabytes of the volume that each machine gets; the cluster's where nothing else was said.
-fn volume(spec: &ClusterSpec, own: Option<u32>) -> Result<u32, Error> {
+pub(super) fn volume(spec: &ClusterSpec, own: Option<u32>) -> Result<u32, Error> {
     let size = own.or(spec.wish.docker_volume_size).unwrap_or(0);
     if spec.template.server_type == METAL && size > 0 {
         return Err(Error::Refused("a machine without a hypervisor gets no volume: leave docker_volume_size out".to_owned()));
@@ -131,7 +131,7 @@ fn all(spec: &ClusterSpec, secured: Map<String, Value>) -> Result<Map<String, Va
         (VOLUME.to_owned(), volume(spec, None)?.into()),
         ("boot_timeout".to_owned(), boot_timeout.into()),
     ]);
-    let label = |name: &str| wish.labels.get(name).cloned();
+    let label = |name: &str| label(wish, name).map(str::to_owned);
     let network_driver = || defaults::network_driver(&spec.coe).to_owned();
     let texts = [
         ("cluster_uuid", Some(spec.id.to_string())),
@@ -147,6 +147,11 @@ fn all(spec: &ClusterSpec, secured: Map<String, Value>) -> Result<Map<String, Va
         ("docker_volume_type", label("docker_volume_type")),
         ("network_driver", Some(template.network_driver.clone().unwrap_or_else(network_driver))),
         ("flannel_network_cidr", label("flannel_network_cidr")),
+        ("fixed_network_cidr", label("fixed_subnet_cidr")),
+        (
+            "master_lb_floating_ip",
+            label("master_lb_floating_ip_enabled").and_then(|text| defaults::boolean(&text)).map(|on| on.to_string()),
+        ),
         ("discovery_url", wish.discovery_url.clone()),
         ("http_proxy", template.http_proxy.clone()),
         ("https_proxy", template.https_proxy.clone()),
@@ -202,6 +207,19 @@ async fn secured(spec: &ClusterSpec, coe: &Coe, settings: &Settings) -> Result<M
         all.insert("openstack_ca".to_owned(), json!(String::from_utf8_lossy(authorities)));
     }
     Ok(all)
+}
+
+/// A label's value; an empty one counts as not set, because forms send those.
+pub(super) fn label<'a>(wish: &'a ClusterWish, name: &str) -> Option<&'a str> {
+    wish.labels.get(name).map(|value| value.trim()).filter(|value| !value.is_empty())
+}
+
+/// Runs the checks of [`creation`] that need no cloud.
+pub(super) fn check(spec: &ClusterSpec) -> Result<(), Error> {
+    let coe = Coe::of(&spec.coe)?;
+    coe.api(&spec.template)?;
+    volume(spec, None)?;
+    sound(spec, coe)
 }
 
 /// Refuses what no stack can be.

@@ -34,7 +34,7 @@ const BOOT: &str = r#"(umask 077; printf %s "$BOOT" >/run/boot); unset BOOT; bas
 /// How the engine's words on a container begin whose program is not there.
 const NO_PROGRAM: &str = "Exited (127)";
 /// The most machines of a group: what a host can bear at the very most.
-const MOST: u32 = 64;
+pub(super) const MOST: u32 = 64;
 
 /// The two groups of every cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

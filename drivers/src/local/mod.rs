@@ -21,6 +21,7 @@
 //! Deleting removes every container that carries the cluster's label, then its volumes and its networks, then looks once more: a create that
 //! a former owner had on its way when it lost the cluster may have landed in between.
 
+mod capabilities;
 mod kubernetes;
 mod machines;
 mod swarm;
@@ -30,6 +31,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use model::template::TemplateWish;
 
+pub use self::capabilities::LocalCapabilities;
 use self::machines::{Group, Machine};
 use crate::{
     docker::{Client, DockerConnector, Fault, containers, networks, volumes, within},
@@ -47,6 +49,7 @@ pub const NAME: &str = "local";
 /// The coes of clusters with machines of their own.
 const MODE: &str = "swarm-mode";
 const KUBERNETES: &str = "kubernetes";
+const COES: [&str; 3] = ["swarm", MODE, KUBERNETES];
 
 /// How often deletion looks for what is left before it answers "working".
 const ROUNDS: u32 = 3;
@@ -185,7 +188,7 @@ impl Local {
 #[async_trait]
 impl Provisioner for Local {
     fn coes(&self) -> &[&'static str] {
-        &["swarm", MODE, KUBERNETES]
+        &COES
     }
 
     async fn engine_id(&self) -> Result<Option<String>, Error> {

@@ -37,4 +37,4 @@ mod wish;
 mod workloads;
 
 pub use engine::{MesosConnector, MesosEngine};
-pub use provision::{LABEL, Marathon, NAME, Server, Settings};
+pub use provision::{LABEL, Marathon, MarathonCapabilities, NAME, Server, Settings};

@@ -64,6 +64,28 @@ pub struct Marathon {
     servers: BTreeMap<String, Arc<Client>>,
 }
 
+/// The declaration of the driver `marathon`.
+#[derive(Debug)]
+pub struct MarathonCapabilities;
+
+impl model::driver::Capabilities for MarathonCapabilities {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn coes(&self) -> &'static [&'static str] {
+        &["mesos"]
+    }
+
+    fn is_default_for(&self, _coe: &str) -> bool {
+        true
+    }
+
+    fn honours(&self, _subject: model::driver::Subject<'_>, setting: model::driver::Setting<'_>) -> bool {
+        setting == model::driver::Setting::Field("volume_driver")
+    }
+}
+
 impl Marathon {
     /// Clusters on these. Errors are about their addresses.
     pub fn new(settings: Settings) -> Result<Self, Error> {

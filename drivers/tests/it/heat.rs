@@ -488,3 +488,19 @@ async fn a_cloud_that_is_not_there_is_said_so() {
     let error = registry.provisioner(&spec(1)).unwrap().look(&spec(1)).await.unwrap_err();
     assert_eq!(error.class(), Class::Broken);
 }
+
+#[tokio::test]
+async fn a_removal_never_takes_a_group_below_its_size() {
+    let cloud = Cloud::new().await;
+    let (provisioner, spec) = (cloud.provisioner(), spec(90));
+    made(&*provisioner, &spec, 1).await.unwrap();
+    let workers = async || {
+        let nodes = provisioner.nodes(&spec).await.unwrap().unwrap().into_iter();
+        nodes.filter(|node| !node.master).map(|node| node.external_id).collect::<Vec<_>>()
+    };
+    let before = workers().await;
+    let mark = mark(&spec, 2, 2);
+    settled(|| provisioner.remove_nodes(&mark, &spec, &before[..1])).await.unwrap();
+    let after = workers().await;
+    assert!(after.len() == before.len() && !after.contains(&before[0]) && before[1..].iter().all(|node| after.contains(node)), "{after:?}");
+}

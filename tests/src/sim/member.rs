@@ -197,7 +197,8 @@ async fn whole(world: World, handle: raft::Handle, position: usize) {
     let drivers = registry.names();
     let conductor = Conductor::new(handle.clone(), registry, conductor::Settings::default(), handle.seams().chance.clone());
     handle.serve(conductor.answers());
-    let app = App::new(handle.clone(), Identity::Tokens(Arc::new(tokens())), Policy::default(), api::Settings::default());
+    let api = api::Settings { catalog: drivers::registry::CATALOG, ..api::Settings::default() };
+    let app = App::new(handle.clone(), Identity::Tokens(Arc::new(tokens())), Policy::default(), api);
     let doorman = async {
         if position == 0 {
             let_in(world.clone(), handle.clone()).await;

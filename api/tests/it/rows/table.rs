@@ -316,7 +316,7 @@ pub(super) const ROWS: &[Row] = &[
         thing("PATCH", "/v1/quotas/{project}/{resource}", ACCEPTED).body(r#"{"hard_limit":3}"#).admin().nobodys().wrong(&[
             body(400, ""),
             body(400, "[]"),
-            body(400, r#"{"id":3}"#),
+            body(400, r#"{"created_at":"2020-01-01"}"#),
         ]),
     )
     .and(&["quotas::a_quota_from_its_making_to_its_end"]),

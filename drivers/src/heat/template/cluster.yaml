@@ -90,6 +90,12 @@ parameters:
   master_lb_enabled:
     type: boolean
     default: false
+  master_lb_floating_ip:
+    type: string
+    default: ''
+    description: Whether the load balancer gets a floating IP; empty to follow floating_ip_enabled
+    constraints:
+      - allowed_values: ['', 'true', 'false']
   api_scheme:
     type: string
     default: tcp
@@ -186,7 +192,9 @@ conditions:
   own_network: { equals: [{ get_param: fixed_network }, ''] }
   floating: { equals: [{ get_param: floating_ip_enabled }, true] }
   balanced: { equals: [{ get_param: master_lb_enabled }, true] }
-  balanced_outside: { and: [balanced, floating] }
+  balancer_public: { equals: [{ get_param: master_lb_floating_ip }, 'true'] }
+  balancer_like_nodes: { and: [floating, { equals: [{ get_param: master_lb_floating_ip }, ''] }] }
+  balanced_outside: { and: [balanced, { or: [balancer_public, balancer_like_nodes] }] }
 
 resources:
   network:
