@@ -22,7 +22,7 @@ use raft::{
     PeerTls,
     seam::{Chance as _, OsChance, OsWall, Wall as _},
 };
-use secrets::{Keeper, Secret};
+use secrets::Keeper;
 use uuid::Uuid;
 
 use crate::Error;
@@ -108,8 +108,8 @@ pub struct Wish {
 /// # Errors
 /// If the authority cannot be read or used, or the member has a folder already.
 pub fn issue(folder: &Path, wish: &Wish) -> Result<PathBuf, Error> {
-    let authority_pem = read(&folder.join(AUTHORITY))?;
-    let authority = Authority::from_pem(&authority_pem, &read(&folder.join(AUTHORITY_KEY))?)
+    let authority_pem = read_certificates(&folder.join(AUTHORITY))?;
+    let authority = Authority::from_pem(&authority_pem, &read_key(&folder.join(AUTHORITY_KEY))?)
         .map_err(failed(&folder.join(AUTHORITY).display().to_string()))?;
     let cluster = match wish.cluster {
         Some(cluster) => cluster,
@@ -139,8 +139,7 @@ pub fn issue(folder: &Path, wish: &Wish) -> Result<PathBuf, Error> {
     write(&draft.join(CLUSTER), &format!("{cluster}\n"), 0o644)?;
     // A folder from before there was such a key has none.
     if folder.join(SECRETS).exists() {
-        let key = Secret::from(read(&folder.join(SECRETS))?);
-        write(&draft.join(SECRETS), key.text().unwrap_or_default(), 0o600)?;
+        write(&draft.join(SECRETS), &read(&folder.join(SECRETS))?, 0o600)?;
     }
     rename(&draft, &target)?;
     Ok(target)
@@ -168,8 +167,8 @@ pub(crate) fn files(folder: &Path) -> Vec<PathBuf> {
 /// # Errors
 /// If a file is missing or they do not fit each other.
 pub fn load(folder: &Path) -> Result<PeerTls, Error> {
-    let file = |name: &str| read(&folder.join(name)).map(String::into_bytes);
-    PeerTls::from_pem(&file(AUTHORITY)?, &file(CERTIFICATE)?, &file(KEY)?)
+    let (authority, chain) = (read_certificates(&folder.join(AUTHORITY))?, read_certificates(&folder.join(CERTIFICATE))?);
+    PeerTls::from_pem(authority.as_bytes(), chain.as_bytes(), read_key(&folder.join(KEY))?.as_bytes())
         .map_err(|error| Error::Certificates(format!("{}: {error}", folder.display())))
 }
 
@@ -178,7 +177,7 @@ pub(crate) fn found(folder: &Path) -> Vec<(PathBuf, String)> {
     [AUTHORITY, CERTIFICATE]
         .iter()
         .map(|name| folder.join(name))
-        .filter_map(|path| Some((path.clone(), fs::read_to_string(path).ok()?)))
+        .filter_map(|path| Some((path.clone(), read_certificates(&path).ok()?)))
         .collect()
 }
 
@@ -209,8 +208,18 @@ fn missing(folder: &Path) -> Error {
     Error::Certificates(format!("{} is missing", folder.join(CLUSTER).display()))
 }
 
-fn read(path: &Path) -> Result<String, Error> {
-    fs::read_to_string(path).map_err(|error| Error::Certificates(format!("{}: {error}", path.display())))
+fn read(path: &Path) -> Result<input::Text, Error> {
+    input::read(path).map_err(|error| Error::Certificates(error.to_string()))
+}
+
+/// The certificates of a PEM file.
+pub(crate) fn read_certificates(path: &Path) -> Result<String, Error> {
+    input::read_with(path, input::pem::certificates).map_err(|error| Error::Certificates(error.to_string()))
+}
+
+/// The private key of a PEM file.
+pub(crate) fn read_key(path: &Path) -> Result<input::Text, Error> {
+    input::read_with(path, input::pem::private_key).map_err(|error| Error::Certificates(error.to_string()))
 }
 
 fn write(path: &Path, text: &str, mode: u32) -> Result<(), Error> {

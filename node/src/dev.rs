@@ -124,7 +124,7 @@ fn credentials(directory: &Path) -> Result<String, Error> {
         let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path);
         file.and_then(|mut file| file.write_all(text.as_bytes())).map_err(failed(&path))?;
     }
-    let table = std::fs::read_to_string(&path).map_err(failed(&path))?.parse::<toml::Table>().ok();
+    let table = input::read(&path).map_err(|error| config::Error(error.to_string()))?.parse::<toml::Table>().ok();
     let token = table.and_then(|table| Some(table.get("token")?.get(0)?.get("token")?.as_str()?.to_owned()));
     token.ok_or_else(|| config::Error(format!("{} holds no token; delete the file to get a new one", path.display())).into())
 }

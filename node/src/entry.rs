@@ -138,6 +138,9 @@ fn nothing_to_do(config: &Config) -> Error {
 
 /// A token, with further addresses to try: each may be that of any member the token knows.
 fn token(text: &str, join: &[String]) -> Result<JoinToken, Error> {
+    if text.is_empty() {
+        return Err(Error::Membership("cluster.token_file is empty; `jeroboam member add` prints a join token".to_owned()));
+    }
     let mut token: JoinToken = text.parse().map_err(|error: raft::Error| Error::Membership(error.to_string()))?;
     let known: Vec<MemberId> = token.contacts.iter().map(|(member, _)| *member).collect();
     for address in join {

@@ -72,6 +72,10 @@ pub(crate) fn tokens(config: &config::Api) -> Result<Tokens, Error> {
         return Ok(Tokens::default());
     };
     let wrong = |error: &dyn std::fmt::Display| config::Error(format!("api.tokens {}: {error}", path.display()));
-    let text = std::fs::read_to_string(path).map_err(|error| wrong(&error))?;
-    Ok(Tokens::parse(&text).map_err(|error| wrong(&error.to_string().trim().replace('\n', " ")))?)
+    let text = input::read(path).map_err(|error| config::Error(format!("api.tokens {error}")))?;
+    let tokens = Tokens::parse(&text).map_err(|error| wrong(&error.to_string().trim().replace('\n', " ")))?;
+    if tokens.is_empty() {
+        tracing::warn!(file = %path.display(), "api.tokens contains no token: every request that needs one will be refused");
+    }
+    Ok(tokens)
 }

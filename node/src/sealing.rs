@@ -13,7 +13,7 @@ use std::{
 
 use model::safe;
 use raft::{Consistency, Handle};
-use secrets::{Keeper, Secret};
+use secrets::Keeper;
 use tokio::time::Instant;
 
 use crate::{
@@ -82,11 +82,11 @@ fn found(credentials: Option<&Path>, tls_dir: Option<&Path>) -> Option<PathBuf> 
 /// One that cannot be read, or holds something else.
 pub(crate) fn read(path: &Path) -> Result<Keeper, Error> {
     let wrong = |reason: &dyn std::fmt::Display| config::Error(format!("secrets.key_file {}: {reason}", path.display()));
-    let text = Secret::new(std::fs::read(path).map_err(|error| wrong(&error))?);
+    let text = input::read(path).map_err(|error| config::Error(format!("secrets.key_file {error}")))?;
     if exposed(path).map_err(|error| wrong(&error))? {
         tracing::warn!(file = %path.display(), "everybody on this machine can read the key for secrets; take that right away");
     }
-    let keeper = Keeper::read(text.text().unwrap_or_default()).map_err(|error| wrong(&error))?;
+    let keeper = Keeper::read(&text).map_err(|error| wrong(&error))?;
     tracing::info!(keys = keeper.names().join(" "), "secrets are sealed");
     Ok(keeper)
 }

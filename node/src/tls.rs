@@ -13,7 +13,10 @@ use rustls::{
 };
 use tokio_rustls::TlsAcceptor;
 
-use crate::Error;
+use crate::{
+    Error,
+    certificates::{read_certificates, read_key},
+};
 
 /// What the REST port shows, at present.
 #[derive(Debug)]
@@ -56,14 +59,11 @@ impl Tls {
 
 fn read(certificate: &Path, key: &Path) -> Result<Arc<ServerConfig>, Error> {
     let wrong = |path: &Path, reason: &dyn std::fmt::Display| Error::Certificates(format!("{}: {reason}", path.display()));
-    let pem = std::fs::read(certificate).map_err(|error| wrong(certificate, &error))?;
+    let pem = read_certificates(certificate)?;
     let chain: Vec<CertificateDer<'static>> =
-        CertificateDer::pem_slice_iter(&pem).collect::<Result<_, _>>().map_err(|error| wrong(certificate, &error))?;
-    if chain.is_empty() {
-        return Err(wrong(certificate, &"there is no certificate in it"));
-    }
-    let pem = std::fs::read(key).map_err(|error| wrong(key, &error))?;
-    let secret = PrivateKeyDer::from_pem_slice(&pem).map_err(|error| wrong(key, &error))?;
+        CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<_, _>>().map_err(|error| wrong(certificate, &error))?;
+    let pem = read_key(key)?;
+    let secret = PrivateKeyDer::from_pem_slice(pem.as_bytes()).map_err(|error| wrong(key, &error))?;
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let builder = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
     let mut config = builder

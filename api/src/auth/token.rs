@@ -23,8 +23,13 @@ const TOKEN_MAX: usize = 8 * 1024;
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// It is not TOML of this form.
-    #[error("the token file cannot be read: {0}")]
-    Form(#[from] Box<toml::de::Error>),
+    #[error("line {line}: {reason}")]
+    Form {
+        /// The line, from 1.
+        line: usize,
+        /// What is wrong.
+        reason: String,
+    },
     /// An entry makes no sense.
     #[error("token {number} of the token file: {reason}")]
     Entry {
@@ -65,7 +70,11 @@ impl Tokens {
     /// # Errors
     /// Says which entry is wrong.
     pub fn parse(text: &str) -> Result<Self, Error> {
-        let file: File = toml::from_str(text).map_err(Box::new)?;
+        let file: File = toml::from_str(text).map_err(|error| {
+            // The parser's full message would print the line, and the token with it.
+            let (line, hint) = input::locate(text, error.span().map_or(0, |span| span.start));
+            Error::Form { line, reason: format!("{}{hint}", error.message()) }
+        })?;
         let mut callers = HashMap::new();
         for (position, entry) in file.token.into_iter().enumerate() {
             let wrong = |reason| Error::Entry { number: position + 1, reason };
@@ -159,9 +168,10 @@ mod tests {
             ("[[token]]\ntoken='a'\nproject_id=''\nuser_id='u'", "empty"),
             ("[[token]]\ntoken='a'\nproject_id='p'\nuser_id='u'\n[[token]]\ntoken='a'\nproject_id='p'\nuser_id='u'", "twice"),
             ("[[token]]\ntoken='a'\nproject_id='p'\nuser_id='u'\nrole='x'", "unknown field"),
+            ("[[token]]\ntoken=“hunter2”", "typographic quotes"),
         ] {
             let error = Tokens::parse(text).unwrap_err().to_string();
-            assert!(error.contains(word), "{error}");
+            assert!(error.contains(word) && !error.contains("hunter2"), "{error}");
         }
     }
 }

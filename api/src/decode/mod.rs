@@ -25,8 +25,24 @@ pub(crate) fn object(body: &[u8]) -> Result<Fields, Error> {
 
 /// A request body as JSON of any kind.
 pub(crate) fn json(body: &[u8]) -> Result<Value, Error> {
-    if body.is_empty() {
+    let invalid = |reason: String| Error::invalid(format!("the body is not valid JSON: {reason}"));
+    let text = input::decode(body).map_err(|error| invalid(error.to_string()))?;
+    if text.is_empty() {
         return Err(Error::invalid("this request needs a JSON body"));
     }
-    Value::parse(body).map_err(|reason| Error::invalid(format!("the body is not valid JSON: {reason}")))
+    Value::parse(text.as_bytes()).map_err(|reason| invalid(reason + input::json_hint(&text)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_body_may_have_a_byte_order_mark() {
+        let marked = "\u{feff}{\"name\": \"ä\"}\r\n";
+        let expected = json("{\"name\": \"ä\"}".as_bytes()).ok();
+        assert!(expected.is_some());
+        assert_eq!(json(marked.as_bytes()).ok(), expected);
+        assert_eq!(json(&marked.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>()).ok(), expected);
+    }
 }

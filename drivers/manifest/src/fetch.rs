@@ -101,7 +101,12 @@ async fn text(mut answer: Response) -> Result<String, Error> {
             return wrong(format!("what manifest_url leads to is longer than {MANIFEST_MAX} bytes"));
         }
     }
-    String::from_utf8(bytes).map_err(|_| Error("what manifest_url leads to is no text".to_owned()))
+    let text = input::decode(&bytes).map_err(|error| Error(format!("the file at manifest_url cannot be read: {error}")))?;
+    let start = text.trim_start().get(..5).unwrap_or_default();
+    if start.eq_ignore_ascii_case("<!doc") || start.eq_ignore_ascii_case("<html") {
+        return wrong("manifest_url leads to an HTML page; use the URL of the raw file");
+    }
+    Ok(text.into_owned())
 }
 
 /// Why there was no answer: in few words, because who asks may be feeling his way along somebody else's network.

@@ -1,11 +1,11 @@
-//! From text to what is kept and to what is applied.
+//! The checks of a new manifest, and the fields that are stored beside its text.
 
 use std::collections::BTreeMap;
 
-use model::workload::{MANIFEST_MAX, WorkloadKind, WorkloadWish};
-use serde_json::{Map, Value, json};
+use model::workload::{WorkloadKind, WorkloadWish};
+use serde_json::{Value, json};
 
-use crate::{Error, wrong};
+use crate::{Error, parse::parse, wrong};
 
 /// The only version that these objects have ever had.
 const VERSION: &str = "v1";
@@ -15,42 +15,23 @@ const NAMESPACE: &str = "default";
 const NAME_MAX: usize = 253;
 /// What Kubernetes Services called a port without a name in 2015.
 const PORT_NAME: &str = "k8s-service";
-/// The most bytes of scalars after YAML aliases are expanded. This is more than etcd stores for one object by default.
-const EXPANDED_MAX: usize = 4 * MANIFEST_MAX;
 /// The most characters of a manifest that an error repeats.
 const QUOTED_MAX: usize = 200;
-
-/// The object that a text is: JSON where it begins with a brace, YAML otherwise.
-///
-/// # Errors
-/// It is too long, neither, several documents, or something else than a mapping.
-pub fn object(text: &str) -> Result<Map<String, Value>, Error> {
-    if text.len() > MANIFEST_MAX {
-        return wrong(format!("a manifest has {MANIFEST_MAX} bytes at most"));
-    }
-    let value: Value = if text.trim_start().starts_with('{') {
-        serde_json::from_str(text).map_err(|error| Error(format!("the manifest is no JSON: {error}")))?
-    } else {
-        let options = serde_saphyr::options! { budget: serde_saphyr::budget! { max_total_scalar_bytes: EXPANDED_MAX } };
-        let read = serde_saphyr::from_str_with_options(text, options);
-        read.map_err(|error| Error(format!("the manifest is no YAML: {}", excerpt(&error))))?
-    };
-    match value {
-        Value::Object(object) => Ok(object),
-        _ => wrong("the manifest is no mapping"),
-    }
-}
 
 /// What is kept of a manifest that asks for this kind of thing; `url`: where it came from, if it was fetched.
 ///
 /// # Errors
 /// It is none, or one of something else, or it lacks what must be in it.
 pub fn wish(kind: WorkloadKind, text: &str, url: Option<String>) -> Result<WorkloadWish, Error> {
-    let whole = Value::Object(object(text)?);
+    let whole = Value::Object(parse(text)?);
+    if whole.pointer("/metadata/name").is_none() && whole.pointer("/metadata/generateName").is_some() {
+        return wrong("metadata.generateName is not supported, because a workload is addressed by its name; set metadata.name");
+    }
     said(&whole, "/kind", kind.word())?;
     said(&whole, "/apiVersion", VERSION)?;
     let namespace = match whole.pointer("/metadata/namespace") {
         None | Some(Value::Null) => NAMESPACE.to_owned(),
+        Some(Value::String(name)) if name.is_empty() => NAMESPACE.to_owned(),
         Some(_) => text_at(&whole, "/metadata/namespace")?,
     };
     let mut wish = WorkloadWish {
@@ -75,8 +56,8 @@ pub fn wish(kind: WorkloadKind, text: &str, url: Option<String>) -> Result<Workl
             wish.selector = texts_at(&whole, "/spec/selector")?;
             wish.labels = texts_at(&whole, "/spec/template/metadata/labels")?;
             wish.replicas = replicas(&whole)?;
-            if wish.selector.is_empty() || wish.labels.is_empty() {
-                return wrong("a replication controller needs spec.selector and spec.template.metadata.labels");
+            if wish.labels.is_empty() {
+                return wrong("a replication controller needs spec.template.metadata.labels, which are also its default spec.selector");
             }
         }
     }
@@ -105,7 +86,7 @@ fn said(whole: &Value, pointer: &str, word: &str) -> Result<(), Error> {
 fn text_at(whole: &Value, pointer: &str) -> Result<String, Error> {
     match whole.pointer(pointer) {
         Some(Value::String(text)) => Ok(text.clone()),
-        Some(_) => wrong(format!("{} of the manifest is no text", words(pointer))),
+        Some(_) => wrong(format!("{} of the manifest must be a string; write it in quotes", words(pointer))),
         None => wrong(format!("the manifest has no {}", words(pointer))),
     }
 }
@@ -115,12 +96,15 @@ fn texts_at(whole: &Value, pointer: &str) -> Result<BTreeMap<String, String>, Er
     let map = match whole.pointer(pointer) {
         None | Some(Value::Null) => return Ok(BTreeMap::new()),
         Some(Value::Object(map)) => map,
-        Some(_) => return wrong(format!("{} of the manifest is no mapping", words(pointer))),
+        Some(_) => return wrong(format!("{} of the manifest must be a mapping", words(pointer))),
     };
     map.iter()
         .map(|(key, value)| match value {
             Value::String(text) => Ok((key.clone(), text.clone())),
-            _ => wrong(format!("{}.{} of the manifest is no text; write it in quotes", words(pointer), excerpt(key))),
+            Value::Object(_) | Value::Array(_) if pointer == "/spec/selector" => wrong(
+                "spec.selector of the manifest must map labels to values; matchLabels and matchExpressions are not valid for this kind",
+            ),
+            _ => wrong(format!("{}.{} of the manifest must be a string; write it in quotes", words(pointer), excerpt(key))),
         })
         .collect()
 }
@@ -128,6 +112,7 @@ fn texts_at(whole: &Value, pointer: &str) -> Result<BTreeMap<String, String>, Er
 fn list_at<'a>(whole: &'a Value, pointer: &str) -> Result<&'a [Value], Error> {
     match whole.pointer(pointer) {
         Some(Value::Array(list)) if !list.is_empty() => Ok(list),
+        Some(Value::Object(_)) => wrong(format!("{} of the manifest must be a list; start each item with \"- \"", words(pointer))),
         _ => wrong(format!("the manifest needs at least one of {}", words(pointer))),
     }
 }
@@ -135,16 +120,22 @@ fn list_at<'a>(whole: &'a Value, pointer: &str) -> Result<&'a [Value], Error> {
 fn images(whole: &Value, pointer: &str) -> Result<Vec<String>, Error> {
     let image = |container: &Value| match container.get("image") {
         Some(Value::String(image)) if !image.is_empty() => Ok(image.clone()),
+        Some(Value::Number(_) | Value::Bool(_)) => wrong(format!("an image in {} must be a string; write it in quotes", words(pointer))),
         _ => wrong(format!("one of {} in the manifest has no image", words(pointer))),
     };
     list_at(whole, pointer)?.iter().map(image).collect()
 }
 
 fn ports(whole: &Value) -> Result<Vec<String>, Error> {
+    let is = |pointer, word: &str| whole.pointer(pointer).is_some_and(|value| value == word);
+    let dns_only = is("/spec/clusterIP", "None") || is("/spec/clusterIPs/0", "None") || is("/spec/type", "ExternalName");
+    if dns_only && whole.pointer("/spec/ports").is_none_or(|ports| ports.is_null() || ports.as_array().is_some_and(Vec::is_empty)) {
+        return Ok(Vec::new());
+    }
     let port = |port: &Value| {
-        let Value::Object(port) = port else { return wrong("one of spec.ports in the manifest is no mapping") };
+        let Value::Object(port) = port else { return wrong("each item of spec.ports must be a mapping, such as {port: 80}") };
         if !port.get("port").and_then(Value::as_u64).is_some_and(|number| (1..=65_535).contains(&number)) {
-            return wrong("one of spec.ports in the manifest has no port from 1 to 65535");
+            return wrong("each item of spec.ports needs a port: a number from 1 to 65535, without quotes");
         }
         let mut port = port.clone();
         port.entry("name").or_insert_with(|| json!(PORT_NAME));
@@ -159,7 +150,7 @@ fn replicas(whole: &Value) -> Result<Option<u32>, Error> {
         None | Some(Value::Null) => Ok(None),
         Some(number) => match number.as_u64().and_then(|number| u32::try_from(number).ok()) {
             Some(number) => Ok(Some(number)),
-            None => wrong("spec.replicas of the manifest is no number of pods"),
+            None => wrong("spec.replicas of the manifest must be a whole number of 0 or more, without quotes"),
         },
     }
 }
@@ -173,7 +164,8 @@ fn fits(name: &str, what: &str, max: usize, besides: fn(u8) -> bool) -> Result<(
     if ends && bytes.len() <= max && bytes.iter().copied().all(inner) {
         return Ok(());
     }
-    wrong(format!("{what} of the manifest is no name: {max} small letters, digits and dashes at most"))
+    let name = excerpt(&name.escape_default());
+    wrong(format!("{what} \"{name}\" is not a valid name: use up to {max} lowercase letters, digits and inner dashes"))
 }
 
 #[cfg(test)]
@@ -181,7 +173,10 @@ mod fuzz;
 
 #[cfg(test)]
 mod tests {
+    use model::workload::MANIFEST_MAX;
+
     use super::*;
+    use crate::object;
 
     const POD: &str =
         "apiVersion: v1\nkind: Pod\nmetadata:\n  name: web\n  labels: {name: web}\nspec:\n  containers:\n  - {name: web, image: nginx}\n";
@@ -213,15 +208,17 @@ mod tests {
         let rc = wish(WorkloadKind::ReplicationController, rc, None).unwrap();
         assert_eq!((rc.replicas, rc.images.as_slice(), rc.labels.len()), (Some(20), ["i".to_owned()].as_slice(), 1));
         for (kind, text, words) in [
-            (WorkloadKind::Pod, "[1, 2]", "no mapping"),
-            (WorkloadKind::Pod, "{", "no JSON"),
-            (WorkloadKind::Pod, "a: [", "no YAML"),
-            (WorkloadKind::Pod, "a: 1\n---\nb: 2\n", "no YAML"),
+            (WorkloadKind::Pod, "[1, 2]", "must be a mapping"),
+            (WorkloadKind::Pod, "{\"a\": ", "not valid JSON"),
+            (WorkloadKind::Pod, "a: [", "not valid YAML: line 1"),
+            (WorkloadKind::Pod, "a: 1\n---\nb: 2\n", "one object per request"),
+            (WorkloadKind::Pod, "metadata: {generateName: a-}", "generateName"),
+            (WorkloadKind::Pod, "metadata: {name: a}\nspec: {containers: {image: i}}", "must be a list"),
             (WorkloadKind::Pod, "spec: {containers: [{image: i}]}", "no metadata.name"),
-            (WorkloadKind::Pod, "metadata: {name: 5}", "no text"),
+            (WorkloadKind::Pod, "metadata: {name: 5}", "must be a string"),
             (WorkloadKind::Pod, "metadata: {name: a}", "spec.containers"),
             (WorkloadKind::Pod, "metadata: {name: a}\nspec: {containers: [{name: c}]}", "no image"),
-            (WorkloadKind::Pod, "metadata: {name: A_b}\nspec: {containers: [{image: i}]}", "no name"),
+            (WorkloadKind::Pod, "metadata: {name: A_b}\nspec: {containers: [{image: i}]}", "not a valid name"),
             (WorkloadKind::Pod, "metadata: {name: a, namespace: a.b}\nspec: {containers: [{image: i}]}", "metadata.namespace"),
             (WorkloadKind::Pod, "metadata: {name: a, labels: {version: 1}}", "quotes"),
             (WorkloadKind::Service, "kind: Pod\nmetadata: {name: a}", "not Service"),

@@ -128,6 +128,15 @@ pub enum Credentials {
         /// Its secret.
         secret: Secret,
     },
+    /// By an application credential that is given by name, which is unique only among those of its user.
+    NamedApplication {
+        /// Its name.
+        name: String,
+        /// Its owner.
+        user: User,
+        /// Its secret.
+        secret: Secret,
+    },
     /// By a token that somebody holds already: the requester of a trust, a command line.
     Token {
         /// The token.
@@ -150,6 +159,10 @@ impl Credentials {
             }
             Self::Application { id, secret } => {
                 let body = json!({ "id": id, "secret": secret.expose() });
+                (json!({ "methods": ["application_credential"], "application_credential": body }), None)
+            }
+            Self::NamedApplication { name, user, secret } => {
+                let body = json!({ "name": name, "user": user.body(), "secret": secret.expose() });
                 (json!({ "methods": ["application_credential"], "application_credential": body }), None)
             }
             Self::Token { token, scope } => (json!({ "methods": ["token"], "token": { "id": token.expose() } }), scope.body()),

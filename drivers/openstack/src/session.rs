@@ -69,6 +69,8 @@ pub struct Session {
     who: Who,
     region: Option<String>,
     interface: Interface,
+    /// Replaces the catalog's endpoints.
+    endpoint_override: Option<String>,
     request_id: Option<HeaderValue>,
     transport: Arc<dyn Transport>,
     /// Held while a token is fetched, so that one request fetches it for all.
@@ -82,6 +84,8 @@ enum Who {
     Own(Credentials),
     /// Somebody's who brought it: used as it is, and of no use when it ends.
     Guest(Secret),
+    /// A token for a known endpoint, used without Keystone.
+    Static(Secret),
 }
 
 #[derive(Clone, Debug)]
@@ -114,11 +118,22 @@ impl Session {
         Self::of(auth_url, Who::Guest(secret), current, transport)
     }
 
+    /// A session that sends a fixed token to one endpoint and never contacts Keystone.
+    pub(crate) fn with_static_token(endpoint: &str, token: Secret, transport: Arc<dyn Transport>) -> Self {
+        Self::of(endpoint, Who::Static(token), None, transport).with_endpoint(Some(endpoint))
+    }
+
+    /// Sends the requests for every service but Keystone to this endpoint instead of the catalog's.
+    pub(crate) fn with_endpoint(mut self, endpoint: Option<&str>) -> Self {
+        self.endpoint_override = endpoint.map(|url| url.trim_end_matches('/').to_owned());
+        self
+    }
+
     fn of(auth_url: &str, who: Who, current: Option<Current>, transport: Arc<dyn Transport>) -> Self {
         let url = auth_url.trim_end_matches('/');
         let auth_url = if url.ends_with("/v3") { url.to_owned() } else { format!("{url}/v3") };
         let interface = Interface::default();
-        Self { auth_url, who, region: None, interface, request_id: None, transport, current: Mutex::new(current) }
+        Self { auth_url, who, region: None, interface, endpoint_override: None, request_id: None, transport, current: Mutex::new(current) }
     }
 
     /// A session of other credentials at the same cloud, over the same connections.
@@ -183,6 +198,7 @@ impl Session {
         let (secret, token) = match &self.who {
             Who::Own(credentials) => self.log_in(credentials).await?,
             Who::Guest(secret) => (secret.clone(), self.introduce(secret).await?),
+            Who::Static(_) => return Err(Error::Settings("auth_type admin_token cannot log in to Keystone".to_owned())),
         };
         Ok(Current::new(asked, secret, Arc::new(token)))
     }
@@ -231,14 +247,19 @@ impl Session {
         headers: &[(HeaderName, HeaderValue)],
     ) -> Result<Answer, Error> {
         let body = body.map(|body| Bytes::from(body.to_string()));
+        let request = |endpoint: &str, token: &Secret| {
+            let url = format!("{endpoint}{}{path}", target.version_behind(endpoint));
+            let mut all = vec![(TOKEN, carried(token)?)];
+            all.extend_from_slice(headers);
+            self.request(&method, &url, body.clone(), &all)
+        };
+        if let (Who::Static(token), Some(endpoint)) = (&self.who, &self.endpoint_override) {
+            return self.transport.send(target.name, request(endpoint, token)?).await;
+        }
         let mut again = true;
         loop {
             let granted = self.granted().await?;
-            let endpoint = self.endpoint(target, &granted)?;
-            let url = format!("{endpoint}{}{path}", target.version_behind(endpoint));
-            let mut all = vec![(TOKEN, carried(&granted.secret)?)];
-            all.extend_from_slice(headers);
-            let request = self.request(&method, &url, body.clone(), &all)?;
+            let request = request(self.endpoint(target, &granted)?, &granted.secret)?;
             let answer = self.transport.send(target.name, request).await?;
             if answer.status != StatusCode::UNAUTHORIZED {
                 return Ok(answer);
@@ -284,6 +305,9 @@ impl Session {
     fn endpoint<'a>(&'a self, target: Target, granted: &'a Granted) -> Result<&'a str, Error> {
         if target.name == Target::KEYSTONE.name {
             return Ok(&self.auth_url); // what the operator wrote, not what the catalog thinks
+        }
+        if let Some(endpoint) = &self.endpoint_override {
+            return Ok(endpoint);
         }
         let region = self.region.as_deref();
         granted.token.catalog.endpoint(target.kinds, self.interface, region).ok_or_else(|| Error::NoEndpoint {

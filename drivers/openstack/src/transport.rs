@@ -75,6 +75,17 @@ impl Default for Limits {
     }
 }
 
+/// The TLS options of a cloud.
+#[derive(Default)]
+pub(crate) struct TlsOptions<'a> {
+    /// Additional CA certificates, as PEM.
+    pub(crate) authorities: Option<&'a [u8]>,
+    /// A client certificate and its key, as PEM.
+    pub(crate) identity: Option<&'a [u8]>,
+    /// Accept any server certificate. Only a user's own `clouds.yaml` or variables can ask for this, never a member's configuration.
+    pub(crate) insecure: bool,
+}
+
 /// Real connections, kept and used again; certificates are checked against the system's authorities and those handed in. No variable of
 /// the environment puts a proxy in between.
 #[derive(Debug)]
@@ -89,14 +100,23 @@ impl Wire {
     /// # Errors
     /// Authorities that cannot be read.
     pub fn new(limits: Limits, authorities: Option<&[u8]>) -> Result<Self, Error> {
+        Self::with_tls(limits, &TlsOptions { authorities, ..TlsOptions::default() })
+    }
+
+    pub(crate) fn with_tls(limits: Limits, tls: &TlsOptions<'_>) -> Result<Self, Error> {
         let mut builder = reqwest::Client::builder()
+            .tls_danger_accept_invalid_certs(tls.insecure)
             .connect_timeout(limits.connect)
             .timeout(limits.whole)
             .redirect(reqwest::redirect::Policy::none())
             .no_proxy()
             .pool_idle_timeout(Duration::from_secs(30))
             .user_agent(concat!("jeroboam/", env!("CARGO_PKG_VERSION")));
-        if let Some(pem) = authorities {
+        if let Some(pem) = tls.identity {
+            let unusable = |error| Error::Settings(format!("the client certificate cannot be used: {}", words(&error)));
+            builder = builder.identity(reqwest::Identity::from_pem(pem).map_err(unusable)?);
+        }
+        if let Some(pem) = tls.authorities {
             let found = reqwest::Certificate::from_pem_bundle(pem);
             let found =
                 found.map_err(|error| Error::Settings(format!("the authorities of the cloud cannot be read: {}", words(&error))))?;

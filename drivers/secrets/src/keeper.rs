@@ -69,6 +69,8 @@ impl Keeper {
     /// # Errors
     /// If there is none in it, or something else.
     pub fn read(text: &str) -> Result<Self, Error> {
+        // Keys also come from Barbican, which returns an uploaded file unchanged.
+        let text = input::normalize(text);
         let lines = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
         let keys: Vec<Key> = lines.map(Key::read).collect::<Result<_, _>>()?;
         if keys.is_empty() {
@@ -255,7 +257,7 @@ mod tests {
         for bad in ["", "# none", &besides, "jeroboam-key-1:", "jeroboam-key-2:AAAA", "nonsense", short, &good.replace(':', ": ")] {
             assert_eq!(Keeper::read(bad).unwrap_err(), Error::Key, "{bad}");
         }
-        assert_eq!(Keeper::read(good).unwrap().name(), Keeper::read(&format!(" {good}\n\n")).unwrap().name());
+        assert_eq!(Keeper::read(good).unwrap().name(), Keeper::read(&format!("\u{feff}# new\r {good}\r\n\n")).unwrap().name());
     }
 
     #[test]

@@ -3,10 +3,13 @@
 //! An operator's file, not a user's: files that it names are read. Programs that it would run to get a token are refused: what a member runs is
 //! not a matter of such a file.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
-use serde::Deserialize;
+use input::{
+    pem,
+    yaml::{self, Node},
+};
 
 use crate::{
     access::{Access, Identity},
@@ -24,134 +27,92 @@ pub struct Server {
 
 /// The server of the current context of a kubeconfig in a file.
 pub fn read(path: &Path) -> Result<Server, Error> {
-    let text = std::fs::read_to_string(path).map_err(|error| unread(path, &error))?;
-    parse(&text, path.parent().unwrap_or(Path::new(".")))
+    let text = input::read(path).map_err(unreadable)?;
+    let server = current_server(&text, path.parent().unwrap_or(Path::new(".")));
+    server.map_err(|cause| Error::Refused(format!("kubeconfig {}: {cause}", path.display())))
 }
 
 /// The server of the current context; `folder`: where relative names of files begin.
 pub fn parse(text: &str, folder: &Path) -> Result<Server, Error> {
-    let first = |words: String| words.lines().next().unwrap_or_default().to_owned();
-    let file: File = serde_saphyr::from_str(text).map_err(|error| lacks(&format!("cannot be read: {}", first(error.to_string()))))?;
-    let context = file.contexts.into_iter().find(|named| named.name == file.current_context).map(|named| named.context);
-    let context = context.ok_or_else(|| lacks("has no current context"))?;
-    let cluster = file.clusters.into_iter().find(|named| named.name == context.cluster).map(|named| named.cluster);
-    let cluster = cluster.ok_or_else(|| lacks("does not say where the server of its context is"))?;
-    if cluster.insecure {
-        return Err(lacks("asks not to check the server's certificate, which is not done"));
-    }
-    let authority = content(cluster.authority_data, cluster.authority, folder)?;
-    let user = file.users.into_iter().find(|named| named.name == context.user).map(|named| named.user).unwrap_or_default();
-    Ok(Server { address: cluster.server, access: Access { authority, identity: identity(user, folder)? } })
+    current_server(text, folder).map_err(|cause| Error::Refused(format!("kubeconfig: {cause}")))
 }
 
-fn identity(user: User, folder: &Path) -> Result<Identity, Error> {
-    if user.exec.is_some() || user.auth_provider.is_some() {
-        return Err(lacks("names a program that gives out tokens, which is not run"));
+fn unreadable(error: input::Error) -> Error {
+    Error::Refused(format!("kubeconfig {error}"))
+}
+
+/// Only the current context is interpreted, so other entries may have any shape.
+fn current_server(text: &str, directory: &Path) -> Result<Server, String> {
+    let file = yaml::document(text).map_err(|error| error.to_string())?.ok_or("the file is empty")?;
+    let name = field(&file, "current-context")?.ok_or("there is no current context; set one with `kubectl config use-context`")?;
+    let context = named(&file, "context", name).ok_or_else(|| format!("there is no current context: {name} is not in contexts"))?;
+    let name = field(context, "cluster")?.ok_or("the current context names no cluster")?;
+    let cluster = named(&file, "cluster", name).ok_or_else(|| format!("the cluster {name} is not in clusters"))?;
+    let address = field(cluster, "server")?.ok_or_else(|| format!("the cluster {name} has no server"))?.to_owned();
+    if field(cluster, "insecure-skip-tls-verify")?.is_some_and(|flag| !["false", "no", "n", "off"].contains(&flag.to_lowercase().as_str()))
+    {
+        return Err("insecure-skip-tls-verify asks not to check the server's certificate; set certificate-authority instead".to_owned());
     }
-    let certificate = content(user.certificate_data, user.certificate, folder)?;
-    let key = content(user.key_data, user.key, folder)?;
+    let authority = pem_field(cluster, "certificate-authority", directory, pem::certificates)?;
+    let identity = match field(context, "user")?.map(|name| (name, named(&file, "user", name))) {
+        Some((_, Some(user))) => identity(user, directory)?,
+        Some((name, None)) if address.starts_with("https://") => return Err(format!("the user {name} is not in users")),
+        _ => Identity::Nobody,
+    };
+    Ok(Server { address, access: Access { authority, identity } })
+}
+
+fn identity(user: &Node, directory: &Path) -> Result<Identity, String> {
+    if let Some(key) = ["exec", "auth-provider"].into_iter().find(|key| user.get(key).is_some()) {
+        return Err(format!("{key} names a program that issues tokens, which is not run; use a token or a client certificate"));
+    }
+    let certificate = pem_field(user, "client-certificate", directory, pem::certificates)?;
+    let key = pem_field(user, "client-key", directory, |bytes| pem::private_key(bytes).map(|key| key.to_string()))?;
+    let incomplete = certificate.is_some() != key.is_some();
     if let (Some(certificate), Some(key)) = (certificate, key) {
         return Ok(Identity::Certificate { certificate, key });
     }
-    if let Some(token) = user.token {
-        return Ok(Identity::Token(token));
-    }
-    if let Some(path) = user.token_file {
-        let path = folder.join(path);
-        let token = std::fs::read_to_string(&path).map_err(|error| unread(&path, &error))?;
+    if let Some(token) = field(user, "token")? {
         return Ok(Identity::Token(token.trim().to_owned()));
     }
-    Ok(match (user.username, user.password) {
-        (Some(user), Some(password)) => Identity::Password { user, password },
-        _ => Identity::Nobody,
-    })
-}
-
-/// What stands in the file itself, in base64, or in another file.
-fn content(data: Option<String>, path: Option<PathBuf>, folder: &Path) -> Result<Option<String>, Error> {
-    if let Some(data) = data {
-        let bytes = BASE64.decode(data.trim()).map_err(|error| lacks(&format!("holds what is no base64: {error}")))?;
-        return String::from_utf8(bytes).map(Some).map_err(|_| lacks("holds a certificate or a key that is no text"));
+    if let Some(path) = field(user, "tokenFile")? {
+        let token = input::read_token(&directory.join(path)).map_err(|error| format!("tokenFile {error}"))?;
+        return Ok(Identity::Token(token.to_string()));
     }
-    let Some(path) = path.map(|path| folder.join(path)) else { return Ok(None) };
-    std::fs::read_to_string(&path).map(Some).map_err(|error| unread(&path, &error))
+    match (field(user, "username")?, field(user, "password")?) {
+        (Some(user), Some(password)) => Ok(Identity::Password { user: user.to_owned(), password: password.to_owned() }),
+        _ if incomplete => Err("the user needs both client-certificate and client-key".to_owned()),
+        _ => Ok(Identity::Nobody),
+    }
 }
 
-fn lacks(words: &str) -> Error {
-    Error::Refused(format!("the kubeconfig {words}"))
+/// The settings of the cluster, context or user with this name. An entry without settings stands for itself.
+fn named<'a>(file: &'a Node, kind: &str, name: &str) -> Option<&'a Node> {
+    let entries = file.get(&format!("{kind}s"))?.items()?;
+    let entry = entries.iter().find(|entry| entry.get("name").and_then(Node::text) == Some(name))?;
+    Some(entry.get(kind).unwrap_or(entry))
 }
 
-fn unread(path: &Path, error: &std::io::Error) -> Error {
-    Error::Refused(format!("{} cannot be read: {error}", path.display()))
+/// A string field. As in kubectl, an empty one counts as absent.
+fn field<'a>(node: &'a Node, key: &str) -> Result<Option<&'a str>, String> {
+    let Some(value) = node.get(key) else { return Ok(None) };
+    let text = value.text().ok_or_else(|| format!("line {}: {key} must be a string", value.line))?;
+    Ok(Some(text).filter(|text| !text.is_empty()))
 }
 
-#[derive(Deserialize)]
-struct File {
-    #[serde(default)]
-    clusters: Vec<NamedCluster>,
-    #[serde(default)]
-    contexts: Vec<NamedContext>,
-    #[serde(default)]
-    users: Vec<NamedUser>,
-    #[serde(rename = "current-context", default)]
-    current_context: String,
-}
-
-#[derive(Deserialize)]
-struct NamedCluster {
-    name: String,
-    cluster: Cluster,
-}
-
-#[derive(Deserialize)]
-struct Cluster {
-    server: String,
-    #[serde(rename = "certificate-authority")]
-    authority: Option<PathBuf>,
-    #[serde(rename = "certificate-authority-data")]
-    authority_data: Option<String>,
-    #[serde(rename = "insecure-skip-tls-verify", default)]
-    insecure: bool,
-}
-
-#[derive(Deserialize)]
-struct NamedContext {
-    name: String,
-    context: Context,
-}
-
-#[derive(Deserialize)]
-struct Context {
-    cluster: String,
-    #[serde(default)]
-    user: String,
-}
-
-#[derive(Deserialize)]
-struct NamedUser {
-    name: String,
-    #[serde(default)]
-    user: User,
-}
-
-#[derive(Default, Deserialize)]
-struct User {
-    #[serde(rename = "client-certificate")]
-    certificate: Option<PathBuf>,
-    #[serde(rename = "client-certificate-data")]
-    certificate_data: Option<String>,
-    #[serde(rename = "client-key")]
-    key: Option<PathBuf>,
-    #[serde(rename = "client-key-data")]
-    key_data: Option<String>,
-    token: Option<String>,
-    #[serde(rename = "tokenFile")]
-    token_file: Option<PathBuf>,
-    username: Option<String>,
-    password: Option<String>,
-    exec: Option<serde_json::Value>,
-    #[serde(rename = "auth-provider")]
-    auth_provider: Option<serde_json::Value>,
+/// PEM from `KEY-data` in base64, or from the file that `KEY` names.
+fn pem_field(
+    node: &Node,
+    key: &str,
+    directory: &Path,
+    convert: fn(&[u8]) -> Result<String, input::Error>,
+) -> Result<Option<String>, String> {
+    if let Some(data) = field(node, &format!("{key}-data"))? {
+        let bytes = BASE64.decode(data.split_whitespace().collect::<String>());
+        let bytes = bytes.map_err(|_| format!("{key}-data is not valid base64; it must be the output of `base64 FILE`"))?;
+        return convert(&bytes).map(Some).map_err(|error| format!("{key}-data: {error}"));
+    }
+    field(node, key)?.map(|path| input::read_with(&directory.join(path), convert).map_err(|error| format!("{key} {error}"))).transpose()
 }
 
 #[cfg(test)]
@@ -171,19 +132,30 @@ mod tests {
 
     #[test]
     fn what_a_server_is_shown_is_read() {
-        let (authority, certificate) = (BASE64.encode("authority"), BASE64.encode("certificate"));
+        let [certificate, key] =
+            ["CERTIFICATE", "PRIVATE KEY"].map(|label| format!("-----BEGIN {label}-----\nQUJD\n-----END {label}-----\n"));
+        let [certificate_data, key_data] = [&certificate, &key].map(|pem| BASE64.encode(format!("\u{feff}{pem}")));
         let with = server(
-            &format!(", certificate-authority-data: {authority}"),
-            &format!("client-certificate-data: {certificate}, client-key-data: {certificate}"),
+            &format!(", certificate-authority-data: {certificate_data}"),
+            &format!("client-certificate-data: {certificate_data}, client-key-data: {key_data}"),
         )
         .unwrap();
-        assert_eq!((with.address.as_str(), with.access.authority.as_deref()), ("https://10.0.0.5:6443", Some("authority")));
-        let certificate = "certificate".to_owned();
-        assert_eq!(with.access.identity, Identity::Certificate { certificate: certificate.clone(), key: certificate });
+        assert_eq!((with.address.as_str(), with.access.authority.as_ref()), ("https://10.0.0.5:6443", Some(&certificate)));
+        assert_eq!(with.access.identity, Identity::Certificate { certificate, key });
         assert_eq!(server("", "token: t").unwrap().access.identity, Identity::Token("t".to_owned()));
         assert_eq!(server("", "").unwrap().access.identity, Identity::Nobody);
         let password = Identity::Password { user: "a".to_owned(), password: "b".to_owned() };
         assert_eq!(server("", "username: a, password: b").unwrap().access.identity, password);
+    }
+
+    #[test]
+    fn a_kubeconfig_is_read_as_kubectl_writes_it() {
+        let plain = text(", certificate-authority-data: ''", "token: 0070, client-key: '', exec: null");
+        let saved = format!("\u{feff}{}preferences: {{}}\n---\n", plain.replace("clusters: [", "clusters: [{name: old, cluster: null}, "));
+        let server = parse(&saved.replace('\n', "\r\n"), Path::new("/")).unwrap();
+        assert_eq!(server.access, Access { authority: None, identity: Identity::Token("0070".to_owned()) });
+        let misspelt = parse(&plain.replace("user: u}", "user: v}"), Path::new("/")).unwrap_err().to_string();
+        assert!(misspelt.contains("the user v is not in users"), "{misspelt}");
     }
 
     #[test]
@@ -193,7 +165,9 @@ mod tests {
             ("", "exec: {command: sh}", "not run"),
             ("", "tokenFile: token", "/nowhere/token"),
             (", certificate-authority: ca.pem", "", "/nowhere/ca.pem"),
-            (", certificate-authority-data: \"?\"", "", "no base64"),
+            (", certificate-authority-data: \"?\"", "", "not valid base64"),
+            (", certificate-authority-data: QUJD", "", "not in PEM form"),
+            ("", "token: [secret]", "line 6: token must be a string"),
         ] {
             let error = server(cluster, user).unwrap_err().to_string();
             assert!(error.contains(words), "{error}");

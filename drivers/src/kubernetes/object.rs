@@ -58,6 +58,9 @@ pub(crate) fn annotations(mark: &Mark) -> Value {
 /// What a workload should be: its manifest with our marks, and with what old servers do not fill in by themselves.
 pub(crate) fn stamped(mark: &Mark, workload: &WorkloadSpec) -> Value {
     let mut object = workload.manifest.clone();
+    // The server gives a controller without labels those of its template, but not once it has ours.
+    let unlabelled = object.pointer("/metadata/labels").and_then(Value::as_object).is_none_or(Map::is_empty);
+    let inherited = object.pointer("/spec/template/metadata/labels").filter(|_| unlabelled).cloned();
     let Some(top) = object.as_object_mut() else { return object };
     top.insert("apiVersion".to_owned(), json!("v1"));
     top.insert("kind".to_owned(), json!(workload.name.kind.word()));
@@ -67,6 +70,7 @@ pub(crate) fn stamped(mark: &Mark, workload: &WorkloadSpec) -> Value {
         for field in SERVERS {
             metadata.remove(field);
         }
+        extend(metadata, "labels", inherited.unwrap_or_default());
         extend(metadata, "labels", labels(mark, workload.id));
         extend(metadata, "annotations", annotations(mark));
     }
@@ -194,6 +198,14 @@ mod tests {
         let template = json!({"spec": {"initContainers": [{"ports": [{"containerPort": 1}]}], "containers": [{}]}});
         let controller = stamped(&mark(), &spec(WorkloadKind::ReplicationController, json!({"spec": {"template": template}})));
         assert_eq!(text(&controller, "/spec/template/spec/initContainers/0/ports/0/protocol"), Some("TCP"));
+    }
+
+    #[test]
+    fn a_controller_without_labels_gets_those_of_its_template() {
+        for (own, expected) in [(json!(null), Some("web")), (json!({"a": "b"}), None)] {
+            let manifest = json!({"metadata": {"labels": own}, "spec": {"template": {"metadata": {"labels": {"app": "web"}}}}});
+            assert_eq!(text(&stamped(&mark(), &spec(WorkloadKind::ReplicationController, manifest)), "/metadata/labels/app"), expected);
+        }
     }
 
     #[test]

@@ -207,7 +207,9 @@ impl<'a> Part<'a> {
     /// # Errors
     /// A field that is not among these.
     pub(super) fn only(&self, known: &[&str]) -> Result<(), Error> {
-        let unknown = self.fields.iter().flat_map(|fields| fields.keys()).find(|key| !known.contains(&key.as_str()));
+        // Kubernetes treats null like an absent field.
+        let mut keys = self.fields.iter().flat_map(|fields| fields.keys());
+        let unknown = keys.find(|key| !known.contains(&key.as_str()) && self.get(key).is_some());
         unknown.map_or(Ok(()), |key| Err(self.wrong(key, "is more than an app of Marathon can be told")))
     }
 
@@ -324,7 +326,7 @@ mod tests {
         for bad in [json!({}), json!({"exec": {}}), json!({"httpGet": {"port": 80}, "tcpSocket": {"port": 80}}), json!({"tcpSocket": {}})] {
             assert!(of(bad.clone()).is_err(), "{bad}");
         }
-        assert_eq!(pod_of(json!({"image": "i"})).unwrap().body.get("healthChecks"), None);
+        assert_eq!(pod_of(json!({"image": "i", "readinessProbe": null})).unwrap().body.get("healthChecks"), None);
     }
 
     #[test]

@@ -9,11 +9,7 @@ use super::{
     Common,
     table::{say, table, text},
 };
-use crate::{
-    Error,
-    config::{self, Layers},
-    identity,
-};
+use crate::{Error, config::Layers, identity};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Policy {
@@ -84,9 +80,12 @@ impl Check {
             user_id: self.target_user.as_deref().unwrap_or(&self.user),
             ..Target::default()
         };
+        if let Some(rule) = self.rule.as_deref().filter(|rule| rules.rules().all(|(name, _)| name != *rule)) {
+            eprintln!("jeroboam: warning: there is no rule {rule}; see: jeroboam policy list");
+        }
         match &self.rule {
             Some(rule) if rules.allows(&caller, rule, &target) => say(&format!("{rule}: allowed\n")),
-            Some(rule) => Err(config::Error(format!("{rule}: not allowed")).into()),
+            Some(rule) => Err(Error::Refused(format!("{rule}: not allowed"))),
             None => {
                 let asked = DEFAULTS.iter().filter(|rule| !rule.asked.is_empty());
                 let allowed = asked.filter(|rule| rules.allows(&caller, rule.name, &target));

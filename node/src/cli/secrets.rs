@@ -70,7 +70,7 @@ fn store(config: &Config, file: Option<&Path>) -> Result<(), Error> {
     let missing = || config::Error("secrets.barbican must say what the keys are called in Barbican".to_owned());
     let shelf = Shelf::of(config)?.ok_or_else(missing)?;
     let text = match file {
-        Some(path) => Secret::new(std::fs::read(path).map_err(Error::system(path.display().to_string()))?),
+        Some(path) => Secret::new(input::read(path).map_err(|error| Error::Keys(error.to_string()))?.as_bytes().to_vec()),
         None => Keeper::generate().map_err(|error| Error::Keys(error.to_string()))?,
     };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Error::system("threads"))?;

@@ -77,7 +77,7 @@ impl Layers {
             layers.values.insert(key, (value, Origin::Default));
         }
         if let Some(path) = &sources.file {
-            let text = std::fs::read_to_string(path).map_err(|error| Error(format!("configuration file {}: {error}", path.display())))?;
+            let text = input::read(path).map_err(|error| Error(format!("configuration file {error}")))?;
             for (key, value, line) in flatten(&text, &path.display().to_string())? {
                 layers.put(&key, value, Origin::File { path: path.clone(), line })?;
             }
@@ -164,8 +164,8 @@ impl Layers {
 fn flatten(text: &str, name: &str) -> Result<Vec<(String, Value, usize)>, Error> {
     let line_at = |offset: usize| text.get(..offset).map_or(1, |before| before.matches('\n').count() + 1);
     let table = DeTable::parse(text).map_err(|error| {
-        let line = error.span().map_or(1, |span| line_at(span.start));
-        Error(format!("{name}:{line}: {}", error.message()))
+        let (line, hint) = input::locate(text, error.span().map_or(0, |span| span.start));
+        Error(format!("{name}:{line}: {}{hint}", error.message()))
     })?;
     let mut found = Vec::new();
     walk("", table.get_ref(), &mut |key, value, offset| {

@@ -9,7 +9,10 @@ mod marathon;
 mod quota;
 mod trusts;
 
-use std::{path::PathBuf, time::Duration};
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use super::{
     Audit, AuditFile, AuditWebhook, Cluster, Conductor, Config, Error, Events, Format, Layers, Log, Member, Peer, Runtime, Secrets, Stop,
@@ -108,15 +111,12 @@ impl Read<'_> {
         if bootstrap && !join.is_empty() {
             return Err(self.wrong("cluster.join", "and cluster.bootstrap exclude each other"));
         }
-        let from_file = self.optional("cluster.token_file", |read, key| {
-            let path = read.text(key)?;
-            std::fs::read_to_string(path).map_err(|error| read.wrong(key, &format!("{path}: {error}")))
-        })?;
+        let from_file = self.optional("cluster.token_file", Self::token_file)?;
         let token = self.optional("cluster.token", |read, key| Ok(read.text(key)?.to_owned()))?.or(from_file);
         if bootstrap && token.is_some() {
             return Err(self.wrong("cluster.bootstrap", "and a token to join with exclude each other"));
         }
-        let token = token.map(|token| openstack::Secret::new(token.trim()));
+        let token = token.map(|token| openstack::Secret::new(token.trim_start_matches('\u{feff}').trim()));
         Ok(Cluster { bootstrap, join, token, promote: self.flag("cluster.promote")?, auto_finalize: self.flag("cluster.auto_finalize")? })
     }
 
@@ -206,11 +206,7 @@ impl Read<'_> {
         if timeout > Duration::from_secs(15) {
             return Err(self.wrong("audit.webhook_timeout", "must be at most 15s: nothing else is delivered to it meanwhile"));
         }
-        let token = self.optional("audit.webhook_token_file", |read, key| {
-            let path = read.text(key)?;
-            let token = std::fs::read_to_string(path).map_err(|error| read.wrong(key, &format!("{path}: {error}")))?;
-            Ok(token.trim().to_owned())
-        })?;
+        let token = self.optional("audit.webhook_token_file", Self::token_file)?;
         Ok(AuditWebhook { url, timeout, token })
     }
 
@@ -251,10 +247,28 @@ impl Read<'_> {
         if good { Ok(endpoint.to_owned()) } else { Err(self.wrong(key, "must begin with unix:/// or tcp://")) }
     }
 
-    /// What the file holds that a text names.
-    fn file(&self, key: &str) -> Result<String, Error> {
-        let path = self.text(key)?;
-        std::fs::read_to_string(path).map_err(|error| self.wrong(key, &format!("{path}: {error}")))
+    /// Reads the file that a key names.
+    fn file<T>(&self, key: &str, read: impl FnOnce(&Path) -> Result<T, input::Error>) -> Result<T, Error> {
+        read(Path::new(self.text(key)?)).map_err(|error| self.wrong(key, &error.to_string()))
+    }
+
+    fn token_file(&self, key: &str) -> Result<String, Error> {
+        self.file(key, input::read_token).map(|token| token.to_string())
+    }
+
+    fn password_file(&self, key: &str) -> Result<String, Error> {
+        let password = self.file(key, input::read_password)?;
+        // Probably a mistake, but a password may contain line breaks. Logging has not started yet.
+        if password.contains(['\n', '\r']) {
+            eprintln!("jeroboam: warning: {key} {} has several lines; all of them are used as the password", self.text(key)?);
+        } else if password.is_empty() {
+            eprintln!("jeroboam: warning: {key} {} is empty", self.text(key)?);
+        }
+        Ok(password.to_string())
+    }
+
+    fn ca_file(&self, key: &str) -> Result<String, Error> {
+        self.file(key, |path| input::read_with(path, input::pem::certificates))
     }
 
     /// `None` where the text is empty.

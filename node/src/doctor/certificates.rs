@@ -6,7 +6,7 @@ use x509_parser::pem::Pem;
 
 use super::Finding;
 use crate::{
-    certificates::{found, load},
+    certificates::{found, load, read_certificates},
     config::Config,
     tls::Tls,
 };
@@ -39,7 +39,7 @@ pub(super) fn look(config: &Config, now_ms: u64) -> Vec<Finding> {
     }
     if let Some(rest) = &config.api.tls {
         let cure = "put a new certificate and its key in their place: no restart is needed";
-        let pem = std::fs::read_to_string(&rest.certificate).unwrap_or_default();
+        let pem = read_certificates(&rest.certificate).unwrap_or_default();
         findings.push(match Tls::load(&rest.certificate, &rest.key) {
             Ok(_) => judge(&rest.certificate, &pem, now_s, cure),
             Err(error) => Finding::mend(ABOUT, error, "correct api.tls_certificate and api.tls_key"),

@@ -24,6 +24,7 @@ mod cloud;
 mod compatibility;
 mod dev;
 mod engine_id;
+mod input_files;
 mod packaging;
 mod protection;
 mod robustness;

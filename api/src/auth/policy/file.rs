@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use input::yaml::{self, Node};
 use serde::Deserialize;
-use serde_saphyr::DuplicateKeyPolicy;
 
 use super::{check::Check, defaults, parse};
 
@@ -38,6 +38,9 @@ pub enum Error {
     /// There is no such file, or nobody lets us look into it.
     #[error("it cannot be read: {0}")]
     Unreadable(String),
+    /// The file is not Unicode text. The error names it.
+    #[error(transparent)]
+    Input(input::Error),
 }
 
 /// An operator's file of rules, read.
@@ -54,7 +57,6 @@ enum Written {
     Text(String),
     List(Vec<Alternative>),
     Nothing(()),
-    Other(serde_json::Value),
 }
 
 #[derive(Deserialize)]
@@ -71,33 +73,62 @@ impl File {
     /// It is no list of rules, or has a check that would ask another server.
     pub fn parse(text: &str) -> Result<Self, Error> {
         let mut file = Self::default();
-        if text.lines().all(|line| line.trim().is_empty() || line.trim_start().starts_with('#')) {
-            return Ok(file); // a sample with everything commented out
+        // YAML 1.1, which oslo.policy reads, also ends a line at these. Otherwise a comment would swallow the rules after it.
+        let text = text.replace(['\u{85}', '\u{2028}', '\u{2029}'], "\n");
+        if text.split_whitespace().take(3).eq(["RULE", "CHECK", "FROM"]) {
+            return Err(Error::Form("it is the table that `jeroboam policy list` prints; start from `jeroboam policy sample`".to_owned()));
         }
-        let options = serde_saphyr::options! { duplicate_keys: DuplicateKeyPolicy::LastWins };
-        let read: Result<Option<BTreeMap<String, Written>>, _> = serde_saphyr::from_str_with_options(text, options);
-        let written = read.map_err(|error| Error::Form(first_line(&error.to_string())))?.unwrap_or_default();
+        let Some(root) = yaml::document(&text).map_err(|error| Error::Form(error.to_string()))? else { return Ok(file) };
+        let not_a_rule = |node: &Node| Error::Form(format!("line {}: expected a rule name, a colon, a space and a check", node.line));
+        let mut lines = BTreeMap::new();
+        for (key, _) in root.pairs().ok_or_else(|| not_a_rule(&root))? {
+            let name = key.text().ok_or_else(|| not_a_rule(key))?;
+            if let Some(earlier) = lines.insert(name, key.line) {
+                file.warnings.push(format!("rule {name} is defined on lines {earlier} and {}; the last one is used", key.line));
+            }
+        }
+        let written = root.entries();
         if written.len() > RULES {
             return Err(Error::Form(format!("{} rules are more than {RULES}", written.len())));
         }
-        for (name, check) in written {
-            let check = check.read(&name, &mut file.warnings)?;
-            file.rules.insert(name, check);
+        for (name, node) in written {
+            let check = Written::parse(name, node)?.read(name, &mut file.warnings)?;
+            file.rules.insert(name.to_owned(), check);
         }
         Ok(file)
     }
 }
 
 impl Written {
+    fn parse(rule: &str, node: &Node) -> Result<Self, Error> {
+        let invalid = |cause: &str| Error::Form(first_line(&format!("line {}: rule {rule} {cause}", node.line)));
+        // An unquoted ! is a YAML tag on an empty value, which would allow everybody instead of nobody.
+        if node.custom_tag().is_some() {
+            return Err(invalid("starts with an unquoted !; put the check in quotes"));
+        }
+        if node.text().is_some_and(|check| check.starts_with(['“', '”', '„', '‘'])) {
+            return Err(invalid("is in typographic quotes; replace them with straight ones"));
+        }
+        let hint = if node.pairs().is_some() { "; if the rules below it are indented, remove the indentation" } else { "" };
+        let written = node.to_json().ok().and_then(|value| serde_json::from_value(value).ok());
+        written.ok_or_else(|| invalid(&format!("is neither a text nor a list of texts{hint}")))
+    }
+
     /// The check; what is not understood allows nobody, and is told of.
     fn read(self, rule: &str, warnings: &mut Vec<String>) -> Result<Check, Error> {
         let mut odd = Vec::new();
+        let invisible = |char: &char| (char.is_control() && !char.is_whitespace()) || matches!(char, '\u{200b}' | '\u{2060}' | '\u{feff}');
+        if let Self::Text(text) = &self
+            && let Some(char) = text.chars().find(invisible)
+        {
+            warnings.push(format!("rule {rule} contains the invisible character U+{:04X}; remove it", u32::from(char)));
+        }
         let read = match self {
             Self::Text(text) => parse::text(&text, &mut odd),
             Self::List(alternatives) => parse::list(&alternatives.into_iter().map(Alternative::all).collect::<Vec<_>>(), &mut odd),
-            Self::Nothing(()) => Ok(Check::Always),
-            Self::Other(other) => {
-                return Err(Error::Form(first_line(&format!("rule {rule} is neither a text nor a list of texts: {other}"))));
+            Self::Nothing(()) => {
+                warnings.push(format!("rule {rule} has no check, so it allows everybody; write \"@\" if that is intended"));
+                Ok(Check::Always)
             }
         };
         warnings.extend(odd.iter().map(|error| format!("rule {rule} has a check that says no: {error}")));

@@ -52,8 +52,10 @@ fn file(path: &Path) -> Result<File, Error> {
     if fs::metadata(path).map_err(unreadable)?.len() > BYTES {
         return Err(within(path, Error::Unreadable(format!("it is longer than {BYTES} bytes"))));
     }
-    let text = fs::read_to_string(path).map_err(unreadable)?;
-    File::parse(&text).map_err(|error| within(path, error))
+    let text = input::read(path).map_err(Error::Input)?;
+    let mut file = File::parse(&text).map_err(|error| within(path, error))?;
+    file.warnings.iter_mut().for_each(|warning| *warning = format!("{}: {warning}", path.display()));
+    Ok(file)
 }
 
 fn within(path: &Path, error: Error) -> Error {

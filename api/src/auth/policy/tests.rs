@@ -225,3 +225,52 @@ fn a_file_that_cannot_be_used_says_why() {
     assert!(told.contains("there is no rule gone"), "{told}");
     assert!(!odd.allows(&caller("p", "u", &["admin"]), "cluster:create", &of("p", "u")), "what is not understood allows nobody");
 }
+
+#[test]
+fn a_resaved_policy_file_keeps_every_rule() {
+    let plain = "# site rules\ncluster:create: role:one\n# and\n\"cluster:delete\": \"!\"\n";
+    let expected: Vec<_> = Policy::with_file(plain).unwrap().rules().map(|(name, check)| (name.to_owned(), check)).collect();
+    for text in [
+        format!("\u{feff}{plain}"),
+        plain.replace("# site rules\n", "\u{feff}"),
+        plain.replace("# and\n", "\u{feff}"),
+        plain.replace('\n', "\r"),
+        plain.replace('\n', "\r\n"),
+        plain.replace('\n', "\u{2028}"),
+        plain.replace('\n', "\n  "),
+        format!("---\n---\n{plain}---\n"),
+        "\u{feff}{\n\t\"cluster:create\":\t\"role:one\",\n\t\"cluster:delete\":\"!\",\n}".to_owned(),
+    ] {
+        let policy = Policy::with_file(&text).unwrap_or_else(|error| panic!("{text:?}: {error}"));
+        assert!(policy.rules().map(|(name, check)| (name.to_owned(), check)).eq(expected.iter().cloned()), "{text:?}");
+        assert_eq!(policy.warnings(), [] as [&str; 0], "{text:?}");
+    }
+}
+
+#[test]
+fn a_policy_rule_is_never_lost_silently() {
+    for (text, cause) in [
+        ("cluster:get: '!'\n---\ncluster:create: '!'", "line 3: a second YAML document"),
+        ("cluster:get: role:a\n  cluster:create: '!'", "line 2"),
+        ("  cluster:get: role:a\ncluster:create: '!'", "line 2"),
+        ("cluster:get: role:a\n\tcluster:create: '!'", "line 2"),
+        ("rules:\n  cluster:create: '!'", "remove the indentation"),
+        ("cluster:create:role:a", "a colon, a space"),
+        ("cluster:create: !\n", "unquoted !"),
+        ("cluster:create: “role:a”", "typographic"),
+        ("{\n// closed\n\"cluster:create\": \"!\"}", "comments"),
+        ("RULE  CHECK  FROM\ncluster:create  !  file", "policy sample"),
+    ] {
+        let error = Policy::with_file(text).err().unwrap_or_else(|| panic!("{text} was accepted")).to_string();
+        assert!(error.contains(cause), "{text}: {error}");
+    }
+    for (text, warning) in [
+        ("cluster:get: '!'\ncluster:get: '@'", "lines 1 and 2; the last one is used"),
+        ("cluster:get: # role:admin", "allows everybody"),
+        ("cluster:get: not role:guest\u{200b}", "invisible character U+200B"),
+        ("Cluster:Get: '!'", "nothing asks for rule Cluster:Get"),
+        ("cluster:get: >\n  role:a\n  cluster:create: '!'", "rule cluster:get allows nobody"),
+    ] {
+        assert!(Policy::with_file(text).unwrap().warnings().concat().contains(warning), "{text}");
+    }
+}

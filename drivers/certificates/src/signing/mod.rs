@@ -28,9 +28,6 @@ const TEXT_MAX: usize = 64 << 10;
 /// Bits of RSA keys that are signed.
 const RSA_BITS: std::ops::RangeInclusive<usize> = 2048..=8192;
 
-/// What PEM calls a request; the second is the name of old programs.
-const LABELS: [&str; 2] = ["CERTIFICATE REQUEST", "NEW CERTIFICATE REQUEST"];
-
 /// A request that was read and checked.
 #[derive(Clone, Debug)]
 pub struct SigningRequest {
@@ -51,12 +48,10 @@ impl SigningRequest {
         if text.len() > TEXT_MAX {
             return refused(format!("it is longer than {TEXT_MAX} bytes"));
         }
+        let text = input::pem::request(text.as_bytes()).map_err(|error| Error::Request(error.to_string()))?;
         let Ok((_, pem)) = x509_parser::pem::parse_x509_pem(text.as_bytes()) else {
             return refused("it is not in PEM form");
         };
-        if !LABELS.contains(&pem.label.as_str()) {
-            return refused(format!("it is a {}", pem.label.chars().take(60).collect::<String>()));
-        }
         let request = match X509CertificationRequest::from_der(&pem.contents) {
             Ok(([], request)) => request,
             Ok(_) => return refused("something follows it"),

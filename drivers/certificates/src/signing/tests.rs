@@ -161,6 +161,9 @@ fn what_is_no_request_is_refused() {
     ] {
         assert!(why(text).contains(word), "{text}: {}", why(text));
     }
+    for saved in [format!("\u{feff}{good}"), good.replace('\n', "\r"), good.replace('\n', "\r\n  "), good.replace('\n', " ")] {
+        SigningRequest::from_pem(&saved).unwrap();
+    }
     // The old label is as good.
     SigningRequest::from_pem(&good.replace("CERTIFICATE REQUEST", "NEW CERTIFICATE REQUEST")).unwrap();
 }

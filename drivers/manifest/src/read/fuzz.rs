@@ -2,6 +2,7 @@
 //!
 //! For a long run, set `PROPTEST_CASES` and `PROPTEST_RNG_SEED`.
 
+use input::yaml::EXPANDED_MAX;
 use model::workload::{WorkloadKind, WorkloadWish};
 use proptest::{
     collection::vec,
@@ -11,7 +12,8 @@ use proptest::{
 };
 use serde_json::Value;
 
-use super::{EXPANDED_MAX, object, wish};
+use super::wish;
+use crate::object;
 
 const MESSAGE_MAX: usize = 1000;
 

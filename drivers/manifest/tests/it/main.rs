@@ -47,6 +47,16 @@ async fn a_manifest_is_brought_also_over_a_redirect() {
 }
 
 #[tokio::test]
+async fn a_fetched_manifest_is_decoded_or_the_cause_is_named() {
+    let head = b"HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n".as_slice();
+    let utf16: Vec<u8> = "\u{feff}kind: Pod".encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let url = server([&utf16[..], b"caf\xe9", b"<!DOCTYPE html>"].map(|body| [head, body].concat()).into()).await;
+    assert_eq!(fetch(&url, &here()).await.unwrap(), "kind: Pod");
+    assert!(refused(&url, &here()).await.contains("not valid UTF-8"));
+    assert!(refused(&url, &here()).await.contains("HTML page"));
+}
+
+#[tokio::test]
 async fn nobody_is_sent_to_this_machine_in_any_spelling_or_by_a_redirect() {
     let url = server(vec![answer("200 OK", "", "secret")]).await;
     let port = url.rsplit(':').next().unwrap().to_owned();

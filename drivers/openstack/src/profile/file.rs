@@ -1,84 +1,158 @@
-//! `clouds.yaml`, and the `secure.yaml` that is laid over it: where they are looked for, and the options of one cloud in them.
+//! `clouds.yaml`, with `secure.yaml` over it and a profile of `clouds-public.yaml` under it: where they are, and the options of one cloud.
+//!
+//! Only the requested cloud is interpreted, and its values are read as text, so that a password of digits stays as it was written.
 
 use std::{
     collections::BTreeMap,
+    io::ErrorKind,
     path::{Path, PathBuf},
 };
 
-use serde::Deserialize;
-use serde_json::Value;
+use input::yaml::{self, Node};
 
-use super::Environment;
+use super::{Environment, OVERRIDABLE, Options, options};
 use crate::{Error, Secret};
 
-#[derive(Deserialize)]
+/// A parsed file.
 struct File {
-    #[serde(default)]
-    clouds: BTreeMap<String, Cloud>,
+    path: PathBuf,
+    root: Option<Node>,
 }
 
-#[derive(Deserialize)]
-struct Cloud {
-    /// Read as texts, so that a password of digits stays as it was written.
-    #[serde(default)]
-    auth: BTreeMap<String, Option<String>>,
-    auth_type: Option<String>,
-    cacert: Option<String>,
-    #[serde(alias = "endpoint_type")]
-    interface: Option<String>,
-    region_name: Option<String>,
-    /// Names, or objects with one; the first counts where no other is asked for.
-    #[serde(default)]
-    regions: Vec<Value>,
+/// The settings of a cloud.
+#[derive(Default)]
+struct Entry {
+    /// The options inside `auth:`.
+    auth: Options,
+    /// The options beside `auth:`. They win over those inside it.
+    outer: Options,
+    /// The first is the default. Each may have settings of its own.
+    regions: Vec<(String, Entry)>,
 }
 
-impl Cloud {
-    fn options(self) -> impl Iterator<Item = (String, Secret)> {
-        let first = self.regions.first().and_then(|region| region.get("name").unwrap_or(region).as_str()).map(str::to_owned);
-        let region = self.region_name.or(first);
-        let beside = [("auth_type", self.auth_type), ("cacert", self.cacert), ("interface", self.interface), ("region_name", region)];
-        let all = self.auth.into_iter().chain(beside.map(|(name, value)| (name.to_owned(), value)));
-        all.filter_map(|(name, value)| Some((name.replace('-', "_"), Secret::new(value?))))
+impl Entry {
+    fn overlay(&mut self, other: Self) {
+        self.auth.extend(other.auth);
+        self.outer.extend(other.outer);
+        if !other.regions.is_empty() {
+            self.regions = other.regions;
+        }
     }
 }
 
-/// The options of the cloud of this name. `OS_REGION_NAME` chooses among its regions.
-pub(super) fn options(name: &str, environment: &Environment) -> Result<BTreeMap<String, Secret>, Error> {
-    let nowhere = "there is no clouds.yaml here, in ~/.config/openstack or in /etc/openstack; OS_CLIENT_CONFIG_FILE names one elsewhere";
-    let path = find("clouds", "OS_CLIENT_CONFIG_FILE", environment).ok_or_else(|| Error::Settings(nowhere.to_owned()))?;
-    let mut clouds = read(&path)?;
-    let Some(cloud) = clouds.remove(name) else {
-        let others: Vec<String> = clouds.into_keys().collect();
-        return Err(Error::Settings(format!("{} has no cloud {name}; it has: {}", path.display(), others.join(", "))));
+/// The options of the named cloud. `OS_REGION_NAME` chooses among its regions.
+pub(super) fn cloud(name: &str, environment: &Environment) -> Result<Options, Error> {
+    let clouds = File::find("clouds", variable("OS_CLIENT_CONFIG_FILE", environment), environment)?;
+    let secure = File::find("secure", variable("OS_CLIENT_SECURE_FILE", environment), environment)?;
+    let mut own: Option<Entry> = None;
+    for file in clouds.iter().chain(&secure) {
+        if let Some(node) = file.section("clouds").get(name) {
+            own.get_or_insert_default().overlay(file.entry(node)?);
+        }
+    }
+    let own = own.ok_or_else(|| not_found(name, clouds.as_ref(), environment))?;
+    let mut entry = Entry::default();
+    if let Some(profile) = own.outer.get("profile")
+        && let Some(file) = File::find("clouds-public", None, environment)?
+        && let Some(node) = file.section("public-clouds").get(profile.expose())
+    {
+        entry = file.entry(node)?;
+    }
+    entry.overlay(own);
+    let mut regions = std::mem::take(&mut entry.regions);
+    if let Some(region) = variable("OS_REGION_NAME", environment).or(regions.first().map(|(name, _)| name)).cloned() {
+        regions.retain(|(name, _)| *name == region);
+        entry.overlay(regions.pop().map(|(_, values)| values).unwrap_or_default());
+        entry.outer.insert("region_name".to_owned(), Secret::new(region));
+    }
+    entry.auth.extend(entry.outer);
+    Ok(entry.auth)
+}
+
+fn not_found(name: &str, clouds: Option<&File>, environment: &Environment) -> Error {
+    let named = variable("OS_CLIENT_CONFIG_FILE", environment).filter(|named| clouds.is_none_or(|file| file.path != Path::new(named)));
+    let skipped = named.map(|path| format!("OS_CLIENT_CONFIG_FILE names {path}, which is missing or unreadable, and ")).unwrap_or_default();
+    let Some(file) = clouds else {
+        let places = "in the working directory, ~/.config/openstack or /etc/openstack";
+        return Error::Settings(format!("{skipped}there is no readable clouds.yaml {places}; set OS_CLIENT_CONFIG_FILE to its path"));
     };
-    let mut options: BTreeMap<String, Secret> = cloud.options().collect();
-    if let Some(path) = find("secure", "OS_CLIENT_SECURE_FILE", environment) {
-        options.extend(read(&path)?.remove(name).into_iter().flat_map(Cloud::options));
+    let names: Vec<&str> = file.section("clouds").into_keys().collect();
+    let found = if names.is_empty() {
+        "it has no entries under a top-level key clouds".to_owned()
+    } else {
+        format!("it has: {}", names.join(", "))
+    };
+    Error::Settings(format!("{skipped}{} has no cloud {name}; {found}", file.path.display()))
+}
+
+fn variable<'e>(name: &str, environment: &'e Environment) -> Option<&'e String> {
+    environment.get(name).filter(|value| !value.is_empty())
+}
+
+/// The directories that openstacksdk searches, in its order.
+fn directories(environment: &Environment) -> Vec<PathBuf> {
+    let below = |name, rest| variable(name, environment).map(|directory| Path::new(directory).join(rest));
+    let home = |name| below(name, ".config/openstack");
+    let user = [below("XDG_CONFIG_HOME", "openstack").or_else(|| home("HOME")), home("SNAP_REAL_HOME").or_else(|| home("HOME"))];
+    let site = variable("XDG_CONFIG_DIRS", environment).map_or("/etc/xdg", String::as_str).split(':').chain(["/etc"]);
+    [".".into()].into_iter().chain(user.into_iter().flatten()).chain(site.map(|directory| Path::new(directory).join("openstack"))).collect()
+}
+
+impl File {
+    /// The first file that exists and that this user may read: a `secure.yaml` for root only must not stop other users.
+    fn find(stem: &str, named: Option<&String>, environment: &Environment) -> Result<Option<Self>, Error> {
+        let usual =
+            directories(environment).into_iter().flat_map(|path| ["yaml", "yml", "json"].map(|end| path.join(format!("{stem}.{end}"))));
+        let denied =
+            |path: &Path| path.is_file() && std::fs::File::open(path).is_err_and(|error| error.kind() == ErrorKind::PermissionDenied);
+        let Some(path) = named.map(PathBuf::from).into_iter().chain(usual).find(|path| path.exists() && !denied(path)) else {
+            return Ok(None);
+        };
+        let text = input::read(&path).map_err(|error| Error::Settings(error.to_string()))?;
+        let root = yaml::document(&text).map_err(|error| Error::Settings(format!("{}:{}: {}", path.display(), error.line, error.cause)))?;
+        Ok(Some(Self { path, root }))
     }
-    options.extend(set("OS_REGION_NAME", environment).map(|region| ("region_name".to_owned(), Secret::new(region))));
-    Ok(options)
-}
 
-fn set<'e>(variable: &str, environment: &'e Environment) -> Option<&'e String> {
-    environment.get(variable).filter(|value| !value.is_empty())
-}
+    fn section(&self, key: &str) -> BTreeMap<&str, &Node> {
+        self.root.as_ref().and_then(|root| root.get(key)).map(Node::entries).unwrap_or_default()
+    }
 
-/// The file that the variable names, or the first in the usual places.
-fn find(stem: &str, variable: &str, environment: &Environment) -> Option<PathBuf> {
-    let below = |variable, rest| set(variable, environment).map(|folder| Path::new(folder).join(rest));
-    let folders =
-        [Some(".".into()), below("XDG_CONFIG_HOME", "openstack"), below("HOME", ".config/openstack"), Some("/etc/openstack".into())];
-    let mut usual =
-        folders.into_iter().flatten().flat_map(|folder| ["yaml", "yml", "json"].map(|end| folder.join(format!("{stem}.{end}"))));
-    set(variable, environment).map(PathBuf::from).or_else(|| usual.find(|path| path.exists()))
-}
+    fn entry(&self, node: &Node) -> Result<Entry, Error> {
+        let outer = self.options(node, "a cloud")?;
+        let auth = node.get("auth").map(|auth| self.options(auth, "auth")).transpose()?.unwrap_or_default();
+        let mut regions = Vec::new();
+        for region in node.get("regions").and_then(Node::items).unwrap_or_default() {
+            let name = region.get("name").unwrap_or(region).text().ok_or_else(|| self.error(region, "a region must have a name"))?;
+            regions.push((name.to_owned(), region.get("values").map(|values| self.entry(values)).transpose()?.unwrap_or_default()));
+        }
+        if let Some(names) = outer.get("region_name").filter(|_| regions.is_empty()) {
+            regions.extend(names.expose().split(',').map(|name| (name.to_owned(), Entry::default())));
+        }
+        Ok(Entry { auth, outer, regions })
+    }
 
-fn read(path: &Path) -> Result<BTreeMap<String, Cloud>, Error> {
-    let text = std::fs::read_to_string(path).map_err(|error| Error::Settings(format!("{}: {error}", path.display())))?;
-    // Only the place is told: the parser's own words quote the file, passwords included.
-    let file: Option<File> = serde_saphyr::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| {
-        let line = error.location().map(|place| format!(":{}", place.line())).unwrap_or_default();
-        Error::Settings(format!("{}{line}: this is no YAML of the form clouds: {{NAME: {{auth: …}}}}", path.display()))
-    })?;
-    Ok(file.map(|file| file.clouds).unwrap_or_default())
+    /// The scalars of a mapping. Lists and mappings belong to options of other clients, such as `networks`.
+    fn options(&self, node: &Node, what: &str) -> Result<Options, Error> {
+        if node.pairs().is_none() && !node.is_null() {
+            return Err(self.error(node, &format!("{what} must be a mapping of options")));
+        }
+        let mut found = Vec::new();
+        for (name, value) in node.entries().into_iter().filter(|(_, value)| !value.is_null()) {
+            let name = name.replace('-', "_");
+            // These two may be lists, in order of preference.
+            let first = value.items().and_then(<[Node]>::first).filter(|_| name == "region_name" || name.ends_with("interface"));
+            match first.unwrap_or(value).text().filter(|_| value.custom_tag().is_none()) {
+                Some(text) => found.push((name, Secret::new(text))),
+                None if OVERRIDABLE.contains(&name.as_str()) => {
+                    return Err(self.error(value, &format!("{name} must be a string; put a value that starts with [, {{ or ! in quotes")));
+                }
+                None => {}
+            }
+        }
+        Ok(options(found))
+    }
+
+    fn error(&self, node: &Node, cause: &str) -> Error {
+        Error::Settings(format!("{}:{}: {cause}", self.path.display(), node.line))
+    }
 }

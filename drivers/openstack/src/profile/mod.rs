@@ -1,39 +1,118 @@
 //! How a person reaches a cloud: an entry of `clouds.yaml`, or the `OS_*` variables of an openrc file, as openstacksdk reads them.
 //!
-//! Both are the same flat options (`OS_AUTH_URL` is `auth_url`). A cloud that is named takes none from the variables, so that a password meant
-//! for one cloud is never sent to another.
+//! Both are the same flat options (`OS_AUTH_URL` is `auth_url`). As with `openstack`, variables override the options of a named cloud. Unlike
+//! there, they are ignored if `OS_AUTH_URL` names another Keystone, so that a password meant for one cloud is never sent to another.
 //!
-//! Absent on purpose: vendors' profiles, federated log-ins (a token that they gave will do), and `verify: false`.
+//! Absent on purpose: the vendor profiles built into openstacksdk, prompts, and federated or multi-factor logins (a token from one works).
 
 mod file;
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
-use crate::{Credentials, Error, Interface, Limits, Realm, Scope, Secret, Session, User, Wire};
+use input::pem;
+
+use crate::{Credentials, Error, Interface, Limits, Realm, Scope, Secret, Session, User, Wire, transport::TlsOptions};
 
 /// The variables of a process, by name.
 pub type Environment = BTreeMap<String, String>;
+
+type Options = BTreeMap<String, Secret>;
+
+/// The options of a named cloud that a variable can override.
+const OVERRIDABLE: [&str; 27] = [
+    "application_credential_id",
+    "application_credential_name",
+    "application_credential_secret",
+    "auth_type",
+    "auth_url",
+    "cacert",
+    "cert",
+    "default_domain",
+    "default_domain_id",
+    "default_domain_name",
+    "domain_id",
+    "domain_name",
+    "endpoint",
+    "interface",
+    "key",
+    "password",
+    "project_domain_id",
+    "project_domain_name",
+    "project_id",
+    "project_name",
+    "system_scope",
+    "token",
+    "trust_id",
+    "user_domain_id",
+    "user_domain_name",
+    "user_id",
+    "username",
+];
+
+/// The current name of a deprecated option.
+fn renamed(option: &str) -> Option<String> {
+    let name = match option {
+        "tenant_id" => "project_id",
+        "tenant_name" => "project_name",
+        "user_name" => "username",
+        "auth_token" => "token",
+        "auth_plugin" => "auth_type",
+        "cloud" => "profile",
+        "url" => "endpoint",
+        _ => return option.strip_suffix("endpoint_type").map(|service| format!("{service}interface")),
+    };
+    Some(name.to_owned())
+}
+
+/// Options under their current names. Empty ones are dropped: openrc files leave empty what they do not mean.
+fn options(pairs: impl IntoIterator<Item = (String, Secret)>) -> Options {
+    let mut options = Options::new();
+    for (name, value) in pairs.into_iter().filter(|(_, value)| !value.expose().is_empty()) {
+        match renamed(&name) {
+            Some(name) => drop(options.entry(name).or_insert(value)),
+            None => drop(options.insert(name, value)),
+        }
+    }
+    options
+}
+
+/// Keystone's URL without a version. Identity v2 was removed in 2018, and v3 accepts the same users in the default domain.
+fn unversioned(url: &str) -> &str {
+    let url = url.trim().trim_end_matches('/');
+    ["/v3", "/v2.0"].into_iter().find_map(|version| url.strip_suffix(version)).unwrap_or(url)
+}
 
 /// The options of one cloud. `Debug` shows their names only.
 #[derive(Debug)]
 pub struct Profile {
     /// Its name in `clouds.yaml`; `None`: it is made of variables.
     cloud: Option<String>,
-    options: BTreeMap<String, Secret>,
+    options: Options,
+    /// What `~` stands for in paths.
+    home: Option<PathBuf>,
 }
 
 impl Profile {
-    /// The cloud of this name, else that of `OS_CLOUD`, else that of `OS_AUTH_URL`; `None` where nothing names one.
+    /// The cloud of this name, else that of `OS_CLOUD`, else that of `OS_AUTH_URL` or of `OS_ENDPOINT` and `OS_TOKEN`; `None` where nothing
+    /// names one.
     ///
     /// # Errors
     /// [`Error::Settings`] if there is no `clouds.yaml`, if it cannot be read, or has no such cloud.
     pub fn find(name: Option<&str>, environment: &Environment) -> Result<Option<Self>, Error> {
-        let options = environment.iter().filter_map(|(name, value)| Some((name.strip_prefix("OS_")?.to_lowercase(), Secret::new(value))));
-        let variables = Self { cloud: None, options: options.collect() };
-        match name.or(variables.get("cloud")) {
-            Some(name) => Ok(Some(Self { cloud: Some(name.to_owned()), options: file::options(name, environment)? })),
-            None => Ok(variables.get("auth_url").is_some().then_some(variables)),
+        // An openrc file with CRLF line endings leaves a CR in every value.
+        let pairs = environment.iter().filter_map(|(name, value)| Some((name.strip_prefix("OS_")?, value.trim_end_matches('\r'))));
+        let options = options(pairs.map(|(name, value)| (name.to_lowercase(), Secret::new(value))));
+        let variables = Self { cloud: None, options, home: environment.get("HOME").map(PathBuf::from) };
+        let usable = variables.get("auth_url").is_some() || (variables.get("endpoint").is_some() && variables.get("token").is_some());
+        let name = name.or(environment.get("OS_CLOUD").map(|name| name.trim_end_matches('\r'))).filter(|name| !name.is_empty());
+        // openstacksdk calls the cloud of the variables "envvars".
+        let Some(name) = name.filter(|name| !(usable && *name == "envvars")) else { return Ok(usable.then_some(variables)) };
+        let mut named = Self { cloud: Some(name.to_owned()), options: file::cloud(name, environment)?, home: variables.home.clone() };
+        let other_cloud = matches!((variables.auth_url(), named.auth_url()), (Ok(theirs), Ok(ours)) if theirs != ours);
+        if !other_cloud {
+            named.options.extend(variables.options.into_iter().filter(|(name, _)| OVERRIDABLE.contains(&name.as_str())));
         }
+        Ok(Some(named))
     }
 
     /// A session that has asked for nothing yet.
@@ -41,33 +120,104 @@ impl Profile {
     /// # Errors
     /// [`Error::Settings`], which names the option that is missing or wrong.
     pub fn session(&self, limits: Limits) -> Result<Session, Error> {
-        let read = |path| std::fs::read(path).map_err(|error| self.wrong("cacert", &format!("names {path}: {error}")));
-        let authorities = self.get("cacert").map(read).transpose()?;
-        let interface = self.get("interface").or(self.get("endpoint_type")).map(str::parse::<Interface>).transpose();
+        self.service_session(limits, &[])
+    }
+
+    /// A session for one service, which honours options such as `SERVICE_endpoint_override` under any of the service's `types`.
+    ///
+    /// # Errors
+    /// As [`Profile::session`].
+    pub fn service_session(&self, limits: Limits, types: &[&str]) -> Result<Session, Error> {
+        let specific = |option: &str| types.iter().find_map(|kind| self.get(&format!("{}_{option}", kind.replace('-', "_"))));
+        let endpoint = specific("endpoint_override").or_else(|| specific("endpoint")).map(|url| self.expand(url));
+        let wire = Arc::new(self.wire(limits)?);
+        if matches!(self.auth_type(), "admin_token" | "token_endpoint") {
+            let endpoint = endpoint.map_or_else(|| self.need("endpoint").map(str::to_owned), Ok)?;
+            return Ok(Session::with_static_token(&endpoint, Secret::new(self.need("token")?), wire));
+        }
+        let interface = specific("interface").or(self.get("interface")).map(str::parse::<Interface>).transpose();
         let interface = interface.map_err(|reason| self.wrong("interface", &format!("is wrong: {reason}")))?.unwrap_or_default();
-        let session = Session::new(self.need("auth_url")?, self.credentials()?, Arc::new(Wire::new(limits, authorities.as_deref())?));
-        Ok(session.at(interface, self.get("region_name").map(str::to_owned)))
+        let region = specific("region_name").or(self.get("region_name")).map(str::to_owned);
+        let session = Session::new(&format!("{}/v3", self.auth_url()?), self.credentials()?, wire);
+        Ok(session.at(interface, region).with_endpoint(endpoint.as_deref()))
+    }
+
+    /// Whether `verify: false` or `insecure: true` turns off the verification of server certificates.
+    pub fn is_insecure(&self) -> bool {
+        // openstacksdk ignores OS_VERIFY=false.
+        self.flag("insecure") == Some(true) || (self.cloud.is_some() && self.flag("verify") == Some(false))
+    }
+
+    fn wire(&self, limits: Limits) -> Result<Wire, Error> {
+        let insecure = self.is_insecure();
+        // `verify` may also be the path of a CA bundle.
+        let bundle =
+            if self.get("cacert").is_none() && self.cloud.is_some() && self.flag("verify").is_none() { "verify" } else { "cacert" };
+        let authorities = if insecure { None } else { self.read_pem(bundle, pem::certificates)? };
+        let mut identity = None;
+        if let Some(certificate) = self.read_pem("cert", pem::certificates)? {
+            let key = self.read_pem(if self.get("key").is_some() { "key" } else { "cert" }, pem::private_key)?.unwrap_or_default();
+            identity = Some(input::Text::new([key.as_str(), "\n", certificate.as_str()].concat()));
+        }
+        let (authorities, identity) = (authorities.as_ref().map(String::as_bytes), identity.as_ref().map(|pem| pem.as_bytes()));
+        Wire::with_tls(limits, &TlsOptions { authorities, identity, insecure })
+    }
+
+    fn read_pem<T>(&self, option: &str, convert: fn(&[u8]) -> Result<T, input::Error>) -> Result<Option<T>, Error> {
+        let Some(path) = self.get(option) else { return Ok(None) };
+        let path = path.strip_prefix("~/").zip(self.home.as_ref()).map_or_else(|| path.into(), |(rest, home)| home.join(rest));
+        input::read_with(&path, convert).map(Some).map_err(|error| self.wrong(option, &format!("names {error}")))
+    }
+
+    /// Without a version.
+    fn auth_url(&self) -> Result<String, Error> {
+        if let (None, Some(profile), Some(_)) = (self.get("auth_url"), self.get("profile"), &self.cloud) {
+            let cause = format!("is missing, and no clouds-public.yaml gives one for the profile {profile}; add auth_url to the cloud");
+            return Err(self.wrong("auth_url", &cause));
+        }
+        let url = self.expand(unversioned(self.need("auth_url")?));
+        if url.contains("{region_name}") {
+            return Err(self.wrong("region_name", "is missing, but auth_url contains {region_name}"));
+        }
+        Ok(url)
+    }
+
+    /// Fills in placeholders such as `{region_name}`.
+    fn expand(&self, url: &str) -> String {
+        let values = ["region_name", "project_id", "project_name"].into_iter().filter_map(|name| Some((name, self.get(name)?)));
+        values.fold(url.to_owned(), |url, (name, value)| url.replace(&format!("{{{name}}}"), value))
     }
 
     fn credentials(&self) -> Result<Credentials, Error> {
         let secret = |option| self.need(option).map(Secret::new);
         match self.auth_type() {
-            "password" => Ok(Credentials::Password { user: self.user()?, password: secret("password")?, scope: self.scope() }),
-            "token" => Ok(Credentials::Token { token: secret("token")?, scope: self.scope() }),
-            "applicationcredential" => {
-                let id = self.need("application_credential_id")?.to_owned();
-                Ok(Credentials::Application { id, secret: secret("application_credential_secret")? })
+            "password" | "v2password" | "v3password" => {
+                Ok(Credentials::Password { user: self.user()?, password: secret("password")?, scope: self.scope() })
             }
-            _ => Err(self.wrong("auth_type", "must be password, token or v3applicationcredential; `openstack token issue` gives a token")),
+            "token" | "v2token" | "v3token" => Ok(Credentials::Token { token: secret("token")?, scope: self.scope() }),
+            "applicationcredential" | "v3applicationcredential" => {
+                let secret = secret("application_credential_secret")?;
+                match self.get("application_credential_name").filter(|_| self.get("application_credential_id").is_none()) {
+                    Some(name) => Ok(Credentials::NamedApplication { name: name.to_owned(), user: self.user()?, secret }),
+                    None => Ok(Credentials::Application { id: self.need("application_credential_id")?.to_owned(), secret }),
+                }
+            }
+            other => {
+                let supported = "password, token, v3applicationcredential or admin_token (`openstack token issue` gives a token)";
+                Err(self.wrong("auth_type", &format!("is {other}, which is not supported; use {supported}")))
+            }
         }
     }
 
-    /// Without its version; where it is not said, by the secret that is there.
+    /// Where it is not given, the secret that is there decides. A password comes first, as with `openstack`.
     fn auth_type(&self) -> &str {
+        let has = |option| self.get(option).is_some();
         match self.get("auth_type") {
-            Some(said) => said.trim_start_matches("v3"),
-            None if self.get("application_credential_secret").is_some() => "applicationcredential",
-            None if self.get("token").is_some() => "token",
+            Some(given) => given,
+            None if has("endpoint") && has("token") => "admin_token",
+            None if has("password") && (has("username") || has("user_id")) => "password",
+            None if has("application_credential_secret") => "v3applicationcredential",
+            None if has("token") => "token",
             None => "password",
         }
     }
@@ -80,12 +230,12 @@ impl Profile {
     }
 
     fn scope(&self) -> Scope {
-        let either = |new, old| self.get(new).or(self.get(old)).map(str::to_owned);
+        let owned = |option| self.get(option).map(str::to_owned);
         let named = |name| Scope::ProjectNamed { name, domain: self.domain_of("project_domain") };
         (self.get("trust_id").map(|id| Scope::Trust(id.to_owned())))
             .or_else(|| self.get("system_scope").map(|_| Scope::System))
-            .or_else(|| either("project_id", "tenant_id").map(Scope::Project))
-            .or_else(|| either("project_name", "tenant_name").map(named))
+            .or_else(|| owned("project_id").map(Scope::Project))
+            .or_else(|| owned("project_name").map(named))
             .or_else(|| self.realm("domain").map(Scope::Domain))
             .unwrap_or(Scope::None)
     }
@@ -101,9 +251,17 @@ impl Profile {
         by("id").map(Realm::Id).or_else(|| by("name").map(Realm::Name))
     }
 
-    /// Openrc files leave empty what they do not mean.
     fn get(&self, option: &str) -> Option<&str> {
-        self.options.get(option).map(Secret::expose).filter(|value| !value.is_empty())
+        self.options.get(option).map(Secret::expose)
+    }
+
+    /// `None` if the option is absent or not a YAML boolean.
+    fn flag(&self, option: &str) -> Option<bool> {
+        match self.get(option)?.to_lowercase().as_str() {
+            "true" | "yes" | "on" => Some(true),
+            "false" | "no" | "off" | "0" => Some(false),
+            _ => None,
+        }
     }
 
     fn need(&self, option: &str) -> Result<&str, Error> {

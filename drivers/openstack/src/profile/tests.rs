@@ -61,9 +61,9 @@ fn variables_are_a_cloud_when_they_say_where_it_is() {
 }
 
 #[test]
-fn a_password_in_the_variables_is_not_sent_to_a_named_cloud() {
+fn the_password_of_another_cloud_is_not_sent_to_a_named_cloud() {
     assert_eq!(
-        complaint(&[("clouds.yaml", CLOUDS)], "OS_CLOUD=lab OS_PASSWORD=other"),
+        complaint(&[("clouds.yaml", CLOUDS)], "OS_CLOUD=lab OS_AUTH_URL=http://other OS_PASSWORD=other"),
         "clouds.yaml: password of the cloud lab is missing"
     );
 }
@@ -71,9 +71,97 @@ fn a_password_in_the_variables_is_not_sent_to_a_named_cloud() {
 #[test]
 fn what_is_wrong_is_named_as_it_is_written_and_no_secret_with_it() {
     assert_eq!(complaint(&[], "OS_AUTH_URL=http://lab OS_USERNAME=ann"), "OS_PASSWORD is missing");
-    assert!(complaint(&[], "OS_AUTH_URL=http://lab OS_AUTH_TYPE=v3oidcpassword").starts_with("OS_AUTH_TYPE must be password, token or"));
+    assert!(
+        complaint(&[], "OS_AUTH_URL=http://lab OS_AUTH_TYPE=v3oidcpassword").starts_with("OS_AUTH_TYPE is v3oidcpassword, which is not")
+    );
     assert!(complaint(&[], "OS_AUTH_URL=http://lab OS_CACERT=/nowhere").starts_with("OS_CACERT names /nowhere"));
     assert!(complaint(&[("clouds.yml", CLOUDS)], "OS_CLOUD=lap").ends_with("has no cloud lap; it has: lab, robot"));
     let broken = complaint(&[("clouds.yaml", "clouds:\n  lab:\n    auth: {password: [hunter2]}\n")], "OS_CLOUD=lab");
     assert!(broken.contains("clouds.yaml:3: ") && !broken.contains("hunter2"), "{broken}");
+}
+
+fn lab(entry: &str, variables: &str) -> Profile {
+    let others = "cache: {expiration: {server: 5}}\nclouds:\n  odd: {auth: [a], regions: 3}\n  none:\n";
+    found(&[("clouds.yaml", &format!("{others}  lab: {{{entry}}}\n---\n"))], &format!("OS_CLOUD=lab {variables}")).unwrap().unwrap()
+}
+
+#[test]
+fn variables_override_a_named_cloud() {
+    let entry = "auth: {auth_url: 'http://lab/v3', username: ann, password: old, project_name: dev, user_domain_name: Staff}";
+    for more in ["", "OS_AUTH_URL=http://lab/", "OS_TOKEN=stale"] {
+        assert_eq!(lab(entry, &format!("OS_PASSWORD=0070\r OS_TENANT_NAME=ops {more}")).credentials().unwrap(), ann(), "{more}");
+    }
+}
+
+#[test]
+fn options_may_be_beside_auth_and_have_old_names() {
+    let profile = lab(
+        "auth_type: v2password, auth: {auth-url: 'http://lab:5000/v2.0/', tenant_name: ops, auth_methods: [a]}, username: ann, \
+         password: 0070, user_domain_name: Staff, region_name: 'north,south', endpoint_type: adminURL, networks: [{name: n}]",
+        "",
+    );
+    assert_eq!(
+        (profile.credentials().unwrap(), profile.get("region_name"), profile.get("interface")),
+        (ann(), Some("north"), Some("adminURL"))
+    );
+    assert_eq!(profile.session(Limits::default()).unwrap().auth_url(), "http://lab:5000/v3");
+}
+
+#[test]
+fn an_application_credential_may_be_given_by_name() {
+    let entry = "auth_type: v3applicationcredential, auth: {user_id: 7, application_credential_name: ci, application_credential_secret: s}";
+    assert_eq!(
+        lab(entry, "").credentials().unwrap().body()["auth"]["identity"]["application_credential"],
+        serde_json::json!({"name": "ci", "user": {"id": "7"}, "secret": "s"})
+    );
+}
+
+#[test]
+fn a_vendor_profile_and_region_values_are_merged() {
+    let public = "public-clouds: {acme: {auth: {auth_url: 'https://{region_name}.acme.example'}, \
+                  regions: [one, {name: two, values: {interface: internal}}]}}";
+    let files = [("clouds.yaml", "clouds: {lab: {profile: acme}}"), ("clouds-public.yaml", public)];
+    for (variables, url, interface) in
+        [("", "https://one.acme.example", None), ("OS_REGION_NAME=two", "https://two.acme.example", Some("internal"))]
+    {
+        let profile = found(&files, &format!("OS_CLOUD=lab {variables}")).unwrap().unwrap();
+        assert_eq!((profile.auth_url().unwrap().as_str(), profile.get("interface")), (url, interface));
+    }
+    assert!(complaint(&files[..1], "OS_CLOUD=lab").contains("for the profile acme"));
+}
+
+#[test]
+fn certificates_are_verified_unless_the_cloud_turns_that_off() {
+    for (entry, insecure) in
+        [("", false), ("verify: true", false), ("verify: ca.pem", false), ("verify: False", true), ("insecure: yes", true)]
+    {
+        assert_eq!(lab(entry, "OS_INSECURE=true").is_insecure(), insecure, "{entry}");
+    }
+    for option in ["verify", "cacert", "cert"] {
+        let error = lab(&format!("{option}: ~/missing.pem"), "").wire(Limits::default()).unwrap_err().to_string();
+        assert!(error.contains(&format!("{option} of the cloud lab names /")) && !error.contains('~'), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn endpoints_of_the_profile_replace_the_catalog() {
+    use axum::{
+        Router,
+        routing::{get, post},
+    };
+    let token = r#"{"token": {"user": {"id": "u"}, "issued_at": "2026-01-01T00:00:00Z", "expires_at": "2026-01-01T01:00:00Z"}}"#;
+    let router = Router::new()
+        .route("/identity/v3/auth/tokens", post(move || async move { ([("x-subject-token", "issued")], token) }))
+        .route("/image/v2/echo", get(|headers: http::HeaderMap| async move { format!("{:?}", headers["x-auth-token"].to_str().unwrap()) }));
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(async move { axum::serve(listener, router).await.unwrap() });
+    for (entry, sent) in [
+        (format!("auth: {{auth_url: '{url}/identity', user_id: u, password: p}}, image_endpoint_override: '{url}/image/'"), "issued"),
+        (format!("auth_type: admin_token, auth: {{endpoint: '{url}/image', token: fixed}}"), "fixed"),
+        (format!("auth_type: token_endpoint, auth: {{url: '{url}/image/v2', token: fixed}}"), "fixed"),
+    ] {
+        let session = lab(&entry, "").service_session(Limits::default(), &["image"]).unwrap();
+        assert_eq!(session.get::<String>(crate::Target::GLANCE, "/echo").await.unwrap(), sent);
+    }
 }

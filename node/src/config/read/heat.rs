@@ -19,7 +19,7 @@ impl Read<'_> {
             region: self.optional("drivers.heat.region", |read, key| Ok(read.text(key)?.to_owned()))?,
             credentials: self.cloud_credentials()?,
             tenant_projects: self.flag("drivers.heat.tenant_projects")?,
-            authorities: self.optional("drivers.heat.ca_file", |read, key| Ok(read.file(key)?.into_bytes()))?,
+            authorities: self.optional("drivers.heat.ca_file", |read, key| Ok(read.ca_file(key)?.into_bytes()))?,
             poll: self.duration("drivers.heat.poll")?,
             api_cidr: api_cidr.ok_or_else(|| self.wrong("drivers.heat.api_cidr", missing))?,
         })
@@ -31,7 +31,7 @@ impl Read<'_> {
             let given = self.optional(key, |read, key| Ok(read.text(key)?.to_owned()))?;
             given.ok_or_else(|| self.wrong(key, "must be given beside drivers.heat.auth_url, or an application credential instead"))
         };
-        let secret = |key: &str| -> Result<Secret, Error> { Ok(Secret::new(self.optional(key, Self::file)?.unwrap_or_default().trim())) };
+        let secret = |key: &str| -> Result<Secret, Error> { Ok(Secret::new(self.optional(key, Self::password_file)?.unwrap_or_default())) };
         if let Some(id) = self.optional("drivers.heat.application_credential", |read, key| Ok(read.text(key)?.to_owned()))? {
             text("drivers.heat.application_credential_secret_file")?;
             return Ok(Credentials::Application { id, secret: secret("drivers.heat.application_credential_secret_file")? });

@@ -22,7 +22,7 @@ impl Read<'_> {
             credentials: self.credentials()?,
             region: self.optional("keystone.region_name", |read, key| Ok(read.text(key)?.to_owned()))?,
             interface: self.text("keystone.interface")?.parse().map_err(|error: String| self.wrong("keystone.interface", &error))?,
-            authorities: self.optional("keystone.cafile", |read, key| read.file(key).map(String::into_bytes))?,
+            authorities: self.optional("keystone.cafile", |read, key| read.ca_file(key).map(String::into_bytes))?,
             settings,
         }))
     }
@@ -52,7 +52,7 @@ impl Read<'_> {
 
     /// A secret from the configuration, or better from a file.
     pub(super) fn secret(&self, key: &str, file: &str) -> Result<openstack::Secret, Error> {
-        let from_file = self.optional(file, |read, key| Ok(read.file(key)?.trim().to_owned()))?;
+        let from_file = self.optional(file, Self::password_file)?;
         let secret = self.optional(key, |read, key| Ok(read.text(key)?.to_owned()))?.or(from_file);
         secret.map(openstack::Secret::new).ok_or_else(|| self.wrong(file, &format!("must name a file that holds it (or say {key})")))
     }

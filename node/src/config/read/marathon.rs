@@ -22,13 +22,13 @@ impl Read<'_> {
     }
 
     fn marathon_access(&self) -> Result<Access, Error> {
-        let authority = self.optional("drivers.marathon.ca_file", Self::file)?;
+        let authority = self.optional("drivers.marathon.ca_file", Self::ca_file)?;
         let Some(user) = self.optional("drivers.marathon.user", |read, key| Ok(read.text(key)?.to_owned()))? else {
             return Ok(Access { authority, identity: Identity::Nobody });
         };
-        let password = self.optional("drivers.marathon.password_file", Self::file)?;
+        let password = self.optional("drivers.marathon.password_file", Self::password_file)?;
         let missing = || self.wrong("drivers.marathon.password_file", "must be given beside drivers.marathon.user");
-        let password = password.ok_or_else(missing)?.trim().to_owned();
+        let password = password.ok_or_else(missing)?;
         Ok(Access { authority, identity: Identity::Password { user, password } })
     }
 }
