@@ -35,6 +35,7 @@ step() {
 lint() {
     step "formatting" cargo fmt --all -- --check
     step "shellcheck" scripts/lint-shell.sh
+    step "ruff" scripts/lint-python.sh
     step "clippy" cargo clippy --workspace --all-targets --locked -- -D warnings
 }
 

@@ -62,7 +62,8 @@ pub(crate) async fn command(call: &Call<'_>) -> Result<Reply, Error> {
     fields.finish()?;
     let control = call.app.settings.control.as_ref().ok_or_else(|| Error::missing("this member takes no commands"))?;
     let unknown = |_| Error::invalid("this member does not understand the command; type it with the version of jeroboam that it runs");
-    let Body { command } = serde_json::from_slice(&call.body).map_err(unknown)?;
+    let text = input::decode(&call.body).map_err(|error| Error::invalid(error.to_string()))?;
+    let Body { command } = serde_json::from_str(&text).map_err(unknown)?;
     let operator = Operator { actor: call.actor(), key: call.wishes.key.clone() };
     let answer = control.carry_out(command, &operator).await.map_err(unknown)?;
     // Some answers are secrets.

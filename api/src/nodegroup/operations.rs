@@ -164,10 +164,6 @@ pub(super) async fn create(call: &Call<'_>, asked: Asked) -> Result<Changed, Err
     }
     let cluster = cluster_of(call, &*reading.view, call.own())?;
     operations::allow(call, "nodegroup:create", &cluster)?;
-    let addressed = cluster.observed.as_ref().is_some_and(|seen| seen.api_address.as_deref().is_some_and(|address| !address.is_empty()));
-    if !addressed {
-        return Err(Error::class(Class::Conflict, "the cluster has no address yet; make node groups when it is complete"));
-    }
     asked.marks.sound(false)?;
     let template = template::query::by_id(&*reading.view, cluster.template_id)?.unwrap_or_default();
     drop(reading);
@@ -189,6 +185,10 @@ pub(super) async fn create(call: &Call<'_>, asked: Asked) -> Result<Changed, Err
         ..NodeGroup::default()
     };
     let warning = admission::create_group(call, &cluster, &template.wish, &group)?;
+    let addressed = cluster.observed.as_ref().is_some_and(|seen| seen.api_address.as_deref().is_some_and(|address| !address.is_empty()));
+    if !addressed {
+        return Err(Error::class(Class::Conflict, "the cluster has no address yet; make node groups when it is complete"));
+    }
     lookup::machines(call, asked.flavor_id.as_deref(), asked.image_id.as_deref(), &group.labels).await?;
     let whole = Whole { group: group.clone(), inherited: cluster.wanted.labels, project_id: cluster.project_id, ..Whole::default() };
     let command = NodeGroupCreate { group, operation: OperationId::new(call.uuid()), warning };

@@ -81,7 +81,7 @@ fn read_new(fields: &mut Fields) -> (u32, String, String) {
 /// The new limit, and the resource that the body names; empty if it names none.
 fn read_changed(fields: &mut Fields) -> (u32, String) {
     // Horizon sends the id back as it read it.
-    fields.ignore(&["id"]);
+    fields.integer("id", 0, u32::MAX);
     fields.text("project_id");
     let resource = fields.choice("resource", &Resource::ALL.map(Resource::name)).or(String::new());
     (limit(fields), resource)

@@ -62,8 +62,11 @@ async fn a_node_group_is_resized() {
     }
     post(&server, path, r#"{"node_count":3,"nodegroup":"gpu"}"#, SEVEN).await.is(404);
     server.get(path).header("openstack-api-version", SEVEN).send().await.is(405);
-    let body =
-        r#"{"node_count":4,"nodes_to_remove":["4c30961a-0000-4000-8000-000000000000",2],"nodegroup":"default-worker","max_batch_size":1}"#;
+    for unknown in [r#""4c30961a-0000-4000-8000-000000000000""#, "2"] {
+        let refused = post(&server, path, &format!(r#"{{"node_count":4,"nodes_to_remove":[{unknown}]}}"#), SEVEN).await.is(400);
+        assert!(refused.text.contains("is not a node"), "{}", refused.text);
+    }
+    let body = r#"{"node_count":4,"nodes_to_remove":[],"nodegroup":"default-worker","max_batch_size":1}"#;
     let accepted = post(&server, path, body, SEVEN).await.is(202).json();
     let shown = settled(&server, "/v1/clusters/c", "UPDATE_COMPLETE").await;
     assert_eq!((&accepted, &shown["node_count"]), (&json!({"uuid": shown["uuid"]}), &json!(4)));
@@ -94,7 +97,7 @@ async fn a_cluster_is_upgraded_to_another_template() {
         post(&server, path, bad, LATEST).await.is(status);
     }
     let local = post(&server, "/v1/clusters/c/actions/upgrade", r#"{"cluster_template":"next"}"#, LATEST).await.is(400);
-    assert!(local.text.contains("one Docker Engine"), "{}", local.text);
+    assert!(local.text.contains("driver local cannot upgrade"), "{}", local.text);
     post(&server, path, r#"{"cluster_template":"next","max_batch_size":null}"#, LATEST).await.is(202);
     let shown = settled(&server, "/v1/clusters/r", "UPDATE_COMPLETE").await;
     assert_eq!((&shown["cluster_template_id"], &shown["labels"]["kube_tag"]), (&next, &json!("v2")));

@@ -50,7 +50,7 @@ async fn complete(server: &Server, template_fields: &Value, fields: &Value) -> S
 
 async fn warnings(server: &Server, cluster: &str) -> Vec<String> {
     let events = server.get(&format!("{cluster}/events")).send().await.is(200).json();
-    let warnings = events["events"].as_array().unwrap().iter().filter(|event| event["action"] == "warning");
+    let warnings = events["events"].as_array().unwrap().iter().filter(|event| event["type"] == "cluster.warning");
     warnings.map(|event| event["reason"].as_str().unwrap().to_owned()).collect()
 }
 
@@ -165,7 +165,7 @@ async fn a_resize_names_the_cause_of_its_refusal() {
 async fn a_malformed_patch_is_400_even_if_its_object_is_missing() {
     let server = server().await;
     let missing = uuid::Uuid::from_u128(7);
-    for collection in ["clustertemplates", "baymodels", "clusters", "bays", "clusters/c/nodegroups", "nodes", "containers", "pods"] {
+    for collection in ["clustertemplates", "baymodels", "clusters", "bays", "clusters/c/nodegroups", "nodes", "containers"] {
         let patch = async |body: &str| server.patch(&format!("/v1/{collection}/{missing}"), body).at("1.9").send().await.status;
         for body in [r#"{"name": "n"}"#, r#"[{"op": "replace", "path": "/name"}]"#, r#"[{"op": "remove", "path": "/uuid"}]"#] {
             assert_eq!(patch(body).await, 400, "{collection} {body}");

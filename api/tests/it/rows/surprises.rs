@@ -157,7 +157,10 @@ pub(super) const SURPRISES: &[Surprise] = &[
     kept("Terraform mixes 1.1 and 1.9, and sends labels as `k=v,k=v`", &["src/patch::dictionaries_travel_in_texts", ROWS]),
     kept(
         "the newest Magnum knows `kubernetes` only; here every engine is kept",
-        &["drivers::triplets_and_names_lead_to_a_driver_of_ours", "src/cluster/driver::the_triplets_of_magnum_have_a_meaning"],
+        &[
+            "drivers::triplets_and_names_lead_to_a_driver_of_ours",
+            "src/cluster/driver::templates_for_magnums_drivers_get_the_default_driver",
+        ],
     ),
     kept(
         "links and `next` name the host that was asked",
