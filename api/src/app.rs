@@ -1,4 +1,4 @@
-//! What all requests share.
+//! State shared by all requests.
 
 use std::sync::Arc;
 
@@ -8,15 +8,16 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     auth::{Caller, Identity, Policy},
-    guard::{Guard, places::Places},
     metrics::Metrics,
-    reply::SMALL,
-    router::Table,
+    rest::{
+        guard::{Guard, limiter::Limiter},
+        reply::SMALL,
+    },
     settings::Settings,
 };
 
-/// How many more watches there may be of administrators.
-const KEPT: usize = 16;
+/// Extra watch permits reserved for administrators.
+const ADMIN_RESERVE: usize = 16;
 
 /// The API of one member: cheap to clone.
 #[derive(Clone, Debug)]
@@ -24,7 +25,7 @@ pub struct App {
     pub(crate) shared: Arc<Shared>,
 }
 
-/// Everything behind an [`App`].
+/// The state behind an [`App`].
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) handle: Handle,
@@ -32,24 +33,23 @@ pub(crate) struct Shared {
     pub(crate) policy: Policy,
     pub(crate) settings: Settings,
     pub(crate) metrics: Metrics,
-    pub(crate) table: Table,
     pub(crate) guard: Guard,
-    /// Places for watches.
-    pub(crate) watches: Arc<Places>,
-    /// Room for large answers, in places of [`SMALL`] bytes.
-    pub(crate) answers: Arc<Places>,
-    /// The caller of public routes: nobody.
-    pub(crate) nobody: Arc<Caller>,
+    /// Limits concurrent watches.
+    pub(crate) watches: Arc<Limiter>,
+    /// Limits unsent large responses, in units of [`SMALL`] bytes.
+    pub(crate) large_responses: Arc<Limiter>,
+    /// The caller of public routes.
+    pub(crate) anonymous: Arc<Caller>,
     pub(crate) started: Instant,
     pub(crate) stopping: CancellationToken,
 }
 
 impl App {
-    /// The API over a member's handle.
+    /// Creates the API on top of a member's Raft handle.
     pub fn new(handle: Handle, identity: Identity, policy: Policy, settings: Settings) -> Self {
-        let watches = Arc::new(Places::new(settings.max_watches, KEPT));
+        let watches = Arc::new(Limiter::new(settings.max_watches, ADMIN_RESERVE));
         let room = settings.max_waiting_bytes / SMALL;
-        let answers = Arc::new(Places::new(room, room / 8));
+        let large_responses = Arc::new(Limiter::new(room, room / 8));
         let guard = Guard::new(&settings);
         let shared = Shared {
             handle: handle.fail_fast(),
@@ -57,29 +57,28 @@ impl App {
             policy,
             settings,
             metrics: Metrics::default(),
-            table: Table::default(),
             guard,
             watches,
-            answers,
-            nobody: Arc::default(),
+            large_responses,
+            anonymous: Arc::default(),
             started: Instant::now(),
             stopping: CancellationToken::new(),
         };
         Self { shared: Arc::new(shared) }
     }
 
-    /// Begins to stop: not ready any more, watches end after what they have. Ordinary requests are still answered; the listener decides
-    /// when no more come in.
+    /// Starts a graceful shutdown: readiness fails, and watches end after their buffered events. Other requests are still served until the
+    /// listener stops accepting them.
     pub fn stop(&self) {
         self.shared.stopping.cancel();
     }
 
-    /// Another part's metrics, asked for at every scrape: whole families (`# TYPE` and samples) in the text format, without an end mark.
+    /// Adds a metrics source that is called on every scrape. It returns whole families (`# TYPE` and samples) as text, without `# EOF`.
     pub fn add_metrics(&self, source: impl Fn() -> String + Send + Sync + 'static) {
         self.shared.metrics.add(Box::new(source));
     }
 
-    /// Everything this member tells Prometheus, for a listener of its own.
+    /// Renders all of this member's metrics, for a separate metrics listener.
     pub fn metrics(&self) -> String {
         self.shared.metrics.render(&self.shared.handle)
     }

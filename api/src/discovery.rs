@@ -1,14 +1,16 @@
-//! The version documents: what clients read before anything else, without a token.
+//! Version discovery documents, served without a token.
 
 use serde::{Serialize, Serializer, ser::SerializeMap};
 
 use crate::{
-    call::Call,
     error::Error,
-    link::Link,
-    reply::Reply,
-    router::COLLECTIONS,
-    version::{MAX_TEXT, MIN_TEXT},
+    rest::{
+        call::Call,
+        link::Link,
+        reply::Reply,
+        router::COLLECTIONS,
+        version::{MAX_TEXT, MIN_TEXT},
+    },
 };
 
 #[derive(Serialize)]
@@ -74,7 +76,7 @@ impl Serialize for Document<'_> {
             let link = |path: &str, rel| Link { href: format!("{base}{path}/{collection}/"), rel };
             map.serialize_entry(collection, &[link("/v1", "self"), link("", "bookmark")])?;
         }
-        // The braces stand there as they are: whose groups it is about, a client fills in.
+        // The braces are literal: the client substitutes the cluster id.
         let groups = |path: &str, rel| Link { href: format!("{base}{path}/clusters/{{cluster_id}}/nodegroups"), rel };
         map.serialize_entry("nodegroups", &[groups("/v1", "self"), groups("", "bookmark")])?;
         map.end()

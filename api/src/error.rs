@@ -1,8 +1,8 @@
-//! The one mapping: what went wrong → HTTP status and body.
+//! The API's error type, and the only mapping from errors to HTTP statuses and bodies.
 //!
-//! Every body serves three generations of clients: `errors` (a list) for today's, `error_message` (JSON in a string) for those of 2015,
-//! and `error` for the answers of the token check. Texts are ours; clients look at the status and the keys. What broke inside is logged
-//! here, once, and the client is given the request's id instead of the words.
+//! Bodies serve three generations of clients: `errors` (a list) for current ones, `error_message` (JSON in a string) for those of 2015,
+//! and `error` for authentication failures. Clients depend on the status and the keys, not on the wording. The cause of an internal error
+//! is logged here, once; the client only gets the request id.
 
 use std::time::Duration;
 
@@ -11,50 +11,50 @@ use http::{HeaderName, HeaderValue, Response, StatusCode, header};
 use model::{Class, Fault, Refusal};
 use serde::Serialize;
 
-use crate::version;
+use crate::rest::version;
 
-/// How soon a client may try again where nothing better is known.
+/// The default for `Retry-After`.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
-/// A request that did not succeed.
+/// A failed request.
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
 pub(crate) struct Error {
     kind: Kind,
     message: String,
     replayed: bool,
-    /// What broke, for the log only.
+    /// The internal cause. Logged, never sent.
     cause: Option<String>,
 }
 
-/// What kind of answer it is.
+/// Determines the status and headers of the response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Kind {
-    /// The domain's classes.
+    /// An error class of the model.
     Class(Class),
-    /// Not now: when to come back.
+    /// Temporarily unavailable; holds the retry delay.
     Busy(Duration),
-    /// It went wrong outside, and nobody says that the same request may simply be made again.
-    Outside,
+    /// A backend failed, and the request may not be safe to repeat.
+    BadGateway,
     /// No such path.
     Path,
-    /// The path has other methods.
+    /// Method not allowed; holds the `Allow` header.
     Method(String),
-    /// No representation the client would accept, or a version that is not one.
+    /// No acceptable media type, or a malformed version header.
     NotAcceptable,
-    /// A version outside the range: what was asked for.
+    /// An unsupported microversion; holds the requested one.
     Version(String),
-    /// A body of a type that is not read.
+    /// An unsupported content type.
     MediaType,
-    /// More bytes than the limit.
+    /// The body exceeds the size limit.
     TooLarge,
     /// The body did not arrive in time.
     Slow,
-    /// It was there and is no longer.
+    /// The requested data has expired.
     Gone,
-    /// Where the request ends, or for whom it is, is ambiguous.
+    /// The request's framing or host is ambiguous.
     Malformed,
-    /// More requests than somebody may make: when to come back.
+    /// Rate limited; holds the retry delay.
     TooMany(Duration),
 }
 
@@ -63,116 +63,116 @@ impl Error {
         Self { kind, message: message.into(), replayed: false, cause: None }
     }
 
-    /// An error of one of the model's classes.
     pub(crate) fn class(class: Class, message: impl Into<String>) -> Self {
         Self::of(Kind::Class(class), message)
     }
-    /// The request makes no sense.
+    /// 400: the request is invalid.
     pub(crate) fn invalid(message: impl Into<String>) -> Self {
         Self::class(Class::Invalid, message)
     }
-    /// There is no such thing for this caller.
+    /// 404: the object does not exist or is not visible to the caller.
     pub(crate) fn missing(message: impl Into<String>) -> Self {
         Self::class(Class::Missing, message)
     }
-    /// The caller may not.
+    /// 403: the caller lacks permission.
     pub(crate) fn forbidden(message: impl Into<String>) -> Self {
         Self::class(Class::Forbidden, message)
     }
-    /// Nobody is known under this token.
+    /// 401: the token is missing or invalid.
     pub(crate) fn unauthenticated(message: impl Into<String>) -> Self {
         Self::class(Class::Unauthenticated, message)
     }
-    /// It broke, and the words may be shown: an owner or an engine said them.
+    /// 500 with a message from the cluster's owner or the engine, which is safe to show.
     pub(crate) fn engine(message: impl Into<String>) -> Self {
         Self::class(Class::Broken, message)
     }
-    /// What is outside failed or did not answer; whoever wants it once more has to decide so.
-    pub(crate) fn outside(message: impl Into<String>) -> Self {
-        Self::of(Kind::Outside, message)
+    /// 502: a backend failed or did not respond. The client must decide whether to retry.
+    pub(crate) fn bad_gateway(message: impl Into<String>) -> Self {
+        Self::of(Kind::BadGateway, message)
     }
-    /// Not now.
+    /// 503: the client may retry.
     pub(crate) fn busy(message: impl Into<String>) -> Self {
         Self::of(Kind::Busy(RETRY_AFTER), message)
     }
-    /// No such path.
+    /// 404: no route has this path.
     pub(crate) fn path() -> Self {
-        Self::of(Kind::Path, "there is nothing at this path")
+        Self::of(Kind::Path, "no resource exists at this path")
     }
-    /// The path has only these methods.
+    /// 405: the path supports only the methods in `allow`.
     pub(crate) fn method(allow: String) -> Self {
-        let message = format!("this path answers {allow}");
+        let message = format!("method not allowed; use one of {allow}");
         Self::of(Kind::Method(allow), message)
     }
-    /// Nothing the client would accept.
+    /// 406: the client accepts no representation that the route produces.
     pub(crate) fn not_acceptable(message: impl Into<String>) -> Self {
         Self::of(Kind::NotAcceptable, message)
     }
-    /// A version outside the range.
+    /// 406: the microversion is outside the supported range.
     pub(crate) fn version(asked: &str) -> Self {
-        let message = format!("version {asked} is not within {} to {}", version::MIN, version::MAX);
+        let message = format!("API version {asked} is not supported; use {} to {}", version::MIN, version::MAX);
         Self::of(Kind::Version(asked.to_owned()), message)
     }
-    /// A body of another type.
+    /// 415: unsupported content type or encoding.
     pub(crate) fn media_type(message: impl Into<String>) -> Self {
         Self::of(Kind::MediaType, message)
     }
-    /// More than the limit.
+    /// 413: the body exceeds `limit` bytes.
     pub(crate) fn too_large(limit: usize) -> Self {
         Self::of(Kind::TooLarge, format!("the request is larger than the limit of {limit} bytes"))
     }
-    /// The body took too long.
+    /// 408: the body did not arrive in time.
     pub(crate) fn slow() -> Self {
-        Self::of(Kind::Slow, "the body of the request did not arrive in time")
+        Self::of(Kind::Slow, "timed out reading the request body")
     }
-    /// It is no longer kept.
+    /// 410: the data has expired.
     pub(crate) fn gone(message: impl Into<String>) -> Self {
         Self::of(Kind::Gone, message)
     }
-    /// It could be understood as another request.
+    /// 400 and close the connection: the request is ambiguous on the wire.
     pub(crate) fn malformed(message: impl Into<String>) -> Self {
         Self::of(Kind::Malformed, message)
     }
-    /// More requests than somebody may make.
+    /// 429: rate limited.
     pub(crate) fn too_many(after: Duration, message: impl Into<String>) -> Self {
         Self::of(Kind::TooMany(after), message)
     }
-    /// It broke here: logged with its cause, shown without.
-    pub(crate) fn broken(cause: impl ToString) -> Self {
-        Self { cause: Some(cause.to_string()), ..Self::class(Class::Broken, "something broke on the server") }
+    /// 500: `cause` is logged and hidden from the client.
+    pub(crate) fn internal(cause: impl ToString) -> Self {
+        Self {
+            cause: Some(cause.to_string()),
+            ..Self::class(Class::Broken, "internal server error; the member's log has details under this request id")
+        }
     }
 
-    /// The same answer, marked as that of a request which was sent before.
+    /// Marks the error as the stored outcome of an earlier request with the same idempotency key.
     pub(crate) fn replayed(mut self, replayed: bool) -> Self {
         self.replayed = replayed;
         self
     }
 
-    /// The same answer with something said first.
-    pub(crate) fn within(mut self, place: &str) -> Self {
-        self.message = format!("{place}: {}", self.message);
+    /// Prefixes the message with `context`.
+    pub(crate) fn with_context(mut self, context: &str) -> Self {
+        self.message = format!("{context}: {}", self.message);
         self
     }
 
-    /// Whether it is about a version outside the range.
+    /// Whether the error is an unsupported microversion.
     pub(crate) const fn is_version(&self) -> bool {
         matches!(self.kind, Kind::Version(_))
     }
 
-    /// Whether it is of this class.
     pub(crate) fn is(&self, class: Class) -> bool {
         self.kind == Kind::Class(class)
     }
 
-    /// The same words under another class: some routes answer 400 for what elsewhere is 404.
-    pub(crate) fn instead(mut self, from: Class, to: Class) -> Self {
+    /// Changes the class from `from` to `to`. Some routes return 400 where others return 404.
+    pub(crate) fn reclassify(mut self, from: Class, to: Class) -> Self {
         if self.is(from) {
             self.kind = Kind::Class(to);
         }
         self
     }
 
-    /// The status: the only match from class to status.
     pub(crate) fn status(&self) -> StatusCode {
         match &self.kind {
             Kind::Class(class) => match class {
@@ -187,7 +187,7 @@ impl Error {
                 Class::Broken => StatusCode::INTERNAL_SERVER_ERROR,
             },
             Kind::Busy(_) => StatusCode::SERVICE_UNAVAILABLE,
-            Kind::Outside => StatusCode::BAD_GATEWAY,
+            Kind::BadGateway => StatusCode::BAD_GATEWAY,
             Kind::Path => StatusCode::NOT_FOUND,
             Kind::Method(_) => StatusCode::METHOD_NOT_ALLOWED,
             Kind::NotAcceptable | Kind::Version(_) => StatusCode::NOT_ACCEPTABLE,
@@ -200,7 +200,7 @@ impl Error {
         }
     }
 
-    /// The word for programs: who is at fault, or none for the answers of the router itself.
+    /// The body's `code` field: the party at fault, or empty for routing errors.
     fn code(&self) -> &'static str {
         match self.kind {
             Kind::Path | Kind::Method(_) | Kind::NotAcceptable => "",
@@ -209,11 +209,11 @@ impl Error {
         }
     }
 
-    /// The whole answer to the request with this id.
+    /// Builds the HTTP response and logs the internal cause, if any.
     pub(crate) fn respond(self, request_id: &str, auth_uri: &str) -> Response<Body> {
         let status = self.status();
         if let Some(cause) = &self.cause {
-            tracing::error!(request_id, %cause, "a request failed inside");
+            tracing::error!(request_id, %cause, "request failed with an internal error");
         }
         let mut response = Response::new(Body::from(self.body(request_id)));
         *response.status_mut() = status;
@@ -227,7 +227,7 @@ impl Error {
             Kind::Class(Class::Unauthenticated) => Some((header::WWW_AUTHENTICATE, format!("Keystone uri=\"{auth_uri}\""))),
             Kind::Busy(after) | Kind::TooMany(after) => Some((header::RETRY_AFTER, seconds(*after).to_string())),
             Kind::Class(Class::Busy | Class::Stale) => Some((header::RETRY_AFTER, seconds(RETRY_AFTER).to_string())),
-            // What is left of the body is not read: this connection cannot be used again.
+            // The rest of the body stays unread, so the connection cannot be reused.
             Kind::Slow | Kind::TooLarge | Kind::Malformed => Some((header::CONNECTION, "close".to_owned())),
             _ => None,
         };
@@ -247,7 +247,7 @@ impl Error {
             Kind::Version(_) => serde_json::to_vec(&Versions { errors: [VersionEntry::new(&self.message)] }),
             _ => serde_json::to_vec(&self.ordinary(request_id)),
         };
-        // Serialising texts into memory does not fail.
+        // Serializing strings into memory cannot fail.
         bytes.unwrap_or_default()
     }
 
@@ -266,7 +266,7 @@ impl Error {
     }
 }
 
-/// Whole seconds, rounded up, one at least.
+/// Rounds up to whole seconds, at least one.
 fn seconds(after: Duration) -> u64 {
     after.as_millis().div_ceil(1000).try_into().unwrap_or(u64::MAX).max(1)
 }
@@ -279,24 +279,26 @@ impl From<Refusal> for Error {
 
 impl From<Fault> for Error {
     fn from(fault: Fault) -> Self {
-        Self::broken(fault)
+        Self::internal(fault)
     }
 }
 
-/// Why a member stopped or cannot be reached names paths and addresses of ours: that is for the log.
+/// The reason why a member stopped or is unreachable contains internal paths and addresses, so it is only logged.
 impl From<raft::Error> for Error {
     fn from(error: raft::Error) -> Self {
         let message = error.to_string();
         match error {
             raft::Error::NoLeader { retry_after } | raft::Error::Overloaded { retry_after } => Self::of(Kind::Busy(retry_after), message),
             raft::Error::Timeout | raft::Error::NotNow(_) => Self::busy(message),
-            raft::Error::Fatal(_) => Self { cause: Some(message), ..Self::busy("this member has stopped; ask another one") },
+            raft::Error::Fatal(_) => {
+                Self { cause: Some(message), ..Self::busy("this member has stopped; send the request to another member") }
+            }
             raft::Error::Unreachable { to, .. } => {
                 Self { cause: Some(message), ..Self::busy(format!("member {to} cannot be reached at the moment")) }
             }
             raft::Error::Refused(_) => Self::class(Class::Conflict, message),
             raft::Error::TooLarge { limit, .. } => Self::too_large(limit),
-            raft::Error::Storage(_) => Self::broken(message),
+            raft::Error::Storage(_) => Self::internal(message),
         }
     }
 }
@@ -400,7 +402,7 @@ mod tests {
 
     #[test]
     fn what_broke_inside_is_not_shown() {
-        let error = Error::broken("secret path /var/lib");
+        let error = Error::internal("secret path /var/lib");
         assert_eq!(error.status(), StatusCode::INTERNAL_SERVER_ERROR);
         assert!(!json(&error).to_string().contains("secret"));
         let reason = || "secret address 10.0.0.7".to_owned();

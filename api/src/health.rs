@@ -1,13 +1,16 @@
-//! Is this member alive, and may clients be sent to it?
+//! Liveness, readiness and metrics endpoints.
 //!
-//! *Alive* is answered by whoever can answer at all: a member without a leader must not be killed for it. *Ready* means that this member
-//! is not stopping, and that consensus can serve it (`raft::Unready`).
+//! Liveness succeeds whenever the process responds: a member must not be restarted for lacking a leader. Readiness requires that the
+//! member is not stopping and that Raft can serve it (`raft::Unready`).
 
 use axum::body::Body;
 use http::StatusCode;
 use serde::Serialize;
 
-use crate::{call::Call, error::Error, reply::Reply};
+use crate::{
+    error::Error,
+    rest::{call::Call, reply::Reply},
+};
 
 #[derive(Serialize)]
 struct Health {

@@ -1,68 +1,40 @@
-//! How do people ask? REST in both of Magnum's vocabularies over one model.
+//! The REST API: Magnum's current API and its classic API of 2014 over one model, plus the operator API.
 //!
-//! A request goes through `request` (identity, version, types, body), is found in the table of `router`, and reaches a
-//! handler. Each resource has a folder: `operations` knows no vocabulary and no JSON, `current` and `classic` translate between JSON and the
-//! model and do nothing else. The words of the classic vocabulary stand in files called `classic.rs`, in the table of routes and in `version.rs`.
+//! `rest` holds the HTTP plumbing: `rest::router` matches a request, and `rest::request` authenticates it, negotiates the microversion and
+//! reads the body. The handlers are in `resource` and `admin`. The classic API's terms appear only in files named `classic.rs`, in the
+//! route table and in `rest::version`.
 //!
 //! # Invariants
-//! * A request never acts on the outside world: it reads the state and puts commands into the log; only owners act. It may ask there: whose a
-//!   token is, and whether what it names exists (`lookup`).
-//! * Checks that must not race are made by apply, not here. What is checked here is form.
-//! * An object of another project is missing (404), never forbidden.
-//! * There is one mapping from what went wrong to a status: `error`.
-//! * Every answer carries the log index it was made at; every wait has an end.
+//! * A request never changes an external system. It reads the state and proposes commands; only a cluster's owner acts on them. It may
+//!   query OpenStack to validate its token and the resources it refers to (`lookup`).
+//! * This crate validates the form of a request. Checks that must not race run when the command is applied.
+//! * An object of another project is not found (404), never forbidden.
+//! * `error` holds the only mapping from errors to statuses.
+//! * Every response carries the log index it reflects. Every wait has a deadline.
 //!
-//! # What the process around it must do
-//! Serve [`router`] over HTTP/1.1 with a limit on the time and the size of request heads (hyper: `header_read_timeout`,
-//! `max_headers`, `max_buf_size`), a limit on connections and on clients that do not take their answers, and graceful shutdown; call
-//! [`App::stop`] first. Lay a [`Peer`] into the extensions of each request: who is at the other end, and whether the bytes of its connection
-//! were ambiguous; and end a connection after such a request, and after one whose body came in chunks. Bodies, their time and their size are limited here, and how often somebody may ask.
+//! # Requirements on the server
+//! This crate limits request rates and the size and duration of bodies. The process that embeds it must:
+//! * Serve [`router`] over HTTP/1.1 and limit the duration and size of request heads (hyper: `header_read_timeout`, `max_headers`,
+//!   `max_buf_size`), the number of connections, and clients that do not read their responses.
+//! * Insert a [`Peer`] into each request's extensions.
+//! * Close a connection after a request with ambiguous framing or a chunked body.
+//! * Call [`App::stop`] before its graceful shutdown.
 
 mod admin;
 mod app;
 pub mod audit;
 mod auth;
-mod call;
-mod certificate;
-mod cluster;
-mod container;
-mod credential;
-mod decode;
 mod discovery;
+mod encrypt;
 mod error;
-mod federation;
-mod guard;
-mod headers;
 mod health;
-mod json;
-mod keypair;
-mod link;
 mod lookup;
 mod metrics;
-mod mservice;
-mod node;
-mod nodegroup;
 mod openapi;
-mod operation;
-mod page;
-mod patch;
-mod pod;
-mod query;
-mod quota;
-mod rehearsal;
-mod replication_controller;
-mod reply;
-mod request;
-mod router;
-mod seal;
-mod service;
+mod resource;
+mod rest;
 mod settings;
-mod stats;
-mod template;
-mod time;
-mod version;
 mod watch;
-mod workload;
 
 pub use admin::{
     control::{Control, Operator},
@@ -70,10 +42,9 @@ pub use admin::{
 };
 pub use app::App;
 pub use auth::{Caller, Error as TokenError, Identity, Keystone, KeystoneSettings, Policy, Tokens, policy};
-pub use cluster::NODES_MAX;
-pub use guard::{Framing, Peer, Rate, cors::is_origin, grouped};
 pub use lookup::{Lookups, Service as LookupService, Settings as LookupSettings};
-pub use operation::held;
-pub use quota::defaults::DefaultQuotas;
-pub use router::{router, routes};
-pub use settings::{Drivers, Settings};
+pub use resource::cluster::NODES_MAX;
+pub use resource::operation::held;
+pub use rest::guard::{Framing, Peer, Rate, cors::is_origin, grouped};
+pub use rest::router::{router, routes};
+pub use settings::{DefaultQuotas, Drivers, Settings};

@@ -1,86 +1,89 @@
-//! What can be set about the API, with its defaults. Times are durations, sizes bytes.
+//! API settings and their defaults. Sizes are in bytes.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use model::driver::Capabilities;
+use model::{driver::Capabilities, quota::Resource};
 use openstack::KeyStore;
-use secrets::Keeper;
+use secrets::Keyring;
 
-use crate::{admin::control::Control, guard::Rate, lookup::Lookups, quota::defaults::DefaultQuotas};
+use crate::{admin::control::Control, lookup::Lookups, rest::guard::Rate};
 
-/// Which drivers clusters may get.
+/// Default limits by resource. A resource without an entry is unlimited. Clusters have [`Settings::default_quota`] instead.
+pub type DefaultQuotas = BTreeMap<Resource, u32>;
+
+/// Restricts and selects the drivers of new clusters.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Drivers {
-    /// Names of drivers, Magnum's or ours, of which no cluster is made.
+    /// Drivers, by Magnum's name or ours, that new clusters may not use.
     pub disabled: Vec<String>,
-    /// The driver of templates that name none. Default: what fits the template.
+    /// The driver for templates that name none. Default: selected from the template.
     pub default: Option<String>,
 }
 
 /// Settings of the API; [`Settings::default`] is for a member without a load balancer in front.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// This member's name, for people.
+    /// This member's display name.
     pub name: String,
-    /// `http` or `https`, as clients see it: what links begin with.
+    /// The scheme of links: `http` or `https`, as clients see it.
     pub scheme: String,
     /// `host:port` for links when a request names no usable host.
     pub advertised: String,
     /// Whether `X-Forwarded-Proto`, `-Host` and `-Prefix` decide links. Only behind a proxy that sets them.
     pub trust_forwarded: bool,
-    /// What `WWW-Authenticate` names as the place to get a token.
+    /// The Keystone URI in `WWW-Authenticate`.
     pub auth_uri: String,
-    /// How long a request may wait for the group of members. Default 10 s.
+    /// Time limit for a request's Raft reads and writes. Default 10 s.
     pub request_timeout: Duration,
-    /// How long a request's body may take to arrive. Default 10 s.
+    /// Time limit for receiving a request body. Default 10 s.
     pub body_timeout: Duration,
     /// The largest body. Default 1 MiB.
     pub max_body_bytes: usize,
-    /// How long a classic container call waits for its operation, and how long the operation may take. Default 120 s.
+    /// Time limit for a classic container operation, and for the request that waits for it. Default 120 s.
     pub container_timeout: Duration,
-    /// How long a container's owner is given to look at it while somebody reads it. Default 1 s.
+    /// Time limit for the owner to poll a container's status during a read. Default 1 s.
     pub look_timeout: Duration,
-    /// How much of a container's output is collected. Default 8 MiB.
+    /// The most container output that is collected. Default 8 MiB.
     pub max_output_bytes: usize,
-    /// How many bytes of large answers may wait for their clients to take them, all together. Default 512 MiB.
+    /// Total size of large responses that may wait for clients to read them. Default 512 MiB.
     pub max_waiting_bytes: usize,
-    /// The longest page of a list. Default 1,000.
+    /// The largest page size. Default 1,000.
     pub max_limit: usize,
-    /// Watches at once, without the few that are kept for administrators. Default 256.
+    /// Concurrent watches, excluding a small reserve for administrators. Default 256.
     pub max_watches: usize,
-    /// How often a watch says that it lives. Default 15 s.
+    /// Interval between keep-alive comments on a watch. Default 15 s.
     pub keep_alive: Duration,
     /// Clusters a project may have when it has no quota of its own.
     pub default_quota: u32,
-    /// The same for the other resources. Default: unlimited.
+    /// Default limits for the other resources. Default: unlimited.
     pub default_quotas: DefaultQuotas,
-    /// Which drivers clusters may get.
+    /// The drivers that new clusters may use.
     pub drivers: Drivers,
     /// Whether Keystone users other than administrators may create `local` clusters with privileged nodes. Default: no.
     pub tenant_machines: bool,
-    /// Whether the list of services shows all members as one, as tools of a single conductor expect it. Default: one row per member.
+    /// Whether `/v1/mservices` merges all members into one row, for tools that expect a single conductor. Default: one row per member.
     pub one_service: bool,
-    /// How long a token with which a member may join is good. Default 1 h.
+    /// Lifetime of a join token. Default 1 h.
     pub join_token_life: Duration,
-    /// Where what templates and clusters name is looked up. Default nowhere.
+    /// Validates the OpenStack resources that templates and clusters refer to. Default: no validation.
     pub lookups: Option<Arc<Lookups>>,
-    /// The keys of the members, under which secrets are sealed. Without it what needs a secret is answered with 503. Default none.
-    pub keeper: Option<Keeper>,
-    /// Where the keys of authorities are kept. Default none: sealed in the state.
+    /// The keys that encrypt secrets. Without them, requests that need a secret get 503. Default: none.
+    pub keyring: Option<Keyring>,
+    /// External store for CA keys. Default: none, so they are encrypted in the state.
     pub key_store: Option<Arc<KeyStore>>,
-    /// Whether clusters are lent a trust with the token of who makes them. Default: no.
+    /// Whether a cluster gets a Keystone trust from its creator. Default: no.
     pub trusts: bool,
     /// The declarations of the drivers that this release knows, in order of preference. Default: none.
     pub catalog: &'static [&'static dyn Capabilities],
-    /// How much a source may ask of this member. Default: as much as it likes.
+    /// Rate limit per source address on this member. Default: unlimited.
     pub source_rate: Option<Rate>,
-    /// How much a project may ask of this member. Default: as much as it likes.
+    /// Rate limit per project on this member. Default: unlimited.
     pub project_rate: Option<Rate>,
-    /// Origins whose pages may ask. Default: none.
+    /// Allowed CORS origins. Default: none.
     pub cors_origins: Vec<String>,
-    /// Where this member may be sent for a manifest.
-    pub reach: manifest::Reach,
-    /// Who carries out the commands of the binary that come from other machines. Default: nobody.
+    /// The addresses from which this member may fetch a manifest.
+    pub reach: manifest::AddressPolicy,
+    /// Executes remote CLI commands. Default: none are accepted.
     pub control: Option<Arc<dyn Control>>,
 }
 
@@ -109,14 +112,14 @@ impl Default for Settings {
             one_service: false,
             join_token_life: Duration::from_secs(3600),
             lookups: None,
-            keeper: None,
+            keyring: None,
             key_store: None,
             trusts: false,
             catalog: &[],
             source_rate: None,
             project_rate: None,
             cors_origins: Vec::new(),
-            reach: manifest::Reach::default(),
+            reach: manifest::AddressPolicy::default(),
             control: None,
         }
     }

@@ -1,12 +1,12 @@
-//! A stream of changes: `GET /v1/jeroboam/watch`, server-sent events with the log index as cursor.
+//! `GET /v1/jeroboam/watch`: changes as server-sent events, with the log index as cursor. `GET /v1/jeroboam/audit` streams the same log
+//! as audit records ([`crate::audit`]).
 //!
-//! An event's id is `<index>:<part>`. A watcher that comes back with the last id it saw (`Last-Event-ID`, or `?after=`) goes on there, on
-//! whichever member. A cursor older than what is kept is 410: read everything afresh and begin at the `Jeroboam-Index` of that read.
-//! The stream reads the event log in portions as the client takes them, so a slow client costs a cursor and one portion. A change is only a
-//! wake-up. `GET /v1/jeroboam/audit` streams the same log as audit records ([`crate::audit`]). There is a comment at once and every so often, so that nothing in between takes the silence for an end.
+//! An event's id is `<index>:<part>`. A client resumes on any member with `Last-Event-ID` or `?after=`. An expired cursor gets 410; the
+//! client must then list again and watch from that response's `Jeroboam-Index`. The event log is read in batches as the client consumes
+//! them, so a slow client costs one cursor and one batch; change notifications only wake the stream. Comments are sent at the start and
+//! periodically, so that proxies do not close an idle connection.
 //!
-//! A watch lasts no longer than the right to it: before anything is told, the token that it was opened with is looked at as that of a new request
-//! would be. When that has ended, or nobody can say so any more, the stream ends.
+//! The token is checked again before each batch, as for a new request. The stream ends if it is no longer valid or cannot be validated.
 
 use std::{collections::VecDeque, fmt::Write as _, sync::Arc};
 
@@ -19,22 +19,20 @@ use raft::{Changed, Changes, Consistency};
 use tokio::time::{Instant, timeout_at};
 
 use crate::{
-    admin::events::Shape,
+    admin::events::EventResponse,
     app::Shared,
     audit,
     auth::{Caller, Target},
-    call::Call,
     error::Error,
-    guard::places::Place,
-    reply::Reply,
+    rest::{call::Call, guard::limiter::Permit, reply::Reply},
 };
 
 /// Events read at once.
-const PORTION: usize = 256;
+const BATCH_SIZE: usize = 256;
 
 const BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
 
-/// Where a watcher stands: it has seen everything up to part `part` of entry `index`.
+/// A watcher's position: it has seen everything up to part `part` of entry `index`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Cursor {
     index: u64,
@@ -43,7 +41,7 @@ struct Cursor {
 }
 
 impl Cursor {
-    /// `<index>` or `<index>:<part>`.
+    /// Parses `<index>` or `<index>:<part>`.
     fn parse(text: &str) -> Option<Self> {
         match text.split_once(':') {
             None => Some(Self { index: text.parse().ok()?, part: u32::MAX }),
@@ -61,17 +59,17 @@ impl Cursor {
     }
 }
 
-/// What is streamed.
+/// The content of a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Form {
-    /// Every event the caller sees.
+enum StreamKind {
+    /// Every event visible to the caller.
     Events,
     /// Audit records.
     Audit,
 }
 
-impl Form {
-    /// Who may have it.
+impl StreamKind {
+    /// The policy rule that guards the stream.
     const fn rule(self) -> &'static str {
         match self {
             Self::Events => "jeroboam:watch",
@@ -81,17 +79,17 @@ impl Form {
 }
 
 struct Watch {
-    form: Form,
+    form: StreamKind,
     app: Arc<Shared>,
     token: Secret,
     caller: Arc<Caller>,
-    /// It acts for the whole cloud.
+    /// Whether the caller is a cloud administrator.
     admin: bool,
     changes: Changes,
     cursor: Cursor,
     ready: VecDeque<Bytes>,
     keep_alive: Instant,
-    _place: Place,
+    _permit: Permit,
 }
 
 impl Drop for Watch {
@@ -102,18 +100,18 @@ impl Drop for Watch {
 
 /// `GET /v1/jeroboam/watch?after=`
 pub(crate) async fn watch(call: &Call<'_>) -> Result<Reply, Error> {
-    stream(call, Form::Events).await
+    stream(call, StreamKind::Events).await
 }
 
 /// `GET /v1/jeroboam/audit?after=`: the same cursor, as audit records.
 pub(crate) async fn audit(call: &Call<'_>) -> Result<Reply, Error> {
-    stream(call, Form::Audit).await
+    stream(call, StreamKind::Audit).await
 }
 
-async fn stream(call: &Call<'_>, form: Form) -> Result<Reply, Error> {
+async fn stream(call: &Call<'_>, form: StreamKind) -> Result<Reply, Error> {
     call.allow(form.rule())?;
-    let place = call.app.watches.take(&call.caller.project_id, call.admin, 1);
-    let place = place.ok_or_else(|| Error::busy("there are too many watches on this member"))?;
+    let permit = call.app.watches.take(&call.caller.project_id, call.admin, 1);
+    let permit = permit.ok_or_else(|| Error::busy("too many open watches on this member; close some or retry later"))?;
     let changes = call.app.handle.changes();
     let reading = call.read().await?;
     let cursor = match call.last_event.as_deref().or_else(|| call.query.get("after")) {
@@ -122,7 +120,7 @@ async fn stream(call: &Call<'_>, form: Form) -> Result<Reply, Error> {
     };
     if cursor.after() < query::floor(&*reading.view)? {
         return Err(Error::gone(
-            "events after this cursor are not kept any more; read everything afresh and watch from its Jeroboam-Index",
+            "events after this cursor have expired; list the resources again and watch from that response's Jeroboam-Index",
         ));
     }
     drop(reading);
@@ -137,7 +135,7 @@ async fn stream(call: &Call<'_>, form: Form) -> Result<Reply, Error> {
         cursor,
         ready: VecDeque::from([Bytes::from_static(b": watching\n\n")]),
         keep_alive: Instant::now() + call.app.settings.keep_alive,
-        _place: place,
+        _permit: permit,
     };
     let stream = futures::stream::unfold(watch, |mut watch| async move {
         let piece = watch.next().await?;
@@ -148,7 +146,7 @@ async fn stream(call: &Call<'_>, form: Form) -> Result<Reply, Error> {
 }
 
 impl Watch {
-    /// The next piece of the stream; `None` ends it.
+    /// Returns the next chunk, or `None` to end the stream.
     async fn next(&mut self) -> Option<Bytes> {
         loop {
             if let Some(piece) = self.ready.pop_front() {
@@ -158,7 +156,7 @@ impl Watch {
                 return None;
             }
             if !self.read().await? {
-                // Reading waits for nothing; others want the thread too.
+                // Reading never blocks, so yield to other tasks.
                 tokio::task::yield_now().await;
                 continue;
             }
@@ -178,7 +176,7 @@ impl Watch {
         }
     }
 
-    /// Whether the token that it was opened with still opens it. What a token stands for is remembered for a while, so this seldom asks anybody.
+    /// Whether the token still authorizes the stream. Validations are cached, so this rarely calls Keystone.
     async fn is_open(&mut self) -> bool {
         let Ok(Some(caller)) = self.app.identity.caller(self.token.expose()).await else { return false };
         if Arc::ptr_eq(&caller, &self.caller) {
@@ -191,24 +189,25 @@ impl Watch {
         may
     }
 
-    /// An event as this stream tells it: its name and its data.
+    /// Returns the SSE event name and data for an event.
     fn message(&self, event: &Event) -> Option<(String, String)> {
         match self.form {
-            Form::Events => Some((format!("{}.{}", event.object, event.action), serde_json::to_string(&Shape::from(event)).ok()?)),
-            Form::Audit => {
+            StreamKind::Events => {
+                Some((format!("{}.{}", event.object, event.action), serde_json::to_string(&EventResponse::from(event)).ok()?))
+            }
+            StreamKind::Audit => {
                 let record = audit::record(event, self.app.handle.cluster(), &self.app.settings.name)?;
                 Some((record.event_type().to_owned(), serde_json::to_string(&record).ok()?))
             }
         }
     }
 
-    /// Reads one portion. Whether there was nothing left to read; `None`: the stream must end.
+    /// Reads one batch. Returns whether the end of the log was reached, or `None` if the stream must end.
     async fn read(&mut self) -> Option<bool> {
         let reading = self.app.handle.read(Consistency::Stale, Instant::now()).await.ok()?;
         let view = &*reading.view;
         if self.cursor.after() < query::floor(view).ok()? {
-            self.ready
-                .push_back(Bytes::from_static(b"event: gone\ndata: {\"reason\":\"events after this cursor are not kept any more\"}\n\n"));
+            self.ready.push_back(Bytes::from_static(b"event: gone\ndata: {\"reason\":\"events after this cursor have expired\"}\n\n"));
             self.cursor = Cursor { index: u64::MAX, part: u32::MAX };
             return Some(false);
         }
@@ -216,12 +215,12 @@ impl Watch {
             return None;
         }
         let scope = if self.admin { model::Scope::All } else { model::Scope::Project(&self.caller.project_id) };
-        let (events, reached) = query::after(view, self.cursor.after(), PORTION, scope).ok()?;
+        let (events, reached) = query::after(view, self.cursor.after(), BATCH_SIZE, scope).ok()?;
         let at_end = reached <= self.cursor.index && events.iter().all(|event| self.cursor.passed(event));
         let mut text = String::new();
         for event in events.iter().filter(|event| !self.cursor.passed(event)) {
             if let Some((name, data)) = self.message(event) {
-                // Writing into a string does not fail.
+                // Writing to a string cannot fail.
                 write!(text, "id: {}\nevent: {name}\ndata: {data}\n\n", event.place()).unwrap_or_default();
             }
         }

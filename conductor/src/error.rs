@@ -1,25 +1,25 @@
-//! Why the conductor as a whole cannot go on, and why one worker stops.
+//! Fatal errors of the conductor, and errors that only interrupt one of its tasks.
 
 use model::Fault;
 
-/// Ends the conductor, and with it the process.
+/// A fatal error: ends the conductor and the process.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The state cannot be read: this member can no longer follow.
+    /// The state cannot be read, so this member can no longer follow the log.
     #[error("the conductor cannot read the state: {0}")]
     State(#[from] Fault),
-    /// One of its tasks ended in a way that none may.
-    #[error("a task of the conductor broke: {0}")]
+    /// A task panicked or was aborted.
+    #[error("a conductor task failed: {0}")]
     Task(String),
 }
 
-/// Ends one worker or one step; never the process.
+/// Interrupts one worker, step or background task, never the process.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Halt {
-    /// The epoch is over: somebody else acts for the cluster, or will.
+pub(crate) enum TaskError {
+    /// The epoch is over: another member owns the cluster, or will.
     #[error("this member is no longer the owner")]
     Stale,
-    /// The log cannot be reached just now.
+    /// The Raft log is unavailable.
     #[error(transparent)]
     Log(#[from] raft::Error),
     /// The state cannot be read.

@@ -1,5 +1,6 @@
-//! On the leader: proposes that what is past its time expires, when something is due by the log's own clock, at most once a second. And it
-//! counts clusters, what is open, and what of that does not get on: every ten seconds, however often somebody asks for the metrics.
+//! Leader task that expires overdue records by log time, at most once a second.
+//!
+//! It also counts clusters, open operations and stuck operations every ten seconds, so that scraping metrics costs no scan.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -15,55 +16,54 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    error::Halt,
+    error::TaskError,
     metrics::{Bays, counted_coe},
     shared::Shared,
 };
 
-/// Between two looks.
-const EVERY: Duration = Duration::from_secs(1);
+/// Interval between checks.
+const INTERVAL: Duration = Duration::from_secs(1);
 
-/// Looks between two counts.
-const COUNTED: u32 = 10;
+/// Checks between two counts.
+const COUNT_EVERY: u32 = 10;
 
-/// Clusters, and open operations, that are looked at for one count.
+/// Most clusters, and most open operations, scanned for one count.
 const COUNTED_MAX: usize = 20_000;
 
-/// Of each kind in one entry.
+/// Most records of each kind expired by one entry.
 const LIMIT: u32 = 1000;
 
-/// Looks until it is stopped.
+/// Runs until `stop`.
 pub(crate) async fn run(shared: Arc<Shared>, stop: CancellationToken) {
-    let mut looks = 0_u32;
+    let mut checks = 0_u32;
     loop {
         tokio::select! {
             () = stop.cancelled() => return,
-            () = sleep(EVERY) => {}
+            () = sleep(INTERVAL) => {}
         }
         if !shared.leads() {
             shared.metrics.set_open(0, BTreeMap::new());
             shared.metrics.set_bays(Bays::new());
             continue;
         }
-        if looks.is_multiple_of(COUNTED)
+        if checks.is_multiple_of(COUNT_EVERY)
             && let Err(error) = count(&shared).await
         {
-            tracing::debug!(%error, "clusters and open operations could not be counted");
+            tracing::debug!(%error, "failed to count clusters and open operations");
         }
-        looks = looks.wrapping_add(1);
-        if let Err(error) = look(&shared).await {
-            tracing::debug!(%error, "nothing could expire");
+        checks = checks.wrapping_add(1);
+        if let Err(error) = expire_overdue(&shared).await {
+            tracing::debug!(%error, "failed to expire overdue records");
         }
     }
 }
 
-async fn look(shared: &Shared) -> Result<(), Halt> {
+async fn expire_overdue(shared: &Shared) -> Result<(), TaskError> {
     let view = shared.view().await?;
     if !operation::query::expire_due(&*view, shared.handle.now_ms())? {
         return Ok(());
     }
-    // Refusals there are none; a stale leader's proposal finds nothing due and does nothing. A full entry may have left some: however many
-    // fall due at once, they do not wait for the next look.
+    // Apply never refuses this; a stale leader's proposal finds nothing due. After a full entry more may be due, so repeat at once.
     model::fault_point!("expire::entry::before");
     while let Ok(done) = shared.write(Command::Expire(Expire { limit: LIMIT })).await? {
         model::fault_point!("expire::entry::after", Err(raft::Error::Timeout.into()));
@@ -74,7 +74,7 @@ async fn look(shared: &Shared) -> Result<(), Halt> {
     Ok(())
 }
 
-async fn count(shared: &Shared) -> Result<(), Halt> {
+async fn count(shared: &Shared) -> Result<(), TaskError> {
     let view = shared.view().await?;
     let now_ms = shared.handle.now_ms();
     let open = operation::query::all_open(&*view, COUNTED_MAX)?;
@@ -89,7 +89,7 @@ async fn count(shared: &Shared) -> Result<(), Halt> {
     Ok(())
 }
 
-/// Clusters by status and engine, `limit` of them at most.
+/// Counts up to `limit` clusters by status and COE.
 fn bays(view: &(impl View + ?Sized), limit: usize) -> Result<Bays, Fault> {
     let (mut bays, mut left) = (Bays::new(), limit);
     record::each(view, &mut |cluster: Cluster| {

@@ -1,21 +1,19 @@
-//! Who acts for which cluster, and what is the next step?
+//! Assigns clusters to members and reconciles each cluster with its spec.
 //!
-//! The leader gives every cluster to one member, through the log; the entry's index is the *epoch*. That member, the *owner*, leads the
-//! cluster from what it is to what is wanted, one recorded step at a time, and streams logs and executions to whoever asks.
+//! The leader assigns every cluster to one member through the Raft log; the entry's index is the *epoch*. That member, the *owner*,
+//! reconciles the cluster one recorded step at a time and streams its logs and command output.
 //!
-//! The doctrine:
-//! * **Level, not edge.** A wake-up says "look", never what happened. Nothing depends on a signal arriving.
-//! * **One worker per cluster** at a time in the whole of Jeroboam, as far as leases reach; beyond that, epochs.
-//! * **Intent before effect, look before create, record after**, all under the epoch. An old epoch's reports are refused by apply.
-//! * **What was sent may still arrive.** A call that was not answered, whoever made it, is reckoned with until it can act no more.
-//! * **Deletion is a state.** Records go last, after the outside has been seen without the thing.
-//! * Decisions are pure functions ([`ownership::plan`], [`cluster::decide`], [`workload::container`], [`reconcile::retry`]); the rest is
-//!   plumbing around them.
+//! Design rules:
+//! * **Level-triggered.** A wake-up carries no data, and nothing depends on its delivery.
+//! * **One worker per cluster** across all members. Leases provide this normally; epochs keep it safe when they fail.
+//! * **Record the intent, check before creating, record the outcome**, all under the epoch. Apply refuses reports from an old epoch.
+//! * **A call without a response may still take effect.** It is *in doubt* until its time limit has passed, whichever member sent it.
+//! * **Deletion is a state.** Records are removed last, after the backend has confirmed that the resource is gone.
+//! * **Decisions are pure functions**: [`ownership::plan`], [`cluster::decide`], [`workload::container`], [`reconcile::retry`].
 //!
-//! Deliberately absent: locks of any kind between members, wall clocks, background tasks without an owner, and any memory that has to survive:
-//! all of it is in the log.
+//! There are no locks between members, no reliance on wall clocks and no detached tasks. All durable state is in the log.
 //!
-//! Read in this order: `ownership`, `reconcile`, `cluster`, `workload`, `access`, `outbox`, `answer`, `run`.
+//! Reading order: `ownership`, `reconcile`, `cluster`, `workload`, `access`, `outbox`, `rpc`, `run`.
 
 pub mod ownership;
 
@@ -29,7 +27,9 @@ pub mod outbox;
 
 mod access;
 
-mod answer;
+mod credentials;
+
+mod rpc;
 
 mod error;
 
@@ -39,7 +39,7 @@ pub mod metrics;
 
 mod placement;
 
-pub mod reseal;
+pub mod reencrypt;
 
 mod run;
 
@@ -47,12 +47,13 @@ mod settings;
 
 mod shared;
 
-mod strays;
+mod orphans;
 
-mod validity;
+mod ca_expiry;
 
+pub use ca_expiry::Validity;
 pub use error::Error;
-pub use metrics::{BOUNDS_MS, Bays, Counts, Metrics, SinkCounts, Times};
+pub use metrics::{BOUNDS_MS, Bays, Counts, DurationHistogram, Metrics, SinkCounts};
+
 pub use run::Conductor;
 pub use settings::Settings;
-pub use validity::Validity;

@@ -1,4 +1,4 @@
-//! What the conductor counts. Plain atomics; whoever shows them gives them names.
+//! The conductor's counters and gauges. The `node` crate names and exports them.
 
 use std::{
     collections::BTreeMap,
@@ -37,33 +37,33 @@ pub struct Metrics {
     validity: Mutex<Validity>,
     open: AtomicU64,
     stuck: Mutex<BTreeMap<Stuck, u64>>,
-    ended: Mutex<BTreeMap<(Kind, State), Times>>,
+    ended: Mutex<BTreeMap<(Kind, State), DurationHistogram>>,
     sinks: Mutex<BTreeMap<String, SinkCounts>>,
     looks: AtomicU64,
     looks_failed: AtomicU64,
     reports: AtomicU64,
-    sightings: AtomicU64,
+    observations: AtomicU64,
 }
 
-/// Clusters by status and by the engine that runs on them; an engine that is not known counts as `other`, so that nobody can make series.
+/// Clusters by status and COE. Unknown COEs count as `other`, so that users cannot create time series.
 pub type Bays = BTreeMap<(Status, &'static str), u64>;
 
-/// Upper bounds of the times, milliseconds: from a container's start to a cluster that takes all of its hour.
+/// Upper bounds of the duration buckets in milliseconds, from a container start to a cluster that takes its full hour.
 pub const BOUNDS_MS: [u64; 12] = [250, 500, 1_000, 2_500, 5_000, 10_000, 30_000, 60_000, 300_000, 900_000, 1_800_000, 3_600_000];
 
-/// How many there were, and how long they took.
+/// A histogram of operation durations.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Times {
-    /// How many.
+pub struct DurationHistogram {
+    /// Number of operations.
     pub count: u64,
-    /// Milliseconds of log time from acceptance to the end, of all together.
+    /// Total log time from acceptance to end, in milliseconds.
     pub sum_ms: u64,
-    /// How many took no longer than the bound of the same place in [`BOUNDS_MS`].
+    /// Cumulative count for each bound in [`BOUNDS_MS`].
     pub within: [u64; BOUNDS_MS.len()],
 }
 
-impl Times {
-    /// One more.
+impl DurationHistogram {
+    /// Records one duration.
     pub fn add(&mut self, ms: u64) {
         self.count += 1;
         self.sum_ms = self.sum_ms.saturating_add(ms);
@@ -73,77 +73,77 @@ impl Times {
     }
 }
 
-/// The engine as it is counted.
+/// Returns the metric label for a COE.
 pub(crate) fn counted_coe(coe: &str) -> &'static str {
     defaults::COES.into_iter().find(|known| *known == coe).unwrap_or("other")
 }
 
-/// What is known of one sink of events.
+/// Delivery statistics of one event sink.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SinkCounts {
     /// Records that this member delivered.
     pub records: u64,
     /// Deliveries of this member that failed.
     pub failures: u64,
-    /// While this member delivers: events that the sink has still to be given.
+    /// Events not yet delivered; `None` unless this member is delivering.
     pub lag: Option<u64>,
-    /// While this member delivers: events that were forgotten before the sink was given them.
+    /// Events pruned before delivery; `None` unless this member is delivering.
     pub lost: Option<u64>,
 }
 
-/// The counters as they stood at one moment.
+/// A snapshot of all metrics.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Clusters that this member acts for now.
+    /// Clusters that this member owns.
     pub owned: u64,
-    /// Clusters that nobody acts for, as the leader sees it; 0 on others.
+    /// Clusters without an owner; 0 except on the leader.
     pub unowned: u64,
-    /// Clusters that must or should leave their owner and that nobody can take, as the leader sees it; 0 on others.
+    /// Clusters that need another owner and have no eligible one; 0 except on the leader.
     pub homeless: u64,
-    /// Pins that cannot be obeyed, as the leader sees it; 0 on others.
+    /// Pins that cannot be honoured; 0 except on the leader.
     pub unmet: u64,
     /// Reports of this member that the log refused because their epoch was over.
     pub fenced: u64,
-    /// Outside calls that were dropped because the right to act ran out.
+    /// Backend calls dropped because the lease expired.
     pub interrupted: u64,
-    /// Outside things without a record that were removed.
+    /// Orphaned backend resources that were removed.
     pub orphans: u64,
     /// Leases that this member granted as the leader.
     pub grants: u64,
     /// Leases that it refused as the leader.
     pub grants_refused: u64,
-    /// How often this member's own lease ran out while it owned clusters.
+    /// Times this member's own lease expired.
     pub lapses: u64,
     /// Assignments that this member proposed as the leader, by reason.
     pub moves: BTreeMap<Reason, u64>,
-    /// Steps of this member, by what became of them.
+    /// Steps of this member, by outcome.
     pub steps: BTreeMap<StepOutcome, u64>,
-    /// Attempts of this member that are made again, by the step.
+    /// Retries by this member, by step.
     pub retries: BTreeMap<&'static str, u64>,
-    /// Clusters by status and engine, as the leader last saw them; empty on others.
+    /// Clusters by status and COE; empty except on the leader.
     pub bays: Bays,
-    /// Of the authorities of all clusters, as the leader last saw them; empty on others.
+    /// Time until the first cluster CA of each purpose expires; empty except on the leader.
     pub validity: Validity,
-    /// Open operations of all clusters, as the leader last saw them; 0 on others.
+    /// Open operations of all clusters; 0 except on the leader.
     pub open: u64,
-    /// Those of them that do not get on.
+    /// Open operations that make no progress, by cause.
     pub stuck: BTreeMap<Stuck, u64>,
     /// Operations that this member ended.
-    pub ended: BTreeMap<(Kind, State), Times>,
+    pub ended: BTreeMap<(Kind, State), DurationHistogram>,
     /// Sinks of events, by name.
     pub sinks: BTreeMap<String, SinkCounts>,
-    /// Full looks at clusters by this member.
+    /// Cluster polls by this member.
     pub looks: u64,
-    /// Of those, looks that were not answered as they should be.
+    /// Polls that failed.
     pub looks_failed: u64,
-    /// Entries that this member wrote about what it saw.
+    /// Log entries in which this member reported observations.
     pub reports: u64,
-    /// Clusters in them.
-    pub sightings: u64,
+    /// Observations in those entries.
+    pub observations: u64,
 }
 
 impl Metrics {
-    /// All counters.
+    /// Returns a snapshot.
     pub fn counts(&self) -> Counts {
         let get = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         Counts {
@@ -168,7 +168,7 @@ impl Metrics {
             looks: get(&self.looks),
             looks_failed: get(&self.looks_failed),
             reports: get(&self.reports),
-            sightings: get(&self.sightings),
+            observations: get(&self.observations),
             sinks: self.sinks.lock().unwrap_or_else(PoisonError::into_inner).clone(),
         }
     }
@@ -176,7 +176,7 @@ impl Metrics {
     pub(crate) fn set_owned(&self, clusters: usize) {
         self.owned.store(u64::try_from(clusters).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
-    /// What the leader sees of the whole; all zero when it leads no longer.
+    /// Sets the leader's gauges; called with zeros when leadership ends.
     pub(crate) fn set_overview(&self, unowned: usize, homeless: usize, unmet: usize) {
         for (gauge, count) in [(&self.unowned, unowned), (&self.homeless, homeless), (&self.unmet, unmet)] {
             gauge.store(u64::try_from(count).unwrap_or(u64::MAX), Ordering::Relaxed);
@@ -221,28 +221,28 @@ impl Metrics {
     pub(crate) fn step(&self, outcome: StepOutcome) {
         *self.steps.lock().unwrap_or_else(PoisonError::into_inner).entry(outcome).or_default() += 1;
     }
-    pub(crate) fn looked(&self, well: bool) {
+    pub(crate) fn polled(&self, succeeded: bool) {
         self.looks.fetch_add(1, Ordering::Relaxed);
-        self.looks_failed.fetch_add(u64::from(!well), Ordering::Relaxed);
+        self.looks_failed.fetch_add(u64::from(!succeeded), Ordering::Relaxed);
     }
     pub(crate) fn reported(&self, clusters: usize) {
         self.reports.fetch_add(1, Ordering::Relaxed);
-        self.sightings.fetch_add(u64::try_from(clusters).unwrap_or(u64::MAX), Ordering::Relaxed);
+        self.observations.fetch_add(u64::try_from(clusters).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
     fn sink(&self, name: &str, change: impl FnOnce(&mut SinkCounts)) {
         let mut sinks = self.sinks.lock().unwrap_or_else(PoisonError::into_inner);
         change(sinks.entry(name.to_owned()).or_default());
     }
-    pub(crate) fn sink_took(&self, name: &str, records: u64) {
+    pub(crate) fn sink_delivered(&self, name: &str, records: u64) {
         self.sink(name, |sink| sink.records = sink.records.saturating_add(records));
     }
     pub(crate) fn sink_failed(&self, name: &str) {
         self.sink(name, |sink| sink.failures = sink.failures.saturating_add(1));
     }
-    pub(crate) fn sink_stands(&self, name: &str, lag: u64, lost: u64) {
+    pub(crate) fn set_sink_lag(&self, name: &str, lag: u64, lost: u64) {
         self.sink(name, |sink| (sink.lag, sink.lost) = (Some(lag), Some(lost)));
     }
-    /// This member delivers no more.
+    /// Clears the sink gauges when this member stops delivering.
     pub(crate) fn sinks_idle(&self) {
         for sink in self.sinks.lock().unwrap_or_else(PoisonError::into_inner).values_mut() {
             (sink.lag, sink.lost) = (None, None);

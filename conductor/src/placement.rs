@@ -1,20 +1,20 @@
 //! Keeps an owner from acting on a cluster that lives on another Docker Engine.
 //!
-//! On the wrong engine a create would build the cluster a second time, and a delete would find nothing and succeed. So the owner records its
-//! engine's ID before it creates anything, and compares the record before each step and poll. The planner uses the same record, but an older
-//! leader ignores it and an engine can be replaced under its member, so this check is the one that counts.
+//! On the wrong engine a create would build the cluster a second time, and a delete would find nothing and succeed. So the owner records
+//! its engine's ID before it creates anything, and compares the record before each step and poll. The planner uses the same record, but an
+//! older leader ignores it and an engine can be replaced under its member, so this check is the one that counts.
 //!
 //! A cluster without a record (created by version 0.1.0), or whose engine has changed its ID, is recorded on the engine where it is found.
 
 use drivers::{Error, engine_id};
 use model::{
     cluster::{self, Cluster, Observed},
-    command::{Command, Observe, Sighting},
+    command::{Command, Observation, Observe},
     id::ClusterId,
     member,
 };
 
-use crate::{error::Halt, shared::Shared};
+use crate::{error::TaskError, shared::Shared};
 
 /// The reason for a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,13 +78,13 @@ async fn read(shared: &Shared, id: ClusterId) -> Result<Cluster, Error> {
 /// The backend id of the cluster on this member's engine, if it exists there.
 async fn find(shared: &Shared, id: ClusterId) -> Result<Option<String>, Error> {
     let view = shared.view().await.map_err(unavailable)?;
-    let spec = shared.picture(&*view, id, (false, false)).map_err(unavailable)?.ok_or_else(|| deleted(id))?.spec;
+    let desired = shared.cluster_view(&*view, id, (false, false)).map_err(unavailable)?.ok_or_else(|| deleted(id))?.desired;
     drop(view);
-    Ok(shared.registry.provisioner(&spec)?.look(&spec).await?.map(|found| found.backend_id))
+    Ok(shared.registry.provisioner(&desired)?.look(&desired).await?.map(|found| found.backend_id))
 }
 
 /// Whether any member announces another engine for this driver.
-async fn other_engines(shared: &Shared, driver: &str, own: &str) -> Result<bool, Halt> {
+async fn other_engines(shared: &Shared, driver: &str, own: &str) -> Result<bool, TaskError> {
     let members = member::query::all(&*shared.view().await?)?;
     let mut announced = members.iter().flat_map(|member| &member.drivers).map(|name| engine_id::split(name));
     Ok(announced.any(|(name, engine)| name == driver && engine.is_some_and(|engine| engine != own)))
@@ -95,12 +95,12 @@ async fn record(shared: &Shared, id: ClusterId, epoch: u64, engine: String) -> R
     let backend_id = engine_id::join(engine_id::recorded(&cluster).0.unwrap_or_default(), Some(&engine));
     // Without a health, apply keeps the stored one.
     let observed = Observed { backend_id: Some(backend_id), health: None, ..cluster.observed.unwrap_or_default() };
-    let sighting = Sighting { cluster: id, epoch, observed: Some(observed), ..Sighting::default() };
-    let written = shared.write(Command::Observe(Observe { sightings: vec![sighting] })).await.map_err(unavailable)?;
+    let observation = Observation { cluster: id, epoch, observed: Some(observed), ..Observation::default() };
+    let written = shared.write(Command::Observe(Observe { observations: vec![observation] })).await.map_err(unavailable)?;
     written.map_err(|refusal| unavailable(refusal.message))?;
     // Apply skips the report of a former owner without refusing it.
     if engine_id::recorded(&read(shared, id).await?).1 != Some(engine.as_str()) {
-        return Err(unavailable(Halt::Stale));
+        return Err(unavailable(TaskError::Stale));
     }
     Ok(engine)
 }

@@ -1,98 +1,94 @@
-//! All tasks of the conductor, and in which order they end.
+//! Starts the conductor's tasks and shuts them down in order.
 
 use std::sync::Arc;
 
 use drivers::Registry;
-use raft::{Answer, Handle, seam::Chance};
+use raft::{CallHandler, Handle, platform::RandomSource};
 use tokio::{sync::Notify, task::JoinSet};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    access::Credentials,
-    answer::Answers,
+    ca_expiry,
+    credentials::Credentials,
     error::Error,
     expire,
     metrics::Metrics,
     outbox::{self, Sink},
-    ownership::{balancer, grants::Grants, lease::Lease, renew, unseen},
-    reconcile::{
-        crew::{Crew, Posts},
-        newcomers::Newcomers,
-        report,
-        watches::Watches,
-    },
+    ownership::{balancer, grants::Grants, lease::Lease, renew, stale_health},
+    reconcile::{report, startup_throttle::StartupThrottle, supervisor::Supervisor, watches::Watches, worker_handle::WorkerHandles},
+    rpc::PeerService,
     settings::Settings,
     shared::Shared,
-    validity,
 };
 
-/// Conducts the clusters that this member owns and, while it leads, says who owns what.
+/// Reconciles the clusters that this member owns and, on the leader, assigns clusters to members.
 #[derive(Debug)]
 pub struct Conductor {
     shared: Arc<Shared>,
     grants: Arc<Grants>,
-    posts: Arc<Posts>,
+    handles: Arc<WorkerHandles>,
     sinks: Vec<Arc<dyn Sink>>,
 }
 
 impl Conductor {
-    /// Of this member. Nothing runs and nothing is answered before [`Self::run`].
-    pub fn new(handle: Handle, registry: Registry, settings: Settings, chance: Arc<dyn Chance>) -> Self {
+    /// Creates the conductor. Nothing runs before [`Self::run`].
+    pub fn new(handle: Handle, registry: Registry, settings: Settings, rng: Arc<dyn RandomSource>) -> Self {
         let grants = Arc::new(Grants::new(settings.lease, settings.margin));
         let metrics = Arc::new(Metrics::default());
         let (lease, credentials) = (Lease::default(), Credentials::default());
-        let shared = Arc::new(Shared { handle, registry, settings, chance, lease, metrics, credentials });
-        Self { shared, grants, posts: Arc::default(), sinks: Vec::new() }
+        let shared = Arc::new(Shared { handle, registry, settings, rng, lease, metrics, credentials });
+        Self { shared, grants, handles: Arc::default(), sinks: Vec::new() }
     }
 
-    /// With sinks that are given every event while this member leads; all members should have the same.
+    /// Sets the sinks that receive every event while this member is the leader. All members should have the same.
     #[must_use]
     pub fn with_sinks(mut self, sinks: Vec<Arc<dyn Sink>>) -> Self {
         self.sinks = sinks;
         self
     }
 
-    /// What it counts.
+    /// Returns the conductor's metrics.
     pub fn metrics(&self) -> Arc<Metrics> {
         Arc::clone(&self.shared.metrics)
     }
 
-    /// What it answers other members; to be handed to [`Handle::serve`], perhaps behind answers of others, before [`Self::run`].
-    pub fn answers(&self) -> Arc<dyn Answer> {
-        Arc::new(Answers { shared: Arc::clone(&self.shared), grants: Arc::clone(&self.grants), posts: Arc::clone(&self.posts) })
+    /// Returns the handler of peer RPCs. Pass it to [`Handle::serve`], directly or wrapped, before [`Self::run`].
+    pub fn answers(&self) -> Arc<dyn CallHandler> {
+        Arc::new(PeerService { shared: Arc::clone(&self.shared), grants: Arc::clone(&self.grants), handles: Arc::clone(&self.handles) })
     }
 
-    /// Runs until `stop`, then: begins no new step, lets the running ones end within the limit of the settings, gives all clusters back, and
-    /// only then stops assigning and renewing, so that others can take over while this member still leads. Not cancel safe: dropped, it stops
-    /// at once and its clusters move when its lease has run out.
+    /// Runs until `stop`, then lets running steps end within [`Settings::stop`] and releases all clusters. Assigning and renewing stop
+    /// last, so that others can take over while this member is still the leader.
+    ///
+    /// Not cancel safe: if dropped, it stops at once and its clusters move only after its lease has expired.
     ///
     /// # Errors
-    /// The state could not be read, or a task broke: the process should end.
+    /// Fails if the state cannot be read or a task panicked. The process should exit.
     pub async fn run(self, stop: CancellationToken) -> Result<(), Error> {
         let (leaving, park, last) = (CancellationToken::new(), CancellationToken::new(), CancellationToken::new());
-        let kick = Arc::new(Notify::new());
+        let renew_now = Arc::new(Notify::new());
         let (reports, reporter) = report::reports(Arc::clone(&self.shared));
         let mut parts: JoinSet<Result<(), Error>> = JoinSet::new();
         parts.spawn(ok(reporter.run(last.clone())));
         parts.spawn(ok(balancer::run(Arc::clone(&self.shared), Arc::clone(&self.grants), last.clone())));
-        parts.spawn(ok(renew::run(Arc::clone(&self.shared), Arc::clone(&kick), leaving.clone(), last.clone())));
-        parts.spawn(ok(validity::run(Arc::clone(&self.shared), last.clone())));
+        parts.spawn(ok(renew::run(Arc::clone(&self.shared), Arc::clone(&renew_now), leaving.clone(), last.clone())));
+        parts.spawn(ok(ca_expiry::run(Arc::clone(&self.shared), last.clone())));
         parts.spawn(ok(expire::run(Arc::clone(&self.shared), last.clone())));
-        parts.spawn(ok(unseen::run(Arc::clone(&self.shared), Arc::clone(&self.grants), last.clone())));
-        parts.spawn(ok(outbox::keep::run(Arc::clone(&self.shared), last.clone())));
+        parts.spawn(ok(stale_health::run(Arc::clone(&self.shared), Arc::clone(&self.grants), last.clone())));
+        parts.spawn(ok(outbox::retention::run(Arc::clone(&self.shared), last.clone())));
         parts.spawn(ok(outbox::run::run(Arc::clone(&self.shared), self.sinks, last.clone())));
-        let (shared, posts, watches) = (Arc::clone(&self.shared), Arc::clone(&self.posts), Arc::<Watches>::default());
-        parts.spawn(Arc::clone(&watches).run(Arc::clone(&shared), Arc::clone(&posts), last.clone()));
-        let crew = Crew { shared, posts, reports, newcomers: Newcomers::default(), watches, kick };
+        let (shared, handles, watches) = (Arc::clone(&self.shared), Arc::clone(&self.handles), Arc::<Watches>::default());
+        parts.spawn(Arc::clone(&watches).run(Arc::clone(&shared), Arc::clone(&handles), last.clone()));
+        let supervisor = Supervisor { shared, handles, reports, throttle: StartupThrottle::default(), watches, renew_now };
         let mut workers: JoinSet<Result<(), Error>> = JoinSet::new();
-        workers.spawn(crew.run(park.clone()));
+        workers.spawn(supervisor.run(park.clone()));
 
         let ended = tokio::select! {
             () = stop.cancelled() => Ok(()),
             ended = parts.join_next() => outcome(ended),
             ended = workers.join_next() => outcome(ended),
         };
-        // First the leader is told to give this member nothing more; then what it has is given back.
+        // Decline new clusters before releasing the current ones.
         leaving.cancel();
         renew::leave(&self.shared).await;
         park.cancel();

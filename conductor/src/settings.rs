@@ -1,50 +1,49 @@
-//! The times and bounds of the conductor; every number has its reason here. And the key with which it opens secrets.
+//! The conductor's timeouts, limits and keys.
 
 use std::{sync::Arc, time::Duration};
 
 use drivers::KeyStore;
 use drivers::limit;
 use model::operation::Kind;
-use secrets::Keeper;
+use secrets::Keyring;
 
-/// How patient the conductor is. All members of one Jeroboam must have the same lease and margin.
+/// Settings of the conductor. All members of a Raft group must have the same lease and margin.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// How long a granted right to act lasts, counted from when it was asked for.
+    /// Duration of a lease, counted from the request.
     pub lease: Duration,
-    /// How much longer the leader waits before it gives a silent member's clusters away: covers clocks that do not run alike.
+    /// Extra time the leader waits before reassigning a silent member's clusters, to cover clock drift.
     pub margin: Duration,
-    /// How long a backend may need to finish what it was told by a caller that is gone. A successor waits this long before it does anything
-    /// that a late call could spoil.
+    /// Time a backend may need to finish a call whose sender is gone. A successor waits this long before any conflicting call.
     pub tail: Duration,
-    /// The full look at all assignments, the net under all signals; each time with a jitter of a fifth.
-    pub pass: Duration,
-    /// The shortest and the longest time between two full looks at a cluster; each time with a jitter of a fifth. See `reconcile::rhythm`.
+    /// Interval of the resync of all assignments, which covers lost notifications. Up to 20 % jitter is added.
+    pub resync: Duration,
+    /// Shortest and longest interval between polls of a cluster, plus up to 20 % jitter. See `reconcile::poll_interval`.
     pub looks: (Duration, Duration),
-    /// How long nobody can look at a cluster before its last health is no longer shown as its health.
+    /// Time without a polling owner after which a cluster's health becomes unknown.
     pub unseen: Duration,
-    /// Container operations of one cluster at a time.
+    /// Concurrent container operations per cluster.
     pub concurrency: usize,
-    /// How often the calls of an operation are begun, over all its owners, before it fails with the backend's words.
+    /// Attempts per operation, over all its owners, before it fails with the backend's error.
     pub attempts: u32,
-    /// How long a stop waits for running steps before it drops them.
+    /// Time a shutdown waits for running steps before it drops them.
     pub stop: Duration,
-    /// How long one write into the log is waited for.
+    /// Timeout of one write to the log.
     pub write: Duration,
-    /// How long an accepted execute waits for somebody to take its output.
+    /// Time an accepted execute waits for a caller to read its output.
     pub collect: Duration,
-    /// How long a look on behalf of a reader may take.
-    pub look: Duration,
-    /// How often the leader looks whether the work is spread evenly.
+    /// Timeout of a live status read on behalf of an API request.
+    pub live_read: Duration,
+    /// Interval of the leader's balance check.
     pub balance: Duration,
     /// Whether the leader raises the cluster version as soon as all members support the new one.
     pub auto_finalize: bool,
-    /// Events that are kept, and besides for sinks; `None`: as it stands.
+    /// Number of events retained, and the additional backlog for sinks; `None` leaves both unchanged.
     pub events: Option<(u64, u64)>,
-    /// The key of the members, which opens what clusters keep secret. Without it this member has nothing to show to engines that ask for a
+    /// The members' keys, which decrypt cluster secrets. Without them this member cannot authenticate to engines that require a
     /// certificate.
-    pub keeper: Option<Keeper>,
-    /// Where the keys of authorities are kept. Default none: sealed in the state.
+    pub keyring: Option<Keyring>,
+    /// External store for CA keys. By default they are kept encrypted in the state.
     pub key_store: Option<Arc<KeyStore>>,
 }
 
@@ -53,9 +52,9 @@ impl Default for Settings {
         Self {
             lease: Duration::from_secs(5),
             margin: Duration::from_secs(1),
-            // What the drivers declare: 15 s.
+            // The drivers' declared value: 15 s.
             tail: limit::effect(Kind::ContainerStart).saturating_sub(limit::call(Kind::ContainerStart)),
-            pass: Duration::from_secs(30),
+            resync: Duration::from_secs(30),
             looks: (Duration::from_secs(10), Duration::from_secs(60)),
             unseen: Duration::from_secs(60),
             concurrency: 8,
@@ -63,11 +62,11 @@ impl Default for Settings {
             stop: Duration::from_secs(10),
             write: Duration::from_secs(5),
             collect: Duration::from_secs(15),
-            look: Duration::from_secs(1),
+            live_read: Duration::from_secs(1),
             balance: Duration::from_secs(10),
             auto_finalize: false,
             events: None,
-            keeper: None,
+            keyring: None,
             key_store: None,
         }
     }

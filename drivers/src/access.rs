@@ -1,42 +1,42 @@
-//! How an endpoint knows that it is us: credentials of one cluster, never shown and wiped when they are dropped.
+//! Credentials for a cluster's endpoint. They are redacted in `Debug` and zeroized on drop.
 
 use std::fmt;
 
 use zeroize::Zeroize as _;
 
-/// What the address of an engine ends with that speaks TLS, where its scheme does not say so: the port that is registered for Docker over TLS.
+/// The registered port of Docker over TLS. The scheme `tcp://` alone does not tell whether TLS is used.
 const DOCKER_TLS: &str = ":2376";
 
-/// Whether whoever answers at this address speaks TLS.
-pub fn speaks_tls(address: &str) -> bool {
+/// Returns whether the endpoint at `address` uses TLS.
+pub fn uses_tls(address: &str) -> bool {
     address.starts_with("https://") || (address.starts_with("tcp://") && address.ends_with(DOCKER_TLS))
 }
 
-/// What is shown to the endpoint of a cluster. Texts are PEM where they are certificates or keys.
+/// The CA and the client identity for an endpoint. Certificates and keys are PEM.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Access {
-    /// The authority whose certificate the endpoint must show; those that the machine trusts where it is none.
+    /// The CA that must have signed the server's certificate; `None` uses the system's CAs.
     pub authority: Option<String>,
-    /// Who we are.
+    /// The client's credentials.
     pub identity: Identity,
 }
 
-/// Who we are to an endpoint.
+/// The credentials with which a member authenticates to an endpoint.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub enum Identity {
-    /// Nobody in particular.
+    /// No authentication.
     #[default]
-    Nobody,
-    /// Whom a certificate names.
+    Anonymous,
+    /// A client certificate.
     Certificate {
-        /// The certificate, perhaps with those that lead to its authority.
+        /// The certificate, optionally followed by its chain.
         certificate: String,
-        /// Its key.
+        /// The private key.
         key: String,
     },
-    /// Whoever bears this.
+    /// A bearer token.
     Token(String),
-    /// A user with a password.
+    /// HTTP basic authentication.
     Password {
         /// The user.
         user: String,
@@ -48,7 +48,7 @@ pub enum Identity {
 impl Identity {
     fn kind(&self) -> &'static str {
         match self {
-            Self::Nobody => "nobody",
+            Self::Anonymous => "anonymous",
             Self::Certificate { .. } => "a certificate",
             Self::Token(_) => "a token",
             Self::Password { .. } => "a password",
@@ -59,7 +59,7 @@ impl Identity {
 impl Drop for Identity {
     fn drop(&mut self) {
         match self {
-            Self::Nobody => {}
+            Self::Anonymous => {}
             Self::Certificate { key, .. } => key.zeroize(),
             Self::Token(token) => token.zeroize(),
             Self::Password { password, .. } => password.zeroize(),
@@ -87,7 +87,7 @@ mod tests {
     fn nothing_secret_is_shown() {
         let password = Identity::Password { user: "planted".to_owned(), password: "planted".to_owned() };
         let certificate = Identity::Certificate { certificate: "planted".to_owned(), key: "planted".to_owned() };
-        for identity in [Identity::Nobody, Identity::Token("planted".to_owned()), password, certificate] {
+        for identity in [Identity::Anonymous, Identity::Token("planted".to_owned()), password, certificate] {
             let shown = format!("{:?}", Access { authority: Some("planted".to_owned()), identity });
             assert!(!shown.contains("planted"), "{shown}");
         }
@@ -96,10 +96,10 @@ mod tests {
     #[test]
     fn an_address_says_whether_tls_is_spoken_there() {
         for secured in ["https://10.0.0.5:6443", "https://host:1", "tcp://10.0.0.5:2376", "tcp://[fd00::1]:2376"] {
-            assert!(speaks_tls(secured), "{secured}");
+            assert!(uses_tls(secured), "{secured}");
         }
         for plain in ["http://10.0.0.5:8080", "http://host:2376", "tcp://10.0.0.5:2375", "unix:///run/docker.sock", ""] {
-            assert!(!speaks_tls(plain), "{plain}");
+            assert!(!uses_tls(plain), "{plain}");
         }
     }
 }

@@ -1,130 +1,137 @@
-//! The authorities of a cluster as drivers are given them: sealed, until one is opened for a call.
+//! A cluster's CAs, which stay encrypted until a call needs one.
 //!
-//! What a provisioner makes may trust them. Then machines are given certificates of them, masters their keys, and whoever speaks to the engine
-//! shows a certificate of the one for [`Purpose::Cluster`]. What is opened wipes its key when it is dropped.
+//! If a provisioner uses them, nodes get certificates from them, masters get their keys, and clients of the engine present a certificate
+//! from the [`Purpose::Cluster`] CA. Decrypted keys are zeroized on drop.
 //!
-//! While a rotation works there are two of each: those in use, and those to come. The certificates of both are trusted until it has ended. Those in
-//! use sign until the provisioner has done its part, because so long the endpoint honours them ([`provision`](crate::provision)); from then on
-//! those sign that it has brought.
+//! During a rotation there is a current and a pending CA for each purpose, and both are trusted. The current one signs until the
+//! provisioner has finished, because the endpoint accepts it that long (see [`provision`](crate::provision)). Then the pending one signs.
 
 use std::{fmt, sync::Arc, time::Duration};
 
-use certificates::{Authority, Client};
-use model::safe::{self, Purpose, Safe};
+use certificates::{CertificateAuthority, Client};
+use model::cluster_secrets::{self, ClusterSecrets, Purpose};
 use openstack::{KeyStore, Secret};
-use secrets::{Keeper, Wrapped};
+use secrets::{Keyring, Wrapped};
 
 use crate::{
     access::{Access, Identity},
     error::Error,
 };
 
-/// What the owner of a cluster is called by its engine.
+/// The common name in the owner's client certificate.
 const NAME: &str = "jeroboam";
 
-/// The group it belongs to there. Kubernetes gives this one all rights before anybody has made roles; a Docker Engine asks for none.
+/// The organization in that certificate. Kubernetes grants this group all rights without any role binding; Docker ignores it.
 const ADMINISTRATORS: &str = "system:masters";
 
-/// See the module. `Debug` shows nothing of them.
+/// The encrypted CAs of a cluster, with the means to decrypt them. `Debug` is redacted.
 #[derive(Clone, Default)]
-pub struct Authorities {
-    safe: Option<Arc<Safe>>,
-    keeper: Option<Keeper>,
+pub struct CertificateAuthorities {
+    cluster_secrets: Option<Arc<ClusterSecrets>>,
+    keyring: Option<Keyring>,
     store: Option<Arc<KeyStore>>,
-    brought: bool,
+    rotated: bool,
 }
 
-impl Authorities {
-    /// Those in a cluster's safe, if it has one, with the key that opens them, if this member has it. `brought`: a rotation has done its part
-    /// outside, and only its end is still to be recorded.
-    pub fn new(safe: Option<Safe>, keeper: Option<Keeper>, brought: bool) -> Self {
-        Self { safe: safe.map(Arc::new), keeper, store: None, brought }
+impl CertificateAuthorities {
+    /// Wraps a cluster's secrets and this member's keyring, if they exist. `rotated` means that a rotation has finished at the endpoint,
+    /// but is not yet recorded as finished.
+    pub fn new(cluster_secrets: Option<ClusterSecrets>, keyring: Option<Keyring>, rotated: bool) -> Self {
+        Self { cluster_secrets: cluster_secrets.map(Arc::new), keyring, store: None, rotated }
     }
 
-    /// With the store that has the keys of which the safe has references only.
+    /// Sets the store that resolves references to CA keys in Barbican.
     #[must_use]
-    pub fn kept_in(self, store: Option<Arc<KeyStore>>) -> Self {
+    pub fn with_key_store(self, store: Option<Arc<KeyStore>>) -> Self {
         Self { store, ..self }
     }
 
-    /// Those in use alone, whatever a rotation would bring.
+    /// Returns the current CAs only, without those of a pending rotation.
     #[must_use]
     pub fn in_use(&self) -> Self {
-        let safe = self.safe.as_deref().map(|safe| Arc::new(Safe { coming: Vec::new(), ..safe.clone() }));
-        Self { safe, brought: false, ..self.clone() }
+        let cluster_secrets = self
+            .cluster_secrets
+            .as_deref()
+            .map(|cluster_secrets| Arc::new(ClusterSecrets { coming: Vec::new(), ..cluster_secrets.clone() }));
+        Self { cluster_secrets, rotated: false, ..self.clone() }
     }
 
-    /// What is to be trusted now: one or two certificates, PEM.
+    /// Returns the one or two CA certificates that must be trusted now, as PEM.
     pub fn trusted(&self, purpose: Purpose) -> String {
-        let all = self.safe.iter().flat_map(|safe| safe.authorities.iter().chain(&safe.coming));
+        let all = self.cluster_secrets.iter().flat_map(|cluster_secrets| cluster_secrets.authorities.iter().chain(&cluster_secrets.coming));
         let certificates = all.filter(|authority| authority.purpose() == purpose).map(|authority| authority.certificate.as_str());
         certificates.collect::<Vec<_>>().join("\n")
     }
 
-    /// Opens the one that signs now.
+    /// Decrypts the CA that currently signs.
     ///
     /// # Errors
-    /// [`Error::Refused`], in words for an operator: the cluster has none, or this member cannot open it. Or Barbican does not answer.
-    pub async fn open(&self, purpose: Purpose) -> Result<Authority, Error> {
-        let brought = if self.brought { self.coming(purpose).await? } else { None };
-        match brought {
-            Some(brought) => Ok(brought),
-            None => self.opened(|safe| &safe.authorities, purpose).await?.ok_or_else(none),
+    /// [`Error::Refused`] if the cluster has no CA or this member cannot decrypt it. Also fails if Barbican is unavailable.
+    pub async fn open(&self, purpose: Purpose) -> Result<CertificateAuthority, Error> {
+        let rotated = if self.rotated { self.coming(purpose).await? } else { None };
+        match rotated {
+            Some(rotated) => Ok(rotated),
+            None => self.decrypt(|cluster_secrets| &cluster_secrets.authorities, purpose).await?.ok_or_else(no_ca),
         }
     }
 
-    /// Opens the one that a rotation brings, if there is a rotation.
+    /// Decrypts the pending CA, if a rotation is in progress.
     ///
     /// # Errors
     /// As [`Self::open`].
-    pub async fn coming(&self, purpose: Purpose) -> Result<Option<Authority>, Error> {
-        self.opened(|safe| &safe.coming, purpose).await
+    pub async fn coming(&self, purpose: Purpose) -> Result<Option<CertificateAuthority>, Error> {
+        self.decrypt(|cluster_secrets| &cluster_secrets.coming, purpose).await
     }
 
-    async fn opened(&self, among: fn(&Safe) -> &Vec<safe::Authority>, purpose: Purpose) -> Result<Option<Authority>, Error> {
-        let safe = self.safe.as_deref().ok_or_else(none)?;
-        let Some(found) = among(safe).iter().find(|authority| authority.purpose() == purpose) else { return Ok(None) };
-        let keeper = self.keeper.as_ref().ok_or_else(|| {
-            let words =
-                "this member has no key to open the authority of the cluster with: its operator has to name it, in secrets.key_file";
-            Error::Refused(words.to_owned())
+    async fn decrypt(
+        &self,
+        select: fn(&ClusterSecrets) -> &Vec<cluster_secrets::CertificateAuthority>,
+        purpose: Purpose,
+    ) -> Result<Option<CertificateAuthority>, Error> {
+        let cluster_secrets = self.cluster_secrets.as_deref().ok_or_else(no_ca)?;
+        let Some(found) = select(cluster_secrets).iter().find(|authority| authority.purpose() == purpose) else { return Ok(None) };
+        let keyring = self.keyring.as_ref().ok_or_else(|| {
+            let message = "cannot decrypt the cluster's CA: this member has no encryption key; set secrets.key_file";
+            Error::Refused(message.to_owned())
         })?;
-        let closed = |error: &dyn fmt::Display| Error::Refused(format!("the authority of the cluster cannot be opened: {error}"));
-        let wrapped = Wrapped { by: safe.data_key.wrapped_by.clone(), bytes: safe.data_key.key.bytes.clone() };
-        let data_key = keeper.data_key(*safe.cluster.bytes(), &wrapped).map_err(|error| closed(&error))?;
-        let key = data_key.open(&purpose.field(), &found.key.bytes).map_err(|error| closed(&error))?;
+        let decrypt_error = |error: &dyn fmt::Display| Error::Refused(format!("cannot decrypt the cluster's CA: {error}"));
+        let wrapped = Wrapped { by: cluster_secrets.data_key.wrapped_by.clone(), bytes: cluster_secrets.data_key.key.bytes.clone() };
+        let data_key = keyring.data_key(*cluster_secrets.cluster.bytes(), &wrapped).map_err(|error| decrypt_error(&error))?;
+        let key = data_key.decrypt(&purpose.field(), &found.key.bytes).map_err(|error| decrypt_error(&error))?;
         let text = key.text().unwrap_or_default();
         let stored = KeyStore::resolve(self.store.as_deref(), text).await;
-        let stored = stored.map_err(|error| Error::of_cloud("the authority of the cluster cannot be opened", &error))?;
-        Authority::from_pem(&found.certificate, stored.as_ref().map_or(text, Secret::expose)).map(Some).map_err(|error| closed(&error))
+        let stored = stored.map_err(|error| Error::from_openstack("cannot fetch the cluster's CA key from Barbican", &error))?;
+        CertificateAuthority::from_pem(&found.certificate, stored.as_ref().map_or(text, Secret::expose))
+            .map(Some)
+            .map_err(|error| decrypt_error(&error))
     }
 
-    /// What the cluster's engine is shown by its owner: a certificate that it has just signed itself, good for so long. `now_ms`: wall clock.
+    /// Issues the owner's client certificate for the cluster's engine, with the lifetime `valid`. `now_ms` is wall-clock time.
     ///
     /// # Errors
-    /// As [`Self::open`], or the authority has expired.
+    /// As [`Self::open`], or the CA has expired.
     pub async fn access(&self, now_ms: u64, valid: Duration) -> Result<Access, Error> {
         let client = Client { name: NAME.to_owned(), organization: ADMINISTRATORS.to_owned(), now_ms, valid };
-        let issued = self.open(Purpose::Cluster).await?.admit(&client);
+        let issued = self.open(Purpose::Cluster).await?.issue_client(&client);
         let issued = issued.map_err(|error| Error::Refused(format!("{error}; rotate the cluster's certificates")))?;
         let identity = Identity::Certificate { certificate: issued.certificate_pem, key: issued.key.pem().to_owned() };
         Ok(Access { authority: Some(self.trusted(Purpose::Cluster)), identity })
     }
 }
 
-fn none() -> Error {
-    let words = "the cluster has no authority: it was made by a member without a key for secrets; rotate its certificates to get one";
-    Error::Refused(words.to_owned())
+fn no_ca() -> Error {
+    let message = "the cluster has no CA because it was created by a member without an encryption key; rotate its certificates to get one";
+    Error::Refused(message.to_owned())
 }
 
-/// Whether they are the same and sign alike; who opens them does not matter.
-impl PartialEq for Authorities {
+/// Compares the CAs and which of them signs; the keyring and the store are ignored.
+impl PartialEq for CertificateAuthorities {
     fn eq(&self, other: &Self) -> bool {
-        self.safe == other.safe && self.brought == other.brought
+        self.cluster_secrets == other.cluster_secrets && self.rotated == other.rotated
     }
 }
 
-impl fmt::Debug for Authorities {
+impl fmt::Debug for CertificateAuthorities {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Authorities(..)")
     }

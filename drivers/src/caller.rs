@@ -1,78 +1,80 @@
-//! Who calls: what every call made for a cluster carries, looks included.
+//! Identifies the member, cluster and operation behind each request, polls included.
 //!
-//! The [`Mark`](crate::Mark) is on the *things* that are made; the caller is on the *calls*. A driver that speaks HTTP sends it as the
-//! headers below. To a backend that does not know them (Docker, Heat, Kubernetes) they mean nothing; in its access log, or in that of a
-//! proxy before it, they say which member did what, for which operation, under which epoch. A backend or proxy that does know them can
-//! fence: remember the highest epoch of each cluster and refuse changes that carry a lower one.
+//! A [`Mark`](crate::Mark) is on resources; a [`Caller`] is on requests, as the HTTP headers below. Docker, Heat and Kubernetes ignore
+//! them, but an access log can attribute each request with them. A proxy can also fence: it remembers each cluster's highest epoch and
+//! rejects changes with a lower one.
 //!
-//! The caller is handed down beside the call, like a tracing span, and not in each signature: nothing a driver decides may depend on
-//! it. It is taken when a call begins, so a stream that is read later, by another task, still carries the caller that opened it. A watch is
-//! made for all clusters at an endpoint and has no caller. A member's periodic query for the ID of its Docker Engine names the nil cluster.
+//! The caller is task-local, like a tracing span, because no decision of a driver may depend on it. It is captured when a call begins, so a
+//! stream keeps its caller when another task reads it. A watch serves all clusters at an endpoint and has no caller. A member's periodic
+//! query for the ID of its Docker Engine names the nil cluster.
 
 use std::{fmt::Display, future::Future};
 
-use http::{HeaderMap, HeaderName, HeaderValue};
+use async_trait::async_trait;
+use bytes::Bytes;
+use http::{HeaderMap, HeaderName, HeaderValue, Request};
 use model::{
     MemberId,
     id::{ClusterId, OperationId},
 };
+use openstack::{HttpResponse, HttpTransport, Transport};
 
-/// Header of the member's number.
+/// Header with the member ID.
 pub const MEMBER: HeaderName = HeaderName::from_static("jeroboam-member");
-/// Header of the member's incarnation: which start of it this is.
+/// Header with the member's incarnation, which counts its starts.
 pub const INCARNATION: HeaderName = HeaderName::from_static("jeroboam-incarnation");
-/// Header of the cluster's id.
+/// Header with the cluster ID.
 pub const CLUSTER: HeaderName = HeaderName::from_static("jeroboam-cluster");
-/// Header of the ownership epoch.
+/// Header with the ownership epoch.
 pub const EPOCH: HeaderName = HeaderName::from_static("jeroboam-epoch");
-/// Header of the operation's id; absent for looks that belong to none.
+/// Header with the operation ID; absent for polls outside an operation.
 pub const OPERATION: HeaderName = HeaderName::from_static("jeroboam-operation");
-/// Header of the step's name, or of what a look is for.
+/// Header with the step name, or the purpose of a poll.
 pub const STEP: HeaderName = HeaderName::from_static("jeroboam-step");
 
 tokio::task_local! {
     static CALLER: Caller;
 }
 
-/// Who makes a call, and what for.
+/// The origin and purpose of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Caller {
     /// The member.
     pub member: MemberId,
-    /// Which start of it.
+    /// The member's incarnation.
     pub incarnation: u64,
-    /// The cluster acted for.
+    /// The cluster on whose behalf the request is sent.
     pub cluster: ClusterId,
-    /// The epoch under which the member acts.
+    /// The ownership epoch.
     pub epoch: u64,
-    /// The operation whose step this is.
+    /// The operation that the step belongs to.
     pub operation: Option<OperationId>,
-    /// The step, or what a look is for.
+    /// The step name, or the purpose of a poll.
     pub step: &'static str,
 }
 
 impl Caller {
-    /// The same caller at a step of an operation.
+    /// Returns this caller for a step of an operation.
     #[must_use]
     pub fn at(self, operation: OperationId, step: &'static str) -> Self {
         Self { operation: Some(operation), step, ..self }
     }
 
-    /// Runs `calls`; what they send carries this caller.
+    /// Runs `calls` with this caller as the current one.
     pub async fn makes<T>(self, calls: impl Future<Output = T>) -> T {
         CALLER.scope(self, calls).await
     }
 
-    /// Who calls just now; `None` outside of [`Self::makes`].
+    /// Returns the caller of the current task, if one is set.
     pub fn current() -> Option<Self> {
         CALLER.try_with(|caller| *caller).ok()
     }
 
-    /// As HTTP headers.
+    /// Encodes the caller as HTTP headers.
     pub fn headers(&self) -> HeaderMap {
         let mut headers = HeaderMap::with_capacity(6);
         let mut put = |name, value: &dyn Display| {
-            // Numbers, ids and names of steps: always sendable.
+            // Numbers, IDs and step names are always valid header values.
             if let Ok(value) = HeaderValue::try_from(value.to_string()) {
                 headers.insert(name, value);
             }
@@ -86,5 +88,19 @@ impl Caller {
         }
         put(STEP, &self.step);
         headers
+    }
+}
+
+/// An OpenStack transport that adds the current [`Caller`]'s headers to each request.
+#[derive(Debug)]
+pub(crate) struct CallerTransport(pub(crate) HttpTransport);
+
+#[async_trait]
+impl Transport for CallerTransport {
+    async fn send(&self, service: &str, mut request: Request<Bytes>) -> Result<HttpResponse, openstack::Error> {
+        if let Some(caller) = Caller::current() {
+            request.headers_mut().extend(caller.headers());
+        }
+        self.0.send(service, request).await
     }
 }

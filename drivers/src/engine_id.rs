@@ -1,7 +1,7 @@
 //! Notation for things that exist on one Docker Engine only: `NAME@ENGINE`.
 //!
-//! Members can have different engines behind the same driver. A member announces `local@ENGINE` beside `local`, and a cluster's backend id is
-//! stored as `NETWORK@ENGINE`. Both are text fields that members of version 0.1.0 carry along unread, so no cluster version is needed.
+//! Members can have different engines behind the same driver. A member announces `local@ENGINE` beside `local`, and a cluster's backend id
+//! is stored as `NETWORK@ENGINE`. Both are text fields that members of version 0.1.0 carry along unread, so no cluster version is needed.
 
 const SEPARATOR: char = '@';
 

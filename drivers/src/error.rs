@@ -1,7 +1,6 @@
-//! What the conductor decides on when a call fails.
+//! Driver errors, classified by how the conductor must react.
 //!
-//! The variants are the decisions: it is not there, it is in the wrong state, come back later, never, try again, nobody can tell. The backend's own words travel
-//! along for the person who reads the status reason; nothing matches on them.
+//! The messages end up in status reasons. No code matches on them.
 
 use std::time::Duration;
 
@@ -12,28 +11,28 @@ use model::operation::Failure;
 /// A failed call to an engine or a provisioner.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// What was named is not there. Certain.
-    #[error("it is not there: {0}")]
+    /// The resource definitely does not exist.
+    #[error("not found: {0}")]
     Gone(String),
-    /// The backend is occupied with this very thing. Nothing was changed.
+    /// The backend is busy with this resource. Nothing was changed.
     #[error("busy: {reason}")]
     Busy {
-        /// The backend's words.
+        /// The backend's message.
         reason: String,
-        /// When to come back.
+        /// The delay before a retry.
         retry_after: Duration,
     },
-    /// What was named is in another state than the call needs (pausing what is stopped). Nothing was changed.
+    /// The resource is in the wrong state for the call, as when pausing a stopped container. Nothing was changed.
     #[error("{0}")]
     State(String),
-    /// The backend said no, and will say no again. Nothing was changed.
+    /// A permanent rejection. Nothing was changed.
     #[error("{0}")]
     Refused(String),
-    /// It did not work this time; a repetition may. The call had no effect, or one that a repetition completes.
+    /// A transient failure. The call had no effect, or one that a retry completes.
     #[error("{0}")]
     Broken(String),
-    /// No answer in time, or the connection ended before the answer: the effect may or may not happen, now or later.
-    #[error("no answer: {0}")]
+    /// A timeout, or the connection closed before the response. The effect may have happened, or may still.
+    #[error("no response: {0}")]
     Timeout(String),
 }
 
@@ -55,19 +54,19 @@ pub enum Class {
 }
 
 impl Error {
-    /// What it means that a service of the cloud did not do something; `what` goes before its words.
-    pub fn of_cloud(what: &str, error: &Cause) -> Self {
-        let words = format!("{what}: {error}");
+    /// Classifies the error of an OpenStack service, and prefixes its message with `what`.
+    pub fn from_openstack(what: &str, error: &Cause) -> Self {
+        let message = format!("{what}: {error}");
         match error {
-            Cause::Silent { .. } | Cause::Lost { .. } => Self::Timeout(words),
-            // Neither a token that has ended nor a wrong password gets better.
-            Cause::Credentials(_) => Self::Refused(words),
-            error if error.passing() => Self::Broken(words),
-            _ => Self::Refused(words),
+            Cause::TimedOut { .. } | Cause::Lost { .. } => Self::Timeout(message),
+            // Retrying does not fix an expired token or a wrong password.
+            Cause::Credentials(_) => Self::Refused(message),
+            error if error.is_transient() => Self::Broken(message),
+            _ => Self::Refused(message),
         }
     }
 
-    /// Its kind.
+    /// Returns the kind of error.
     pub fn class(&self) -> Class {
         match self {
             Self::Gone(_) => Class::Gone,
@@ -78,7 +77,7 @@ impl Error {
             Self::Timeout(_) => Class::Timeout,
         }
     }
-    /// As the log keeps it.
+    /// Returns the kind of error as the Raft log stores it.
     pub fn failure(&self) -> Failure {
         match self {
             Self::Gone(_) => Failure::Gone,
@@ -89,15 +88,15 @@ impl Error {
             Self::Timeout(_) => Failure::Unanswered,
         }
     }
-    /// Whether a repetition is pointless until something else changes.
+    /// Returns whether a retry is pointless until something else changes.
     pub fn is_final(&self) -> bool {
         matches!(self, Self::Gone(_) | Self::State(_) | Self::Refused(_))
     }
-    /// Whether the effect may have happened, or may still: a step that must run at most once then ends as "outcome unknown".
+    /// Returns whether the effect may have happened, or may still. An at-most-once step then ends as "outcome unknown".
     pub fn outcome_unknown(&self) -> bool {
         matches!(self, Self::Timeout(_))
     }
-    /// When the backend asked to be called again, where it did.
+    /// Returns the delay that the backend asked for, if any.
     pub fn retry_after(&self) -> Option<Duration> {
         if let Self::Busy { retry_after, .. } = self { Some(*retry_after) } else { None }
     }

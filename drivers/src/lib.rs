@@ -1,84 +1,60 @@
-//! How is the outside world seen and changed?
+//! Drivers create, observe and change clusters in external systems.
 //!
-//! Two axes. A *provisioner* makes the endpoint of a cluster: a stack of a cloud (`heat`), or a place of its own on what is there already, a Docker
-//! Engine (`local`), a Kubernetes (`attach`) or a Marathon (`mesos`). An *engine* speaks to that endpoint (`docker`, `swarm`, `kubernetes`, `mesos`).
-//! Which provisioner is asked is the cluster's driver name, which engine is the cluster's coe; [`Registry`] is the one list of both.
+//! A [`Provisioner`] creates a cluster's endpoint: a Heat stack ([`heat`]), or a share of an existing Docker Engine ([`local`]), Kubernetes
+//! ([`attach`]) or Marathon ([`mesos`]). An [`Engine`] is the client for that endpoint ([`docker`], [`swarm`], [`kubernetes`], [`mesos`]).
+//! The [`Registry`] selects the provisioner by the cluster's driver name, and the engine by its COE (container orchestration engine).
 //!
-//! Invariants of this crate:
+//! # Invariants
+//! * **Effects are idempotent.** An owner can crash at any point, and its successor repeats the step. A create first looks up the
+//!   deterministic name and adopts an existing resource. Starting a running container or removing a missing one succeeds. The exceptions
+//!   are [`Engine::reboot`] and [`Engine::execute`], which the conductor runs at most once.
+//! * **Resources carry a [`Mark`]** (cluster, epoch and operation) as labels or tags, and **requests carry a [`Caller`]**, polls included.
+//!   [`Engine::watch`] has no caller, because it serves all clusters at an endpoint.
+//! * **Every call has a timeout** from [`limit`], and its [`Error`] says whether the effect may still happen.
+//! * Drivers keep no state and make no decisions; that is the conductor's job. Members that share an endpoint need no coordination here.
 //!
-//! * **Every effect may be repeated.** An owner may die between any two instructions, and its successor runs the same step again. A
-//!   create finds what is there by its deterministic name before it makes anything and adopts what it finds; a start of what runs, a
-//!   removal of what is gone, are successes. What cannot be repeated ([`Engine::reboot`], [`Engine::execute`]) says so, and the
-//!   conductor runs it at most once.
-//! * **Every effect carries its [`Mark`]**: cluster, epoch and operation, in whatever the backend has for such words; and every call,
-//!   looks included, its [`Caller`]; but a watch ([`Engine::watch`]) is for all clusters at once.
-//! * **Every call ends** within the bound in [`limit`], and an error says whether the effect may still happen ([`Error`]).
-//! * Nothing here decides. What is to be done, when, and who may do it is the conductor's matter; nothing here keeps state, and two
-//!   members that speak to the same endpoint need not know of each other.
+//! There are no retries, no clocks besides `tokio::time`, no randomness except for keys, and no knowledge of the Raft log.
 //!
-//! Absent on purpose: retries (the worker's policy), clocks other than `tokio::time`, randomness but in keys, and any knowledge of the log.
-//!
-//! Read in this order: `mark`, `caller`, `limit`, `error`, `access`, `authorities`, `trust`, `spec`, `seen`, `workload`, then the traits `engine` and
-//! `provision`, `registry`, `contract` (what every driver must pass), then `docker`, `swarm`, `kubernetes`, `mesos`, `boot`, `local`, `heat` and `attach`.
-
-pub mod mark;
+//! Start with the traits in [`engine`] and [`provision`], then [`registry`]. The feature `contract` adds the module `contract`, the
+//! conformance suite that every driver must pass.
 
 pub mod access;
-
+pub mod attach;
 pub mod authorities;
-
+mod boot;
+mod bounded_output;
 pub mod caller;
-
-pub mod limit;
-
-pub mod error;
-
-pub mod trust;
-
+mod components;
+#[cfg(feature = "contract")]
+pub mod contract;
+pub mod desired;
+pub mod docker;
+pub mod engine;
 pub mod engine_id;
-
-pub mod spec;
-
-pub mod seen;
-
-mod cut;
-
+pub mod error;
+pub mod heat;
+pub mod kubernetes;
+pub mod limit;
+pub mod local;
+pub mod mark;
+pub mod mesos;
+pub mod observed;
+pub mod provision;
+pub mod registry;
+pub mod swarm;
+pub mod trust;
 pub mod workload;
 
-pub mod engine;
-
-pub mod provision;
-
-pub mod registry;
-
-pub mod contract;
-
-pub mod docker;
-
-pub mod kubernetes;
-
-mod boot;
-
-pub mod local;
-
-pub mod heat;
-
-pub mod mesos;
-
-pub mod swarm;
-
-pub mod attach;
-
 pub use access::{Access, Identity};
-pub use authorities::Authorities;
+pub use authorities::CertificateAuthorities;
 pub use caller::Caller;
+pub use desired::{DesiredCluster, DesiredContainer};
 pub use engine::{About, Bytes, Connector, Engine, Execution, Hint, LogOptions, Watch};
 pub use error::{Class, Error};
 pub use mark::Mark;
+pub use observed::{ObservedContainer, ObservedEngine, ObservedNode, Phase, Provisioned, TaggedResource};
 pub use openstack::KeyStore;
 pub use provision::{Progress, Provisioner};
 pub use registry::Registry;
-pub use seen::{ContainerSeen, EngineSeen, NodeSeen, Phase, Provisioned, Tagged};
-pub use spec::{ClusterSpec, ContainerSpec};
 pub use trust::{Trust, Trusts};
-pub use workload::{WorkloadName, WorkloadSeen, WorkloadSpec};
+pub use workload::{DesiredWorkload, ObservedWorkload, WorkloadName};

@@ -1,51 +1,50 @@
-//! How long each call may take, and how long what it began may still take effect.
+//! Timeouts and size limits of driver calls.
 //!
-//! A driver ends every call within its bound; running into it is [`Error::Timeout`](crate::Error::Timeout). A timeout cancels nothing
-//! on the other side, so an intent has to declare more than the bound: [`effect`] of it. A caller may drop any call earlier than its
-//! bound, and then knows as little as after a timeout.
+//! A call that exceeds its timeout fails with [`Error::Timeout`](crate::Error::Timeout). That cancels nothing in the backend, so a step's
+//! intent declares the longer [`effect`] duration. Dropping a call early also leaves its outcome unknown.
 
 use std::time::Duration;
 
 use model::operation::Kind;
 
-/// Looking at an endpoint, a container, a list of containers.
+/// Timeout for reading an endpoint, a container or a list.
 pub const LOOK: Duration = Duration::from_secs(10);
-/// Time a stopped container has between the polite signal and the kill.
+/// The time between SIGTERM and SIGKILL when a container is stopped.
 pub const GRACE: Duration = Duration::from_secs(10);
-/// Bringing an image to the engine when it is missing there.
+/// Timeout for pulling an image.
 pub const PULL: Duration = Duration::from_secs(300);
-/// Making a container, with the image brought first where it is missing.
+/// Timeout for creating a container, including the pull.
 pub const CREATE: Duration = Duration::from_secs(30 + PULL.as_secs());
-/// Starting, pausing, unpausing; leading a workload to its manifest.
+/// Timeout for starting, pausing or unpausing a container, and for applying a workload.
 pub const CHANGE: Duration = Duration::from_secs(30);
-/// Stopping, restarting: the grace and what the engine needs besides.
+/// Timeout for stopping or restarting a container, including the grace period.
 pub const STOP: Duration = Duration::from_secs(20 + GRACE.as_secs());
-/// Removing a container; asking for a workload to go.
+/// Timeout for removing a container or a workload.
 pub const REMOVE: Duration = Duration::from_secs(30);
-/// From the request for logs or an execution to the beginning of its stream.
+/// Timeout for opening a log or exec stream.
 pub const OPEN: Duration = Duration::from_secs(10);
-/// The longest an execution may run before its stream ends.
+/// The longest run time of an executed command.
 pub const EXECUTE: Duration = Duration::from_secs(300);
-/// The longest silence of a stream of logs that is not followed.
+/// Idle timeout of a log stream without `follow`.
 pub const SILENCE: Duration = Duration::from_secs(30);
-/// The longest silence of a watch: nothing else tells an engine where nothing happens from a connection whose other end is gone.
+/// Idle timeout of a watch, because a quiet engine cannot be told from a dead connection.
 pub const QUIET: Duration = Duration::from_secs(300);
-/// One call to a provisioner; longer work answers "working, look again".
+/// Timeout for one provisioner call. Longer work returns [`Progress::Working`](crate::Progress::Working).
 pub const PROVISION: Duration = Duration::from_secs(60);
 
-/// What a backend may need to finish a call that its client has given up on.
+/// The time that a backend may need to finish a request that its client has abandoned.
 const TAIL: Duration = Duration::from_secs(15);
 
-/// Bytes of output that an execution hands out before the rest is cut.
+/// The size in bytes at which exec output is truncated.
 pub const EXECUTE_BYTES: u64 = 1024 * 1024;
-/// Bytes of logs that are handed out before the rest is cut, unless asked for otherwise.
+/// The default size in bytes at which logs are truncated.
 pub const LOG_BYTES: u64 = 16 * 1024 * 1024;
-/// Containers of one cluster that one look may return.
+/// The most containers of a cluster that one poll returns.
 pub const CONTAINERS: usize = 10_000;
-/// Workloads of one cluster that one look may return.
+/// The most workloads of a cluster that one poll returns.
 pub const WORKLOADS: usize = 10_000;
 
-/// The bound of the longest call that a step of such an operation makes.
+/// Returns the longest timeout of any call that an operation of this kind makes.
 pub const fn call(kind: Kind) -> Duration {
     match kind {
         Kind::ClusterCreate
@@ -69,7 +68,7 @@ pub const fn call(kind: Kind) -> Duration {
     }
 }
 
-/// How long after its beginning a call of such an operation may still take effect: what its intent declares.
+/// Returns how long after its start a call of such an operation may still take effect.
 pub const fn effect(kind: Kind) -> Duration {
     call(kind).saturating_add(TAIL)
 }

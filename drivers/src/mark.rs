@@ -1,38 +1,37 @@
-//! Who made it: the words that every outside thing of ours carries.
+//! The labels that identify our resources in a backend.
 //!
-//! The mark is how a successor finds what its predecessor made, how the sweep tells ours from foreign, and how a person at the backend
-//! learns which operation of which cluster a thing belongs to. A backend that can compare before it changes (Kubernetes, swarm mode)
-//! is given the epoch as a fence as well; where it cannot, the mark is only a witness.
+//! With them a new owner finds its predecessor's resources, the orphan sweep tells ours from foreign ones, and an operator traces a
+//! resource to its cluster and operation. Backends with compare-and-swap (Kubernetes, swarm mode) also use the epoch as a fencing token.
 
 use model::id::{ClusterId, OperationId};
 
-/// Label of the cluster's id.
+/// Label with the cluster ID.
 pub const CLUSTER: &str = "jeroboam.cluster";
-/// Label of the container's id.
+/// Label with the container ID.
 pub const CONTAINER: &str = "jeroboam.container";
-/// Label of the epoch under which the thing was made.
+/// Label with the epoch under which the resource was written.
 pub const EPOCH: &str = "jeroboam.epoch";
-/// Label of the name that the thing's user gave.
+/// Label with the user-given name.
 pub const NAME: &str = "jeroboam.name";
-/// Label of the operation that made the thing.
+/// Label with the operation that wrote the resource.
 pub const OPERATION: &str = "jeroboam.operation";
 
-/// Label of the workload's id.
+/// Label with the workload ID.
 pub const WORKLOAD: &str = "jeroboam.workload";
 
-/// What an effect is stamped with.
+/// The cluster, epoch and operation with which a change labels its resources.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Mark {
-    /// The cluster acted for.
+    /// The cluster that owns the resources.
     pub cluster: ClusterId,
     /// The ownership epoch under which the intent was recorded.
     pub epoch: u64,
-    /// The operation whose step this is.
+    /// The operation that the step belongs to.
     pub operation: OperationId,
 }
 
 impl Mark {
-    /// The labels of anything that is made under this mark.
+    /// Returns the mark as labels.
     pub fn labels(&self) -> [(&'static str, String); 3] {
         [(CLUSTER, self.cluster.to_string()), (EPOCH, self.epoch.to_string()), (OPERATION, self.operation.to_string())]
     }

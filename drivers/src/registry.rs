@@ -1,7 +1,9 @@
-//! The one list of what this program can drive.
+//! The list of all drivers.
 //!
-//! Driver and coe names are words, not an enum of the model: a member announces those it has, and a cluster is given only to a member
-//! that can serve it, so a rolling upgrade may bring a driver that the older members lack.
+//! To add a driver, give its module a [`Capabilities`] type and a `build` function, and add one line to `drivers!` in this file.
+//!
+//! Driver and COE names are strings, not an enum of the model. A member announces its drivers and is assigned only clusters that it can
+//! serve, so a rolling upgrade can introduce a driver.
 
 use std::{
     collections::BTreeMap,
@@ -12,42 +14,50 @@ use std::{
 use model::driver::Capabilities;
 
 use crate::{
-    attach::{self, Attach},
-    docker::{Client, DockerConnector},
+    attach,
+    components::Components,
+    desired::DesiredCluster,
     engine::{Connector, Engine},
     engine_id,
     error::Error,
-    heat::{self, Heat},
-    kubernetes::KubernetesConnector,
-    local::{self, Local},
-    mesos::{self, Marathon, MesosConnector},
+    heat, local, mesos,
+    observed::Provisioned,
     provision::Provisioner,
-    seen::Provisioned,
-    spec::ClusterSpec,
-    swarm::SwarmConnector,
     trust::{self, Trusts},
 };
 
-/// The declarations of all drivers, enabled or not. For a template without a driver, an earlier one is preferred.
-pub const CATALOG: &[&dyn Capabilities] =
-    &[&local::LocalCapabilities, &mesos::MarathonCapabilities, &heat::HeatCapabilities, &attach::AttachCapabilities];
+/// Derives [`CATALOG`], [`Settings`] and the registration from one line per driver:
+/// `settings field: settings type, config key for errors, capabilities, build function;`.
+macro_rules! drivers {
+    ($($field:ident: $settings:ty, $key:literal, $capabilities:expr, $build:path;)*) => {
+        /// The capabilities of all drivers, enabled or not. For a template without a driver, an earlier one is preferred.
+        pub const CATALOG: &[&dyn Capabilities] = &[$(&$capabilities),*];
 
-/// What the drivers are told at start.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Settings {
-    /// Address of the Docker Engine for the provisioner `local`, such as `unix:///var/run/docker.sock`; none turns it off.
-    pub local: Option<String>,
-    /// The cloud for the provisioner `heat`; none turns it off.
-    pub heat: Option<heat::Settings>,
-    /// The servers for the provisioner `attach`; none turns it off.
-    pub attach: Option<attach::Settings>,
-    /// The Marathons for the provisioner `marathon`; none turns it off.
-    pub marathon: Option<mesos::Settings>,
-    /// Where clusters are lent trusts; none turns it off.
-    pub trusts: Option<trust::Settings>,
+        /// The configuration of all drivers.
+        #[derive(Clone, Debug, Default, PartialEq, Eq)]
+        pub struct Settings {
+            $(
+                #[doc = concat!("The settings under `", $key, "`; `None` disables the driver.")]
+                pub $field: Option<$settings>,
+            )*
+            /// The settings for Keystone trusts; `None` disables trusts.
+            pub trusts: Option<trust::Settings>,
+        }
+
+        fn build_drivers(settings: &Settings) -> Result<Vec<(&'static str, Components)>, Error> {
+            Ok(vec![$(($capabilities.name(), $build(settings.$field.clone()).map_err(|error| invalid_setting($key, &error))?)),*])
+        }
+    };
 }
 
-/// Provisioners by driver name, engines by coe, and who lends trusts.
+drivers! {
+    local: String, "drivers.docker.endpoint", local::LocalCapabilities, local::build;
+    marathon: mesos::Settings, "drivers.marathon", mesos::MarathonCapabilities, mesos::build;
+    heat: heat::Settings, "drivers.heat", heat::HeatCapabilities, heat::build;
+    attach: attach::Settings, "drivers.attach", attach::AttachCapabilities, attach::build;
+}
+
+/// Provisioners by driver name, connectors by COE, and the trust service.
 #[derive(Clone, Default)]
 pub struct Registry {
     provisioners: BTreeMap<String, Arc<dyn Provisioner>>,
@@ -58,69 +68,49 @@ pub struct Registry {
 }
 
 impl Registry {
-    /// An empty list, to be filled with [`Self::with_provisioner`] and [`Self::with_connector`]: what tests and simulations do.
+    /// Creates an empty registry, which tests and simulations fill with [`Self::with_provisioner`] and [`Self::with_connector`].
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// All drivers of this program, as far as `settings` turn them on. Errors are about the settings and name them; nothing is opened.
+    /// Builds the drivers that `settings` enable, without connecting. An error names the invalid setting.
     pub fn standard(settings: &Settings) -> Result<Self, Error> {
         let mut registry = Self::new();
-        let mut own = None;
-        if let Some(address) = &settings.local {
-            let client = Arc::new(Client::new(address).map_err(|error| about("drivers.docker.endpoint", &error))?);
-            own = Some(Arc::clone(&client));
-            registry = registry.with_provisioner(local::NAME, Arc::new(Local::new(client)));
-        }
-        if let Some(settings) = &settings.heat {
-            registry = registry
-                .with_provisioner(heat::NAME, Arc::new(Heat::new(settings.clone()).map_err(|error| about("drivers.heat", &error))?));
+        for (name, Components { provisioner, connectors }) in build_drivers(settings)? {
+            registry.provisioners.extend(provisioner.map(|provisioner| (name.to_owned(), provisioner)));
+            registry.connectors.extend(connectors.into_iter().map(|(coe, connector)| (coe.to_owned(), connector)));
         }
         if let Some(settings) = &settings.trusts {
-            let trusts = trust::Keystone::new(settings.clone()).map_err(|error| about("keystone.cafile", &error))?;
+            let trusts = trust::Keystone::new(settings.clone()).map_err(|error| invalid_setting("keystone.cafile", &error))?;
             registry = registry.with_trusts(Arc::new(trusts));
         }
-        let mut kubernetes = KubernetesConnector::default();
-        if let Some(settings) = &settings.attach {
-            let attach = Attach::new(settings.clone()).map_err(|error| about("drivers.attach", &error))?;
-            kubernetes = KubernetesConnector::new(&attach);
-            registry = registry.with_provisioner(attach::NAME, Arc::new(attach));
-        }
-        let marathon = settings.marathon.clone().map(Marathon::new).transpose().map_err(|error| about("drivers.marathon", &error))?;
-        registry = registry.with_connector("mesos", Arc::new(MesosConnector::new(marathon.as_ref())));
-        if let Some(marathon) = marathon {
-            registry = registry.with_provisioner(mesos::NAME, Arc::new(marathon));
-        }
-        let registry = registry.with_connector("kubernetes", Arc::new(kubernetes));
-        let registry = registry.with_connector("swarm-mode", Arc::new(SwarmConnector::new(own.clone())));
-        Ok(registry.with_connector("swarm", Arc::new(DockerConnector::new(own))))
+        Ok(registry)
     }
 
-    /// With one more provisioner; a second of the same name replaces the first.
+    /// Adds a provisioner, replacing any of the same name.
     #[must_use]
     pub fn with_provisioner(mut self, name: &str, provisioner: Arc<dyn Provisioner>) -> Self {
         self.provisioners.insert(name.to_owned(), provisioner);
         self
     }
 
-    /// With one more engine; a second of the same coe replaces the first.
+    /// Adds a connector, replacing any for the same COE.
     #[must_use]
     pub fn with_connector(mut self, coe: &str, connector: Arc<dyn Connector>) -> Self {
         self.connectors.insert(coe.to_owned(), connector);
         self
     }
 
-    /// With somebody who lends trusts.
+    /// Sets the trust service.
     #[must_use]
     pub fn with_trusts(mut self, trusts: Arc<dyn Trusts>) -> Self {
         self.trusts = Some(trusts);
         self
     }
 
-    /// Who lends trusts, and takes them back.
+    /// Returns the trust service. Fails if this member has none configured.
     pub fn trusts(&self) -> Result<Arc<dyn Trusts>, Error> {
-        let none =
-            "this member lends no trusts and takes none back: name the domain of trustees in its section [keystone], as on the others";
+        let none = "this member cannot create or revoke Keystone trusts; set keystone.trustee_domain_name as on the other members";
         self.trusts.clone().ok_or_else(|| Error::Broken(none.to_owned()))
     }
 
@@ -171,36 +161,36 @@ impl Registry {
         self.provisioners.iter().map(|(name, provisioner)| (name.as_str(), provisioner))
     }
 
-    /// Whether `driver` can make a cluster of `coe` and the coe can be spoken to.
+    /// Returns whether this member has both the driver, with support for `coe`, and a connector for `coe`.
     pub fn serves(&self, driver: &str, coe: &str) -> bool {
         self.provisioners.get(driver).is_some_and(|provisioner| provisioner.coes().contains(&coe)) && self.connectors.contains_key(coe)
     }
 
-    /// Names of the provisioners that make nothing but what trusts the clusters' own authorities.
+    /// Returns the names of the provisioners that use the cluster's CAs for all their COEs.
     pub fn securing(&self) -> impl Iterator<Item = &str> {
         self.provisioners().filter(|(_, provisioner)| provisioner.coes().iter().all(|coe| provisioner.secures(coe))).map(|(name, _)| name)
     }
 
-    /// Whether what is made for this cluster trusts its authorities.
-    pub fn secures(&self, cluster: &ClusterSpec) -> bool {
+    /// Returns whether this cluster's endpoint trusts the cluster's CAs.
+    pub fn secures(&self, cluster: &DesiredCluster) -> bool {
         !cluster.template.tls_disabled
             && self.provisioners.get(&cluster.driver).is_some_and(|provisioner| provisioner.secures(&cluster.coe))
     }
 
-    /// The provisioner of this cluster.
-    pub fn provisioner(&self, cluster: &ClusterSpec) -> Result<Arc<dyn Provisioner>, Error> {
+    /// Returns the cluster's provisioner.
+    pub fn provisioner(&self, cluster: &DesiredCluster) -> Result<Arc<dyn Provisioner>, Error> {
         let found = self.provisioners.get(&cluster.driver);
-        let found = found.ok_or_else(|| Error::Refused(format!("this member has no driver called {:?}", cluster.driver)))?;
+        let found = found.ok_or_else(|| Error::Refused(format!("the driver {:?} is not enabled on this member", cluster.driver)))?;
         if !found.coes().contains(&cluster.coe.as_str()) {
-            return Err(Error::Refused(format!("the driver {:?} makes no clusters of the coe {:?}", cluster.driver, cluster.coe)));
+            return Err(Error::Refused(format!("the driver {:?} does not support the COE {:?}", cluster.driver, cluster.coe)));
         }
         Ok(Arc::clone(found))
     }
 
-    /// An engine for what was provisioned for this cluster.
-    pub fn connect(&self, cluster: &ClusterSpec, provisioned: &Provisioned) -> Result<Arc<dyn Engine>, Error> {
+    /// Validates the cluster's addresses and returns an engine for its endpoint.
+    pub fn connect(&self, cluster: &DesiredCluster, provisioned: &Provisioned) -> Result<Arc<dyn Engine>, Error> {
         let found = self.connectors.get(&cluster.coe);
-        let found = found.ok_or_else(|| Error::Refused(format!("this member cannot speak to the coe {:?}", cluster.coe)))?;
+        let found = found.ok_or_else(|| Error::Refused(format!("this member does not support the COE {:?}", cluster.coe)))?;
         if let Some(provisioner) = self.provisioners.get(&cluster.driver) {
             provisioner.check_addresses(provisioned)?;
         }
@@ -208,8 +198,8 @@ impl Registry {
     }
 }
 
-/// An error with the settings that it is about.
-fn about(key: &str, error: &Error) -> Error {
+/// Prefixes an error with the config key that caused it.
+fn invalid_setting(key: &str, error: &Error) -> Error {
     Error::Refused(format!("{key}: {error}"))
 }
 

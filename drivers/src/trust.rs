@@ -1,34 +1,34 @@
-//! What runs in a cluster may ask its cloud in its user's name: by a trust at Keystone, lent to a user that was made for this cluster alone.
+//! Keystone trusts, with which a cluster's nodes call OpenStack on behalf of its user.
 //!
-//! The trustee is made, and removed, by the administrator of a domain that is kept for such users; the trust is made with the token of who asked.
-//! Both may be repeated: a trustee is looked for by its name, a trust by who has lent what to whom; and what is gone was taken back.
+//! Each cluster has its own trustee user, which the administrator of a dedicated domain creates and deletes. The trust is created with the
+//! requesting user's token. Both steps are idempotent: a trustee is looked up by name, and a trust by trustor, trustee and roles.
 
 use std::{fmt, future::Future, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use model::command::Lent;
-use openstack::{Credentials, Error as Cause, Limits, Scope, Secret, Session, Transport, User, Wire, trust};
+use model::command::DelegatedTrust;
+use openstack::{Credentials, Error as Cause, HttpTransport, Limits, Scope, Secret, Session, Transport, User, trust};
 
-use crate::{error::Error, heat::Named, limit};
+use crate::{caller::CallerTransport, error::Error, limit};
 
-/// Bounds of one request.
+/// Limits of one request.
 const LIMITS: Limits = Limits { whole: Duration::from_secs(10), connect: Duration::from_secs(5), bytes: 4 << 20 };
 
-/// What the machines of a cluster are told of its trust.
+/// The credentials with which a cluster's nodes use its trust.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Trust {
-    /// Where they reach Keystone.
+    /// Keystone's URL as the nodes reach it.
     pub auth_url: String,
-    /// Who they are there.
+    /// The trustee's user ID.
     pub trustee_user_id: String,
-    /// By which password.
+    /// The trustee's password.
     pub trustee_password: String,
-    /// For what they ask for tokens.
+    /// The trust to which tokens are scoped.
     pub trust_id: String,
 }
 
 impl Trust {
-    /// With which the cloud is asked in its lender's name.
+    /// Returns credentials that act on behalf of the trustor.
     pub(crate) fn credentials(&self) -> Credentials {
         let (user, scope) = (User::Id(self.trustee_user_id.clone()), Scope::Trust(self.trust_id.clone()));
         Credentials::Password { user, password: Secret::new(&self.trustee_password), scope }
@@ -41,35 +41,35 @@ impl fmt::Debug for Trust {
     }
 }
 
-/// Lends clusters what they may do, and takes it back. Bound of each call: [`limit::PROVISION`].
+/// Creates and revokes trusts. Timeout of each call: [`limit::PROVISION`].
 #[async_trait]
 pub trait Trusts: Send + Sync {
-    /// Where the machines of clusters reach Keystone.
+    /// Returns Keystone's URL as nodes reach it.
     fn public_url(&self) -> &str;
 
-    /// Makes the trustee of this name, or adopts it with this password, and lends it roles of whoever holds this token.
-    async fn lend(&self, trustee: &str, password: &str, token: &str) -> Result<Lent, Error>;
+    /// Creates the trustee, or adopts it and sets its password, and delegates to it roles of the user who holds `token`.
+    async fn delegate(&self, trustee: &str, password: &str, token: &str) -> Result<DelegatedTrust, Error>;
 
-    /// Removes the trustee of this name with all that was lent to it; gone is success.
-    async fn take_back(&self, trustee: &str) -> Result<(), Error>;
+    /// Deletes the trustee, and with it its trusts. A missing trustee is not an error.
+    async fn revoke(&self, trustee: &str) -> Result<(), Error>;
 }
 
-/// At which Keystone trusts are lent, by whom, and which roles.
+/// The configuration of Keystone trusts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
     /// Keystone's address.
     pub auth_url: String,
-    /// The same as the machines of clusters reach it.
+    /// Keystone's address as nodes reach it.
     pub public_url: String,
-    /// The administrator of the domain of trustees, for that domain.
+    /// Domain-scoped credentials of the trustee domain's administrator.
     pub administrator: Credentials,
-    /// Names of the roles that are lent: as few as will do.
+    /// The names of the delegated roles; keep them minimal.
     pub roles: Vec<String>,
-    /// Authorities that are trusted besides the system's, PEM.
+    /// CA certificates to trust besides the system's, as PEM.
     pub authorities: Option<Vec<u8>>,
 }
 
-/// The real ones.
+/// Implements [`Trusts`] with Keystone.
 #[derive(Debug)]
 pub struct Keystone {
     settings: Settings,
@@ -78,22 +78,22 @@ pub struct Keystone {
 }
 
 impl Keystone {
-    /// Opens nothing; errors are about the settings.
+    /// Creates the client without connecting. Fails if the settings are invalid.
     pub fn new(mut settings: Settings) -> Result<Self, Error> {
-        // Programs in machines take it as it is.
+        // Programs on the nodes use this URL verbatim.
         let root = settings.public_url.trim_end_matches('/').trim_end_matches("/v3");
         settings.public_url = format!("{root}/v3");
-        let wire = Wire::new(LIMITS, settings.authorities.as_deref()).map_err(|error| Error::Refused(error.to_string()))?;
-        let transport: Arc<dyn Transport> = Arc::new(Named(wire));
+        let wire = HttpTransport::new(LIMITS, settings.authorities.as_deref()).map_err(|error| Error::Refused(error.to_string()))?;
+        let transport: Arc<dyn Transport> = Arc::new(CallerTransport(wire));
         let administrator = Session::new(&settings.auth_url, settings.administrator.clone(), Arc::clone(&transport));
         Ok(Self { settings, transport, administrator })
     }
 
-    /// The domain of trustees: the one that the administrator's token is for.
+    /// Returns the trustee domain, which is the scope of the administrator's token.
     async fn domain(&self) -> Result<String, Cause> {
         let granted = self.administrator.granted().await?;
         let domain = granted.token.domain.as_ref().map(|domain| domain.id.clone());
-        domain.ok_or_else(|| Cause::Settings("the token of the trustees' administrator is for no domain".to_owned()))
+        domain.ok_or_else(|| Cause::Settings("the token of the trustee domain's administrator is not domain-scoped".to_owned()))
     }
 
     async fn trustee(&self, name: &str, password: &str) -> Result<String, Cause> {
@@ -102,7 +102,7 @@ impl Keystone {
 
     async fn remove(&self, name: &str) -> Result<(), Cause> {
         if let Some(trustee) = trust::named(&self.administrator, &self.domain().await?, name).await? {
-            trust::dismiss(&self.administrator, &trustee).await?;
+            trust::delete_trustee(&self.administrator, &trustee).await?;
         }
         Ok(())
     }
@@ -114,30 +114,31 @@ impl Trusts for Keystone {
         &self.settings.public_url
     }
 
-    async fn lend(&self, trustee: &str, password: &str, token: &str) -> Result<Lent, Error> {
-        within(async {
-            let made = self.trustee(trustee, password).await;
-            let trustee_user_id = made.map_err(|error| Error::of_cloud("the trustee of the cluster could not be made", &error))?;
+    async fn delegate(&self, trustee: &str, password: &str, token: &str) -> Result<DelegatedTrust, Error> {
+        with_timeout(async {
+            let created = self.trustee(trustee, password).await;
+            let trustee_user_id = created.map_err(|error| Error::from_openstack("failed to create the cluster's trustee user", &error))?;
             let trustor = Session::guest(&self.settings.auth_url, Secret::new(token), None, Arc::clone(&self.transport));
             let roles: Vec<&str> = self.settings.roles.iter().map(String::as_str).collect();
-            let lent = trust::lend(&trustor, trust::Wish { trustee: &trustee_user_id, roles: &roles }).await;
-            let trust_id = lent.map_err(|error| Error::of_cloud("no trust could be lent with the token of who asked", &error))?;
-            Ok(Lent { trustee_user_id, trust_id })
+            let delegated = trust::delegate(&trustor, trust::Spec { trustee: &trustee_user_id, roles: &roles }).await;
+            let trust_id =
+                delegated.map_err(|error| Error::from_openstack("failed to create a trust with the requesting user's token", &error))?;
+            Ok(DelegatedTrust { trustee_user_id, trust_id })
         })
         .await
     }
 
-    async fn take_back(&self, trustee: &str) -> Result<(), Error> {
-        within(async {
-            self.remove(trustee).await.map_err(|error| Error::of_cloud("the trustee of the cluster could not be removed", &error))
+    async fn revoke(&self, trustee: &str) -> Result<(), Error> {
+        with_timeout(async {
+            self.remove(trustee).await.map_err(|error| Error::from_openstack("failed to delete the cluster's trustee user", &error))
         })
         .await
     }
 }
 
-/// Ends a call after its limit.
-async fn within<T>(call: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
-    let silent = || Error::Timeout(format!("Keystone did not lend or take back a trust within {} s", limit::PROVISION.as_secs()));
+/// Runs `call` with a timeout.
+async fn with_timeout<T>(call: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+    let silent = || Error::Timeout(format!("Keystone did not create or revoke the trust within {} s", limit::PROVISION.as_secs()));
     tokio::time::timeout(limit::PROVISION, call).await.unwrap_or_else(|_| Err(silent()))
 }
 
@@ -151,7 +152,7 @@ mod tests {
         let refused = |status| Cause::Refused { service: "Keystone".to_owned(), status, message: "no".to_owned() };
         let lost = Cause::Lost { service: "Keystone".to_owned(), reason: "reset".to_owned() };
         let classes = [refused(403), refused(404), refused(503), Cause::Credentials("it has ended".to_owned()), lost];
-        let classes = classes.map(|error| Error::of_cloud("it did not work", &error).class());
+        let classes = classes.map(|error| Error::from_openstack("it did not work", &error).class());
         assert_eq!(classes, [Class::Refused, Class::Refused, Class::Broken, Class::Refused, Class::Timeout]);
     }
 

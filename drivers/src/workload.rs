@@ -1,23 +1,22 @@
-//! Pods, services and replication controllers: what an engine is told of them and what it shows.
+//! The desired and observed state of pods, services and replication controllers.
 //!
-//! A manifest is in the words of Kubernetes, also for an engine that has others: it was read once, when it was accepted, and comes as an
-//! object. Beyond `kind`, `metadata.name` and what the reader checks, an engine takes from it what it knows and refuses in plain words what it
-//! cannot do without; it never leaves out in silence what changes what runs.
+//! Manifests are Kubernetes objects for every engine, and were validated when they were accepted. An engine must reject a field that it
+//! does not support if the field affects what runs; it never drops one silently.
 
 use std::fmt;
 
 use model::{
     id::{ClusterId, OperationId, WorkloadId},
-    workload::{Workload, WorkloadKind, WorkloadStatus, WorkloadWish},
+    workload::{Workload, WorkloadKind, WorkloadSpec, WorkloadStatus},
 };
 use serde_json::Value;
 
 use crate::error::Error;
 
-/// What a workload is called outside: no two of a cluster have the same.
+/// A workload's external name, unique within a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct WorkloadName {
-    /// What it is.
+    /// The kind of object.
     pub kind: WorkloadKind,
     /// The namespace; `default` unless the manifest says otherwise.
     pub namespace: String,
@@ -31,56 +30,56 @@ impl fmt::Display for WorkloadName {
     }
 }
 
-impl From<&WorkloadWish> for WorkloadName {
-    fn from(wish: &WorkloadWish) -> Self {
-        Self { kind: wish.kind(), namespace: wish.namespace.clone(), name: wish.name.clone() }
+impl From<&WorkloadSpec> for WorkloadName {
+    fn from(spec: &WorkloadSpec) -> Self {
+        Self { kind: spec.kind(), namespace: spec.namespace.clone(), name: spec.name.clone() }
     }
 }
 
-/// A workload as an engine is told of it.
+/// The desired state of a workload.
 #[derive(Clone, Debug, PartialEq)]
-pub struct WorkloadSpec {
-    /// Its id, which becomes a label.
+pub struct DesiredWorkload {
+    /// The workload ID, which becomes a label.
     pub id: WorkloadId,
-    /// What it is called.
+    /// The external name.
     pub name: WorkloadName,
-    /// What was asked for: the whole manifest, an object.
+    /// The whole manifest, as a JSON object.
     pub manifest: Value,
 }
 
-impl WorkloadSpec {
-    /// The spec of a stored workload: its manifest is read again, as it was when it was accepted.
+impl DesiredWorkload {
+    /// Parses the manifest of a stored workload.
     pub fn read(workload: &Workload) -> Result<Self, Error> {
-        let manifest = manifest::object(&workload.wish.manifest).map_err(|error| Error::Refused(error.to_string()))?;
-        Ok(Self { id: workload.id, name: WorkloadName::from(&workload.wish), manifest: Value::Object(manifest) })
+        let manifest = manifest::object(&workload.spec.manifest).map_err(|error| Error::Refused(error.to_string()))?;
+        Ok(Self { id: workload.id, name: WorkloadName::from(&workload.spec), manifest: Value::Object(manifest) })
     }
 }
 
-/// A workload of ours.
+/// One of our workloads, as the engine reports it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct WorkloadSeen {
-    /// Its id, from its labels.
+pub struct ObservedWorkload {
+    /// The workload ID, from its labels.
     pub id: WorkloadId,
-    /// Its cluster, from its labels.
+    /// The cluster ID, from its labels.
     pub cluster: ClusterId,
-    /// What it is called.
+    /// The external name.
     pub name: WorkloadName,
-    /// The engine's own id of it: another one when it was made anew.
+    /// The engine's ID, which changes if the object is recreated.
     pub external_id: String,
-    /// The epoch under which it was last led to a manifest.
+    /// The epoch of the last apply.
     pub epoch: u64,
-    /// The operation that did so, where its label says so.
+    /// The operation of the last apply, if labelled.
     pub operation: Option<OperationId>,
-    /// Where it stands.
+    /// The status.
     pub status: WorkloadStatus,
-    /// Why, in the engine's words.
+    /// The engine's reason for the status.
     pub reason: Option<String>,
-    /// The machine it runs on, where it is one pod.
+    /// The node of a pod.
     pub host: Option<String>,
-    /// Its address: of a pod its own, of a service the one that clients use.
+    /// The IP address of a pod, or the address at which clients reach a service.
     pub address: Option<String>,
-    /// How many pods the engine keeps now; of a replication controller only.
+    /// The current number of pods of a replication controller.
     pub replicas: Option<u32>,
-    /// How many of them can do their work.
+    /// The number of those that are ready.
     pub ready: Option<u32>,
 }

@@ -1,7 +1,6 @@
-//! The one clock of a run.
+//! The monotonic clock of a run.
 //!
-//! Clients, killers and samplers all read this monotonic clock, so their records can be ordered
-//! against each other. Wall time appears nowhere in a history.
+//! Clients, fault injectors and samplers share it, so that their records can be ordered. Histories contain no wall-clock time.
 
 use std::time::Duration;
 
@@ -26,14 +25,14 @@ impl Clock {
         nanos(self.start.elapsed())
     }
 
-    /// The time since the start as a duration.
+    /// Returns the time since the start.
     #[must_use]
     pub fn elapsed(&self) -> Duration {
         self.start.elapsed()
     }
 }
 
-/// A duration in whole nanoseconds, saturating.
+/// Converts a duration to nanoseconds, saturating.
 #[must_use]
 pub fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)

@@ -1,16 +1,15 @@
-//! A cluster of real `jeroboam` processes on this machine.
+//! A Raft group of real `jeroboam` processes on this machine.
 //!
-//! This is the one file that knows how the product is configured, started, joined and administered; everything
-//! else in the crate deals with members by name. Each member has a folder:
+//! Only this module knows how the product is configured, started, joined and administered. The rest of the crate refers to members by
+//! name. Each member has a directory:
 //!
 //! ```text
 //! <run>/tokens.toml   <run>/pki/member-1/   <run>/n1/{config.toml, token, data/}   <run>/n1.log
 //! ```
 //!
-//! The data folders may lie on a disk of their own instead, which may then lose power.
+//! The data directories can instead be on a separate disk that simulates power loss.
 //!
-//! Members talk to each other under mutual TLS, as in production: the first has number 1, `jeroboam member add` says the
-//! numbers of the others.
+//! Members communicate over mutual TLS, as in production. The first member has ID 1, and `jeroboam member add` assigns the others.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -37,29 +36,29 @@ use crate::{
 
 /// The static token of the harness: an administrator of its own project.
 pub(crate) const TOKEN: &str = "chaos-admin-token";
-/// How long a command of the CLI may take.
+/// Time limit for a command.
 const COMMAND: Duration = Duration::from_secs(30);
-/// How long `doctor` may take: it asks a whole cloud.
+/// Time limit for `doctor`, which queries a whole cloud.
 const DOCTOR: Duration = Duration::from_secs(120);
-/// How long a member may take to serve, and to vote.
+/// Time limit for a member to serve, and to become a voter.
 const START: Duration = Duration::from_secs(60);
-/// How long a member may take to stop.
+/// Time limit for a member to stop.
 const STOP: Duration = Duration::from_secs(30);
-/// How often a condition is looked at.
-const LOOK: Duration = Duration::from_millis(20);
+/// The poll interval.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// How a cluster is made.
+/// The settings of a Raft group.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// The product's binary.
     pub binary: PathBuf,
-    /// Where everything of this run is kept.
-    pub folder: PathBuf,
+    /// The run's directory.
+    pub directory: PathBuf,
     /// Voters at the beginning.
     pub size: usize,
     /// Keys of the product's configuration that differ from its defaults, `raft.keep_entries` → `1000`.
     pub tuning: BTreeMap<String, String>,
-    /// Where the data folders lie, if not with everything else.
+    /// A separate parent for the data directories.
     pub data: Option<PathBuf>,
     /// An administrator's token, where `tuning` names a Keystone; otherwise a fixed one from a file of tokens.
     pub token: Option<String>,
@@ -85,11 +84,11 @@ pub struct Placement {
 pub struct Member {
     /// The process.
     pub program: Program,
-    /// Its REST address.
+    /// The member's REST endpoint.
     pub endpoint: Endpoint,
     /// The number the product knows it by; never used again.
     pub number: u64,
-    folder: PathBuf,
+    directory: PathBuf,
     data: PathBuf,
     peer: String,
     api: String,
@@ -97,7 +96,7 @@ pub struct Member {
 
 /// A way in for one new member.
 #[derive(Debug)]
-pub struct Ticket {
+pub struct JoinTicket {
     number: u64,
     token: Option<String>,
 }
@@ -111,7 +110,7 @@ pub enum Joins {
     AsLearner,
 }
 
-/// The members of one run, in the order in which they were made.
+/// The members of one run, in order of creation.
 #[derive(Debug)]
 pub struct Cluster {
     settings: Settings,
@@ -121,7 +120,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Makes the folders and certificates, starts the first member, joins the others and waits until all serve.
+    /// Creates the directories and certificates, starts the first member, joins the others and waits until all serve.
     pub async fn start(settings: Settings) -> Result<Self, Error> {
         let mut cluster = Self { settings, members: Vec::new(), roster: Roster::default(), complaints: Vec::new() };
         cluster.prepare().await?;
@@ -132,8 +131,8 @@ impl Cluster {
     }
 
     async fn prepare(&self) -> Result<(), Error> {
-        let folder = &self.settings.folder;
-        fs::create_dir_all(folder).map_err(Error::file("make", folder))?;
+        let directory = &self.settings.directory;
+        fs::create_dir_all(directory).map_err(Error::file("create", directory))?;
         if self.settings.token.is_none() {
             let tokens = self.tokens();
             let token = format!("[[token]]\ntoken = {TOKEN:?}\nproject_id = \"chaos\"\nuser_id = \"chaos\"\nroles = [\"admin\"]\n");
@@ -142,7 +141,7 @@ impl Cluster {
         self.command(&["pki", "init", "--dir", &text(&self.pki())]).await.map(drop)
     }
 
-    /// The clients' view of the members; follows every change of this cluster.
+    /// Returns the clients' view of the members, which follows membership changes.
     #[must_use]
     pub fn roster(&self) -> Roster {
         self.roster.clone()
@@ -159,24 +158,24 @@ impl Cluster {
         self.members.iter().map(|one| one.endpoint.name.to_string()).collect()
     }
 
-    /// A member by name.
+    /// Returns a member by name.
     pub fn member(&mut self, name: &str) -> Result<&mut Member, Error> {
-        (self.members.iter_mut()).find(|one| &*one.endpoint.name == name).ok_or_else(|| Error::Setup(format!("there is no member {name}")))
+        (self.members.iter_mut()).find(|one| &*one.endpoint.name == name).ok_or_else(|| Error::Setup(format!("unknown member {name}")))
     }
 
-    /// All members.
+    /// Returns all members.
     pub fn members(&mut self) -> &mut [Member] {
         &mut self.members
     }
 
-    /// Makes a member, starts it and waits until it serves (and votes, when it shall). Returns its name.
+    /// Creates and starts a member, waits until it serves (and votes, if it should), and returns its name.
     pub async fn add(&mut self, joins: Joins) -> Result<String, Error> {
-        let ticket = if self.members.is_empty() { Ticket { number: 1, token: None } } else { self.invite().await? };
+        let ticket = if self.members.is_empty() { JoinTicket { number: 1, token: None } } else { self.invite().await? };
         self.admit(ticket, joins).await
     }
 
-    /// [`Self::add`] with a ticket from [`Self::invite`].
-    pub async fn admit(&mut self, ticket: Ticket, joins: Joins) -> Result<String, Error> {
+    /// Like [`Self::add`], with a ticket from [`Self::invite`].
+    pub async fn admit(&mut self, ticket: JoinTicket, joins: Joins) -> Result<String, Error> {
         let first = ticket.token.is_none();
         let name = format!("n{}", ticket.number);
         self.certify(ticket.number).await?;
@@ -197,13 +196,13 @@ impl Cluster {
         self.settings.placements.push_back(placement);
     }
 
-    fn make(&mut self, name: &str, ticket: &Ticket) -> Result<Member, Error> {
-        let folder = self.settings.folder.join(name);
-        fs::create_dir_all(&folder).map_err(Error::file("make", &folder))?;
-        let arguments = ["--config", &text(&folder.join("config.toml")), "server"].map(str::to_owned).to_vec();
-        let log = self.settings.folder.join(format!("{name}.log"));
+    fn make(&mut self, name: &str, ticket: &JoinTicket) -> Result<Member, Error> {
+        let directory = self.settings.directory.join(name);
+        fs::create_dir_all(&directory).map_err(Error::file("create", &directory))?;
+        let arguments = ["--config", &text(&directory.join("config.toml")), "server"].map(str::to_owned).to_vec();
+        let log = self.settings.directory.join(format!("{name}.log"));
         let mut program = Program::new(name, &self.settings.binary, arguments, log);
-        // A panic's place is enough; finding all names of a backtrace in a large binary takes a member seconds.
+        // The panic's location is enough. Symbolizing a backtrace of the large binary takes a member seconds.
         program = program.with_environment("RUST_BACKTRACE", "0");
         for (key, value) in self.settings.tuning.iter().filter(|(_, value)| !is_list(value)) {
             program = program.with_environment(&variable(key), value);
@@ -213,22 +212,25 @@ impl Cluster {
             program = program.with_launcher(host.launcher);
             (format!("{}:9511", host.address), format!("{}:9512", host.address), host.data)
         } else {
-            let data = self.settings.data.as_ref().map_or_else(|| folder.join("data"), |disk| disk.join(name));
+            let data = self.settings.data.as_ref().map_or_else(|| directory.join("data"), |disk| disk.join(name));
             (format!("127.0.0.1:{}", free_port()?), format!("127.0.0.1:{}", free_port()?), data)
         };
         let endpoint = Endpoint::new(name, &format!("http://{api}"), self.settings.token.as_deref().unwrap_or(TOKEN))?;
-        Ok(Member { program, endpoint, number: ticket.number, folder, data, peer, api })
+        Ok(Member { program, endpoint, number: ticket.number, directory, data, peer, api })
     }
 
-    /// The number and the token for one new member, as the CLI tells a person.
-    pub async fn invite(&mut self) -> Result<Ticket, Error> {
+    /// Gets the ID and join token for a new member from the CLI.
+    pub async fn invite(&mut self) -> Result<JoinTicket, Error> {
         let out = self.admin(&["member", "add"]).await?;
         let number = out.split("number ").nth(1).and_then(|rest| rest.split(|one: char| !one.is_ascii_digit()).next());
         let number = number.and_then(|number| number.parse().ok());
         let token = out.split_once("--token ").and_then(|(_, rest)| rest.split_whitespace().next());
         match (number, token) {
-            (Some(number), Some(token)) => Ok(Ticket { number, token: Some(token.to_owned()) }),
-            _ => Err(Error::Program { program: "jeroboam member add".to_owned(), reason: format!("no number or token in: {out}") }),
+            (Some(number), Some(token)) => Ok(JoinTicket { number, token: Some(token.to_owned()) }),
+            _ => Err(Error::Program {
+                program: "jeroboam member add".to_owned(),
+                reason: format!("no member ID or token in the output: {out}"),
+            }),
         }
     }
 
@@ -237,8 +239,8 @@ impl Cluster {
     }
 
     fn configure(&self, member: &Member, token: Option<&str>, joins: Joins) -> Result<(), Error> {
-        let path = member.folder.join("config.toml");
-        // Tokens are known from one place: this file, or a Keystone.
+        let path = member.directory.join("config.toml");
+        // Tokens come from either this file or Keystone, not both.
         let tokens = if self.settings.token.is_none() { format!("tokens = {:?}\n", self.tokens()) } else { String::new() };
         let lists = self.settings.tuning.iter().filter(|(_, value)| is_list(value));
         let lists: String = lists.map(|(key, value)| format!("{key} = {value}\n")).collect();
@@ -254,7 +256,7 @@ impl Cluster {
         match token {
             None => config.push_str("bootstrap = true\n"),
             Some(token) => {
-                let file = member.folder.join("token");
+                let file = member.directory.join("token");
                 fs::write(&file, token).map_err(Error::file("write", &file))?;
                 let peers: Vec<_> = self.members.iter().map(|one| &one.peer).collect();
                 let promote = joins == Joins::AsVoter;
@@ -269,22 +271,22 @@ impl Cluster {
     }
 
     fn tokens(&self) -> PathBuf {
-        self.settings.folder.join("tokens.toml")
+        self.settings.directory.join("tokens.toml")
     }
 
     fn pki(&self) -> PathBuf {
-        self.settings.folder.join("pki")
+        self.settings.directory.join("pki")
     }
 
     async fn command(&self, arguments: &[&str]) -> Result<String, Error> {
         run(&self.settings.binary, arguments, COMMAND).await
     }
 
-    /// A command of the CLI that talks to a running member through its data folder: the first that does it.
+    /// Runs a CLI command through the data directory of the first member for which it succeeds.
     async fn admin(&mut self, arguments: &[&str]) -> Result<String, Error> {
-        let mut last = Error::Setup("no member runs".to_owned());
+        let mut last = Error::Setup("no member is running".to_owned());
         let running = self.members.iter_mut().filter_map(Member::running);
-        let configurations: Vec<String> = running.map(|one| text(&one.folder.join("config.toml"))).collect();
+        let configurations: Vec<String> = running.map(|one| text(&one.directory.join("config.toml"))).collect();
         for configuration in configurations {
             let all: Vec<&str> = ["--config", &configuration].into_iter().chain(arguments.iter().copied()).collect();
             match self.command(&all).await {
@@ -295,13 +297,13 @@ impl Cluster {
         Err(last)
     }
 
-    /// What each member that answers says about itself; asked all at once.
+    /// Fetches the status of all responding members concurrently.
     pub async fn statuses(&self) -> Vec<Status> {
         let asked = self.members.iter().map(|one| admin::status(&one.endpoint));
         futures::future::join_all(asked).await.into_iter().flatten().collect()
     }
 
-    /// The name of the leader of the highest term, waited for.
+    /// Waits for a leader and returns the name of the one with the highest term.
     pub async fn leader(&self, limit: Duration) -> Result<String, Error> {
         self.until("a leader", limit, async |cluster| {
             let statuses = cluster.statuses().await;
@@ -311,13 +313,13 @@ impl Cluster {
         .await
     }
 
-    /// Tells all members that answer to take a snapshot and shorten their logs; how many did.
+    /// Asks all members to take a snapshot and purge their logs. Returns how many did.
     pub async fn compact(&self) -> usize {
         let told = self.members.iter().map(|one| admin::compact(&one.endpoint));
         futures::future::join_all(told).await.into_iter().flatten().count()
     }
 
-    /// Who owns what, as the first member that answers says.
+    /// Returns the ownership map of the first member that responds.
     pub async fn ownership(&self) -> Vec<Ownership> {
         for member in &self.members {
             if let Ok(owned) = admin::ownership(&member.endpoint).await {
@@ -327,8 +329,8 @@ impl Cluster {
         Vec::new()
     }
 
-    /// The name of the member that owns most of those clusters that count; none while nobody owns any.
-    pub async fn owner_of_most(&self, counts: impl Fn(&str) -> bool) -> Option<String> {
+    /// Returns the member that owns the most clusters for which `counts` holds, or `None` if none has an owner.
+    pub async fn busiest_owner(&self, counts: impl Fn(&str) -> bool) -> Option<String> {
         let mut owned: BTreeMap<u64, usize> = BTreeMap::new();
         for row in self.ownership().await.into_iter().filter(|row| counts(&row.cluster)) {
             *owned.entry(row.member).or_default() += 1;
@@ -336,18 +338,18 @@ impl Cluster {
         owned.into_iter().max_by_key(|(_, count)| *count).and_then(|(member, _)| self.name_of(member))
     }
 
-    /// The name of the member with this number.
+    /// Returns the name of the member with this ID.
     #[must_use]
     pub fn name_of(&self, number: u64) -> Option<String> {
         self.members.iter().find(|one| one.number == number).map(|one| one.endpoint.name.to_string())
     }
 
-    /// Waits until a member answers and knows a leader; an error at once when its process ends instead.
+    /// Waits until a member responds and knows a leader. Fails at once if its process exits.
     pub async fn serving(&mut self, name: &str, limit: Duration) -> Result<(), Error> {
         let started = Instant::now();
         loop {
             let member = self.member(name)?;
-            if let Some(status) = member.program.ended_by_itself() {
+            if let Some(status) = member.program.unexpected_exit() {
                 let (member, status, last) = (name.to_owned(), status.to_string(), member.program.last_line());
                 return Err(Error::Ended { member, status, last });
             }
@@ -355,15 +357,15 @@ impl Cluster {
                 return Ok(());
             }
             if started.elapsed() >= limit {
-                return Err(Error::late(format!("{name} serving"), limit));
+                return Err(Error::late(format!("{name} to serve requests"), limit));
             }
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Waits until a member is a voter.
     pub async fn voting(&self, name: &str, limit: Duration) -> Result<(), Error> {
-        self.until(&format!("{name} voting"), limit, async |cluster| {
+        self.until(&format!("{name} to become a voter"), limit, async |cluster| {
             let statuses = cluster.statuses().await;
             let number = statuses.iter().find(|one| one.name == name)?.member;
             statuses.iter().any(|one| one.role == "leader" && one.voters.contains(&number)).then_some(())
@@ -371,7 +373,7 @@ impl Cluster {
         .await
     }
 
-    /// Waits until every member answers and has applied what the furthest had applied at the first look.
+    /// Waits until every member responds and has reached the highest applied index of the first poll.
     pub async fn settled(&self, limit: Duration) -> Result<(), Error> {
         let mut target = 0;
         let started = Instant::now();
@@ -382,9 +384,9 @@ impl Cluster {
             if statuses.len() == self.members.len() && statuses.iter().all(there) {
                 return Ok(());
             }
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
-        Err(Error::late("all members catching up", limit))
+        Err(Error::late("all members to catch up", limit))
     }
 
     async fn until<T>(&self, what: &str, limit: Duration, look: impl AsyncFn(&Self) -> Option<T>) -> Result<T, Error> {
@@ -396,17 +398,17 @@ impl Cluster {
             if started.elapsed() >= limit {
                 return Err(Error::late(what, limit));
             }
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// Starts a member that was killed or has stopped, on its old folder.
+    /// Restarts a stopped or killed member on its data directory.
     pub async fn restart(&mut self, name: &str) -> Result<(), Error> {
         self.member(name)?.program.start()?;
         self.serving(name, START).await
     }
 
-    /// Makes a voter of a learner.
+    /// Promotes a learner to voter.
     pub async fn promote(&mut self, name: &str) -> Result<(), Error> {
         self.on("promote", name).await?;
         self.voting(name, START).await
@@ -417,7 +419,7 @@ impl Cluster {
         self.on("remove", name).await?;
         let member = self.member(name)?;
         if member.program.is_running() {
-            // A removed member may have ended by itself in the meantime.
+            // A removed member may already have exited.
             member.program.kill().await?;
         }
         self.members.retain(|one| &*one.endpoint.name != name);
@@ -425,26 +427,26 @@ impl Cluster {
         Ok(())
     }
 
-    /// A command of the CLI that talks to this one member.
+    /// Runs a CLI command against this member.
     pub async fn tell(&self, name: &str, arguments: &[&str]) -> Result<String, Error> {
         let member = self.members.iter().find(|one| &*one.endpoint.name == name);
-        let member = member.ok_or_else(|| Error::Setup(format!("there is no member {name}")))?;
-        let configuration = text(&member.folder.join("config.toml"));
+        let member = member.ok_or_else(|| Error::Setup(format!("unknown member {name}")))?;
+        let configuration = text(&member.directory.join("config.toml"));
         let all: Vec<&str> = ["--config", &configuration].into_iter().chain(arguments.iter().copied()).collect();
         self.command(&all).await
     }
 
-    /// What `doctor` finds with the configuration of the first member, but for these keys.
+    /// Runs `doctor` with the first member's configuration and these overrides, and returns its findings.
     pub async fn doctor(&self, otherwise: &[(&str, &str)]) -> Result<Vec<Value>, Error> {
-        let member = self.members.first().ok_or_else(|| Error::Setup("there is no member".to_owned()))?;
+        let member = self.members.first().ok_or_else(|| Error::Setup("there are no members".to_owned()))?;
         let mut command = Command::new(&self.settings.binary);
-        command.arg("--config").arg(member.folder.join("config.toml")).args(["doctor", "--json"]).kill_on_drop(true);
+        command.arg("--config").arg(member.directory.join("config.toml")).args(["doctor", "--json"]).kill_on_drop(true);
         command.envs(self.settings.tuning.iter().filter(|(_, value)| !is_list(value)).map(|(key, value)| (variable(key), value)));
         command.envs(otherwise.iter().map(|(key, value)| (variable(key), *value)));
         let failed = |reason: String| Error::Program { program: "jeroboam doctor".to_owned(), reason };
-        let output = timeout(DOCTOR, command.output()).await.map_err(|_| Error::late("the doctor's findings", DOCTOR))?;
+        let output = timeout(DOCTOR, command.output()).await.map_err(|_| Error::late("the output of jeroboam doctor", DOCTOR))?;
         let output = output.map_err(|error| failed(error.to_string()))?;
-        // Its exit status is not 0 whenever it has found something to mend.
+        // Doctor exits non-zero whenever it finds a problem.
         serde_json::from_slice(&output.stdout).map_err(|error| failed(format!("{error}: {}", String::from_utf8_lossy(&output.stderr))))
     }
 
@@ -471,13 +473,13 @@ impl Cluster {
     /// Kills a member and loses its disk; it comes back as a new member, by snapshot. Returns the new name.
     pub async fn wipe(&mut self, name: &str) -> Result<String, Error> {
         self.member(name)?.program.kill().await?;
-        let folder = self.member(name)?.data.clone();
-        fs::remove_dir_all(&folder).map_err(Error::file("wipe", &folder))?;
+        let directory = self.member(name)?.data.clone();
+        fs::remove_dir_all(&directory).map_err(Error::file("wipe", &directory))?;
         self.remove(name).await?;
         self.add(Joins::AsVoter).await
     }
 
-    /// Copies the data folder of a member as operators are told to: while it does not run.
+    /// Backs up a member's data directory by the documented procedure: while it is stopped.
     pub async fn back_up(&mut self, name: &str, to: &Path) -> Result<(), Error> {
         let member = self.member(name)?;
         member.program.ask_to_stop()?;
@@ -489,7 +491,7 @@ impl Cluster {
 
     /// Gives all members another key for secrets while they run, and takes the former one away; both, as their files had them.
     pub async fn replace_key(&mut self) -> Result<[String; 2], Error> {
-        let next = self.settings.folder.join("next.key");
+        let next = self.settings.directory.join("next.key");
         self.command(&["pki", "key", &text(&next)]).await?;
         let read = |path: &Path| fs::read_to_string(path).map_err(Error::file("read", path));
         let files: Vec<PathBuf> =
@@ -505,7 +507,7 @@ impl Cluster {
         Ok([old, new])
     }
 
-    /// Waits until all members have so many keys for secrets, and no other ones.
+    /// Waits until all members have exactly `count` master keys.
     async fn with_keys(&mut self, count: usize) -> Result<(), Error> {
         let (started, all) = (Instant::now(), self.members.len());
         let everywhere = |key: &Value| key.get("members").and_then(Value::as_array).is_some_and(|members| members.len() == all);
@@ -516,36 +518,35 @@ impl Cluster {
                 return Ok(());
             }
             if started.elapsed() >= COMMAND {
-                return Err(Error::late(format!("all members having {count} keys for secrets"), COMMAND));
+                return Err(Error::late(format!("all members to have {count} master keys"), COMMAND));
             }
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// Something a member did that it must not do, found outside of any history.
+    /// Records a violation that was found outside any history.
     pub fn complain(&mut self, words: String) {
         self.complaints.push(words);
     }
 
-    /// Processor time of all members that run, each since its start.
+    /// Returns the total CPU time of all running members since each started.
     pub fn cpu(&self) -> Result<Duration, Error> {
         self.members.iter().map(|member| member.program.cpu()).sum()
     }
 
-    /// The part of it that was spent on requests and on conducting: without consensus, storage and its copies.
+    /// Returns the CPU time spent on requests and the conductor, excluding Raft and storage.
     pub fn cpu_of_conducting(&self) -> Result<Duration, Error> {
         self.members.iter().map(|member| member.program.cpu_of_threads("rest")).sum()
     }
 
-    /// Everything of that kind: complaints so far, processes that ended although nobody ended them, panics in the logs of
-    /// all members there ever were.
+    /// Returns the recorded violations, unexpected exits, and panics in the logs of all current and former members.
     pub fn complaints(&mut self) -> Vec<String> {
         let mut all = self.complaints.clone();
         all.extend(self.members.iter_mut().filter_map(|one| {
-            let status = one.program.ended_by_itself()?;
-            Some(format!("{} ended by itself: {status}", one.program.name()))
+            let status = one.program.unexpected_exit()?;
+            Some(format!("{} exited unexpectedly: {status}", one.program.name()))
         }));
-        let entries = fs::read_dir(&self.settings.folder).into_iter().flatten().flatten();
+        let entries = fs::read_dir(&self.settings.directory).into_iter().flatten().flatten();
         for path in entries.map(|entry| entry.path()).filter(|path| path.extension().is_some_and(|end| end == "log")) {
             let log = fs::read(&path).unwrap_or_default();
             let log = String::from_utf8_lossy(&log);
@@ -567,13 +568,13 @@ impl Cluster {
 }
 
 impl Member {
-    /// Where its REST API listens, `host:port`.
+    /// Returns the REST API's `host:port`.
     #[must_use]
     pub fn address(&self) -> &str {
         &self.api
     }
 
-    /// Its data directory.
+    /// Returns the data directory.
     #[must_use]
     pub fn data(&self) -> &Path {
         &self.data
@@ -581,7 +582,7 @@ impl Member {
 
     /// Sets `cluster.bootstrap_wait` for its next starts.
     pub fn set_bootstrap_wait(&self, duration: &str) -> Result<(), Error> {
-        let path = self.folder.join("config.toml");
+        let path = self.directory.join("config.toml");
         let config = fs::read_to_string(&path).map_err(Error::file("read", &path))?;
         // `[cluster]` is the last table.
         fs::write(&path, format!("{config}bootstrap_wait = {duration:?}\n")).map_err(Error::file("write", &path))
@@ -592,12 +593,12 @@ impl Member {
     }
 }
 
-/// The environment variable for a key of the configuration.
+/// Returns the environment variable for a config key.
 fn variable(key: &str) -> String {
     format!("JEROBOAM__{}", key.to_uppercase().replace('.', "__"))
 }
 
-/// Whether a value is a list as TOML has it: it stands in the file, because a variable would be cut at each of its commas.
+/// Returns whether a value is a TOML array. Arrays go into the file, because a variable would be split at every comma.
 fn is_list(value: &str) -> bool {
     value.starts_with('[')
 }

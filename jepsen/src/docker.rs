@@ -1,7 +1,6 @@
-//! Docker's own listing, through its own command line.
+//! Queries Docker through its CLI, independently of the product's client.
 //!
-//! The product speaks to Docker in its way; the judge asks Docker in another. Only containers with our label of
-//! one cluster are looked at or removed.
+//! Only containers with the label of one cluster are listed or removed.
 
 use std::{path::Path, time::Duration};
 
@@ -10,15 +9,15 @@ use crate::{Error, check::inventory::Seen, process::run};
 const LIMIT: Duration = Duration::from_secs(20);
 const FORMAT: &str = concat!("{{.ID}}\t{{.Label \"jeroboam.container\"}}\t", "{{.Label \"jeroboam.epoch\"}}\t{{.State}}");
 
-/// Of machines: containers in which an engine of their own runs.
+/// The listing format for machines: containers that run their own engine.
 const MACHINE: &str = concat!("{{.ID}}\t{{.Names}}\t", "{{.Label \"jeroboam.machine\"}}\t{{.State}}");
 
-/// A machine of a swarm that stands on this engine.
+/// A Swarm machine that runs on this engine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Machine {
     /// The engine's id.
     pub id: String,
-    /// Its name, by which the swarm knows it, too.
+    /// The container name, which is also the Swarm node name.
     pub name: String,
     /// Whether it manages the swarm.
     pub master: bool,
@@ -26,36 +25,36 @@ pub struct Machine {
     pub runs: bool,
 }
 
-/// Whether there is an engine that answers.
+/// Returns whether a Docker Engine is reachable.
 pub async fn is_there() -> bool {
     docker(&["version", "--format", "{{.Server.Version}}"]).await.is_ok()
 }
 
-/// All containers of a cluster, running or not.
+/// Lists all containers of a cluster, running or not.
 pub async fn containers(cluster: &str) -> Result<Vec<Seen>, Error> {
     let filter = format!("label=jeroboam.cluster={cluster}");
     let out = docker(&["ps", "--all", "--no-trunc", "--filter", &filter, "--format", FORMAT]).await?;
     Ok(out.lines().filter_map(row).collect())
 }
 
-/// All machines of a cluster, running or not.
+/// Lists all machines of a cluster, running or not.
 pub async fn machines(cluster: &str) -> Result<Vec<Machine>, Error> {
     let filter = format!("label=jeroboam.cluster={cluster}");
     let listed = ["ps", "--all", "--no-trunc", "--filter", &filter, "--filter", "label=jeroboam.machine", "--format", MACHINE];
     Ok(docker(&listed).await?.lines().filter_map(machine).collect())
 }
 
-/// `kill -9` of whatever runs in a container.
+/// Sends SIGKILL to a container.
 pub async fn kill(id: &str) -> Result<(), Error> {
     docker(&["kill", id]).await.map(drop)
 }
 
-/// Whether a command succeeds in a container.
+/// Returns whether a command succeeds in a container.
 pub async fn succeeds(container: &str, command: &[&str]) -> bool {
     docker(&[&["exec", container], command].concat()).await.is_ok()
 }
 
-/// What another engine says, line by line.
+/// Runs a Docker command against another engine and returns the output lines.
 pub async fn at(engine: &str, arguments: &[&str]) -> Result<Vec<String>, Error> {
     let all: Vec<&str> = ["--host", engine].into_iter().chain(arguments.iter().copied()).collect();
     Ok(docker(&all).await?.lines().map(str::to_owned).collect())
@@ -75,15 +74,15 @@ pub async fn volumes(cluster: &str) -> Result<Vec<String>, Error> {
     Ok(out.lines().map(str::to_owned).collect())
 }
 
-/// Whether the engine has this image.
+/// Returns whether the engine has this image.
 pub async fn has_image(image: &str) -> bool {
     docker(&["image", "inspect", "--format", "{{.Id}}", image]).await.is_ok()
 }
 
-/// An engine answers, has this image, and nothing of another run.
+/// Fails unless an engine is reachable, has this image, and has no resources of another run.
 pub async fn fit(image: &str) -> Result<(), Error> {
     if !is_there().await {
-        return Err(Error::Setup("no Docker Engine answers: containers cannot be judged".to_owned()));
+        return Err(Error::Setup("no Docker Engine is reachable, so containers cannot be checked".to_owned()));
     }
     if !has_image(image).await {
         return Err(Error::Setup(format!("Docker has no image {image}")));
@@ -91,13 +90,13 @@ pub async fn fit(image: &str) -> Result<(), Error> {
     nothing_left().await
 }
 
-/// Whatever carries the label of any cluster.
+/// A filter that matches the resources of any cluster.
 const OF_ANY: &str = "label=jeroboam.cluster";
 
-/// Nothing on the engine carries the label of a cluster: the engine has addresses for some thirty networks, and a campaign that lacks one reads like
-/// a fault of the members.
+/// Fails if any resource has a cluster label. The engine has addresses for about thirty networks, and running out looks like a fault of the
+/// members.
 ///
-/// Nothing is removed here: it may be of members that somebody else has running.
+/// Nothing is removed, because the resources may belong to other running members.
 pub async fn nothing_left() -> Result<(), Error> {
     let containers = docker(&["ps", "--all", "--quiet", "--filter", OF_ANY]).await?.lines().count();
     let networks = docker(&["network", "ls", "--quiet", "--filter", OF_ANY]).await?.lines().count();
@@ -107,14 +106,13 @@ pub async fn nothing_left() -> Result<(), Error> {
 fn refusal(containers: usize, networks: usize) -> Option<String> {
     (containers + networks > 0).then(|| {
         format!(
-            "the Docker Engine has {containers} containers and {networks} networks with the label jeroboam.cluster: delete the bays of members that \
-             run; what an earlier run has left goes by: docker ps -aq --filter {OF_ANY} | xargs -r docker rm -fv; \
+            "the Docker Engine has {containers} containers and {networks} networks with the label jeroboam.cluster: delete the bays of running members; remove leftovers of an earlier run with: docker ps -aq --filter {OF_ANY} | xargs -r docker rm -fv; \
              docker network ls -q --filter {OF_ANY} | xargs -r docker network rm"
         )
     })
 }
 
-/// Removes what a run has left behind, after it has been judged.
+/// Removes a run's remaining resources. Call it after the checks.
 pub async fn sweep(cluster: &str) -> Result<(), Error> {
     for one in containers(cluster).await? {
         docker(&["rm", "--force", "--volumes", &one.id]).await?;
@@ -135,7 +133,7 @@ async fn docker(arguments: &[&str]) -> Result<String, Error> {
     run(Path::new("docker"), arguments, LIMIT).await
 }
 
-/// A row of `FORMAT`; containers without the label are helpers of the cluster, not container objects.
+/// Parses a row of `FORMAT`. Containers without the label are cluster helpers, not container objects.
 fn row(line: &str) -> Option<Seen> {
     let mut fields = line.split('\t').map(str::trim);
     let (id, container, epoch, state) = (fields.next()?, fields.next()?, fields.next()?, fields.next()?);
@@ -147,7 +145,7 @@ fn row(line: &str) -> Option<Seen> {
     })
 }
 
-/// A row of `MACHINE`.
+/// Parses a row of `MACHINE`.
 fn machine(line: &str) -> Option<Machine> {
     let mut fields = line.split('\t').map(str::trim);
     let (id, name, place, state) = (fields.next()?, fields.next()?, fields.next()?, fields.next()?);

@@ -1,58 +1,57 @@
-//! What can go wrong in the harness itself.
+//! The errors of the harness.
 //!
-//! A campaign that ends with one of them has the verdict *unknown*, with two exceptions: what is *late*, and what *ended* by
-//! itself, is the product, and that is a violation of liveness.
+//! An error makes the verdict *unknown*, except for [`Error::Late`] and [`Error::Ended`], which are liveness violations of the product.
 
 use std::path::PathBuf;
 
-/// A fault of the harness or of its surroundings.
+/// An error of the harness or its environment.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
     /// A file of the harness could not be read or written.
-    #[error("{what} {}: {source}", path.display())]
+    #[error("failed to {what} {}: {source}", path.display())]
     File {
-        /// What was tried, as a verb: "write", "open".
+        /// The attempted action, as a verb: "write", "open".
         what: &'static str,
-        /// The file or folder.
+        /// The file or directory.
         path: PathBuf,
-        /// Why.
+        /// The underlying error.
         source: std::io::Error,
     },
-    /// A program could not be started or ended with an error.
+    /// A program failed to start or exited with an error.
     #[error("{program}: {reason}")]
     Program {
         /// The program as it was called.
         program: String,
-        /// Its exit status and the end of what it printed.
+        /// The exit status and the end of the output.
         reason: String,
     },
-    /// Something that the product had to do did not happen within its limit.
-    #[error("{what} did not happen within {seconds} s")]
+    /// The product missed a time limit.
+    #[error("timed out after {seconds} s waiting for {what}")]
     Late {
-        /// What was waited for.
+        /// The awaited condition, worded to follow "waiting for".
         what: String,
         /// The limit in seconds.
         seconds: u64,
     },
-    /// A member ended although nobody ended it.
-    #[error("{member} ended by itself with {status}: {last}")]
+    /// A member exited without a signal from the harness.
+    #[error("{member} exited unexpectedly with {status}: {last}")]
     Ended {
         /// The member.
         member: String,
-        /// Its exit status.
+        /// The exit status.
         status: String,
         /// The last line of its log.
         last: String,
     },
-    /// The product answered in a way that the harness cannot read.
-    #[error("{member} answered {request} in an unreadable way: {reason}")]
+    /// A response of the product could not be parsed.
+    #[error("failed to parse the response of {member} to {request}: {reason}")]
     Answer {
-        /// The member that answered.
+        /// The member that responded.
         member: String,
         /// The request.
         request: String,
-        /// What is wrong with the answer.
+        /// The parse error.
         reason: String,
     },
     /// A line of a history could not be read back.
@@ -62,7 +61,7 @@ pub enum Error {
         path: PathBuf,
         /// The line, counted from 1.
         line: usize,
-        /// What is wrong with it.
+        /// The parse error.
         reason: String,
     },
     /// The campaign cannot be run here or with these arguments.
@@ -77,7 +76,7 @@ impl Error {
         move |source| Self::File { what, path, source }
     }
 
-    /// "`what` did not happen within `limit`".
+    /// Returns the error "timed out after `limit` waiting for `what`".
     pub fn late(what: impl Into<String>, limit: std::time::Duration) -> Self {
         Self::Late { what: what.into(), seconds: limit.as_secs() }
     }

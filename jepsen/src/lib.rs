@@ -1,31 +1,26 @@
-//! Does Jeroboam hold when things break?
+//! A Jepsen-style black-box test harness for Jeroboam.
 //!
-//! This crate is a black box harness. It starts real `jeroboam` processes, talks to them over HTTP
-//! only, injects process, network, disk and clock faults, writes down everything a client saw, and judges that record with
-//! checkers that know nothing of the product's insides. It shares **no type** with the product: a
-//! checker that shares types with the checked shares its mistakes.
+//! The harness starts real `jeroboam` processes, talks to them over HTTP, injects process, network, disk and clock faults, records
+//! everything that clients observe, and checks the record. It shares **no type or crate** with the product, so that it cannot share the
+//! product's mistakes.
 //!
 //! In reading order:
 //!
-//! 1. [`history`]: what happened, in Jepsen's EDN and as JSON lines, written before it is believed.
-//! 2. [`check`]: one file per invariant; pure functions over a history or a final state.
-//! 3. [`rest`]: the public API as any client sees it, and the client that hops between members.
-//! 4. [`process`] and [`cluster`]: members as operating system processes. `cluster` is the only file
-//!    that knows how the product is configured and started. [`testbed`] gives each member a network namespace and a disk.
-//! 5. [`nemesis`]: faults, their targets, their schedule.
-//! 6. [`backend`]: a scripted Docker endpoint that journals every call: what invariants about effects are checked from.
-//! 7. [`workload`]: what clients do meanwhile.
-//! 8. [`chaos`]: the campaigns behind the subcommands of the binary `chaos`.
-//! 9. [`report`]: tables, progress, verdicts.
+//! 1. [`history`]: the record of a run, in Jepsen's EDN and as JSON lines.
+//! 2. [`check`]: one module per invariant; pure functions over a history or a final state.
+//! 3. [`rest`]: clients of the public API, with and without retries.
+//! 4. [`process`] and [`cluster`]: members as operating system processes. Only `cluster` knows how the product is configured and started.
+//!    [`testbed`] gives each member a network namespace and a disk.
+//! 5. [`nemesis`]: faults, their targets and their schedule.
+//! 6. [`backend`]: scripted Docker, Heat and other backends that journal every call.
+//! 7. [`workload`]: the client load during faults.
+//! 8. [`chaos`]: the campaigns behind the subcommands of the `chaos` binary.
+//! 9. [`report`]: tables, progress and verdicts.
 //!
-//! A verdict has three values, and *unknown is not a pass*: a run whose faults did not happen, or
-//! whose traffic was too thin, proves nothing. Harness faults and system faults are different things
-//! and are reported apart: the first make a verdict unknown, only the second make it false.
-//!
-//! Deliberately absent: any use of the product's crates.
+//! A verdict is true, false or unknown, and *unknown is not a pass*. Too few faults, too little traffic or a harness error make it unknown;
+//! only a fault of the product makes it false.
 
 pub mod backend;
-pub mod chance;
 pub mod chaos;
 pub mod check;
 pub mod clock;
@@ -37,11 +32,12 @@ pub mod nemesis;
 pub mod process;
 pub mod report;
 pub mod rest;
+pub mod rng;
 pub mod testbed;
 pub mod verdict;
 pub mod workload;
 
-pub use chance::Chance;
 pub use clock::Clock;
 pub use error::Error;
+pub use rng::RandomSource;
 pub use verdict::Verdict;

@@ -1,7 +1,7 @@
-//! `chaos`: breaks a cluster of real members and judges what their clients saw.
+//! `chaos`: injects faults into real members and checks what their clients observed.
 //!
-//! Exit status: 0 the verdict is true, 1 it is false, 2 it is unknown (too little was broken, or the harness failed),
-//! 77 this machine cannot run the testbed.
+//! Exit status: 0 if the verdict is true, 1 if it is false, 2 if it is unknown (too little coverage, or a harness error), and 77 if this
+//! machine cannot run the testbed.
 
 use std::{
     collections::BTreeMap,
@@ -12,7 +12,7 @@ use std::{
 
 use clap::{Parser, Subcommand};
 use jepsen::{
-    Chance, Error, Verdict,
+    Error, RandomSource, Verdict,
     chaos::{
         Options, authorities, balancer, calls, churn, clients, cloud, containers, durability, failover, faults, fuzz, hang, kubernetes,
         linearizable, local, matrix, membership, pairs, quick, race, rolling, scale, secrets, stacks, storm, swarm, upgrade, volumes,
@@ -24,36 +24,36 @@ use jepsen::{
 use nix::sys::statvfs::statvfs;
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Free bytes that a campaign asks for: the whole ones leave logs, data and histories of up to half of that.
+/// Free disk space that a campaign requires, in bytes. A full campaign writes up to half of it as logs, data and histories.
 const ROOM: u64 = 4 << 30;
 /// The exit status that the test scripts count as a skipped step.
 const SKIPPED: u8 = 77;
 
-/// Breaks a cluster of real Jeroboam members and judges what their clients saw.
+/// Injects faults into real Jeroboam members and checks what their clients observed.
 ///
 /// Exit status: 0 verdict true, 1 false, 2 unknown, 77 skipped. Histories and logs are kept unless the verdict is true.
 #[derive(Debug, Parser)]
 #[command(name = "chaos", version)]
 struct Cli {
-    /// The product's binary [default: beside this one, else $CARGO_TARGET_DIR/debug/jeroboam]
+    /// The jeroboam binary [default: next to this one, else $CARGO_TARGET_DIR/debug/jeroboam]
     #[arg(long, alias = "jeroboam", global = true, value_name = "FILE")]
     bin: Option<PathBuf>,
-    /// The seed of all chance; printed when none is given
+    /// The random seed [default: chosen at random and printed]
     #[arg(long, global = true)]
     seed: Option<u64>,
-    /// Where runs keep histories, logs and data [default: a folder under the system's temporary one]
-    #[arg(long, global = true, value_name = "DIR")]
-    folder: Option<PathBuf>,
-    /// Keep the folder even when the verdict is true
+    /// The directory for histories, logs and data [default: a new temporary directory]
+    #[arg(long = "folder", global = true, value_name = "DIR")]
+    directory: Option<PathBuf>,
+    /// Keep the directory even when the verdict is true
     #[arg(long, global = true)]
     keep: bool,
-    /// A key of the product's configuration, such as raft.heartbeat=100ms; may be repeated
+    /// Set a jeroboam config key, such as raft.heartbeat=100ms; may be repeated
     #[arg(long = "set", global = true, value_name = "KEY=VALUE", value_parser = pair)]
     set: Vec<(String, String)>,
-    /// Show figures without holding them against their targets
+    /// Report measurements without comparing them with their targets
     #[arg(long, global = true)]
     no_targets: bool,
-    /// The image of the containers; Docker must have it
+    /// The container image; must be present in Docker
     #[arg(long, global = true, default_value = "jeroboam/busybox:1")]
     image: String,
     #[command(subcommand)]
@@ -62,7 +62,7 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Campaign {
-    /// Kill, stop or pause leaders, followers and owners under a stream of writes; gaps and losses
+    /// Kill, stop or pause leaders, followers and owners under write load; measure downtime and lost writes
     Failover {
         /// Runs of each fault
         #[arg(long, default_value_t = 20)]
@@ -74,78 +74,78 @@ enum Campaign {
         #[arg(long, value_parser = failover::names())]
         only: Vec<String>,
     },
-    /// kill -9 of all members right after a purge; everything acknowledged is there
+    /// Kill all members right after a log purge; no acknowledged write may be lost
     Durability {
-        /// How often
+        /// Number of rounds
         #[arg(long, default_value_t = 10)]
         rounds: u64,
         /// Writes per second through all members
         #[arg(long, default_value_t = 200)]
         rate: u64,
-        /// Take the power from their disk at the same moment: what was not flushed is gone (needs root and loop devices)
+        /// Also simulate a power loss, which discards unflushed writes (needs root and loop devices)
         #[arg(long)]
         power_loss: bool,
     },
-    /// Reads, writes and conditional updates of registers under kills; judged by witness and search
+    /// Check that reads, writes and conditional updates stay linearizable while members are killed
     Linearizable {
-        /// Operations at least
+        /// Minimum number of operations
         #[arg(long, default_value_t = 100_000)]
         ops: u64,
         /// Clients, in groups of eight that share registers
         #[arg(long, default_value_t = 24)]
         clients: usize,
-        /// Faults at least
+        /// Minimum number of faults
         #[arg(long, default_value_t = 12)]
         faults: u64,
     },
-    /// 3 to 5 to 3 voters, learners, a removed leader, a wiped and a lagging member, under writes
+    /// Change the membership under write load: 3 to 5 to 3 voters, learners, a removed leader, a wiped and a lagging member
     Membership {
-        /// Writes per second meanwhile
+        /// Writes per second
         #[arg(long, default_value_t = 100)]
         rate: u64,
     },
-    /// kill -9 of a bay's owner at random moments of its containers' lives; Docker's listing judges
+    /// Kill a bay's owner at random points of the container lifecycle; compare the API with Docker
     Containers {
-        /// How often
+        /// Number of kills
         #[arg(long, default_value_t = 50)]
         kills: u64,
         /// Clients, each with one container at a time
         #[arg(long, default_value_t = 4)]
         clients: usize,
     },
-    /// What containers wrote to their volumes is read again after their bay's owner was killed and another one has taken over
+    /// Check that volume data survives a kill of the bay's owner and the takeover
     Volumes {
-        /// How often
+        /// Number of kills
         #[arg(long, default_value_t = 10)]
         kills: u64,
     },
-    /// kill -9 of the owner of most, and of the leader, in the midst of creations; creations against a quota
+    /// Kill the busiest owner and the leader during concurrent creates; race creates against a quota
     Race {
-        /// Runs with each victim; the quota is tried a quarter as often
+        /// Runs per victim; the quota race runs a quarter as often
         #[arg(long, default_value_t = 20)]
         runs: u64,
     },
-    /// Owners die, sleep, are drained and balanced while bays and containers live and die; the backend's journal judges
+    /// Kill, pause, drain and rebalance owners while bays and containers are created and deleted; check the backend's journal
     Churn {
-        /// Changes of owner in all; half of them behind a backend that fences
+        /// Total number of owner changes; half of them run against a fencing backend
         #[arg(long, default_value_t = 2000)]
         changes: u64,
-        /// Bays that stay, each with a client that works on its containers
+        /// Long-lived bays, each with a client that works on its containers
         #[arg(long, default_value_t = 60)]
         bays: usize,
         /// Clients that create and delete further bays
         #[arg(long, default_value_t = 6)]
         clients: usize,
     },
-    /// All members are drained, stopped and started again one after the other under load; no operation may fail, repeat or wait long
+    /// Drain and restart each member in turn under load; no operation may fail, repeat or stall
     Rolling {
-        /// How often each member goes
+        /// Restarts per member
         #[arg(long, default_value_t = 2)]
         rounds: u64,
-        /// Bays
+        /// Number of bays
         #[arg(long, default_value_t = 12)]
         bays: usize,
-        /// Clients of each bay, each with one container at a time
+        /// Clients per bay, each with one container at a time
         #[arg(long, default_value_t = 2)]
         clients: usize,
     },
@@ -155,171 +155,171 @@ enum Campaign {
         #[arg(long, value_name = "FILE")]
         previous: PathBuf,
     },
-    /// A backend that gives no answer for one bay in twenty; the others must be as quick as ever
+    /// Make backend calls hang for one bay in twenty; the other bays must not slow down
     Hang {
-        /// Bays of one wave
+        /// Bays per wave
         #[arg(long, default_value_t = 1000)]
         bays: usize,
-        /// Rounds of four waves, two with and two without answers, at most
+        /// Maximum number of rounds; each has two waves with hanging calls and two without
         #[arg(long, default_value_t = 8)]
         rounds: u64,
     },
-    /// The health of bays changes ten times as often as in a calm; commits must take no more than twice as long, and nobody be elected
+    /// Change bay health at ten times the baseline rate; commit latency may at most double, and no election may occur
     Storm {
-        /// Bays
+        /// Number of bays
         #[arg(long, default_value_t = 1000)]
         bays: usize,
         /// Writes per second through all members
         #[arg(long, default_value_t = 100)]
         rate: u64,
-        /// Rounds of four spells, two calm and two of storm
+        /// Number of rounds; each has two calm periods and two storm periods
         #[arg(long, default_value_t = 3)]
         rounds: u64,
-        /// Seconds of one spell
+        /// Length of one period, in seconds
         #[arg(long, default_value_t = 20)]
         spell: u64,
     },
-    /// Very many bays on 1, 3, 5 and 3 + 2 members: rates, looks, memory, processor time, lists, and a lost member's share
+    /// Measure many bays on 1, 3, 5 and 3+2 members: create rate, polls, memory, CPU time, lists and takeover time
     Scale {
-        /// Bays
+        /// Number of bays
         #[arg(long, default_value_t = 10_000)]
         bays: usize,
-        /// Only a cluster of so many voters, or voters and learners, such as 3+2; may be repeated
+        /// Only this group size: voters, or voters+learners such as 3+2; may be repeated
         #[arg(long, value_name = "MEMBERS")]
         only: Vec<scale::Shape>,
     },
-    /// Clients that never try again, behind HAProxy as it is delivered, while members are killed
+    /// Run clients without retries behind the shipped HAProxy configuration while members are killed
     Balancer {
-        /// Members killed
+        /// Number of kills
         #[arg(long, default_value_t = 20)]
         kills: u64,
-        /// Seconds from one kill to the next
+        /// Seconds between kills
         #[arg(long, default_value_t = 20)]
         pause: u64,
-        /// Clients
+        /// Number of clients
         #[arg(long, default_value_t = 8)]
         clients: usize,
     },
-    /// After any 2xx of a write through HAProxy the next read through any other member shows it, while leaders are killed
+    /// Check read-after-write consistency across members, writing through HAProxy while leaders are killed
     Pairs {
-        /// Pairs of a write and what is read after it, at least
+        /// Minimum number of write-read pairs
         #[arg(long, default_value_t = 50_000)]
         pairs: u64,
-        /// Leaders killed at least, every 8 s
+        /// Minimum number of leader kills, one every 8 s
         #[arg(long, default_value_t = 20)]
         kills: u64,
-        /// Clients
+        /// Number of clients
         #[arg(long, default_value_t = 16)]
         clients: usize,
     },
-    /// Clients as they were published from 2015 on, behind HAProxy and a real Keystone, while a member is killed every 20 s
+    /// Run published Magnum clients (2015 onward) behind HAProxy with a real Keystone, killing a member every 20 s
     Clients {
         /// Only this client; may be repeated
         #[arg(long, value_parser = clients::names())]
         only: Vec<String>,
-        /// Clients that type at the same time
+        /// Clients to run concurrently
         #[arg(long, default_value_t = 3)]
         together: usize,
     },
-    /// Every fault point of the test build with every fault: panic, kill -9, SIGSTOP for two leases, a lost reply; the crash matrix
+    /// Run the crash matrix: every fault point of the test build with panic, kill -9, SIGSTOP for two leases, and a lost reply
     Matrix {
-        /// The test build [default: jeroboam-faulty beside this one, or in $CARGO_TARGET_DIR/debug]
+        /// The test build [default: jeroboam-faulty next to this one, or in $CARGO_TARGET_DIR/debug]
         #[arg(long, value_name = "FILE")]
         faulty: Option<PathBuf>,
         /// Runs of each point with each fault
         #[arg(long, default_value_t = 10)]
         runs: u64,
-        /// Clusters of three members side by side
+        /// Three-member Raft groups to run in parallel
         #[arg(long, default_value_t = 6)]
         parallel: usize,
-        /// Only points whose name begins so; may be repeated
+        /// Only fault points with this prefix; may be repeated
         #[arg(long, value_name = "POINT")]
         only: Vec<String>,
         /// Only these faults
         #[arg(long, value_delimiter = ',', default_value = "panic,kill,stop,lost")]
         faults: Vec<matrix::cell::Fault>,
-        /// Only so many cells, chosen by the seed, none that wait a minute for a deadline
+        /// Run only this many cells, chosen by the seed; excludes cells that wait a minute for a deadline
         #[arg(long, value_name = "CELLS")]
         sample: Option<usize>,
-        /// Leave the real containers out
+        /// Skip the cells that need real containers
         #[arg(long)]
         without_docker: bool,
-        /// Write the matrix as Markdown [default: matrix.md in the run's folder]
+        /// Write the matrix as Markdown [default: matrix.md in the run's directory]
         #[arg(long, value_name = "FILE")]
         markdown: Option<PathBuf>,
     },
-    /// A bay's authorities are replaced while its owner is killed in each phase; clients are served by the old or the new one, as the phase promises
+    /// Rotate a bay's CAs, killing its owner in each phase; the old CA must sign until the rotation succeeds, the new CA afterwards
     Authorities {
-        /// The test build [default: jeroboam-faulty beside this one, or in $CARGO_TARGET_DIR/debug]
+        /// The test build [default: jeroboam-faulty next to this one, or in $CARGO_TARGET_DIR/debug]
         #[arg(long, value_name = "FILE")]
         faulty: Option<PathBuf>,
-        /// Rotations for each phase
+        /// Rotations per phase
         #[arg(long, default_value_t = 3)]
         runs: u64,
     },
-    /// Clusters as stacks of a scripted cloud are made, resized by named nodes, upgraded, healed and deleted while their owners die
+    /// Create, resize, upgrade, heal and delete clusters on a scripted Heat while their owners are killed
     Stacks {
-        /// Clusters
+        /// Number of clusters
         #[arg(long, default_value_t = 12)]
         clusters: usize,
-        /// kill -9 of the owner of most in each phase
+        /// Kills of the busiest owner per phase
         #[arg(long, default_value_t = 3)]
         kills: u64,
     },
-    /// What bays that stand still cost their backends: calls per minute and bay, for each backend, and by one member only
+    /// Count backend calls per idle bay and minute for each backend, and check that only the owner calls
     Calls {
         /// Bays of each kind
         #[arg(long, default_value_t = 20)]
         bays: usize,
-        /// How long calls are counted; members open what they listen to anew every five minutes
+        /// Minutes to count for; members reopen their watches every five minutes
         #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(2..=60))]
         minutes: u64,
     },
-    /// Secrets are planted in the lives of many bays, read while the members' key is replaced, and looked for in all that members have written
+    /// Plant secrets in many bays, read them during a master key rotation, and search all member files for plaintext
     Secrets {
-        /// Bays
+        /// Number of bays
         #[arg(long, default_value_t = 100)]
         bays: usize,
     },
-    /// Requests that schemathesis makes up from the document of the API, as three roles, against all members
+    /// Fuzz all members as three roles, with requests that schemathesis generates from the OpenAPI document
     Fuzz {
-        /// Requests at least
+        /// Minimum number of requests
         #[arg(long, default_value_t = 100_000)]
         requests: u64,
-        /// The program; `scripts/fuzz.sh` installs one
+        /// The schemathesis executable; `scripts/fuzz.sh` installs it
         #[arg(long, value_name = "FILE")]
         schemathesis: PathBuf,
     },
-    /// Pods, services and controllers on a real Kubernetes while owners die, a node is lost and the API server dies; needs scripts/kubernetes.sh up
+    /// Run pods, services and controllers on a real Kubernetes while owners, a node and the API server fail; needs scripts/kubernetes.sh up
     Kubernetes {
-        /// kill -9 of the bay's owner in each phase
+        /// Kills of the bay's owner per phase
         #[arg(long, default_value_t = 3)]
         kills: u64,
-        /// The kubeconfig that the script has written
+        /// The kubeconfig written by the script
         #[arg(long, env = "JEROBOAM_TEST_KUBERNETES", value_name = "FILE")]
         kubeconfig: PathBuf,
-        /// What ends and starts parts of the server
+        /// The script that stops and starts Kubernetes components
         #[arg(long, default_value = "scripts/kubernetes.sh", value_name = "FILE")]
         script: PathBuf,
     },
-    /// A swarm of machines on this host, from two to three and back, with containers on each, while its owner and a machine die
+    /// Scale a local Swarm from two nodes to three and back, with containers on each, while its owner and a node are killed
     Swarm {
-        /// The image of the machines; `scripts/swarm-node.sh` makes it
+        /// The node image; `scripts/swarm-node.sh` builds it
         #[arg(long, default_value = "jeroboam/swarm-node:1", value_name = "IMAGE")]
         machines: String,
     },
-    /// A Kubernetes of machines on this host: pods, another authority, another size, while its owner is killed
+    /// Run pods, rotate the CA and resize a local Kubernetes while its owner is killed
     Local {
-        /// The image of the machines; `scripts/kubernetes-node.sh` makes it
+        /// The node image; `scripts/kubernetes-node.sh` builds it
         #[arg(long, default_value = "jeroboam/kubernetes-node:1", value_name = "IMAGE")]
         machines: String,
     },
-    /// Bays on a real OpenStack: the doctor, two projects and what is the other's, bays that cannot be made, lives whose owners die; needs scripts/openstack.sh up
+    /// Test on a real OpenStack: doctor, project isolation, failing creates, and lifecycles under kills; needs scripts/openstack.sh up
     Cloud {
         /// Only this part; may be repeated
         #[arg(long, value_parser = cloud::names())]
         only: Vec<String>,
-        /// Lives of a bay; up to as many again, until its owner was killed at work four times for each
+        /// Bay lifecycles; up to twice as many run, until there were four mid-operation kills per requested lifecycle
         #[arg(long, default_value_t = 5)]
         lives: u64,
     },
@@ -338,13 +338,13 @@ enum Campaign {
         /// Only this sample; may be repeated
         #[arg(long, value_parser = quick::SAMPLES)]
         only: Vec<String>,
-        /// Leave the containers out
+        /// Skip the samples that need Docker
         #[arg(long)]
         without_docker: bool,
     },
-    /// Judge a recorded history of registers (history.jsonl) again
+    /// Check a recorded register history again
     Judge {
-        /// The file
+        /// The history.jsonl of a run
         file: PathBuf,
     },
 }
@@ -384,16 +384,16 @@ async fn run(cli: Cli) -> Result<Verdict, Error> {
         let job: faults::Job = serde_json::from_str(job).map_err(|error| Error::Setup(format!("cannot read the job: {error}")))?;
         return job.execute().await;
     }
-    let seed = cli.seed.unwrap_or_else(Chance::fresh_seed);
+    let seed = cli.seed.unwrap_or_else(RandomSource::fresh_seed);
     let binary = cli.bin.clone().map_or_else(|| find("jeroboam"), Ok)?;
-    let folder = folder(&cli)?;
-    room(&folder)?;
-    eprintln!("chaos: seed {seed}, folder {}", folder.display());
-    let options = options(&cli, binary, seed, &folder);
+    let directory = directory(&cli)?;
+    room(&directory)?;
+    eprintln!("chaos: seed {seed}, directory {}", directory.display());
+    let options = options(&cli, binary, seed, &directory);
     let mut summary = Summary::default();
     let result = tokio::select! {
         result = campaign(&cli.campaign, &options) => result,
-        () = told_to_end() => Err(Error::Setup("told to end".to_owned())),
+        () = shutdown_signal() => Err(Error::Setup("interrupted by a signal".to_owned())),
     };
     summary.add("chaos", result);
     println!("{summary}");
@@ -403,15 +403,15 @@ async fn run(cli: Cli) -> Result<Verdict, Error> {
         return Ok(verdict);
     }
     if verdict == Verdict::True && !cli.keep {
-        std::fs::remove_dir_all(&folder).map_err(Error::file("remove", &folder))?;
+        std::fs::remove_dir_all(&directory).map_err(Error::file("remove", &directory))?;
     } else {
-        eprintln!("chaos: histories and logs are in {}; again: chaos --seed {seed} …", folder.display());
+        eprintln!("chaos: histories and logs are in {}; repeat with: chaos --seed {seed} …", directory.display());
     }
     Ok(verdict)
 }
 
 /// Resolves on SIGINT or SIGTERM: the members must not outlive the harness.
-async fn told_to_end() {
+async fn shutdown_signal() {
     let Ok(mut terminate) = signal(SignalKind::terminate()) else { return std::future::pending().await };
     tokio::select! {
         _ = tokio::signal::ctrl_c() => {}
@@ -461,7 +461,7 @@ async fn campaign(campaign: &Campaign, options: &Options) -> Result<Summary, Err
         }
         Campaign::Clients { only, together } => {
             let plan = clients::Plan { only: only.clone(), pause: Duration::from_secs(20), together: *together };
-            clients::run(options, &clients::Ground::find().map_err(Error::Setup)?, &plan).await
+            clients::run(options, &clients::Prerequisites::find().map_err(Error::Setup)?, &plan).await
         }
         Campaign::Matrix { .. } => matrix::run(options, crash_matrix(campaign)?).await,
         Campaign::Authorities { faulty, runs } => {
@@ -480,13 +480,14 @@ async fn campaign(campaign: &Campaign, options: &Options) -> Result<Summary, Err
         Campaign::Swarm { machines } => swarm::run(options, &swarm::Plan { machines: machines.clone() }).await,
         Campaign::Local { machines } => local::run(options, machines).await,
         Campaign::Cloud { only, lives } => {
-            cloud::run(options, &cloud::Ground::find().map_err(Error::Setup)?, &cloud::Plan { only: only.clone(), lives: *lives }).await
+            cloud::run(options, &cloud::Prerequisites::find().map_err(Error::Setup)?, &cloud::Plan { only: only.clone(), lives: *lives })
+                .await
         }
         Campaign::Faults(plan) => faults::run_seeds(options, plan).await,
         Campaign::Scenarios(plan) => faults::run_scenarios(options, plan).await,
         Campaign::SandboxedRun { .. } => Err(Error::Setup("a sandboxed run is not a campaign".to_owned())),
         Campaign::Quick { only, without_docker } => Ok(quick::run(options, only, *without_docker).await),
-        Campaign::Judge { file } => Err(Error::Setup(format!("{} is judged without a cluster", file.display()))),
+        Campaign::Judge { file } => Err(Error::Setup(format!("{} is checked without starting members", file.display()))),
     }
 }
 
@@ -511,34 +512,34 @@ fn crash_matrix(campaign: &Campaign) -> Result<matrix::Plan, Error> {
     })
 }
 
-fn options(cli: &Cli, binary: PathBuf, seed: u64, folder: &Path) -> Options {
+fn options(cli: &Cli, binary: PathBuf, seed: u64, directory: &Path) -> Options {
     let tuning: BTreeMap<String, String> = cli.set.iter().cloned().collect();
     let (targets, image) = (!cli.no_targets, cli.image.clone());
-    Options { binary, seed, folder: folder.to_owned(), tuning, targets, keep: cli.keep, image, token: None }
+    Options { binary, seed, directory: directory.to_owned(), tuning, targets, keep: cli.keep, image, token: None }
 }
 
 /// A full disk in the middle of a campaign would read like a fault of the members.
-fn room(folder: &Path) -> Result<(), Error> {
-    let disk = statvfs(folder).map_err(|errno| Error::file("look at the disk of", folder)(errno.into()))?;
+fn room(directory: &Path) -> Result<(), Error> {
+    let disk = statvfs(directory).map_err(|errno| Error::file("get the free space of", directory)(errno.into()))?;
     let free = disk.blocks_available().saturating_mul(disk.fragment_size());
     if free < ROOM {
-        let (folder, free, wanted) = (folder.display(), free >> 20, ROOM >> 20);
+        let (directory, free, wanted) = (directory.display(), free >> 20, ROOM >> 20);
         return Err(Error::Setup(format!(
-            "the disk of {folder} has {free} MiB free, a campaign needs {wanted}: free some, or name another with --folder"
+            "the disk of {directory} has {free} MiB free, but a campaign needs {wanted}; free some space, or choose another directory with --folder"
         )));
     }
     Ok(())
 }
 
-fn folder(cli: &Cli) -> Result<PathBuf, Error> {
-    if let Some(folder) = &cli.folder {
-        std::fs::create_dir_all(folder).map_err(Error::file("make", folder))?;
+fn directory(cli: &Cli) -> Result<PathBuf, Error> {
+    if let Some(directory) = &cli.directory {
+        std::fs::create_dir_all(directory).map_err(Error::file("create", directory))?;
         // Absolute, because `ip` takes a relative path for the name of a network namespace.
-        return std::path::absolute(folder).map_err(Error::file("resolve", folder));
+        return std::path::absolute(directory).map_err(Error::file("resolve", directory));
     }
-    // Short: the members' control sockets lie below it, and the system allows them 107 bytes.
+    // Keep the path short: the members' control sockets are below it, and socket paths are limited to 107 bytes.
     let made = tempfile::Builder::new().prefix("chaos-").tempdir();
-    made.map(tempfile::TempDir::keep).map_err(Error::file("make", std::env::temp_dir()))
+    made.map(tempfile::TempDir::keep).map_err(Error::file("create", std::env::temp_dir()))
 }
 
 fn find(name: &str) -> Result<PathBuf, Error> {
@@ -548,7 +549,7 @@ fn find(name: &str) -> Result<PathBuf, Error> {
         .into_iter()
         .flatten()
         .find(|path| path.is_file())
-        .ok_or_else(|| Error::Setup(format!("no binary {name}; build it, or say where it is (see --help)")))
+        .ok_or_else(|| Error::Setup(format!("binary {name} not found; build it, or pass its path (see --help)")))
 }
 
 fn pair(text: &str) -> Result<(String, String), String> {

@@ -1,10 +1,10 @@
-//! True, false, or unknown; unknown is not a pass.
+//! The verdict of a run: true, false or unknown. Unknown is not a pass.
 
 use std::{fmt, process::ExitCode};
 
 use serde::{Deserialize, Serialize};
 
-/// The judgement over a run.
+/// The verdict of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Verdict {
     /// Every invariant held and the run was broken enough to mean something.
@@ -16,25 +16,25 @@ pub enum Verdict {
 }
 
 impl Verdict {
-    /// True or false.
+    /// Maps a condition to true or false.
     #[must_use]
     pub fn of(holds: bool) -> Self {
         if holds { Self::True } else { Self::False }
     }
 
-    /// True or unknown: for coverage.
+    /// Maps a coverage condition to true or unknown.
     #[must_use]
     pub fn enough(reached: bool) -> Self {
         if reached { Self::True } else { Self::Unknown }
     }
 
-    /// The worse of the two: false beats unknown beats true.
+    /// Returns the worse of the two: false, then unknown, then true.
     #[must_use]
     pub fn and(self, other: Self) -> Self {
         self.max(other)
     }
 
-    /// 0 for true, 1 for false, 2 for unknown.
+    /// Returns the exit status: 0 for true, 1 for false, 2 for unknown.
     #[must_use]
     pub fn code(self) -> u8 {
         match self {

@@ -1,83 +1,53 @@
-//! The dispatcher: one arm per command, the only door to the state.
+//! The entry point of the state machine: decodes a log entry and dispatches its command.
 //!
-//! Around every command stands the same: log time goes up, a proposal or a client's request that was applied before gets its first
-//! answer again, the outcome is remembered, old events go. A refused command changes nothing else.
+//! For every entry, apply advances log time, returns the stored outcome of a repeated proposal or request, stores the new outcome, and
+//! drops old events. A refused command changes nothing else.
 
 use prost::Message;
 
 use crate::{
-    cluster,
+    change::Change,
+    cluster, cluster_secrets,
     command::{Command, IdempotencyKey, Proposal, texts},
     container,
-    context::{Answer, Context, Stop},
-    event::forget,
+    context::{Abort, CommandResult, Context},
+    event::retention,
     federation,
-    id::{ClusterId, ContainerId, FederationId, NodeId, OperationId, TemplateId, WorkloadId},
+    idempotency::{key, origin},
     keypair, member,
     meta::Meta,
     node, nodegroup, operation,
     outcome::Outcome,
-    ownership, quota, record,
-    remember::{key, origin},
-    safe, sink,
+    ownership, quota, record, sink,
     tables::{Fault, Tables},
     template, version, workload,
 };
 
-/// One log entry as apply sees it.
+/// A committed log entry.
 #[derive(Clone, Copy, Debug)]
 pub struct Entry<'a> {
-    /// Its log index.
+    /// The log index.
     pub index: u64,
-    /// The term of the leader that put it into the log.
+    /// The term of the leader that appended the entry.
     pub term: u64,
-    /// Log time: stamped by the leader, never going back, milliseconds.
+    /// Log time in milliseconds: stamped by the leader, and monotonic.
     pub at_ms: u64,
     /// An encoded [`crate::command::Proposal`].
     pub payload: &'a [u8],
 }
 
-/// What applying an entry gave.
+/// The result of applying an entry.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Applied {
-    /// The answer to whoever proposed it.
+    /// The response to the proposer.
     pub outcome: Outcome,
-    /// What changed: wake-ups without data, each once, in no order that means anything.
+    /// The changed objects, without duplicates and in no meaningful order.
     pub changes: Vec<Change>,
 }
 
-/// Something that changed; carries no data, the woken one reads the state afresh.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum Change {
-    /// A template.
-    Template(TemplateId),
-    /// A cluster, its node groups or its machines.
-    Cluster(ClusterId),
-    /// A container, and whose it is.
-    Container(ContainerId, ClusterId),
-    /// A classic node row.
-    Node(NodeId),
-    /// An operation was accepted, went on or ended, and whose it is.
-    Operation(OperationId, ClusterId),
-    /// The owner of a cluster.
-    Ownership(ClusterId),
-    /// A member of ours.
-    Member(u64),
-    /// A quota.
-    Quota,
-    /// A federation.
-    Federation(FederationId),
-    /// The cluster version.
-    Version,
-    /// The wish that clusters be spread evenly.
-    Balance,
-    /// A workload, and whose it is.
-    Workload(WorkloadId, ClusterId),
-}
-
-/// Applies one entry: same state and same entry give the same bytes on every member.
+/// Applies one entry. The same state and entry produce the same bytes on every member.
 ///
-/// A fault leaves `tables` half changed: the caller drops its transaction and stops.
+/// After a fault, `tables` is partly modified: the caller must drop its transaction and stop.
 pub fn apply(tables: &mut dyn Tables, entry: &Entry<'_>) -> Result<Applied, Fault> {
     let decoded = Proposal::decode(entry.payload);
     let proposal = decoded.map_err(|error| Fault::Entry { index: entry.index, reason: error.to_string() })?;
@@ -105,21 +75,21 @@ pub fn apply(tables: &mut dyn Tables, entry: &Entry<'_>) -> Result<Applied, Faul
     };
     let known = match &origin {
         Some(origin) => origin::look_up(context.tables, &context.meta, origin)?,
-        None => origin::Known::Fresh,
+        None => origin::Lookup::Fresh,
     };
     let outcome = match known {
-        origin::Known::Applied(outcome) => outcome,
-        origin::Known::Refused(refusal) => Outcome::refused(entry.index, refusal),
-        origin::Known::Fresh => {
-            let kept = origin.filter(|origin| !forgets(&command, origin.member));
-            let outcome = answer_once(&mut context, key, min_version, command)?;
+        origin::Lookup::Applied(outcome) => outcome,
+        origin::Lookup::Refused(refusal) => Outcome::refused(entry.index, refusal),
+        origin::Lookup::Fresh => {
+            let kept = origin.filter(|origin| !removes_member(&command, origin.member));
+            let outcome = run_idempotent(&mut context, key, min_version, command)?;
             match kept {
-                Some(origin) => origin::remember(context.tables, &mut context.meta, &origin, outcome)?,
+                Some(origin) => origin::store(context.tables, &mut context.meta, &origin, outcome)?,
                 None => outcome,
             }
         }
     };
-    forget::forget(&mut context)?;
+    retention::enforce(&mut context)?;
     let Context { tables, meta, mut changes, fault, .. } = context;
     if let Some(fault) = fault {
         return Err(fault);
@@ -130,34 +100,34 @@ pub fn apply(tables: &mut dyn Tables, entry: &Entry<'_>) -> Result<Applied, Faul
     Ok(Applied { outcome, changes })
 }
 
-/// Answers a request under its idempotency key, if it has one.
-fn answer_once(context: &mut Context<'_>, key: Option<IdempotencyKey>, min_version: u32, command: Command) -> Result<Outcome, Fault> {
-    if let Err(refusal) = texts::sound(&context.actor, &command) {
-        return Ok(Outcome::refused(context.index, refusal));
+/// Runs the command, unless its idempotency key already has a stored outcome.
+fn run_idempotent(context: &mut Context<'_>, key: Option<IdempotencyKey>, min_version: u32, command: Command) -> Result<Outcome, Fault> {
+    if let Err(rejection) = texts::validate(&context.actor, &command) {
+        return Ok(Outcome::refused(context.index, rejection.render(&context.meta)));
     }
     if let Some(key) = &key
         && let Some(outcome) = key::look_up(context, key)?
     {
         return Ok(outcome);
     }
-    let answer = version::raised(&context.meta, min_version).map_err(Stop::from).and_then(|()| run(context, command));
+    let answer = version::ensure_raised(&context.meta, min_version).map_err(Abort::from).and_then(|()| run(context, command));
     let outcome = match answer {
         Ok(done) => Outcome::done(context.index, done),
-        Err(Stop::Refused(refusal)) => Outcome::refused(context.index, refusal),
-        Err(Stop::Fault(fault)) => return Err(fault),
+        Err(Abort::Refused(rejection)) => Outcome::refused(context.index, rejection.render(&context.meta)),
+        Err(Abort::Fault(fault)) => return Err(fault),
     };
     if let Some(key) = key {
-        key::remember(context, key, &outcome)?;
+        key::store(context, key, &outcome)?;
     }
     Ok(outcome)
 }
 
-/// Whether a command makes the state forget what this member proposed, so that its own outcome is not kept either.
-fn forgets(command: &Command, member: u64) -> bool {
+/// Returns whether the command removes `member`, which drops its stored outcomes. The command's own outcome is then not stored either.
+fn removes_member(command: &Command, member: u64) -> bool {
     matches!(command, Command::MemberRemove(remove) if remove.member == member)
 }
 
-fn run(context: &mut Context<'_>, command: Command) -> Answer {
+fn run(context: &mut Context<'_>, command: Command) -> CommandResult {
     match command {
         Command::MemberJoin(command) => member::apply::join(context, &command),
         Command::MemberStarted(command) => member::apply::started(context, &command),
@@ -174,7 +144,7 @@ fn run(context: &mut Context<'_>, command: Command) -> Answer {
         Command::ClusterCreate(command) => cluster::create::create(context, &command),
         Command::ClusterUpdate(command) => cluster::update::update(context, &command),
         Command::ClusterDelete(command) => cluster::delete::delete(context, &command),
-        Command::ClustersDelete(command) => cluster::delete::several(context, &command),
+        Command::ClustersDelete(command) => cluster::delete::delete_many(context, &command),
         Command::OperationCancel(command) => operation::cancel::cancel(context, &command),
         Command::OperationRetry(command) => operation::retry::retry(context, &command),
         Command::OperationPause(command) => operation::pause::pause(context, &command),
@@ -201,19 +171,19 @@ fn run(context: &mut Context<'_>, command: Command) -> Answer {
         Command::SinkOpen(command) => sink::apply::open(context, &command),
         Command::SinkAdvance(command) => sink::apply::advance(context, &command),
         Command::SinkClose(command) => sink::apply::close(context, &command),
-        Command::EventsKeep(command) => forget::keep(context, &command),
+        Command::EventsKeep(command) => retention::configure(context, &command),
         Command::StepBegin(command) => operation::apply::step_begin(context, &command),
         Command::StepEnd(command) => operation::apply::step_end(context, &command),
         Command::OperationEnd(command) => operation::apply::end(context, &command),
         Command::Observe(command) => operation::apply::observe(context, &command),
-        Command::HealthLapse(command) => cluster::sighting::lapse(context, &command),
+        Command::HealthLapse(command) => cluster::observation::lapse(context, &command),
         Command::Expire(command) => operation::apply::expire(context, &command),
         Command::QuotaSet(command) => quota::apply::set(context, &command),
         Command::QuotaDelete(command) => quota::apply::delete(context, &command),
         Command::KeyPairCreate(command) => keypair::apply::create(context, &command),
         Command::KeyPairDelete(command) => keypair::apply::delete(context, &command),
-        Command::AuthorityWarn(command) => safe::warning::warn(context, &command),
-        Command::SecretsReseal(command) => safe::contents::reseal(context, command),
-        Command::SecretsRotate(command) => safe::apply::rotate(context, &command),
+        Command::CaExpiryWarning(command) => cluster_secrets::warning::warn(context, &command),
+        Command::SecretsReseal(command) => cluster_secrets::contents::reencrypt(context, command),
+        Command::SecretsRotate(command) => cluster_secrets::apply::rotate(context, &command),
     }
 }

@@ -1,14 +1,15 @@
-//! What a command's function works with: the tables, the entry's index and times, who asks, and where changes and events are gathered.
+//! The context in which a command is applied: the state, the entry's index and times, the actor, and the changes so far.
 //!
-//! A function checks first and writes afterwards: there is no undo, so after the first write it may fail only with a [`Fault`]. The
-//! property tests hold every refusal to that.
+//! There is no undo, so a command validates first and writes afterwards: after its first write it may fail only with a [`Fault`]. The
+//! property tests check this for every refusal.
 
 use crate::{
-    apply::Change,
+    change::Change,
     cluster::Cluster,
     command::Actor,
-    event::{Event, Note},
+    event::{Event, EventDraft},
     id::ClusterId,
+    message::Message,
     meta::{self, Meta},
     outcome::{Class, Done, Refusal},
     ownership, record,
@@ -17,120 +18,142 @@ use crate::{
     version::{self, Gate},
 };
 
-/// What the application of one entry carries along.
+/// The working state of one entry.
 pub(crate) struct Context<'a> {
     /// The state.
     pub(crate) tables: &'a mut dyn Tables,
-    /// The entry's log index: revision of all it changes, epoch of all it assigns.
+    /// The entry's log index, which becomes the revision of changed objects and the epoch of new assignments.
     pub(crate) index: u64,
-    /// The term of the leader that put the entry into the log.
+    /// The term of the leader that appended the entry.
     pub(crate) term: u64,
-    /// Log time, never going back, milliseconds.
+    /// Monotonic log time, in milliseconds.
     pub(crate) at_ms: u64,
-    /// The proposer's wall clock, milliseconds, for people only.
+    /// The proposer's wall clock in milliseconds; for display only.
     pub(crate) wall_ms: u64,
-    /// Who asks.
     pub(crate) actor: Actor,
-    /// The single values; written back at the end of the entry.
+    /// Written back at the end of the entry.
     pub(crate) meta: Meta,
-    /// What changed so far.
     pub(crate) changes: Vec<Change>,
     /// Events written so far by this entry.
     pub(crate) events: u32,
     /// Operations accepted so far by this entry.
     pub(crate) operations: u32,
-    /// Who reported the last event that an owner reported: cluster, epoch and member. The next one is nearly always the same owner's.
+    /// Caches the last owner lookup (cluster, epoch, member), because consecutive events nearly always have the same owner.
     pub(crate) reporter: Option<(ClusterId, u64, u64)>,
-    /// What went wrong where there was no way to say so; ends the entry.
+    /// A fault from a method that cannot return one. It fails the entry.
     pub(crate) fault: Option<Fault>,
 }
 
-/// Why a command's function ends early.
+/// The reason why a command ends early.
 #[derive(Debug)]
-pub(crate) enum Stop {
-    /// The domain says no.
-    Refused(Refusal),
-    /// The member cannot go on.
+pub(crate) enum Abort {
+    /// The command is not allowed.
+    Refused(Rejection),
+    /// The member cannot continue.
     Fault(Fault),
 }
 
-impl From<Fault> for Stop {
+impl From<Fault> for Abort {
     fn from(fault: Fault) -> Self {
         Self::Fault(fault)
     }
 }
 
-impl From<Refusal> for Stop {
-    fn from(refusal: Refusal) -> Self {
-        Self::Refused(refusal)
+impl From<Rejection> for Abort {
+    fn from(rejection: Rejection) -> Self {
+        Self::Refused(rejection)
     }
 }
 
-/// What a command's function gives.
-pub(crate) type Answer = Result<Done, Stop>;
+/// A [`Refusal`] whose message is not rendered yet, so that a check can refuse without knowing the cluster version.
+#[derive(Debug)]
+pub(crate) struct Rejection {
+    class: Class,
+    pub(crate) code: &'static str,
+    message: Box<Message>,
+    revision: u64,
+}
 
-/// Done, with nothing to name.
-pub(crate) fn done(revision: u64) -> Answer {
+impl Rejection {
+    pub(crate) fn new(class: Class, code: &'static str, message: impl Into<Message>) -> Self {
+        Self { class, code, message: Box::new(message.into()), revision: 0 }
+    }
+
+    /// Returns the refusal in the wording of the cluster version in `meta`.
+    pub(crate) fn render(&self, meta: &Meta) -> Refusal {
+        Refusal { revision: self.revision, ..Refusal::new(self.class, self.code, self.message.render(meta)) }
+    }
+}
+
+pub(crate) type CommandResult = Result<Done, Abort>;
+
+/// Returns success without an object ID.
+pub(crate) fn done(revision: u64) -> CommandResult {
     Ok(Done { revision, ..Done::default() })
 }
 
-/// Done to an object.
-pub(crate) fn done_to(object: &[u8; 16], revision: u64) -> Answer {
+/// Returns success for `object`.
+pub(crate) fn done_to(object: &[u8; 16], revision: u64) -> CommandResult {
     Ok(Done { object: object.to_vec(), revision, ..Done::default() })
 }
 
-/// A refusal.
-pub(crate) fn refuse<T>(class: Class, code: &str, message: impl Into<String>) -> Result<T, Stop> {
-    Err(Stop::Refused(Refusal::new(class, code, message)))
+/// Returns a refusal.
+pub(crate) fn refuse<T>(class: Class, code: &'static str, message: impl Into<Message>) -> Result<T, Abort> {
+    Err(Abort::Refused(Rejection::new(class, code, message)))
 }
 
 impl<'a> Context<'a> {
-    /// Which objects the asking one sees.
+    /// Returns the actor's scope.
     pub(crate) fn scope(&self) -> Scope<'_> {
         Scope::of(&self.actor)
     }
 
-    /// Whether the cluster version has reached `gate`.
+    /// Returns whether the cluster version has reached `gate`.
     pub(crate) fn is_open(&self, gate: Gate) -> bool {
         gate.is_open(version::of(&self.meta))
+    }
+
+    /// Returns `message` in the wording of the current cluster version.
+    pub(crate) fn render(&self, message: &Message) -> String {
+        message.render(&self.meta)
     }
 
     /// Writes a command's warning, if it has one, to the cluster's events.
     pub(crate) fn warn(&mut self, cluster: &Cluster, warning: Option<&str>) {
         if warning.is_some() && self.is_open(Gate::Warnings) {
-            self.event(Note::cluster(cluster, "warning").because(warning));
+            self.event(EventDraft::cluster(cluster, "warning").because(warning));
         }
     }
 
     /// Writes an event.
-    pub(crate) fn event(&mut self, note: Note) {
+    pub(crate) fn event(&mut self, draft: EventDraft) {
         let mut event = Event {
             index: self.index,
             part: self.events,
-            object: note.object.to_owned(),
-            id: note.id,
-            action: note.action.to_owned(),
-            cluster: note.cluster,
-            project_id: note.project_id,
+            object: draft.object.to_owned(),
+            id: draft.id,
+            action: draft.action.to_owned(),
+            cluster: draft.cluster,
+            project_id: draft.project_id,
             user_id: self.actor.user_id.clone(),
             request_id: self.actor.request_id.clone(),
             global_request_id: self.actor.global_request_id.clone(),
-            detail: note.detail,
+            detail: draft.detail,
             at_ms: self.wall_ms,
-            epoch: note.epoch,
+            epoch: draft.epoch,
             ..Event::default()
         };
         event.user_project_id.clone_from(&self.actor.project_id);
         event.member = self.reporter(event.cluster, event.epoch);
         self.meta.event_serial = self.meta.event_serial.saturating_add(1);
         event.serial = self.meta.event_serial;
-        note.more.fill(&mut event);
+        draft.more.fill(&mut event);
         record::replace(self.tables, None, &event);
         self.events = self.events.saturating_add(1);
         self.meta.events = self.meta.events.saturating_add(1);
     }
 
-    /// The member that holds a cluster under this epoch; 0: nobody reported.
+    /// Returns the member that owns `cluster` in `epoch`, or 0 if no owner reported the event.
     fn reporter(&mut self, cluster: Option<ClusterId>, epoch: u64) -> u64 {
         let Some(cluster) = cluster.filter(|_| epoch != 0) else { return 0 };
         if let Some((.., member)) = self.reporter.filter(|(of, under, _)| (*of, *under) == (cluster, epoch)) {
@@ -147,35 +170,31 @@ impl<'a> Context<'a> {
         member
     }
 
-    /// The position of the next operation among those that this entry accepts.
+    /// Returns the position of the next operation among those that this entry accepts.
     pub(crate) fn next_operation_part(&mut self) -> u32 {
         let part = self.operations;
         self.operations = part.saturating_add(1);
         part
     }
 
-    /// The next serial of a counter of the single values.
+    /// Increments a counter in [`Meta`] and returns the new value.
     pub(crate) fn serial(&mut self, counter: fn(&mut Meta) -> &mut u64) -> u64 {
         meta::next(counter(&mut self.meta))
     }
 }
 
-/// Refuses an update that was not made from the present revision.
-pub(crate) fn made_from(expected: u64, present: u64) -> Result<(), Refusal> {
+/// Refuses an update that is not based on the current revision.
+pub(crate) fn require_revision(expected: u64, present: u64) -> Result<(), Rejection> {
     if expected == present {
         return Ok(());
     }
-    Err(Refusal {
+    Err(Rejection {
         revision: present,
-        ..Refusal::new(
-            Class::Precondition,
-            "revision-changed",
-            format!("it has changed: its revision is {present}, not {expected}; read it again"),
-        )
+        ..Rejection::new(Class::Precondition, "revision-changed", Message::RevisionChanged { current: present, expected })
     })
 }
 
-/// Refuses a change whose sender wanted another revision; 0 wants none in particular.
-pub(crate) fn still_at(expected: u64, present: u64) -> Result<(), Refusal> {
-    if expected == 0 { Ok(()) } else { made_from(expected, present) }
+/// Like [`require_revision`], but an `expected` of 0 matches any revision.
+pub(crate) fn check_revision(expected: u64, present: u64) -> Result<(), Rejection> {
+    if expected == 0 { Ok(()) } else { require_revision(expected, present) }
 }

@@ -5,15 +5,15 @@
 
 use std::fmt::Debug;
 
-use crate::{cluster::ClusterWish, nodegroup::NodeGroup, template::TemplateWish};
+use crate::{cluster::ClusterSpec, nodegroup::NodeGroup, template::TemplateSpec};
 
 /// A cluster's spec together with its template.
 #[derive(Clone, Copy, Debug)]
 pub struct Subject<'a> {
     /// The cluster's spec, with the template's defaults filled in.
-    pub cluster: &'a ClusterWish,
-    /// Its template.
-    pub template: &'a TemplateWish,
+    pub cluster: &'a ClusterSpec,
+    /// The cluster's template.
+    pub template: &'a TemplateSpec,
 }
 
 /// A label or field that Magnum documents.

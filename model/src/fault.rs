@@ -1,10 +1,10 @@
-//! Fault points: places with a name where a test build can be told to die, to stand still, or to lose an answer.
+//! Fault points: named places where a test build can be made to crash, hang, or lose a response.
 //!
-//! A point is one line in the code, [`fault_point!`](crate::fault_point); all of them stand in `deploy/fault-points.md`. Without the feature
-//! `faults` nothing of them is compiled, not even their names. What happens at a point, and at which time it is reached, is said from outside
-//! (`node/src/faults`); this crate, which all others know, only holds the macro. A point decides nothing and holds no lock.
+//! Each is a [`fault_point!`](crate::fault_point) call, listed in `deploy/fault-points.md`. Without the `faults` feature they compile to
+//! nothing, not even their names. `node/src/faults` configures their actions; the macro lives here because all other crates depend on this
+//! one. A fault point makes no decision and holds no lock.
 
-/// A fault point. With a second argument an answer can be lost here: the function returns that instead.
+/// Declares a fault point. With a second argument it can also lose a response: the enclosing function then returns that value.
 #[cfg(feature = "faults")]
 #[macro_export]
 macro_rules! fault_point {
@@ -17,7 +17,7 @@ macro_rules! fault_point {
     };
 }
 
-/// A fault point: nothing, in this build.
+/// Declares a fault point; a no-op in this build.
 #[cfg(not(feature = "faults"))]
 #[macro_export]
 macro_rules! fault_point {

@@ -1,8 +1,7 @@
-//! Typed identifiers: one registry of kinds, alphabetical.
+//! Typed identifiers.
 //!
-//! An [`Id`] is a UUID that knows what it names, so a template's id cannot be handed to a call that wants a cluster's. Ids are chosen
-//! before a command is proposed (see `Proposal`), never inside apply. On the wire and on disk an id is a prost message with one
-//! 16-byte field, so typed ids stand directly in records.
+//! An [`Id`] is a UUID tagged with the kind of its object, so a template ID cannot be passed as a cluster ID. IDs are chosen before a
+//! command is proposed, never in apply. An ID is encoded as a prost message with one 16-byte field, so records can hold it directly.
 
 use std::{fmt, marker::PhantomData, str::FromStr};
 
@@ -15,7 +14,7 @@ use uuid::Uuid;
 
 macro_rules! kinds {
     ($($(#[$doc:meta])* $kind:ident => $alias:ident),+ $(,)?) => {
-        /// The kinds of things that have an [`Id`].
+        /// Marker types for the kinds of objects that have an [`Id`].
         pub mod kind {
             $($(#[$doc])* #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)] pub enum $kind {})+
         }
@@ -32,7 +31,7 @@ kinds! {
     Federation => FederationId,
     /// A key pair of a cluster.
     KeyPair => KeyPairId,
-    /// A machine of a cluster, or a classic `/v1/nodes` row.
+    /// A node of a cluster, or a classic `/v1/nodes` row.
     Node => NodeId,
     /// A node group of a cluster.
     NodeGroup => NodeGroupId,
@@ -44,26 +43,26 @@ kinds! {
     Workload => WorkloadId,
 }
 
-/// A UUID of a certain kind of thing; see the module.
+/// The UUID of an object of kind `K`.
 pub struct Id<K> {
     uuid: Uuid,
     kind: PhantomData<fn() -> K>,
 }
 
 impl<K> Id<K> {
-    /// The id with these bytes (RFC 9562 layout).
+    /// Wraps a UUID.
     pub const fn new(uuid: Uuid) -> Self {
         Self { uuid, kind: PhantomData }
     }
-    /// The UUID behind it.
+    /// Returns the untyped UUID.
     pub const fn uuid(&self) -> Uuid {
         self.uuid
     }
-    /// Its 16 bytes, as used in keys.
+    /// Returns the 16 bytes used in keys.
     pub const fn bytes(&self) -> &[u8; 16] {
         self.uuid.as_bytes()
     }
-    /// Whether it is the all-zero id of an unset field.
+    /// Returns whether this is the all-zero ID of an unset field.
     pub const fn is_nil(&self) -> bool {
         self.uuid.is_nil()
     }
@@ -154,7 +153,7 @@ impl<K> Message for Id<K> {
     }
 }
 
-/// A member's number: chosen by the replicated counter when it joins, never used again after it was removed.
+/// A member's number. A replicated counter assigns it when the member joins, and it is never reused.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MemberId(pub u64);
 

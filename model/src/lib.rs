@@ -1,28 +1,33 @@
-//! What is true, and what may change it?
+//! Jeroboam's replicated state machine: the records, the commands that change them, and `apply`.
 //!
-//! The records of Jeroboam, the commands that change them, and `apply`: a pure function from a state and a log entry to a new state.
-//! Same entries, same bytes, on every member. There is deliberately no clock, no chance, no file, no socket and no `HashMap` in here:
-//! ids, random values and times are chosen before a command is proposed and travel in it.
+//! `apply` is a pure function from a state and a log entry to a new state, and produces the same bytes on every member. This crate
+//! therefore uses no clock, randomness, I/O or `HashMap`: IDs, random values and times are chosen before a command is proposed and travel
+//! in it.
 //!
-//! Read in this order: `id`, `tables`, `record` (how rows are kept), then one object (`template` is the simplest, `cluster` the richest),
-//! then `command`, `apply`, `outcome`, `remember` (retries), `version` (mixed versions). `check` says what holds of every state.
+//! Suggested reading order: `id`, `tables`, `record` (storage layout); one object (`template` is the simplest, `cluster` the richest); then
+//! `command`, `apply`, `outcome`, `idempotency` (retries) and `version` (rolling upgrades). `check` lists the invariants.
 
 pub mod apply;
+mod change;
 pub mod check;
 pub mod cluster;
+pub mod cluster_secrets;
 pub mod command;
 pub mod container;
 mod context;
 pub mod defaults;
 pub mod driver;
+mod dry_run;
 pub mod event;
 mod fault;
 pub mod federation;
-pub mod found;
 pub mod id;
+pub mod idempotency;
 pub mod keypair;
 mod legacy;
+pub mod lookup;
 pub mod member;
+mod message;
 pub mod meta;
 pub mod node;
 pub mod nodegroup;
@@ -30,12 +35,10 @@ pub mod operation;
 pub mod outcome;
 pub mod ownership;
 pub mod peer;
+#[cfg(feature = "faults")]
 pub mod planted;
 pub mod quota;
 pub mod record;
-mod rehearsal;
-pub mod remember;
-pub mod safe;
 pub mod scope;
 pub mod sink;
 pub mod tables;
@@ -47,13 +50,15 @@ pub mod workload;
 #[doc(hidden)]
 pub use fail;
 
-pub use apply::{Applied, Change, Entry, apply};
+pub use apply::{Applied, Entry, apply};
+pub use change::Change;
 pub use command::{Actor, Command, IdempotencyKey, Origin, Proposal};
-pub use found::{Found, Ident, NamePage, Page};
+pub use dry_run::{DryRun, preview};
 pub use id::MemberId;
+pub use idempotency::ORIGIN_WINDOW;
+
+pub use lookup::{Found, Ident, NamePage, Page};
 pub use outcome::{Class, Done, Outcome, Refusal};
-pub use rehearsal::{Rehearsal, rehearse};
-pub use remember::ORIGIN_WINDOW;
 pub use scope::Scope;
 pub use tables::{Fault, KeyRange, MemoryTables, Tables, View, Visit, VisitEach};
 pub use version::VERSION;

@@ -1,8 +1,9 @@
-//! What members ask each other besides Raft: the words of those calls.
+//! The messages of the RPCs between members, other than Raft's own.
 //!
-//! Not replicated and not stored; still prost, with the same rules for numbers, because two program versions speak to each other during an
-//! upgrade. The conductor answers all of them (`conductor/src/answer.rs`). Those about leases and plans go to the leader, [`method::STATUS`]
-//! and [`method::STRAYS`] to anybody, all others to the owner of the cluster they are about, which is refused with "not the owner" (retryable) by anybody else: read the owner afresh and ask again.
+//! They are neither replicated nor stored, but their prost tags follow the same rules, because two releases talk to each other during an
+//! upgrade. The conductor serves all of them. Lease and plan calls go to the leader, [`method::STATUS`] and [`method::STRAYS`] to any
+//! member, and the rest to the cluster's owner. Any other member fails those with a retryable "not the owner": look up the owner again and
+//! retry.
 
 use prost::Message;
 
@@ -15,39 +16,39 @@ use crate::{
 
 pub mod plan;
 
-/// Names of the calls.
+/// RPC method names.
 pub mod method {
-    /// [`GrantRequest`](super::GrantRequest) → [`Grant`](super::Grant); to the leader.
+    /// [`super::GrantRequest`] → [`super::Grant`]; to the leader.
     pub const GRANT: &str = "lease.grant";
-    /// [`ReleaseRequest`](super::ReleaseRequest) → nothing; from the leader to the owner: end or park the step and give the cluster back.
+    /// [`super::ReleaseRequest`] → nothing; the leader asks the owner to finish or park its step and release the cluster.
     pub const RELEASE: &str = "ownership.release";
-    /// [`StatusRequest`](super::StatusRequest) → [`OwnershipStatus`](super::OwnershipStatus); to anybody, about itself.
+    /// [`super::StatusRequest`] → [`super::OwnershipStatus`]; to any member, about itself.
     pub const STATUS: &str = "ownership.status";
-    /// [`PlanRequest`](super::plan::PlanRequest) → [`PlanAnswer`](super::plan::PlanAnswer); to the leader.
+    /// [`super::plan::PlanRequest`] → [`super::plan::PlanResponse`]; to the leader.
     pub const PLAN: &str = "ownership.plan";
-    /// Nothing → [`PlanAnswer`](super::plan::PlanAnswer), which is carried out; to the leader.
+    /// Nothing → [`super::plan::PlanResponse`]; to the leader, which also executes the plan.
     pub const REBALANCE: &str = "ownership.rebalance";
-    /// Nothing → [`Strays`](super::Strays); to anybody, about the endpoints of its drivers.
+    /// Nothing → [`super::OrphanReport`]; to any member, about the endpoints of its drivers.
     pub const STRAYS: &str = "outside.strays";
-    /// [`LookContainer`](super::LookContainer) → [`ContainerLooked`](super::ContainerLooked).
+    /// [`super::ObserveContainerRequest`] → [`super::ObserveContainerResponse`].
     pub const LOOK_CONTAINER: &str = "container.look";
-    /// [`LookCluster`](super::LookCluster) → [`ClusterLooked`](super::ClusterLooked).
+    /// [`super::ObserveClusterRequest`] → [`super::ObserveClusterResponse`].
     pub const LOOK_CLUSTER: &str = "cluster.look";
-    /// [`LogsRequest`](super::LogsRequest) → stream of [`Output`](super::Output).
+    /// [`super::LogsRequest`] → stream of [`super::Output`].
     pub const LOGS: &str = "container.logs";
-    /// [`PodLogsRequest`](super::PodLogsRequest) → stream of [`Output`](super::Output).
+    /// [`super::PodLogsRequest`] → stream of [`super::Output`].
     pub const POD_LOGS: &str = "pod.logs";
-    /// [`ExecuteRequest`](super::ExecuteRequest) → stream of [`Output`](super::Output), the last with `ended`.
+    /// [`super::ExecuteRequest`] → stream of [`super::Output`], the last with `ended`.
     pub const EXECUTE: &str = "container.execute";
 }
 
-/// A member asks the leader for the right to act.
+/// A member's request to the leader for a lease.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub struct GrantRequest {
-    /// Its incarnation.
+    /// The member's incarnation.
     #[prost(uint64, tag = "1")]
     pub incarnation: u64,
-    /// It is about to stop: give it no clusters any more.
+    /// Whether the member is shutting down and should get no more clusters.
     #[prost(bool, tag = "2")]
     pub leaving: bool,
 }
@@ -55,226 +56,226 @@ pub struct GrantRequest {
 /// The leader asks an owner to hand a cluster over.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub struct ReleaseRequest {
-    /// Which.
+    /// The cluster.
     #[prost(message, required, tag = "1")]
     pub cluster: ClusterId,
-    /// Under which epoch; another one is ignored.
+    /// The owner's epoch. A request for another epoch is ignored.
     #[prost(uint64, tag = "2")]
     pub epoch: u64,
-    /// Why: `Drain`, `Balance` or `Pinned`.
+    /// `Drain`, `Balance` or `Pinned`.
     #[prost(enumeration = "Reason", tag = "3")]
     pub reason: i32,
 }
 
-/// The leader grants it: one lease long, counted from when the member *sent* the request, for the clusters that the state at `index`
-/// shows as its own under its incarnation.
+/// A lease from the leader. It runs from when the member *sent* its request, and covers the clusters that the state at `index` assigns to
+/// the member's incarnation.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub struct Grant {
     /// The index of a read-index round begun after the request arrived.
     #[prost(uint64, tag = "1")]
     pub index: u64,
-    /// The lease the leader counts with, milliseconds: the member uses the shorter of this and its own.
+    /// The leader's lease duration, in milliseconds. The member uses the shorter of this and its own.
     #[prost(uint64, tag = "2")]
     pub lease_ms: u64,
 }
 
-/// What do you own?
+/// Asks a member for its [`OwnershipStatus`].
 #[derive(Clone, Copy, PartialEq, Message)]
 pub struct StatusRequest {}
 
-/// What a member owns and may do.
+/// A member's lease and the clusters that it owns.
 #[derive(Clone, PartialEq, Message)]
 pub struct OwnershipStatus {
     /// The member.
     #[prost(uint64, tag = "1")]
     pub member: u64,
-    /// Its start.
+    /// The member's incarnation.
     #[prost(uint64, tag = "2")]
     pub incarnation: u64,
-    /// How long it may still act without another grant, milliseconds.
+    /// The remaining lease time, in milliseconds.
     #[prost(uint64, tag = "3")]
     pub lease_left_ms: u64,
-    /// Clusters that it acts for.
+    /// The clusters that the member reconciles.
     #[prost(message, repeated, tag = "4")]
     pub clusters: Vec<Owned>,
-    /// On the leader: how long ago each member was last granted a lease.
+    /// On the leader: the age of each member's last lease.
     #[prost(message, repeated, tag = "5")]
     pub grants: Vec<Granted>,
 }
 
-/// A cluster that is acted for.
+/// A cluster that a member owns.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub struct Owned {
     /// The cluster.
     #[prost(message, required, tag = "1")]
     pub cluster: ClusterId,
-    /// Under which epoch.
+    /// The ownership epoch.
     #[prost(uint64, tag = "2")]
     pub epoch: u64,
 }
 
-/// When a member was last granted a lease.
+/// The last lease granted to a member.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub struct Granted {
     /// The member.
     #[prost(uint64, tag = "1")]
     pub member: u64,
-    /// Milliseconds ago.
+    /// The age of the lease, in milliseconds.
     #[prost(uint64, tag = "2")]
     pub ago_ms: u64,
-    /// Whether it is granted nothing more, because its clusters are being given to others.
+    /// Whether the leader denies the member further leases, because its clusters are being reassigned.
     #[prost(bool, tag = "3")]
     pub suspect: bool,
 }
 
-/// What carries the tags of clusters that are not there, as one member sees it.
+/// The external resources that one member found tagged with a nonexistent cluster.
 #[derive(Clone, PartialEq, Message)]
-pub struct Strays {
-    /// The things.
+pub struct OrphanReport {
+    /// The orphaned resources.
     #[prost(message, repeated, tag = "1")]
-    pub things: Vec<Stray>,
-    /// Drivers that could not look, each with the reason.
+    pub things: Vec<Orphan>,
+    /// The drivers whose scan failed, each with the reason.
     #[prost(string, repeated, tag = "2")]
     pub unseen: Vec<String>,
 }
 
-/// A thing outside whose cluster is not there.
+/// An external resource whose cluster no longer exists.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Message)]
-pub struct Stray {
-    /// The cluster whose tag it carries.
+pub struct Orphan {
+    /// The cluster in the resource's tag.
     #[prost(message, required, tag = "1")]
     pub cluster: ClusterId,
     /// The driver that found it.
     #[prost(string, tag = "2")]
     pub driver: String,
-    /// What it is, such as `network`, `container` or `stack`.
+    /// The resource type, such as `network`, `container` or `stack`.
     #[prost(string, tag = "3")]
     pub what: String,
-    /// Its outside name.
+    /// The resource's name in the backend.
     #[prost(string, tag = "4")]
     pub name: String,
-    /// The backend's own id.
+    /// The backend's ID.
     #[prost(string, tag = "5")]
     pub id: String,
 }
 
-/// Look at a container now.
+/// Asks the owner to poll a container now.
 #[derive(Clone, Copy, PartialEq, Message)]
-pub struct LookContainer {
-    /// Which.
+pub struct ObserveContainerRequest {
+    /// The container.
     #[prost(message, required, tag = "1")]
     pub container: ContainerId,
 }
 
-/// What was seen.
+/// The observed state of a container.
 #[derive(Clone, PartialEq, Message)]
-pub struct ContainerLooked {
-    /// Whether the engine has it.
+pub struct ObserveContainerResponse {
+    /// Whether the container exists in the engine.
     #[prost(bool, tag = "1")]
     pub exists: bool,
-    /// Its status.
+    /// The container's status.
     #[prost(enumeration = "ContainerStatus", tag = "2")]
     pub status: i32,
-    /// Why, in words.
+    /// A human-readable reason.
     #[prost(string, optional, tag = "3")]
     pub reason: Option<String>,
-    /// The engine's own id.
+    /// The engine's ID.
     #[prost(string, optional, tag = "4")]
     pub engine_id: Option<String>,
-    /// Its address in the cluster's network while it runs.
+    /// The container's address in the cluster network, while it runs.
     #[prost(string, optional, tag = "5")]
     pub address: Option<String>,
-    /// Status with which its process ended, if one has.
+    /// The exit code, if the process has exited.
     #[prost(int64, optional, tag = "6")]
     pub exit_code: Option<i64>,
 }
 
-/// Look at a cluster now.
+/// Asks the owner to poll a cluster now.
 #[derive(Clone, Copy, PartialEq, Message)]
-pub struct LookCluster {
-    /// Which.
+pub struct ObserveClusterRequest {
+    /// The cluster.
     #[prost(message, required, tag = "1")]
     pub cluster: ClusterId,
 }
 
-/// What was seen.
+/// The observed state of a cluster.
 #[derive(Clone, PartialEq, Message)]
-pub struct ClusterLooked {
-    /// As it would be recorded.
+pub struct ObserveClusterResponse {
+    /// The state as it would be stored.
     #[prost(message, required, tag = "1")]
     pub observed: Observed,
 }
 
-/// Stream the logs of a container.
+/// Asks the owner to stream a container's logs.
 #[derive(Clone, PartialEq, Message)]
 pub struct LogsRequest {
-    /// Whose.
+    /// The container.
     #[prost(message, required, tag = "1")]
     pub container: ContainerId,
-    /// Without standard output.
+    /// Whether to omit standard output.
     #[prost(bool, tag = "2")]
     pub no_stdout: bool,
-    /// Without standard error.
+    /// Whether to omit standard error.
     #[prost(bool, tag = "3")]
     pub no_stderr: bool,
-    /// Each line preceded by its time.
+    /// Whether to prefix each line with its time.
     #[prost(bool, tag = "4")]
     pub timestamps: bool,
-    /// Go on until the container ends or the stream is dropped.
+    /// Whether to stream until the container exits or the stream is dropped.
     #[prost(bool, tag = "5")]
     pub follow: bool,
-    /// The last so many lines; all when absent.
+    /// The number of lines from the end; all if absent.
     #[prost(uint32, optional, tag = "6")]
     pub tail: Option<u32>,
-    /// Only lines since then, seconds since 1970.
+    /// Omits lines before this Unix time, in seconds.
     #[prost(uint32, optional, tag = "7")]
     pub since: Option<u32>,
 }
 
-/// Stream the logs of one of a pod's containers.
+/// Asks the owner to stream the logs of one container of a pod.
 #[derive(Clone, PartialEq, Message)]
 pub struct PodLogsRequest {
-    /// Whose.
+    /// The pod.
     #[prost(message, required, tag = "1")]
     pub workload: WorkloadId,
-    /// Which of its containers; the first where none is named.
+    /// The container; the first by default.
     #[prost(string, optional, tag = "2")]
     pub container: Option<String>,
 }
 
-/// Run an execute operation that was accepted through the log, and stream its output. Who accepted it must call within 15 seconds; what
-/// nobody calls for fails without having run.
+/// Asks the owner to run an accepted execute operation and stream its output. Without this call within 15 seconds of acceptance, the
+/// operation fails without running.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub struct ExecuteRequest {
     /// The operation.
     #[prost(message, required, tag = "1")]
     pub operation: OperationId,
-    /// The log index at which it was accepted: the owner waits until it has applied that.
+    /// The log index at which the operation was accepted. The owner waits until it has applied that index.
     #[prost(uint64, tag = "2")]
     pub index: u64,
 }
 
-/// A piece of a stream.
+/// A chunk of an output stream.
 #[derive(Clone, PartialEq, Message)]
 pub struct Output {
     /// Bytes, both streams interleaved.
     #[prost(bytes = "bytes", tag = "1")]
     pub data: bytes::Bytes,
-    /// In the last message of an execution: how it ended. In the last message of any stream: what the engine said no with.
+    /// Set in the last message: the result of an execute, or the engine's error for any stream.
     #[prost(message, optional, tag = "2")]
     pub ended: Option<Ended>,
 }
 
-/// How an execution ended.
+/// The result of an execute, or the error that ended a stream.
 #[derive(Clone, PartialEq, Message)]
 pub struct Ended {
-    /// The exit status of the command, where the engine could tell.
+    /// The command's exit code, if the engine reports one.
     #[prost(int64, optional, tag = "1")]
     pub exit_code: Option<i64>,
-    /// Why it failed, in words.
+    /// The error message.
     #[prost(string, optional, tag = "2")]
     pub reason: Option<String>,
-    /// Why it failed, in one word.
+    /// The kind of failure.
     #[prost(enumeration = "crate::operation::Failure", tag = "50")]
     pub failure: i32,
 }

@@ -1,40 +1,14 @@
-//! Planted bugs: mistakes that somebody could really make, each behind one name, so that it can be seen that a check finds them.
-//!
-//! A bug stands in the product's own code, at the line where it would be made, as `planted!("m8")`. In a test build (feature `faults`) it
-//! is armed from outside, `planted::m8=return`; in the real one it is the word `false`, and its name is nowhere. The table of all bugs and
-//! of the checks that catch them is in `tests/src/bin/planted`; `make planted` runs it.
+//! Arms fail points in test binaries, among them the switches that `tests/planted-bugs.patch` adds to a copy of the source.
 
-/// Whether a bug is planted and armed.
-#[cfg(feature = "faults")]
-#[macro_export]
-macro_rules! planted {
-    ($bug:literal) => {{
-        fn armed() -> bool {
-            $crate::fail::fail_point!(concat!("planted::", $bug), |_| true);
-            false
-        }
-        armed()
-    }};
-}
-
-/// A bug that this build does not have.
-#[cfg(not(feature = "faults"))]
-#[macro_export]
-macro_rules! planted {
-    ($bug:literal) => {
-        false
-    };
-}
-
-/// Arms what the variable `JEROBOAM_FAULTS` says (`planted::m8=return;…`). For test binaries; a member takes its orders in `node`.
+/// Arms the fail points in `JEROBOAM_FAULTS` (`planted::m8=return;…`). A member reads that variable in `node` instead.
 ///
 /// # Errors
-/// If an order makes no sense.
-#[cfg(feature = "faults")]
+/// If an entry is malformed.
 pub fn arm() -> Result<(), String> {
-    let orders = std::env::var("JEROBOAM_FAULTS").unwrap_or_default();
-    for order in orders.split(';').filter(|order| !order.is_empty()) {
-        let (name, action) = order.split_once('=').ok_or_else(|| format!("{order:?} is no order such as planted::m8=return"))?;
+    let rules = std::env::var("JEROBOAM_FAULTS").unwrap_or_default();
+    for rule in rules.split(';').filter(|rule| !rule.is_empty()) {
+        let (name, action) =
+            rule.split_once('=').ok_or_else(|| format!("invalid fault {rule:?}: expected NAME=ACTION, such as planted::m8=return"))?;
         fail::cfg(name, action)?;
     }
     Ok(())

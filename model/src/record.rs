@@ -1,33 +1,32 @@
-//! The typed layer over `tables`: a record knows its table, its key and the index rows under which lists find it.
+//! The typed layer over `tables`: each record defines its table, its key and its index rows.
 //!
-//! Invariant: index rows exist exactly for the stored form of a record. [`put`] removes the rows that the previous form had and the
-//! new one has not, so nothing else may write records. Index keys end with the record's key, so that a list needs no second look-up
-//! to know what to read. Where lists of something else need a figure of a record, its index rows carry that figure as their value
-//! ([`Record::covered`]), and the record is not read at all. Where the rows carry the whole record ([`Record::CLUSTERED`]), a page is one scan.
+//! Invariant: the index rows are exactly those of the stored records. [`put`] deletes the rows that only the previous version had, so
+//! records must not be written any other way. Index keys end with the record's key, so a list needs no second lookup to find it. Index rows
+//! can also carry a summary of the record ([`Record::covered`]), or all of it ([`Record::CLUSTERED`]), which makes a page one scan.
 
 use prost::Message;
 
 use crate::{
-    found::{Page, Place},
+    lookup::{Page, SortKey},
     tables::{Fault, KeyRange, Tables, View, Visit, table},
 };
 
-/// Whole records for which a page has room from the beginning: they are dear to move.
+/// The initial capacity of a page. Records are large, so growing the vector is expensive.
 const USUAL_PAGE: usize = 128;
 
-/// Something that is kept in a table under a key of its own.
+/// A value stored in a table under its own key.
 pub trait Record: Message + Default + Clone + PartialEq {
-    /// The first byte of its keys.
+    /// The first byte of the record's keys.
     const TABLE: u8;
-    /// Indexes whose rows hold the whole record, for what is listed often and changed seldom.
+    /// Indexes whose rows hold the whole record; for records that are listed often and rarely changed.
     const CLUSTERED: &[Index] = &[];
-    /// The key within its table.
+    /// Returns the key within the table.
     fn key(&self) -> Vec<u8>;
-    /// The names of its index rows: each a (`index`, `sort key`) pair, of which [`index_prefix`] makes the row's prefix.
+    /// Returns an (index, sort key) pair for each index row. [`index_prefix`] turns a pair into the row's prefix.
     fn indexes(&self) -> Vec<(Index, Vec<u8>)> {
         Vec::new()
     }
-    /// The value of all its other index rows: what is wanted of it where it is found, without reading it.
+    /// Returns the value of the non-clustered index rows: data that scans need without reading the record.
     fn covered(&self) -> Vec<u8> {
         Vec::new()
     }
@@ -75,17 +74,17 @@ pub enum Index {
     TemplateBySerial = 18,
     /// Unfinished operations by cluster.
     OperationOpenByCluster = 19,
-    /// Idempotency keys by the log time at which they are forgotten.
+    /// Idempotency keys by expiry time.
     IdempotencyByExpiry = 20,
-    /// Idempotency keys by project, then the log time at which they are forgotten.
+    /// Idempotency keys by project, then expiry time.
     IdempotencyByProject = 21,
     /// All containers by serial.
     ContainerBySerial = 22,
     /// All nodes by serial.
     NodeBySerial = 23,
-    /// Operations of removed clusters by the log time at which they are forgotten.
+    /// Operations of deleted clusters by expiry time.
     OperationByForget = 24,
-    /// Operations that have left something outside, in order of acceptance.
+    /// Operations with leftover resources, in order of acceptance.
     OperationByLeft = 50,
     /// Key pairs by project, then serial.
     KeyPairByProject = 70,
@@ -127,15 +126,15 @@ pub enum Index {
     WorkloadByProjectName = 162,
 }
 
-/// The whole key of a record.
-pub fn whole_key(table: u8, key: &[u8]) -> Vec<u8> {
+/// Returns a record's key prefixed with its table.
+pub fn full_key(table: u8, key: &[u8]) -> Vec<u8> {
     let mut whole = Vec::with_capacity(1 + key.len());
     whole.push(table);
     whole.extend_from_slice(key);
     whole
 }
 
-/// The prefix of all rows of `index` under `sort`.
+/// Returns the prefix of all rows of `index` under `sort`.
 pub fn index_prefix(index: Index, sort: &[u8]) -> Vec<u8> {
     let mut prefix = Vec::with_capacity(2 + sort.len());
     prefix.push(table::INDEX);
@@ -144,7 +143,7 @@ pub fn index_prefix(index: Index, sort: &[u8]) -> Vec<u8> {
     prefix
 }
 
-/// A text and a serial as a sort key.
+/// Encodes a text and a serial as a sort key.
 pub fn text_serial_key(text: &str, serial: u64) -> Vec<u8> {
     let mut key = Vec::with_capacity(text.len() + 9);
     key.extend_from_slice(text.as_bytes());
@@ -153,7 +152,7 @@ pub fn text_serial_key(text: &str, serial: u64) -> Vec<u8> {
     key
 }
 
-/// Two texts and a serial as a sort key: a project's, by name.
+/// Encodes a project, a name and a serial as a sort key.
 pub fn texts_serial_key(text: &str, name: &str, serial: u64) -> Vec<u8> {
     let mut key = Vec::with_capacity(text.len() + name.len() + 10);
     key.extend_from_slice(text.as_bytes());
@@ -164,7 +163,7 @@ pub fn texts_serial_key(text: &str, name: &str, serial: u64) -> Vec<u8> {
     key
 }
 
-/// An id and a serial as a sort key.
+/// Encodes an ID and a serial as a sort key.
 pub fn id_serial_key(id: &[u8; 16], serial: u64) -> Vec<u8> {
     let mut key = Vec::with_capacity(24);
     key.extend_from_slice(id);
@@ -172,7 +171,7 @@ pub fn id_serial_key(id: &[u8; 16], serial: u64) -> Vec<u8> {
     key
 }
 
-/// A text as part of a sort key: ends with a zero byte, which no text of a command holds (`command::texts`).
+/// Encodes a text as part of a sort key. It ends with a zero byte, which `command::texts` bans from the text itself.
 pub fn text_key(text: &str) -> Vec<u8> {
     let mut key = Vec::with_capacity(text.len() + 1);
     key.extend_from_slice(text.as_bytes());
@@ -195,7 +194,7 @@ pub(crate) fn index_rows<R: Record>(record: &R) -> Vec<Vec<u8>> {
         .collect()
 }
 
-/// Whether an index row holds the whole record.
+/// Returns whether an index row holds the whole record.
 pub(crate) fn clustered<R: Record>(row: &[u8]) -> bool {
     R::CLUSTERED.iter().any(|index| row.get(1) == Some(&(*index as u8)))
 }
@@ -205,20 +204,20 @@ pub fn decode<R: Record>(key: &[u8], value: &[u8]) -> Result<R, Fault> {
     R::decode(value).map_err(|error| Fault::Record { key: format!("{:?}", bytes::Bytes::copy_from_slice(key)), reason: error.to_string() })
 }
 
-/// The record under `key` of its table.
+/// Returns the record under `key` of its table.
 pub fn get<R: Record>(view: &(impl View + ?Sized), key: &[u8]) -> Result<Option<R>, Fault> {
-    let whole = whole_key(R::TABLE, key);
+    let whole = full_key(R::TABLE, key);
     view.get(&whole)?.map(|value| decode(&whole, &value)).transpose()
 }
 
-/// Stores a record and keeps its index rows in step.
+/// Stores a record and updates its index rows.
 pub fn put<R: Record>(tables: &mut (impl Tables + ?Sized), record: &R) -> Result<(), Fault> {
     let previous: Option<R> = get(tables, &record.key())?;
     replace(tables, previous.as_ref(), record);
     Ok(())
 }
 
-/// Stores a record whose previous form is already at hand (`None`: it is new).
+/// Like [`put`], for a caller that has the previous version (`None` for a new record).
 pub fn replace<R: Record>(tables: &mut (impl Tables + ?Sized), previous: Option<&R>, record: &R) {
     let (rows, covered, whole) = (index_rows(record), record.covered(), record.encode_to_vec());
     let before = previous.map(index_rows).unwrap_or_default();
@@ -235,12 +234,12 @@ pub fn replace<R: Record>(tables: &mut (impl Tables + ?Sized), previous: Option<
             tables.put(row, covered.clone());
         }
     }
-    tables.put(whole_key(R::TABLE, &record.key()), whole);
+    tables.put(full_key(R::TABLE, &record.key()), whole);
 }
 
-/// Whether there is a record under `key` of `R`'s table; reads no index and decodes nothing.
+/// Returns whether there is a record under `key` of `R`'s table; reads no index and decodes nothing.
 pub fn exists<R: Record>(view: &(impl View + ?Sized), key: &[u8]) -> Result<bool, Fault> {
-    Ok(view.get(&whole_key(R::TABLE, key))?.is_some())
+    Ok(view.get(&full_key(R::TABLE, key))?.is_some())
 }
 
 /// Removes a record and its index rows.
@@ -248,7 +247,7 @@ pub fn delete<R: Record>(tables: &mut (impl Tables + ?Sized), record: &R) {
     for row in index_rows(record) {
         tables.delete(row);
     }
-    tables.delete(whole_key(R::TABLE, &record.key()));
+    tables.delete(full_key(R::TABLE, &record.key()));
 }
 
 /// Visits all records of a table in key order.
@@ -264,7 +263,7 @@ pub fn each<R: Record>(view: &(impl View + ?Sized), visit: &mut dyn FnMut(R) -> 
     fault.map_or(Ok(()), Err)
 }
 
-/// All records of a table: for small tables and for checks.
+/// Returns all records of a table. Use it only for small tables and checks.
 pub fn all<R: Record>(view: &(impl View + ?Sized)) -> Result<Vec<R>, Fault> {
     let mut records = Vec::new();
     each(view, &mut |record| {
@@ -274,8 +273,7 @@ pub fn all<R: Record>(view: &(impl View + ?Sized)) -> Result<Vec<R>, Fault> {
     Ok(records)
 }
 
-/// The keys (within `R`'s table) of the rows of `index` under `sort`, in order, `limit` at most.
-/// `key_len` is the length of `R`'s keys.
+/// Returns the keys (within `R`'s table) of up to `limit` rows of `index` under `sort`, in order. `key_len` is the length of `R`'s keys.
 pub fn keys_by<R: Record>(
     view: &(impl View + ?Sized),
     index: Index,
@@ -294,7 +292,7 @@ pub fn keys_by<R: Record>(
     Ok(keys)
 }
 
-/// The records of `index` under `sort`, in order, `limit` at most, whose keys are 16-byte ids.
+/// Returns up to `limit` records of `index` under `sort`, in order. Their keys must be 16-byte IDs.
 pub fn list_by<R: Record>(view: &(impl View + ?Sized), index: Index, sort: &[u8], limit: usize) -> Result<Vec<R>, Fault> {
     let mut records = Vec::new();
     for key in keys_by::<R>(view, index, sort, 16, limit)? {
@@ -305,14 +303,13 @@ pub fn list_by<R: Record>(view: &(impl View + ?Sized), index: Index, sort: &[u8]
     Ok(records)
 }
 
-/// One page of an index whose sort keys are `sort` and a place, in the page's order: of each row the place and what stands there. It looks
-/// at no row but those of the page.
-pub fn rows<P: Place>(view: &(impl View + ?Sized), index: Index, sort: &[u8], page: &Page<P>) -> Result<Vec<Vec<u8>>, Fault> {
+/// Returns one page of the rows of `index` under `sort`, each as its [`SortKey`] followed by the record key. Reads no other rows.
+pub fn rows<P: SortKey>(view: &(impl View + ?Sized), index: Index, sort: &[u8], page: &Page<P>) -> Result<Vec<Vec<u8>>, Fault> {
     walk(view, index_prefix(index, sort), page, Vec::new(), |row, _| Ok(Some(row.to_vec())))
 }
 
-/// Fills the empty `rows` with what `take` makes of each row of a page: of its key behind `prefix`, and its value.
-fn walk<T, P: Place>(
+/// Fills the empty `rows` by calling `take` with each row's key (without `prefix`) and value.
+fn walk<T, P: SortKey>(
     view: &(impl View + ?Sized),
     prefix: Vec<u8>,
     page: &Page<P>,
@@ -340,32 +337,32 @@ fn walk<T, P: Place>(
     fault.map_or(Ok(rows), Err)
 }
 
-/// The records of one page of such an index.
-pub fn page<R: Record, P: Place>(view: &(impl View + ?Sized), index: Index, sort: &[u8], page: &Page<P>) -> Result<Vec<R>, Fault> {
+/// Returns the records of one page of `index` under `sort`.
+pub fn page<R: Record, P: SortKey>(view: &(impl View + ?Sized), index: Index, sort: &[u8], page: &Page<P>) -> Result<Vec<R>, Fault> {
     if !R::CLUSTERED.contains(&index) {
-        return collect(view, rows(view, index, sort, page)?.iter().filter_map(|row| P::behind(row)));
+        return collect(view, rows(view, index, sort, page)?.iter().filter_map(|row| P::record_key(row)));
     }
     walk(view, index_prefix(index, sort), page, Vec::with_capacity(page.limit.min(USUAL_PAGE)), |row, value| match value {
         // Written before cluster version 4.
-        [] => get(view, P::behind(row).unwrap_or_default()),
+        [] => get(view, P::record_key(row).unwrap_or_default()),
         whole => decode(row, whole).map(Some),
     })
 }
 
-/// The records under these keys, in this order; those that are not there are left out.
+/// Returns the records with these keys, in order, skipping missing ones.
 pub fn collect<'k, R: Record>(view: &(impl View + ?Sized), keys: impl Iterator<Item = &'k [u8]>) -> Result<Vec<R>, Fault> {
-    let keys: Vec<Vec<u8>> = keys.map(|key| whole_key(R::TABLE, key)).collect();
+    let keys: Vec<Vec<u8>> = keys.map(|key| full_key(R::TABLE, key)).collect();
     let values = view.get_many(&keys)?;
     let found = keys.iter().zip(values).filter_map(|(key, value)| value.map(|value| decode(key, &value)));
     found.collect()
 }
 
-/// The records of an index by name that really have it and that `wanted` lets through: two at most, which is all a look-up needs.
+/// Returns the records with this name that match `wanted`: at most two, which is all that a lookup needs.
 pub fn named<R: Record>(view: &(impl View + ?Sized), index: Index, name: &str, wanted: impl Fn(&R) -> bool) -> Result<Vec<R>, Fault> {
     few(view, index, &text_key(name), wanted)
 }
 
-/// The records of `index` under `sort` that `wanted` lets through: two at most.
+/// Returns at most two records of `index` under `sort` that match `wanted`.
 pub fn few<R: Record>(view: &(impl View + ?Sized), index: Index, sort: &[u8], wanted: impl Fn(&R) -> bool) -> Result<Vec<R>, Fault> {
     let mut found = Vec::new();
     let mut fault = None;

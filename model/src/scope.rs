@@ -1,23 +1,23 @@
-//! Whose objects somebody sees. An object outside the scope is missing, never forbidden: nobody learns that it is there.
+//! Project visibility. An object outside the scope is reported as missing, never as forbidden, so its existence is not revealed.
 
 use crate::command::Actor;
 
-/// Which projects' objects are seen.
+/// The projects whose objects a caller can see.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope<'a> {
-    /// Every project's.
+    /// All projects.
     All,
-    /// One project's own, and what others share with everybody.
+    /// One project's objects, and public ones.
     Project(&'a str),
 }
 
 impl<'a> Scope<'a> {
-    /// The scope of an actor.
+    /// Returns the scope of an actor.
     pub fn of(actor: &'a Actor) -> Self {
         if actor.all_projects { Self::All } else { Self::Project(&actor.project_id) }
     }
 
-    /// Whether a project's own objects are seen.
+    /// Returns whether the objects of `project_id` are visible.
     pub fn sees(&self, project_id: &str) -> bool {
         match self {
             Self::All => true,

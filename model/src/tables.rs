@@ -1,7 +1,7 @@
-//! What apply and queries need from a store: ordered bytes, nothing more.
+//! The ordered key-value interface that apply and queries need from a store.
 //!
-//! A whole key starts with its table's byte (`table`); see `record` for the typed layer. A store that fails to read is a [`Fault`]:
-//! the member that meets one can no longer follow the log and stops. There is no async, no clock and no chance behind these traits.
+//! Each key starts with its table's byte (`table`); `record` is the typed layer. A failed read is a [`Fault`]: the member can no longer
+//! follow the log and stops. The traits are synchronous and deterministic.
 
 use std::collections::BTreeMap;
 
@@ -9,31 +9,31 @@ use bytes::Bytes;
 
 /// The first byte of every key, one per table. Append only; a byte is never used again.
 pub mod table {
-    /// Cluster records by id.
+    /// Cluster records by ID.
     pub const CLUSTER: u8 = b'c';
-    /// Container records by id.
+    /// Container records by ID.
     pub const CONTAINER: u8 = b'k';
     /// The event log, by log index and position in the entry.
     pub const EVENT: u8 = b'e';
-    /// Federations by id.
+    /// Federations by ID.
     pub const FEDERATION: u8 = b'f';
-    /// Remembered outcomes by idempotency key.
+    /// Stored outcomes by idempotency key.
     pub const IDEMPOTENCY: u8 = b'i';
     /// Secondary indexes of all records.
     pub const INDEX: u8 = b'x';
-    /// Key pairs by id.
+    /// Key pairs by ID.
     pub const KEY_PAIR: u8 = b'y';
-    /// Members of ours by number.
+    /// Members of the Raft group by number.
     pub const MEMBER: u8 = b'm';
-    /// Single values: counters, versions, log time.
+    /// Metadata: counters, versions, log time.
     pub const META: u8 = b's';
-    /// Node records by id.
+    /// Node records by ID.
     pub const NODE: u8 = b'n';
-    /// Node groups by id.
+    /// Node groups by ID.
     pub const NODE_GROUP: u8 = b'g';
-    /// Operations by id.
+    /// Operations by ID.
     pub const OPERATION: u8 = b'p';
-    /// Remembered outcomes by member and slot of the origin's sequence.
+    /// Stored outcomes of proposals by member and slot.
     pub const ORIGIN: u8 = b'w';
     /// Owners by cluster.
     pub const OWNERSHIP: u8 = b'o';
@@ -41,52 +41,52 @@ pub mod table {
     pub const QUOTA: u8 = b'q';
     /// Recently removed nodes by cluster.
     pub const REMOVED_NODES: u8 = b'r';
-    /// What clusters keep secret, by cluster.
-    pub const SAFE: u8 = b'v';
+    /// Cluster secrets by cluster.
+    pub const CLUSTER_SECRETS: u8 = b'v';
     /// Sinks of events by name.
     pub const SINK: u8 = b'd';
-    /// Templates by id.
+    /// Templates by ID.
     pub const TEMPLATE: u8 = b't';
-    /// Workloads by id.
+    /// Workloads by ID.
     pub const WORKLOAD: u8 = b'l';
 }
 
-/// Something that must never happen: the store broke or the log holds what this build cannot read. Not a refusal: a member that meets
-/// one stops, because it can no longer follow.
+/// A fatal error: the store failed, or the log has an entry that this build cannot read. The member stops, because it can no longer follow
+/// the log.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Fault {
     /// The store could not be read.
-    #[error("the state could not be read: {0}")]
+    #[error("cannot read the state store: {0}")]
     Store(String),
     /// A stored record could not be decoded.
-    #[error("record {key} of the state is damaged: {reason}")]
+    #[error("record {key} in the state store is corrupt: {reason}")]
     Record {
         /// The record's key, printable.
         key: String,
-        /// What the decoder said.
+        /// The decoder's error.
         reason: String,
     },
     /// A log entry could not be decoded.
     #[error("log entry {index} cannot be decoded: {reason}")]
     Entry {
-        /// Its log index.
+        /// The entry's log index.
         index: u64,
-        /// What the decoder said.
+        /// The decoder's error.
         reason: String,
     },
     /// A log entry needs a newer program.
     #[error("log entry {index} needs cluster version {needed}, this program supports {supported}: upgrade this member")]
     TooNew {
-        /// Its log index.
+        /// The entry's log index.
         index: u64,
-        /// The version it was written for.
+        /// The cluster version that the entry needs.
         needed: u32,
         /// The newest version this build knows.
         supported: u32,
     },
 }
 
-/// Which keys a scan visits: `start` inclusive, `end` exclusive, in key order or against it.
+/// The keys of a scan, from `start` (inclusive) to `end` (exclusive), and its direction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyRange {
     /// First key, inclusive.
@@ -98,11 +98,11 @@ pub struct KeyRange {
 }
 
 impl KeyRange {
-    /// All keys that begin with `prefix`.
+    /// Selects all keys that start with `prefix`.
     pub fn prefix(prefix: &[u8]) -> Self {
         Self { start: prefix.to_vec(), end: after_prefix(prefix), reverse: false }
     }
-    /// The same keys, last first.
+    /// Reverses the scan direction.
     #[must_use]
     pub fn backwards(mut self) -> Self {
         self.reverse = true;
@@ -110,7 +110,7 @@ impl KeyRange {
     }
 }
 
-/// The smallest key that is larger than every key with this prefix.
+/// Returns the smallest key that is larger than every key with this prefix.
 fn after_prefix(prefix: &[u8]) -> Vec<u8> {
     let mut end = prefix.to_vec();
     while let Some(last) = end.pop() {
@@ -122,30 +122,29 @@ fn after_prefix(prefix: &[u8]) -> Vec<u8> {
     vec![0xff; prefix.len() + 1]
 }
 
-/// What a scan's visitor answers.
+/// Tells a scan whether to continue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Visit {
-    /// Go on.
+    /// Visit the next row.
     Continue,
-    /// Enough.
+    /// End the scan.
     Stop,
 }
 
-/// A visitor of the rows of several prefixes: the prefix's number, key and value, valid during the call only.
+/// A visitor for [`View::scan_each`]. Takes the prefix's position, the key and the value, which are valid only during the call.
 pub type VisitEach<'a> = dyn FnMut(usize, &[u8], &[u8]) -> Visit + 'a;
 
-/// A state to read from, all of it as of one log index.
+/// A consistent read-only view of the state at one log index.
 pub trait View {
-    /// The value under `key`.
+    /// Returns the value under `key`.
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault>;
     /// Visits the keys of `range` in order until the visitor stops.
     fn scan(&self, range: KeyRange, visit: &mut dyn FnMut(&[u8], &[u8]) -> Visit) -> Result<(), Fault>;
-    /// The values under `keys`, in their order: for many at once, which a store may find quicker together.
+    /// Returns the values of `keys`, in order. A store may batch the reads.
     fn get_many(&self, keys: &[Vec<u8>]) -> Result<Vec<Option<Bytes>>, Fault> {
         keys.iter().map(|key| self.get(key)).collect()
     }
-    /// Visits the keys that begin with each of `prefixes`, one prefix after the other, with the prefix's number; a stop ends that prefix
-    /// only. For many short ranges, which a store may walk quicker together.
+    /// Scans each prefix in turn; [`Visit::Stop`] ends only the current one. A store may batch many short ranges.
     fn scan_each(&self, prefixes: &[Vec<u8>], visit: &mut VisitEach<'_>) -> Result<(), Fault> {
         for (number, prefix) in prefixes.iter().enumerate() {
             self.scan(KeyRange::prefix(prefix), &mut |key, value| visit(number, key, value))?;
@@ -169,7 +168,7 @@ pub struct MemoryTables {
 }
 
 impl MemoryTables {
-    /// All rows in key order.
+    /// Returns all rows in key order.
     pub fn rows(&self) -> &BTreeMap<Vec<u8>, Bytes> {
         &self.rows
     }

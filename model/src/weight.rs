@@ -1,40 +1,40 @@
-//! What runs in one cluster has a weight, and all of it together a bound.
+//! Bounds the total size of a cluster's containers and workloads.
 //!
-//! The entry that begins to delete a cluster writes all of its containers and workloads anew, on every member: were they larger than their memory,
-//! none of them could go on.
+//! The entry that starts a cluster's deletion rewrites all of them on every member. Without a bound it could exhaust the memory of all
+//! members at once.
 
 use crate::{
-    context::{Context, Stop, refuse},
+    context::{Abort, Context, refuse},
     id::ClusterId,
     outcome::Class,
     record::{Index, index_prefix},
     tables::{Fault, KeyRange, View, Visit},
 };
 
-/// What the containers and workloads of one cluster may weigh together, bytes.
-pub const TOGETHER_MAX: u64 = 32 << 20;
+/// The maximum total weight of one cluster's containers and workloads, in bytes.
+pub const MAX_CLUSTER_WEIGHT: u64 = 32 << 20;
 
-/// What each of them weighs beside what was asked for, bytes.
-const BESIDE: u64 = 4096;
+/// The fixed weight of an object in addition to its spec, in bytes.
+const OVERHEAD: u64 = 4096;
 
-/// What something weighs for which so many bytes were asked.
+/// Returns the weight of an object whose spec has this size.
 pub(crate) fn of(bytes: usize) -> u64 {
-    u64::try_from(bytes).unwrap_or(u64::MAX).saturating_add(BESIDE)
+    u64::try_from(bytes).unwrap_or(u64::MAX).saturating_add(OVERHEAD)
 }
 
-/// Refuses what would make a cluster too much for one entry: something that weighs `now`, and weighed `before` if it is there already.
-pub(crate) fn fits(context: &Context<'_>, cluster: ClusterId, now: u64, before: u64) -> Result<(), Stop> {
+/// Refuses a change of one object's weight from `before` (0 if it is new) to `now` that would exceed the cluster's bound.
+pub(crate) fn ensure_fits(context: &Context<'_>, cluster: ClusterId, now: u64, before: u64) -> Result<(), Abort> {
     let others = of_cluster(context.tables, cluster)?.saturating_sub(before);
-    if others.saturating_add(now) > TOGETHER_MAX {
+    if others.saturating_add(now) > MAX_CLUSTER_WEIGHT {
         let message = format!(
-            "the containers and manifests in cluster {cluster} would have more than {TOGETHER_MAX} bytes together; delete some first"
+            "the containers and manifests in cluster {cluster} would have more than {MAX_CLUSTER_WEIGHT} bytes together; delete some first"
         );
         return refuse(Class::Conflict, "cluster-full", message);
     }
     Ok(())
 }
 
-/// What all of a cluster weighs. The index rows say it ([`Record::covered`](crate::record::Record::covered)), so none of it is read.
+/// Sums a cluster's weights from the index rows ([`Record::covered`](crate::record::Record::covered)), without reading the records.
 fn of_cluster(view: &(impl View + ?Sized), cluster: ClusterId) -> Result<u64, Fault> {
     let mut sum = 0_u64;
     for index in [Index::ContainerByCluster, Index::WorkloadByCluster] {

@@ -1,13 +1,13 @@
-//! The keys for secrets in Barbican, where no disk of a member shall hold them.
+//! Master keys stored in Barbican, so that they are on no member's disk.
 //!
-//! What is stored in Barbican never changes. So any number of secrets there bear the one name that `secrets.barbican` says, and the newest goes
-//! first: to store a further key is to put it before the others. A member asks with its credentials of `[keystone]`. It does not start without
-//! the keys; once it runs it keeps those it has, whatever becomes of Barbican, and takes others as they appear.
+//! Barbican secrets are immutable, so each stored key is another secret with the name in `secrets.barbican`, and the newest comes first. A
+//! member fetches them with its `[keystone]` credentials and does not start without them. Once running, it keeps its keys through a
+//! Barbican outage and loads new ones as they appear.
 
 use std::{sync::Arc, time::Duration};
 
 use openstack::{KeyStore, Session, barbican};
-use secrets::{Keeper, Secret};
+use secrets::{Keyring, Secret};
 use tokio::time::{Instant, sleep};
 
 use crate::{
@@ -16,49 +16,49 @@ use crate::{
     identity,
 };
 
-/// How long a member that starts waits for a cloud that does not answer.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// A starting member retries an unavailable cloud for this long.
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How long it rests before it asks again.
-const PAUSE: Duration = Duration::from_secs(2);
+/// The delay between those retries.
+const RETRY_DELAY: Duration = Duration::from_secs(2);
 
-/// Where the keys of bays' authorities are kept, if that is Barbican.
+/// Returns the store for cluster CA keys, if it is Barbican.
 ///
 /// # Errors
-/// Authorities of the cloud that cannot be read.
+/// Fails if the cloud's CA certificates cannot be parsed.
 pub(crate) fn key_store(config: &Config) -> Result<Option<Arc<KeyStore>>, Error> {
     let Some(keystone) = config.keystone.as_ref().filter(|_| config.secrets.certificates_in_barbican) else { return Ok(None) };
     Ok(Some(Arc::new(KeyStore::new(identity::session(keystone)?))))
 }
 
-/// The secrets of one name, each with keys in it.
+/// The Barbican secrets that hold the master keys.
 #[derive(Debug)]
-pub(crate) struct Shelf {
+pub(crate) struct BarbicanKeys {
     session: Session,
     name: String,
 }
 
-/// Why there are no keys, and what is to be done.
+/// A failure to fetch or store keys, with its remedy.
 #[derive(Debug, thiserror::Error)]
-#[error("{found}; {cure}")]
-pub(crate) struct Trouble {
-    /// What was found.
-    pub(crate) found: String,
-    /// How it is mended.
-    pub(crate) cure: &'static str,
-    /// Whether it may pass by itself.
-    passing: bool,
+#[error("{problem}; {fix}")]
+pub(crate) struct KeyError {
+    /// The problem.
+    pub(crate) problem: String,
+    /// The suggested fix.
+    pub(crate) fix: &'static str,
+    /// Whether a retry may succeed.
+    transient: bool,
 }
 
-impl Trouble {
-    const fn lasting(found: String, cure: &'static str) -> Self {
-        Self { found, cure, passing: false }
+impl KeyError {
+    const fn permanent(problem: String, fix: &'static str) -> Self {
+        Self { problem, fix, transient: false }
     }
 }
 
-impl From<openstack::Error> for Trouble {
+impl From<openstack::Error> for KeyError {
     fn from(error: openstack::Error) -> Self {
-        let cure = match &error {
+        let fix = match &error {
             openstack::Error::Credentials(_) => {
                 "correct the user, its password and its project (or the application credential) in [keystone]"
             }
@@ -66,138 +66,138 @@ impl From<openstack::Error> for Trouble {
                 "add Barbican to the catalog (openstack endpoint create), or correct keystone.region_name or keystone.interface"
             }
             openstack::Error::Refused { status: 403, .. } => {
-                "give the user in [keystone] the role member in its project, or creator where Barbican knows only that"
+                "give the [keystone] user the member role in its project (or creator, under Barbican's legacy policy)"
             }
             openstack::Error::Refused { status: 406, .. } => {
-                "what is stored there is no text: remove it, and store the file with `jeroboam secrets store FILE`"
+                "the stored secret is not text: delete it, and upload the key file with `jeroboam secrets store FILE`"
             }
-            _ => "see that Keystone and Barbican answer and are reached from here",
+            _ => "check that Keystone and Barbican are up and reachable from this host",
         };
-        // Whoever repeats a wrong password is locked out.
-        let passing = error.passing() && !matches!(error, openstack::Error::Credentials(_));
-        Self { found: error.to_string(), cure, passing }
+        // Retrying a wrong password would lock the account.
+        let transient = error.is_transient() && !matches!(error, openstack::Error::Credentials(_));
+        Self { problem: error.to_string(), fix, transient }
     }
 }
 
-impl Shelf {
-    /// `None` where the configuration names none.
+impl BarbicanKeys {
+    /// Returns `None` unless `secrets.barbican` is set.
     ///
     /// # Errors
-    /// Authorities of the cloud that cannot be read.
-    pub(crate) fn of(config: &Config) -> Result<Option<Self>, Error> {
+    /// Fails if the cloud's CA certificates cannot be parsed.
+    pub(crate) fn from_config(config: &Config) -> Result<Option<Self>, Error> {
         let (Some(name), Some(keystone)) = (&config.secrets.barbican, &config.keystone) else { return Ok(None) };
         Ok(Some(Self { session: identity::session(keystone)?, name: name.clone() }))
     }
 
-    /// The keys for a member that starts. A cloud that does not answer is asked again for a while.
+    /// Fetches the keys at startup, retrying transient failures for a limited time.
     ///
     /// # Errors
-    /// There are none to be had; it says what to do.
-    pub(crate) async fn wait(&self) -> Result<Keeper, Error> {
-        let until = Instant::now() + PATIENCE;
+    /// Fails on a permanent error, or when that time is over.
+    pub(crate) async fn fetch_with_retry(&self) -> Result<Keyring, Error> {
+        let until = Instant::now() + STARTUP_TIMEOUT;
         loop {
             match self.keys().await {
-                Ok(keeper) => {
-                    tracing::info!(keys = keeper.names().join(" "), "secrets are sealed");
-                    return Ok(keeper);
+                Ok(keyring) => {
+                    tracing::info!(keys = keyring.names().join(" "), "loaded the master keys");
+                    return Ok(keyring);
                 }
-                Err(trouble) if !trouble.passing => return Err(config::Error(format!("secrets.barbican: {trouble}")).into()),
-                Err(trouble) if Instant::now() >= until => return Err(Error::Keys(format!("secrets.barbican: {trouble}"))),
-                Err(trouble) => tracing::warn!(%trouble, "the keys for secrets cannot be had yet; asking again"),
+                Err(error) if !error.transient => return Err(config::Error(format!("secrets.barbican: {error}")).into()),
+                Err(error) if Instant::now() >= until => return Err(Error::Keys(format!("secrets.barbican: {error}"))),
+                Err(error) => tracing::warn!(%error, "failed to fetch the master keys from Barbican; retrying"),
             }
-            sleep(PAUSE).await;
+            sleep(RETRY_DELAY).await;
         }
     }
 
-    /// The keys that are there now.
+    /// Fetches the current keys.
     ///
     /// # Errors
-    /// None, something else besides, or no answer.
-    pub(crate) async fn keys(&self) -> Result<Keeper, Trouble> {
+    /// Fails if there are none, a secret is not a key, or the request fails.
+    pub(crate) async fn keys(&self) -> Result<Keyring, KeyError> {
         let ids = self.ids().await?;
         self.read(&ids).await
     }
 
-    /// Stores the text of keys, before those that are there; once only, however often it is done. Gives these keys.
+    /// Stores the keys in `text` ahead of the existing ones, and returns them. Idempotent.
     ///
     /// # Errors
-    /// A text that is none, or an answer that is no.
-    pub(crate) async fn store(&self, text: &Secret) -> Result<Keeper, Trouble> {
+    /// Fails if `text` is not a list of keys, or a request fails.
+    pub(crate) async fn store(&self, text: &Secret) -> Result<Keyring, KeyError> {
         let text = text.text().unwrap_or_default().trim();
-        let keeper = Keeper::read(text).map_err(|error| Trouble::lasting(error.to_string(), "nothing was stored"))?;
+        let keyring = Keyring::read(text).map_err(|error| KeyError::permanent(error.to_string(), "nothing was stored"))?;
         let ids = self.ids().await?;
-        let there = self.text(&ids).await?;
-        if !there.text().unwrap_or_default().contains(text) {
+        let existing = self.text(&ids).await?;
+        if !existing.text().unwrap_or_default().contains(text) {
             barbican::store(&self.session, &self.name, barbican::Kind::Opaque, &openstack::Secret::new(text)).await?;
         }
-        Ok(keeper)
+        Ok(keyring)
     }
 
-    async fn ids(&self) -> Result<Vec<String>, Trouble> {
+    async fn ids(&self) -> Result<Vec<String>, KeyError> {
         Ok(barbican::named(&self.session, &self.name).await?)
     }
 
-    async fn read(&self, ids: &[String]) -> Result<Keeper, Trouble> {
+    async fn read(&self, ids: &[String]) -> Result<Keyring, KeyError> {
         let text = self.text(ids).await?;
         if text.bytes().is_empty() {
-            let found = format!("Barbican shows no secret called {} to the user in [keystone]", self.name);
-            return Err(Trouble::lasting(found, "`jeroboam secrets store` makes one, or stores the keys of a file"));
+            let problem = format!("the [keystone] user sees no secret called {} in Barbican", self.name);
+            return Err(KeyError::permanent(problem, "`jeroboam secrets store` creates one, or uploads the keys of a file"));
         }
-        Keeper::read(text.text().unwrap_or_default()).map_err(|error| {
-            let found = format!("in the secrets called {} in Barbican: {error}", self.name);
-            Trouble::lasting(found, "remove the secret that holds something else")
+        Keyring::read(text.text().unwrap_or_default()).map_err(|error| {
+            let problem = format!("in the secrets called {} in Barbican: {error}", self.name);
+            KeyError::permanent(problem, "delete the secret that is not a key")
         })
     }
 
-    /// What these hold. One that was removed a moment ago holds nothing.
-    async fn text(&self, ids: &[String]) -> Result<Secret, Trouble> {
-        let mut held = Vec::new();
+    /// Concatenates the payloads of these secrets, skipping any that has just been deleted.
+    async fn text(&self, ids: &[String]) -> Result<Secret, KeyError> {
+        let mut payloads = Vec::new();
         for id in ids {
-            held.extend(barbican::payload(&self.session, id).await?);
+            payloads.extend(barbican::payload(&self.session, id).await?);
         }
-        let texts: Vec<&str> = held.iter().map(openstack::Secret::expose).collect();
+        let texts: Vec<&str> = payloads.iter().map(openstack::Secret::expose).collect();
         Ok(Secret::from(texts.join("\n")))
     }
 }
 
-/// Looks at the keys for a member that runs.
+/// Polls Barbican for changed master keys.
 #[derive(Debug)]
-pub(crate) struct Watch {
-    shelf: Shelf,
-    keeper: Keeper,
-    every: Duration,
+pub(crate) struct KeyPoller {
+    store: BarbicanKeys,
+    keyring: Keyring,
+    interval: Duration,
 }
 
-impl Watch {
-    /// Keeps the keys of `keeper`, and so those of all its clones, as they are on the shelf.
-    pub(crate) const fn new(shelf: Shelf, keeper: Keeper, every: Duration) -> Self {
-        Self { shelf, keeper, every }
+impl KeyPoller {
+    /// Creates a poller that updates `keyring`, and thereby all its clones.
+    pub(crate) const fn new(store: BarbicanKeys, keyring: Keyring, interval: Duration) -> Self {
+        Self { store, keyring, interval }
     }
 
-    /// Cancel safe.
+    /// Polls forever. Cancel safe.
     pub(crate) async fn run(self) {
-        let (mut seen, mut well) = (Vec::new(), true);
+        let (mut seen, mut healthy) = (Vec::new(), true);
         loop {
-            let looked = self.look(&mut seen).await;
-            // Said once, however long it lasts.
-            if let (Err(trouble), true) = (&looked, well) {
-                tracing::warn!(%trouble, "the keys in Barbican cannot be looked at; those that this member has stay in use");
+            let result = self.poll(&mut seen).await;
+            // Log once per outage.
+            if let (Err(error), true) = (&result, healthy) {
+                tracing::warn!(%error, "failed to poll Barbican for master keys; keeping the current keys");
             }
-            well = looked.is_ok();
-            sleep(self.every).await;
+            healthy = result.is_ok();
+            sleep(self.interval).await;
         }
     }
 
-    /// Takes the keys anew if there are other secrets than `seen`.
-    async fn look(&self, seen: &mut Vec<String>) -> Result<(), Trouble> {
-        let ids = self.shelf.ids().await?;
+    /// Reloads the keys if the secrets' IDs differ from `seen`.
+    async fn poll(&self, seen: &mut Vec<String>) -> Result<(), KeyError> {
+        let ids = self.store.ids().await?;
         if ids == *seen {
             return Ok(());
         }
-        let new = self.shelf.read(&ids).await?;
-        if new.names() != self.keeper.names() {
-            self.keeper.replace(&new);
-            tracing::info!(keys = new.names().join(" "), "other keys are in Barbican, and in use from now on");
+        let new = self.store.read(&ids).await?;
+        if new.names() != self.keyring.names() {
+            self.keyring.replace(&new);
+            tracing::info!(keys = new.names().join(" "), "reloaded the master keys from Barbican");
         }
         *seen = ids;
         Ok(())

@@ -1,7 +1,7 @@
-//! A member's parts, built in order: listeners and data folder, Raft, drivers, conductor, REST, control socket, announcement.
+//! Starts a member's components in order: listeners and data directory, Raft, drivers, conductor, REST API, control socket, registration.
 //!
-//! What can fail for a reason a person must act on (a port, the folder, certificates, tokens) comes first, before anything is changed.
-//! Everything that runs is in [`Running`]; nothing else holds a task.
+//! Steps that can fail on an operator's mistake (a port, the directory, certificates, tokens) run first, before anything is changed.
+//! [`Running`] owns every task.
 
 use std::{future::Future, panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
@@ -9,22 +9,22 @@ use api::App;
 use conductor::Conductor;
 use drivers::Registry;
 use futures::FutureExt as _;
-use raft::{Handle, Member, PeerTls, seam::Seams};
-use secrets::Keeper;
+use raft::{Handle, Member, PeerTls, platform::Platform};
+use secrets::Keyring;
 use tokio::{sync::watch, task::JoinHandle, time::timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    Error, announce,
-    answers::Answers,
-    audit, barbican, certificates,
+    Error, audit, barbican, certificates,
     config::{self, Config},
-    control::{Desk, Door},
-    entry::{self, address_error},
-    identity, metrics,
-    renew::{self, Renewal},
-    sealing,
-    serve::Serve,
+    control::{ControlHandler, ControlSocket},
+    encryption, identity,
+    membership::{self, address_error},
+    metrics,
+    peer_router::PeerRouter,
+    registration,
+    reload::{self, ReloadJob},
+    serve::RestServer,
     tls::Tls,
 };
 
@@ -33,26 +33,26 @@ use crate::{
 pub struct Running {
     pub(crate) member: Member,
     pub(crate) app: App,
-    pub(crate) conductor: Part,
-    broken: watch::Receiver<Option<String>>,
-    pub(crate) serve: Part,
-    pub(crate) door: Part,
-    pub(crate) announce: Part,
-    pub(crate) renew: Part,
+    pub(crate) conductor: Task,
+    fatal_reason: watch::Receiver<Option<String>>,
+    pub(crate) serve: Task,
+    pub(crate) control_socket: Task,
+    pub(crate) registration: Task,
+    pub(crate) reload: Task,
 }
 
 impl Running {
-    /// Why it cannot go on; resolves once, when that happens.
+    /// Resolves with the reason when the member hits a fatal error.
     pub async fn fatal(&self) -> String {
-        let mut broken = self.broken.clone();
+        let mut fatal_reason = self.fatal_reason.clone();
         let conductor = async {
-            while broken.changed().await.is_ok() {
-                if let Some(reason) = broken.borrow_and_update().clone() {
+            while fatal_reason.changed().await.is_ok() {
+                if let Some(reason) = fatal_reason.borrow_and_update().clone() {
                     return reason;
                 }
             }
-            // In a stop nobody asks any more; at any other time this was a panic.
-            "the conductor ended without a word".to_owned()
+            // This future is not polled during shutdown, so the conductor must have panicked.
+            "the conductor stopped unexpectedly".to_owned()
         };
         tokio::select! {
             reason = self.member.fatal() => reason,
@@ -60,129 +60,129 @@ impl Running {
         }
     }
 
-    /// The way to its consensus.
+    /// Returns the Raft handle.
     pub fn handle(&self) -> Handle {
         self.member.handle()
     }
 }
 
-/// Where a part says why the member cannot go on.
-type Tell = watch::Sender<Option<String>>;
+/// Reports a component's fatal error.
+type FatalSender = watch::Sender<Option<String>>;
 
-/// A task and the way to end it.
+/// A background task with its cancellation token.
 #[derive(Debug)]
-pub(crate) struct Part {
+pub(crate) struct Task {
     stop: CancellationToken,
     task: JoinHandle<()>,
 }
 
-impl Part {
-    /// `tell` hears of it if the task breaks: without any of them the member would be half alive.
+impl Task {
+    /// Spawns the task. A panic is reported as fatal, because the member cannot work with a component missing.
     fn start<F: Future<Output = ()> + Send + 'static>(
-        seams: &Seams,
-        (name, tell): (&'static str, &Tell),
+        platform: &Platform,
+        (name, fatal): (&'static str, &FatalSender),
         run: impl FnOnce(CancellationToken) -> F,
     ) -> Self {
         let stop = CancellationToken::new();
-        let (part, tell) = (run(stop.clone()), tell.clone());
-        let task = seams.rest.spawn(async move {
+        let (part, fatal) = (run(stop.clone()), fatal.clone());
+        let task = platform.rest.spawn(async move {
             if AssertUnwindSafe(part).catch_unwind().await.is_err() {
-                tell.send_replace(Some(format!("its {name} broke")));
+                fatal.send_replace(Some(format!("the {name} task panicked")));
             }
         });
         Self { task, stop }
     }
 
-    /// Tells it to end and waits; what has not ended at the limit is cut off.
+    /// Cancels the task and waits for it, aborting it after `limit`.
     pub(crate) async fn stop(mut self, limit: Duration) {
         self.stop.cancel();
         if timeout(limit, &mut self.task).await.is_err() {
             self.task.abort();
-            // What comes after it in the order of stopping must find it gone. That it was cut off is no news.
+            // Later shutdown steps rely on the task being gone. The error only reports the abort.
             drop(self.task.await);
         }
     }
 }
 
-/// Builds and starts everything.
+/// Builds and starts all components.
 ///
 /// # Errors
-/// One line that says what to do.
-pub async fn boot(config: Config, seams: Seams) -> Result<Running, Error> {
-    let identity = identity::identity(&config, &seams)?;
+/// Fails if the configuration, keys, addresses or data directory cannot be used, or joining fails.
+pub async fn boot(config: Config, platform: Platform) -> Result<Running, Error> {
+    let identity = identity::identity(&config, &platform)?;
     let policy = identity::rules(config.api.policy.as_deref())?;
     policy.warnings().iter().for_each(|warning| tracing::warn!("api.policy: {warning}"));
     let lookups = identity::lookups(&config)?;
-    let (keeper, keys) = sealing::keys(&config).await?;
-    trusted(&config, keeper.as_ref())?;
+    let (keyring, keys) = encryption::keys(&config).await?;
+    require_key_for_trusts(&config, keyring.as_ref())?;
     let (registry, key_store) = (registry(&config)?, barbican::key_store(&config)?);
     let tls = config.api.tls.as_ref().map(|tls| Tls::load(&tls.certificate, &tls.key)).transpose()?;
-    let listen = seams.network.listen(&config.api.listen).await;
+    let listen = platform.network.listen(&config.api.listen).await;
     let listener = listen.map_err(address_error(&config.api.listen, "api.listen"))?;
-    let entered = entry::enter(&config, &seams).await?;
+    let started = membership::start(&config, &platform).await?;
     model::fault_point!("node::boot::entered");
-    let handle = entered.member.handle();
-    sealing::fits(keeper.as_ref(), &handle).await?;
-    let opens_secrets = keeper.is_some();
-    let settings = conductor::Settings { keeper: keeper.clone(), key_store: key_store.clone(), ..conductor_settings(&config) };
-    let conductor = Conductor::new(handle.clone(), registry.clone(), settings, seams.chance.clone());
+    let handle = started.member.handle();
+    encryption::require_active_key(keyring.as_ref(), &handle).await?;
+    let opens_secrets = keyring.is_some();
+    let settings = conductor::Settings { keyring: keyring.clone(), key_store: key_store.clone(), ..conductor_settings(&config) };
+    let conductor = Conductor::new(handle.clone(), registry.clone(), settings, platform.rng.clone());
     let conductor = conductor.with_sinks(audit::sinks(&config.audit, &config.member.name, handle.cluster())?);
-    handle.serve(Arc::new(Answers::new(handle.clone(), keeper.clone(), conductor.answers())));
-    let (tell, broken) = watch::channel(None);
-    let desk = Arc::new(Desk::new(handle.clone(), config.peer.tls_dir.is_none(), keeper.clone()));
-    let settings = api::Settings { keeper: keeper.clone(), key_store, lookups, control: Some(desk.clone()), ..api_settings(&config) };
+    handle.serve(Arc::new(PeerRouter::new(handle.clone(), keyring.clone(), conductor.answers())));
+    let (fatal, fatal_reason) = watch::channel(None);
+    let handler = Arc::new(ControlHandler::new(handle.clone(), config.peer.tls_dir.is_none(), keyring.clone()));
+    let settings = api::Settings { keyring: keyring.clone(), key_store, lookups, control: Some(handler.clone()), ..api_settings(&config) };
     let app = App::new(handle.clone(), identity, policy, settings);
     let counters = conductor.metrics();
     let own = handle.member().0;
     app.add_metrics(move || metrics::conductor(own, &counters.counts()));
-    let mut renewals = renewals(&config, tls.as_ref(), entered.tls.as_ref());
-    renewals.extend(keeper.and_then(|keeper| sealing::renewal(&config, keeper)));
-    let serve = Serve::new(listener, api::router(app.clone()), config.api.clone(), tls);
+    let mut reload_jobs = reload_jobs(&config, tls.as_ref(), started.tls.as_ref());
+    reload_jobs.extend(keyring.and_then(|keyring| encryption::reload_job(&config, keyring)));
+    let serve = RestServer::new(listener, api::router(app.clone()), config.api.clone(), tls);
     let limit = config.stop.requests;
-    let door = Door::open(&config.member.data_dir)?;
-    let record = announce::record(&config, &handle, &seams, opens_secrets);
-    let promote = entered.joined && config.cluster.promote;
+    let control_socket = ControlSocket::open(&config.member.data_dir)?;
+    let record = registration::record(&config, &handle, &platform, opens_secrets);
+    let promote = started.joined && config.cluster.promote;
     tracing::info!(member = %handle.member(), api = config.api.listen, peer = config.peer.listen, "serving");
     Ok(Running {
-        member: entered.member,
+        member: started.member,
         app,
-        conductor: Part::start(&seams, ("conductor", &tell), |stop| conduct(conductor, stop, tell.clone())),
-        broken,
-        serve: Part::start(&seams, ("REST listener", &tell), |stop| serve.run(stop, limit)),
-        door: Part::start(&seams, ("control socket", &tell), |stop| door.run(desk, stop)),
-        announce: Part::start(&seams, ("announcement", &tell), |stop| announce::run(handle, record, registry, promote, stop)),
-        renew: Part::start(&seams, ("look at files", &tell), |stop| renew::run(renewals, keys, stop)),
+        conductor: Task::start(&platform, ("conductor", &fatal), |stop| run_conductor(conductor, stop, fatal.clone())),
+        fatal_reason,
+        serve: Task::start(&platform, ("REST listener", &fatal), |stop| serve.run(stop, limit)),
+        control_socket: Task::start(&platform, ("control socket", &fatal), |stop| control_socket.run(handler, stop)),
+        registration: Task::start(&platform, ("registration", &fatal), |stop| registration::run(handle, record, registry, promote, stop)),
+        reload: Task::start(&platform, ("reload", &fatal), |stop| reload::run(reload_jobs, keys, stop)),
     })
 }
 
 /// # Errors
-/// Trusts without a key: the token that lends one travels sealed or not at all.
-fn trusted(config: &Config, keeper: Option<&Keeper>) -> Result<(), config::Error> {
-    if config.trusts.is_some() && keeper.is_none() {
-        let reason = "trusts are lent with tokens that travel sealed, and this member has no key for that: name it in secrets.key_file";
+/// Fails if trusts are enabled without a master key: the trustor's token is only ever stored encrypted.
+fn require_key_for_trusts(config: &Config, keyring: Option<&Keyring>) -> Result<(), config::Error> {
+    if config.trusts.is_some() && keyring.is_none() {
+        let reason = "trusts need a master key to encrypt the trustor's token, and this member has none; set secrets.key_file";
         return Err(config::Error(format!("keystone.trustee_domain_name: {reason}")));
     }
     Ok(())
 }
 
-/// What may change on disk while it runs.
-fn renewals(config: &Config, tls: Option<&Arc<Tls>>, peers: Option<&PeerTls>) -> Vec<Renewal> {
-    let mut renewals = Vec::new();
+/// Lists the certificates that are reloaded when their files change.
+fn reload_jobs(config: &Config, tls: Option<&Arc<Tls>>, peers: Option<&PeerTls>) -> Vec<ReloadJob> {
+    let mut reload_jobs = Vec::new();
     if let (Some(settings), Some(tls)) = (&config.api.tls, tls.map(Arc::clone)) {
         let files = tls.files();
-        renewals.push(Renewal { what: "certificate of the REST port", files, every: settings.reload, take: Box::new(move || tls.renew()) });
+        reload_jobs.push(ReloadJob { what: "API certificate", files, interval: settings.reload, load: Box::new(move || tls.reload()) });
     }
-    if let (Some(folder), Some(peers)) = (config.peer.tls_dir.clone(), peers.cloned()) {
-        let files = certificates::files(&folder);
-        let take = move || certificates::load(&folder).map(|new| peers.replace(&new));
-        renewals.push(Renewal { what: "certificates of members", files, every: config.peer.tls_reload, take: Box::new(take) });
+    if let (Some(directory), Some(peers)) = (config.peer.tls_dir.clone(), peers.cloned()) {
+        let files = certificates::files(&directory);
+        let load = move || certificates::load(&directory).map(|new| peers.replace(&new));
+        reload_jobs.push(ReloadJob { what: "peer certificates", files, interval: config.peer.tls_reload, load: Box::new(load) });
     }
-    renewals
+    reload_jobs
 }
 
-async fn conduct(conductor: Conductor, stop: CancellationToken, tell: Tell) {
+async fn run_conductor(conductor: Conductor, stop: CancellationToken, fatal: FatalSender) {
     if let Err(error) = conductor.run(stop).await {
-        tell.send_replace(Some(format!("the conductor: {error}")));
+        fatal.send_replace(Some(format!("the conductor: {error}")));
     }
 }
 
@@ -201,8 +201,8 @@ fn conductor_settings(config: &Config) -> conductor::Settings {
     conductor::Settings {
         lease: config.conductor.lease,
         margin: config.conductor.margin,
-        looks: config.conductor.looks,
-        unseen: config.conductor.unseen,
+        looks: config.conductor.poll_interval,
+        unseen: config.conductor.health_timeout,
         auto_finalize: config.cluster.auto_finalize,
         events: Some((config.events.keep, config.events.backlog)),
         ..conductor::Settings::default()
@@ -210,10 +210,10 @@ fn conductor_settings(config: &Config) -> conductor::Settings {
 }
 
 fn api_settings(config: &Config) -> api::Settings {
-    let usual = api::Settings::default();
+    let defaults = api::Settings::default();
     api::Settings {
         name: config.member.name.clone(),
-        scheme: if config.api.tls.is_some() { "https".to_owned() } else { usual.scheme },
+        scheme: if config.api.tls.is_some() { "https".to_owned() } else { defaults.scheme },
         max_limit: config.api.page,
         source_rate: config.api.source_rate,
         project_rate: config.api.project_rate,
@@ -233,14 +233,14 @@ fn api_settings(config: &Config) -> api::Settings {
         reach: config.api.reach.clone(),
         trusts: config.trusts.is_some(),
         catalog: drivers::registry::CATALOG,
-        auth_uri: config.keystone.as_ref().map_or(usual.auth_uri, |keystone| keystone.advertised.clone()),
-        ..usual
+        auth_uri: config.keystone.as_ref().map_or(defaults.auth_uri, |keystone| keystone.advertised.clone()),
+        ..defaults
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use raft::seam::{Executor, OsChance, OsWall, Tcp};
+    use raft::platform::{Executor, OsRandom, OsWallClock, Tcp};
 
     use super::*;
 
@@ -264,11 +264,12 @@ mod tests {
     #[tokio::test]
     async fn a_part_that_breaks_is_told_of() {
         let own = Executor::new(tokio::runtime::Handle::current());
-        let seams = Seams { chance: Arc::new(OsChance), wall: Arc::new(OsWall), network: Arc::new(Tcp), raft: own.clone(), rest: own };
-        let (tell, mut broken) = watch::channel(None);
-        let part = Part::start(&seams, ("announcement", &tell), |_| async { panic!("it breaks") });
-        broken.changed().await.unwrap();
-        assert_eq!(broken.borrow_and_update().as_deref(), Some("its announcement broke"));
+        let platform =
+            Platform { rng: Arc::new(OsRandom), wall: Arc::new(OsWallClock), network: Arc::new(Tcp), raft: own.clone(), rest: own };
+        let (fatal, mut fatal_reason) = watch::channel(None);
+        let part = Task::start(&platform, ("registration", &fatal), |_| async { panic!("it breaks") });
+        fatal_reason.changed().await.unwrap();
+        assert_eq!(fatal_reason.borrow_and_update().as_deref(), Some("the registration task panicked"));
         part.stop(Duration::from_secs(5)).await;
     }
 }

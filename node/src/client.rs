@@ -1,7 +1,7 @@
-//! A client's connection as the listener watches it: does it take its answers, what do its bytes look like.
+//! A client connection with a write timeout and request framing checks.
 //!
-//! One that asks and does not read the answer would hold the answer's memory; so a write that gets nowhere for a while ends the connection. The
-//! bytes themselves go through [`crate::framing`].
+//! A client that never reads its response would pin the response in memory, so a stalled write closes the connection. Incoming bytes pass
+//! through [`crate::framing`].
 
 use std::{
     future::Future,
@@ -12,42 +12,42 @@ use std::{
 };
 
 use api::Framing;
-use raft::seam::BoxedIo;
+use raft::platform::BoxedIo;
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
     time::Sleep,
 };
 
-use crate::framing::Scan;
+use crate::framing::Scanner;
 
-/// A watched byte stream.
-pub(crate) struct Client {
+/// A client's byte stream.
+pub(crate) struct ClientStream {
     io: BoxedIo,
-    scan: Scan,
-    /// How long a write may get nowhere.
-    patience: Duration,
-    /// Runs while one does.
+    scan: Scanner,
+    /// The longest time that a write may make no progress.
+    write_timeout: Duration,
+    /// The timer of the currently stalled write.
     stalled: Option<Pin<Box<Sleep>>>,
 }
 
-impl Client {
-    pub(crate) fn new(io: BoxedIo, patience: Duration, framing: Framing) -> Self {
-        Self { io, scan: Scan::new(framing), patience, stalled: None }
+impl ClientStream {
+    pub(crate) fn new(io: BoxedIo, write_timeout: Duration, framing: Framing) -> Self {
+        Self { io, scan: Scanner::new(framing), write_timeout, stalled: None }
     }
 
-    /// What a write came to; an error if the client has taken nothing for too long.
-    fn taken<T>(&mut self, polled: Poll<io::Result<T>>, context: &mut Context<'_>) -> Poll<io::Result<T>> {
+    /// Passes on the result of a write, or fails once writes have stalled for too long.
+    fn check_stall<T>(&mut self, polled: Poll<io::Result<T>>, context: &mut Context<'_>) -> Poll<io::Result<T>> {
         if polled.is_ready() {
             self.stalled = None;
             return polled;
         }
-        let stalled = self.stalled.get_or_insert_with(|| Box::pin(tokio::time::sleep(self.patience)));
+        let stalled = self.stalled.get_or_insert_with(|| Box::pin(tokio::time::sleep(self.write_timeout)));
         ready!(stalled.as_mut().poll(context));
-        Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "the client does not take its answer")))
+        Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "write timed out: the client is not reading the response")))
     }
 }
 
-impl AsyncRead for Client {
+impl AsyncRead for ClientStream {
     fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let before = buffer.filled().len();
         let polled = Pin::new(&mut self.io).poll_read(context, buffer);
@@ -58,22 +58,22 @@ impl AsyncRead for Client {
     }
 }
 
-impl AsyncWrite for Client {
+impl AsyncWrite for ClientStream {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let polled = Pin::new(&mut self.io).poll_write(context, bytes);
-        self.taken(polled, context)
+        self.check_stall(polled, context)
     }
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let polled = Pin::new(&mut self.io).poll_flush(context);
-        self.taken(polled, context)
+        self.check_stall(polled, context)
     }
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let polled = Pin::new(&mut self.io).poll_shutdown(context);
-        self.taken(polled, context)
+        self.check_stall(polled, context)
     }
     fn poll_write_vectored(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[io::IoSlice<'_>]) -> Poll<io::Result<usize>> {
         let polled = Pin::new(&mut self.io).poll_write_vectored(context, bytes);
-        self.taken(polled, context)
+        self.check_stall(polled, context)
     }
     fn is_write_vectored(&self) -> bool {
         self.io.is_write_vectored()
@@ -89,17 +89,17 @@ mod tests {
 
     use super::*;
 
-    const PATIENCE: Duration = Duration::from_secs(30);
+    const TIMEOUT: Duration = Duration::from_secs(30);
 
-    fn client(room: usize) -> (tokio::io::DuplexStream, Client) {
+    fn client(room: usize) -> (tokio::io::DuplexStream, ClientStream) {
         let (there, here) = tokio::io::duplex(room);
-        (there, Client::new(Box::new(here), PATIENCE, Framing::default()))
+        (there, ClientStream::new(Box::new(here), TIMEOUT, Framing::default()))
     }
 
     #[tokio::test(start_paused = true)]
     async fn who_does_not_take_an_answer_is_given_up() {
         let (_deaf, mut stream) = client(8);
-        let ended = timeout(PATIENCE * 2, stream.write_all(&[0; 64])).await.expect("it does not wait for ever");
+        let ended = timeout(TIMEOUT * 2, stream.write_all(&[0; 64])).await.expect("it does not wait for ever");
         assert_eq!(ended.unwrap_err().kind(), io::ErrorKind::TimedOut);
     }
 
@@ -108,9 +108,9 @@ mod tests {
         let (mut there, mut stream) = client(8);
         let slow = async {
             for _ in 0..16 {
-                tokio::time::sleep(PATIENCE / 2).await;
-                let mut taken = [0; 8];
-                there.read_exact(&mut taken).await.expect("it is open");
+                tokio::time::sleep(TIMEOUT / 2).await;
+                let mut buffer = [0; 8];
+                there.read_exact(&mut buffer).await.expect("it is open");
             }
         };
         let (written, ()) = tokio::join!(stream.write_all(&[0; 128]), slow);

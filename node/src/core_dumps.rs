@@ -1,18 +1,18 @@
-//! No core dumps: keys and tokens that a member has in its memory must not lie on a disk because it crashed.
+//! Disables core dumps, which would write keys and tokens to disk.
 //!
-//! The limit keeps the kernel from writing a file. Programs that collect dumps do not always ask for it, so the process is not *dumpable* either:
-//! then nothing is handed to them, and other processes of the same user cannot look into its memory.
+//! `RLIMIT_CORE` stops the kernel from writing a file, but dump collectors may ignore it. The process is therefore also marked not
+//! dumpable, which keeps its memory from collectors and from other processes of the same user.
 
 use rustix::process::{DumpableBehavior, Resource, Rlimit, set_dumpable_behavior, setrlimit};
 
 use crate::Error;
 
-/// Forbids them for this process, for as long as it lives.
+/// Disables core dumps for the rest of the process's life.
 ///
 /// # Errors
-/// If the system says no.
+/// Fails if a system call fails.
 pub(crate) fn forbid() -> Result<(), Error> {
     let none = Rlimit { current: Some(0), maximum: Some(0) };
     let forbidden = setrlimit(Resource::Core, none).and_then(|()| set_dumpable_behavior(DumpableBehavior::NotDumpable));
-    forbidden.map_err(|error| Error::system("core dumps cannot be switched off (runtime.core_dumps = true leaves them on)")(error.into()))
+    forbidden.map_err(|error| Error::system("failed to disable core dumps (runtime.core_dumps = true leaves them on)")(error.into()))
 }

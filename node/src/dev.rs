@@ -8,7 +8,7 @@ use std::{
     path::Path,
 };
 
-use raft::seam::{Chance as _, OsChance};
+use raft::platform::{OsRandom, RandomSource as _};
 use tempfile::TempDir;
 
 use crate::{
@@ -67,13 +67,16 @@ impl DevServer {
         require_loopback("api.listen", &config.api.listen)?;
         require_loopback("peer.listen", &config.peer.listen)?;
         if !files.exists() && data_dir.read_dir().is_ok_and(|mut entries| entries.next().is_some()) {
-            return Err(Error::Folder(format!("{} is not empty and was not created by --dev; choose another --data-dir", text(&data_dir))));
+            return Err(Error::Directory(format!(
+                "{} is not empty and was not created by --dev; choose another --data-dir",
+                text(&data_dir)
+            )));
         }
         let token = credentials(&files)?;
         Ok(Self { config, token: openstack::Secret::new(&token), temporary })
     }
 
-    /// The text to print once the server is listening.
+    /// Returns the text to print once the server is listening.
     pub(crate) fn banner(&self) -> String {
         let (address, token) = (&self.config.api.listen, self.token.expose());
         let directory = self.config.member.data_dir.display().to_string();
@@ -87,7 +90,7 @@ Jeroboam is running in development mode: one member, no TLS, loopback only.
   Token:  {token}  (administrator of project "dev")
   Data:   {directory}  ({lifetime})
 
-Try these in another terminal. The bay needs access to a Docker Engine; delete it before you stop the server with Ctrl-C.
+Try these in another terminal. The cluster (bay) needs a Docker Engine; delete it before you stop the server with Ctrl-C.
 
   api() {{ curl -sS -w '\n' -H 'X-Auth-Token: {token}' -H 'Content-Type: application/json' "http://{address}/v1/$@"; }}
   api baymodels -d '{{"name": "small", "coe": "swarm", "image_id": "busybox", "keypair_id": "dev"}}'
@@ -115,11 +118,11 @@ fn credentials(directory: &Path) -> Result<String, Error> {
     DirBuilder::new().recursive(true).mode(0o700).create(directory).map_err(failed(directory))?;
     let key = directory.join(certificates::SECRETS);
     if !key.exists() {
-        certificates::secrets_key(&key)?;
+        certificates::create_master_key(&key)?;
     }
     let path = directory.join("tokens.toml");
     if !path.exists() {
-        let token = OsChance.uuid().simple();
+        let token = OsRandom.uuid().simple();
         let text = format!("[[token]]\ntoken = \"{token}\"\nproject_id = \"dev\"\nuser_id = \"dev\"\nroles = [\"admin\"]\n");
         let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path);
         file.and_then(|mut file| file.write_all(text.as_bytes())).map_err(failed(&path))?;

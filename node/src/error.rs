@@ -1,16 +1,16 @@
-//! Why the program ends otherwise than asked, in one line each, and the exit status of each.
+//! The errors that end the program, and their exit statuses.
 
 use std::process::ExitCode;
 
-/// What ends a command or the server.
+/// An error that ends a command or the server.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The configuration is wrong.
     #[error("{0}")]
     Config(#[from] crate::config::Error),
-    /// The data folder cannot be used: in use, foreign, damaged, not writable, or empty without a word on how to begin.
+    /// The data directory is in use, foreign, damaged or not writable, or it is empty and there is neither a bootstrap flag nor a token.
     #[error("{0}")]
-    Folder(String),
+    Directory(String),
     /// An address cannot be listened on.
     #[error("cannot listen on {address} ({key}): {reason}")]
     Address {
@@ -18,55 +18,55 @@ pub enum Error {
         address: String,
         /// Its configuration key.
         key: &'static str,
-        /// What the system said.
+        /// The cause.
         reason: String,
     },
-    /// Joining or bootstrapping did not work.
+    /// Joining or bootstrapping failed.
     #[error("{0}")]
     Membership(String),
-    /// This member can go on no longer.
+    /// The member hit a fatal error.
     #[error("this member had to stop: {0}")]
     Fatal(String),
-    /// Certificates cannot be read or made.
+    /// Certificates cannot be read or created.
     #[error("{0}")]
     Certificates(String),
-    /// The keys for secrets cannot be had, or made.
+    /// The master keys cannot be fetched or created.
     #[error("{0}")]
     Keys(String),
-    /// The member that was asked cannot be reached.
+    /// The queried member cannot be reached.
     #[error("{0}")]
     Unreachable(String),
-    /// The member that was asked says no.
+    /// The queried member rejected the request.
     #[error("{0}")]
     Refused(String),
-    /// The members cannot be asked by way of the cloud that `--os-cloud` or the `OS_*` variables name.
-    #[error("{0} (asked by way of Keystone; --data-dir asks a member on this machine)")]
+    /// A request through the cloud named by `--os-cloud` or the `OS_*` variables failed.
+    #[error("{0} (connecting through Keystone; use --data-dir for a local member)")]
     Cloud(#[from] openstack::Error),
-    /// Something must be mended before this member is used.
-    #[error("{0} of the findings must be mended")]
-    Unfit(usize),
-    /// The operating system says no.
+    /// This many `doctor` checks failed.
+    #[error("{0} of the checks failed")]
+    ChecksFailed(usize),
+    /// A system call failed.
     #[error("{what}: {source}")]
     System {
-        /// What was tried.
+        /// The failed action or its object.
         what: String,
-        /// What it said.
+        /// The cause.
         source: std::io::Error,
     },
 }
 
 impl Error {
-    /// An answer of the operating system, with what was tried.
+    /// Returns a function that wraps an I/O error with its context.
     pub fn system(what: impl Into<String>) -> impl FnOnce(std::io::Error) -> Self {
         let what = what.into();
         move |source| Self::System { what, source }
     }
 
-    /// The exit status: 1 it did not work, 2 configuration or command line, 3 data folder, 4 address, 5 stopped by a fault.
+    /// Returns the exit status: 1 general failure, 2 configuration or usage, 3 data directory, 4 listen address, 5 fatal error.
     pub fn exit_code(&self) -> ExitCode {
         ExitCode::from(match self {
             Self::Config(_) | Self::Cloud(openstack::Error::Settings(_)) => 2,
-            Self::Folder(_) => 3,
+            Self::Directory(_) => 3,
             Self::Address { .. } => 4,
             Self::Fatal(_) => 5,
             _ => 1,

@@ -1,4 +1,4 @@
-//! The list of fault points and the code say the same.
+//! Checks that `deploy/fault-points.md` lists exactly the fault points in the code.
 
 use std::{
     collections::BTreeSet,
@@ -6,8 +6,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-fn sources(folder: &Path, found: &mut Vec<PathBuf>) {
-    for entry in fs::read_dir(folder).unwrap() {
+fn sources(directory: &Path, found: &mut Vec<PathBuf>) {
+    for entry in fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() {
             sources(&path, found);
@@ -21,7 +21,7 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
-/// Names with whether an answer can be lost, as the code has them; every one once.
+/// Returns each fault point in the code, and whether it can lose a response. Names must be unique.
 fn in_code() -> BTreeSet<(String, bool)> {
     let mut files = Vec::new();
     for crate_of_ours in ["model", "storage", "raft", "conductor", "drivers", "api", "node"] {

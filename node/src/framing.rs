@@ -1,66 +1,66 @@
-//! Where the requests of a connection begin and end, read along with the bytes that come in.
+//! Detects ambiguous HTTP/1 request framing, to prevent request smuggling.
 //!
-//! The HTTP library settles quietly what readers of HTTP/1 are known to differ about: of two lengths it takes the one that the standard
-//! prefers. Right as that is, a proxy that takes the other one can then be made to serve one client's request as another's. So each head is
-//! looked at here, too, and what is ambiguous is noted ([`api::Framing`]); `api` refuses the request and the connection ends.
+//! hyper silently resolves conflicting lengths as the standard says, but a proxy that resolves them differently could attribute one
+//! client's request to another. This scanner therefore inspects each request head and flags ambiguity ([`api::Framing`]); `api` then
+//! rejects the request and the connection closes.
 //!
-//! This only notes. It follows the same lengths as the library, holds the beginning of one line, and stops at the first body in
-//! chunks, after which nothing more is read on a connection ([`crate::serve`] ends it). A length is never taken from a line of which only the
-//! beginning is held: whoever could lead this astray could hide requests from it.
+//! The scanner follows the same lengths as hyper and buffers only the start of one line. It stops at the first chunked body, after which
+//! [`crate::serve`] closes the connection. It never takes a length from a truncated line, because a wrong length would hide requests from
+//! it.
 
 use api::Framing;
 
-/// What is kept of a line: longer than any name and value that matter here.
+/// The bytes buffered per line; longer than any framing header.
 const LINE_MAX: usize = 128;
 
 #[derive(Debug, PartialEq, Eq)]
-enum Place {
-    /// Before a request: empty lines are passed over.
+enum State {
+    /// Before a request; empty lines are skipped.
     Start,
-    /// In the lines of a head.
+    /// In a request head.
     Head,
-    /// In a body of which so many bytes are to come.
+    /// In a body, with this many bytes remaining.
     Body(u64),
-    /// Nothing more is looked at.
-    Blind,
+    /// After a chunked head; scanning has stopped.
+    Stopped,
 }
 
-/// Reads along with one connection.
-pub(crate) struct Scan {
-    place: Place,
+/// Tracks request boundaries on one connection.
+pub(crate) struct Scanner {
+    state: State,
     line: Vec<u8>,
-    /// The line is longer than what is held of it.
-    cut: bool,
+    /// Whether the line was truncated.
+    truncated: bool,
     last: u8,
     length: Option<u64>,
     chunked: bool,
     framing: Framing,
 }
 
-impl Scan {
+impl Scanner {
     pub(crate) fn new(framing: Framing) -> Self {
-        Self { place: Place::Start, line: Vec::new(), cut: false, last: 0, length: None, chunked: false, framing }
+        Self { state: State::Start, line: Vec::new(), truncated: false, last: 0, length: None, chunked: false, framing }
     }
 
-    /// The next bytes.
+    /// Scans the next bytes.
     pub(crate) fn read(&mut self, mut bytes: &[u8]) {
         while !bytes.is_empty() {
-            match &mut self.place {
-                Place::Blind => return,
-                Place::Body(left) => {
+            match &mut self.state {
+                State::Stopped => return,
+                State::Body(left) => {
                     let skipped = usize::try_from(*left).unwrap_or(usize::MAX).min(bytes.len());
                     *left = left.saturating_sub(u64::try_from(skipped).unwrap_or(u64::MAX));
                     if *left == 0 {
-                        self.place = Place::Start;
+                        self.state = State::Start;
                     }
                     bytes = bytes.get(skipped..).unwrap_or_default();
                 }
-                Place::Start | Place::Head => bytes = self.part_of_line(bytes),
+                State::Start | State::Head => bytes = self.part_of_line(bytes),
             }
         }
     }
 
-    /// Takes up to the end of a line; what is left.
+    /// Consumes input up to the end of a line and returns the rest.
     fn part_of_line<'b>(&mut self, bytes: &'b [u8]) -> &'b [u8] {
         let Some(end) = bytes.iter().position(|byte| *byte == b'\n') else {
             self.keep(bytes);
@@ -72,14 +72,14 @@ impl Scan {
         self.end_of_line(line.trim_ascii_end(), last != b'\r');
         self.line = line;
         self.line.clear();
-        self.cut = false;
+        self.truncated = false;
         rest.get(1..).unwrap_or_default()
     }
 
-    /// More of a line, of which only the beginning and the last byte matter.
+    /// Buffers part of a line; only the line's start and last byte matter.
     fn keep(&mut self, part: &[u8]) {
         let room = LINE_MAX.saturating_sub(self.line.len());
-        self.cut |= part.len() > room;
+        self.truncated |= part.len() > room;
         self.line.extend(part.iter().take(room));
         self.last = part.last().copied().unwrap_or(self.last);
     }
@@ -88,9 +88,9 @@ impl Scan {
         if bare {
             self.framing.set_ambiguous();
         }
-        match self.place {
-            Place::Start if line.is_empty() => {}
-            Place::Start => self.place = Place::Head,
+        match self.state {
+            State::Start if line.is_empty() => {}
+            State::Start => self.state = State::Head,
             _ if line.is_empty() => self.end_of_head(),
             _ => self.header(line),
         }
@@ -105,12 +105,12 @@ impl Scan {
         } else if name.eq_ignore_ascii_case(b"content-length") {
             let digits = std::str::from_utf8(value).ok().filter(|text| text.bytes().all(|byte| byte.is_ascii_digit()));
             match (digits.and_then(|text| text.parse().ok()), self.length) {
-                (Some(length), None) if !self.cut => self.length = Some(length),
-                // Twice is once too often, even alike.
+                (Some(length), None) if !self.truncated => self.length = Some(length),
+                // A repeated header is rejected even if the values agree.
                 _ => self.framing.set_ambiguous(),
             }
         } else if name.eq_ignore_ascii_case(b"transfer-encoding") {
-            if self.chunked || self.cut || !value.eq_ignore_ascii_case(b"chunked") {
+            if self.chunked || self.truncated || !value.eq_ignore_ascii_case(b"chunked") {
                 self.framing.set_ambiguous();
             }
             self.chunked = true;
@@ -123,10 +123,10 @@ impl Scan {
         if chunked && length.is_some() {
             self.framing.set_ambiguous();
         }
-        self.place = match length {
-            _ if chunked => Place::Blind,
-            None | Some(0) => Place::Start,
-            Some(length) => Place::Body(length),
+        self.state = match length {
+            _ if chunked => State::Stopped,
+            None | Some(0) => State::Start,
+            Some(length) => State::Body(length),
         };
     }
 }
@@ -138,11 +138,11 @@ mod fuzz;
 mod tests {
     use super::*;
 
-    /// Whether this is ambiguous, whole and byte by byte.
+    /// Scans the text at once and byte by byte, and returns whether it is ambiguous.
     fn ambiguous(text: &str) -> bool {
         let (whole, bytes) = (Framing::default(), Framing::default());
-        Scan::new(whole.clone()).read(text.as_bytes());
-        let mut scan = Scan::new(bytes.clone());
+        Scanner::new(whole.clone()).read(text.as_bytes());
+        let mut scan = Scanner::new(bytes.clone());
         text.as_bytes().chunks(1).for_each(|byte| scan.read(byte));
         assert_eq!(whole.is_ambiguous(), bytes.is_ambiguous(), "{text:?}");
         whole.is_ambiguous()

@@ -1,20 +1,17 @@
-//! How does one process hold all this?
+//! The `jeroboam` binary: configuration, startup, shutdown and the command line. The service's logic lives in the other crates.
 //!
-//! Configuration, wiring, start, stop, the commands of the binary `jeroboam`. Nothing is decided here about the service itself.
-//!
-//! Read in this order: `cli` (what can be asked), [`config`] (what a member is told; `config/default.toml` is the manual), `run` (a
-//! process from its first line, which is `core_dumps`, to its last), [`boot`] (the parts in the order they are built), `serve` (the REST listener,
-//! with `tls`, `sources`, `client` and `framing`), `shutdown` (the same parts in the order they are stopped), `runtime` (the two runtimes),
-//! [`control`] (how commands talk to a running member), [`certificates`] (files; `renew` looks whether they change), `sealing` (the keys for
-//! secrets; in `barbican`, if they are there), `telemetry`, `doctor` (what is looked at before all that).
+//! * [`cli`] parses commands, and [`control`] carries them to a running member.
+//! * [`config`] loads the configuration; `config/default.toml` is its reference.
+//! * `run` is the server's main function: [`boot`] starts the components on the runtimes of `runtime`, and `shutdown` stops them.
+//! * `serve` is the REST listener, with `tls`, `source_limit`, `client` and `framing`.
+//! * [`certificates`], `encryption` and `barbican` load certificates and master keys; `reload` polls them for changes.
+//! * `doctor` runs preflight checks.
 //!
 //! Invariants:
-//! * Raft has a runtime and a thread of its own; nothing else is ever spawned there.
-//! * What was started in `boot` is stopped in `shutdown`, in reverse, each step with a limit; no task outlives the runtime it runs on.
-//! * Every way in which the process can end has one line of words and an exit status ([`Error`]).
+//! * Raft has its own runtime and thread; nothing else is spawned there.
+//! * `shutdown` stops what `boot` started, in reverse order and with a time limit per step; no task outlives its runtime.
+//! * Every failure ends the process with a one-line message and an exit status ([`Error`]).
 
-mod announce;
-pub mod answers;
 mod audit;
 mod barbican;
 pub mod boot;
@@ -26,7 +23,7 @@ pub mod control;
 mod core_dumps;
 mod dev;
 mod doctor;
-mod entry;
+mod encryption;
 mod error;
 #[cfg(test)]
 mod fault_points;
@@ -34,16 +31,18 @@ mod fault_points;
 pub mod faults;
 mod framing;
 mod identity;
+mod membership;
 mod metrics;
 mod open_files;
-mod renew;
+pub mod peer_router;
+mod registration;
+mod reload;
 mod run;
 mod runtime;
-mod sealing;
 mod serve;
 mod shutdown;
 mod signals;
-mod sources;
+mod source_limit;
 mod systemd;
 mod telemetry;
 mod tls;

@@ -1,10 +1,10 @@
-//! The binary: hands its arguments to the library and its answer to the operating system.
+//! The `jeroboam` binary.
 
 use std::process::ExitCode;
 
 use mimalloc::MiMalloc;
 
-/// An eighth of a member's time under load went into malloc and free; this one takes half of that.
+/// The system allocator took an eighth of a member's CPU time under load; mimalloc halves that.
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 

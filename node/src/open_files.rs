@@ -27,7 +27,7 @@ pub(crate) fn fit(config: &mut Config) {
     (config.api.connections, config.raft.max_connections) = (api, peers);
 }
 
-/// The connections of clients and of members that fit into `limit` descriptors.
+/// Returns the numbers of client and peer connections that fit into `limit` descriptors.
 fn share(limit: usize, (api, peers): (usize, usize)) -> (usize, usize) {
     let free = limit - RESERVED.min(limit / 2);
     let peers = peers.min(free / 2).max(1);

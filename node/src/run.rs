@@ -1,18 +1,18 @@
-//! A member's process from its first line to its last.
+//! The main function of `jeroboam server`.
 
 use std::{sync::Arc, time::Duration};
 
-use raft::seam::{Executor, OsChance, OsWall, Seams, Tcp};
+use raft::platform::{Executor, OsRandom, OsWallClock, Platform, Tcp};
 
 use crate::{Error, boot, config::Config, core_dumps, open_files, runtime::Runtimes, shutdown, signals::Signals, systemd, telemetry};
 
-/// What is still on the main runtime's blocking threads after the stop may take this long.
-const LAST: Duration = Duration::from_millis(500);
+/// The time that blocking tasks get to finish after shutdown.
+const BLOCKING_GRACE: Duration = Duration::from_millis(500);
 
-/// Runs a member until it is told to stop or cannot go on. `listening` is called once its ports are open.
+/// Runs a member until a signal or a fatal error. `listening` is called once its ports are open.
 ///
 /// # Errors
-/// Whatever ended it but a graceful stop.
+/// Fails unless the member shut down gracefully.
 pub(crate) fn run(mut config: Config, listening: impl FnOnce() -> Result<(), Error>) -> Result<(), Error> {
     if !config.runtime.core_dumps {
         core_dumps::forbid()?;
@@ -20,29 +20,29 @@ pub(crate) fn run(mut config: Config, listening: impl FnOnce() -> Result<(), Err
     telemetry::start(&config.log)?;
     open_files::fit(&mut config);
     let runtimes = Runtimes::start(config.runtime)?;
-    let seams = Seams {
-        chance: Arc::new(OsChance),
-        wall: Arc::new(OsWall),
+    let platform = Platform {
+        rng: Arc::new(OsRandom),
+        wall: Arc::new(OsWallClock),
         network: Arc::new(Tcp),
         raft: Executor::new(runtimes.raft.handle().clone()),
         rest: Executor::new(runtimes.rest.handle().clone()),
     };
-    let ended = runtimes.rest.block_on(live(config, seams, listening));
+    let ended = runtimes.rest.block_on(run_until_stopped(config, platform, listening));
     if let Err(error @ Error::Fatal(_)) = &ended {
-        tracing::error!(%error, "the member ends");
+        tracing::error!(%error, "exiting after a fatal error");
     }
-    runtimes.rest.shutdown_timeout(LAST);
+    runtimes.rest.shutdown_timeout(BLOCKING_GRACE);
     drop(runtimes.raft);
     ended
 }
 
-async fn live(config: Config, seams: Seams, listening: impl FnOnce() -> Result<(), Error>) -> Result<(), Error> {
+async fn run_until_stopped(config: Config, platform: Platform, listening: impl FnOnce() -> Result<(), Error>) -> Result<(), Error> {
     let mut signals = Signals::new()?;
     let limits = config.stop;
     let running = tokio::select! {
-        running = boot::boot(config, seams) => running?,
+        running = boot::boot(config, platform) => running?,
         name = signals.next() => {
-            tracing::info!(signal = name, "stopped before the member was up");
+            tracing::info!(signal = name, "stopped during startup");
             return Ok(());
         }
     };
@@ -57,8 +57,8 @@ async fn live(config: Config, seams: Seams, listening: impl FnOnce() -> Result<(
     tokio::select! {
         () = shutdown::stop(running, limits) => Ok(()),
         name = signals.next() => {
-            tracing::warn!(signal = name, "a second signal: ending at once");
-            Err(Error::Fatal("a second signal ended it before its stop was complete; nothing acknowledged is lost".to_owned()))
+            tracing::warn!(signal = name, "second signal received; exiting immediately");
+            Err(Error::Fatal("a second signal interrupted the shutdown; no acknowledged write is lost".to_owned()))
         }
     }
 }

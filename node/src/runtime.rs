@@ -1,7 +1,7 @@
-//! The two runtimes of a member: one thread that does nothing but Raft, and the workers for everything else.
+//! A member's two runtimes: one thread for Raft, and a worker pool for everything else.
 //!
-//! A heartbeat must never wait behind a REST request, a driver's call or a scan. So Raft's runtime is driven by a thread of its own, which
-//! is asked to be scheduled before others where the system allows it (as root, or with CAP_SYS_NICE, or RLIMIT_NICE).
+//! A heartbeat must never wait behind a REST request, a driver call or a scan. The Raft thread therefore also raises its priority where the
+//! system allows it (as root, or with CAP_SYS_NICE or RLIMIT_NICE).
 
 use std::{io, thread::JoinHandle};
 
@@ -10,10 +10,10 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{Error, config};
 
-/// Blocking calls at once on the main runtime (file look-ups of drivers, DNS).
+/// The maximum number of blocking threads on the main runtime (drivers' file access, DNS).
 const BLOCKING: usize = 16;
 
-/// Both runtimes. Dropped in `main`, after everything on them was stopped.
+/// Both runtimes. They are dropped after all their tasks have stopped.
 #[derive(Debug)]
 pub(crate) struct Runtimes {
     /// REST, conductor, drivers, commands.
@@ -31,8 +31,8 @@ impl Runtimes {
             .thread_name("rest")
             .enable_all()
             .build()
-            .map_err(Error::system("threads"))?;
-        Ok(Self { rest, raft: RaftThread::start(config.raft_nice).map_err(Error::system("Raft's thread"))? })
+            .map_err(Error::system("failed to start the async runtime"))?;
+        Ok(Self { rest, raft: RaftThread::start(config.raft_nice).map_err(Error::system("failed to start the Raft thread"))? })
     }
 }
 
@@ -51,13 +51,13 @@ impl RaftThread {
         let stop = CancellationToken::new();
         let stopped = stop.clone();
         let thread = std::thread::Builder::new().name("raft".to_owned()).spawn(move || {
-            prefer(nice);
+            set_priority(nice);
             runtime.block_on(stopped.cancelled());
         })?;
         Ok(Self { handle, stop, thread: Some(thread) })
     }
 
-    /// Where Raft's tasks are spawned.
+    /// Returns the handle for spawning Raft's tasks.
     pub(crate) const fn handle(&self) -> &Handle {
         &self.handle
     }
@@ -69,15 +69,15 @@ impl Drop for RaftThread {
         if let Some(thread) = self.thread.take()
             && thread.join().is_err()
         {
-            tracing::error!("Raft's thread ended badly");
+            tracing::error!("the Raft thread panicked");
         }
     }
 }
 
-/// Asks for the nice value for this thread only.
-fn prefer(nice: i32) {
+/// Sets the nice value of the calling thread only.
+fn set_priority(nice: i32) {
     if let Err(error) = rustix::process::setpriority_process(Some(rustix::thread::gettid()), nice) {
-        tracing::warn!(nice, %error, "Raft's thread runs at ordinary priority; raise the limit (LimitNICE= in a systemd unit) or set runtime.raft_nice = 0");
+        tracing::warn!(nice, %error, "failed to set the Raft thread's priority; raise the limit (LimitNICE= in a systemd unit) or set runtime.raft_nice = 0");
     }
 }
 

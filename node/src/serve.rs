@@ -1,14 +1,13 @@
-//! The REST listener: accepts, bounds, and closes gracefully. What is answered is `api`'s.
+//! The REST listener: accepts connections, enforces their limits and shuts down gracefully. `api` handles the requests.
 //!
-//! HTTP/1.1, in the clear or under TLS. Bounds: connections at once (further ones wait in the
-//! kernel's queue) and of one source (further ones are closed), the time and the size of the headers of a request, the time in which a
-//! client takes nothing of its answer; bodies and whole requests are bounded by `api`. A stop closes idle connections at once, lets requests
-//! that run end, and after its limit closes what is left.
+//! It speaks HTTP/1.1, with or without TLS. It limits the total connections (further ones wait in the kernel's queue), the connections per
+//! source (further ones are closed), the time and size of request headers, and stalled writes; `api` limits bodies and whole requests.
+//! Shutdown closes idle connections at once and gives running requests a limited time.
 //!
-//! A request whose body comes in chunks, or whose end is ambiguous, is the last of its connection, whoever answers it: nothing is left over
-//! that could be taken for another one.
+//! A request with a chunked body or ambiguous framing is the last on its connection, so leftover bytes cannot be taken for another request.
 //!
-//! Deliberately absent: HTTP/2. No client of Magnum speaks it, and one that closes its window would hold answers for ever, out of sight of these bounds.
+//! HTTP/2 is not offered: no Magnum client uses it, and a client that closes its flow-control window could pin responses beyond these
+//! limits.
 
 use std::{convert::Infallible, io, sync::Arc, time::Duration};
 
@@ -20,7 +19,7 @@ use hyper_util::{
     rt::{TokioIo, TokioTimer},
     server::graceful::{GracefulShutdown, Watcher},
 };
-use raft::seam::{BoxedIo, Listener};
+use raft::platform::{BoxedIo, Listener};
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
     task::JoinSet,
@@ -30,24 +29,24 @@ use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
 
 use crate::{
-    client::Client,
+    client::ClientStream,
     config,
-    sources::{self, Seat, Sources},
+    source_limit::{self, SourceLimit, SourcePermit},
     tls::Tls,
 };
 
-/// A pause after an error of accept (out of file descriptors), so that it does not spin.
-const PAUSE: Duration = Duration::from_millis(100);
+/// The delay after a failed accept (out of file descriptors), to avoid a busy loop.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// The listener's task.
-pub(crate) struct Serve {
+pub(crate) struct RestServer {
     listener: Box<dyn Listener>,
     shared: Arc<Shared>,
-    sources: Arc<Sources>,
+    sources: Arc<SourceLimit>,
     free: Arc<Semaphore>,
 }
 
-/// What all connections share.
+/// The state shared by all connections.
 struct Shared {
     router: Router,
     settings: config::Api,
@@ -56,8 +55,8 @@ struct Shared {
     stop: CancellationToken,
 }
 
-impl Serve {
-    /// Answers what comes in on `listener` with `router`.
+impl RestServer {
+    /// Creates a server that passes the requests on `listener` to `router`.
     pub(crate) fn new(listener: Box<dyn Listener>, router: Router, settings: config::Api, tls: Option<Arc<Tls>>) -> Self {
         let free = Arc::new(Semaphore::new(settings.connections));
         let builder = builder(&settings);
@@ -78,61 +77,66 @@ impl Serve {
                 accepted = accept(&mut *self.listener, &self.free) => match accepted {
                     Ok(accepted) => accepted,
                     Err(error) => {
-                        tracing::warn!(%error, "no connection can be accepted");
-                        tokio::time::sleep(PAUSE).await;
+                        tracing::warn!(%error, "failed to accept a connection");
+                        tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
                         continue;
                     }
                 },
             };
-            let address = sources::address(&from);
-            let Some(seat) = self.sources.seat(address, self.shared.settings.connections_per_source) else {
-                tracing::debug!(from, "a source has as many connections as it may; one more is closed");
+            let address = source_limit::address(&from);
+            let Some(source_permit) = self.sources.try_acquire(address, self.shared.settings.connections_per_source) else {
+                tracing::debug!(from, "connection closed: the source has reached api.connections_per_source");
                 continue;
             };
-            let place = Place { from, peer: Peer { address, framing: Framing::default() }, _permit: permit, _seat: seat };
-            connections.spawn(connection(Arc::clone(&self.shared), io, place, graceful.watcher()));
+            let info = ConnectionInfo {
+                from,
+                peer: Peer { address, framing: Framing::default() },
+                _permit: permit,
+                _source_permit: source_permit,
+            };
+            connections.spawn(connection(Arc::clone(&self.shared), io, info, graceful.watcher()));
         }
         drop(self.listener);
         self.shared.stop.cancel();
         if timeout(limit, graceful.shutdown()).await.is_err() {
-            tracing::warn!(open = connections.len(), "requests still run at the end of their time; their connections are closed");
+            tracing::warn!(open = connections.len(), "requests did not finish within stop.requests; closing their connections");
         }
         connections.shutdown().await;
     }
 }
 
-/// A connection's place among the others, and where it comes from.
-struct Place {
+/// A connection's origin, and the permits that it holds.
+struct ConnectionInfo {
     from: String,
     peer: Peer,
     _permit: OwnedSemaphorePermit,
-    _seat: Seat,
+    _source_permit: SourcePermit,
 }
 
-/// One connection from its handshake to its end.
-async fn connection(shared: Arc<Shared>, io: BoxedIo, place: Place, watcher: Watcher) {
-    let from = &place.from;
-    let patience = shared.settings.header_timeout;
+/// Serves one connection, starting with the TLS handshake.
+async fn connection(shared: Arc<Shared>, io: BoxedIo, info: ConnectionInfo, watcher: Watcher) {
+    let from = &info.from;
+    let handshake_timeout = shared.settings.header_timeout;
     let secured = tokio::select! {
         () = shared.stop.cancelled() => return,
-        secured = timeout(patience, secure(shared.tls.as_deref(), io)) => secured,
+        secured = timeout(handshake_timeout, handshake(shared.tls.as_deref(), io)) => secured,
     };
     let io = match secured {
         Ok(Ok(io)) => io,
-        Ok(Err(error)) => return tracing::debug!(%error, from, "no TLS came about"),
-        Err(_) => return tracing::debug!(from, "a handshake took too long"),
+        Ok(Err(error)) => return tracing::debug!(%error, from, "TLS handshake failed"),
+        Err(_) => return tracing::debug!(from, "TLS handshake timed out"),
     };
-    let peer = place.peer.clone();
-    let io = Client::new(io, shared.settings.write_timeout, peer.framing.clone());
+    let peer = info.peer.clone();
+    let io = ClientStream::new(io, shared.settings.write_timeout, peer.framing.clone());
     let router = shared.router.clone();
-    let service = service_fn(move |request| answer(router.clone(), peer.clone(), request));
+    let service = service_fn(move |request| handle_request(router.clone(), peer.clone(), request));
     if let Err(error) = watcher.watch(shared.builder.serve_connection(TokioIo::new(io), service)).await {
-        tracing::debug!(%error, from, "a connection ended badly");
+        tracing::debug!(%error, from, "connection failed");
     }
 }
 
-/// One request, by whatever stands in the router.
-async fn answer(router: Router, peer: Peer, mut request: Request<Incoming>) -> Result<Response<Body>, Infallible> {
+/// Passes one request to the router.
+async fn handle_request(router: Router, peer: Peer, mut request: Request<Incoming>) -> Result<Response<Body>, Infallible> {
     let last = request.headers().contains_key(header::TRANSFER_ENCODING) || peer.framing.is_ambiguous();
     request.extensions_mut().insert(peer);
     let mut response = router.oneshot(request.map(Body::new)).await?;
@@ -142,8 +146,8 @@ async fn answer(router: Router, peer: Peer, mut request: Request<Incoming>) -> R
     Ok(response)
 }
 
-/// The connection under TLS, where there is any.
-async fn secure(tls: Option<&Tls>, io: BoxedIo) -> io::Result<BoxedIo> {
+/// Performs the TLS handshake, if TLS is enabled.
+async fn handshake(tls: Option<&Tls>, io: BoxedIo) -> io::Result<BoxedIo> {
     Ok(match tls {
         None => io,
         Some(tls) => Box::new(tls.acceptor().accept(io).await?),
@@ -152,7 +156,7 @@ async fn secure(tls: Option<&Tls>, io: BoxedIo) -> io::Result<BoxedIo> {
 
 type Accepted = (BoxedIo, String, OwnedSemaphorePermit);
 
-/// Cancel safe: a connection is accepted only after its permit was taken, and nothing is awaited between the two ends.
+/// Cancel safe: the permit is acquired first, and nothing is awaited after the accept.
 async fn accept(listener: &mut dyn Listener, free: &Arc<Semaphore>) -> io::Result<Accepted> {
     let permit = free.clone().acquire_owned().await.map_err(io::Error::other)?;
     let (io, from) = listener.accept().await?;
@@ -161,13 +165,13 @@ async fn accept(listener: &mut dyn Listener, free: &Arc<Semaphore>) -> io::Resul
 
 fn builder(settings: &config::Api) -> http1::Builder {
     let mut builder = http1::Builder::new();
-    // The time for a head runs from when one is waited for, so it also ends connections that say nothing.
+    // The timer starts when hyper begins to wait for a head, so it also closes idle connections.
     builder.timer(TokioTimer::new()).header_read_timeout(settings.header_timeout).max_buf_size(settings.header_bytes).keep_alive(true);
     builder
 }
 
 fn report(ended: Result<(), tokio::task::JoinError>) {
     if let Err(error) = ended {
-        tracing::error!(%error, "a connection's task ended badly");
+        tracing::error!(%error, "connection task failed");
     }
 }

@@ -1,11 +1,11 @@
-//! The stop, in its stated order. Each step has a limit; what is not done by then is left behind with a line in the log.
+//! Graceful shutdown. Each step has a time limit; a step that exceeds it is logged and abandoned.
 //!
-//! 1. `/readyz` says no, so that nobody sends more than is under way (`stop.announce`).
-//! 2. The listener closes; requests that run may end (`stop.requests`).
-//! 3. The conductor ends or parks its steps and gives its bays back (`stop.conductor`): the log is still there for its reports.
-//! 4. The leadership is handed over, Raft ends, the disk is flushed (`stop.transfer` within `stop.raft`).
+//! 1. `/readyz` fails, so that load balancers stop sending requests (`stop.readiness_delay`).
+//! 2. The listener closes and running requests finish (`stop.requests`).
+//! 3. The conductor finishes or parks its steps and releases its clusters while Raft still runs (`stop.conductor`).
+//! 4. The leadership is transferred, Raft stops and the disk is flushed (`stop.transfer` within `stop.raft`).
 //!
-//! Commands can watch until the end: the control socket goes last.
+//! The control socket closes last, so commands work until the end.
 
 use std::{future::Future, time::Duration};
 
@@ -13,29 +13,29 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::{boot::Running, config};
 
-/// What is left of the small parts when their time has come.
-const SMALL: Duration = Duration::from_secs(2);
+/// The limit for minor tasks, and the slack added to the configured limits.
+const GRACE: Duration = Duration::from_secs(2);
 
-/// Stops everything.
+/// Stops all components.
 pub(crate) async fn stop(running: Running, limits: config::Stop) {
     let started = Instant::now();
-    let Running { member, app, conductor, serve, door, announce, renew, .. } = running;
+    let Running { member, app, conductor, serve, control_socket, registration, reload, .. } = running;
     app.stop();
-    announce.stop(SMALL).await;
-    renew.stop(SMALL).await;
-    sleep(limits.announce).await;
-    step("requests", limits.requests + SMALL, serve.stop(limits.requests + SMALL)).await;
-    let limit = limits.conductor + SMALL;
+    registration.stop(GRACE).await;
+    reload.stop(GRACE).await;
+    sleep(limits.readiness_delay).await;
+    step("requests", limits.requests + GRACE, serve.stop(limits.requests + GRACE)).await;
+    let limit = limits.conductor + GRACE;
     step("conductor", limit, conductor.stop(limit)).await;
     step("raft", limits.raft, member.stop()).await;
-    door.stop(SMALL).await;
+    control_socket.stop(GRACE).await;
     tracing::info!(took_ms = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX), "the member has stopped");
 }
 
 async fn step(name: &'static str, limit: Duration, work: impl Future<Output = ()>) {
     let started = Instant::now();
     if timeout(limit, work).await.is_err() {
-        tracing::warn!(step = name, limit_ms = u64::try_from(limit.as_millis()).unwrap_or(u64::MAX), "not done within its limit; going on");
+        tracing::warn!(step = name, limit_ms = u64::try_from(limit.as_millis()).unwrap_or(u64::MAX), "shutdown step timed out; continuing");
     } else {
         tracing::info!(step = name, took_ms = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX), "stopped");
     }

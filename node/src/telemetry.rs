@@ -1,4 +1,4 @@
-//! Log lines: for people on a terminal, JSON for machines. Always on standard error; standard output belongs to answers.
+//! Logging, as text or JSON. Logs go to standard error; standard output is for command results.
 
 use std::io::IsTerminal as _;
 
@@ -9,7 +9,7 @@ use crate::config::{Error, Format, Log};
 /// Starts logging for the whole process.
 ///
 /// # Errors
-/// If the filter makes no sense or logging was started before.
+/// Fails if the filter is invalid or logging has already started.
 pub(crate) fn start(log: &Log) -> Result<(), Error> {
     let filter = EnvFilter::try_new(&log.filter).map_err(|error| Error(format!("log.filter: {error}")))?;
     let registry = tracing_subscriber::registry().with(filter);
@@ -20,5 +20,5 @@ pub(crate) fn start(log: &Log) -> Result<(), Error> {
         }
         Format::Json => registry.with(fmt::layer().json().flatten_event(true).with_writer(std::io::stderr)).try_init(),
     };
-    started.map_err(|error| Error(format!("logging cannot be started: {error}")))
+    started.map_err(|error| Error(format!("failed to start logging: {error}")))
 }

@@ -1,6 +1,6 @@
-//! TLS of the REST port: a certificate and its key, which may be replaced while the member runs ([`crate::renew`]).
+//! TLS for the REST API, with a certificate that can be reloaded at run time ([`crate::reload`]).
 //!
-//! Clients are known by their tokens, so they are asked for no certificate. TLS 1.2 and 1.3, with HTTP/1.1.
+//! It offers TLS 1.2 and 1.3 with HTTP/1.1. Clients authenticate with tokens, so no client certificate is requested.
 
 use std::{
     path::{Path, PathBuf},
@@ -18,7 +18,7 @@ use crate::{
     certificates::{read_certificates, read_key},
 };
 
-/// What the REST port shows, at present.
+/// The REST API's current TLS configuration.
 #[derive(Debug)]
 pub(crate) struct Tls {
     certificate: PathBuf,
@@ -30,47 +30,47 @@ impl Tls {
     /// Reads both files.
     ///
     /// # Errors
-    /// If one is missing or they do not fit each other.
+    /// Fails if a file is missing, or the key does not match the certificate.
     pub(crate) fn load(certificate: &Path, key: &Path) -> Result<Arc<Self>, Error> {
         let config = RwLock::new(read(certificate, key)?);
         Ok(Arc::new(Self { certificate: certificate.to_owned(), key: key.to_owned(), config }))
     }
 
-    /// Reads both files again; connections from now on are shown what is in them.
+    /// Reloads both files for new connections.
     ///
     /// # Errors
-    /// As [`Tls::load`]; then all stays as it was.
-    pub(crate) fn renew(&self) -> Result<(), Error> {
+    /// Fails like [`Tls::load`], and then keeps the previous certificate.
+    pub(crate) fn reload(&self) -> Result<(), Error> {
         let config = read(&self.certificate, &self.key)?;
         *self.config.write().unwrap_or_else(PoisonError::into_inner) = config;
         Ok(())
     }
 
-    /// The files.
+    /// Returns the paths of the certificate and the key.
     pub(crate) fn files(&self) -> Vec<PathBuf> {
         vec![self.certificate.clone(), self.key.clone()]
     }
 
-    /// What accepts the next connection.
+    /// Returns an acceptor with the current certificate.
     pub(crate) fn acceptor(&self) -> TlsAcceptor {
         TlsAcceptor::from(Arc::clone(&self.config.read().unwrap_or_else(PoisonError::into_inner)))
     }
 }
 
 fn read(certificate: &Path, key: &Path) -> Result<Arc<ServerConfig>, Error> {
-    let wrong = |path: &Path, reason: &dyn std::fmt::Display| Error::Certificates(format!("{}: {reason}", path.display()));
+    let invalid = |path: &Path, reason: &dyn std::fmt::Display| Error::Certificates(format!("{}: {reason}", path.display()));
     let pem = read_certificates(certificate)?;
     let chain: Vec<CertificateDer<'static>> =
-        CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<_, _>>().map_err(|error| wrong(certificate, &error))?;
+        CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<_, _>>().map_err(|error| invalid(certificate, &error))?;
     let pem = read_key(key)?;
-    let secret = PrivateKeyDer::from_pem_slice(pem.as_bytes()).map_err(|error| wrong(key, &error))?;
+    let secret = PrivateKeyDer::from_pem_slice(pem.as_bytes()).map_err(|error| invalid(key, &error))?;
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let builder = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
     let mut config = builder
-        .map_err(|error| wrong(certificate, &error))?
+        .map_err(|error| invalid(certificate, &error))?
         .with_no_client_auth()
         .with_single_cert(chain, secret)
-        .map_err(|error| wrong(certificate, &error))?;
+        .map_err(|error| invalid(certificate, &error))?;
     config.alpn_protocols = vec![b"http/1.1".to_vec()];
     Ok(Arc::new(config))
 }
@@ -79,13 +79,13 @@ fn read(certificate: &Path, key: &Path) -> Result<Arc<ServerConfig>, Error> {
 mod tests {
     use std::time::Duration;
 
-    use certificates::{Authority, Request};
+    use certificates::{CertificateAuthority, Request};
 
     use super::*;
 
     const NOW_MS: u64 = 1_800_000_000_000;
 
-    fn write(authority: &Authority, certificate: &Path, key: &Path) {
+    fn write(authority: &CertificateAuthority, certificate: &Path, key: &Path) {
         let request = Request {
             name: "rest.example".to_owned(),
             names: vec!["rest.example".to_owned()],
@@ -99,23 +99,23 @@ mod tests {
 
     #[test]
     fn a_pair_is_taken_again_and_half_a_pair_is_not() {
-        let folder = tempfile::tempdir().unwrap();
-        let (certificate, key) = (folder.path().join("tls.crt"), folder.path().join("tls.key"));
-        let authority = Authority::new("test", NOW_MS).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let (certificate, key) = (directory.path().join("tls.crt"), directory.path().join("tls.key"));
+        let authority = CertificateAuthority::new("test", NOW_MS).unwrap();
         assert!(Tls::load(&certificate, &key).unwrap_err().to_string().contains("tls.crt: No such file"));
         write(&authority, &certificate, &key);
         let tls = Tls::load(&certificate, &key).unwrap();
         let shown = |tls: &Tls| Arc::as_ptr(&tls.config.read().unwrap());
         let first = shown(&tls);
         write(&authority, &certificate, &key);
-        tls.renew().unwrap();
+        tls.reload().unwrap();
         let second = shown(&tls);
         assert_ne!(first, second);
         // A certificate beside the key of another one.
-        write(&authority, &certificate, &folder.path().join("other.key"));
-        assert!(tls.renew().is_err());
+        write(&authority, &certificate, &directory.path().join("other.key"));
+        assert!(tls.reload().is_err());
         assert_eq!(shown(&tls), second, "what was in use stays");
         std::fs::write(&certificate, "nothing").unwrap();
-        assert!(tls.renew().unwrap_err().to_string().contains("there is no certificate in it"));
+        assert!(tls.reload().unwrap_err().to_string().contains("there is no certificate in it"));
     }
 }

@@ -1,4 +1,4 @@
-//! How a member starts, joins, stops, and how one is rescued.
+//! Member lifecycle: bootstrap, join, restart, shutdown and recovery from a lost quorum.
 
 use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
 
@@ -14,41 +14,48 @@ use uuid::Uuid;
 
 use crate::{
     Consistency, Error, Handle, JoinToken, Leadership, PeerTls, Settings,
+    addresses::Addresses,
     codec::{decode_entry, decode_membership, encode_entry},
-    disk_monitor, divergence, driver, election, front, heartbeat,
-    inner::{Inner, Parts, Shared},
-    log_store::LogStore,
-    membership::{self, Addresses},
-    peer::{Gate, Network, Peers, PeersParts, accept},
-    reader, removal, repair,
-    seam::Seams,
-    state_machine::{StateMachine, read_applied},
-    tasks::{Tasks, vital},
-    types::{Entry, LeaderId, LogId, Membership, Payload, Raft, Vote, index_of},
+    liveness::{election, heartbeat},
+    member_core::{MemberCore, Raft},
+    membership::{self, removal, upgrade},
+    platform::Platform,
+    read::reader,
+    shared::{Parts, Shared},
+    store::{
+        compaction, disk_monitor, divergence,
+        log_store::{self, LogStore},
+        repair,
+        state_machine::{StateMachine, read_applied},
+    },
+    tasks::{Tasks, supervised},
+    transport::{Network, PeerServer, Peers, PeersParts, accept, wire},
+    types::{Entry, LeaderId, LogId, Membership, Payload, Vote, index_of},
+    write::dispatcher,
 };
 
-/// How long a stop may wait for the member's tasks.
-const STOP: Duration = Duration::from_secs(5);
-/// A pause between attempts to join.
-const PAUSE: Duration = Duration::from_millis(200);
+/// Time limit for the member's tasks to end at shutdown.
+const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+/// Delay between attempts to join.
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-/// What a member is started from.
+/// Everything needed to start a member.
 pub struct Boot {
-    /// Its opened data folder (or simulated disk). It says which member of which cluster this is.
+    /// The open data directory (or simulated disk), which holds the member id and the Raft group id.
     pub store: Store,
-    /// Time of day, chance, sockets, runtimes.
-    pub seams: Seams,
-    /// Timings and bounds.
+    /// Wall clock, RNG, network and runtimes.
+    pub platform: Platform,
+    /// Timeouts and limits.
     pub settings: Settings,
-    /// Certificates; `None`: members talk in the clear.
+    /// Peer certificates; `None` disables TLS between members.
     pub tls: Option<PeerTls>,
     /// `host:port` to listen on for other members.
     pub listen: String,
-    /// Where others reach it. Written into the membership when it becomes a member; see [`Handle::set_address`].
+    /// The advertised addresses, recorded in the membership on joining; see [`Handle::set_address`].
     pub addresses: Addresses,
 }
 
-/// A running member. Dropping it ends nothing: call [`Member::stop`].
+/// A running member. Dropping it does not stop it: call [`Member::stop`].
 pub struct Member {
     handle: Handle,
 }
@@ -59,64 +66,67 @@ impl std::fmt::Debug for Member {
     }
 }
 
-/// Starts the first member of a new cluster and makes it the cluster's one voter. The store must be fresh and for member 1.
+/// Starts the first member of a new Raft group as its only voter. The store must be empty and belong to member 1.
 ///
 /// # Errors
-/// [`Error::Refused`] if the store is not fresh; [`Error::Storage`] if members of an existing cluster call within
+/// [`Error::Refused`] if the store is not empty; [`Error::Storage`] if members of an existing group connect within
 /// [`Settings::bootstrap_wait`]; [`Error::Fatal`] if Raft cannot start.
 pub async fn bootstrap(boot: Boot, deadline: Instant) -> Result<Member, Error> {
     if boot.store.identity().member != 1 || boot.store.log.vote().is_some() {
-        return Err(Error::Refused(String::from("a new cluster begins with member 1 and an empty data folder")));
+        return Err(Error::Refused(String::from("cannot bootstrap: a new Raft group needs member 1 with an empty data directory")));
     }
     let addresses = boot.addresses.clone();
     let member = start(boot, Admission::Settled).await?;
-    let inner = member.handle.inner.clone();
-    let id = inner.shared.identity.member;
-    if let Ok(reason) = timeout(inner.shared.settings.bootstrap_wait, member.fatal()).await {
+    let core = member.handle.core.clone();
+    let id = core.shared.identity.member;
+    if let Ok(reason) = timeout(core.shared.settings.bootstrap_wait, member.fatal()).await {
         member.end().await;
         return Err(Error::Storage(reason));
     }
-    match inner.raft.initialize(BTreeMap::from([(id.0, addresses)])).await {
+    match core.raft.initialize(BTreeMap::from([(id.0, addresses)])).await {
         Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => {}
         Err(error) => return Err(Error::Fatal(error.to_string())),
     }
-    timeout_at(deadline, first_record(inner)).await.map_err(|_| Error::Timeout)?;
+    timeout_at(deadline, record_first_member(core)).await.map_err(|_| Error::Timeout)?;
     Ok(member)
 }
 
-/// Starts a member again that was one before.
+/// Starts an existing member from its data directory.
 ///
 /// # Errors
 /// [`Error::Fatal`] if Raft cannot start, for example because the log is damaged.
 pub async fn restart(boot: Boot) -> Result<Member, Error> {
     let member = start(boot, Admission::Settled).await?;
-    let inner = member.handle.inner.clone();
-    if inner.shared.identity.member == MemberId(1) {
-        // The very first start may have ended before the cluster knew its first member.
-        inner.shared.tasks.spawn(first_record(inner.clone()));
+    let core = member.handle.core.clone();
+    if core.shared.identity.member == MemberId(1) {
+        // The bootstrap may have been interrupted before the first member was recorded.
+        core.shared.tasks.spawn(record_first_member(core.clone()));
     }
     Ok(member)
 }
 
-/// Starts a new member and has it let in as a learner. The store must have been made for the token's cluster and member. May be repeated.
+/// Starts a new member and adds it as a learner. The store must have the token's group id and member id. Idempotent.
 ///
 /// # Errors
-/// [`Error::Refused`] if the token is not good (any more); [`Error::Unreachable`] or [`Error::NotNow`] at the deadline.
+/// [`Error::Refused`] if the token is invalid or expired; [`Error::Unreachable`] or [`Error::NotNow`] at the deadline.
 pub async fn join(boot: Boot, token: &JoinToken, deadline: Instant) -> Result<Member, Error> {
     let identity = boot.store.identity();
     if identity.cluster != token.cluster || identity.member != token.member.0 {
-        let words = format!("the token is for member {} of cluster {}, the data folder for another", token.member, token.cluster);
-        return Err(Error::Refused(words));
+        let message = format!(
+            "the join token is for member {} of Raft group {}, but the data directory belongs to another member",
+            token.member, token.cluster
+        );
+        return Err(Error::Refused(message));
     }
     let addresses = boot.addresses.clone();
     let member = start(boot, Admission::Pending).await?;
-    let inner = &member.handle.inner;
-    let mut last = Error::Refused(String::from("the token names nobody to ask"));
+    let core = &member.handle.core;
+    let mut last = Error::Refused(String::from("the join token lists no member to contact"));
     loop {
         for (contact, address) in &token.contacts {
             let until = deadline.min(Instant::now() + Duration::from_secs(10));
-            match membership::ask_to_join(&inner.peers, token, (*contact, address), &addresses, until).await {
-                Ok(()) => return take_part(member).await,
+            match membership::ask_to_join(&core.peers, token, (*contact, address), &addresses, until).await {
+                Ok(()) => return participate(member).await,
                 Err(Error::Refused(reason)) => {
                     member.stop().await;
                     return Err(Error::Refused(reason));
@@ -124,35 +134,35 @@ pub async fn join(boot: Boot, token: &JoinToken, deadline: Instant) -> Result<Me
                 Err(error) => last = error,
             }
         }
-        if Instant::now() + PAUSE >= deadline {
+        if Instant::now() + RETRY_INTERVAL >= deadline {
             member.stop().await;
             return Err(last);
         }
-        sleep(PAUSE).await;
+        sleep(RETRY_INTERVAL).await;
     }
 }
 
-/// What a recovery found and did.
+/// The result of [`recover`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Recovered {
-    /// The new cluster's id.
+    /// The id of the new Raft group.
     pub cluster: Uuid,
-    /// The member that is now its one voter.
+    /// The group's only voter.
     pub member: MemberId,
-    /// Entries up to here were known to be committed.
+    /// The last index that was known to be committed.
     pub committed: u64,
-    /// Entries up to here are kept: all that this member had.
+    /// The last index of the recovered log, which keeps every entry that this member had.
     pub last: u64,
 }
 
-/// The addresses that a stopped member's own membership holds for it.
+/// Returns a stopped member's addresses, according to its own copy of the membership.
 ///
 /// # Errors
 /// [`Error::Storage`].
 pub fn recorded_addresses(store: &Store) -> Result<Option<Addresses>, Error> {
     let member = store.identity().member;
     let mut found = decode_membership(store.state.membership().as_deref()).map_err(Error::storage)?.get_node(&member).cloned();
-    // The state may not have been flushed for long.
+    // The flushed state may be far behind the log.
     let mut next = store.state.applied().map_or(0, |mark| mark.index);
     loop {
         let entries = store.log.present(next..u64::MAX, 1 << 20).map_err(Error::storage)?;
@@ -166,12 +176,13 @@ pub fn recorded_addresses(store: &Store) -> Result<Option<Addresses>, Error> {
     }
 }
 
-/// Makes the one voter of a new cluster out of a stopped member whose cluster has lost its majority for good. Everything in this member's log
-/// is kept, also what was not known to be committed. The old members are fenced: they belong to a cluster of another id, which both ends of
-/// every connection check. Start it with [`restart`], have new members join, and remove the records of the old ones.
+/// Turns a stopped member into the only voter of a new Raft group, after a permanent loss of quorum.
+///
+/// The whole log is kept, including entries not known to be committed. The new group id fences the old members, because both ends of every
+/// connection check it. Afterwards call [`restart`], join new members, and remove the records of the old ones.
 ///
 /// # Errors
-/// [`Error::Storage`] if the folder cannot be read or written.
+/// [`Error::Storage`] if the directory cannot be read or written.
 pub async fn recover(mut store: Store, addresses: Addresses, cluster: Uuid) -> Result<Recovered, Error> {
     let member = store.identity().member;
     let applied: Option<LogId> = read_applied(store.state.applied()).map_err(Error::storage)?.log_id.map(Into::into);
@@ -182,7 +193,7 @@ pub async fn recover(mut store: Store, addresses: Addresses, cluster: Uuid) -> R
     if let Some(applied) = applied
         && index_of(last.as_ref()) < applied.index
     {
-        store.log.purge_to(crate::log_store::mark(applied)).await.map_err(Error::storage)?;
+        store.log.purge_to(log_store::mark(applied)).await.map_err(Error::storage)?;
         last = Some(applied);
     }
     let Some(last) = last else {
@@ -200,115 +211,116 @@ pub async fn recover(mut store: Store, addresses: Addresses, cluster: Uuid) -> R
     let membership = Membership::new(voters, BTreeMap::from([(member, addresses)])).map_err(Error::storage)?;
     let entry = encode_entry(Entry { log_id, payload: Payload::Membership(membership) });
     let vote = crate::codec::VoteRecord::from(Vote { leader_id: log_id.leader_id, committed: true });
-    // The vote before the entry: an entry of a term that nobody voted for must never be there.
-    store.log.save_vote(crate::peer::wire::encode(&vote)).await.map_err(Error::storage)?;
+    // Save the vote first: the log must never hold an entry of a term above the vote.
+    store.log.save_vote(wire::encode(&vote)).await.map_err(Error::storage)?;
     store.log.append(vec![(log_id.index, entry)]).await.map_err(Error::storage)?;
     store.flush().await.map_err(Error::storage)?;
     let committed = store.log.committed().map_or(0, |mark| mark.index).max(index_of(applied.as_ref()));
-    store.folder.adopt(cluster, member).map_err(Error::storage)?;
-    // The operator has accepted this log as the whole truth.
-    store.folder.finish_repair().map_err(Error::storage)?;
+    store.directory.adopt(cluster, member).map_err(Error::storage)?;
+    // The operator has accepted this log as authoritative.
+    store.directory.finish_repair().map_err(Error::storage)?;
     Ok(Recovered { cluster, member: MemberId(member), committed, last: log_id.index })
 }
 
 impl Member {
-    /// The handle for the rest of the process.
+    /// Returns a handle to this member.
     pub fn handle(&self) -> Handle {
         self.handle.clone()
     }
 
-    /// Why it cannot go on; see [`Handle::fatal`].
+    /// Waits until the member stops and returns the reason; see [`Handle::fatal`].
     pub async fn fatal(&self) -> String {
         self.handle.fatal().await
     }
 
-    /// Stops in order: hands leadership over, lets pending writes finish, ends Raft and all tasks, flushes. Bounded by
-    /// [`Settings::transfer_timeout`] and a few seconds more.
+    /// Shuts down gracefully: transfers leadership, waits for pending writes, stops Raft and all tasks, and flushes. Bounded by
+    /// [`Settings::transfer_timeout`] plus a few seconds.
     pub async fn stop(self) {
-        let inner = &self.handle.inner;
-        let shared = &inner.shared;
-        let patience = shared.settings.transfer_timeout;
-        let leads = inner.raft.server_metrics().borrow_watched().state == ServerState::Leader;
-        let alone = inner.raft.server_metrics().borrow_watched().membership_config.voter_ids().count() < 2;
+        let core = &self.handle.core;
+        let shared = &core.shared;
+        let limit = shared.settings.transfer_timeout;
+        let leads = core.raft.server_metrics().borrow_watched().state == ServerState::Leader;
+        let alone = core.raft.server_metrics().borrow_watched().membership_config.voter_ids().count() < 2;
         if leads && !alone && shared.fatal.get().is_none() {
-            let deadline = Instant::now() + patience;
-            if let Err(error) = membership::transfer_leader(inner, None, deadline).await {
-                tracing::warn!(%error, "leadership was not handed over before the stop");
+            let deadline = Instant::now() + limit;
+            if let Err(error) = membership::transfer_leader(core, None, deadline).await {
+                tracing::warn!(%error, "failed to transfer leadership before shutdown");
             }
         }
         let finished = async {
-            while shared.pending.load().0 > 0 {
+            while shared.write.pending.load().0 > 0 {
                 sleep(Duration::from_millis(5)).await;
             }
         };
-        if timeout(patience, finished).await.is_err() {
-            tracing::warn!(writes = shared.pending.load().0, "writes were still pending at the stop");
+        if timeout(limit, finished).await.is_err() {
+            tracing::warn!(writes = shared.write.pending.load().0, "writes were still pending at shutdown");
         }
         self.end().await;
     }
 
-    /// Ends Raft and all tasks at once, without handing over: what a crash does, for tests.
+    /// Stops Raft and all tasks without transferring leadership. Tests use this to simulate a crash.
     pub async fn abort(self) {
         self.end().await;
     }
 
     async fn end(self) {
-        let inner = &self.handle.inner;
-        let shared = &inner.shared;
-        if timeout(STOP, inner.raft.shutdown()).await.is_err() {
-            tracing::warn!("Raft did not end in time");
+        let core = &self.handle.core;
+        let shared = &core.shared;
+        if timeout(STOP_TIMEOUT, core.raft.shutdown()).await.is_err() {
+            tracing::warn!("timed out waiting for Raft to shut down");
         }
         shared.fatal.close("it is stopping");
-        shared.pending.fail("it is stopping");
-        shared.reads.fail("it is stopping");
-        shared.tasks.stop(STOP).await;
+        shared.write.pending.fail("it is stopping");
+        shared.read.queue.fail("it is stopping");
+        shared.tasks.stop(STOP_TIMEOUT).await;
         let flushed = async {
-            shared.log.flush().await?;
-            shared.state.flush().await
+            shared.store.log.flush().await?;
+            shared.store.state.flush().await
         };
         if let Err(error) = flushed.await {
-            tracing::warn!(%error, "the data folder could not be flushed at the stop; the next start replays the log");
+            tracing::warn!(%error, "failed to flush the data directory at shutdown; the next start replays the log");
         }
     }
 }
 
-/// Whether a starting member is known to belong to its cluster.
+/// Whether a starting member is known to belong to its Raft group.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Admission {
     Settled,
-    /// Its token may be a used one: it would then be a wiped voter, whose vote could elect a leader without the committed entries.
+    /// The token may already have been used. The member would then be a wiped voter, whose vote could elect a leader without the committed
+    /// entries.
     Pending,
 }
 
-/// Lets a started member vote and follow, as far as its data allows. Until then such requests wait.
-async fn take_part(member: Member) -> Result<Member, Error> {
-    if let Err(error) = repair::check(&member.handle.inner).await {
+/// Allows a started member to vote and follow, unless it needs repair. Raft requests wait until then.
+async fn participate(member: Member) -> Result<Member, Error> {
+    if let Err(error) = repair::check(&member.handle.core).await {
         member.end().await;
         return Err(error);
     }
     Ok(member)
 }
 
-/// Starts everything, on Raft's runtime.
+/// Starts the member on Raft's runtime.
 async fn start(boot: Boot, admission: Admission) -> Result<Member, Error> {
-    let executor = boot.seams.raft.clone();
-    let tasks = Arc::new(Tasks::new(executor.clone(), boot.seams.chance.number()));
-    let started = executor.spawn(tasks.clone().seeded(start_here(boot, tasks, admission)));
-    started.await.map_err(|error| Error::Fatal(format!("the start broke off: {error}")))?
+    let executor = boot.platform.raft.clone();
+    let tasks = Arc::new(Tasks::new(executor.clone(), boot.platform.rng.number()));
+    let started = executor.spawn(tasks.clone().seeded(start_on_runtime(boot, tasks, admission)));
+    started.await.map_err(|error| Error::Fatal(format!("the startup task failed: {error}")))?
 }
 
-async fn start_here(boot: Boot, tasks: Arc<Tasks>, admission: Admission) -> Result<Member, Error> {
-    let Boot { store, seams, settings, tls, listen, addresses } = boot;
-    let Store { log, state, snapshots, folder } = store;
-    let config = config(&settings, folder.identity().cluster)?;
+async fn start_on_runtime(boot: Boot, tasks: Arc<Tasks>, admission: Admission) -> Result<Member, Error> {
+    let Boot { store, platform, settings, tls, listen, addresses } = boot;
+    let Store { log, state, snapshots, directory } = store;
+    let config = config(&settings, directory.identity().cluster)?;
     let cannot_listen = |error: io::Error| Error::Refused(format!("cannot listen for members on {listen}: {error}"));
-    let listener = seams.network.listen(&listen).await.map_err(cannot_listen)?;
+    let listener = platform.network.listen(&listen).await.map_err(cannot_listen)?;
     let applied = read_applied(state.applied()).map_err(Error::storage)?;
-    let log_ms = last_time(&log, &seams)?;
-    let shared = Arc::new(Shared::new(Parts { folder, settings, seams, log, state, applied, log_ms, tasks }));
+    let log_ms = initial_log_time(&log, &platform)?;
+    let shared = Arc::new(Shared::new(Parts { directory, settings, platform, log, state, applied, log_ms, tasks }));
     let (identity, settings) = (shared.identity, &shared.settings);
     let peers = Arc::new(Peers::new(PeersParts {
-        seams: shared.seams.clone(),
+        platform: shared.platform.clone(),
         tls: tls.clone(),
         cluster: identity.cluster,
         member: identity.member,
@@ -320,65 +332,67 @@ async fn start_here(boot: Boot, tasks: Arc<Tasks>, admission: Admission) -> Resu
     let raft = Raft::new(identity.member.0, Arc::new(config), network, LogStore::new(shared.clone()), machine)
         .await
         .map_err(|fatal| Error::Fatal(shared.fatal.get().unwrap_or_else(|| fatal.to_string())))?;
-    let changing = tokio::sync::Mutex::default();
-    let inner = Arc::new(Inner { shared: shared.clone(), raft, peers, snapshots, started: Instant::now(), changing });
-    let gate = Gate {
+    let core = Arc::new(MemberCore { shared: shared.clone(), raft, peers, snapshots, started: Instant::now() });
+    let server = PeerServer {
         cluster: identity.cluster,
         member: identity.member,
         tls,
         max_message: settings.max_message_bytes,
         max_connections: settings.max_connections,
-        inner: Arc::downgrade(&inner),
+        core: Arc::downgrade(&core),
         tasks: shared.tasks.clone(),
     };
-    spawn_tasks(&inner, accept(Arc::new(gate), listener));
-    let member = Member { handle: Handle::new(inner.clone()) };
-    let member = if admission == Admission::Settled { take_part(member).await? } else { member };
-    if let Some(recorded) = inner.addresses(identity.member).filter(|recorded| recorded.peer != addresses.peer) {
+    spawn_tasks(&core, accept(Arc::new(server), listener));
+    let member = Member { handle: Handle::new(core.clone()) };
+    let member = if admission == Admission::Settled { participate(member).await? } else { member };
+    if let Some(recorded) = core.addresses(identity.member).filter(|recorded| recorded.peer != addresses.peer) {
         let advice = format!("jeroboam member set-address {} {}", identity.member, addresses.peer);
-        tracing::warn!(recorded = recorded.peer, "the cluster dials this member at another address; on a running member, run: {advice}");
+        tracing::warn!(
+            recorded = recorded.peer,
+            "the other members dial this member at a different address; on a running member, run: {advice}"
+        );
     }
     let incarnation = shared.incarnation();
     tracing::info!(member = %identity.member, cluster = %identity.cluster, incarnation, peer = addresses.peer, "the member is up");
     Ok(member)
 }
 
-fn spawn_tasks(inner: &Arc<Inner>, accept: impl Future<Output = ()> + Send + 'static) {
-    let shared = &inner.shared;
+fn spawn_tasks(core: &Arc<MemberCore>, accept: impl Future<Output = ()> + Send + 'static) {
+    let shared = &core.shared;
     let tasks = &shared.tasks;
-    let broken = || {
+    let on_panic = || {
         let shared = shared.clone();
-        move |words: String| shared.end(&words)
+        move |message: String| shared.fail(&message)
     };
-    tasks.spawn(vital("accept", accept, broken()));
-    tasks.spawn(vital("leadership", follow_leadership(inner.clone()), broken()));
-    tasks.spawn(vital("watch", watch_for_the_end(inner.clone()), broken()));
-    tasks.spawn(vital("removal", removal::stand_still(inner.clone()), broken()));
-    tasks.spawn(vital("repair", repair::run(inner.clone()), broken()));
-    tasks.spawn(vital("election", election::run(inner.clone()), broken()));
-    tasks.spawn(vital("heartbeat", heartbeat::run(inner.clone()), broken()));
-    tasks.spawn(vital("front", front::run(inner.clone()), broken()));
-    tasks.spawn(vital("driver", driver::run(inner.clone()), broken()));
-    tasks.spawn(vital("divergence", divergence::run(inner.clone()), broken()));
-    tasks.spawn_on(&shared.seams.rest, vital("reader", reader::run(inner.clone()), broken()));
-    tasks.spawn_on(&shared.seams.rest, vital("disk monitor", disk_monitor::run(shared.clone()), broken()));
+    tasks.spawn(supervised("accept", accept, on_panic()));
+    tasks.spawn(supervised("leadership", follow_leadership(core.clone()), on_panic()));
+    tasks.spawn(supervised("watch", watch_for_termination(core.clone()), on_panic()));
+    tasks.spawn(supervised("removal", removal::log_removal(core.clone()), on_panic()));
+    tasks.spawn(supervised("repair", repair::run(core.clone()), on_panic()));
+    tasks.spawn(supervised("election", election::run(core.clone()), on_panic()));
+    tasks.spawn(supervised("heartbeat", heartbeat::run(core.clone()), on_panic()));
+    tasks.spawn(supervised("dispatcher", dispatcher::run(core.clone()), on_panic()));
+    tasks.spawn(supervised("compaction", compaction::run(core.clone()), on_panic()));
+    tasks.spawn(supervised("divergence", divergence::run(core.clone()), on_panic()));
+    tasks.spawn_on(&shared.platform.rest, supervised("reader", reader::run(core.clone()), on_panic()));
+    tasks.spawn_on(&shared.platform.rest, supervised("disk monitor", disk_monitor::run(shared.clone()), on_panic()));
 }
 
-/// The time of the log's last entry; of the wall, in an empty log.
-fn last_time(log: &storage::Log, seams: &Seams) -> Result<u64, Error> {
+/// Returns the log time of the last entry, or the wall-clock time for a new log.
+fn initial_log_time(log: &storage::Log, platform: &Platform) -> Result<u64, Error> {
     match log.last().map_err(Error::storage)? {
         Some((_, bytes)) => match decode_entry(bytes).map_err(Error::storage)?.payload {
             Payload::Normal(command) => Ok(command.at_ms),
             Payload::Blank | Payload::Membership(_) => Ok(0),
         },
         None if log.purged().is_some() => Ok(0),
-        None => Ok(seams.wall.now_ms()),
+        None => Ok(platform.wall.now_ms()),
     }
 }
 
 fn config(settings: &Settings, cluster: Uuid) -> Result<Config, Error> {
     if settings.heartbeat.is_zero() || settings.heartbeat >= settings.election_min || settings.election_min >= settings.election_max {
-        return Err(Error::Refused(String::from("these timings cannot work: 0 < heartbeat < election_min < election_max must hold")));
+        return Err(Error::Refused(String::from("invalid Raft timeouts: 0 < heartbeat < election_min < election_max must hold")));
     }
     let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     Config {
@@ -394,10 +408,10 @@ fn config(settings: &Settings, cluster: Uuid) -> Result<Config, Error> {
         install_snapshot_timeout: millis(settings.snapshot_timeout),
         max_payload_entries: settings.max_append_entries,
         replication_lag_threshold: settings.lag_threshold,
-        // Snapshots and purges are the driver's.
+        // `store::compaction` triggers snapshots and purges.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
-        // A leader that comes back must be elected again: what it had not applied may have been overtaken.
+        // A restarted leader must be elected again: its unapplied entries may have been superseded.
         enable_leader_restore: Some(false),
         // A follower that has lost entries is sent them again; `repair` keeps it from voting meanwhile.
         allow_log_reversion: Some(true),
@@ -405,22 +419,22 @@ fn config(settings: &Settings, cluster: Uuid) -> Result<Config, Error> {
         ..Config::default()
     }
     .validate()
-    .map_err(|error| Error::Refused(format!("these timings cannot work: {error}")))
+    .map_err(|error| Error::Refused(format!("invalid Raft timeouts: {error}")))
 }
 
-/// Tells who leads.
-async fn follow_leadership(inner: Arc<Inner>) {
-    let mut metrics = inner.raft.server_metrics();
-    let mut removed = inner.peers.removal().told();
+/// Publishes leadership changes.
+async fn follow_leadership(core: Arc<MemberCore>) {
+    let mut metrics = core.raft.server_metrics();
+    let mut removed = core.peers.removal().removed();
     loop {
         let (leader, term) = {
-            let seen = metrics.borrow_and_update();
-            inner.peers.set_addresses(&seen.membership_config);
-            (seen.current_leader.map(MemberId), seen.vote.leader_id.term)
+            let current = metrics.borrow_and_update();
+            core.peers.set_addresses(&current.membership_config);
+            (current.current_leader.map(MemberId), current.vote.leader_id.term)
         };
-        // Nobody leads a member that was removed.
+        // A removed member has no leader.
         let leader = leader.filter(|_| !*removed.borrow_and_update());
-        inner.shared.leadership.send_if_modified(|known| {
+        core.shared.liveness.leadership.send_if_modified(|known| {
             if (known.leader, known.term) == (leader, term) {
                 return false;
             }
@@ -434,10 +448,10 @@ async fn follow_leadership(inner: Arc<Inner>) {
     }
 }
 
-/// Notices when Raft has ended by itself.
-async fn watch_for_the_end(inner: Arc<Inner>) {
-    let mut metrics = inner.raft.metrics();
-    let shared = &inner.shared;
+/// Stops the member when openraft terminates.
+async fn watch_for_termination(core: Arc<MemberCore>) {
+    let mut metrics = core.raft.metrics();
+    let shared = &core.shared;
     let ended = metrics.wait_until(|metrics| metrics.running_state.is_err()).await;
     match ended {
         Ok(metrics) => match &metrics.running_state {
@@ -445,31 +459,31 @@ async fn watch_for_the_end(inner: Arc<Inner>) {
             Err(fatal) => shared.fatal.set(format!("Raft has stopped: {fatal}")),
             Ok(()) => {}
         },
-        Err(_) => shared.fatal.set("Raft has stopped without a word: it panicked"),
+        Err(_) => shared.fatal.set("Raft has stopped: its task panicked"),
     }
-    shared.end("");
+    shared.fail("");
 }
 
-/// Sets the version of a new cluster and records its first member, once that member leads.
-async fn first_record(inner: Arc<Inner>) {
-    let shared = &inner.shared;
+/// Sets the cluster version of a new Raft group and records its first member, once that member is the leader.
+async fn record_first_member(core: Arc<MemberCore>) {
+    let shared = &core.shared;
     let own = shared.identity.member;
     loop {
         let deadline = Instant::now() + Duration::from_secs(5);
-        if let Ok(reading) = inner.read(Consistency::Linearizable, deadline).await {
+        if let Ok(reading) = core.read(Consistency::Linearizable, deadline).await {
             match model::record::all::<MemberRecord>(&*reading.view) {
                 Ok(members) if members.is_empty() && model::meta::Meta::read(&*reading.view).is_ok_and(|meta| meta.members == 0) => {
-                    let addresses = inner.addresses(own).unwrap_or_default();
+                    let addresses = core.addresses(own).unwrap_or_default();
                     let Addresses { peer, api, name } = addresses;
                     let record = MemberRecord { name, peer_address: peer, api_address: api, ..MemberRecord::default() };
                     // The version comes first, so that a start that is interrupted between the two entries repeats both.
                     let recorded = async {
-                        crate::upgrade::finalize(&inner, None, deadline).await?;
-                        membership::join_member(&inner, record, deadline).await
+                        upgrade::finalize(&core, None, deadline).await?;
+                        membership::join_member(&core, record, deadline).await
                     };
                     match recorded.await {
                         Ok(_) => return,
-                        Err(error) => tracing::debug!(%error, "the first member is not counted yet"),
+                        Err(error) => tracing::debug!(%error, "failed to record the first member; retrying"),
                     }
                 }
                 Ok(_) => return,
@@ -479,6 +493,6 @@ async fn first_record(inner: Arc<Inner>) {
                 }
             }
         }
-        sleep(PAUSE).await;
+        sleep(RETRY_INTERVAL).await;
     }
 }

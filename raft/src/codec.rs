@@ -1,5 +1,6 @@
-//! Our own encoding of everything of Raft that is stored or sent: prost messages by hand, so that the numbers below are the format on
-//! disk and between members. A number is never reused. openraft's own serialisation is not used anywhere.
+//! The encoding of Raft's types, on disk and on the wire.
+//!
+//! The prost tags below define the format, and a tag is never reused. openraft's own serialization is not used.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,33 +8,33 @@ use bytes::Bytes;
 use prost::Message;
 
 use crate::{
-    membership::Addresses,
+    addresses::Addresses,
     types::{Command, Entry, LeaderId, LogId, Membership, Origin, Payload, StoredMembership, Vote},
 };
 
-/// Bytes that are not what they should be.
+/// A decoding error.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("undecodable {what}: {reason}")]
-pub(crate) struct Undecodable {
+#[error("failed to decode {what}: {reason}")]
+pub(crate) struct DecodeError {
     what: &'static str,
     reason: String,
 }
 
-impl Undecodable {
+impl DecodeError {
     pub(crate) fn new(what: &'static str, reason: impl ToString) -> Self {
         Self { what, reason: reason.to_string() }
     }
 }
 
-impl From<Undecodable> for std::io::Error {
-    fn from(error: Undecodable) -> Self {
+impl From<DecodeError> for std::io::Error {
+    fn from(error: DecodeError) -> Self {
         Self::new(std::io::ErrorKind::InvalidData, error)
     }
 }
 
-/// Decodes a message and names it if that fails.
-pub(crate) fn decode<M: Message + Default>(what: &'static str, bytes: impl bytes::Buf) -> Result<M, Undecodable> {
-    M::decode(bytes).map_err(|error| Undecodable::new(what, error))
+/// Decodes a message. `what` names it in the error.
+pub(crate) fn decode<M: Message + Default>(what: &'static str, bytes: impl bytes::Buf) -> Result<M, DecodeError> {
+    M::decode(bytes).map_err(|error| DecodeError::new(what, error))
 }
 
 /// `openraft::LogId`.
@@ -89,7 +90,7 @@ pub(crate) struct VotersRecord {
     members: Vec<u64>,
 }
 
-/// Where a member is.
+/// A member's addresses.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub(crate) struct AddressesRecord {
     #[prost(string, tag = "1")]
@@ -112,7 +113,7 @@ impl From<AddressesRecord> for Addresses {
     }
 }
 
-/// `openraft::Membership`: one set of voters, or two during a change; and everybody's address.
+/// `openraft::Membership`: one set of voters (two in a joint configuration) and all members' addresses.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct MembershipRecord {
     #[prost(message, repeated, tag = "1")]
@@ -131,15 +132,15 @@ impl From<&Membership> for MembershipRecord {
 }
 
 impl TryFrom<MembershipRecord> for Membership {
-    type Error = Undecodable;
+    type Error = DecodeError;
 
-    fn try_from(record: MembershipRecord) -> Result<Self, Undecodable> {
+    fn try_from(record: MembershipRecord) -> Result<Self, DecodeError> {
         let voters: Vec<BTreeSet<u64>> = record.voters.into_iter().map(|set| set.members.into_iter().collect()).collect();
         let members: BTreeMap<u64, Addresses> = record.members.into_iter().map(|(id, addresses)| (id, addresses.into())).collect();
         if voters.is_empty() && members.is_empty() {
             return Ok(Self::default());
         }
-        Self::new(voters, members).map_err(|error| Undecodable::new("membership", error))
+        Self::new(voters, members).map_err(|error| DecodeError::new("membership", error))
     }
 }
 
@@ -159,9 +160,9 @@ impl From<&StoredMembership> for StoredMembershipRecord {
 }
 
 impl TryFrom<StoredMembershipRecord> for StoredMembership {
-    type Error = Undecodable;
+    type Error = DecodeError;
 
-    fn try_from(record: StoredMembershipRecord) -> Result<Self, Undecodable> {
+    fn try_from(record: StoredMembershipRecord) -> Result<Self, DecodeError> {
         Ok(Self::new(record.log_id.map(Into::into), record.membership.try_into()?))
     }
 }
@@ -207,22 +208,22 @@ impl From<Entry> for EntryRecord {
 }
 
 impl TryFrom<EntryRecord> for Entry {
-    type Error = Undecodable;
+    type Error = DecodeError;
 
-    fn try_from(record: EntryRecord) -> Result<Self, Undecodable> {
+    fn try_from(record: EntryRecord) -> Result<Self, DecodeError> {
         let payload = match (record.command, record.membership) {
             (None, None) => Payload::Blank,
             (Some(CommandRecord { at_ms, member, incarnation, sequence, payload }), None) => {
                 Payload::Normal(Command { at_ms, origin: Origin { member, incarnation, sequence }, payload })
             }
             (None, Some(membership)) => Payload::Membership(membership.try_into()?),
-            (Some(_), Some(_)) => return Err(Undecodable::new("entry", "both a command and a membership")),
+            (Some(_), Some(_)) => return Err(DecodeError::new("entry", "both a command and a membership")),
         };
         Ok(Self { log_id: record.log_id.into(), payload })
     }
 }
 
-/// What the state keeps beside its rows, in the same batch.
+/// The apply position, stored in the same batch as the state's rows.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub(crate) struct AppliedRecord {
     /// The last applied entry.
@@ -238,8 +239,8 @@ pub(crate) fn encode_log_id(id: LogId) -> Bytes {
     Bytes::from(LogIdRecord::from(id).encode_to_vec())
 }
 
-/// Decodes it.
-pub(crate) fn decode_log_id(bytes: &[u8]) -> Result<LogId, Undecodable> {
+/// Decodes the result of [`encode_log_id`].
+pub(crate) fn decode_log_id(bytes: &[u8]) -> Result<LogId, DecodeError> {
     decode::<LogIdRecord>("log id", bytes).map(Into::into)
 }
 
@@ -248,13 +249,13 @@ pub(crate) fn encode_entry(entry: Entry) -> Bytes {
     Bytes::from(EntryRecord::from(entry).encode_to_vec())
 }
 
-/// Decodes it; its payload stays a part of `bytes`.
-pub(crate) fn decode_entry(bytes: Bytes) -> Result<Entry, Undecodable> {
+/// Decodes a log entry. Its payload is a slice of `bytes`.
+pub(crate) fn decode_entry(bytes: Bytes) -> Result<Entry, DecodeError> {
     decode::<EntryRecord>("log entry", bytes)?.try_into()
 }
 
-/// Decodes a stored membership; no bytes: none yet.
-pub(crate) fn decode_membership(bytes: Option<&[u8]>) -> Result<StoredMembership, Undecodable> {
+/// Decodes a stored membership. `None` gives the empty membership.
+pub(crate) fn decode_membership(bytes: Option<&[u8]>) -> Result<StoredMembership, DecodeError> {
     bytes.map_or_else(|| Ok(StoredMembership::default()), |bytes| decode::<StoredMembershipRecord>("membership", bytes)?.try_into())
 }
 
@@ -263,8 +264,8 @@ pub(crate) fn encode_membership(stored: &StoredMembership) -> Bytes {
     Bytes::from(StoredMembershipRecord::from(stored).encode_to_vec())
 }
 
-/// Decodes the state's mark; no bytes: nothing was applied yet.
-pub(crate) fn decode_applied(bytes: Option<&[u8]>) -> Result<AppliedRecord, Undecodable> {
+/// Decodes the applied mark. `None` means that nothing was applied yet.
+pub(crate) fn decode_applied(bytes: Option<&[u8]>) -> Result<AppliedRecord, DecodeError> {
     bytes.map_or_else(|| Ok(AppliedRecord::default()), |bytes| decode("applied mark", bytes))
 }
 

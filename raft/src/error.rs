@@ -1,25 +1,25 @@
-//! What a caller of the [`Handle`](crate::Handle) may be told.
+//! Errors returned by [`Handle`](crate::Handle).
 
 use std::time::Duration;
 
 use model::MemberId;
 
-/// Why something asked of the group of members did not happen, or is not known to have happened.
+/// A request to the Raft group failed, or its outcome is unknown.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum Error {
-    /// No leader was known within the bounded wait. A write with this error was not accepted by anybody.
+    /// No leader was known in time. A write with this error was not accepted.
     #[error("no leader; try again in {} ms", retry_after.as_millis())]
     NoLeader {
-        /// When it is worth trying again.
+        /// The suggested delay before a retry.
         retry_after: Duration,
     },
     /// The deadline passed. **The outcome of a write is unknown**: it may have been applied or may still be.
-    #[error("the deadline passed before the answer; the outcome is unknown")]
+    #[error("the request timed out; the outcome is unknown")]
     Timeout,
-    /// Too much is in flight already; this was not accepted.
+    /// Too many requests are in flight; this one was not accepted.
     #[error("too many requests in flight; try again in {} ms", retry_after.as_millis())]
     Overloaded {
-        /// When it is worth trying again.
+        /// The suggested delay before a retry.
         retry_after: Duration,
     },
     /// This member has stopped or is stopping. A write with this error may or may not have been accepted.
@@ -28,21 +28,21 @@ pub enum Error {
     /// The state cannot be read.
     #[error("storage: {0}")]
     Storage(String),
-    /// The request makes no sense in the present state, and will not without a change of it.
+    /// The request is invalid in the current state; a retry will not help.
     #[error("{0}")]
     Refused(String),
-    /// The request cannot be done at the moment, but may be later without a change of it.
-    #[error("not now: {0}")]
+    /// The request cannot be served now, but a retry may succeed.
+    #[error("temporarily unavailable: {0}")]
     NotNow(String),
-    /// The other member could not be reached, or the connection broke before its answer.
+    /// The other member could not be reached, or the connection broke before its response.
     #[error("member {to} cannot be reached: {reason}")]
     Unreachable {
-        /// Who was called.
+        /// The member that was called.
         to: MemberId,
-        /// What went wrong.
+        /// The transport error.
         reason: String,
     },
-    /// The command is larger than an entry may be.
+    /// The command exceeds the size limit of a log entry.
     #[error("a command of {size} bytes is larger than the limit of {limit} bytes")]
     TooLarge {
         /// Bytes of the encoded command.
@@ -67,7 +67,7 @@ impl Error {
         }
     }
 
-    /// How long to wait before another attempt, where that is known.
+    /// Returns the suggested delay before a retry, if there is one.
     pub fn retry_after(&self) -> Option<Duration> {
         match self {
             Self::NoLeader { retry_after } | Self::Overloaded { retry_after } => Some(*retry_after),
@@ -75,7 +75,7 @@ impl Error {
         }
     }
 
-    /// The error for a state that cannot be read or decoded.
+    /// Wraps an error from reading or decoding the state.
     pub(crate) fn storage(error: impl std::fmt::Display) -> Self {
         Self::Storage(error.to_string())
     }

@@ -1,169 +1,118 @@
-//! What the rest of the process sees of consensus: one cheap, cloneable handle.
+//! The public interface to consensus: a cheap, cloneable handle.
 //!
-//! All methods may be called from any runtime. They touch a short lock and one channel or oneshot each; the work is done by the tasks of
-//! the Raft runtime, in batches. Every wait ends at the caller's deadline at the latest.
+//! Methods may be called from any runtime. Each takes a short lock and uses one channel; tasks on the Raft runtime do the work in batches.
+//! No wait outlasts the caller's deadline.
 
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use model::{Actor, Command, IdempotencyKey, MemberId, Outcome, View};
+use model::{Actor, MemberId, View};
 use tokio::{sync::watch, time::Instant};
 use uuid::Uuid;
 
 use crate::{
-    Answer, ByteStream, Changes, Error, JoinToken, Leadership, LogEntry, Status, Unready,
-    inner::Inner,
-    membership::{self, Addresses, Change},
-    peer::calls,
-    readiness,
+    ByteStream, CallHandler, Changes, Error, JoinToken, Leadership, LogEntry, Status, Unready,
+    addresses::Addresses,
+    liveness::readiness,
+    member_core::MemberCore,
+    membership::{self, Change, upgrade},
+    store::compaction,
+    transport::calls,
 };
 
-/// A state to read from, as of one log index.
-pub type SharedView = Arc<dyn View + Send + Sync>;
+pub use crate::{
+    read::request::{Consistency, Reading, SharedView},
+    write::request::{Write, Written},
+};
 
-/// A command to be written.
-#[derive(Clone, Debug)]
-pub struct Write {
-    /// What to do.
-    pub command: Command,
-    /// Who wants it; `None`: the system itself.
-    pub actor: Option<Actor>,
-    /// With it, a repetition answers what the first attempt did.
-    pub key: Option<IdempotencyKey>,
-}
-
-impl Write {
-    /// A command of the system itself.
-    pub const fn system(command: Command) -> Self {
-        Self { command, actor: None, key: None }
-    }
-}
-
-/// A write that was applied.
-#[derive(Clone, Debug)]
-pub struct Written {
-    /// The log index it was applied at. This member's state shows it.
-    pub index: u64,
-    /// What came of it; a refusal is an outcome too.
-    pub outcome: Outcome,
-}
-
-/// How fresh a read must be.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Consistency {
-    /// Everything that was acknowledged anywhere before the read began is seen.
-    Linearizable,
-    /// Everything up to this log index is seen (one's own writes).
-    AtLeast(u64),
-    /// Whatever this member has.
-    Stale,
-}
-
-/// A state to read from.
-#[derive(Clone)]
-pub struct Reading {
-    /// The rows.
-    pub view: SharedView,
-    /// The last entry they contain.
-    pub index: u64,
-    /// How old they may be: since the leader last told this member that it has everything; zero for a linearizable read.
-    pub age: Duration,
-}
-
-impl std::fmt::Debug for Reading {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Reading").field("index", &self.index).field("age", &self.age).finish_non_exhaustive()
-    }
-}
-
-/// Everything other parts may ask of consensus.
+/// A handle to a running member, for writes, reads, peer calls and membership changes.
 #[derive(Clone, Debug)]
 pub struct Handle {
-    pub(crate) inner: Arc<Inner>,
+    pub(crate) core: Arc<MemberCore>,
     fail_fast: bool,
 }
 
 impl Handle {
-    pub(crate) const fn new(inner: Arc<Inner>) -> Self {
-        Self { inner, fail_fast: false }
+    pub(crate) const fn new(core: Arc<MemberCore>) -> Self {
+        Self { core, fail_fast: false }
     }
 
-    /// A handle for clients' requests. While this member cannot serve, its reads and writes fail at once instead of at their deadline, so that
-    /// the client can go to another member. They still wait out an ordinary failover.
+    /// Returns a handle for client requests. While this member cannot serve, its reads and writes fail immediately instead of at their
+    /// deadline, so that the client can try another member. They still wait out an ordinary failover.
     #[must_use]
     pub fn fail_fast(self) -> Self {
         Self { fail_fast: true, ..self }
     }
 
-    /// Why this member cannot serve requests; `None` if it can.
+    /// Returns why this member cannot serve requests, or `None` if it can.
     pub fn unready(&self) -> Option<Unready> {
-        readiness::unready(&self.inner)
+        readiness::unready(&self.core)
     }
 
     /// Runs a request that needs a quorum. `abandoned` gives its error if this member stops being able to serve meanwhile.
     async fn with_quorum<T>(&self, request: impl Future<Output = Result<T, Error>>, abandoned: fn(Unready) -> Error) -> Result<T, Error> {
         if self.fail_fast
-            && let Some(reason) = readiness::refusal(&self.inner)
+            && let Some(reason) = readiness::refusal(&self.core)
         {
             return Err(refused(reason));
         }
         tokio::select! {
             biased;
             result = request => result,
-            reason = readiness::lost(&self.inner), if self.fail_fast => Err(abandoned(reason)),
+            reason = readiness::lost(&self.core), if self.fail_fast => Err(abandoned(reason)),
         }
     }
 
-    /// This member.
+    /// Returns this member's id.
     pub fn member(&self) -> MemberId {
-        self.inner.shared.identity.member
+        self.core.shared.identity.member
     }
 
-    /// How many times this member has been started.
+    /// Returns this member's incarnation, which increases at every start.
     pub fn incarnation(&self) -> u64 {
-        self.inner.shared.incarnation()
+        self.core.shared.incarnation()
     }
 
-    /// The cluster this member belongs to.
+    /// Returns the id of the Raft group.
     pub fn cluster(&self) -> Uuid {
-        self.inner.shared.identity.cluster
+        self.core.shared.identity.cluster
     }
 
-    /// The seams this member runs on: conductor and API take chance and wall from here.
-    pub fn seams(&self) -> &crate::seam::Seams {
-        &self.inner.shared.seams
+    /// Returns the member's platform. The conductor and the API take their RNG and wall clock from it.
+    pub fn platform(&self) -> &crate::platform::Platform {
+        &self.core.shared.platform
     }
 
-    /// Puts a command into the log, wherever the leader is, and waits until this member has applied it. Proposed again, without being
-    /// applied twice, when the leader changes meanwhile.
+    /// Proposes a command through the leader and waits until this member has applied it. After a leader change the command is proposed
+    /// again, but applied only once.
     ///
     /// # Errors
     /// [`Error::Timeout`], [`Error::Fatal`]: the outcome is unknown. Any other: it was not accepted.
     pub async fn write(&self, write: Write, deadline: Instant) -> Result<Written, Error> {
-        self.with_quorum(Box::pin(self.inner.write(write, deadline)), |_| Error::Timeout).await
+        self.with_quorum(Box::pin(self.core.write(write, deadline)), |_| Error::Timeout).await
     }
 
-    /// A state to read from.
+    /// Returns a view of the state with the given consistency.
     ///
     /// # Errors
     /// [`Error::NoLeader`] or [`Error::Timeout`] if it was not fresh enough in time; never for [`Consistency::Stale`].
     pub async fn read(&self, consistency: Consistency, deadline: Instant) -> Result<Reading, Error> {
         let needs_quorum = match consistency {
             Consistency::Linearizable => true,
-            Consistency::AtLeast(index) => index > self.inner.shared.progress.applied(),
+            Consistency::AtLeast(index) => index > self.core.shared.read.progress.applied(),
             Consistency::Stale => false,
         };
-        let read = self.inner.read(consistency, deadline);
+        let read = self.core.read(consistency, deadline);
         if needs_quorum { self.with_quorum(read, refused).await } else { read.await }
     }
 
-    /// The index of an entry that covers everything acknowledged before this call: the answer of a read-index round that began after it.
-    /// Does not wait until this member has applied it.
+    /// Returns a log index that covers every write acknowledged before this call, from a read-index round that began after it. Does not
+    /// wait until this member has applied that index.
     ///
     /// # Errors
     /// [`Error::NoLeader`] or [`Error::Timeout`].
     pub async fn read_index(&self, deadline: Instant) -> Result<u64, Error> {
-        self.with_quorum(self.inner.read_index(deadline), refused).await
+        self.with_quorum(self.core.read_index(deadline), refused).await
     }
 
     /// Waits until this member has applied `index`.
@@ -171,77 +120,78 @@ impl Handle {
     /// # Errors
     /// [`Error::Timeout`].
     pub async fn wait_applied(&self, index: u64, deadline: Instant) -> Result<(), Error> {
-        self.inner.wait_applied(index, deadline).await
+        self.core.wait_applied(index, deadline).await
     }
 
-    /// A listener of what is committed from now on.
+    /// Subscribes to the changes applied from now on.
     pub fn changes(&self) -> Changes {
-        Changes::new(self.inner.shared.changes.subscribe())
+        Changes::new(self.core.shared.store.changes.subscribe())
     }
 
-    /// Who leads, now and from now on.
+    /// Subscribes to the current leader and term.
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
-        self.inner.shared.leadership.subscribe()
+        self.core.shared.liveness.leadership.subscribe()
     }
 
-    /// Whether this member has been told that it was removed from the cluster, which is never taken back.
+    /// Returns whether this member has learned of its removal from the Raft group. Removal is permanent.
     pub fn removed(&self) -> bool {
-        *self.inner.peers.removal().told().borrow()
+        *self.core.peers.removal().removed().borrow()
     }
 
-    /// What this member knows about itself and the others.
+    /// Returns this member's view of itself and its peers.
     pub fn status(&self) -> Status {
-        self.inner.status()
+        self.core.status()
     }
 
-    /// Asks another member (or this one) something that is not Raft's.
+    /// Makes a unary application call to another member, or to this one.
     ///
     /// # Errors
-    /// [`Error::Unreachable`], [`Error::Timeout`], or [`Error::Refused`] with the other's words. The other may have acted on any of the first two.
+    /// [`Error::Unreachable`] or [`Error::Timeout`], after which the call may have taken effect; [`Error::Refused`] with the handler's
+    /// message.
     pub async fn call(&self, to: MemberId, method: &str, body: Bytes, deadline: Instant) -> Result<Bytes, Error> {
-        calls::call(&self.inner, to, method, body, deadline).await
+        calls::call(&self.core, to, method, body, deadline).await
     }
 
-    /// Asks another member (or this one) for a stream. The deadline is for its beginning; the stream ends when it is dropped.
+    /// Makes a server-streaming call to another member, or to this one. The deadline covers only opening the stream; drop it to end it.
     ///
     /// # Errors
     /// As [`Handle::call`].
     pub async fn call_stream(&self, to: MemberId, method: &str, body: Bytes, deadline: Instant) -> Result<ByteStream<Error>, Error> {
-        calls::call_stream(&self.inner, to, method, body, deadline).await
+        calls::call_stream(&self.core, to, method, body, deadline).await
     }
 
-    /// Sets who answers calls from other members. Until then they are told to try again.
-    pub fn serve(&self, answer: Arc<dyn Answer>) {
-        self.inner.shared.answers.set(answer);
+    /// Registers the handler for calls from other members. Until then, calls fail with a retryable error.
+    pub fn serve(&self, handler: Arc<dyn CallHandler>) {
+        self.core.shared.transport.handler.set(handler);
     }
 
-    /// The log's time here, in ms since 1970: the last entry's time and what has passed on the monotonic clock since it arrived.
+    /// Returns the log time in Unix milliseconds: the last entry's timestamp plus the monotonic time since it arrived.
     pub fn now_ms(&self) -> u64 {
-        self.inner.shared.clock.now_ms()
+        self.core.shared.write.clock.now_ms()
     }
 
-    /// A digest over all rows of the state and the log index it was taken at: equal on all members at the same index.
+    /// Returns the applied index and a digest of the whole state. The digest is equal on all members at the same index.
     ///
     /// # Errors
     /// [`Error::Storage`].
     pub fn digest(&self) -> Result<(u64, String), Error> {
-        self.inner.digest()
+        self.core.digest()
     }
 
-    /// What stands in this member's log now, oldest first: for those who compare the logs of members.
+    /// Returns the entries in this member's log, oldest first, for comparing the logs of members.
     ///
     /// # Errors
     /// [`Error::Storage`].
     pub fn log(&self) -> Result<Vec<LogEntry>, Error> {
-        self.inner.log()
+        self.core.log()
     }
 
-    /// Makes a token with which one new member may join within `life`. It names the new member's id, which is used up by it.
+    /// Creates a single-use join token that expires after `life`. The token reserves the new member's id.
     ///
     /// # Errors
     /// As [`Handle::write`].
     pub async fn create_token(&self, life: Duration, deadline: Instant) -> Result<JoinToken, Error> {
-        membership::create_token(&self.inner, life, deadline).await
+        membership::create_token(&self.core, life, deadline).await
     }
 
     /// Reports which members hold back an upgrade, according to `view`.
@@ -249,7 +199,7 @@ impl Handle {
     /// # Errors
     /// [`Error::Storage`].
     pub fn upgrade(&self, view: &dyn View) -> Result<crate::Upgrade, Error> {
-        crate::upgrade::status(&self.inner, view)
+        upgrade::status(&self.core, view)
     }
 
     /// Raises the cluster version to this program's, and returns the previous one. Repeating it changes nothing.
@@ -257,15 +207,15 @@ impl Handle {
     /// # Errors
     /// [`Error::Refused`] while a member runs an older program; otherwise as [`Handle::write`].
     pub async fn finalize_upgrade(&self, actor: Option<Actor>, deadline: Instant) -> Result<u32, Error> {
-        crate::upgrade::finalize(&self.inner, actor, deadline).await
+        upgrade::finalize(&self.core, actor, deadline).await
     }
 
-    /// Adds a member that does not vote. [`crate::join`] asks for this by itself.
+    /// Adds a non-voting member. [`crate::join`] does this automatically.
     ///
     /// # Errors
-    /// [`Error::Refused`] in words; otherwise as [`Handle::write`].
+    /// [`Error::Refused`] with the reason; otherwise as [`Handle::write`].
     pub async fn add_learner(&self, member: MemberId, addresses: Addresses, deadline: Instant) -> Result<(), Error> {
-        membership::change(&self.inner, Change::AddLearner(member, addresses), deadline).await
+        membership::change(&self.core, Change::AddLearner(member, addresses), deadline).await
     }
 
     /// Makes a learner a voter, once it has caught up.
@@ -273,31 +223,31 @@ impl Handle {
     /// # Errors
     /// As [`Handle::add_learner`]; refused while it is far behind.
     pub async fn promote(&self, member: MemberId, deadline: Instant) -> Result<(), Error> {
-        membership::change(&self.inner, Change::Promote(member), deadline).await
+        membership::change(&self.core, Change::Promote(member), deadline).await
     }
 
     /// Makes a voter a learner.
     ///
     /// # Errors
-    /// As [`Handle::add_learner`]; refused where the remaining voters would have no living quorum.
+    /// As [`Handle::add_learner`]; refused if the remaining voters would have no reachable quorum.
     pub async fn demote(&self, member: MemberId, deadline: Instant) -> Result<(), Error> {
-        membership::change(&self.inner, Change::Demote(member), deadline).await
+        membership::change(&self.core, Change::Demote(member), deadline).await
     }
 
-    /// Removes a member for good; its id is never used again. A leader hands over first.
+    /// Removes a member permanently; its id is never reused. A leader transfers leadership first.
     ///
     /// # Errors
     /// As [`Handle::demote`].
     pub async fn remove(&self, member: MemberId, deadline: Instant) -> Result<(), Error> {
-        membership::change(&self.inner, Change::Remove(member), deadline).await
+        membership::change(&self.core, Change::Remove(member), deadline).await
     }
 
-    /// Puts `new` (a learner that has caught up) in the place of `old` in one change.
+    /// Replaces `old` with `new`, a learner that has caught up, in one membership change.
     ///
     /// # Errors
     /// As [`Handle::promote`].
     pub async fn replace(&self, old: MemberId, new: MemberId, deadline: Instant) -> Result<(), Error> {
-        membership::change(&self.inner, Change::Replace(old, new), deadline).await
+        membership::change(&self.core, Change::Replace(old, new), deadline).await
     }
 
     /// Records another peer address for a member. The member must no longer run at the old one.
@@ -305,28 +255,28 @@ impl Handle {
     /// # Errors
     /// As [`Handle::add_learner`].
     pub async fn set_address(&self, member: MemberId, peer: String, deadline: Instant) -> Result<(), Error> {
-        membership::change(&self.inner, Change::SetAddress(member, peer), deadline).await
+        membership::change(&self.core, Change::SetAddress(member, peer), deadline).await
     }
 
-    /// Hands leadership to `to`, or to the most advanced other voter. Returns when another leader is seen here.
+    /// Transfers leadership to `to`, or to the most up-to-date other voter. Returns once this member sees the new leader.
     ///
     /// # Errors
-    /// [`Error::Refused`] if there is nobody to hand over to; [`Error::Timeout`].
+    /// [`Error::Refused`] if no other voter can take over; [`Error::Timeout`].
     pub async fn transfer_leader(&self, to: Option<MemberId>, deadline: Instant) -> Result<(), Error> {
-        membership::transfer_leader(&self.inner, to, deadline).await
+        membership::transfer_leader(&self.core, to, deadline).await
     }
 
-    /// Takes a snapshot now and purges what may be purged. For tests and before a planned stop.
+    /// Takes a snapshot and purges the log now. For tests and before a planned stop.
     ///
     /// # Errors
     /// [`Error::Fatal`], [`Error::Storage`].
     pub async fn compact(&self) -> Result<(), Error> {
-        crate::driver::compact(&self.inner, true).await
+        compaction::compact(&self.core, true).await
     }
 
-    /// Why this member can go on no longer; resolves once, when that happens. The process should exit with it.
+    /// Waits until this member stops and returns the reason. The process should then exit.
     pub async fn fatal(&self) -> String {
-        self.inner.shared.fatal.wait().await
+        self.core.shared.fatal.wait().await
     }
 }
 

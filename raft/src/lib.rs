@@ -1,80 +1,70 @@
-//! In which order did it happen, and who agrees?
+//! Consensus: orders commands in a replicated log and applies them on every member of the Raft group.
 //!
-//! openraft, its storage and its transport behind one cloneable [`Handle`]. Nothing of openraft, tonic or rustls' connections is visible from
-//! outside; what is stored and sent is our own prost encoding.
+//! Wraps openraft, its storage and its transport in one cloneable [`Handle`]. No openraft or tonic type is public, and everything stored or
+//! sent uses this crate's own prost encoding.
 //!
-//! # The life of a write
-//! [`Handle::write`] gives the command a sequence number of this member's incarnation (its *origin*), puts it into the table of pending
-//! writes and wakes the one front task (`front`). If this member leads, the front proposes it; if another one leads, it goes with
-//! all others that wait over the one forward stream to that member. The answer never travels back: **every member applies every entry, so
-//! this member's own apply recognises its origin and completes the pending write**, at the same moment at which the state here shows it.
-//! What comes back over the stream are only the "not accepted" of commands that did not reach the log. After a change of leader all that
-//! still waits is proposed again; the origin window in `model::apply` makes the second copy of an entry do nothing.
+//! # Layout
+//! * `write`: pending writes, forwarding to the leader, proposals.
+//! * `read`: linearizable reads through read-index rounds.
+//! * [`membership`]: joining, membership changes, removal and upgrades.
+//! * `store`: openraft's log store and state machine, compaction, integrity checks and repair.
+//! * `transport`: gRPC and TLS between members.
+//! * `liveness`: election and heartbeat timers, readiness.
+//!
+//! # The write path
+//! [`Handle::write`] tags the command with its *origin* (member, incarnation, sequence number), adds it to the pending writes and wakes the
+//! dispatcher. On the leader, the dispatcher proposes it; on a follower, it forwards it in a batch over a single stream. The leader sends
+//! no result back. **Every member applies every entry, so the originating member recognizes the origin and completes the write**, as soon
+//! as its own state shows it. The stream returns only rejections. After a leader change all pending writes are proposed again, and the
+//! origin window in `model::apply` deduplicates them.
 //!
 //! # Invariants
-//! * An append or a vote is acknowledged only when the log's `Flushed` future said so.
-//! * The state's marks (applied id, membership) are in the same batch as the rows. The log is purged only up to what is *flushed* in the state.
+//! * An append or a vote is acknowledged only after the log's `Flushed` future has resolved.
+//! * The state's marks (applied id, membership) are in the same batch as its rows. The log is purged only up to the *flushed* state.
 //! * A linearizable read joins only a read-index round that was not sent yet when the read arrived.
-//! * A fault of the storage, an unknown command or a fatal error of openraft stops the member with a reason ([`Member::fatal`]); nothing panics.
-//! * A member whose log or vote may have gone backwards neither votes nor follows until its peers have bounded the loss (`repair`).
-//! * Log time never goes back: apply takes the greater of the entry's time and the last one.
-//! * Every connection names the cluster's id and the member it means to reach; both ends check (and with TLS the certificate proves it).
+//! * A storage failure, an unknown command or a fatal openraft error stops the member with a reason ([`Member::fatal`]); nothing panics.
+//! * A member whose log or vote may have gone backwards neither votes nor follows until its peers have bounded the loss (`store::repair`).
+//! * Log time never goes back: apply takes the greater of the entry's timestamp and the previous one.
+//! * Every connection names the Raft group and the target member. Both ends check them, and with TLS the certificate proves them.
 //!
-//! Deliberately absent: leases for reads, wall clocks in any decision, automatic changes of the membership.
+//! Deliberately absent: lease-based reads, wall clocks in any decision, automatic membership changes.
 
-pub mod answer;
-mod bell;
+mod addresses;
 pub mod boot;
-pub mod changes;
-mod clock;
 mod codec;
-mod contact;
-mod disk_monitor;
-mod divergence;
-mod driver;
-mod election;
+mod counters;
 mod error;
-mod front;
 pub mod handle;
-mod heartbeat;
-mod incarnation;
-mod inner;
-mod log_store;
+mod liveness;
+mod member_core;
 pub mod membership;
-mod peer;
-mod pending;
-mod position;
-mod progress;
-mod proposer;
-mod read_index;
-mod reader;
-mod readiness;
-mod reads;
-mod rebootstrap;
-mod removal;
-mod repair;
-pub mod seam;
+pub mod platform;
+mod quorum;
+mod read;
 pub mod settings;
-mod space;
-mod state_machine;
+mod shared;
 pub mod status;
-#[cfg(test)]
-mod store_suite;
+mod store;
 mod tasks;
-mod timing;
-pub mod tls;
+mod transport;
 mod types;
-mod upgrade;
+mod write;
 
-pub use answer::{Answer, ByteStream, Refused};
+pub use addresses::Addresses;
 pub use boot::{Boot, Member, bootstrap, join, recorded_addresses, recover, restart};
-pub use changes::{Changed, Changes, Committed};
 pub use error::Error;
-pub use handle::{Consistency, Handle, Reading, Write, Written};
-pub use membership::{Addresses, JoinToken};
+pub use handle::Handle;
+pub use liveness::{leadership::Leadership, readiness::Unready};
+pub use membership::{JoinToken, upgrade::Upgrade};
 pub use model::MemberId;
-pub use readiness::Unready;
+pub use read::request::{Consistency, Reading};
 pub use settings::Settings;
-pub use status::{Leadership, LogEntry, PeerStatus, Role, Status};
-pub use tls::PeerTls;
-pub use upgrade::Upgrade;
+pub use status::{LogEntry, PeerStatus, Role, Status};
+pub use store::changes::{self, Changed, Changes, Committed};
+#[doc(hidden)]
+pub use transport::handler as answer;
+pub use transport::{
+    handler::{ByteStream, CallHandler, Refused},
+    tls::{self, PeerTls},
+};
+pub use write::request::{Write, Written};

@@ -1,32 +1,31 @@
-//! What can be set about consensus, with the defaults that were measured.
+//! Consensus settings. The defaults come from measurements.
 
 use std::time::Duration;
 
-/// Timings and bounds. [`Settings::default`] is for three members in one data centre.
+/// Timeouts and limits. [`Settings::default`] suits three members in one data center.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// How often a leader says that it lives. Default 50 ms.
+    /// The leader's heartbeat interval. Default 50 ms.
     pub heartbeat: Duration,
-    /// The shortest time without a leader after which a member asks for votes. It grows with the measured latency. Default 150 ms.
+    /// The minimum election timeout. Grows with the measured latency. Default 150 ms.
     pub election_min: Duration,
-    /// The longest such time, and the length of a leader's lease. Default 300 ms.
+    /// The maximum election timeout, and the length of a leader's lease. Default 300 ms.
     pub election_max: Duration,
-    /// Writes of this member that may wait for their outcome at once; more are refused as overloaded. Default 8,192, which is also the
-    /// most that apply remembers.
+    /// Maximum pending writes on this member; more are rejected as overloaded. Default 8,192, the size of apply's deduplication window.
     pub max_pending_writes: usize,
-    /// Bytes of them. Default 64 MiB.
+    /// Maximum total bytes of pending writes. Default 64 MiB.
     pub max_pending_bytes: usize,
     /// The largest encoded command. Default 1 MiB.
     pub max_command_bytes: usize,
-    /// Proposals a leader holds before they are applied, over all members; more are sent back. Default 65,536.
+    /// Maximum unapplied proposals on the leader, across all members; more are rejected and retried. Default 65,536.
     pub max_proposals: usize,
-    /// How long a request waits for a leader to be known before it is refused, if its own deadline is not earlier. Default 3 s.
+    /// Maximum time that a request waits for a leader to be known. Default 3 s.
     pub leader_wait: Duration,
     /// Entries kept in the log behind the applied one, for followers that lag. Default 50,000.
     pub keep_entries: u64,
-    /// Entries purged at once, at least. Default 5,000.
+    /// Minimum number of entries per purge. Default 5,000.
     pub purge_step: u64,
-    /// How often the state is flushed and the purge is looked at. Default 5 s.
+    /// Interval between checks for a snapshot and a purge. Default 5 s.
     pub purge_interval: Duration,
     /// A learner or follower that is this many entries behind is sent a snapshot if the entries are gone. Default 20,000.
     pub lag_threshold: u64,
@@ -36,24 +35,24 @@ pub struct Settings {
     pub max_message_bytes: usize,
     /// Bytes of a snapshot sent per second to one member. Default 200 MiB.
     pub snapshot_bytes_per_second: u64,
-    /// How long the transfer and the installation of a snapshot may take. Default 10 minutes.
+    /// Time limit for transferring and installing a snapshot. Default 10 minutes.
     pub snapshot_timeout: Duration,
-    /// How many changes a slow listener may be behind before it is told to read everything again. Default 4,096.
+    /// Changes that a subscriber may fall behind before it must re-read the state. Default 4,096.
     pub changes_capacity: usize,
-    /// How long a graceful stop waits for another member to take over. Default 2 s.
+    /// Time limit for the leadership transfer of a graceful stop. Default 2 s.
     pub transfer_timeout: Duration,
-    /// How long a bootstrap listens for members of an existing cluster before it creates a new one. Default 0.
+    /// Time that a bootstrap listens for members of an existing Raft group before it creates a new one. Default 0.
     pub bootstrap_wait: Duration,
     /// With fewer free bytes than this (or than half the file system), the space alarm is raised. Default 1 GiB.
     pub space_reserve: u64,
-    /// How often, in log time, members compare their state digests. Must be equal on all members. Default 10 minutes.
+    /// Interval, in log time, at which members compare their state digests. Must be equal on all members. Default 10 minutes.
     pub digest_interval: Duration,
     /// Connections from other members that may be open at once. Default 1,024.
     pub max_connections: usize,
 }
 
 impl Settings {
-    /// The limit of a connection's set-up and of Raft's own RPCs. No failover waits for it, so it can cover any usable round trip.
+    /// Returns the timeout for connecting and for Raft's own RPCs. No failover waits for it, so it can cover any usable round trip.
     pub(crate) fn rpc_timeout(&self) -> Duration {
         self.election_max.max(Duration::from_secs(2))
     }

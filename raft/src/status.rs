@@ -1,53 +1,42 @@
-//! What a member knows about itself and, if it leads, about the others. For people, metrics and health checks; never for decisions
-//! that must be safe.
+//! A member's view of itself and, on the leader, of its peers. For operators, metrics and health checks, never for safety decisions.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::atomic::{AtomicU64, Ordering},
     time::Duration,
 };
 
 use bytes::Bytes;
 use model::MemberId;
 use openraft::{Instant as _, ServerState, async_runtime::watch::WatchReceiver};
-use tokio::time::Instant;
 
 use crate::{
-    Error, Unready, codec,
-    inner::Inner,
-    membership::Addresses,
-    readiness,
+    Error, Unready,
+    addresses::Addresses,
+    codec,
+    liveness::readiness,
+    member_core::MemberCore,
     types::{StoredMembership, index_of},
 };
 
-/// Who leads, as this member sees it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Leadership {
-    /// The leader, if one is known. It may have been deposed already.
-    pub leader: Option<MemberId>,
-    /// Its term (or the term of an election that is going on).
-    pub term: u64,
-    /// When this member saw it first, on its own monotonic clock.
-    pub since: Instant,
-}
+pub use crate::{counters::Counters, liveness::leadership::Leadership};
 
-/// What a member is in Raft's eyes.
+/// A member's Raft role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// Replicates, does not vote.
+    /// Replicates the log without voting.
     Learner,
-    /// Votes, follows.
+    /// Replicates the log and votes.
     Follower,
-    /// Asks for votes.
+    /// Is running an election.
     Candidate,
-    /// Leads.
+    /// Accepts proposals and replicates them.
     Leader,
     /// Has stopped.
     Stopped,
 }
 
 impl Role {
-    /// In one word.
+    /// Returns the lowercase name.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Learner => "learner",
@@ -59,33 +48,33 @@ impl Role {
     }
 }
 
-/// How far another member is, as its leader knows.
+/// A peer's replication progress, as the leader sees it.
 #[derive(Clone, Debug)]
 pub struct PeerStatus {
     /// The last entry known to be in its log.
     pub matched: Option<u64>,
-    /// Entries it is behind the leader's log.
+    /// The number of entries that it is behind the leader.
     pub lag: u64,
-    /// Since its last answer; `None`: it never answered this leader.
+    /// The time since its last response; `None` if it never responded to this leader.
     pub silence: Option<Duration>,
 }
 
-/// One member's view.
+/// The status of one member.
 #[derive(Clone, Debug)]
 pub struct Status {
     /// This member.
     pub member: MemberId,
-    /// The cluster it belongs to.
+    /// The id of the Raft group.
     pub cluster: uuid::Uuid,
-    /// Its incarnation: +1 at every start.
+    /// The incarnation, which increases at every start.
     pub incarnation: u64,
-    /// What it is.
+    /// The Raft role.
     pub role: Role,
-    /// The term it is in.
+    /// The current term.
     pub term: u64,
-    /// Who leads, as far as it knows; `None` also when that leader has not been heard with a quorum for too long.
+    /// The known leader. Also `None` if that leader has not been heard with a quorum for too long.
     pub leader: Option<MemberId>,
-    /// Why it cannot serve requests; `None` if it can.
+    /// The reason why the member cannot serve requests; `None` if it can.
     pub unready: Option<Unready>,
     /// Whether creates are refused, because some member's disk is nearly full.
     pub space_alarm: bool,
@@ -107,116 +96,43 @@ pub struct Status {
     pub snapshot: u64,
     /// The last entry that was purged from the log.
     pub purged: u64,
-    /// The voters and where they are.
+    /// The voters and their addresses.
     pub voters: BTreeMap<MemberId, Addresses>,
-    /// The learners and where they are.
+    /// The learners and their addresses.
     pub learners: BTreeMap<MemberId, Addresses>,
-    /// Whether a change of the membership is under way.
+    /// Whether a membership change is in progress.
     pub changing: bool,
     /// On a leader: the other members.
     pub peers: BTreeMap<MemberId, PeerStatus>,
-    /// On a leader: since a quorum last confirmed it. On others: since the leader was last heard. `None`: never.
+    /// The time since a quorum last acknowledged this leader, or since this follower last heard the leader. `None` if never.
     pub quorum_age: Option<Duration>,
     /// Writes of this member that wait for their outcome.
     pub pending_writes: usize,
-    /// Bytes of them.
+    /// Total bytes of the pending writes.
     pub pending_bytes: usize,
-    /// Proposals this member, as a leader, has handed to Raft for all members, not yet settled.
+    /// Proposals in flight on this leader, across all members.
     pub proposals: usize,
-    /// Time of the log here, in ms since 1970.
+    /// The log time in Unix milliseconds.
     pub log_ms: u64,
     /// Counters since the start.
     pub counters: Counters,
 }
 
-/// Counts since the member's start.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Counters {
-    /// Batches of entries whose flush was waited for.
-    pub flushes: u64,
-    /// Entries in them.
-    pub flushed_entries: u64,
-    /// Sum of the time from submit to flushed, in microseconds.
-    pub flush_micros: u64,
-    /// Apply batches.
-    pub applies: u64,
-    /// Entries applied.
-    pub applied_entries: u64,
-    /// Read-index rounds asked for by this member.
-    pub read_rounds: u64,
-    /// Linearizable reads they served.
-    pub reads: u64,
-    /// Commands proposed again after a change of leader or a broken stream.
-    pub resent: u64,
-}
-
-/// Counts as they are kept.
-#[derive(Debug, Default)]
-pub(crate) struct Tally {
-    flushes: AtomicU64,
-    flushed_entries: AtomicU64,
-    flush_micros: AtomicU64,
-    applies: AtomicU64,
-    applied_entries: AtomicU64,
-    read_rounds: AtomicU64,
-    reads: AtomicU64,
-    resent: AtomicU64,
-}
-
-fn add(counter: &AtomicU64, amount: usize) {
-    counter.fetch_add(u64::try_from(amount).unwrap_or(u64::MAX), Ordering::Relaxed);
-}
-
-impl Tally {
-    pub(crate) fn flushed(&self, entries: usize, took: Duration) {
-        add(&self.flushes, 1);
-        add(&self.flushed_entries, entries);
-        add(&self.flush_micros, usize::try_from(took.as_micros()).unwrap_or(usize::MAX));
-    }
-
-    pub(crate) fn applied(&self, entries: usize) {
-        add(&self.applies, 1);
-        add(&self.applied_entries, entries);
-    }
-
-    pub(crate) fn round(&self, reads: usize) {
-        add(&self.read_rounds, 1);
-        add(&self.reads, reads);
-    }
-
-    pub(crate) fn resent(&self, writes: usize) {
-        add(&self.resent, writes);
-    }
-
-    fn counters(&self) -> Counters {
-        let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-        Counters {
-            flushes: read(&self.flushes),
-            flushed_entries: read(&self.flushed_entries),
-            flush_micros: read(&self.flush_micros),
-            applies: read(&self.applies),
-            applied_entries: read(&self.applied_entries),
-            read_rounds: read(&self.read_rounds),
-            reads: read(&self.reads),
-            resent: read(&self.resent),
-        }
-    }
-}
-
-/// The status of a member.
-pub(crate) fn of(inner: &Inner) -> Status {
-    let shared = &inner.shared;
-    let metrics = inner.raft.metrics().borrow_watched().clone();
+/// Collects a member's status.
+pub(crate) fn of(core: &MemberCore) -> Status {
+    let shared = &core.shared;
+    let metrics = core.raft.metrics().borrow_watched().clone();
     let membership = &metrics.membership_config;
     let identity = shared.identity;
-    let (pending_writes, pending_bytes) = shared.pending.load();
+    let (pending_writes, pending_bytes) = shared.write.pending.load();
     let fatal = shared.fatal.get().is_some() || metrics.running_state.is_err();
     let leads = metrics.state == ServerState::Leader;
-    let quorum_age = if leads { metrics.last_quorum_acked.as_ref().map(|acked| acked.elapsed()) } else { shared.contact.silence() };
+    let quorum_age =
+        if leads { metrics.last_quorum_acked.as_ref().map(|acked| acked.elapsed()) } else { shared.liveness.contact.silence() };
     let (voters, learners) = split(membership);
-    let unready = readiness::unready(inner);
-    let heard =
-        shared.quorum.silence().unwrap_or_else(|| inner.started.elapsed()) < shared.timing.outage() || readiness::leads_alone(inner);
+    let unready = readiness::unready(core);
+    let heard = shared.liveness.quorum.silence().unwrap_or_else(|| core.started.elapsed()) < shared.liveness.timing.outage()
+        || readiness::leads_alone(core);
     Status {
         member: identity.member,
         cluster: identity.cluster,
@@ -225,27 +141,27 @@ pub(crate) fn of(inner: &Inner) -> Status {
         term: metrics.current_term,
         leader: metrics.current_leader.filter(|_| heard).map(MemberId),
         unready,
-        space_alarm: shared.space.is_raised(),
-        diverged: shared.checkpoints.mismatched().into_iter().filter(|member| membership.get_node(&member.0).is_some()).collect(),
-        compared: shared.checkpoints.compared(),
-        latency: shared.timing.latency(),
-        applied: shared.progress.applied(),
+        space_alarm: shared.store.space.is_raised(),
+        diverged: shared.store.checkpoints.mismatched().into_iter().filter(|member| membership.get_node(&member.0).is_some()).collect(),
+        compared: shared.store.checkpoints.compared(),
+        latency: shared.liveness.timing.latency(),
+        applied: shared.read.progress.applied(),
         committed: index_of(metrics.local_committed.as_ref()),
         last_log: metrics.last_log_index.unwrap_or(0),
-        flushed: shared.state.flushed_applied().map_or(0, |mark| mark.index),
+        flushed: shared.store.state.flushed_applied().map_or(0, |mark| mark.index),
         snapshot: index_of(metrics.snapshot.as_ref()),
         purged: index_of(metrics.purged.as_ref()),
         voters,
         learners,
         changing: membership.get_joint_config().len() > 1
             || metrics.membership_config.log_id() != metrics.committed_membership_config.log_id(),
-        peers: if leads { peers(inner) } else { BTreeMap::new() },
+        peers: if leads { peers(core) } else { BTreeMap::new() },
         quorum_age,
         pending_writes,
         pending_bytes,
-        proposals: inner.proposals(),
-        log_ms: shared.clock.now_ms(),
-        counters: shared.tally.counters(),
+        proposals: core.proposals(),
+        log_ms: shared.write.clock.now_ms(),
+        counters: shared.counters.snapshot(),
     }
 }
 
@@ -259,9 +175,9 @@ const fn role(state: ServerState) -> Role {
     }
 }
 
-type Seats = BTreeMap<MemberId, Addresses>;
+type AddressBook = BTreeMap<MemberId, Addresses>;
 
-fn split(membership: &StoredMembership) -> (Seats, Seats) {
+fn split(membership: &StoredMembership) -> (AddressBook, AddressBook) {
     let (voters, learners): (BTreeMap<_, _>, BTreeMap<_, _>) = membership
         .nodes()
         .map(|(id, addresses)| (MemberId(*id), addresses.clone()))
@@ -269,10 +185,10 @@ fn split(membership: &StoredMembership) -> (Seats, Seats) {
     (voters, learners)
 }
 
-fn peers(inner: &Inner) -> BTreeMap<MemberId, PeerStatus> {
-    let metrics = inner.raft.metrics().borrow_watched().clone();
+fn peers(core: &MemberCore) -> BTreeMap<MemberId, PeerStatus> {
+    let metrics = core.raft.metrics().borrow_watched().clone();
     let last = metrics.last_log_index.unwrap_or(0);
-    let me = inner.shared.identity.member.0;
+    let me = core.shared.identity.member.0;
     metrics
         .replication
         .iter()
@@ -290,11 +206,11 @@ fn peers(inner: &Inner) -> BTreeMap<MemberId, PeerStatus> {
 /// One entry of a member's log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogEntry {
-    /// Where it stands.
+    /// The log index.
     pub index: u64,
-    /// The term it was proposed in, and by whom: with the index, its name in every log.
+    /// The term and leader that proposed the entry. With the index, they identify it in every log.
     pub leader: (u64, u64),
-    /// All of it as it is stored.
+    /// The encoded entry.
     pub bytes: Bytes,
 }
 

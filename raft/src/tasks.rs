@@ -1,5 +1,4 @@
-//! The owner of all tasks of a member: they run on Raft's runtime, inside the scope that seeds openraft's random numbers, and end when the
-//! member stops.
+//! Owns a member's tasks. They run on Raft's runtime, in the scope that seeds openraft's RNG, and are cancelled when the member stops.
 
 use std::{
     future::Future,
@@ -11,9 +10,9 @@ use std::{
 use futures::FutureExt as _;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-use crate::{seam::Executor, types::Runtime};
+use crate::{platform::Executor, types::Runtime};
 
-/// Starts, counts and ends tasks.
+/// Spawns, tracks and cancels tasks.
 #[derive(Debug)]
 pub(crate) struct Tasks {
     tracker: TaskTracker,
@@ -59,20 +58,20 @@ impl Tasks {
         Runtime::scope(self.seed.fetch_add(0x9e37_79b9_7f4a_7c15, Ordering::Relaxed), future)
     }
 
-    /// Ends all tasks and waits for them, `within` at most.
+    /// Cancels all tasks and waits at most `within` for them to end.
     pub(crate) async fn stop(&self, within: Duration) {
         self.token.cancel();
         self.tracker.close();
         if tokio::time::timeout(within, self.tracker.wait()).await.is_err() {
-            tracing::warn!(tasks = self.tracker.len(), "tasks did not end in time");
+            tracing::warn!(tasks = self.tracker.len(), "timed out waiting for tasks to stop");
         }
     }
 }
 
-/// A task without which the member is only half alive: `broken` is told if it panics.
-pub(crate) async fn vital(name: &'static str, future: impl Future<Output = ()>, broken: impl FnOnce(String)) {
+/// Runs a task that the member cannot work without, and calls `on_panic` if it panics.
+pub(crate) async fn supervised(name: &'static str, future: impl Future<Output = ()>, on_panic: impl FnOnce(String)) {
     if AssertUnwindSafe(future).catch_unwind().await.is_err() {
-        broken(format!("its task {name} broke"));
+        on_panic(format!("the {name} task panicked"));
     }
 }
 
@@ -83,12 +82,12 @@ mod tests {
     #[tokio::test]
     async fn a_vital_task_that_breaks_is_told_of() {
         let tasks = Tasks::new(Executor::new(tokio::runtime::Handle::current()), 1);
-        let (tell, told) = tokio::sync::oneshot::channel();
-        tasks.spawn(vital("front", async { panic!("it breaks") }, move |words| tell.send(words).unwrap()));
-        assert_eq!(told.await.unwrap(), "its task front broke");
-        let (tell, told) = tokio::sync::oneshot::channel::<String>();
-        tasks.spawn(vital("front", std::future::pending(), move |words| tell.send(words).unwrap()));
+        let (sender, receiver) = tokio::sync::oneshot::channel();
+        tasks.spawn(supervised("dispatcher", async { panic!("it breaks") }, move |message| sender.send(message).unwrap()));
+        assert_eq!(receiver.await.unwrap(), "the dispatcher task panicked");
+        let (sender, receiver) = tokio::sync::oneshot::channel::<String>();
+        tasks.spawn(supervised("dispatcher", std::future::pending(), move |message| sender.send(message).unwrap()));
         tasks.stop(Duration::from_secs(5)).await;
-        assert!(told.await.is_err(), "a stop is no break");
+        assert!(receiver.await.is_err(), "a stop is no break");
     }
 }

@@ -11,13 +11,13 @@ use openraft::{
 use openraft_rt::deterministic_rng::DeterministicRng;
 use openraft_rt_tokio::TokioRuntime;
 
-use crate::membership::Addresses;
+use crate::addresses::Addresses;
 
-/// Tokio with random numbers that follow from a seed: the same type in production (seeded from [`crate::seam::Chance`]) and in
-/// simulation. Everything of openraft that may spawn must run inside [`crate::tasks::Tasks`], which sets the seed.
+/// Tokio with a seeded RNG, in production (seeded from [`crate::platform::RandomSource`]) and in simulation alike. Any openraft call that
+/// may spawn must run inside [`crate::tasks::Tasks`], which sets the seed.
 pub(crate) type Runtime = DeterministicRng<TokioRuntime>;
 
-/// The choice of types.
+/// openraft's type configuration.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Types;
 
@@ -33,7 +33,7 @@ impl RaftTypeConfig for Types {
     type Entry = Entry;
     type AsyncRuntime = Runtime;
     type Responder<T>
-        = Verdict<T>
+        = ProposalResponder<T>
     where
         T: OptionalSend + 'static;
     type Batch<T>
@@ -51,21 +51,19 @@ pub(crate) type StoredMembership = openraft::StoredMembership<LeaderId, u64, Add
 pub(crate) type Payload = openraft::EntryPayload<Command, u64, Addresses>;
 pub(crate) type Entry = openraft::Entry<LeaderId, Payload>;
 pub(crate) type SnapshotMeta = openraft::SnapshotMeta<LeaderId, u64, Addresses>;
-pub(crate) type Snapshot = openraft::Snapshot<LeaderId, u64, Addresses, crate::state_machine::SnapshotData>;
-pub(crate) type Raft = openraft::Raft<Types, crate::state_machine::StateMachine>;
 
-/// What stands in an entry: one encoded proposal, never decoded between the member that accepted it and apply.
+/// The payload of a log entry: one encoded proposal, which is not decoded until it is applied.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Command {
     /// Log time, stamped by the leader.
     pub(crate) at_ms: u64,
-    /// Whose it is; the same as the origin inside the payload, kept here so that nobody has to decode that to find out.
+    /// A copy of the origin inside `payload`, available without decoding.
     pub(crate) origin: Origin,
     /// An encoded `model::Proposal`.
     pub(crate) payload: Bytes,
 }
 
-/// One proposal of one start of one member.
+/// Identifies one proposal of one incarnation of one member.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Origin {
     pub(crate) member: u64,
@@ -80,41 +78,41 @@ impl fmt::Display for Command {
     }
 }
 
-/// Why a proposal did not get into the log here.
+/// The reason why a proposal did not reach the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Rejection {
-    /// This member does not lead, or cannot prove it at the moment, or was deposed before the entry was committed.
+    /// This member is not the leader, cannot confirm that it is, or was deposed before the entry was committed.
     NotLeader,
     /// The leader has too many proposals already.
     Overloaded,
 }
 
-/// Who is told what became of a proposal on the leader.
+/// Receives the results of proposals on the leader.
 pub(crate) trait Proposer: Send + Sync + 'static {
-    /// It was applied (`None`), or it is not known to have got into the log.
-    fn settled(&self, sequence: u64, rejection: Option<Rejection>);
+    /// Reports that a proposal was applied (`None`), or is not known to have reached the log.
+    fn completed(&self, sequence: u64, rejection: Option<Rejection>);
 }
 
-/// openraft's responder. Tells the proposer when an entry was rejected; a proposal that was applied is answered by apply itself.
-pub(crate) struct Verdict<T> {
+/// openraft's responder. Reports rejections to the proposer; the state machine completes applied proposals.
+pub(crate) struct ProposalResponder<T> {
     proposer: Arc<dyn Proposer>,
     sequence: u64,
-    judge: fn(&T) -> Option<Rejection>,
+    classify: fn(&T) -> Option<Rejection>,
 }
 
-impl Verdict<ClientWriteResult<Types>> {
+impl ProposalResponder<ClientWriteResult<Types>> {
     pub(crate) fn new(proposer: Arc<dyn Proposer>, sequence: u64) -> Self {
-        Self { proposer, sequence, judge: |result| result.as_ref().err().map(|_| Rejection::NotLeader) }
+        Self { proposer, sequence, classify: |result| result.as_ref().err().map(|_| Rejection::NotLeader) }
     }
 }
 
-impl<T: OptionalSend + 'static> Responder<Types, T> for Verdict<T> {
+impl<T: OptionalSend + 'static> Responder<Types, T> for ProposalResponder<T> {
     fn on_complete(self, result: T) {
-        self.proposer.settled(self.sequence, (self.judge)(&result));
+        self.proposer.completed(self.sequence, (self.classify)(&result));
     }
 }
 
-/// The index of an optional id, 0 for none. (Entry 0 is the first membership, which is never an answer to anybody.)
+/// Returns the index of `id`, or 0 for `None`. Entry 0 is the first membership, so it is never the result of a request.
 pub(crate) fn index_of(id: Option<&LogId>) -> u64 {
     id.copied().index().unwrap_or(0)
 }

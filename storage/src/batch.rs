@@ -1,7 +1,7 @@
 //! A batch of changes that becomes visible and durable as one.
 //!
-//! All keys and values lie behind each other in one buffer, so that a batch of hundreds of log entries costs a handful of allocations;
-//! the engine copies them once more into its own form.
+//! All keys and values share one buffer, so a batch of hundreds of log entries costs only a few allocations. The engine copies them once
+//! more into its own format.
 
 use crate::engine::Family;
 
@@ -14,14 +14,14 @@ pub struct Batch {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Step {
-    verb: Verb,
+    operation: Operation,
     family: Family,
     first: usize,
     second: usize,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Verb {
+enum Operation {
     Put,
     Delete,
     DeleteRange,
@@ -32,23 +32,23 @@ enum Verb {
 pub enum Change<'a> {
     /// Set a value.
     Put {
-        /// Its family.
+        /// The column family.
         family: Family,
-        /// Its key.
+        /// The key.
         key: &'a [u8],
-        /// Its value.
+        /// The new value.
         value: &'a [u8],
     },
     /// Remove a key, present or not.
     Delete {
-        /// Its family.
+        /// The column family.
         family: Family,
-        /// Its key.
+        /// The key.
         key: &'a [u8],
     },
     /// Remove all keys of a range.
     DeleteRange {
-        /// Its family.
+        /// The column family.
         family: Family,
         /// First key, inclusive.
         start: &'a [u8],
@@ -58,61 +58,61 @@ pub enum Change<'a> {
 }
 
 impl Batch {
-    /// An empty batch with room for `changes` changes of `bytes` bytes in total.
+    /// Creates an empty batch with capacity for `changes` changes of `bytes` bytes in total.
     pub fn with_capacity(changes: usize, bytes: usize) -> Self {
         Self { bytes: Vec::with_capacity(bytes), steps: Vec::with_capacity(changes) }
     }
 
     /// Sets a value.
     pub fn put(&mut self, family: Family, key: &[u8], value: &[u8]) {
-        self.push(Verb::Put, family, key, value);
+        self.push(Operation::Put, family, key, value);
     }
 
     /// Removes a key, present or not.
     pub fn delete(&mut self, family: Family, key: &[u8]) {
-        self.push(Verb::Delete, family, key, &[]);
+        self.push(Operation::Delete, family, key, &[]);
     }
 
     /// Removes all keys from `start` (inclusive) to `end` (exclusive); an empty or inverted range removes nothing.
     pub fn delete_range(&mut self, family: Family, start: &[u8], end: &[u8]) {
         if start < end {
-            self.push(Verb::DeleteRange, family, start, end);
+            self.push(Operation::DeleteRange, family, start, end);
         }
     }
 
-    /// Whether nothing is in it.
+    /// Returns whether the batch has no changes.
     pub fn is_empty(&self) -> bool {
         self.steps.is_empty()
     }
 
-    /// How many changes are in it.
+    /// Returns the number of changes.
     pub fn len(&self) -> usize {
         self.steps.len()
     }
 
-    /// Bytes of all keys and values.
+    /// Returns the total bytes of all keys and values.
     pub fn size(&self) -> usize {
         self.bytes.len()
     }
 
-    /// Its changes in order.
+    /// Iterates over the changes in order.
     pub fn changes(&self) -> impl Iterator<Item = Change<'_>> {
         let mut rest = self.bytes.as_slice();
         self.steps.iter().map_while(move |step| {
             let (first, tail) = rest.split_at_checked(step.first)?;
             let (second, tail) = tail.split_at_checked(step.second)?;
             rest = tail;
-            Some(match step.verb {
-                Verb::Put => Change::Put { family: step.family, key: first, value: second },
-                Verb::Delete => Change::Delete { family: step.family, key: first },
-                Verb::DeleteRange => Change::DeleteRange { family: step.family, start: first, end: second },
+            Some(match step.operation {
+                Operation::Put => Change::Put { family: step.family, key: first, value: second },
+                Operation::Delete => Change::Delete { family: step.family, key: first },
+                Operation::DeleteRange => Change::DeleteRange { family: step.family, start: first, end: second },
             })
         })
     }
 
-    fn push(&mut self, verb: Verb, family: Family, first: &[u8], second: &[u8]) {
+    fn push(&mut self, operation: Operation, family: Family, first: &[u8], second: &[u8]) {
         self.bytes.extend_from_slice(first);
         self.bytes.extend_from_slice(second);
-        self.steps.push(Step { verb, family, first: first.len(), second: second.len() });
+        self.steps.push(Step { operation, family, first: first.len(), second: second.len() });
     }
 }

@@ -1,36 +1,36 @@
-//! What an engine did so far, for the metrics page.
+//! Engine statistics for the metrics endpoint.
 
 use std::time::Duration;
 
-/// Plain numbers since the engine was opened.
+/// Statistics since the engine was opened.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Counters {
-    /// Batches taken.
+    /// Batches submitted.
     pub batches: u64,
-    /// Bytes of keys and values in them.
+    /// Bytes of keys and values in those batches.
     pub bytes: u64,
     /// Group writes to the write-ahead log (log engine) or to the memtable (state engine).
     pub writes: u64,
-    /// Times the disk was asked to sync (log engine) or memtables were flushed (state engine).
+    /// Syncs (log engine) or memtable flushes (state engine).
     pub syncs: u64,
-    /// Time spent in them, seconds.
+    /// Total duration of the syncs, in seconds.
     pub sync_seconds: f64,
-    /// The last one, seconds.
+    /// Duration of the last sync, in seconds.
     pub last_sync_seconds: f64,
-    /// Bytes taken but not yet written.
+    /// Bytes submitted but not yet written.
     pub queued_bytes: u64,
 }
 
 impl Counters {
     /// Counts one sync.
-    pub(crate) fn synced(&mut self, took: Duration) {
+    pub(crate) fn record_sync(&mut self, took: Duration) {
         self.syncs += 1;
         self.last_sync_seconds = took.as_secs_f64();
         self.sync_seconds += self.last_sync_seconds;
     }
 
     /// Counts one batch.
-    pub(crate) fn taken(&mut self, bytes: usize) {
+    pub(crate) fn record_batch(&mut self, bytes: usize) {
         self.batches += 1;
         self.bytes += u64::try_from(bytes).unwrap_or(u64::MAX);
     }

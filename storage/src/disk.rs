@@ -1,8 +1,8 @@
-//! What a member's data lies on: engines in folders, and a few plain files beside them.
+//! The abstraction of a data directory: engines in subdirectories, and a few plain files.
 //!
-//! Two disks exist: a folder of the file system with RocksDB databases in it, and the simulated disk. Identity, the state's pointer file,
-//! snapshots and their installation are written once above this trait, so the simulation runs the same steps as production. Paths are
-//! relative to the disk's root and use `/`. All file calls block; whoever is on a runtime goes through `on_disk`.
+//! There are two implementations: RocksDB on the file system, and the simulated disk. The identity, the state pointer and snapshots are
+//! built on this trait, so the simulation runs the same code as production. Paths are relative to the root and use `/`. All file operations
+//! block; async callers use `on_disk`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,14 +13,14 @@ use crate::engine::{Engine, Kind};
 use crate::error::Error;
 use crate::pending::Pending;
 
-/// How an engine is opened.
+/// The mode in which an engine is opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Open {
-    /// The folder must not hold one yet.
+    /// The directory must not hold an engine yet.
     Create,
-    /// The folder must hold one, or a checkpoint of one.
+    /// The directory must hold an engine or a checkpoint.
     Existing,
-    /// Like `Existing`, but nothing may be written: to look into a checkpoint.
+    /// Like `Existing`, but read-only. Used to inspect a checkpoint.
     ReadOnly,
 }
 
@@ -33,39 +33,39 @@ pub struct Space {
     pub total: u64,
 }
 
-/// Work for a disk's own thread.
+/// Work for a disk's I/O thread.
 pub type Job = Box<dyn FnOnce() + Send>;
 
-/// A member's data folder, real or simulated.
+/// A member's data directory, real or simulated.
 pub trait Disk: Send + Sync + 'static {
-    /// Opens the engine in the folder `place`.
-    fn engine(&self, place: &str, kind: Kind, open: Open) -> Result<Arc<dyn Engine>, Error>;
+    /// Opens the engine in the directory `location`.
+    fn engine(&self, location: &str, kind: Kind, open: Open) -> Result<Arc<dyn Engine>, Error>;
 
-    /// At most `max` bytes of a file from `offset`; empty at its end. A file that is not there is `None`.
+    /// Reads at most `max` bytes from `offset`. Returns no bytes at the end of the file, and `None` if the file does not exist.
     fn read(&self, path: &str, offset: u64, max: usize) -> Result<Option<Bytes>, Error>;
 
-    /// Appends to a file, which is made if need be. Not durable before `sync`.
+    /// Appends to a file, creating it if necessary. Not durable before `sync`.
     fn append(&self, path: &str, bytes: &[u8]) -> Result<(), Error>;
 
-    /// Makes all files of a folder, and the folder itself, durable.
-    fn sync(&self, folder: &str) -> Result<(), Error>;
+    /// Makes all files of a directory, and the directory itself, durable.
+    fn sync(&self, directory: &str) -> Result<(), Error>;
 
     /// Replaces a whole small file, atomically and durably.
     fn replace(&self, path: &str, bytes: &[u8]) -> Result<(), Error>;
 
-    /// The names in a folder in order; empty when there is none.
-    fn list(&self, folder: &str) -> Result<Vec<String>, Error>;
+    /// Returns the sorted names in a directory; empty if it does not exist.
+    fn list(&self, directory: &str) -> Result<Vec<String>, Error>;
 
-    /// Gives a folder another name, atomically and durably.
+    /// Renames a directory, atomically and durably.
     fn rename(&self, from: &str, to: &str) -> Result<(), Error>;
 
-    /// Removes a file or a folder with all that is in it, if there is one.
+    /// Removes a file, or a directory recursively, if it exists.
     fn remove(&self, path: &str) -> Result<(), Error>;
 
-    /// Runs a job off the runtime; jobs run one after the other.
+    /// Runs a job off the async runtime. Jobs run sequentially.
     fn run(&self, job: Job);
 
-    /// How long a simulated disk takes for a job.
+    /// Returns the simulated duration of a job.
     fn delay(&self) -> Option<Duration> {
         None
     }
@@ -80,11 +80,11 @@ pub trait Disk: Send + Sync + 'static {
         None
     }
 
-    /// Its name for people.
+    /// Returns the name to show in messages.
     fn name(&self) -> Arc<str>;
 }
 
-/// Runs blocking work on the disk's own thread.
+/// Runs blocking work on the disk's I/O thread.
 pub(crate) fn on_disk<T: Send + 'static>(disk: &Arc<dyn Disk>, work: impl FnOnce() -> Result<T, Error> + Send + 'static) -> Pending<T> {
     if let Some(delay) = disk.delay() {
         return Pending::timed(async move {

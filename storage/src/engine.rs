@@ -1,16 +1,14 @@
-//! What the log and the state need from an engine: ordered bytes in families, atomic batches, and honesty about durability.
+//! The key-value engine under the log and the state: ordered bytes in column families, atomic batches and explicit durability.
 //!
-//! Two engines exist: RocksDB ([`crate::rocks`]) and a simulated disk ([`crate::sim`]); `crate::conformance` holds both to this page.
-//! Invariants, for every engine:
-//! * A batch is atomic, in memory and after a crash, across families.
-//! * Batches take effect in the order of their submits; after a crash a prefix of that order is there, and at least everything whose
-//!   [`Flushed`] answered `Ok`.
-//! * What was submitted is visible to `get` and `scan` when `submit` returns, before it is durable.
-//! * The first failed write is sticky: it is the answer to every later submit, because nobody knows what the disk holds then.
-//! * What is read is what was written, or [`Error::Corrupt`].
+//! RocksDB ([`crate::rocks`]) and the simulated disk implement it, and `tests/it/conformance.rs` checks both. Every engine guarantees:
+//! * A batch is atomic across families, in memory and after a crash.
+//! * Batches take effect in submission order. A crash keeps a prefix of that order, including every batch whose [`Flushed`] returned `Ok`.
+//! * A batch is visible to `get` and `scan` when `submit` returns, before it is durable.
+//! * The first write error is sticky: every later submit returns it, because the disk's content is unknown from then on.
+//! * A read returns the bytes that were written, or [`Error::Corrupt`].
 //!
-//! Deliberately absent: transactions, merge operators, time to live, iterators that outlive a call. Reads copy values out, so that a
-//! value never pins a block of the cache.
+//! Deliberately absent: transactions, merge operators, TTLs, and iterators that outlive a call. Reads copy values, so that a value never
+//! pins a cache block.
 
 use std::sync::Arc;
 
@@ -23,10 +21,10 @@ use crate::pending::{Flushed, Pending};
 
 pub use model::{Visit, VisitEach};
 
-/// A key space of an engine. Append only.
+/// A column family. Variants may only be appended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Family {
-    /// Few small values about the rest: formats, vote, marks, membership.
+    /// Small metadata: formats, vote, marks, membership.
     Meta,
     /// Log entries by big-endian index, or the rows of the state.
     Rows,
@@ -36,35 +34,35 @@ impl Family {
     /// All families, in order.
     pub const ALL: [Self; 2] = [Self::Meta, Self::Rows];
 
-    /// Its name on disk.
+    /// Returns the name on disk.
     pub fn name(self) -> &'static str {
         match self {
-            // RocksDB insists on a family of this name.
+            // RocksDB requires a family of this name.
             Self::Meta => "default",
             Self::Rows => "rows",
         }
     }
 }
 
-/// What an engine is used for; it decides how writes become durable.
+/// The role of an engine, which determines how writes become durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// The Raft log: a write-ahead log, synced by one thread that drains what is queued (group commit).
     Log,
-    /// The state: no write-ahead log, durable by `flush` only; what a crash takes is replayed from the Raft log.
+    /// The state: no write-ahead log, durable by `flush` only. Writes lost in a crash are replayed from the Raft log.
     State,
 }
 
-/// What the returned future of a submit waits for.
+/// The guarantee given when the future of a submit resolves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Durability {
-    /// Nothing: visible at once, durable with the next synced submit or flush behind it.
+    /// None. The batch is visible immediately, and durable with the next synced submit or flush.
     Buffered,
     /// Everything up to and including this batch survives a power loss.
     Synced,
 }
 
-/// Which keys a scan visits.
+/// The keys that a scan visits.
 #[derive(Clone, Copy, Debug)]
 pub struct Range<'a> {
     /// First key, inclusive.
@@ -79,7 +77,7 @@ impl Range<'_> {
     /// Every key of a family.
     pub const ALL: Self = Range { start: &[], end: None, reverse: false };
 
-    /// Whether no key can be in it.
+    /// Returns whether the range can hold no key.
     pub fn is_empty(&self) -> bool {
         self.end.is_some_and(|end| end <= self.start)
     }
@@ -97,36 +95,36 @@ pub type Visitor<'a> = dyn FnMut(&[u8], &[u8]) -> Visit + 'a;
 /// One file of a checkpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FileEntry {
-    /// Its name in the checkpoint's folder.
+    /// The file name in the checkpoint's directory.
     pub name: String,
-    /// Its length in bytes.
+    /// The length in bytes.
     pub length: u64,
-    /// CRC-32C of its bytes.
+    /// The CRC-32C of the content.
     pub crc32c: u32,
 }
 
-/// An ordered store of bytes. See the module for what every engine promises.
+/// An ordered key-value store. The [module documentation](self) lists its guarantees.
 pub trait Engine: Send + Sync + 'static {
-    /// Takes a batch. Returns when the batch is visible; the future says when it is durable. May block when far too much is queued.
+    /// Submits a batch. Returns once it is visible; the future resolves once it is durable. May block if the write queue is full.
     fn submit(&self, batch: Batch, durability: Durability) -> Flushed;
 
-    /// The value of a key.
+    /// Returns the value of a key.
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, Error>;
 
-    /// Visits the rows of a range in order until the visitor stops. Not a point in time: rows written meanwhile may or may not be seen.
+    /// Visits the rows of a range in order until the visitor stops. Concurrent writes may or may not be seen.
     fn scan(&self, family: Family, range: Range<'_>, visit: &mut Visitor<'_>) -> Result<(), Error>;
 
-    /// A point in time to read from, which contains everything submitted before. May block for one sync on a log engine.
+    /// Returns a point-in-time view with everything submitted so far. May block for one sync on a log engine.
     fn view(&self) -> Result<Arc<dyn EngineView>, Error>;
 
     /// Makes everything submitted so far durable.
     fn flush(&self) -> Flushed;
 
-    /// Writes everything submitted so far as files into the new folder `place` of the engine's disk, durable, and lists them. Such a
-    /// folder can be opened by `Disk::engine`, here or on another member: that is how a snapshot is ingested.
-    fn checkpoint(&self, place: &str) -> Pending<Vec<FileEntry>>;
+    /// Writes everything submitted so far durably into the new directory `location`, and lists its files. `Disk::engine` can open that
+    /// directory on any member, which is how snapshots are installed.
+    fn checkpoint(&self, location: &str) -> Pending<Vec<FileEntry>>;
 
-    /// A large range was deleted: give its space back in the background. Promises nothing.
+    /// Hints that a large range was deleted, so that its space can be reclaimed in the background.
     fn trim(&self);
 
     /// Rewrites all files without their deleted rows. Needs as much free space as the remaining rows take.
@@ -134,19 +132,19 @@ pub trait Engine: Send + Sync + 'static {
         Pending::ready(Ok(()))
     }
 
-    /// What it did so far.
+    /// Returns the engine's statistics.
     fn counters(&self) -> Counters;
 }
 
-/// A point in time of an engine.
+/// A point-in-time view of an engine.
 pub trait EngineView: Send + Sync + 'static {
-    /// The value of a key.
+    /// Returns the value of a key.
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, Error>;
 
     /// Visits the rows of a range in order until the visitor stops.
     fn scan(&self, family: Family, range: Range<'_>, visit: &mut Visitor<'_>) -> Result<(), Error>;
 
-    /// The values of many keys, in their order.
+    /// Returns the values of `keys`, in the same order.
     fn get_many(&self, family: Family, keys: &[Vec<u8>]) -> Result<Vec<Option<Bytes>>, Error> {
         keys.iter().map(|key| self.get(family, key)).collect()
     }

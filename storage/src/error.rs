@@ -1,34 +1,34 @@
-//! What can go wrong with stored bytes, in words that say what to do.
+//! Storage errors.
 //!
-//! Errors are cheap to clone because a broken engine is sticky: the first failure of a write is remembered and given to everybody who
-//! comes later, since after a failed fsync nobody knows what is on the disk. A member that meets such an error stops. The errors of
-//! opening a data folder are read by people: they name the folder, say what was found and what to do about it.
+//! Errors are cheap to clone because a write failure is sticky: after a failed fsync the disk's content is unknown, so every later write
+//! returns the same error and the member stops. Errors from opening a data directory are read by operators, and name the directory, the
+//! problem and the remedy.
 
 use std::sync::Arc;
 
-/// Why storage could not do what was asked.
+/// A failed storage operation.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The operating system or the engine failed; sticky for writes.
     #[error("{what} failed: {reason}")]
     Io {
-        /// What was being done.
+        /// The operation that failed.
         what: Arc<str>,
-        /// What the system said.
+        /// The underlying error.
         reason: Arc<str>,
     },
-    /// No room on the device; sticky for writes until the member restarts.
-    #[error("{what} failed: no space left on the device of the data folder; free some and start the member again")]
+    /// The disk is full; sticky for writes until the member restarts.
+    #[error("{what} failed: no space left on the data directory's device; free some space and restart the member")]
     NoSpace {
-        /// What was being done.
+        /// The operation that failed.
         what: Arc<str>,
     },
-    /// Bytes were read that are not the bytes that were written.
-    #[error("{what} is corrupt: {reason}; wipe this member's data folder and let it join again under a new member id")]
+    /// Stored data failed an integrity check.
+    #[error("{what} is corrupt: {reason}; wipe this member's data directory and rejoin under a new member id")]
     Corrupt {
-        /// Which rows or file.
+        /// The affected rows or file.
         what: Arc<str>,
-        /// How it was noticed.
+        /// The check that failed.
         reason: Arc<str>,
     },
     /// The engine was closed, or its disk crashed under it (simulation).
@@ -42,91 +42,93 @@ pub enum Error {
         /// The index that was given.
         got: u64,
     },
-    /// An entry inside the log is not there.
-    #[error("the log has a hole: entry {missing} is missing; wipe this member's data folder and let it join again under a new member id")]
+    /// An entry in the middle of the log is missing.
+    #[error("the log has a hole: entry {missing} is missing; wipe this member's data directory and rejoin under a new member id")]
     Hole {
         /// First missing index.
         missing: u64,
     },
-    /// The entries asked for were purged; a snapshot has them.
+    /// The requested entries were purged; a snapshot covers them.
     #[error("log entries up to {upto} are purged")]
     Purged {
         /// The purge mark.
         upto: u64,
     },
-    /// A purge or a truncation would lose what is not safe elsewhere.
+    /// The operation would lose data or move the state backwards.
     #[error("refused: {0}")]
     Refused(Arc<str>),
     /// A snapshot's files do not match its listing, or it is older than the state.
     #[error("snapshot {name} cannot be used: {reason}")]
     Snapshot {
-        /// Its name.
+        /// The snapshot's name.
         name: Arc<str>,
-        /// What is wrong with it.
+        /// The problem with it.
         reason: Arc<str>,
     },
-    /// Another process uses the data folder.
-    #[error("the data folder {folder} is in use by another process ({holder}); stop that one first, or give this one another folder")]
+    /// Another process uses the data directory.
+    #[error("the data directory {directory} is in use by another process ({holder}); stop it first, or use another directory")]
     Locked {
-        /// The folder.
-        folder: Arc<str>,
-        /// What the lock file says about the holder.
+        /// The directory.
+        directory: Arc<str>,
+        /// The holder, according to the lock file.
         holder: Arc<str>,
     },
-    /// There is no member in the folder.
-    #[error("the data folder {folder} holds no member yet; create it by starting or joining a cluster")]
+    /// There is no member in the directory.
+    #[error("the data directory {directory} holds no member yet; bootstrap or join a Raft group first")]
     Empty {
-        /// The folder.
-        folder: Arc<str>,
+        /// The directory.
+        directory: Arc<str>,
     },
-    /// There already is a member in the folder.
-    #[error("the data folder {folder} already holds a member; give another folder or start that member")]
+    /// There already is a member in the directory.
+    #[error("the data directory {directory} already holds a member; use another directory or start that member")]
     Occupied {
-        /// The folder.
-        folder: Arc<str>,
+        /// The directory.
+        directory: Arc<str>,
     },
-    /// The folder belongs to another cluster or member.
-    #[error("the data folder {folder} belongs to {found}, but {expected} was asked for; check the configured data folder")]
+    /// The directory belongs to another Raft group or member.
+    #[error(
+        "the data directory {directory} belongs to {found}, but {expected} was expected; check member.data_dir, and after `jeroboam recover` install a certificate for the new ID"
+    )]
     Foreign {
-        /// The folder.
-        folder: Arc<str>,
-        /// Whom it was expected to belong to.
+        /// The directory.
+        directory: Arc<str>,
+        /// The expected owner.
         expected: Arc<str>,
-        /// Whom it belongs to.
+        /// The actual owner.
         found: Arc<str>,
     },
-    /// A newer program wrote it.
+    /// The data was written by a newer version.
     #[error("{what} has format {found}, this program reads up to {newest}; start the newer program that wrote it")]
     Newer {
-        /// Which file or database.
+        /// The file or database.
         what: Arc<str>,
         /// The format found.
         found: u32,
         /// The newest format this build knows.
         newest: u32,
     },
-    /// The folder's parts are missing or contradict each other.
-    #[error(
-        "the data folder {folder} is damaged: {reason}; do not repair it by hand: wipe it and let the member join again under a new member id"
-    )]
+    /// Parts of the directory are missing or inconsistent.
+    #[error("the data directory {directory} is damaged: {reason}; do not repair it by hand: wipe it and rejoin under a new member id")]
     Damaged {
-        /// The folder.
-        folder: Arc<str>,
-        /// What was found.
+        /// The directory.
+        directory: Arc<str>,
+        /// The damage that was found.
         reason: Arc<str>,
     },
-    /// The member was told that it is out of its cluster for good.
-    #[error("the member in {folder} is fenced: {reason}; its data must not be used again, wipe the folder to join under a new member id")]
+    /// The member was permanently excluded from its Raft group.
+    #[error(
+        "the member in {directory} is fenced: {reason}; its data must not be used again, wipe the directory to join under a new member id"
+    )]
     Fenced {
-        /// The folder.
-        folder: Arc<str>,
-        /// Why, as recorded when it happened.
+        /// The directory.
+        directory: Arc<str>,
+        /// The reason recorded at that time.
         reason: Arc<str>,
     },
 }
 
 impl Error {
-    /// An I/O failure with its context.
+    /// Wraps an I/O error with the operation that failed.
     pub(crate) fn io(what: impl Into<Arc<str>>, error: &std::io::Error) -> Self {
         if error.kind() == std::io::ErrorKind::StorageFull {
             return Self::NoSpace { what: what.into() };
@@ -134,12 +136,12 @@ impl Error {
         Self::Io { what: what.into(), reason: error.to_string().into() }
     }
 
-    /// Stored bytes that are not what was written.
+    /// Creates an [`Error::Corrupt`].
     pub(crate) fn corrupt(what: impl Into<Arc<str>>, reason: impl Into<Arc<str>>) -> Self {
         Self::Corrupt { what: what.into(), reason: reason.into() }
     }
 
-    /// Whether the member must stop: the store itself can no longer be trusted. False for answers to a caller's mistake or a lost race.
+    /// Returns whether the member must stop because the store cannot be trusted. False for a caller's mistake or a lost race.
     pub fn is_fatal(&self) -> bool {
         !matches!(self, Self::Purged { .. } | Self::OutOfOrder { .. } | Self::Refused(_) | Self::Snapshot { .. })
     }

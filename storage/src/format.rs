@@ -1,12 +1,11 @@
-//! What is on the disk, by version: each with its date and the reason it came.
+//! On-disk format versions.
 //!
-//! A build reads every version of this list and writes [`Format::NEWEST`], so a second version needs a gate on the cluster version,
-//! or it ends rollback. A folder with a version that is not
-//! on the list was written by a newer program and is refused in words. Versions are never reused and never removed from the list.
+//! A build reads every listed version and writes [`Format::NEWEST`], so a second version must be gated on the cluster version, or it
+//! prevents rollback. An unlisted version was written by a newer program and is rejected. Versions are never reused or removed.
 
 use crate::error::Error;
 
-/// A version of the data folder's layout: identity file, pointer file, names of folders, families and keys.
+/// A version of the data directory's layout: identity file, pointer file, names of directories, families and keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u32)]
 pub enum Format {
@@ -16,17 +15,17 @@ pub enum Format {
 }
 
 impl Format {
-    /// What this build writes.
+    /// The version that this build writes.
     pub const NEWEST: Self = Self::First;
 
-    /// The number on disk.
+    /// Returns the number stored on disk.
     pub fn number(self) -> u32 {
         match self {
             Self::First => 1,
         }
     }
 
-    /// The version with this number, or why `what` cannot be read.
+    /// Parses a version number. `what` names the data in the error.
     pub(crate) fn check(number: u32, what: &str) -> Result<Self, Error> {
         match number {
             1 => Ok(Self::First),

@@ -1,7 +1,7 @@
-//! A snapshot on its way in.
+//! Receives a snapshot.
 //!
-//! Chunks come in the order of the listing, each file from its beginning to its end; the checksum of a file is compared when its last
-//! byte has come. Nothing of it is believed before all files are complete and synced. One that is dropped unfinished is removed.
+//! Chunks arrive in listing order, and each file's checksum is verified after its last byte. Nothing is used before all files are complete
+//! and synced. An unfinished snapshot is removed on drop.
 
 use std::sync::Arc;
 
@@ -14,40 +14,40 @@ use crate::error::Error;
 use crate::listing::Listing;
 use crate::pending::Pending;
 
-/// Takes the chunks of one snapshot.
+/// Writes the chunks of one snapshot to disk.
 pub struct Incoming {
-    place: Place,
+    directory: TempDirectory,
     listing: Listing,
     file: usize,
     offset: u64,
     crc: u32,
 }
 
-/// A snapshot that has come whole and is durable, but not yet the state.
+/// A complete, durable snapshot that is not installed yet.
 pub struct Received {
-    place: Place,
+    directory: TempDirectory,
     listing: Listing,
 }
 
-/// A folder that goes with its last owner; after an install there is nothing left to remove.
-struct Place {
+/// A directory that is removed on drop. Installing renames it, which leaves nothing to remove.
+struct TempDirectory {
     disk: Arc<dyn Disk>,
     path: String,
 }
 
 impl Incoming {
     pub(crate) fn new(disk: Arc<dyn Disk>, path: String, listing: Listing) -> Self {
-        let mut incoming = Self { place: Place { disk, path }, listing, file: 0, offset: 0, crc: 0 };
+        let mut incoming = Self { directory: TempDirectory { disk, path }, listing, file: 0, offset: 0, crc: 0 };
         incoming.skip_empty();
         incoming
     }
 
-    /// The file and offset that the next chunk must have; `None` when all have come.
+    /// Returns the file and offset of the next expected chunk, or `None` when all have arrived.
     pub fn next(&self) -> Option<(&str, u64)> {
         self.listing.files.get(self.file).map(|file| (file.name.as_str(), self.offset))
     }
 
-    /// Takes a chunk. The next may be given before the future is ready, but its error must be seen.
+    /// Writes a chunk. The next one may be passed before the future resolves, but its error must be checked.
     ///
     /// # Errors
     /// [`Error::Snapshot`] when the chunk is not the next one, is too long, or ends a file with the wrong checksum.
@@ -55,17 +55,19 @@ impl Incoming {
         if let Err(error) = self.advance(file, offset, &bytes) {
             return Pending::ready(Err(error));
         }
-        let path = format!("{}/{file}", self.place.path);
-        let disk = self.place.disk.clone();
-        on_disk(&self.place.disk, move || disk.append(&path, &bytes))
+        let path = format!("{}/{file}", self.directory.path);
+        let disk = self.directory.disk.clone();
+        on_disk(&self.directory.disk, move || disk.append(&path, &bytes))
     }
 
     fn advance(&mut self, file: &str, offset: u64, bytes: &Bytes) -> Result<(), Error> {
         let Some(entry) = self.listing.files.get(self.file) else {
-            return Err(self.error("more came than was announced"));
+            return Err(self.error("received more data than its listing announces"));
         };
         if entry.name != file || offset != self.offset {
-            return Err(self.error(&format!("a chunk of {file} at {offset} came, {} at {} is due", entry.name, self.offset)));
+            return Err(
+                self.error(&format!("received a chunk of {file} at offset {offset}, expected {} at offset {}", entry.name, self.offset))
+            );
         }
         let end = offset + u64::try_from(bytes.len()).unwrap_or(u64::MAX);
         if end > entry.length {
@@ -85,14 +87,14 @@ impl Incoming {
         Ok(())
     }
 
-    /// Files without a byte have no chunk.
+    /// Skips empty files, which have no chunks.
     fn skip_empty(&mut self) {
         while self.listing.files.get(self.file).is_some_and(|file| file.length == 0) {
             self.file += 1;
         }
     }
 
-    /// Syncs what has come.
+    /// Syncs and verifies the received files.
     ///
     /// # Errors
     /// [`Error::Snapshot`] when something is missing.
@@ -100,22 +102,22 @@ impl Incoming {
         if let Some((file, offset)) = self.next() {
             return Pending::ready(Err(self.error(&format!("it ends in {file} at {offset}"))));
         }
-        let Self { place, listing, .. } = self;
-        let disk = place.disk.clone();
+        let Self { directory, listing, .. } = self;
+        let disk = directory.disk.clone();
         on_disk(&disk.clone(), move || {
             for file in listing.files.iter().filter(|file| file.length == 0) {
-                disk.append(&format!("{}/{}", place.path, file.name), &[])?;
+                disk.append(&format!("{}/{}", directory.path, file.name), &[])?;
             }
-            disk.sync(&place.path)?;
+            disk.sync(&directory.path)?;
             // The sender computes the files' checksums from its own disk, so only the engine's checksums reveal damage there.
             // A database that does not open at all is refused by the installation.
-            if let Ok(engine) = disk.engine(&place.path, Kind::State, Open::ReadOnly)
+            if let Ok(engine) = disk.engine(&directory.path, Kind::State, Open::ReadOnly)
                 && engine.scan(Family::Rows, Range::ALL, &mut |_, _| Visit::Continue).is_err()
             {
                 let name = format!("at {}", listing.applied.index).into();
                 return Err(Error::Snapshot { name, reason: "its files are damaged on the sender's disk".into() });
             }
-            Ok(Received { place, listing })
+            Ok(Received { directory, listing })
         })
     }
 
@@ -125,22 +127,22 @@ impl Incoming {
 }
 
 impl Received {
-    /// What it consists of.
+    /// Returns the snapshot's listing.
     pub fn listing(&self) -> &Listing {
         &self.listing
     }
 
-    pub(crate) fn place(&self) -> &str {
-        &self.place.path
+    pub(crate) fn path(&self) -> &str {
+        &self.directory.path
     }
 }
 
-impl Drop for Place {
+impl Drop for TempDirectory {
     fn drop(&mut self) {
         let (disk, path) = (self.disk.clone(), std::mem::take(&mut self.path));
         self.disk.run(Box::new(move || {
             if let Err(error) = disk.remove(&path) {
-                tracing::warn!(%error, "an unfinished snapshot could not be removed");
+                tracing::warn!(%error, "failed to remove an unfinished snapshot");
             }
         }));
     }

@@ -1,25 +1,26 @@
-//! Where a member keeps things: the log, the state, snapshots, and who it is.
+//! A member's persistent data: the Raft log, the state, snapshots and the member's identity.
 //!
 //! From the bottom up:
-//! * [`engine`] is the trait of an ordered store of bytes, with two implementations: [`rocks`] on RocksDB and [`sim`], a disk in memory that
-//!   can crash, lie and rot by a seed. [`disk`] is a data folder, real or simulated: engines in folders and a few plain files. Everything
-//!   above these two traits exists once and runs in production and in simulation alike; [`conformance`] holds both sides to the same words.
-//! * [`log`] is Raft's log with vote and marks, durable by group commit; [`state`] the rows that apply makes, durable by flush only.
-//! * [`snapshot`] makes, sends, receives and installs checkpoints of the state; [`folder`] knows whose data this is; [`format`](mod@format)
-//!   what versions there are. [`Store`] opens all of it together.
+//! * [`engine`] is the key-value store trait, and [`disk`] the data directory trait. [`rocks`] implements both on RocksDB. The `sim`
+//!   feature, which only tests enable, adds an in-memory disk with seeded crashes and corruption. All code above these traits is the same
+//!   for both.
+//! * [`log`] is the Raft log with its vote and marks, made durable by group commit. [`state`] holds the applied rows, durable only by
+//!   flush.
+//! * [`snapshot`] builds, sends, receives and installs checkpoints of the state. [`directory`] holds the identity, and
+//!   [`format`](mod@format) the on-disk versions. [`Store`] opens all of them together.
 //!
-//! The promise to Raft: what a [`Flushed`] has answered survives a power loss; the state survives up to
-//! [`State::flushed_applied`], and the log is purged no further than that; whatever is read is what was written or an error.
+//! Guarantees to Raft: a write whose [`Flushed`] has resolved survives a power loss. The state survives up to [`State::flushed_applied`],
+//! and the log is purged no further. A read returns the bytes that were written, or an error.
 //!
 //! Deliberately absent: Raft's types (entries, votes and marks are opaque bytes), the meaning of rows (`model`), and any clock.
 
 pub mod batch;
-pub mod conformance;
+mod checksummed;
 pub mod counters;
+pub mod directory;
 pub mod disk;
 pub mod engine;
 mod error;
-pub mod folder;
 pub mod format;
 mod incoming;
 mod listing;
@@ -27,12 +28,12 @@ mod lock;
 pub mod log;
 mod mark;
 mod overlay;
+mod paths;
 mod pending;
-mod places;
 mod pointer;
 mod repair;
 pub mod rocks;
-mod sealed;
+#[cfg(feature = "sim")]
 pub mod sim;
 pub mod snapshot;
 pub mod state;
@@ -42,10 +43,10 @@ mod view;
 
 pub use batch::Batch;
 pub use counters::Counters;
+pub use directory::{DataDirectory, Expect, Identity};
 pub use disk::{Disk, Space};
 pub use engine::{Durability, Engine, EngineView, Family, FileEntry, Kind};
 pub use error::Error;
-pub use folder::{DataFolder, Expect, Identity};
 pub use format::Format;
 pub use incoming::{Incoming, Received};
 pub use listing::Listing;
@@ -54,6 +55,7 @@ pub use mark::Mark;
 pub use pending::{Flushed, Pending};
 pub use repair::Repair;
 pub use rocks::RocksDisk;
+#[cfg(feature = "sim")]
 pub use sim::{CrashKeeps, Faults, SimDisk};
 pub use snapshot::{Snapshot, Snapshots};
 pub use state::State;

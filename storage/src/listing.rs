@@ -1,4 +1,4 @@
-//! What a snapshot consists of: the list that travels before its files, and lies beside them.
+//! A snapshot's manifest, which is sent before its files and stored beside them.
 
 use bytes::Bytes;
 use prost::Message;
@@ -8,16 +8,16 @@ use crate::error::Error;
 use crate::format::Format;
 use crate::mark::Mark;
 
-/// The most files and bytes that a snapshot may announce; what comes over a network is not believed without limit.
+/// Limits on the number and size of files, because listings arrive over the network.
 const FILES: usize = 100_000;
 const BYTES: u64 = 1 << 40;
 
-/// What a snapshot consists of.
+/// The metadata and file list of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listing {
     /// Layout of the files.
     pub format: Format,
-    /// The log position of the rows in it.
+    /// The last entry applied to the snapshot.
     pub applied: Mark,
     /// The membership at that position, as Raft encoded it.
     pub membership: Option<Bytes>,
@@ -26,12 +26,12 @@ pub struct Listing {
 }
 
 impl Listing {
-    /// Bytes of all files.
+    /// Returns the total size of the files.
     pub fn bytes(&self) -> u64 {
         self.files.iter().map(|file| file.length).sum()
     }
 
-    /// For the wire and the disk, with a checksum.
+    /// Encodes the listing with a checksum, for the wire and the disk.
     pub fn encode(&self) -> Bytes {
         let files = self.files.iter().map(|file| WireFile { name: file.name.clone(), length: file.length, crc32c: file.crc32c });
         let wire = Wire {
@@ -47,7 +47,7 @@ impl Listing {
         bytes.into()
     }
 
-    /// Reads it back and checks everything that does not need the files.
+    /// Decodes a listing and validates everything that does not need the files.
     ///
     /// # Errors
     /// [`Error::Snapshot`], [`Error::Newer`].
@@ -62,13 +62,13 @@ impl Listing {
         if wire.files.is_empty() || wire.files.len() > FILES || wire.files.iter().any(|file| file.length > BYTES) {
             return Err(bad("its listing announces no files, or too many or too large ones"));
         }
-        // Names become paths: nothing but plain file names gets through.
+        // Names become paths, so only plain file names are accepted.
         let plain = |name: &str| !name.is_empty() && name.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-' || b == b'_' || b == b'.');
         let mut names: Vec<&str> = wire.files.iter().map(|file| file.name.as_str()).collect();
         names.sort_unstable();
         names.dedup();
         if names.len() != wire.files.len() || names.iter().any(|name| !plain(name) || name.starts_with('.')) {
-            return Err(bad("its listing has file names that cannot be"));
+            return Err(bad("its listing has invalid or duplicate file names"));
         }
         let files = wire.files.into_iter().map(|file| FileEntry { name: file.name, length: file.length, crc32c: file.crc32c });
         Ok(Self { format, applied: Mark::new(wire.index, wire.id), membership: wire.membership, files: files.collect() })

@@ -1,6 +1,6 @@
-//! Locking that survives a panic elsewhere.
+//! Lock helpers that ignore poisoning.
 //!
-//! Every critical section of this crate leaves its data whole at each step, so a poisoned lock is entered rather than spread.
+//! Every critical section in this crate keeps its data consistent at each step, so a panic elsewhere need not propagate.
 
 use std::sync::{Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 

@@ -1,4 +1,4 @@
-//! A position in the log, with Raft's own name for it.
+//! A position in the log.
 
 use bytes::Bytes;
 
@@ -12,12 +12,12 @@ pub struct Mark {
 }
 
 impl Mark {
-    /// A mark.
+    /// Creates a mark.
     pub fn new(index: u64, id: impl Into<Bytes>) -> Self {
         Self { index, id: id.into() }
     }
 
-    /// As stored: eight bytes of index, big-endian, then the id.
+    /// Encodes the mark as the big-endian index (eight bytes) followed by the id.
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(8 + self.id.len());
         bytes.extend_from_slice(&self.index.to_be_bytes());
@@ -25,7 +25,7 @@ impl Mark {
         bytes
     }
 
-    /// The mark in `stored`, if it is one.
+    /// Decodes a mark. Returns `None` if `stored` is too short.
     pub(crate) fn decode(stored: &Bytes) -> Option<Self> {
         let (index, _) = stored.split_first_chunk::<8>()?;
         Some(Self { index: u64::from_be_bytes(*index), id: stored.slice(8..) })

@@ -1,7 +1,7 @@
-//! Changes that lie over an ordered store and are read through: a transaction's own writes, or batches not yet written.
+//! Uncommitted changes layered over an ordered store: a transaction's own writes, or batches that are not written yet.
 //!
-//! A put or delete of a key hides the row below. A deleted range hides every row below it, but not what was put after it. Merged scans
-//! go forward and in reverse and see exactly what a store would show that had applied the changes.
+//! A put or delete hides the underlying row. A range deletion hides the underlying rows, but not later puts. Merged scans, forward or
+//! reverse, see exactly what the store would show with the changes applied.
 
 use std::collections::BTreeMap;
 
@@ -12,21 +12,21 @@ use crate::batch::{Batch, Change};
 use crate::engine::{Family, Range, Visitor};
 use crate::error::Error;
 
-/// The changes. One per family.
+/// The changes to one family.
 #[derive(Debug, Default)]
 pub(crate) struct Overlay {
     rows: BTreeMap<Vec<u8>, Option<Bytes>>,
     gaps: Vec<(Vec<u8>, Vec<u8>)>,
 }
 
-/// What the overlay knows of a key.
-pub(crate) enum Seen {
-    /// It has this value.
+/// The result of looking up a key.
+pub(crate) enum Lookup {
+    /// The key was set to this value.
     Value(Bytes),
-    /// It is deleted.
-    Gone,
-    /// Look below.
-    Below,
+    /// The key was deleted.
+    Deleted,
+    /// The underlying store has the current value.
+    Unchanged,
 }
 
 impl Overlay {
@@ -36,7 +36,7 @@ impl Overlay {
     }
 
     /// Deletes a range.
-    pub(crate) fn erase(&mut self, start: &[u8], end: &[u8]) {
+    pub(crate) fn delete_range(&mut self, start: &[u8], end: &[u8]) {
         let hidden: Vec<Vec<u8>> =
             self.rows.range::<[u8], _>(Range { start, end: Some(end), reverse: false }.bounds()).map(|(key, _)| key.clone()).collect();
         for key in hidden {
@@ -45,25 +45,24 @@ impl Overlay {
         self.gaps.push((start.to_vec(), end.to_vec()));
     }
 
-    /// Lays the changes of one family of a batch over what is there.
-    pub(crate) fn lay(&mut self, batch: &Batch, of: Family) {
+    /// Applies a batch's changes to the family `of`.
+    pub(crate) fn apply(&mut self, batch: &Batch, of: Family) {
         for change in batch.changes() {
             match change {
                 Change::Put { family, key, value } if family == of => self.set(key.to_vec(), Some(Bytes::copy_from_slice(value))),
                 Change::Delete { family, key } if family == of => self.set(key.to_vec(), None),
-                Change::DeleteRange { family, start, end } if family == of => self.erase(start, end),
+                Change::DeleteRange { family, start, end } if family == of => self.delete_range(start, end),
                 _ => {}
             }
         }
     }
 
-    /// What it knows of a key.
-    pub(crate) fn look(&self, key: &[u8]) -> Seen {
+    pub(crate) fn lookup(&self, key: &[u8]) -> Lookup {
         match self.rows.get(key) {
-            Some(Some(value)) => Seen::Value(value.clone()),
-            Some(None) => Seen::Gone,
-            None if self.hides(key) => Seen::Gone,
-            None => Seen::Below,
+            Some(Some(value)) => Lookup::Value(value.clone()),
+            Some(None) => Lookup::Deleted,
+            None if self.hides(key) => Lookup::Deleted,
+            None => Lookup::Unchanged,
         }
     }
 
@@ -72,7 +71,7 @@ impl Overlay {
         self.rows.iter().map(|(key, value)| (key.as_slice(), value.as_ref()))
     }
 
-    /// How many keys are changed.
+    /// Returns the number of changed keys.
     pub(crate) fn len(&self) -> usize {
         self.rows.len()
     }

@@ -1,8 +1,8 @@
-//! Results that come later, without a runtime of their own.
+//! Deferred results that need no runtime of their own.
 //!
-//! A [`Pending`] is resolved by an I/O thread (RocksDB), by the clock of `tokio::time` (simulated disk), or is ready at once. It can be
-//! awaited, or handed a callback with [`Pending::then`]: the callback form costs no task and no wake-up, and is what the log's hot path
-//! uses. A promise that is dropped unresolved answers [`Error::Closed`], so nobody waits for ever on an engine that is gone.
+//! A [`Pending`] is ready immediately, or resolved by an I/O thread (RocksDB) or a `tokio::time` timer (simulated disk). It can be awaited,
+//! or given a callback with [`Pending::then`]. The log's hot path uses callbacks, which cost no task and no wake-up. A promise dropped
+//! unresolved yields [`Error::Closed`], so no caller waits forever for a closed engine.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -16,23 +16,23 @@ use crate::lock::lock;
 pub type Flushed = Pending<()>;
 
 type Callback<T> = Box<dyn FnOnce(Result<T, Error>) + Send>;
-type Later<T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send>>;
+type BoxedResult<T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send>>;
 
-/// A result that comes later.
+/// A result that may not be available yet.
 #[must_use = "the outcome of storage must not be lost"]
 pub struct Pending<T>(Inner<T>);
 
 enum Inner<T> {
     Ready(Option<Result<T, Error>>),
     Shared(Arc<Slot<T>>),
-    Timed(Later<T>),
+    Timed(BoxedResult<T>),
 }
 
-struct Slot<T>(Mutex<Filling<T>>);
+struct Slot<T>(Mutex<SlotState<T>>);
 
-enum Filling<T> {
+enum SlotState<T> {
     Waiting(Option<Waker>),
-    Handed(Callback<T>),
+    Callback(Callback<T>),
     Done(Option<Result<T, Error>>),
 }
 
@@ -40,12 +40,12 @@ enum Filling<T> {
 impl<T> Unpin for Pending<T> {}
 
 impl<T: Send + 'static> Pending<T> {
-    /// Ready at once.
+    /// Creates a resolved result.
     pub fn ready(result: Result<T, Error>) -> Self {
         Self(Inner::Ready(Some(result)))
     }
 
-    /// The result, if it is there already; nothing is awaited.
+    /// Returns the result if it is ready, and the default value otherwise.
     pub(crate) fn now(self) -> Result<T, Error>
     where
         T: Default,
@@ -56,37 +56,37 @@ impl<T: Send + 'static> Pending<T> {
         }
     }
 
-    /// Driven by whoever awaits it.
-    pub(crate) fn timed(later: impl Future<Output = Result<T, Error>> + Send + 'static) -> Self {
-        Self(Inner::Timed(Box::pin(later)))
+    /// Wraps a future, which runs when the result is awaited.
+    pub(crate) fn timed(future: impl Future<Output = Result<T, Error>> + Send + 'static) -> Self {
+        Self(Inner::Timed(Box::pin(future)))
     }
 
-    /// A promise and what waits for it.
+    /// Creates a promise and the result that it resolves.
     pub(crate) fn promise() -> (Promise<T>, Self) {
-        let slot = Arc::new(Slot(Mutex::new(Filling::Waiting(None))));
+        let slot = Arc::new(Slot(Mutex::new(SlotState::Waiting(None))));
         (Promise(Some(slot.clone())), Self(Inner::Shared(slot)))
     }
 
-    /// Calls `callback` with the result, on whatever thread resolves it: at once when it is ready, on the I/O thread with RocksDB.
-    /// The callback must be short and must not block. On a simulated disk with a delay this needs a tokio runtime.
+    /// Calls `callback` with the result: immediately if it is ready, otherwise on the resolving thread (RocksDB's I/O thread). The callback
+    /// must be short and must not block. A simulated disk with a delay needs a tokio runtime for this.
     pub fn then(self, callback: impl FnOnce(Result<T, Error>) + Send + 'static) {
         match self.0 {
             Inner::Ready(result) => callback(result.unwrap_or(Err(Error::Closed))),
-            Inner::Shared(slot) => slot.hand(Box::new(callback)),
+            Inner::Shared(slot) => slot.set_callback(Box::new(callback)),
             // Only the simulated disk gets here; its runtime dies with the simulated host, and the task with it.
-            Inner::Timed(later) => drop(tokio::spawn(async move { callback(later.await) })),
+            Inner::Timed(future) => drop(tokio::spawn(async move { callback(future.await) })),
         }
     }
 }
 
 impl<T> Slot<T> {
-    fn hand(&self, callback: Callback<T>) {
+    fn set_callback(&self, callback: Callback<T>) {
         let result = {
-            let mut filling = lock(&self.0);
-            match &mut *filling {
-                Filling::Done(result) => result.take(),
+            let mut state = lock(&self.0);
+            match &mut *state {
+                SlotState::Done(result) => result.take(),
                 other => {
-                    *other = Filling::Handed(callback);
+                    *other = SlotState::Callback(callback);
                     return;
                 }
             }
@@ -101,11 +101,11 @@ impl<T> Future for Pending<T> {
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         match &mut self.0 {
             Inner::Ready(result) => Poll::Ready(result.take().unwrap_or(Err(Error::Closed))),
-            Inner::Timed(later) => later.as_mut().poll(context),
+            Inner::Timed(future) => future.as_mut().poll(context),
             Inner::Shared(slot) => match &mut *lock(&slot.0) {
-                Filling::Done(result) => Poll::Ready(result.take().unwrap_or(Err(Error::Closed))),
-                filling => {
-                    *filling = Filling::Waiting(Some(context.waker().clone()));
+                SlotState::Done(result) => Poll::Ready(result.take().unwrap_or(Err(Error::Closed))),
+                state => {
+                    *state = SlotState::Waiting(Some(context.waker().clone()));
                     Poll::Pending
                 }
             },
@@ -113,37 +113,36 @@ impl<T> Future for Pending<T> {
     }
 }
 
-/// The side that resolves; dropping it unresolved answers [`Error::Closed`].
+/// Resolves a [`Pending`]. Dropping it unresolved yields [`Error::Closed`].
 pub(crate) struct Promise<T>(Option<Arc<Slot<T>>>);
 
 impl<T> Promise<T> {
-    /// Resolves it.
     pub(crate) fn resolve(mut self, result: Result<T, Error>) {
-        self.settle(result);
+        self.complete(result);
     }
 
-    fn settle(&mut self, result: Result<T, Error>) {
+    fn complete(&mut self, result: Result<T, Error>) {
         let Some(slot) = self.0.take() else { return };
-        let mut filling = lock(&slot.0);
-        match std::mem::replace(&mut *filling, Filling::Done(None)) {
-            Filling::Handed(callback) => {
-                drop(filling);
+        let mut state = lock(&slot.0);
+        match std::mem::replace(&mut *state, SlotState::Done(None)) {
+            SlotState::Callback(callback) => {
+                drop(state);
                 callback(result);
             }
-            Filling::Waiting(waker) => {
-                *filling = Filling::Done(Some(result));
-                drop(filling);
+            SlotState::Waiting(waker) => {
+                *state = SlotState::Done(Some(result));
+                drop(state);
                 if let Some(waker) = waker {
                     waker.wake();
                 }
             }
-            Filling::Done(_) => {}
+            SlotState::Done(_) => {}
         }
     }
 }
 
 impl<T> Drop for Promise<T> {
     fn drop(&mut self) {
-        self.settle(Err(Error::Closed));
+        self.complete(Err(Error::Closed));
     }
 }

@@ -1,37 +1,37 @@
-//! The file that says which folder holds the state. Replacing it is the one moment in which a snapshot becomes the state.
+//! The `CURRENT_STATE` file, which names the state's directory. Replacing it is the commit point of a snapshot installation.
 
+use crate::checksummed;
 use crate::disk::Disk;
 use crate::error::Error;
-use crate::places;
-use crate::sealed;
+use crate::paths;
 
 const TITLE: &str = "jeroboam current state";
 const LIMIT: usize = 4 << 10;
 
-/// The state's folder.
+/// Returns the name of the state's directory.
 pub(crate) fn read(disk: &dyn Disk) -> Result<String, Error> {
-    let damaged = |reason: String| Error::Damaged { folder: disk.name(), reason: format!("the file CURRENT_STATE {reason}").into() };
-    let bytes = disk.read(places::CURRENT_STATE, 0, LIMIT)?.ok_or_else(|| damaged("is missing".into()))?;
-    let values = sealed::open(TITLE, &bytes).map_err(|reason| damaged(format!("is unreadable: {reason}")))?;
-    let folder = values.get("folder").filter(|name| places::state_number(name).is_some());
-    folder.cloned().ok_or_else(|| damaged("names no folder".into()))
+    let damaged = |reason: String| Error::Damaged { directory: disk.name(), reason: format!("the file CURRENT_STATE {reason}").into() };
+    let bytes = disk.read(paths::CURRENT_STATE, 0, LIMIT)?.ok_or_else(|| damaged("is missing".into()))?;
+    let values = checksummed::decode(TITLE, &bytes).map_err(|reason| damaged(format!("is unreadable: {reason}")))?;
+    let directory = values.get("folder").filter(|name| paths::state_number(name).is_some());
+    directory.cloned().ok_or_else(|| damaged("names no state directory".into()))
 }
 
-/// Switches to another folder, durably.
-pub(crate) fn write(disk: &dyn Disk, folder: &str) -> Result<(), Error> {
-    disk.replace(places::CURRENT_STATE, &sealed::seal(TITLE, &[("folder", folder.to_owned())]))
+/// Switches to another directory, durably.
+pub(crate) fn write(disk: &dyn Disk, directory: &str) -> Result<(), Error> {
+    disk.replace(paths::CURRENT_STATE, &checksummed::encode(TITLE, &[("folder", directory.to_owned())]))
 }
 
-/// A folder name that was not used yet.
+/// Returns an unused name for a state directory.
 pub(crate) fn next(disk: &dyn Disk) -> Result<String, Error> {
-    let highest = disk.list("")?.iter().filter_map(|name| places::state_number(name)).max();
-    Ok(places::state(highest.unwrap_or(0) + 1))
+    let highest = disk.list("")?.iter().filter_map(|name| paths::state_number(name)).max();
+    Ok(paths::state(highest.unwrap_or(0) + 1))
 }
 
-/// Removes every state folder that is not `current`: only before anything is opened.
+/// Removes every state directory except `current`. Call it only before any is opened.
 pub(crate) fn sweep(disk: &dyn Disk, current: &str) -> Result<(), Error> {
     for name in disk.list("")? {
-        if places::state_number(&name).is_some() && name != current {
+        if paths::state_number(&name).is_some() && name != current {
             disk.remove(&name)?;
         }
     }

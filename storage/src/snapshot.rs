@@ -1,14 +1,13 @@
-//! Snapshots: checkpoints of the state as files, made here, sent elsewhere, received, installed.
+//! Snapshots: file checkpoints of the state.
 //!
-//! * **Build**: flush the state, link a checkpoint into `snapshots/<name>/`, read applied mark and membership out of the checkpoint itself
-//!   (apply goes on meanwhile, so memory would lie), and write `<name>.listing` last: a folder without a listing is rubbish.
-//! * **Send**: the listing, then the files in its order, in chunks, any number of times.
-//! * **Receive**: [`Incoming`] takes the chunks, checks lengths and checksums, syncs.
-//! * **Install**: the files become a new state folder, which is opened and checked; then the pointer file `CURRENT_STATE` is replaced:
-//!   that is the moment of the switch, before it the old state is in force, after it the new one. The old folder is removed once nobody
-//!   reads from it any more, at the latest when the member starts again.
+//! * **Build**: flush the state, link a checkpoint into `snapshots/<name>/`, and read the applied mark and membership from the checkpoint
+//!   itself, because apply continues meanwhile. `<name>.listing` is written last; a directory without one is garbage.
+//! * **Send**: the listing, then its files in order and in chunks, any number of times.
+//! * **Receive**: [`Incoming`] writes the chunks, verifies lengths and checksums, and syncs.
+//! * **Install**: the files become a new state directory, which is opened and checked. Replacing `CURRENT_STATE` then commits the switch.
+//!   The old directory is removed once it has no readers, or at the next start.
 //!
-//! The newest snapshot is kept, and older ones while somebody holds them. All file work runs on the disk's thread.
+//! The newest snapshot is kept, and older ones while they are referenced. All file I/O runs on the disk's I/O thread.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
@@ -23,8 +22,8 @@ use crate::incoming::{Incoming, Received};
 use crate::listing::Listing;
 use crate::lock::lock;
 use crate::mark::Mark;
+use crate::paths;
 use crate::pending::Pending;
-use crate::places;
 use crate::pointer;
 use crate::state::{self, Live, State};
 use crate::view::StateView;
@@ -34,10 +33,10 @@ const LISTING_BYTES: usize = 64 << 20;
 
 /// A snapshot on this member's disk; its files stay while a clone of this lives.
 #[derive(Clone, Debug)]
-pub struct Snapshot(Arc<Held>);
+pub struct Snapshot(Arc<SnapshotInner>);
 
 #[derive(Debug)]
-struct Held {
+struct SnapshotInner {
     name: String,
     listing: Listing,
     /// Orders the snapshots of one index: a later one links fewer obsolete files.
@@ -45,17 +44,17 @@ struct Held {
 }
 
 impl Snapshot {
-    /// Its name on this disk.
+    /// Returns the snapshot's name on this disk.
     pub fn name(&self) -> &str {
         &self.0.name
     }
 
-    /// What it consists of.
+    /// Returns the snapshot's listing.
     pub fn listing(&self) -> &Listing {
         &self.0.listing
     }
 
-    /// The log position of the rows in it.
+    /// Returns the last entry applied to the snapshot.
     pub fn applied(&self) -> &Mark {
         &self.0.listing.applied
     }
@@ -74,90 +73,90 @@ struct Inner {
     disk: Arc<dyn Disk>,
     state: State,
     incarnation: u64,
-    kept: Mutex<Kept>,
+    registry: Mutex<Registry>,
 }
 
 #[derive(Default)]
-struct Kept {
-    snapshots: BTreeMap<String, Arc<Held>>,
-    /// Old state folders, with what lives while they are read.
+struct Registry {
+    snapshots: BTreeMap<String, Arc<SnapshotInner>>,
+    /// Old state directories, each with a token that lives while it has readers.
     retired: Vec<(String, Weak<()>)>,
-    made: u64,
+    last_serial: u64,
 }
 
-impl Kept {
-    fn newest(&self) -> Option<&Arc<Held>> {
+impl Registry {
+    fn newest(&self) -> Option<&Arc<SnapshotInner>> {
         self.snapshots.values().max_by_key(|held| (held.listing.applied.index, held.serial))
     }
 }
 
 impl Snapshots {
-    /// Finds the snapshots on the disk and removes what an earlier life left unfinished.
+    /// Loads the snapshots on the disk, and removes those that an earlier run left unfinished.
     pub(crate) fn open(disk: Arc<dyn Disk>, state: State, incarnation: u64) -> Result<Self, Error> {
-        disk.remove(places::INCOMING)?;
-        let mut kept = Kept::default();
-        let names = disk.list(places::SNAPSHOTS)?;
+        disk.remove(paths::INCOMING)?;
+        let mut registry = Registry::default();
+        let names = disk.list(paths::SNAPSHOTS)?;
         for listed in names.iter().filter_map(|name| name.strip_suffix(LISTING)) {
             let path = listing_path(listed);
             match read_listing(&*disk, &path) {
                 Ok(listing) => {
-                    kept.snapshots.insert(listed.to_owned(), Arc::new(Held { name: listed.to_owned(), listing, serial: 0 }));
+                    registry.snapshots.insert(listed.to_owned(), Arc::new(SnapshotInner { name: listed.to_owned(), listing, serial: 0 }));
                 }
                 Err(error) => {
-                    // A snapshot is a copy: without it a new one is built.
-                    tracing::warn!(snapshot = listed, %error, "an unusable snapshot is removed");
+                    // A snapshot is only a copy, and can be rebuilt.
+                    tracing::warn!(snapshot = listed, %error, "removing an unusable snapshot");
                     disk.remove(&path)?;
                 }
             }
         }
-        for name in names.iter().filter(|name| !name.ends_with(LISTING) && !kept.snapshots.contains_key(*name)) {
-            disk.remove(&folder_path(name))?;
+        for name in names.iter().filter(|name| !name.ends_with(LISTING) && !registry.snapshots.contains_key(*name)) {
+            disk.remove(&directory_path(name))?;
         }
-        let snapshots = Self(Arc::new(Inner { disk, state, incarnation, kept: Mutex::new(kept) }));
+        let snapshots = Self(Arc::new(Inner { disk, state, incarnation, registry: Mutex::new(registry) }));
         snapshots.prune()?;
         Ok(snapshots)
     }
 
     /// The newest snapshot.
     pub fn latest(&self) -> Option<Snapshot> {
-        lock(&self.0.kept).newest().map(|held| Snapshot(held.clone()))
+        lock(&self.0.registry).newest().map(|held| Snapshot(held.clone()))
     }
 
-    /// Computes [`StateView::digest`] on the disk's own thread.
+    /// Computes [`StateView::digest`] on the disk's I/O thread.
     pub fn digest(&self, view: Arc<StateView>) -> Pending<[u8; 32]> {
         on_disk(&self.0.disk, move || view.digest(&[]))
     }
 
-    /// Makes a snapshot of the state as it is, durable, and moves [`State::flushed_applied`] with it. Older ones go.
+    /// Builds a durable snapshot of the current state, advances [`State::flushed_applied`], and removes older snapshots.
     ///
     /// # Errors
-    /// [`Error::Refused`] when nothing was ever applied; what the engine says.
+    /// [`Error::Refused`] if nothing was ever applied, or an engine error.
     pub fn build(&self) -> impl Future<Output = Result<Snapshot, Error>> + Send + 'static {
         let this = self.clone();
         async move {
             let live = this.0.state.live();
             let Some(mark) = live.applied() else {
-                return Err(Error::Refused("there is nothing to make a snapshot of".into()));
+                return Err(Error::Refused("cannot build a snapshot of an empty state".into()));
             };
             state::flush(live.clone()).await?;
             let (name, serial) = {
-                let mut kept = lock(&this.0.kept);
-                kept.made += 1;
-                (format!("{:020}-{}-{}", mark.index, this.0.incarnation, kept.made), kept.made)
+                let mut registry = lock(&this.0.registry);
+                registry.last_serial += 1;
+                (format!("{:020}-{}-{}", mark.index, this.0.incarnation, registry.last_serial), registry.last_serial)
             };
-            let files = live.engine.checkpoint(&folder_path(&name)).await?;
+            let files = live.engine.checkpoint(&directory_path(&name)).await?;
             drop(live);
             model::fault_point!("storage::snapshot::linked");
             let disk = this.0.disk.clone();
             on_disk(&disk.clone(), move || {
-                let looked = disk.engine(&folder_path(&name), Kind::State, Open::ReadOnly).and_then(Live::open)?;
-                let applied = looked.applied().ok_or_else(|| Error::corrupt("the new snapshot", "it has no applied mark"))?;
-                let listing = Listing { format: Format::NEWEST, applied, membership: looked.membership(), files };
-                drop(looked);
+                let checkpoint = disk.engine(&directory_path(&name), Kind::State, Open::ReadOnly).and_then(Live::open)?;
+                let applied = checkpoint.applied().ok_or_else(|| Error::corrupt("the new snapshot", "it has no applied mark"))?;
+                let listing = Listing { format: Format::NEWEST, applied, membership: checkpoint.membership(), files };
+                drop(checkpoint);
                 disk.replace(&listing_path(&name), &listing.encode())?;
                 model::fault_point!("storage::snapshot::listed");
-                let held = Arc::new(Held { name: name.clone(), listing, serial });
-                lock(&this.0.kept).snapshots.insert(name, held.clone());
+                let held = Arc::new(SnapshotInner { name: name.clone(), listing, serial });
+                lock(&this.0.registry).snapshots.insert(name, held.clone());
                 this.prune()?;
                 Ok(Snapshot(held))
             })
@@ -165,7 +164,7 @@ impl Snapshots {
         }
     }
 
-    /// At most `max` bytes of one of a snapshot's files from `offset`; empty at its end.
+    /// Reads at most `max` bytes of a snapshot file from `offset`. Returns no bytes at the end of the file.
     ///
     /// # Errors
     /// [`Error::Snapshot`] when the snapshot has no such file.
@@ -174,7 +173,7 @@ impl Snapshots {
         if !snapshot.listing().files.iter().any(|entry| entry.name == file) {
             return Pending::ready(Err(no_file));
         }
-        let path = format!("{}/{file}", folder_path(snapshot.name()));
+        let path = format!("{}/{file}", directory_path(snapshot.name()));
         let (disk, held) = (self.0.disk.clone(), snapshot.clone());
         on_disk(&self.0.disk, move || {
             let bytes = disk.read(&path, offset, max)?.ok_or(no_file);
@@ -183,24 +182,24 @@ impl Snapshots {
         })
     }
 
-    /// Begins to receive a snapshot; the chunks go to what is returned. One at a time: an older attempt is given up.
+    /// Starts receiving a snapshot. Only one is received at a time; an earlier attempt is abandoned.
     ///
     /// # Errors
     /// [`Error::Snapshot`] when the state is newer already.
     pub fn receive(&self, listing: Listing) -> Result<Incoming, Error> {
         self.refuse_older(&listing)?;
-        let made = {
-            let mut kept = lock(&self.0.kept);
-            kept.made += 1;
-            kept.made
+        let serial = {
+            let mut registry = lock(&self.0.registry);
+            registry.last_serial += 1;
+            registry.last_serial
         };
-        Ok(Incoming::new(self.0.disk.clone(), format!("{}/{}-{made}", places::INCOMING, listing.applied.index), listing))
+        Ok(Incoming::new(self.0.disk.clone(), format!("{}/{}-{serial}", paths::INCOMING, listing.applied.index), listing))
     }
 
-    /// Makes a received snapshot the state. When this returns the switch is durable, and new views see the new state.
+    /// Replaces the state with a received snapshot. On return the switch is durable, and new views see the new state.
     ///
     /// # Errors
-    /// [`Error::Snapshot`] when the files are not what they were announced as or the state has become newer; then the old state stays.
+    /// [`Error::Snapshot`] if the files do not match the listing or the state has become newer. The old state is then kept.
     pub fn install(&self, received: Received) -> Pending<()> {
         let this = self.clone();
         on_disk(&self.0.disk, move || this.switch(&received))
@@ -212,13 +211,13 @@ impl Snapshots {
         self.refuse_older(listing)?;
         let old = pointer::read(&**disk)?;
         let fresh = pointer::next(&**disk)?;
-        disk.rename(received.place(), &fresh)?;
+        disk.rename(received.path(), &fresh)?;
         let opened = disk.engine(&fresh, Kind::State, Open::Existing).and_then(Live::open);
         let live = opened.and_then(|live| {
             if live.applied().as_ref() == Some(&listing.applied) && live.membership() == listing.membership {
                 return Ok(live);
             }
-            Err(snapshot_error(listing, "its files say another position or membership than its listing"))
+            Err(snapshot_error(listing, "the applied index or membership in its files differs from its listing"))
         });
         let live = match live {
             Ok(live) => live,
@@ -231,7 +230,7 @@ impl Snapshots {
         pointer::write(&**disk, &fresh)?;
         model::fault_point!("storage::switch::after");
         let in_use = state.replace(live);
-        lock(&self.0.kept).retired.push((old, in_use));
+        lock(&self.0.registry).retired.push((old, in_use));
         self.sweep()
     }
 
@@ -244,35 +243,35 @@ impl Snapshots {
         }
     }
 
-    /// Removes snapshots that are neither the newest nor held by anybody.
+    /// Removes snapshots that are neither the newest nor referenced.
     fn prune(&self) -> Result<(), Error> {
         let gone: Vec<String> = {
-            let mut kept = lock(&self.0.kept);
-            let newest = kept.newest().map(|held| held.name.clone());
-            let gone = kept.snapshots.values().filter(|held| Some(&held.name) != newest.as_ref() && Arc::strong_count(held) == 1);
+            let mut registry = lock(&self.0.registry);
+            let newest = registry.newest().map(|held| held.name.clone());
+            let gone = registry.snapshots.values().filter(|held| Some(&held.name) != newest.as_ref() && Arc::strong_count(held) == 1);
             let gone: Vec<String> = gone.map(|held| held.name.clone()).collect();
             for name in &gone {
-                kept.snapshots.remove(name);
+                registry.snapshots.remove(name);
             }
             gone
         };
         for name in gone {
             self.0.disk.remove(&listing_path(&name))?;
-            self.0.disk.remove(&folder_path(&name))?;
+            self.0.disk.remove(&directory_path(&name))?;
         }
         self.sweep()
     }
 
-    /// Removes old state folders that nobody reads from any more.
+    /// Removes old state directories that have no readers left.
     fn sweep(&self) -> Result<(), Error> {
         let gone: Vec<String> = {
-            let mut kept = lock(&self.0.kept);
-            let (idle, busy) = std::mem::take(&mut kept.retired).into_iter().partition(|(_, in_use)| in_use.strong_count() == 0);
-            kept.retired = busy;
+            let mut registry = lock(&self.0.registry);
+            let (idle, busy) = std::mem::take(&mut registry.retired).into_iter().partition(|(_, in_use)| in_use.strong_count() == 0);
+            registry.retired = busy;
             let idle: Vec<(String, Weak<()>)> = idle;
-            idle.into_iter().map(|(folder, _)| folder).collect()
+            idle.into_iter().map(|(directory, _)| directory).collect()
         };
-        gone.iter().try_for_each(|folder| self.0.disk.remove(folder))
+        gone.iter().try_for_each(|directory| self.0.disk.remove(directory))
     }
 }
 
@@ -280,12 +279,12 @@ fn snapshot_error(listing: &Listing, reason: &str) -> Error {
     Error::Snapshot { name: format!("at {}", listing.applied.index).into(), reason: reason.into() }
 }
 
-fn folder_path(name: &str) -> String {
-    format!("{}/{name}", places::SNAPSHOTS)
+fn directory_path(name: &str) -> String {
+    format!("{}/{name}", paths::SNAPSHOTS)
 }
 
 fn listing_path(name: &str) -> String {
-    format!("{}/{name}{LISTING}", places::SNAPSHOTS)
+    format!("{}/{name}{LISTING}", paths::SNAPSHOTS)
 }
 
 fn read_listing(disk: &dyn Disk, path: &str) -> Result<Listing, Error> {

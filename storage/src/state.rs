@@ -1,14 +1,13 @@
-//! The state: the rows that apply made, with the log index they stand at and the membership, in one engine without a write-ahead log.
+//! The state: the applied rows, the applied mark and the membership, in one engine without a write-ahead log.
 //!
-//! Rows, applied mark and membership change in one atomic batch, so whatever survives a crash is the exact state of some earlier index;
-//! the rest is replayed from the log. That is sound only if the log still has it: a purge may go up to [`State::flushed_applied`] and no
-//! further. That mark is taken before a flush starts and published after it has succeeded, or found at opening.
+//! All three change in one atomic batch, so a crash leaves the exact state of some earlier index, and the rest is replayed from the log.
+//! The log may therefore be purged only up to [`State::flushed_applied`]. That mark is taken before a flush starts and published after it
+//! succeeds, or read on open.
 //!
-//! One writer (Raft's apply) and any number of readers. Readers get a [`StateView`]: rows and applied mark of one point in time. Views are
-//! shared between readers until the next commit, so that a burst of reads costs one view.
+//! There is one writer (Raft's apply) and any number of readers. Readers get a point-in-time [`StateView`]. They share it until the next
+//! commit, so a burst of reads costs one view.
 //!
-//! Installing a snapshot replaces the engine. Old views keep the old engine alive and whole; a transaction of the old engine can no
-//! longer be committed.
+//! Installing a snapshot replaces the engine. Existing views keep the old engine alive, and its transactions can no longer commit.
 
 use std::sync::{Arc, Mutex, RwLock, Weak};
 
@@ -35,15 +34,15 @@ pub struct State {
     live: Arc<RwLock<Arc<Live>>>,
 }
 
-/// One engine with what is known about it.
+/// An open engine and its cached metadata.
 pub(crate) struct Live {
     pub(crate) engine: Arc<dyn Engine>,
-    known: Mutex<Known>,
-    /// Held by this and by every view of the engine, and let go after it: while it lives, the engine's files must stay.
+    metadata: Mutex<Metadata>,
+    /// Shared with every view, and dropped after the engine. The engine's files must stay while this token lives.
     in_use: Arc<()>,
 }
 
-struct Known {
+struct Metadata {
     applied: Option<Mark>,
     membership: Option<Bytes>,
     flushed: Option<Mark>,
@@ -53,30 +52,30 @@ struct Known {
 }
 
 impl Live {
-    /// Checks an engine's format and reads its marks; what an engine has at opening is on its disk.
+    /// Checks an engine's format and reads its marks. Everything in a freshly opened engine is durable.
     pub(crate) fn open(engine: Arc<dyn Engine>) -> Result<Arc<Self>, Error> {
         let stored = engine.get(Family::Meta, FORMAT)?;
         let number = stored.as_deref().and_then(|bytes| bytes.first_chunk::<4>().copied()).map(u32::from_be_bytes);
         Format::check(number.ok_or_else(|| Error::corrupt("the state", "it has no format"))?, "the state")?;
         let applied = decode_applied(engine.get(Family::Meta, APPLIED)?)?;
         let membership = engine.get(Family::Meta, MEMBERSHIP)?;
-        let known = Known { flushed: applied.clone(), applied, membership, commits: 0, shared: None };
-        Ok(Arc::new(Self { engine, known: Mutex::new(known), in_use: Arc::new(()) }))
+        let metadata = Metadata { flushed: applied.clone(), applied, membership, commits: 0, shared: None };
+        Ok(Arc::new(Self { engine, metadata: Mutex::new(metadata), in_use: Arc::new(()) }))
     }
 
     pub(crate) fn applied(&self) -> Option<Mark> {
-        lock(&self.known).applied.clone()
+        lock(&self.metadata).applied.clone()
     }
 
     pub(crate) fn membership(&self) -> Option<Bytes> {
-        lock(&self.known).membership.clone()
+        lock(&self.metadata).membership.clone()
     }
 
     fn publish_flushed(&self, mark: Option<Mark>) {
-        let mut known = lock(&self.known);
+        let mut metadata = lock(&self.metadata);
         let index = |mark: &Option<Mark>| mark.as_ref().map(|mark| mark.index);
-        if index(&mark) > index(&known.flushed) {
-            known.flushed = mark;
+        if index(&mark) > index(&metadata.flushed) {
+            metadata.flushed = mark;
         }
     }
 }
@@ -85,7 +84,7 @@ impl State {
     /// Opens the state in an engine.
     ///
     /// # Errors
-    /// [`Error::Newer`], [`Error::Corrupt`], or what the engine says.
+    /// [`Error::Newer`], [`Error::Corrupt`], or an engine error.
     pub fn open(engine: Arc<dyn Engine>) -> Result<Self, Error> {
         Ok(Self { live: Arc::new(RwLock::new(Live::open(engine)?)) })
     }
@@ -95,45 +94,45 @@ impl State {
         read(&self.live).clone()
     }
 
-    /// Puts another engine in the place of the present one, which lives on until its last view is gone; the token dies after that.
+    /// Replaces the engine. The old engine and the returned token live until its last view is dropped.
     pub(crate) fn replace(&self, live: Arc<Live>) -> Weak<()> {
         let old = std::mem::replace(&mut *write(&self.live), live);
         // A shared view would keep the old engine alive for nothing.
-        let shared = lock(&old.known).shared.take();
+        let shared = lock(&old.metadata).shared.take();
         drop(shared);
         Arc::downgrade(&old.in_use)
     }
 
-    /// A point in time to read from: everything committed before this call is in it.
+    /// Returns a point-in-time view that includes every commit before this call.
     pub fn view(&self) -> Result<Arc<StateView>, Error> {
         let live = self.live();
         let commits = {
-            let known = lock(&live.known);
-            if let Some(view) = &known.shared {
+            let metadata = lock(&live.metadata);
+            if let Some(view) = &metadata.shared {
                 return Ok(view.clone());
             }
-            known.commits
+            metadata.commits
         };
         let engine = live.engine.view()?;
         let applied = decode_applied(engine.get(Family::Meta, APPLIED)?)?;
         let view = Arc::new(StateView::new(engine, applied, live.in_use.clone()));
-        let mut known = lock(&live.known);
-        if known.commits == commits {
-            known.shared = Some(view.clone());
+        let mut metadata = lock(&live.metadata);
+        if metadata.commits == commits {
+            metadata.shared = Some(view.clone());
         }
         Ok(view)
     }
 
-    /// Begins the one transaction of the writer: many entries go into one.
+    /// Begins the writer's transaction, which may span many entries.
     pub fn begin(&self) -> Transaction {
         Transaction::new(self.live())
     }
 
-    /// Ends a transaction: its rows, the index they bring the state to and, when it changed, the membership, in one atomic batch.
-    /// Visible when this returns; not durable before a flush.
+    /// Commits a transaction's rows, the applied mark and any new membership in one atomic batch. The batch is visible on return, but not
+    /// durable before a flush.
     ///
     /// # Errors
-    /// [`Error::Refused`] when a snapshot was installed meanwhile or `applied` goes back; what the engine says, which is fatal.
+    /// [`Error::Refused`] if a snapshot was installed meanwhile or `applied` goes back; an engine error, which is fatal.
     pub fn commit(&self, transaction: Transaction, applied: Mark, membership: Option<Bytes>) -> Result<(), Error> {
         let live = self.live();
         if !Arc::ptr_eq(&live, transaction.live()) {
@@ -147,23 +146,23 @@ impl State {
         if let Some(membership) = &membership {
             batch.put(Family::Meta, MEMBERSHIP, membership);
         }
-        // Let go of the shared view first: the simulated disk copies what a view still holds.
-        let stale = lock(&live.known).shared.take();
+        // Drop the shared view first: the simulated disk copies the rows that a view still holds.
+        let stale = lock(&live.metadata).shared.take();
         drop(stale);
         live.engine.submit(batch, Durability::Buffered).now()?;
-        let mut known = lock(&live.known);
-        known.commits += 1;
-        let stale = known.shared.take();
-        known.applied = Some(applied);
+        let mut metadata = lock(&live.metadata);
+        metadata.commits += 1;
+        let stale = metadata.shared.take();
+        metadata.applied = Some(applied);
         if membership.is_some() {
-            known.membership = membership;
+            metadata.membership = membership;
         }
-        drop(known);
+        drop(metadata);
         drop(stale);
         Ok(())
     }
 
-    /// The log position that the state stands at.
+    /// Returns the last applied entry.
     pub fn applied(&self) -> Option<Mark> {
         self.live().applied()
     }
@@ -173,9 +172,9 @@ impl State {
         self.live().membership()
     }
 
-    /// The applied mark that a crash is guaranteed to keep: the log must be kept behind it.
+    /// Returns the applied mark that is guaranteed to survive a crash. The log must keep all later entries.
     pub fn flushed_applied(&self) -> Option<Mark> {
-        lock(&self.live().known).flushed.clone()
+        lock(&self.live().metadata).flushed.clone()
     }
 
     /// Makes the state as it is now durable, then moves [`State::flushed_applied`].
@@ -183,7 +182,7 @@ impl State {
         flush(self.live())
     }
 
-    /// What its engine did so far.
+    /// Returns the engine's statistics.
     pub fn counters(&self) -> Counters {
         self.live().engine.counters()
     }
@@ -209,5 +208,5 @@ pub(crate) fn flush(live: Arc<Live>) -> impl Future<Output = Result<(), Error>> 
 
 fn decode_applied(stored: Option<Bytes>) -> Result<Option<Mark>, Error> {
     let Some(stored) = stored else { return Ok(None) };
-    Mark::decode(&stored).map(Some).ok_or_else(|| Error::corrupt("the state", "its applied mark is not a mark"))
+    Mark::decode(&stored).map(Some).ok_or_else(|| Error::corrupt("the state", "its applied mark cannot be decoded"))
 }

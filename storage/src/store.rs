@@ -1,7 +1,7 @@
-//! Everything a member keeps, opened together and checked against each other.
+//! Opens all of a member's data and checks its parts against each other.
 //!
-//! The checks at opening are between the parts, each part checks itself: the state must reach at least to the log's purge mark, or the
-//! entries between are lost; and log or state must reach the committed mark, or acknowledged entries are lost.
+//! The state must reach the log's purge mark, or the entries in between are lost. The log or the state must reach the committed mark, or
+//! acknowledged entries are lost. Each part also checks itself.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -9,12 +9,12 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 use crate::counters::Counters;
+use crate::directory::{DataDirectory, Expect, Identity};
 use crate::disk::{Disk, Open};
 use crate::engine::Kind;
 use crate::error::Error;
-use crate::folder::{DataFolder, Expect, Identity};
 use crate::log::Log;
-use crate::places;
+use crate::paths;
 use crate::pointer;
 use crate::rocks::RocksDisk;
 use crate::snapshot::Snapshots;
@@ -28,11 +28,11 @@ pub struct Store {
     pub state: State,
     /// Snapshots of the state.
     pub snapshots: Snapshots,
-    /// Who this is.
-    pub folder: DataFolder,
+    /// The data directory and the member's identity.
+    pub directory: DataDirectory,
 }
 
-/// What the engines of a store did so far.
+/// Statistics of a store's engines.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct StoreCounters {
     /// The log's engine.
@@ -42,20 +42,20 @@ pub struct StoreCounters {
 }
 
 impl Store {
-    /// Makes an empty store for a new member and opens it. Everything is durable when this returns.
+    /// Creates and opens an empty store for a new member. Everything is durable on return.
     ///
     /// # Errors
-    /// [`Error::Occupied`] when there is a member already, [`Error::Damaged`] when there are remains of one.
+    /// [`Error::Occupied`] if the directory holds a member; [`Error::Damaged`] if it holds the remains of one.
     pub async fn create(disk: Arc<dyn Disk>, cluster: Uuid, member: u64) -> Result<Self, Error> {
-        DataFolder::begin(&*disk)?;
-        let log = disk.engine(places::LOG, Kind::Log, Open::Create)?;
+        DataDirectory::begin(&*disk)?;
+        let log = disk.engine(paths::LOG, Kind::Log, Open::Create)?;
         crate::log::create(&*log).await?;
-        let folder = places::state(1);
-        let state = disk.engine(&folder, Kind::State, Open::Create)?;
+        let directory = paths::state(1);
+        let state = disk.engine(&directory, Kind::State, Open::Create)?;
         crate::state::create(&*state).await?;
         drop((log, state));
-        pointer::write(&*disk, &folder)?;
-        DataFolder::finish(&*disk, cluster, member)?;
+        pointer::write(&*disk, &directory)?;
+        DataDirectory::finish(&*disk, cluster, member)?;
         Self::open(disk, Expect { cluster: Some(cluster), member: Some(member) })
     }
 
@@ -64,48 +64,48 @@ impl Store {
     /// # Errors
     /// [`Error::Empty`], [`Error::Foreign`], [`Error::Newer`], [`Error::Damaged`], [`Error::Fenced`], [`Error::Corrupt`], [`Error::Hole`].
     pub fn open(disk: Arc<dyn Disk>, expect: Expect) -> Result<Self, Error> {
-        let folder = DataFolder::open(disk.clone(), expect)?;
+        let directory = DataDirectory::open(disk.clone(), expect)?;
         let current = pointer::read(&*disk)?;
         pointer::sweep(&*disk, &current)?;
-        for place in [places::LOG, &current] {
-            if disk.list(place)?.is_empty() {
-                return Err(Error::Damaged { folder: disk.name(), reason: format!("the folder {place} is missing").into() });
+        for location in [paths::LOG, &current] {
+            if disk.list(location)?.is_empty() {
+                return Err(Error::Damaged { directory: disk.name(), reason: format!("the subdirectory {location} is missing").into() });
             }
         }
-        let log = Log::open(disk.engine(places::LOG, Kind::Log, Open::Existing)?)?;
+        let log = Log::open(disk.engine(paths::LOG, Kind::Log, Open::Existing)?)?;
         let state = State::open(disk.engine(&current, Kind::State, Open::Existing)?)?;
         check(&disk, &log, &state)?;
-        if disk.read(places::VERIFY, 0, 1)?.is_some() {
+        if disk.read(paths::VERIFY, 0, 1)?.is_some() {
             // Opening the log has read all of it. If the state is readable too, the mismatch was not on the disk.
             state.view()?.digest(&[])?;
-            disk.remove(places::VERIFY)?;
+            disk.remove(paths::VERIFY)?;
         }
-        let snapshots = Snapshots::open(disk, state.clone(), folder.identity().incarnation)?;
-        Ok(Self { log, state, snapshots, folder })
+        let snapshots = Snapshots::open(disk, state.clone(), directory.identity().incarnation)?;
+        Ok(Self { log, state, snapshots, directory })
     }
 
-    /// [`Store::create`] in a folder of the file system.
+    /// [`Store::create`] in a directory of the file system.
     pub async fn create_in(path: &Path, cluster: Uuid, member: u64) -> Result<Self, Error> {
         Self::create(RocksDisk::open(path)?, cluster, member).await
     }
 
-    /// [`Store::open`] in a folder of the file system.
+    /// [`Store::open`] in a directory of the file system.
     pub fn open_in(path: &Path, expect: Expect) -> Result<Self, Error> {
         Self::open(RocksDisk::open(path)?, expect)
     }
 
-    /// Who this is.
+    /// Returns the member's identity.
     pub fn identity(&self) -> &Identity {
-        self.folder.identity()
+        self.directory.identity()
     }
 
-    /// Makes everything durable: the last act of a graceful stop, so that the next start has nothing to replay.
+    /// Makes everything durable. A graceful stop calls this last, so that the next start has nothing to replay.
     pub async fn flush(&self) -> Result<(), Error> {
         self.log.flush().await?;
         self.state.flush().await
     }
 
-    /// What the engines did so far.
+    /// Returns the engines' statistics.
     pub fn counters(&self) -> StoreCounters {
         StoreCounters { log: self.log.counters(), state: self.state.counters() }
     }
@@ -113,9 +113,9 @@ impl Store {
 
 fn check(disk: &Arc<dyn Disk>, log: &Log, state: &State) -> Result<(), Error> {
     let applied = state.applied().map_or(0, |mark| mark.index);
-    let damaged = |reason: String| Err(Error::Damaged { folder: disk.name(), reason: reason.into() });
+    let damaged = |reason: String| Err(Error::Damaged { directory: disk.name(), reason: reason.into() });
     if let Some(purged) = log.purged().filter(|mark| mark.index > applied) {
-        return damaged(format!("the state ends at entry {applied}, but the log begins behind entry {}", purged.index));
+        return damaged(format!("the state ends at entry {applied}, but the log begins after entry {}", purged.index));
     }
     let last = log.last_index().max(applied);
     if let Some(committed) = log.committed().filter(|mark| mark.index > last) {

@@ -1,6 +1,6 @@
-//! The changes of one or many log entries, read through by the code that makes them, and written as one batch.
+//! The changes of one or more log entries, readable before they are committed as one batch.
 //!
-//! There is one writer, so reads below the changes need no snapshot: nothing else moves. A transaction that is dropped leaves no trace.
+//! There is only one writer, so reads of the underlying state need no snapshot. Dropping a transaction discards it.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use model::{Fault, KeyRange, Tables, View, Visit};
 
 use crate::batch::Batch;
 use crate::engine::{Family, Range};
-use crate::overlay::{Overlay, Seen};
+use crate::overlay::{Lookup, Overlay};
 use crate::state::Live;
 
 /// An unfinished change of the state. Ends in [`crate::State::commit`].
@@ -24,7 +24,7 @@ impl Transaction {
         Self { live, changes: Overlay::default(), bytes: 0 }
     }
 
-    /// Bytes of keys and values put so far: a bound on what one batch should hold.
+    /// Returns the bytes of keys and values written so far, so that the caller can bound the batch.
     pub fn size(&self) -> usize {
         self.bytes
     }
@@ -47,10 +47,10 @@ impl Transaction {
 
 impl View for Transaction {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
-        match self.changes.look(key) {
-            Seen::Value(value) => Ok(Some(value)),
-            Seen::Gone => Ok(None),
-            Seen::Below => Ok(self.live.engine.get(Family::Rows, key)?),
+        match self.changes.lookup(key) {
+            Lookup::Value(value) => Ok(Some(value)),
+            Lookup::Deleted => Ok(None),
+            Lookup::Unchanged => Ok(self.live.engine.get(Family::Rows, key)?),
         }
     }
 

@@ -10,11 +10,11 @@ use crate::engine::{EngineView, Family, Range, Visitor};
 use crate::error::Error;
 use crate::mark::Mark;
 
-/// Rows of the state and the log position they stand at, both of the same instant. It never changes.
+/// An immutable view of the state's rows and their applied mark.
 pub struct StateView {
     engine: Arc<dyn EngineView>,
     applied: Option<Mark>,
-    /// Let go after the engine's view: says that the files are no longer read.
+    /// Dropped after `engine`, which signals that the files are no longer read.
     _in_use: Arc<()>,
 }
 
@@ -33,12 +33,12 @@ impl StateView {
         self.applied.as_ref().map_or(0, |mark| mark.index)
     }
 
-    /// SHA-256 over all rows in key order, but those whose key begins with one of `skip`. Equal on all members at the same index. Reads
-    /// everything: not for a runtime that must not be delayed.
+    /// Computes the SHA-256 of all rows in key order, except keys with a prefix in `skip`. Equal on all members at the same index. Reads
+    /// the whole state, so it must not run on a latency-sensitive runtime.
     pub fn digest(&self, skip: &[&[u8]]) -> Result<[u8; 32], Error> {
         let mut sum = Sha256::new();
         let mut add = |bytes: &[u8]| {
-            // With its length, so that no row can pass for another split of the same bytes.
+            // The length prefix keeps different splits of the same bytes apart.
             sum.update(bytes.len().to_le_bytes());
             sum.update(bytes);
         };

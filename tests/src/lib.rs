@@ -1,6 +1,6 @@
-//! Does it hold together?
+//! The deterministic simulation and the benchmarks.
 //!
-//! [`sim`] is three members in one deterministic world, run by the binary `simulate`; the binary `bench` measures beside etcd.
-//! Integration tests live in each crate's own `tests/`.
+//! [`sim`] simulates three members and is run by the `simulate` binary. The `bench` binary compares with etcd. Integration tests are in
+//! each crate's own `tests/`.
 
 pub mod sim;

@@ -1,7 +1,7 @@
-//! The commands of the binary `jeroboam`, typed on another machine.
+//! Commands that the `jeroboam` CLI sends from another machine.
 //!
-//! What they are is the matter of the process around this crate, which answers them on its control socket, too. Here is decided who may send one, and
-//! in whose name it acts. Their form may change with each release: other programs use the other routes.
+//! The embedding process defines and executes them, as it does on its control socket. This module authorizes the caller and names the
+//! actor. The format may change in any release; other programs should use the other routes.
 
 use std::fmt::Debug;
 
@@ -13,32 +13,35 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::RULE;
-use crate::{call::Call, decode::Fields, error::Error, reply::Reply};
+use crate::{
+    error::Error,
+    rest::{call::Call, decode::Fields, reply::Reply},
+};
 
-/// Who has typed a command.
+/// The sender of a command.
 #[derive(Clone, Debug)]
 pub struct Operator {
-    /// Whom the events name.
+    /// The actor recorded in events.
     pub actor: Actor,
-    /// By which a repetition of the command is known; good for one write.
+    /// The command's idempotency key, valid for one write.
     pub key: Option<IdempotencyKey>,
 }
 
 impl Operator {
-    /// A write in this operator's name.
+    /// Builds a write attributed to this operator.
     pub fn write(&self, command: Command) -> Write {
         Write { command, actor: Some(self.actor.clone()), key: self.key.clone() }
     }
 }
 
-/// Carries commands out.
+/// Executes CLI commands.
 #[async_trait]
 pub trait Control: Debug + Send + Sync {
-    /// The answer to a command, be it a refusal.
+    /// Executes a command and returns its response, which may be a refusal.
     ///
     /// # Errors
-    /// It is no command.
-    async fn carry_out(&self, command: Value, operator: &Operator) -> Result<Value, serde_json::Error>;
+    /// Fails if `command` is not a known command.
+    async fn execute(&self, command: Value, operator: &Operator) -> Result<Value, serde_json::Error>;
 }
 
 #[derive(Deserialize)]
@@ -46,11 +49,11 @@ struct Body {
     command: Value,
 }
 
-/// What a body holds.
-pub(crate) fn known(fields: &mut Fields) {
+/// Declares and checks the request's fields.
+pub(crate) fn declare_fields(fields: &mut Fields) {
     let given = fields.take("command").some();
     if given.is_none() {
-        fields.complain("command is mandatory");
+        fields.add_error("command is mandatory");
     }
 }
 
@@ -58,14 +61,14 @@ pub(crate) fn known(fields: &mut Fields) {
 pub(crate) async fn command(call: &Call<'_>) -> Result<Reply, Error> {
     call.allow(RULE)?;
     let mut fields = call.fields()?;
-    known(&mut fields);
+    declare_fields(&mut fields);
     fields.finish()?;
-    let control = call.app.settings.control.as_ref().ok_or_else(|| Error::missing("this member takes no commands"))?;
-    let unknown = |_| Error::invalid("this member does not understand the command; type it with the version of jeroboam that it runs");
+    let control = call.app.settings.control.as_ref().ok_or_else(|| Error::missing("this member does not accept remote commands"))?;
+    let unknown = |_| Error::invalid("this member does not understand the command; use the same version of jeroboam as the member");
     let text = input::decode(&call.body).map_err(|error| Error::invalid(error.to_string()))?;
     let Body { command } = serde_json::from_str(&text).map_err(unknown)?;
-    let operator = Operator { actor: call.actor(), key: call.wishes.key.clone() };
-    let answer = control.carry_out(command, &operator).await.map_err(unknown)?;
-    // Some answers are secrets.
+    let operator = Operator { actor: call.actor(), key: call.options.key.clone() };
+    let answer = control.execute(command, &operator).await.map_err(unknown)?;
+    // Some responses contain secrets.
     Ok(Reply::ok(&answer)?.with(header::CACHE_CONTROL, "no-store"))
 }

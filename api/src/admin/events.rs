@@ -1,4 +1,4 @@
-//! The event log: who changed what. What [`crate::watch`] streams, as pages.
+//! Pages of the event log that [`crate::watch`] streams.
 
 use model::{
     Scope, cluster,
@@ -8,16 +8,17 @@ use serde::Serialize;
 
 use super::RULE;
 use crate::{
-    call::{Call, ident, one},
     error::Error,
-    page::Listing,
-    reply::Reply,
-    time::Shown,
+    rest::{
+        call::{Call, ident, require_one},
+        page::Listing,
+        reply::Reply,
+        time::Timestamp,
+    },
 };
 
-/// An event on the wire.
 #[derive(Debug, Serialize)]
-pub(crate) struct Shape<'a> {
+pub(crate) struct EventResponse<'a> {
     index: u64,
     part: u32,
     object: &'a str,
@@ -29,10 +30,10 @@ pub(crate) struct Shape<'a> {
     request_id: &'a str,
     detail: &'a str,
     epoch: u64,
-    at: Shown,
+    at: Timestamp,
 }
 
-impl<'a> From<&'a Event> for Shape<'a> {
+impl<'a> From<&'a Event> for EventResponse<'a> {
     fn from(event: &'a Event) -> Self {
         Self {
             index: event.index,
@@ -46,7 +47,7 @@ impl<'a> From<&'a Event> for Shape<'a> {
             request_id: &event.request_id,
             detail: &event.detail,
             epoch: event.epoch,
-            at: Shown(event.at_ms),
+            at: Timestamp(event.at_ms),
         }
     }
 }
@@ -66,10 +67,10 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Reply, Error> {
         Some(name) => {
             let cluster = match ident(name) {
                 model::Ident::Id(uuid) => model::id::ClusterId::new(uuid),
-                by_name @ model::Ident::Name(_) => one(cluster::query::find(view, by_name, Scope::All)?, "cluster", name)?.id,
+                by_name @ model::Ident::Name(_) => require_one(cluster::query::find(view, by_name, Scope::All)?, "cluster", name)?.id,
             };
             query::of_cluster(view, cluster, after, limit)?
         }
     };
-    Reply::ok(&Listing { name: "events", rows: events.iter().map(Shape::from).collect(), next: None })
+    Reply::ok(&Listing { name: "events", rows: events.iter().map(EventResponse::from).collect(), next: None })
 }

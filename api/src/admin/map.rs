@@ -1,7 +1,7 @@
-//! The ownership map: every member with what it carries and how fresh its lease is, every cluster with its owner.
+//! The ownership map: each member with its load and lease age, and each cluster with its owner.
 //!
-//! What is replicated is read here; how long ago a member was granted its lease is known to the leader alone and is asked for. Where it does not
-//! answer, that part is left out: a map is wanted most when something is wrong.
+//! Replicated data is read locally. Only the leader knows the lease ages; if it does not respond they are omitted, because the map is
+//! needed most during an outage.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -21,19 +21,18 @@ use raft::Handle;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-/// How long the leader is waited for.
-const PATIENCE: Duration = Duration::from_secs(1);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// See the module.
+/// The members and the clusters that they own.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Map {
-    /// Who leads.
+    /// The Raft leader.
     pub leader: Option<u64>,
     /// The members by number.
     pub members: Vec<MapMember>,
     /// The clusters by id.
     pub ownership: Vec<MapCluster>,
-    /// How many clusters nobody owns.
+    /// The number of clusters without an owner.
     pub unowned: u64,
 }
 
@@ -46,19 +45,19 @@ pub struct MapMember {
     pub name: String,
     /// Its failure zone.
     pub zone: String,
-    /// Its share of work, 100 is the ordinary one.
+    /// Its relative share of work; the default is 100.
     pub weight: u32,
-    /// Drivers it has.
+    /// Its enabled drivers.
     pub drivers: Vec<String>,
-    /// Whether its clusters move away.
+    /// Whether it is being drained.
     pub draining: bool,
-    /// Since it last asked the leader for its lease, milliseconds; absent when that is not known.
+    /// Milliseconds since it last requested its lease; absent if unknown.
     pub lease_age_ms: Option<u64>,
-    /// Whether it is granted nothing more until its clusters have moved; absent when that is not known.
+    /// Whether its lease is withheld until its clusters have moved; absent if unknown.
     pub suspect: Option<bool>,
-    /// How many clusters it owns.
+    /// The number of clusters it owns.
     pub clusters: u64,
-    /// How many are pinned to it.
+    /// The number of clusters pinned to it.
     pub pinned: u64,
 }
 
@@ -71,27 +70,27 @@ pub struct MapCluster {
     pub name: String,
     /// Its owner.
     pub member: Option<u64>,
-    /// Which start of it.
+    /// The owner's incarnation.
     pub incarnation: u64,
-    /// Under which epoch.
+    /// The ownership epoch.
     pub epoch: u64,
-    /// Why it was assigned or released.
+    /// The reason for the last assignment or release.
     pub reason: String,
-    /// Since when, log time in milliseconds.
+    /// The log time of that change, in milliseconds.
     pub since_ms: u64,
     /// The member it is pinned to.
     pub pin: Option<u64>,
 }
 
-/// When each member was granted its lease, as the leader says; `None`: it does not.
+/// Fetches the members' lease ages from the leader. Returns `None` if it does not respond.
 pub async fn leases(handle: &Handle, deadline: Instant) -> Option<Vec<Granted>> {
     let leader = handle.leadership().borrow().leader?;
     let body = Bytes::from(StatusRequest {}.encode_to_vec());
-    let answer = handle.call(leader, method::STATUS, body, deadline.min(Instant::now() + PATIENCE)).await.ok()?;
+    let answer = handle.call(leader, method::STATUS, body, deadline.min(Instant::now() + LEADER_TIMEOUT)).await.ok()?;
     OwnershipStatus::decode(answer).ok().map(|status| status.grants)
 }
 
-/// The map of a state.
+/// Builds the ownership map.
 ///
 /// # Errors
 /// If the state cannot be read.
@@ -106,7 +105,7 @@ pub fn map(view: &(impl View + ?Sized), leader: Option<u64>, leases: Option<&[Gr
     record::each(view, &mut |row: Ownership| {
         *owned.entry(row.member).or_default() += 1;
         *pinned.entry(row.pin).or_default() += 1;
-        map.ownership.push(shape(&row, names.remove(&row.cluster).unwrap_or_default()));
+        map.ownership.push(to_row(&row, names.remove(&row.cluster).unwrap_or_default()));
         Visit::Continue
     })?;
     map.unowned = owned.get(&0).copied().unwrap_or(0);
@@ -115,7 +114,7 @@ pub fn map(view: &(impl View + ?Sized), leader: Option<u64>, leases: Option<&[Gr
         map.members.push(MapMember {
             member: member.number,
             weight: if member.weight == 0 { 100 } else { member.weight },
-            // Until it has come in, an invited member's record holds what its token is checked with.
+            // Until an invited member joins, its name field holds the verifier of its join token.
             name: if member.incarnation == 0 { String::new() } else { member.name },
             zone: member.zone,
             drivers: member.drivers,
@@ -129,7 +128,7 @@ pub fn map(view: &(impl View + ?Sized), leader: Option<u64>, leases: Option<&[Gr
     Ok(map)
 }
 
-fn shape(row: &Ownership, name: String) -> MapCluster {
+fn to_row(row: &Ownership, name: String) -> MapCluster {
     MapCluster {
         cluster: row.cluster.uuid(),
         name,

@@ -1,4 +1,4 @@
-//! Members and how their part changes: joining by token, promotion, removal, draining, who leads.
+//! Raft group membership: join tokens, promotion, removal, draining and leadership transfer.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -10,16 +10,18 @@ use tokio::time::Instant;
 
 use super::RULE;
 use crate::{
-    call::Call,
-    decode::{Fields, fields::shortened},
     error::Error,
-    mservice,
-    page::Listing,
-    reply::Reply,
-    time::Shown,
+    resource::mservice,
+    rest::{
+        call::Call,
+        decode::{Fields, fields::shortened},
+        page::Listing,
+        reply::Reply,
+        time::Timestamp,
+    },
 };
 
-/// How long a change of the membership may take: a learner must catch up first.
+/// The time limit of a membership change. It is long because a learner must catch up first.
 const CHANGE: Duration = Duration::from_secs(60);
 
 fn change_deadline() -> Instant {
@@ -27,7 +29,7 @@ fn change_deadline() -> Instant {
 }
 
 #[derive(Serialize)]
-struct Shape {
+struct MemberResponse {
     member: u64,
     name: String,
     role: &'static str,
@@ -42,9 +44,9 @@ struct Shape {
     incarnation: u64,
     program: String,
     version_max: u32,
-    joined_at: Shown,
-    started_at: Shown,
-    /// Entries behind; known by the leader only.
+    joined_at: Timestamp,
+    started_at: Timestamp,
+    /// Replication lag in entries; known only on the leader.
     lag: Option<u64>,
     silence_ms: Option<u64>,
 }
@@ -62,7 +64,7 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Reply, Error> {
             (false, true) => "learner",
             (false, false) => "none",
         };
-        Shape {
+        MemberResponse {
             member: member.number,
             name: member.name,
             role,
@@ -77,8 +79,8 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Reply, Error> {
             incarnation: member.incarnation,
             program: member.program,
             version_max: member.version_max,
-            joined_at: Shown(member.joined_ms),
-            started_at: Shown(member.started_ms),
+            joined_at: Timestamp(member.joined_ms),
+            started_at: Timestamp(member.started_ms),
             lag: peer.map(|peer| peer.lag),
             silence_ms: peer.and_then(|peer| peer.silence).map(|silence| u64::try_from(silence.as_millis()).unwrap_or(u64::MAX)),
         }
@@ -93,7 +95,7 @@ struct Token {
     seconds: u64,
 }
 
-/// `POST /v1/jeroboam/members/token`: a secret with which one new member may join.
+/// `POST /v1/jeroboam/members/token`: creates a join token for one new member.
 pub(crate) async fn token(call: &Call<'_>) -> Result<Reply, Error> {
     call.allow(RULE)?;
     call.no_body()?;
@@ -103,7 +105,7 @@ pub(crate) async fn token(call: &Call<'_>) -> Result<Reply, Error> {
     Ok(reply.with(header::CACHE_CONTROL, "no-store"))
 }
 
-/// The member a path names; such requests have no body.
+/// Returns the member in the path, and rejects a request body.
 fn member(call: &Call<'_>) -> Result<MemberId, Error> {
     call.no_body()?;
     let text = call.param(0);
@@ -143,7 +145,7 @@ pub(crate) async fn remove(call: &Call<'_>) -> Result<Reply, Error> {
     done(member)
 }
 
-/// The member a path names, if consensus knows it.
+/// Returns the member in the path, if it is a voter or a learner.
 fn known(call: &Call<'_>) -> Result<MemberId, Error> {
     let member = member(call)?;
     let status = call.app.handle.status();
@@ -177,8 +179,8 @@ fn read_transfer(fields: &mut Fields) -> Option<u32> {
     fields.integer("to", 1, u32::MAX).some()
 }
 
-/// What an operator may say of a new leader.
-pub(crate) fn known_transfer(fields: &mut Fields) {
+/// Declares the request body for the OpenAPI document.
+pub(crate) fn declare_transfer(fields: &mut Fields) {
     read_transfer(fields);
 }
 

@@ -1,4 +1,4 @@
-//! What operators ask of the group of members itself: `/v1/jeroboam/`. Administrators only.
+//! The operator API under `/v1/jeroboam/`. Administrators only.
 
 pub(crate) mod control;
 pub(crate) mod events;
@@ -11,22 +11,25 @@ pub mod plan;
 pub(crate) mod sinks;
 pub(crate) mod status;
 
-use crate::{call::Call, decode::scalar, error::Error};
+use crate::{
+    error::Error,
+    rest::{call::Call, decode::scalar},
+};
 
-/// The rule for all of it.
+/// The policy rule of every operator route.
 const RULE: &str = "jeroboam:admin";
 
-/// The longest list that is given at once.
+/// The largest list size.
 const LIMIT: usize = 1000;
 
-/// The limit a request asks for, within [`LIMIT`].
+/// Parses `limit`, capped at [`LIMIT`].
 pub(crate) fn limit(call: &Call<'_>) -> Result<usize, Error> {
     let Some(text) = call.query.get("limit") else { return Ok(LIMIT) };
     let limit = scalar::digits(text).filter(|limit| *limit > 0).ok_or_else(|| Error::invalid("limit must be a positive integer"))?;
     Ok(usize::try_from(limit).unwrap_or(LIMIT).min(LIMIT))
 }
 
-/// The number of a member in a query.
+/// Parses a member number from a query parameter.
 fn number(name: &str, text: &str) -> Result<u64, Error> {
     let number = scalar::digits(text).and_then(|number| u64::try_from(number).ok());
     number.ok_or_else(|| Error::invalid(format!("{name} must be the number of a member")))

@@ -1,4 +1,4 @@
-//! What is going on, what does not get on, what was left behind; and the status that is set by hand.
+//! Lists open and stuck operations, and resets a cluster's status.
 
 use model::{
     Command, Scope,
@@ -10,20 +10,22 @@ use serde::Serialize;
 
 use super::RULE;
 use crate::{
-    call::{Call, ident, one},
-    decode::Fields,
     error::Error,
-    operation::current::{LeftShape, left, shape},
-    page::Listing,
-    reply::Reply,
-    time::Shown,
+    resource::operation::current::{LeftoverResponse, left, to_response},
+    rest::{
+        call::{Call, ident, require_one},
+        decode::Fields,
+        page::Listing,
+        reply::Reply,
+        time::Timestamp,
+    },
 };
 
-/// Open operations that are looked at for those that do not get on.
-const LOOKED_AT: usize = 100_000;
+/// The most open operations scanned for stuck ones.
+const SCAN_MAX: usize = 100_000;
 
-/// `GET /v1/jeroboam/operations?cluster=&stuck=`: the newest of a cluster in order of acceptance, by id also when it is gone; without one all
-/// that are open.
+/// `GET /v1/jeroboam/operations?cluster=&stuck=`: a cluster's latest operations in order of acceptance, or all open ones. A deleted
+/// cluster is found by id.
 pub(crate) async fn list(call: &Call<'_>) -> Result<Reply, Error> {
     call.allow(RULE)?;
     let limit = super::limit(call)?;
@@ -32,11 +34,11 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Reply, Error> {
     let view = &*reading.view;
     let now_ms = call.app.handle.now_ms();
     let mut operations: Vec<Operation> = match call.query.get("cluster") {
-        None => query::all_open(view, if only_stuck { LOOKED_AT } else { limit })?,
+        None => query::all_open(view, if only_stuck { SCAN_MAX } else { limit })?,
         Some(name) => {
             let cluster = match ident(name) {
                 model::Ident::Id(uuid) => model::id::ClusterId::new(uuid),
-                by_name @ model::Ident::Name(_) => one(cluster::query::find(view, by_name, Scope::All)?, "cluster", name)?.id,
+                by_name @ model::Ident::Name(_) => require_one(cluster::query::find(view, by_name, Scope::All)?, "cluster", name)?.id,
             };
             query::of_cluster(view, cluster, usize::MAX)?
         }
@@ -53,11 +55,11 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Reply, Error> {
         let surplus = operations.len().saturating_sub(limit);
         operations.drain(..surplus);
     }
-    let rows = operations.iter().map(|operation| shape(view, operation, now_ms)).collect::<Result<_, _>>()?;
+    let rows = operations.iter().map(|operation| to_response(view, operation, now_ms)).collect::<Result<_, _>>()?;
     Reply::ok(&Listing { name: "operations", rows, next: None })
 }
 
-/// What a forced deletion has left outside.
+/// The resources that a forced deletion left behind.
 #[derive(Serialize)]
 pub(super) struct Orphans<'a> {
     operation: uuid::Uuid,
@@ -65,8 +67,8 @@ pub(super) struct Orphans<'a> {
     project_id: &'a str,
     user_id: &'a str,
     reason: Option<&'a str>,
-    deleted_at: Shown,
-    left: Vec<LeftShape<'a>>,
+    deleted_at: Timestamp,
+    left: Vec<LeftoverResponse<'a>>,
 }
 
 impl<'a> Orphans<'a> {
@@ -77,7 +79,7 @@ impl<'a> Orphans<'a> {
             project_id: &operation.owner_id,
             user_id: &operation.user_id,
             reason: operation.reason.as_deref(),
-            deleted_at: Shown(operation.ended_ms.unwrap_or_default()),
+            deleted_at: Timestamp(operation.ended_ms.unwrap_or_default()),
             left: left(&operation.left),
         }
     }
@@ -89,15 +91,15 @@ struct Reset {
     status: &'static str,
 }
 
-/// A status and why.
+/// Reads the status and the reason.
 fn read_reset(fields: &mut Fields) -> (String, String) {
     let there = fields.has("status");
     let status = fields.choice("status", &cluster::reset::ENDS.map(Status::word));
     (fields.mandatory("status", status, there), fields.required("reason"))
 }
 
-/// What an operator may say of a reset.
-pub(crate) fn known(fields: &mut Fields) {
+/// Declares the request body for the OpenAPI document.
+pub(crate) fn declare_fields(fields: &mut Fields) {
     read_reset(fields);
 }
 
@@ -108,13 +110,13 @@ pub(crate) async fn reset(call: &Call<'_>) -> Result<Reply, Error> {
     let (word, reason) = read_reset(&mut fields);
     fields.finish()?;
     let status = cluster::reset::ENDS.into_iter().find(|status: &Status| status.word() == word);
-    let status = status.ok_or_else(|| Error::invalid("status must be a word"))?;
+    let status = status.ok_or_else(|| Error::invalid("status must be a final cluster status"))?;
     let name = call.param(0);
     let reading = call.read_newest().await?;
-    if let Some(applied) = call.remembered(&reading)? {
+    if let Some(applied) = call.prior_outcome(&reading)? {
         return Ok(Reply::ok(&Reset { cluster: applied.object(), status: status.word() })?.replayed(true));
     }
-    let cluster = one(cluster::query::find(&*reading.view, ident(name), Scope::All)?, "cluster", name)?;
+    let cluster = require_one(cluster::query::find(&*reading.view, ident(name), Scope::All)?, "cluster", name)?;
     drop(reading);
     let command = ClusterReset { id: cluster.id, status: status.into(), reason };
     let applied = call.write(Command::ClusterReset(command)).await?;

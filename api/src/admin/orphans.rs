@@ -1,7 +1,7 @@
-//! What is left outside and nobody looks after: what forced deletions said they leave, and what carries the tags of clusters that are not there.
+//! Orphaned backend resources: those that forced deletions left behind, and those tagged with a cluster that no longer exists.
 //!
-//! The first stands in the state. The second is looked for now, by every member at the endpoints of its drivers; a member that does not answer
-//! or cannot look is named, so that an empty list is not taken for a clean outside.
+//! The former are recorded in the state. For the latter, every member scans its drivers' backends on request. Members that fail to scan
+//! are listed, so that an empty result is not mistaken for a clean backend.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use model::{
     MemberId,
     member::{self, Member},
     operation::query,
-    peer::{Stray, Strays, method},
+    peer::{Orphan, OrphanReport, method},
 };
 use prost::Message;
 use raft::Handle;
@@ -19,54 +19,57 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::{RULE, operations::Orphans};
-use crate::{call::Call, error::Error, reply::Reply};
+use crate::{
+    error::Error,
+    rest::{call::Call, reply::Reply},
+};
 
-/// How long members are waited for; less than a request is.
-const PATIENCE: Duration = Duration::from_secs(12);
+/// The time limit for members' scans; the request's deadline may end them earlier.
+const SCAN_TIMEOUT: Duration = Duration::from_secs(12);
 
-/// Left of a request's time for its answer.
-const REST: Duration = Duration::from_millis(200);
+/// The part of the request's time that is reserved for the response.
+const RESPONSE_RESERVE: Duration = Duration::from_millis(200);
 
-/// What all members see.
+/// The merged scan results of all members.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outside {
-    /// Things whose cluster is not there.
+    /// Resources whose cluster no longer exists.
     pub strays: Vec<Row>,
-    /// Members, or drivers of members, that could not look, with the reason.
+    /// Members or drivers that failed to scan, with the reason.
     pub unseen: Vec<String>,
 }
 
-/// A thing whose cluster is not there.
+/// A resource whose cluster no longer exists.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Row {
     /// The cluster whose tag it carries.
     pub cluster: uuid::Uuid,
     /// The driver that found it.
     pub driver: String,
-    /// What it is.
+    /// The resource type.
     pub what: String,
-    /// Its outside name.
+    /// Its name in the backend.
     pub name: String,
-    /// The backend's own id.
+    /// Its id in the backend.
     pub id: String,
-    /// The first member that sees it.
+    /// The first member that found it.
     pub member: u64,
 }
 
-/// Asks all these members at once.
+/// Scans for orphans on all `members` concurrently.
 pub async fn outside(handle: &Handle, members: &[Member], deadline: Instant) -> Outside {
-    let until = deadline.min(Instant::now() + PATIENCE);
+    let until = deadline.min(Instant::now() + SCAN_TIMEOUT);
     let asked = members.iter().map(|member| async { (member.number, ask(handle, member.id(), until).await) });
-    together(join_all(asked).await)
+    merge(join_all(asked).await)
 }
 
-async fn ask(handle: &Handle, member: MemberId, deadline: Instant) -> Result<Strays, String> {
+async fn ask(handle: &Handle, member: MemberId, deadline: Instant) -> Result<OrphanReport, String> {
     let answer = handle.call(member, method::STRAYS, Bytes::new(), deadline).await.map_err(|error| error.to_string())?;
-    Strays::decode(answer).map_err(|_| "its answer cannot be read".to_owned())
+    OrphanReport::decode(answer).map_err(|_| "failed to decode its response".to_owned())
 }
 
-/// Several members may look at the same endpoint: each thing is named once.
-fn together(answers: Vec<(u64, Result<Strays, String>)>) -> Outside {
+/// Merges and deduplicates the reports, because several members may scan the same backend.
+fn merge(answers: Vec<(u64, Result<OrphanReport, String>)>) -> Outside {
     let mut outside = Outside::default();
     for (member, answer) in answers {
         match answer {
@@ -84,27 +87,27 @@ fn together(answers: Vec<(u64, Result<Strays, String>)>) -> Outside {
     outside
 }
 
-fn row(member: u64, thing: Stray) -> Row {
+fn row(member: u64, thing: Orphan) -> Row {
     Row { cluster: thing.cluster.uuid(), driver: thing.driver, what: thing.what, name: thing.name, id: thing.id, member }
 }
 
 #[derive(Serialize)]
-struct Shape<'a> {
+struct OrphansResponse<'a> {
     orphans: Vec<Orphans<'a>>,
     #[serde(flatten)]
     outside: Outside,
 }
 
-/// `GET /v1/jeroboam/orphans`: what forced deletions have left outside, by deletion, and what carries the tags of clusters that are not there.
+/// `GET /v1/jeroboam/orphans`
 pub(crate) async fn show(call: &Call<'_>) -> Result<Reply, Error> {
     call.allow(RULE)?;
     let limit = super::limit(call)?;
     let reading = call.read().await?;
-    let operations = query::with_left(&*reading.view, limit)?;
+    let operations = query::with_leftovers(&*reading.view, limit)?;
     let members = member::query::all(&*reading.view)?;
     drop(reading);
-    let outside = outside(&call.app.handle, &members, call.deadline - REST).await;
-    Reply::ok(&Shape { orphans: operations.iter().map(Orphans::of).collect(), outside })
+    let outside = outside(&call.app.handle, &members, call.deadline - RESPONSE_RESERVE).await;
+    Reply::ok(&OrphansResponse { orphans: operations.iter().map(Orphans::of).collect(), outside })
 }
 
 #[cfg(test)]
@@ -113,11 +116,11 @@ mod tests {
 
     #[test]
     fn what_two_members_see_is_one_thing_and_who_is_silent_is_named() {
-        let thing = Stray { driver: "local".to_owned(), what: "network".to_owned(), id: "n1".to_owned(), ..Stray::default() };
-        let other = Stray { id: "n2".to_owned(), ..thing.clone() };
-        let first = Strays { things: vec![thing.clone()], unseen: Vec::new() };
-        let second = Strays { things: vec![thing, other], unseen: vec!["heat: no".to_owned()] };
-        let seen = together(vec![(2, Ok(second)), (1, Ok(first)), (3, Err("no answer".to_owned()))]);
+        let thing = Orphan { driver: "local".to_owned(), what: "network".to_owned(), id: "n1".to_owned(), ..Orphan::default() };
+        let other = Orphan { id: "n2".to_owned(), ..thing.clone() };
+        let first = OrphanReport { things: vec![thing.clone()], unseen: Vec::new() };
+        let second = OrphanReport { things: vec![thing, other], unseen: vec!["heat: no".to_owned()] };
+        let seen = merge(vec![(2, Ok(second)), (1, Ok(first)), (3, Err("no answer".to_owned()))]);
         let rows: Vec<_> = seen.strays.iter().map(|row| (row.id.as_str(), row.member)).collect();
         assert_eq!(rows, [("n1", 1), ("n2", 2)]);
         assert_eq!(seen.unseen, ["member 2: heat: no", "member 3: no answer"]);

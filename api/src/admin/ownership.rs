@@ -1,4 +1,4 @@
-//! Which member acts for which cluster, and which it is bound to.
+//! Shows cluster ownership, and pins clusters to members.
 
 use std::time::Duration;
 
@@ -18,16 +18,18 @@ use super::{
     plan::plan,
 };
 use crate::{
-    call::{Call, ident, one},
-    decode::Fields,
     error::Error,
-    reply::Reply,
+    rest::{
+        call::{Call, ident, require_one},
+        decode::Fields,
+        reply::Reply,
+    },
 };
 
-/// How long the leader is asked whether a pin can be obeyed.
+/// The time limit for checking with the leader whether a pin can be satisfied.
 const REMARK: Duration = Duration::from_secs(1);
 
-/// `GET /v1/jeroboam/ownership?member=`: the map; with a member only the clusters it owns (0: nobody).
+/// `GET /v1/jeroboam/ownership?member=`: the ownership map, optionally for one member (0: unowned clusters).
 pub(crate) async fn list(call: &Call<'_>) -> Result<Reply, Error> {
     call.allow(RULE)?;
     let member = call.query.get("member").map(|text| super::number("member", text)).transpose()?;
@@ -44,7 +46,7 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Reply, Error> {
 fn found(view: &(impl View + ?Sized), name: &str) -> Result<ClusterId, Error> {
     Ok(match ident(name) {
         Ident::Id(uuid) => ClusterId::new(uuid),
-        by_name @ Ident::Name(_) => one(cluster::query::find(view, by_name, Scope::All)?, "cluster", name)?.id,
+        by_name @ Ident::Name(_) => require_one(cluster::query::find(view, by_name, Scope::All)?, "cluster", name)?.id,
     })
 }
 
@@ -52,11 +54,11 @@ fn found(view: &(impl View + ?Sized), name: &str) -> Result<ClusterId, Error> {
 struct Pinned {
     cluster: uuid::Uuid,
     pin: Option<u64>,
-    /// Why it is not obeyed just now.
+    /// The reason why the pin is currently not satisfied.
     remark: Option<String>,
 }
 
-/// Why the pin of a cluster is not obeyed just now, as the leader says; `None`: it is, or the leader cannot be asked.
+/// Returns the leader's reason why a cluster's pin is not satisfied. `None` if it is, or if the leader is unreachable.
 pub async fn remark(handle: &Handle, cluster: ClusterId, deadline: Instant) -> Option<String> {
     let request = PlanRequest { question: Question::Now.into(), member: 0, limit: 0 };
     let planned = plan(handle, request, deadline.min(Instant::now() + REMARK)).await.ok()?;
@@ -72,15 +74,15 @@ async fn set(call: &Call<'_>, member: u64) -> Result<Reply, Error> {
     Reply::ok(&Pinned { cluster: cluster.uuid(), pin: (member != 0).then_some(member), remark })
 }
 
-/// The number of the member to bind it to.
+/// Reads the member to pin the cluster to.
 fn read_pin(fields: &mut Fields) -> u32 {
     let there = fields.has("member");
     let given = fields.integer("member", 1, u32::MAX);
     fields.mandatory("member", given, there)
 }
 
-/// What an operator may say of a pin.
-pub(crate) fn known(fields: &mut Fields) {
+/// Declares the request body for the OpenAPI document.
+pub(crate) fn declare_fields(fields: &mut Fields) {
     read_pin(fields);
 }
 

@@ -1,11 +1,11 @@
-//! Plans: what the leader would move and why, as things are or as they might be; and the wish that it makes it even.
+//! Placement plans: the moves that the leader would make, now or in a hypothetical situation, and the request to rebalance.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use model::peer::{
     method,
-    plan::{PlanAnswer, PlanRemark, PlanRequest, PlannedMove, PlannedSeat, Question},
+    plan::{PlanNote, PlanRequest, PlanResponse, PlannedLoad, PlannedMove, Question},
 };
 use prost::Message;
 use raft::Handle;
@@ -13,22 +13,25 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::RULE;
-use crate::{call::Call, error::Error, reply::Reply};
+use crate::{
+    error::Error,
+    rest::{call::Call, reply::Reply},
+};
 
-/// A plan, for programs; `text` is the same for people.
+/// A placement plan.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Planned {
-    /// As people read it.
+    /// The plan as human-readable text.
     pub text: String,
-    /// How many moves there are in all.
+    /// The total number of moves.
     pub total: u64,
-    /// The first of them.
+    /// The first moves, up to the requested limit.
     pub moves: Vec<PlannedRow>,
     /// The members before and after.
     pub members: Vec<PlannedMember>,
-    /// Clusters that nobody can take.
+    /// Clusters that no member can own.
     pub stuck: Vec<Remark>,
-    /// Pins that cannot be obeyed.
+    /// Pins that cannot be satisfied.
     pub unmet: Vec<Remark>,
 }
 
@@ -39,13 +42,13 @@ pub struct PlannedRow {
     pub cluster: uuid::Uuid,
     /// Its name.
     pub name: String,
-    /// From whom.
+    /// The current owner.
     pub from: Option<u64>,
-    /// To whom.
+    /// The new owner.
     pub to: u64,
-    /// Why, in a word.
+    /// The reason, as a keyword.
     pub reason: String,
-    /// Why, and why to that member.
+    /// An explanation of the move and of the chosen member.
     pub why: String,
     /// Whether the owner is asked to hand over; otherwise it is assigned at once.
     pub handover: bool,
@@ -62,31 +65,31 @@ pub struct PlannedMember {
     pub weight: u64,
     /// Empty, `drains`, `silent` or `lost`.
     pub state: String,
-    /// Clusters now.
+    /// Clusters owned before the moves.
     pub clusters_before: u64,
-    /// Clusters then.
+    /// Clusters owned after the moves.
     pub clusters_after: u64,
-    /// What those now cost.
+    /// The load before the moves.
     pub work_before: u64,
-    /// What those then cost.
+    /// The load after the moves.
     pub work_after: u64,
 }
 
-/// A sentence about a cluster.
+/// A note about a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Remark {
     /// The cluster.
     pub cluster: uuid::Uuid,
     /// Its name.
     pub name: String,
-    /// What is to be said.
+    /// The text of the note.
     pub why: String,
 }
 
-impl From<PlanAnswer> for Planned {
-    fn from(answer: PlanAnswer) -> Self {
-        let remarks = |remarks: Vec<PlanRemark>| {
-            let remark = |one: PlanRemark| Remark { cluster: one.cluster.uuid(), name: one.name, why: one.why };
+impl From<PlanResponse> for Planned {
+    fn from(answer: PlanResponse) -> Self {
+        let remarks = |remarks: Vec<PlanNote>| {
+            let remark = |one: PlanNote| Remark { cluster: one.cluster.uuid(), name: one.name, why: one.why };
             remarks.into_iter().map(remark).collect()
         };
         Self {
@@ -112,7 +115,7 @@ fn row(one: PlannedMove) -> PlannedRow {
     }
 }
 
-fn seat(one: PlannedSeat) -> PlannedMember {
+fn seat(one: PlannedLoad) -> PlannedMember {
     PlannedMember {
         member: one.member,
         zone: one.zone,
@@ -125,18 +128,18 @@ fn seat(one: PlannedSeat) -> PlannedMember {
     }
 }
 
-/// Asks the leader for a plan. A new one leads after a moment: then it is asked again.
+/// Requests a plan from the leader, retrying across a leader change.
 ///
 /// # Errors
-/// Its no, or that there is none to be asked in time.
+/// The leader refused, or none was reachable before the deadline.
 pub async fn plan(handle: &Handle, request: PlanRequest, deadline: Instant) -> Result<Planned, raft::Error> {
     ask(handle, method::PLAN, request.encode_to_vec().into(), deadline).await
 }
 
-/// Asks the leader to spread the work as evenly as single moves can; what it is about to move.
+/// Asks the leader to balance the load as far as single moves can. Returns the moves it is about to make.
 ///
 /// # Errors
-/// Its no, or that there is none to be asked in time.
+/// The leader refused, or none was reachable before the deadline.
 pub async fn rebalance(handle: &Handle, deadline: Instant) -> Result<Planned, raft::Error> {
     ask(handle, method::REBALANCE, Bytes::new(), deadline).await
 }
@@ -149,8 +152,8 @@ async fn ask(handle: &Handle, method: &str, body: Bytes, deadline: Instant) -> R
         if let Some(leader) = leader {
             match handle.call(leader, method, body.clone(), deadline).await {
                 Ok(answer) => {
-                    let answer = PlanAnswer::decode(answer);
-                    return answer.map(Planned::from).map_err(|_| raft::Error::Refused("the leader's plan cannot be read".to_owned()));
+                    let answer = PlanResponse::decode(answer);
+                    return answer.map(Planned::from).map_err(|_| raft::Error::Refused("failed to decode the leader's plan".to_owned()));
                 }
                 Err(error) if error.retryable() => last = error,
                 Err(error) => return Err(error),
@@ -161,7 +164,7 @@ async fn ask(handle: &Handle, method: &str, body: Bytes, deadline: Instant) -> R
     Err(last)
 }
 
-/// `GET /v1/jeroboam/plan?goal=even&without=<member>&drain=<member>`: what would move; nothing does.
+/// `GET /v1/jeroboam/plan?goal=even&without=<member>&drain=<member>`: shows a plan without executing it.
 pub(crate) async fn show(call: &Call<'_>) -> Result<Reply, Error> {
     call.allow(RULE)?;
     let limit = u32::try_from(super::limit(call)?).unwrap_or(u32::MAX);
@@ -176,7 +179,7 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply, Error> {
         (None, Some(member), None) => (Question::Without, member),
         (None, None, Some(member)) => (Question::Drained, member),
         (Some(_), None, None) => return Err(Error::invalid("goal must be now or even")),
-        _ => return Err(Error::invalid("goal, without and drain are three questions: ask one of them")),
+        _ => return Err(Error::invalid("goal, without and drain are mutually exclusive; give one of them")),
     };
     let reading = call.read().await?;
     let known = member == 0 || model::member::query::by_number(&*reading.view, model::MemberId(member))?.is_some();
@@ -187,7 +190,7 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply, Error> {
     Reply::ok(&plan(&call.app.handle, PlanRequest { question: question.into(), member, limit }, call.deadline).await?)
 }
 
-/// `POST /v1/jeroboam/rebalance`: makes it even; what is about to move.
+/// `POST /v1/jeroboam/rebalance`: starts a rebalance and returns its plan.
 pub(crate) async fn even(call: &Call<'_>) -> Result<Reply, Error> {
     call.allow(RULE)?;
     call.no_body()?;

@@ -1,33 +1,36 @@
-//! Sinks of events: how far each of them is, and the end of one that is not coming back.
+//! Shows the progress of event sinks, and removes abandoned ones.
 
 use model::{Command, command::SinkClose, event, meta::Meta, sink::query};
 use serde::Serialize;
 
 use super::RULE;
-use crate::{call::Call, error::Error, reply::Reply, time::Shown};
+use crate::{
+    error::Error,
+    rest::{call::Call, reply::Reply, time::Timestamp},
+};
 
 #[derive(Serialize)]
-struct Shape<'a> {
+struct SinkResponse<'a> {
     name: &'a str,
-    /// Everything up to this log index was taken.
+    /// The log index up to which events were delivered.
     cursor: u64,
-    /// Events it has still to be given.
+    /// Events not yet delivered.
     lag: u64,
-    /// Records it has taken.
+    /// Records delivered.
     records: u64,
-    /// Events that were forgotten before it was given them.
+    /// Events that expired before delivery.
     lost: u64,
-    opened_at: Shown,
+    opened_at: Timestamp,
 }
 
 #[derive(Serialize)]
 struct Listing<'a> {
-    sinks: Vec<Shape<'a>>,
-    /// Events there are.
+    sinks: Vec<SinkResponse<'a>>,
+    /// Events currently stored.
     events: u64,
-    /// Events that are kept.
+    /// The retention limit, in events.
     keep: u64,
-    /// Events that are kept besides, for sinks.
+    /// Additional events retained for lagging sinks.
     backlog: u64,
 }
 
@@ -38,18 +41,18 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Reply, Error> {
     let meta = Meta::read(&*reading.view)?;
     let sinks = query::all(&*reading.view)?;
     let (keep, backlog) = event::bounds(&meta);
-    let rows = sinks.iter().map(|sink| Shape {
+    let rows = sinks.iter().map(|sink| SinkResponse {
         name: &sink.name,
         cursor: sink.cursor,
         lag: query::lag(&meta, sink),
         records: sink.records,
         lost: sink.lost,
-        opened_at: Shown(sink.opened_ms),
+        opened_at: Timestamp(sink.opened_ms),
     });
     Reply::ok(&Listing { sinks: rows.collect(), events: meta.events, keep, backlog })
 }
 
-/// `DELETE /v1/jeroboam/sinks/{sink}`: nothing is kept for it any more. One that is still configured comes again, as a new one.
+/// `DELETE /v1/jeroboam/sinks/{sink}`: stops retaining events for a sink. One that is still configured reopens as a new sink.
 pub(crate) async fn close(call: &Call<'_>) -> Result<Reply, Error> {
     call.allow(RULE)?;
     call.write(Command::SinkClose(SinkClose { name: call.param(0).to_owned() })).await?;

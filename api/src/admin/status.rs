@@ -1,4 +1,4 @@
-//! How this member is, as it sees itself.
+//! This member's local status, state digest and snapshots.
 
 use http::StatusCode;
 use model::{member, ownership::query::by_member};
@@ -6,13 +6,16 @@ use raft::Consistency;
 use serde::Serialize;
 
 use super::RULE;
-use crate::{call::Call, error::Error, reply::Reply};
+use crate::{
+    error::Error,
+    rest::{call::Call, reply::Reply},
+};
 
 /// Clusters counted at most.
 const OWNED_MAX: usize = 1_000_000;
 
 #[derive(Serialize)]
-struct Shape {
+struct StatusResponse {
     member: u64,
     name: String,
     cluster: uuid::Uuid,
@@ -40,7 +43,7 @@ struct Shape {
     pending_writes: usize,
 }
 
-/// `GET /v1/jeroboam/status`: answered without a leader too.
+/// `GET /v1/jeroboam/status`: works without a leader.
 pub(crate) async fn show(call: &Call<'_>) -> Result<Reply, Error> {
     call.allow(RULE)?;
     let handle = &call.app.handle;
@@ -48,7 +51,7 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply, Error> {
     let reading = handle.read(Consistency::Stale, call.deadline).await?;
     let record = member::query::by_number(&*reading.view, status.member)?.unwrap_or_default();
     let owned = by_member(&*reading.view, status.member, OWNED_MAX)?.len();
-    let shape = Shape {
+    let response = StatusResponse {
         member: status.member.0,
         name: call.app.settings.name.clone(),
         cluster: status.cluster,
@@ -75,7 +78,7 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply, Error> {
         owned,
         pending_writes: status.pending_writes,
     };
-    Reply::ok(&shape)
+    Reply::ok(&response)
 }
 
 #[derive(Serialize)]

@@ -1,43 +1,43 @@
-//! A caller: what a token stands for.
+//! The identity behind a token.
 
-/// Who asks. Texts are empty where the token says nothing.
+/// An authenticated caller. Fields that the token lacks are empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Caller {
-    /// Keystone project; empty for a token that is for none.
+    /// The Keystone project's id; empty unless the token is project-scoped.
     pub project_id: String,
-    /// Its name.
+    /// The project's name.
     pub project_name: String,
-    /// The domain it lives in.
+    /// The id of the project's domain.
     pub project_domain_id: String,
-    /// Its name.
+    /// The name of the project's domain.
     pub project_domain_name: String,
-    /// Keystone user.
+    /// The Keystone user's id.
     pub user_id: String,
-    /// Its name.
+    /// The user's name.
     pub user_name: String,
-    /// The domain it lives in.
+    /// The id of the user's domain.
     pub user_domain_id: String,
-    /// Its name.
+    /// The name of the user's domain.
     pub user_domain_name: String,
-    /// The domain the token is for, where it is for one.
+    /// The domain of a domain-scoped token.
     pub domain_id: String,
-    /// `all`, where the token is for the whole deployment.
+    /// `all` for a system-scoped token.
     pub system_scope: String,
-    /// Names of roles there, those included that others imply.
+    /// Role names in the token's scope, including implied roles.
     pub roles: Vec<String>,
-    /// Whether the project is the one that Keystone declares to be that of administrators, where it declares one.
+    /// Whether the project is Keystone's admin project; `None` if Keystone has none configured.
     pub is_admin_project: Option<bool>,
-    /// The trust the token comes from.
+    /// The trust of a trust-scoped token.
     pub trust_id: String,
 }
 
 impl Caller {
-    /// Whether it has a role.
+    /// Whether the caller has `role`, ignoring case.
     pub fn has(&self, role: &str) -> bool {
         self.roles.iter().any(|has| has.eq_ignore_ascii_case(role))
     }
 
-    /// Adds the roles that those it has imply, as Keystone does by itself: admin ⊃ manager ⊃ member ⊃ reader.
+    /// Adds implied roles, as Keystone does: admin ⊃ manager ⊃ member ⊃ reader.
     #[must_use]
     pub fn with_implied_roles(mut self) -> Self {
         for (greater, smaller) in [("admin", "manager"), ("manager", "member"), ("member", "reader")] {

@@ -1,19 +1,17 @@
-//! Callers as Keystone knows them.
+//! Validates tokens with Keystone.
 //!
-//! What Keystone said of a token is remembered under the token's SHA-256: what it stands for, or that it stands for nothing. Whoever brings
-//! the same token while it is being asked for waits for that one answer; where there was one before he takes that after [`PATIENCE`].
+//! Results, including negative ones, are cached under the token's SHA-256. Concurrent requests with the same token share one validation; if
+//! an older result exists, they fall back to it after [`REVALIDATION_WAIT`].
 //!
 //! # Invariants
-//! * A token is never good past its own end, and what was said of it is asked for again after [`Settings::remembered`]: so long a token may
-//!   still be taken after it was revoked.
-//! * Keystone that cannot be asked is no outage for who was known before: what it said last holds for [`Settings::grace`] more. For everybody
-//!   else it is a 503 that says when to come again; after a failure nobody asks for [`PAUSE`], so that a silent Keystone costs one wait and
-//!   not one for each request, and an answer ends that.
-//! * What is remembered and who may ask at once are bounded. Tokens that stand for nothing have a place of their own: however many somebody
-//!   makes up, nobody is forgotten for them.
+//! * A token is never accepted after it expires, and is validated again after [`Settings::cache_ttl`]. A revoked token may be accepted for
+//!   that long.
+//! * While Keystone is down, cached results stay valid for another [`Settings::grace`]; other tokens get 503 with `Retry-After`. After a
+//!   failure, no call is made for [`BACKOFF`], so a hung Keystone costs one timeout, not one per request. Any response ends the backoff.
+//! * The caches and the concurrent calls are bounded. Invalid tokens have their own cache, so they cannot evict valid ones.
 //!
-//! # Absent on purpose
-//! Access rules of application credentials: Keystone is not told that we would enforce them, so it does not know such a token.
+//! # Not supported
+//! Access rules of application credentials. We do not tell Keystone that we enforce them, so it rejects such tokens.
 
 use std::{
     num::NonZeroUsize,
@@ -23,217 +21,213 @@ use std::{
 
 use lru::LruCache;
 use openstack::{Session, Token, keystone};
-use raft::seam::Wall;
+use raft::platform::WallClock;
 use sha2::{Digest, Sha256};
 use tokio::{
     sync::Semaphore,
     time::{Instant, timeout},
 };
 
-use super::{Caller, Unanswered};
+use super::{Caller, Unavailable};
 
-/// The longest token that is looked at, in bytes.
+/// The longest accepted token, in bytes.
 const TOKEN_MAX: usize = 8 * 1024;
 
-/// Callers that are remembered at once.
-const REMEMBERED: NonZeroUsize = NonZeroUsize::new(20_000).unwrap();
+/// The capacity of the cache of valid tokens.
+const CALLERS_MAX: NonZeroUsize = NonZeroUsize::new(20_000).unwrap();
 
-/// Tokens that are remembered at once which stand for nothing, as far as is known.
-const STRANGERS: NonZeroUsize = NonZeroUsize::new(5_000).unwrap();
+/// The capacity of the cache of invalid and not yet validated tokens.
+const UNKNOWN_MAX: NonZeroUsize = NonZeroUsize::new(5_000).unwrap();
 
-/// Questions to Keystone at once.
-const ASKING: usize = 32;
+/// Concurrent calls to Keystone.
+const CONCURRENCY: usize = 32;
 
-/// How long whoever was known waits for a question that somebody else has put: longer than Keystone takes when it is well, so that a token
-/// that was taken back is not taken for a while longer by two requests at once.
-const PATIENCE: Duration = Duration::from_millis(250);
+/// The time for which a request with a stale result waits for another request's validation. It exceeds a healthy Keystone's latency, so
+/// that concurrent requests do not extend the life of a revoked token.
+const REVALIDATION_WAIT: Duration = Duration::from_millis(250);
 
-/// How long nobody asks after Keystone failed.
-const PAUSE: Duration = Duration::from_secs(1);
+/// The time without calls after a Keystone failure.
+const BACKOFF: Duration = Duration::from_secs(1);
 
-/// Bounds of what is remembered.
+/// Token cache and timeout settings.
 #[derive(Clone, Copy, Debug)]
 pub struct Settings {
-    /// How long what Keystone said is taken as said. Default 60 s.
-    pub remembered: Duration,
-    /// How much longer while Keystone cannot be asked. Default 5 min.
+    /// The time for which a validation result is cached. Default 60 s.
+    pub cache_ttl: Duration,
+    /// The extra time for which it is used while Keystone is unavailable. Default 5 min.
     pub grace: Duration,
-    /// How long a request waits for Keystone. Default 5 s.
+    /// The timeout of a Keystone call. Default 5 s.
     pub wait: Duration,
 }
 
 impl Default for Settings {
     fn default() -> Self {
-        Self { remembered: Duration::from_secs(60), grace: Duration::from_secs(300), wait: Duration::from_secs(5) }
+        Self { cache_ttl: Duration::from_secs(60), grace: Duration::from_secs(300), wait: Duration::from_secs(5) }
     }
 }
 
-/// See the module.
+/// A caching Keystone token validator.
 #[derive(Debug)]
 pub struct Keystone {
     session: Session,
     settings: Settings,
-    wall: Arc<dyn Wall>,
-    remembered: Mutex<LruCache<[u8; 32], Arc<Slot>>>,
-    strangers: Mutex<LruCache<[u8; 32], Arc<Slot>>>,
-    asking: Semaphore,
+    wall: Arc<dyn WallClock>,
+    callers: Mutex<LruCache<[u8; 32], Arc<Slot>>>,
+    unknown: Mutex<LruCache<[u8; 32], Arc<Slot>>>,
+    permits: Semaphore,
     health: Mutex<Health>,
 }
 
-/// How Keystone does.
+/// Keystone's recent availability.
 #[derive(Debug, Default)]
 struct Health {
-    /// Nobody asks before this moment, and why.
-    resting: Option<(Instant, String)>,
-    /// When it last answered.
+    /// The end of the backoff, and the error that caused it.
+    backoff: Option<(Instant, String)>,
+    /// The time of the last successful call.
     answered: Option<Instant>,
 }
 
-/// What is known of one token.
+/// The cache entry of one token.
 #[derive(Debug, Default)]
 struct Slot {
-    said: Mutex<Option<Said>>,
-    /// Held by the one that asks.
+    validation: Mutex<Option<Validation>>,
+    /// Held by the request that is validating the token.
     turn: tokio::sync::Mutex<()>,
 }
 
-/// What Keystone said, and when it was asked.
+/// A validation result and the time at which it was requested.
 #[derive(Clone, Debug)]
-struct Said {
+struct Validation {
     at: Instant,
-    /// The caller and the end of the token in milliseconds of the wall clock; `None`: the token stands for nothing.
+    /// The caller and the token's expiry in Unix milliseconds; `None` for an invalid token.
     caller: Option<(Arc<Caller>, i64)>,
 }
 
 impl Keystone {
-    /// Asks with this session's identity, which must be allowed to validate the tokens of others.
-    pub fn new(session: Session, settings: Settings, wall: Arc<dyn Wall>) -> Self {
+    /// Creates a validator. The session's user must be allowed to validate other users' tokens.
+    pub fn new(session: Session, settings: Settings, wall: Arc<dyn WallClock>) -> Self {
         Self {
             session,
             settings,
             wall,
-            remembered: Mutex::new(LruCache::new(REMEMBERED)),
-            strangers: Mutex::new(LruCache::new(STRANGERS)),
-            asking: Semaphore::new(ASKING),
+            callers: Mutex::new(LruCache::new(CALLERS_MAX)),
+            unknown: Mutex::new(LruCache::new(UNKNOWN_MAX)),
+            permits: Semaphore::new(CONCURRENCY),
             health: Mutex::default(),
         }
     }
 
-    /// The caller a token stands for, if any.
+    /// Returns the caller for a token, or `None` if it is invalid.
     ///
     /// # Errors
-    /// Keystone does not say, and did not lately.
-    pub(crate) async fn caller(&self, token: &str) -> Result<Option<Arc<Caller>>, Unanswered> {
+    /// Keystone is unavailable and no usable result is cached.
+    pub(crate) async fn caller(&self, token: &str) -> Result<Option<Arc<Caller>>, Unavailable> {
         if token.is_empty() || token.len() > TOKEN_MAX {
             return Ok(None);
         }
         let digest: [u8; 32] = Sha256::digest(token.as_bytes()).into();
         let slot = self.slot(digest);
-        if let Some(caller) = self.known(&slot, self.settings.remembered) {
+        if let Some(caller) = self.known(&slot, self.settings.cache_ttl) {
             return Ok(caller);
         }
-        let longest = self.settings.remembered + self.settings.grace;
+        let longest = self.settings.cache_ttl + self.settings.grace;
         let before = self.known(&slot, longest).flatten();
-        let patience = if before.is_some() { PATIENCE } else { self.settings.wait };
+        let patience = if before.is_some() { REVALIDATION_WAIT } else { self.settings.wait };
         let Ok(_turn) = timeout(patience, slot.turn.lock()).await else {
-            return before.map(Some).ok_or_else(|| Unanswered("Keystone is slow".to_owned()));
+            return before.map(Some).ok_or_else(|| Unavailable("timed out waiting for Keystone".to_owned()));
         };
-        if let Some(caller) = self.known(&slot, self.settings.remembered) {
+        if let Some(caller) = self.known(&slot, self.settings.cache_ttl) {
             return Ok(caller);
         }
         let asked = Instant::now();
         match self.ask(token).await {
             Ok(token) => {
                 let caller = token.map(|token| (Arc::new(caller(&token)), token.expires_at.as_millisecond()));
-                let said = Said { at: asked, caller };
-                *lock(&slot.said) = Some(said.clone());
-                if said.caller.is_some() {
-                    lock(&self.strangers).pop(&digest);
-                    lock(&self.remembered).put(digest, Arc::clone(&slot));
+                let validation = Validation { at: asked, caller };
+                *lock(&slot.validation) = Some(validation.clone());
+                if validation.caller.is_some() {
+                    lock(&self.unknown).pop(&digest);
+                    lock(&self.callers).put(digest, Arc::clone(&slot));
                 }
-                // It holds for this request however long Keystone took over it.
-                Ok(self.valid(said))
+                // Use the result for this request even if the call outlasted the TTL.
+                Ok(self.valid(validation))
             }
-            Err(unanswered) => self.known(&slot, longest).ok_or(unanswered),
+            Err(unavailable) => self.known(&slot, longest).ok_or(unavailable),
         }
     }
 
-    /// Whether a token was asked about lately, or stood for somebody then: to ask again about those costs little, for they are few.
+    /// Whether a token has a fresh result or was once valid. Such tokens are few, so validating them again is cheap.
     pub(crate) fn knows(&self, token: &str) -> bool {
         if token.is_empty() || token.len() > TOKEN_MAX {
             return true;
         }
         let digest: [u8; 32] = Sha256::digest(token.as_bytes()).into();
-        let somebody = lock(&self.remembered).contains(&digest);
-        let slot = lock(&self.strangers).get(&digest).map(Arc::clone);
-        somebody || slot.is_some_and(|slot| self.known(&slot, self.settings.remembered).is_some())
+        let is_caller = lock(&self.callers).contains(&digest);
+        let slot = lock(&self.unknown).get(&digest).map(Arc::clone);
+        is_caller || slot.is_some_and(|slot| self.known(&slot, self.settings.cache_ttl).is_some())
     }
 
-    /// Whether there is such a project.
-    ///
-    /// # Errors
-    /// Keystone does not say.
-    pub(crate) async fn has_project(&self, id: &str) -> Result<bool, Unanswered> {
+    /// Whether the project exists. Fails if Keystone is unavailable.
+    pub(crate) async fn has_project(&self, id: &str) -> Result<bool, Unavailable> {
         let found = timeout(self.settings.wait, keystone::has_project(&self.session, id)).await;
-        found.map_err(|_| Unanswered("Keystone is slow".to_owned()))?.map_err(|error| Unanswered(error.to_string()))
+        found.map_err(|_| Unavailable("timed out waiting for Keystone".to_owned()))?.map_err(|error| Unavailable(error.to_string()))
     }
 
     fn slot(&self, digest: [u8; 32]) -> Arc<Slot> {
-        if let Some(slot) = lock(&self.remembered).get(&digest) {
+        if let Some(slot) = lock(&self.callers).get(&digest) {
             return Arc::clone(slot);
         }
-        Arc::clone(lock(&self.strangers).get_or_insert(digest, Arc::default))
+        Arc::clone(lock(&self.unknown).get_or_insert(digest, Arc::default))
     }
 
-    /// What was said at most `ago`; `Some(None)`: that the token stands for nothing.
-    #[expect(clippy::option_option, reason = "nothing was said, or it was said that there is nobody")]
+    /// Returns the cached result if it is younger than `ago`; `Some(None)` means an invalid token.
+    #[expect(clippy::option_option, reason = "a cache miss differs from a cached invalid token")]
     fn known(&self, slot: &Slot, ago: Duration) -> Option<Option<Arc<Caller>>> {
-        let said = lock(&slot.said).clone()?;
-        (said.at.elapsed() < ago).then(|| self.valid(said))
+        let validation = lock(&slot.validation).clone()?;
+        (validation.at.elapsed() < ago).then(|| self.valid(validation))
     }
 
-    /// The caller, as long as the token lasts.
-    fn valid(&self, said: Said) -> Option<Arc<Caller>> {
+    /// Returns the caller unless the token has expired.
+    fn valid(&self, validation: Validation) -> Option<Arc<Caller>> {
         let now = i64::try_from(self.wall.now_ms()).unwrap_or(i64::MAX);
-        said.caller.filter(|(_, ends)| now < *ends).map(|(caller, _)| caller)
+        validation.caller.filter(|(_, ends)| now < *ends).map(|(caller, _)| caller)
     }
 
-    /// Asks Keystone, unless it failed a moment ago.
-    async fn ask(&self, token: &str) -> Result<Option<Token>, Unanswered> {
-        self.rested()?;
+    /// Validates a token with Keystone, unless the backoff is active.
+    async fn ask(&self, token: &str) -> Result<Option<Token>, Unavailable> {
+        self.check_backoff()?;
         let began = Instant::now();
         let asked = timeout(self.settings.wait, async {
-            // Never closed; and who waited for a place may meet a Keystone that failed meanwhile.
-            let _place = self.asking.acquire().await.map_err(|_| Unanswered("stopping".to_owned()))?;
-            self.rested()?;
-            keystone::validate(&self.session, token).await.map_err(|error| Unanswered(error.to_string()))
+            // The semaphore is never closed. Keystone may have failed while we waited for the permit.
+            let _permit = self.permits.acquire().await.map_err(|_| Unavailable("stopping".to_owned()))?;
+            self.check_backoff()?;
+            keystone::validate(&self.session, token).await.map_err(|error| Unavailable(error.to_string()))
         });
-        let answer = asked.await.unwrap_or_else(|_| Err(Unanswered(format!("Keystone did not answer within {:?}", self.settings.wait))));
+        let answer = asked.await.unwrap_or_else(|_| Err(Unavailable(format!("Keystone did not respond within {:?}", self.settings.wait))));
         let mut health = lock(&self.health);
         match &answer {
-            Ok(_) => *health = Health { resting: None, answered: Some(Instant::now()) },
-            // It answered others meanwhile: what was asked before it came back says nothing.
+            Ok(_) => *health = Health { backoff: None, answered: Some(Instant::now()) },
+            // A later call succeeded, so this failure is outdated.
             Err(_) if health.answered.is_some_and(|at| at > began) => {}
-            Err(Unanswered(reason)) => {
-                tracing::warn!(%reason, "a token could not be validated");
-                health.resting = Some((Instant::now() + PAUSE, reason.clone()));
+            Err(Unavailable(reason)) => {
+                tracing::warn!(%reason, "token validation failed");
+                health.backoff = Some((Instant::now() + BACKOFF, reason.clone()));
             }
         }
         drop(health);
         answer
     }
 
-    /// # Errors
-    /// Keystone failed a moment ago.
-    fn rested(&self) -> Result<(), Unanswered> {
-        match &lock(&self.health).resting {
-            Some((until, reason)) if Instant::now() < *until => Err(Unanswered(reason.clone())),
+    /// Fails while the backoff is active.
+    fn check_backoff(&self) -> Result<(), Unavailable> {
+        match &lock(&self.health).backoff {
+            Some((until, reason)) if Instant::now() < *until => Err(Unavailable(reason.clone())),
             _ => Ok(()),
         }
     }
 }
 
-/// What is locked here stays whole whoever panics: values are replaced at once.
+/// Ignores poisoning: values are replaced atomically, so a panic cannot leave them inconsistent.
 fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

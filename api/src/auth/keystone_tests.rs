@@ -3,11 +3,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use async_trait::async_trait;
 use bytes::Bytes;
 use http::{HeaderMap, Request, StatusCode};
-use openstack::{Answer, Credentials, Error, Scope, Secret, Transport, User};
+use openstack::{Credentials, Error, HttpResponse, Scope, Secret, Transport, User};
 
 use super::*;
 
-/// A Keystone that answers as it is told. What it says to good requests is what the real one says.
+/// A scripted Keystone. Its successful responses match the real one's.
 #[derive(Debug, Default)]
 struct Scripted {
     fails: Mutex<Option<Failure>>,
@@ -15,15 +15,15 @@ struct Scripted {
     logins: AtomicUsize,
     /// Refuses our own token that many times.
     forgets_us: AtomicUsize,
-    /// Alice's token was taken back.
+    /// Alice's token was revoked.
     revoked: AtomicBool,
 }
 
 #[derive(Clone, Copy, Debug)]
 enum Failure {
     Down,
-    Silent,
-    Garbage,
+    TimedOut,
+    InvalidResponse,
     Broken,
 }
 
@@ -35,24 +35,24 @@ fn token(user: &str) -> String {
     )
 }
 
-fn answer(status: u16, body: &str) -> Answer {
-    Answer { status: StatusCode::from_u16(status).unwrap(), headers: HeaderMap::new(), body: Bytes::copy_from_slice(body.as_bytes()) }
+fn answer(status: u16, body: &str) -> HttpResponse {
+    HttpResponse { status: StatusCode::from_u16(status).unwrap(), headers: HeaderMap::new(), body: Bytes::copy_from_slice(body.as_bytes()) }
 }
 
 #[async_trait]
 impl Transport for Scripted {
-    async fn send(&self, service: &str, request: Request<Bytes>) -> Result<Answer, Error> {
+    async fn send(&self, service: &str, request: Request<Bytes>) -> Result<HttpResponse, Error> {
         let failure = *self.fails.lock().unwrap();
         match failure {
             Some(Failure::Down) => {
                 self.asked.fetch_add(1, Ordering::Relaxed);
                 return Err(Error::Unreachable { service: service.to_owned(), reason: "refused".to_owned() });
             }
-            Some(Failure::Silent) => {
+            Some(Failure::TimedOut) => {
                 self.asked.fetch_add(1, Ordering::Relaxed);
                 tokio::time::sleep(Duration::from_secs(1000)).await;
             }
-            Some(Failure::Garbage) => return Ok(answer(200, "<html>")),
+            Some(Failure::InvalidResponse) => return Ok(answer(200, "<html>")),
             Some(Failure::Broken) => return Ok(answer(500, "{}")),
             None => {}
         }
@@ -75,11 +75,11 @@ impl Transport for Scripted {
     }
 }
 
-/// A clock that stands where it is put.
+/// A manually set clock.
 #[derive(Debug, Default)]
 struct Clock(AtomicU64);
 
-impl Wall for Clock {
+impl WallClock for Clock {
     fn now_ms(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
@@ -111,7 +111,7 @@ impl Bed {
     fn fail(&self, failure: impl Into<Option<Failure>>) {
         *self.scripted.fails.lock().unwrap() = failure.into();
     }
-    async fn user(&self, token: &str) -> Result<String, Unanswered> {
+    async fn user(&self, token: &str) -> Result<String, Unavailable> {
         Ok(self.keystone.caller(token).await?.map(|caller| caller.user_id.clone()).unwrap_or_default())
     }
 }
@@ -132,11 +132,11 @@ async fn what_was_said_is_remembered_and_asked_again_in_time() {
     assert_eq!((caller.project_id.as_str(), caller.roles.as_slice()), ("p", ["member".to_owned()].as_slice()));
 }
 
-/// A busy Keystone once made strangers of everybody, where little was remembered.
+/// Regression: with a short TTL, a slow Keystone made every token look invalid.
 #[tokio::test(start_paused = true)]
 async fn an_answer_that_took_longer_than_it_is_remembered_holds_for_who_asked() {
-    for remembered in [Duration::ZERO, Duration::from_millis(5)] {
-        let bed = bed_with(Settings { remembered, ..Settings::default() });
+    for cache_ttl in [Duration::ZERO, Duration::from_millis(5)] {
+        let bed = bed_with(Settings { cache_ttl, ..Settings::default() });
         assert_eq!(bed.user("alice").await.unwrap(), "alice");
         assert_eq!(bed.user("mallory").await.unwrap(), "");
         assert_eq!(bed.user("alice").await.unwrap(), "alice");
@@ -165,7 +165,7 @@ async fn a_token_is_never_good_past_its_end() {
 
 #[tokio::test(start_paused = true)]
 async fn a_keystone_that_fails_is_no_outage_for_who_was_known() {
-    for failure in [Failure::Down, Failure::Silent, Failure::Garbage, Failure::Broken] {
+    for failure in [Failure::Down, Failure::TimedOut, Failure::InvalidResponse, Failure::Broken] {
         let bed = bed();
         assert_eq!(bed.user("alice").await.unwrap(), "alice");
         bed.fail(failure);
@@ -175,7 +175,7 @@ async fn a_keystone_that_fails_is_no_outage_for_who_was_known() {
         tokio::time::advance(Duration::from_secs(300)).await;
         assert!(bed.user("alice").await.is_err(), "{failure:?}: the grace is over");
         bed.fail(None);
-        tokio::time::advance(PAUSE).await;
+        tokio::time::advance(BACKOFF).await;
         assert_eq!(bed.user("alice").await.unwrap(), "alice", "{failure:?}: and back");
         assert_eq!(bed.user("bob").await.unwrap(), "");
     }
@@ -186,14 +186,14 @@ async fn a_silent_keystone_costs_one_wait_and_not_one_for_each() {
     let bed = bed();
     assert_eq!(bed.user("alice").await.unwrap(), "alice");
     bed.asked();
-    bed.fail(Failure::Silent);
+    bed.fail(Failure::TimedOut);
     tokio::time::advance(Duration::from_secs(61)).await;
     let began = Instant::now();
-    let strangers: Vec<String> = (0..200).map(|number| format!("stranger-{number}")).collect();
-    let answers = futures::future::join_all(strangers.iter().map(|token| bed.user(token))).await;
+    let unknown: Vec<String> = (0..200).map(|number| format!("stranger-{number}")).collect();
+    let answers = futures::future::join_all(unknown.iter().map(|token| bed.user(token))).await;
     assert!(answers.iter().all(Result::is_err));
     assert!(began.elapsed() <= Duration::from_secs(6), "{:?}", began.elapsed());
-    assert!(bed.asked() <= ASKING);
+    assert!(bed.asked() <= CONCURRENCY);
     let began = Instant::now();
     assert_eq!(bed.user("alice").await.unwrap(), "alice");
     assert_eq!(began.elapsed(), Duration::ZERO, "known, and nobody asks just now");
@@ -203,7 +203,7 @@ async fn a_silent_keystone_costs_one_wait_and_not_one_for_each() {
 async fn who_was_known_waits_a_moment_while_somebody_asks_again() {
     let bed = bed();
     assert_eq!(bed.user("alice").await.unwrap(), "alice");
-    bed.fail(Failure::Silent);
+    bed.fail(Failure::TimedOut);
     tokio::time::advance(Duration::from_secs(61)).await;
     let began = Instant::now();
     let asks = async {
@@ -218,7 +218,7 @@ async fn who_was_known_waits_a_moment_while_somebody_asks_again() {
         began.elapsed()
     };
     let (asked, others) = futures::future::join(asks, others).await;
-    assert!(asked >= Duration::from_secs(5) && others < PATIENCE * 11, "{asked:?} {others:?}");
+    assert!(asked >= Duration::from_secs(5) && others < REVALIDATION_WAIT * 11, "{asked:?} {others:?}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -235,7 +235,7 @@ async fn a_token_that_was_taken_back_is_taken_by_none_of_many_requests_at_once()
 async fn a_question_from_before_keystone_came_back_makes_nobody_wait() {
     let bed = bed();
     assert_eq!(bed.user("alice").await.unwrap(), "alice");
-    bed.fail(Failure::Silent);
+    bed.fail(Failure::TimedOut);
     let hanging = bed.user("bob");
     let others = async {
         tokio::time::sleep(Duration::from_secs(1)).await;
@@ -255,7 +255,7 @@ async fn for_tokens_that_somebody_makes_up_nobody_is_forgotten() {
     assert_eq!(bed.user("alice").await.unwrap(), "alice");
     assert_eq!(bed.user("mallory").await.unwrap(), "");
     bed.fail(Failure::Down);
-    for number in 0..=REMEMBERED.get() {
+    for number in 0..=CALLERS_MAX.get() {
         assert!(bed.user(&format!("made-up-{number}")).await.is_err());
     }
     assert_eq!(bed.user("alice").await.unwrap(), "alice");
@@ -281,7 +281,7 @@ async fn a_refused_token_of_our_own_is_fetched_again_once() {
     assert_eq!(bed.scripted.logins.load(Ordering::Relaxed), 2);
     bed.scripted.forgets_us.store(10, Ordering::Relaxed);
     let told = bed.user("bob").await.unwrap_err().to_string();
-    assert!(told.contains("refuses the credentials"), "{told}");
+    assert!(told.contains("rejected the credentials"), "{told}");
     assert_eq!(bed.scripted.logins.load(Ordering::Relaxed), 3);
 }
 

@@ -1,7 +1,7 @@
-//! Who asks, and may they?
+//! Authentication and authorization.
 //!
-//! [`Identity`] turns a token into a [`Caller`]; `policy` says what a caller may do. Headers in which a client says who it is
-//! (`X-Project-Id`, `X-Roles`, `X-Identity-Status`, …) are never read: only the token counts.
+//! [`Identity`] turns a token into a [`Caller`], and `policy` decides what a caller may do. Identity headers (`X-Project-Id`, `X-Roles`,
+//! `X-Identity-Status`, …) are never read: only the token counts.
 
 mod caller;
 mod keystone;
@@ -16,33 +16,30 @@ pub use policy::Policy;
 pub(crate) use policy::Target;
 pub use token::{Error, Tokens};
 
-/// Nobody can say now whom a token stands for.
+/// The identity service is unavailable.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the identity service cannot be asked: {0}")]
-pub(crate) struct Unanswered(pub(crate) String);
+#[error("the identity service is unavailable: {0}")]
+pub(crate) struct Unavailable(pub(crate) String);
 
-/// Where callers are known from.
+/// The source of caller identities.
 #[derive(Clone, Debug)]
 pub enum Identity {
-    /// A file of fixed tokens: the embedded default.
+    /// A static token file: the built-in default.
     Tokens(Arc<Tokens>),
     /// Keystone.
     Keystone(Arc<Keystone>),
 }
 
 impl Identity {
-    /// The caller a token stands for, if any.
-    ///
-    /// # Errors
-    /// It cannot be found out now.
-    pub(crate) async fn caller(&self, token: &str) -> Result<Option<Arc<Caller>>, Unanswered> {
+    /// Returns the caller for a token, or `None` if it is invalid.
+    pub(crate) async fn caller(&self, token: &str) -> Result<Option<Arc<Caller>>, Unavailable> {
         match self {
             Self::Tokens(tokens) => Ok(tokens.caller(token)),
             Self::Keystone(keystone) => keystone.caller(token).await,
         }
     }
 
-    /// Whether it can be said without asking anybody whom a token stands for.
+    /// Whether the token is known locally, so that checking it is cheap.
     pub(crate) fn knows(&self, token: &str) -> bool {
         match self {
             Self::Tokens(_) => true,
@@ -50,11 +47,8 @@ impl Identity {
         }
     }
 
-    /// Whether there is such a project; a file of tokens does not know projects and takes any.
-    ///
-    /// # Errors
-    /// It cannot be found out now.
-    pub(crate) async fn has_project(&self, id: &str) -> Result<bool, Unanswered> {
+    /// Whether the project exists. A token file has no projects and accepts any.
+    pub(crate) async fn has_project(&self, id: &str) -> Result<bool, Unavailable> {
         match self {
             Self::Tokens(_) => Ok(true),
             Self::Keystone(keystone) => keystone.has_project(id).await,

@@ -1,4 +1,4 @@
-//! A file of fixed tokens: identity without Keystone, for a start, a test or a demo.
+//! A static token file: authentication without Keystone, for first steps, tests and demos.
 //!
 //! ```toml
 //! [[token]]
@@ -7,7 +7,7 @@
 //! user_id = "alice"
 //! roles = ["member"]              # admin ⊃ manager ⊃ member ⊃ reader
 //! ```
-//! Tokens are kept and looked up by their SHA-256, so a look-up's time says nothing about a token.
+//! Tokens are stored and looked up by their SHA-256, so lookup timing reveals nothing about them.
 
 use std::{collections::HashMap, sync::Arc};
 
@@ -16,31 +16,31 @@ use sha2::{Digest, Sha256};
 
 use super::Caller;
 
-/// The longest token that is looked at.
+/// The longest accepted token, in bytes.
 const TOKEN_MAX: usize = 8 * 1024;
 
-/// Why a token file cannot be used.
+/// An unusable token file.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// It is not TOML of this form.
+    /// The file is not TOML of the expected form.
     #[error("line {line}: {reason}")]
     Form {
         /// The line, from 1.
         line: usize,
-        /// What is wrong.
+        /// The reason.
         reason: String,
     },
-    /// An entry makes no sense.
+    /// An entry is invalid.
     #[error("token {number} of the token file: {reason}")]
     Entry {
         /// Its position, from 1.
         number: usize,
-        /// What is wrong.
+        /// The reason.
         reason: &'static str,
     },
 }
 
-/// Fixed tokens.
+/// A set of static tokens.
 #[derive(Debug, Default)]
 pub struct Tokens {
     callers: HashMap<[u8; 32], Arc<Caller>>,
@@ -68,7 +68,7 @@ impl Tokens {
     /// Reads a token file.
     ///
     /// # Errors
-    /// Says which entry is wrong.
+    /// The error names the invalid line or entry.
     pub fn parse(text: &str) -> Result<Self, Error> {
         let file: File = toml::from_str(text).map_err(|error| {
             // The parser's full message would print the line, and the token with it.
@@ -92,13 +92,13 @@ impl Tokens {
             }
             let caller = Caller { project_id: entry.project_id, user_id: entry.user_id, roles: entry.roles, ..Caller::default() };
             if callers.insert(digest, Arc::new(caller.with_implied_roles())).is_some() {
-                return Err(wrong("the same token stands there twice"));
+                return Err(wrong("duplicate token"));
             }
         }
         Ok(Self { callers })
     }
 
-    /// The caller a token stands for.
+    /// Returns the caller for a token.
     pub(crate) fn caller(&self, token: &str) -> Option<Arc<Caller>> {
         if token.len() > TOKEN_MAX {
             return None;
@@ -106,12 +106,12 @@ impl Tokens {
         self.callers.get(&digest(token)).cloned()
     }
 
-    /// How many there are.
+    /// Returns the number of tokens.
     pub fn len(&self) -> usize {
         self.callers.len()
     }
 
-    /// Whether there is none.
+    /// Whether there are no tokens.
     pub fn is_empty(&self) -> bool {
         self.callers.is_empty()
     }
@@ -166,7 +166,7 @@ mod tests {
             ("[[token]]\nsha256='xyz'\nproject_id='p'\nuser_id='u'", "hexadecimal"),
             ("[[token]]\ntoken=''\nproject_id='p'\nuser_id='u'", "empty"),
             ("[[token]]\ntoken='a'\nproject_id=''\nuser_id='u'", "empty"),
-            ("[[token]]\ntoken='a'\nproject_id='p'\nuser_id='u'\n[[token]]\ntoken='a'\nproject_id='p'\nuser_id='u'", "twice"),
+            ("[[token]]\ntoken='a'\nproject_id='p'\nuser_id='u'\n[[token]]\ntoken='a'\nproject_id='p'\nuser_id='u'", "duplicate token"),
             ("[[token]]\ntoken='a'\nproject_id='p'\nuser_id='u'\nrole='x'", "unknown field"),
             ("[[token]]\ntoken=“hunter2”", "typographic quotes"),
         ] {

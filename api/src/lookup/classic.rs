@@ -1,6 +1,6 @@
-//! What the vocabulary of 2014 asks further.
+//! Additional lookups of the classic API.
 
-/// Whether what is made or changed at this route is a template whose key pair has to be there. In today's vocabulary only a cluster's has to.
+/// Whether this route requires a template's key pair to exist. The current API checks only a cluster's.
 pub(super) fn wants_keypair(path: &str) -> bool {
     path.starts_with("/v1/baymodels")
 }

@@ -1,27 +1,24 @@
-//! Is what a template or a cluster names there, for whoever names it?
+//! Checks that the OpenStack resources which a template or cluster refers to exist and are visible to the caller.
 //!
-//! Images, flavors, key pairs and networks live in the cloud. A request that names one which is not there is refused before anything is written,
-//! instead of failing minutes later in the hands of an owner. The cloud is asked with the caller's own token: only so the answer is about what
-//! the caller may use, and nobody learns of anything that he could not have asked for himself.
+//! A request that names a missing image, flavor, key pair or network is rejected before anything is written, instead of failing minutes
+//! later during provisioning. Lookups use the caller's own token, so they reflect the caller's permissions and leak nothing.
 //!
 //! # Invariants
-//! * Nothing is changed out there: these are questions, and a request never acts.
-//! * What was there is remembered for [`Settings::remembered`], under the token that asked; what was not there is never remembered, because
-//!   people make it and come again.
-//! * All questions of a request are asked at once, and none waits longer than [`Settings::wait`] or the request itself. No answer is a 503
-//!   that says when to come again, never a yes and never a 500.
-//! * Of requests that come together with one token and one question, the first asks and the others wait for what it finds.
-//! * Keystone that cannot be asked is no outage for whose catalog is known: it holds for [`Settings::grace`] more.
-//! * A change is asked about what it changes. A template may be renamed or hidden though its image is gone.
-//! * What is remembered and who may ask at once are bounded; no token is kept, only its digest.
+//! * Lookups are read-only.
+//! * Hits are cached per token for [`Settings::cache_ttl`]. Misses are never cached, because users create the resource and retry.
+//! * A request's lookups run concurrently, bounded by [`Settings::wait`] and the request's deadline. A timeout is a 503 with `Retry-After`,
+//!   never a success or a 500.
+//! * Concurrent requests with the same token and reference share one lookup.
+//! * While Keystone is down, a cached catalog stays valid for another [`Settings::grace`].
+//! * An update checks only the fields it changes, so a template whose image is gone can still be renamed or hidden.
+//! * The caches and the concurrency are bounded. Only the digests of tokens are stored.
 //!
-//! A service that the caller's catalog does not name is not asked, nor is one that the configuration leaves out; without a cloud there is no
-//! [`Lookups`] at all.
+//! Services missing from the caller's catalog or from the configuration are skipped. Without OpenStack there is no [`Lookups`].
 
+mod cache;
 mod classic;
-mod memory;
-mod question;
-mod wish;
+mod reference;
+mod spec;
 
 use std::{sync::Arc, time::Duration};
 
@@ -32,17 +29,17 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-pub(crate) use self::wish::{cluster, machines, template};
+pub(crate) use self::spec::{cluster, machines, template};
 use self::{
-    memory::Memory,
-    question::{Fact, Question},
+    cache::Cache,
+    reference::{Reference, Resolved},
 };
-use crate::{call::Call, error::Error};
+use crate::{error::Error, rest::call::Call};
 
-/// Requests that may ask at once.
-const ASKING: usize = 32;
+/// The most requests that may run lookups concurrently.
+const CONCURRENCY: usize = 32;
 
-/// A service that is asked.
+/// An OpenStack service to query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Service {
     /// For key pairs and flavors.
@@ -61,121 +58,120 @@ impl std::str::FromStr for Service {
             "nova" => Ok(Self::Nova),
             "glance" => Ok(Self::Glance),
             "neutron" => Ok(Self::Neutron),
-            other => Err(format!("{other:?} is none of nova, glance and neutron")),
+            other => Err(format!("{other:?} is not nova, glance or neutron")),
         }
     }
 }
 
-/// What is asked, and how patiently.
+/// Lookup settings.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// Who is asked. Default all.
+    /// The services to query. Default: all.
     pub services: Vec<Service>,
-    /// How long what was there is taken to be there. Default 30 s.
-    pub remembered: Duration,
-    /// How much longer a token's catalog holds while Keystone cannot be asked. Default 5 min.
+    /// The time for which a successful lookup is cached. Default 30 s.
+    pub cache_ttl: Duration,
+    /// The extra time for which a token's catalog is used while Keystone is unavailable. Default 5 min.
     pub grace: Duration,
-    /// How long a request waits for an answer. Default 5 s.
+    /// The timeout of a request's lookups. Default 5 s.
     pub wait: Duration,
 }
 
 impl Default for Settings {
     fn default() -> Self {
         let services = vec![Service::Nova, Service::Glance, Service::Neutron];
-        Self { services, remembered: Duration::from_secs(30), grace: Duration::from_secs(300), wait: Duration::from_secs(5) }
+        Self { services, cache_ttl: Duration::from_secs(30), grace: Duration::from_secs(300), wait: Duration::from_secs(5) }
     }
 }
 
-/// See the module.
+/// A caching resolver of OpenStack resources.
 #[derive(Debug)]
 pub struct Lookups {
-    /// Our own, by which Keystone is asked for the catalogs of callers.
+    /// The service's own session, used to fetch callers' catalogs from Keystone.
     own: Session,
     settings: Settings,
-    memory: Memory,
-    asking: Semaphore,
+    cache: Cache,
+    permits: Semaphore,
 }
 
 impl Lookups {
-    /// Asks the cloud of this session, at the endpoints that count for it. Its identity must be allowed to validate the tokens of others.
+    /// Creates a resolver with the session's endpoint selection. Its user must be allowed to validate other users' tokens.
     pub fn new(own: Session, settings: Settings) -> Self {
-        Self { own, memory: Memory::new(settings.remembered), settings, asking: Semaphore::new(ASKING) }
+        Self { own, cache: Cache::new(settings.cache_ttl), settings, permits: Semaphore::new(CONCURRENCY) }
     }
 
-    /// What these questions come to, in their order.
+    /// Resolves `references` and returns the results in the same order.
     ///
     /// # Errors
-    /// What is not there, or not for this caller, before what could not be found out (503).
-    async fn ask(&self, call: &Call<'_>, questions: &[Question<'_>]) -> Result<Vec<Fact>, Error> {
+    /// A missing or forbidden resource takes precedence over an unavailable service (503).
+    async fn resolve(&self, call: &Call<'_>, references: &[Reference<'_>]) -> Result<Vec<Resolved>, Error> {
         let token = &call.token;
-        let known = || questions.iter().map(|question| self.known(token, question)).collect::<Vec<_>>();
-        let mut facts = known();
-        let Some((first, _)) = questions.iter().zip(&facts).find(|(_, fact)| fact.is_none()) else {
-            return Ok(facts.into_iter().flatten().collect());
+        let known = || references.iter().map(|reference| self.known(token, reference)).collect::<Vec<_>>();
+        let mut results = known();
+        let Some((first, _)) = references.iter().zip(&results).find(|(_, resolved)| resolved.is_none()) else {
+            return Ok(results.into_iter().flatten().collect());
         };
         let until = call.deadline.min(Instant::now() + self.settings.wait);
-        let flight = self.memory.flight(token, first);
+        let flight = self.cache.flight(token, first);
         let leading = flight.try_lock();
         if leading.is_err() {
-            // What the other one has not found by then is asked for in the time that is left.
+            // Leave time to look up whatever the other request has not found by then.
             drop(timeout_at(until.min(Instant::now() + self.settings.wait / 2), flight.lock()).await);
-            facts = known();
+            results = known();
         }
-        let _place = self.place(until).await?;
-        let session = &self.own.host(token.clone(), self.described(token, until).await?).under(&call.id);
-        let open = questions.iter().zip(&mut facts).filter(|(_, fact)| fact.is_none());
-        let asked = open.map(|(question, fact)| async move {
-            let found = question.ask(session, until).await?;
-            self.memory.learn(token, question, &found);
-            *fact = Some(found);
+        let _permit = self.permit(until).await?;
+        let session = &self.own.with_guest_token(token.clone(), self.described(token, until).await?).with_request_id(&call.id);
+        let open = references.iter().zip(&mut results).filter(|(_, resolved)| resolved.is_none());
+        let asked = open.map(|(reference, resolved)| async move {
+            let found = reference.resolve(session, until).await?;
+            self.cache.insert(token, reference, &found);
+            *resolved = Some(found);
             Ok::<(), Error>(())
         });
         let refused = join_all(asked).await.into_iter().filter_map(Result::err);
         match refused.min_by_key(|error| error.status().is_server_error()) {
             Some(first) => Err(first),
-            None => Ok(facts.into_iter().flatten().collect()),
+            None => Ok(results.into_iter().flatten().collect()),
         }
     }
 
-    fn known(&self, token: &Secret, question: &Question<'_>) -> Option<Fact> {
-        if self.settings.services.contains(&question.service()) { self.memory.fact(token, question) } else { Some(Fact::Unasked) }
+    fn known(&self, token: &Secret, reference: &Reference<'_>) -> Option<Resolved> {
+        if self.settings.services.contains(&reference.service()) { self.cache.resolved(token, reference) } else { Some(Resolved::Skipped) }
     }
 
-    async fn place(&self, until: Instant) -> Result<SemaphorePermit<'_>, Error> {
-        let place = timeout_at(until, self.asking.acquire()).await;
-        place.ok().and_then(Result::ok).ok_or_else(|| Error::busy("too many requests wait for the cloud"))
+    async fn permit(&self, until: Instant) -> Result<SemaphorePermit<'_>, Error> {
+        let permit = timeout_at(until, self.permits.acquire()).await;
+        permit.ok().and_then(Result::ok).ok_or_else(|| Error::busy("too many concurrent OpenStack lookups; retry later"))
     }
 
-    /// What a caller's token stands for, with the catalog that says where services are. What Keystone said of it before holds while Keystone cannot
-    /// be asked, as it does for who the caller is.
+    /// Returns a token's description with its service catalog. As for authentication, a cached one is used while Keystone is unavailable.
     async fn described(&self, token: &Secret, until: Instant) -> Result<Arc<Token>, Error> {
-        let before = self.memory.token(token);
+        let before = self.cache.token(token);
         if let Some((at, known)) = &before
-            && at.elapsed() < self.settings.remembered
+            && at.elapsed() < self.settings.cache_ttl
         {
             return Ok(Arc::clone(known));
         }
-        // Whatever Keystone does, there is time left for the others.
+        // Leave time for the other services, even if Keystone hangs.
         let patience = until.min(Instant::now() + self.settings.wait / 2);
         let trouble = match timeout_at(patience, keystone::describe(&self.own, token.expose())).await {
             Ok(Ok(Some(described))) => {
-                let described = Arc::new(worth_keeping(described));
-                self.memory.meet(token, Arc::clone(&described));
+                let described = Arc::new(trim_catalog(described));
+                self.cache.insert_token(token, Arc::clone(&described));
                 return Ok(described);
             }
-            Ok(Ok(None)) => return Err(Error::unauthenticated("The token has ended meanwhile.")),
+            Ok(Ok(None)) => return Err(Error::unauthenticated("The token has expired or was revoked.")),
             Ok(Err(error)) => error.to_string(),
-            Err(_) => "Keystone is slow".to_owned(),
+            Err(_) => "timed out waiting for Keystone".to_owned(),
         };
         match before {
-            Some((at, known)) if at.elapsed() < self.settings.remembered + self.settings.grace => Ok(known),
+            Some((at, known)) if at.elapsed() < self.settings.cache_ttl + self.settings.grace => Ok(known),
             _ => Err(Error::busy(trouble)),
         }
     }
 }
 
-/// What a token stands for, with as much of its catalog as is looked at here.
-fn worth_keeping(mut token: Token) -> Token {
+/// Drops the catalog entries that lookups do not use.
+fn trim_catalog(mut token: Token) -> Token {
     let services = [Target::NOVA, Target::GLANCE, Target::NEUTRON];
     token.catalog.keep(&services.map(|service| service.kinds).concat());
     token

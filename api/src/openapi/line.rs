@@ -1,45 +1,45 @@
-//! What the document says of one route beyond the router's table: what a body may hold, what is answered, a sentence.
+//! The documentation of a route that the route table lacks: request body, responses and summary.
 
-use crate::decode::Fields;
+use crate::rest::decode::Fields;
 
-/// What a route reads.
+/// A route's request body.
 #[derive(Clone, Copy)]
 pub(super) enum Body {
-    /// Nothing.
+    /// No body.
     None,
-    /// An object of the fields that this reader knows. The handler reads with the same one.
+    /// An object with the fields that this function reads. The handler uses the same reader.
     Fields(fn(&mut Fields)),
-    /// The same; it may be left out.
-    Perhaps(fn(&mut Fields)),
-    /// A list of changes.
+    /// Like `Fields`, but the body may be omitted.
+    Optional(fn(&mut Fields)),
+    /// A JSON Patch.
     Patch,
 }
 
-/// One line.
+/// The documentation of one route.
 #[derive(Clone, Copy)]
 pub(super) struct Line {
-    /// Verb and path, as the router's table has them.
+    /// Method and path, as in the route table.
     pub(super) route: &'static str,
     pub(super) body: Body,
     /// `200 Cluster; 202 {uuid: uuid}; 204; 200 *text/plain`.
     pub(super) answers: &'static str,
-    pub(super) says: &'static str,
+    pub(super) summary: &'static str,
 }
 
-/// A schema and its fields in the notation.
+/// A schema's name and its fields, in the syntax of `notation`.
 pub(super) type Named = (&'static str, &'static str);
 
-/// A line without a body.
-pub(super) const fn plain(route: &'static str, answers: &'static str, says: &'static str) -> Line {
-    Line { route, body: Body::None, answers, says }
+/// Documents a route without a body.
+pub(super) const fn plain(route: &'static str, answers: &'static str, summary: &'static str) -> Line {
+    Line { route, body: Body::None, answers, summary }
 }
 
-/// A line with a body of fields.
-pub(super) const fn fields(route: &'static str, read: fn(&mut Fields), answers: &'static str, says: &'static str) -> Line {
-    Line { route, body: Body::Fields(read), answers, says }
+/// Documents a route that takes an object.
+pub(super) const fn fields(route: &'static str, read: fn(&mut Fields), answers: &'static str, summary: &'static str) -> Line {
+    Line { route, body: Body::Fields(read), answers, summary }
 }
 
-/// A line with a list of changes.
-pub(super) const fn patch(route: &'static str, answers: &'static str, says: &'static str) -> Line {
-    Line { route, body: Body::Patch, answers, says }
+/// Documents a route that takes a JSON Patch.
+pub(super) const fn patch(route: &'static str, answers: &'static str, summary: &'static str) -> Line {
+    Line { route, body: Body::Patch, answers, summary }
 }

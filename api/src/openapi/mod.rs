@@ -1,14 +1,13 @@
-//! The document of the API: `GET /openapi.json` (OpenAPI 3.1), and a page on which it is read: `GET /docs`.
+//! The OpenAPI 3.1 document (`GET /openapi.json`) and its HTML viewer (`GET /docs`).
 //!
-//! It is made of three things, once, when somebody first asks: the router's own table (paths, verbs, query parameters, who needs a token); the
-//! readers of bodies, which are run over nothing and tell what they ask for ([`crate::decode::Fields::known`]), so a body in the document is
-//! what the code reads; and the lines of [`current`] and [`classic`], which say what is answered. Those are held to the code by the tests:
-//! each answer that any test of this crate gets is checked against the document, field by field, none missing and none besides.
+//! The document is built on first use from three sources: the route table (paths, methods, query parameters, authentication); the body
+//! readers, which report the fields they read ([`crate::rest::decode::Fields::known`]); and the response schemas in [`current`] and
+//! [`classic`]. The tests check every response they receive against those schemas, field by field.
 //!
-//! Why no derive makes it: bodies are read by rules no derive knows (numbers as texts, words for booleans, all complaints at once), and most
-//! answers are written by hand, because they differ by version.
+//! A derive macro would not fit: bodies are decoded leniently (numbers and booleans as strings, all errors at once), and most responses
+//! are serialized manually because they vary by microversion.
 //!
-//! The page is one file without anything from elsewhere, so it works where there is no way out.
+//! The viewer is one self-contained file, so it works without internet access.
 
 mod classic;
 mod current;
@@ -25,10 +24,13 @@ use http::{HeaderName, StatusCode, header};
 use serde_json::{Map, Value, json};
 use sha2::{Digest as _, Sha256};
 
-use crate::{call::Call, error::Error, reply::Reply, router::ROUTES};
+use crate::{
+    error::Error,
+    rest::{call::Call, reply::Reply, router::ROUTES},
+};
 use line::{Line, Named};
 
-/// The page; its one script stands between these two.
+/// The viewer. Its only script is between the tags in [`SCRIPT`].
 const PAGE: &str = include_str!("docs.html");
 const SCRIPT: (&str, &str) = ("<script>", "</script>");
 
@@ -36,7 +38,7 @@ const POLICY: HeaderName = HeaderName::from_static("content-security-policy");
 
 static DOCUMENT: LazyLock<Bytes> = LazyLock::new(|| Bytes::from(document_of_all().to_string()));
 
-/// What a browser may do with the page: run its own script, and read the document.
+/// The viewer's Content Security Policy: run its own script and fetch the document.
 static PAGE_POLICY: LazyLock<String> = LazyLock::new(|| {
     let script = PAGE.split_once(SCRIPT.0).and_then(|(_, rest)| rest.split_once(SCRIPT.1)).map_or("", |(script, _)| script);
     let digest = STANDARD.encode(Sha256::digest(script));
@@ -65,8 +67,8 @@ fn named() -> impl Iterator<Item = &'static Named> {
     current::SCHEMAS.iter().chain(classic::SCHEMAS)
 }
 
-fn leads() -> impl Iterator<Item = &'static (&'static str, &'static str, &'static str)> {
-    current::LEADS.iter().chain(classic::LEADS)
+fn body_links() -> impl Iterator<Item = &'static (&'static str, &'static str, &'static str)> {
+    current::BODY_LINKS.iter().chain(classic::BODY_LINKS)
 }
 
 fn document_of_all() -> Value {
@@ -86,7 +88,7 @@ fn document_of_all() -> Value {
         "info": {
             "title": "Jeroboam",
             "version": env!("CARGO_PKG_VERSION"),
-            "description": "OpenStack's container-infra API in both of its vocabularies, and what this service adds to it.",
+            "description": "The OpenStack container-infra (Magnum) API, current and classic, with Jeroboam's extensions.",
         },
         "servers": [{ "url": "./" }],
         "security": [{ "token": [] }],
@@ -110,7 +112,7 @@ mod tests {
         let described: BTreeSet<String> = lines().map(|line| line.route.to_owned()).collect();
         assert_eq!(routes, described);
         assert_eq!(described.len(), lines().count(), "no line stands there twice");
-        assert!(lines().all(|line| line.says.ends_with('.')));
+        assert!(lines().all(|line| line.summary.ends_with('.')));
     }
 
     #[test]
@@ -143,7 +145,7 @@ mod tests {
     #[test]
     fn what_leads_somewhere_names_routes_and_fields_there_are() {
         let document = document_of_all();
-        for (from, to, field) in leads() {
+        for (from, to, field) in body_links() {
             let at = |route: &str| {
                 let (verb, path) = route.split_once(' ').unwrap();
                 &document["paths"][path][verb.to_lowercase()]

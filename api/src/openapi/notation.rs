@@ -1,18 +1,18 @@
-//! Schemas of answers, written so that a person can read them: `uuid: uuid, name: text, labels: map, links: [Link], faults?: map`.
+//! A compact notation for response schemas: `uuid: uuid, name: text, labels: map, links: [Link], faults?: map`.
 //!
-//! `text`, `int`, `bool`, `uuid`, `time`, `map` (of texts), `null`, `any`; `[T]` is a list, `{…}` an object, a capital begins the name of a
-//! schema; `T?` may be null, `key?` may be missing, `A | B` is either.
+//! The types are `text`, `int`, `bool`, `uuid`, `time`, `map` (of strings), `null` and `any`. `[T]` is a list, `{…}` an object, and a
+//! capitalized name refers to a schema. `T?` is nullable, `key?` is optional, and `A | B` is a union.
 
 use serde_json::{Map, Value, json};
 
-/// A schema; `None` where the text is not in the notation.
+/// Parses a type into a JSON Schema. Returns `None` on a syntax error.
 pub(super) fn schema(text: &str) -> Option<Value> {
     let mut reader = Reader { rest: text.trim_start() };
     let schema = reader.either()?;
     reader.rest.is_empty().then_some(schema)
 }
 
-/// The schema of an object with these fields.
+/// Parses a field list into an object schema.
 pub(super) fn object(fields: &str) -> Option<Value> {
     let mut reader = Reader { rest: fields.trim_start() };
     let schema = reader.fields()?;
@@ -24,7 +24,7 @@ struct Reader<'t> {
 }
 
 impl<'t> Reader<'t> {
-    /// Takes this if it comes next.
+    /// Consumes `sign` if it comes next.
     fn takes(&mut self, sign: char) -> bool {
         match self.rest.strip_prefix(sign) {
             Some(rest) => {

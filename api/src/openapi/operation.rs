@@ -1,13 +1,13 @@
-//! One route in the document: its parameters, its body, its answers, and what they lead to.
+//! Builds the OpenAPI operation of a route: parameters, request body, responses and links.
 
 use serde_json::{Map, Value, json};
 
 use super::{
-    leads,
+    body_links,
     line::{Body, Line},
     lines, notation,
 };
-use crate::{
+use crate::rest::{
     decode::{
         Fields,
         fields::{Kind, Note},
@@ -16,14 +16,14 @@ use crate::{
     version,
 };
 
-/// What the document says of a route.
+/// Returns the operation object of a route.
 pub(super) fn operation(route: &Route) -> Value {
     let name = name(route);
     let mut operation = Map::new();
     operation.insert("operationId".to_owned(), json!(id(&name)));
     operation.insert("tags".to_owned(), json!([tag(route.path)]));
     let Some(line) = lines().find(|line| line.route == name) else { return Value::Object(operation) };
-    operation.insert("summary".to_owned(), json!(line.says));
+    operation.insert("summary".to_owned(), json!(line.summary));
     operation.insert("parameters".to_owned(), Value::Array(parameters(route)));
     if let Some(body) = body(line) {
         operation.insert("requestBody".to_owned(), body);
@@ -39,7 +39,7 @@ fn name(route: &Route) -> String {
     format!("{} {}", route.verb.word(), route.path)
 }
 
-/// A name for programs.
+/// Derives the `operationId`.
 fn id(name: &str) -> String {
     let word = |char: char| if char.is_ascii_alphanumeric() { char.to_ascii_lowercase() } else { '_' };
     let plain: String = name.chars().filter(|char| !matches!(char, '{' | '}')).map(word).collect();
@@ -47,7 +47,7 @@ fn id(name: &str) -> String {
     words.join("_")
 }
 
-/// What a route is about.
+/// Derives the tag: the route's resource.
 fn tag(path: &str) -> &str {
     let rest = path.strip_prefix("/v1/").unwrap_or(path);
     match rest.split('/').find(|word| !word.is_empty()) {
@@ -67,31 +67,39 @@ fn parameters(route: &Route) -> Vec<Value> {
     if route.form == Form::Public {
         return all;
     }
-    let mut header = |name: &str, schema: Value, says: &str| {
-        all.push(json!({ "name": name, "in": "header", "schema": schema, "description": says }));
+    let mut header = |name: &str, schema: Value, summary: &str| {
+        all.push(json!({ "name": name, "in": "header", "schema": schema, "description": summary }));
     };
     let pattern = format!("^container-infra (latest|1\\.([1-9]|1[0-{}]))$", version::MAX.0 % 10);
-    header("OpenStack-API-Version", json!({ "type": "string", "pattern": pattern }), "The version; none means 1.1.");
+    header("OpenStack-API-Version", json!({ "type": "string", "pattern": pattern }), "The API microversion. Default: 1.1.");
     if route.verb == Verb::Get {
-        header("Jeroboam-Consistency", json!({ "enum": ["linearizable", "stale"] }), "Whether an old state is good enough.");
+        header(
+            "Jeroboam-Consistency",
+            json!({ "enum": ["linearizable", "stale"] }),
+            "Read consistency; stale allows an outdated local read.",
+        );
         header("Jeroboam-Min-Index", json!({ "type": "integer", "minimum": 0 }), "The log index that the state must contain.");
     } else {
         let key = json!({ "type": "string", "minLength": 1, "maxLength": 255, "pattern": "^[!-~]+$" });
-        header("Idempotency-Key", key, "A repetition under the same key answers what the first attempt did.");
-        header("If-Match", json!({ "type": "string", "pattern": "^\"[0-9]{1,18}\"$" }), "Only if the object still has this ETag.");
+        header("Idempotency-Key", key, "A retry with the same key returns the outcome of the first attempt.");
+        header(
+            "If-Match",
+            json!({ "type": "string", "pattern": "^\"[0-9]{1,18}\"$" }),
+            "Applies the request only if the object has this ETag.",
+        );
     }
-    if route.rehearses() {
-        header("Jeroboam-Dry-Run", json!({ "enum": ["true", "false"] }), "Say what would happen, and change nothing.");
+    if route.supports_dry_run() {
+        header("Jeroboam-Dry-Run", json!({ "enum": ["true", "false"] }), "Returns the result without changing anything.");
     }
     all
 }
 
-/// The names in a path.
+/// Returns the parameter names of a path.
 fn names(path: &str) -> impl Iterator<Item = &str> {
     path.split('/').filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'))
 }
 
-/// What a parameter of a query may be; most are texts.
+/// Returns the schema of a query parameter.
 fn query(name: &str) -> Value {
     match name {
         "limit" => json!({ "type": "integer", "minimum": 1 }),
@@ -111,12 +119,12 @@ fn body(line: &Line) -> Option<Value> {
         Body::None => return None,
         Body::Patch => (json!({ "$ref": "#/components/schemas/Patch" }), true),
         Body::Fields(read) => (fields(&Fields::known(read)), true),
-        Body::Perhaps(read) => (fields(&Fields::known(read)), false),
+        Body::Optional(read) => (fields(&Fields::known(read)), false),
     };
     Some(json!({ "required": required, "content": { "application/json": { "schema": schema } } }))
 }
 
-/// A list of changes.
+/// Returns the schema of a JSON Patch.
 pub(super) fn patch_schema() -> Value {
     json!({
         "type": "array",
@@ -165,9 +173,9 @@ fn responses(route: &Route, line: &Line) -> Value {
     for (status, answer) in answers(line.answers) {
         responses.insert(status.to_owned(), response(answer));
     }
-    if route.rehearses() && !responses.contains_key("200") {
+    if route.supports_dry_run() && !responses.contains_key("200") {
         responses.insert("200".to_owned(), response("Planned"));
-    } else if route.rehearses() && route.verb != Verb::Delete {
+    } else if route.supports_dry_run() && route.verb != Verb::Delete {
         responses.insert("200".to_owned(), response(&format!("{} | Planned", answer_of(line, "200"))));
     }
     let links = links(route);
@@ -180,9 +188,9 @@ fn responses(route: &Route, line: &Line) -> Value {
     Value::Object(responses)
 }
 
-/// Statuses and what is answered under each.
+/// Splits a response list into statuses and their schemas.
 fn answers(text: &str) -> impl Iterator<Item = (&str, &str)> {
-    // A media type has parameters of its own behind the same sign, so it stands alone.
+    // A media type may contain `;` itself, so it is always the only response.
     let parts = if text.contains('*') { vec![text] } else { text.split(';').collect() };
     parts.into_iter().map(str::trim).filter(|part| !part.is_empty()).map(|part| part.split_once(' ').unwrap_or((part, "")))
 }
@@ -193,9 +201,9 @@ fn answer_of<'l>(line: &'l Line, status: &str) -> &'l str {
 
 fn response(answer: &str) -> Value {
     let description = match answer {
-        "" => "Done.",
-        "Error" => "It was not done, and why.",
-        _ => "The answer.",
+        "" => "Success, without a body.",
+        "Error" => "The request failed; the body gives the reason.",
+        _ => "The response body.",
     };
     match answer.strip_prefix('*') {
         _ if answer.is_empty() => json!({ "description": description }),
@@ -207,7 +215,7 @@ fn response(answer: &str) -> Value {
     }
 }
 
-/// Where the uuid in the answer of a route may be used: on what lies below its path, and in the bodies it leads to.
+/// Returns the links from a response's uuid to the routes below its path and to the bodies that take it.
 fn links(route: &Route) -> Map<String, Value> {
     let mut links = Map::new();
     if route.verb != Verb::Post || route.path.contains('{') {
@@ -216,13 +224,13 @@ fn links(route: &Route) -> Map<String, Value> {
     let below = format!("{}/{{", route.path);
     for other in ROUTES.iter().filter(|other| other.path.starts_with(&below)) {
         let (Some(first), None) = (names(other.path).next(), names(other.path).nth(1)) else { continue };
-        // Certificates stand below the cluster they are of, quotas below a project: their answers have no uuid to go on with.
+        // Certificates are addressed by cluster and quotas by project, so their responses have no uuid to follow.
         if route.path.ends_with(&format!("{first}s")) {
             let id = id(&name(other));
             links.insert(id.clone(), json!({ "operationId": id, "parameters": { first: "$response.body#/uuid" } }));
         }
     }
-    for (_, to, field) in leads().filter(|(from, _, _)| *from == name(route)) {
+    for (_, to, field) in body_links().filter(|(from, _, _)| *from == name(route)) {
         let id = id(to);
         links.insert(id.clone(), json!({ "operationId": id, "requestBody": { *field: "$response.body#/uuid" } }));
     }

@@ -1,8 +1,8 @@
-//! What is done to a cluster by name: sizes, upgrades, new authorities, and pauses of what goes batch by batch.
+//! Cluster actions: resize, upgrade, CA rotation, and pausing a rolling operation.
 
 use model::{
     Command,
-    command::{Assign, Assignment, Observe, Sighting},
+    command::{Assign, Assignment, Observation, Observe},
     id::{ClusterId, NodeId},
     node::Node,
 };
@@ -23,7 +23,7 @@ async fn post(server: &Server, path: &str, body: &str, version: &str) -> Answer 
     server.post(path, body).header("openstack-api-version", version).send().await
 }
 
-/// A complete cluster `c` of the template `t`, and one `r` of a driver that keeps machines in groups.
+/// Creates a complete cluster `c` from the template `t`, and a cluster `r` of a driver with node groups.
 async fn made() -> Server {
     let server = with_template().await;
     racks(&server).await;
@@ -136,7 +136,7 @@ async fn an_upgrade_is_paused_and_goes_on() {
     server.ask("POST", &format!("/v1/operations/{upgrade}/pause")).as_("other").send().await.is(404);
 }
 
-/// Writes as an owner would, whose part the test plays; the log index.
+/// Writes a command as the cluster's owner would. Returns the log index.
 async fn write(server: &Server, command: Command) -> u64 {
     let written = server.handle.write(Write::system(command), soon()).await.unwrap();
     written.outcome.into_result().unwrap();
@@ -165,8 +165,8 @@ async fn an_upgrade_that_waits_says_why() {
     let assignment = Assignment { cluster, member: 1, incarnation: server.handle.incarnation(), ..Assignment::default() };
     let epoch = write(&server, Command::Assign(Assign { assignments: vec![assignment], term: 0 })).await;
     let see = async |nodes: Vec<Node>| {
-        let sighting = Sighting { cluster, epoch, nodes, nodes_seen: true, ..Sighting::default() };
-        write(&server, Command::Observe(Observe { sightings: vec![sighting] })).await
+        let observation = Observation { cluster, epoch, nodes, nodes_seen: true, ..Observation::default() };
+        write(&server, Command::Observe(Observe { observations: vec![observation] })).await
     };
     let shown = async |path: &str, field: &str| server.get(path).send().await.is(200).json()[field].clone();
 
@@ -176,10 +176,10 @@ async fn an_upgrade_that_waits_says_why() {
     let path = format!("/v1/operations/{upgrade}");
     assert_eq!(shown(&path, "reason").await, Value::Null, "it goes on");
 
-    // One that is no part of the upgrade.
+    // A node that is not part of the upgrade.
     see(vec![worker(1, false), worker(2, false), worker(3, true)]).await;
     let full = shown(&path, "reason").await.as_str().unwrap().to_owned();
-    assert!(full.contains("1 node of node group default-worker out of service (node-3), at most 1 may be"), "{full}");
+    assert!(full.contains("1 node of node group default-worker out of service (node-3), at most 1 allowed"), "{full}");
     assert_eq!(shown("/v1/clusters/r", "status_reason").await, json!(full));
 
     server.ask("POST", &format!("{path}/pause")).send().await.is(200);

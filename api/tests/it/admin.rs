@@ -1,4 +1,4 @@
-//! What operators ask.
+//! The operator API.
 
 use model::{Command, command::RaiseVersion};
 use raft::Write;
@@ -101,13 +101,13 @@ async fn ownership_is_planned_and_pinned_by_administrators() {
     }
 }
 
-/// Knows commands that are texts, and answers with all that it was told.
+/// Accepts string commands and echoes its inputs.
 #[derive(Debug)]
 pub(crate) struct Echo;
 
 #[async_trait::async_trait]
 impl api::Control for Echo {
-    async fn carry_out(&self, command: Value, operator: &api::Operator) -> Result<Value, serde_json::Error> {
+    async fn execute(&self, command: Value, operator: &api::Operator) -> Result<Value, serde_json::Error> {
         Ok(json!([serde_json::from_value::<String>(command)?, operator.actor.user_id, operator.key.is_some()]))
     }
 }

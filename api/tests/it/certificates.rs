@@ -1,7 +1,7 @@
-//! Certificates of clusters: shown, signed, replaced; by whom; and what a member without the key for secrets answers.
+//! Showing, signing with and rotating a cluster's CAs: permissions, and a member without an encryption key.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use secrets::Keeper;
+use secrets::Keyring;
 use serde_json::{Value, json};
 use x509_parser::{pem::parse_x509_pem, prelude::X509Certificate};
 
@@ -14,7 +14,7 @@ use crate::{
 /// A request for `CN=admin, O=system:masters`.
 const REQUEST: &str = include_str!("request.pem");
 
-/// A complete cluster `r` of a driver that can replace authorities; its uuid.
+/// Creates a complete cluster `r` of a driver that supports CA rotation. Returns its uuid.
 async fn made() -> (Server, String) {
     let server = with_template().await;
     kube(&server).await;
@@ -34,7 +34,7 @@ fn body(cluster: &str, csr: &str) -> String {
     json!({"cluster_uuid": cluster, "csr": csr}).to_string()
 }
 
-/// Whether the second certificate is that of the authority which signed the first.
+/// Whether the second certificate is the CA that signed the first.
 fn signed_by(certificate: &str, authority: &str) -> bool {
     let (_, certificate) = parse_x509_pem(certificate.as_bytes()).unwrap();
     let (_, authority) = parse_x509_pem(authority.as_bytes()).unwrap();
@@ -70,7 +70,7 @@ async fn a_cluster_has_an_authority_for_each_purpose_from_its_first_moment() {
     server.get(&format!("/v1/certificates/{}/", uuid.as_str().unwrap().to_uppercase())).send().await.is(200);
     server.get("/v1/certificates").send().await.is(405);
     server.get("/v1/certificates/nothing").send().await.is(404);
-    // A swarm has neither a store nor extensions of its own: one authority is for everything.
+    // A swarm has no etcd and no front proxy, so one CA serves all purposes.
     server.post("/v1/clusters", r#"{"name":"s","cluster_template_id":"t"}"#).send().await.is(202);
     let of = async |query: &str| server.get(&format!("/v1/certificates/s{query}")).send().await.is(200).json()["pem"].clone();
     let main = of("").await;
@@ -130,7 +130,7 @@ async fn what_cannot_be_signed_is_refused() {
     }
     let forged = REQUEST.replacen("MI", "MJ", 1);
     let told = server.post("/v1/certificates", &body("r", &forged)).send().await.is(400);
-    assert!(told.text.contains("the signing request cannot be used"), "{}", told.text);
+    assert!(told.text.contains("invalid certificate signing request"), "{}", told.text);
 }
 
 #[tokio::test]
@@ -142,7 +142,7 @@ async fn only_whoever_made_a_cluster_and_administrators_have_its_certificates() 
         server.get("/v1/certificates/r").as_(who).send().await.is(read);
         server.post("/v1/certificates", &body("r", REQUEST)).as_(who).send().await.is(sign);
     }
-    // Of another project it is not there.
+    // Another project gets 404.
     server.get("/v1/certificates/r").as_("other").send().await.is(404);
     server.post("/v1/certificates", &body("r", REQUEST)).as_("other").send().await.is(400);
     server.ask("PATCH", "/v1/certificates/r").as_("other").send().await.is(404);
@@ -189,7 +189,7 @@ async fn a_member_without_the_key_serves_all_but_secrets() {
     server.get("/v1/certificates/r").send_to(&bare).await.is(200);
     busy(server.post("/v1/certificates", &body("r", REQUEST)).send_to(&bare).await);
     busy(server.ask("PATCH", "/v1/certificates/r").send_to(&bare).await);
-    // What it makes has no authority until somebody else rotates it.
+    // Its clusters have no CA until another member rotates it.
     server.post("/v1/clusters", r#"{"name":"bare","cluster_template_id":"kube"}"#).send_to(&bare).await.is(202);
     settled(&server, "/v1/clusters/bare", "CREATE_COMPLETE").await;
     let none = server.get("/v1/certificates/bare").send().await.is(404);
@@ -204,9 +204,9 @@ async fn a_member_without_the_key_serves_all_but_secrets() {
 #[tokio::test]
 async fn a_member_with_another_key_can_neither_open_nor_seal() {
     let (server, _) = made().await;
-    let other = Keeper::read(Keeper::generate().unwrap().text().unwrap()).unwrap();
+    let other = Keyring::read(Keyring::generate().unwrap().text().unwrap()).unwrap();
     let name = other.name();
-    let strange = server.beside(|settings| settings.keeper = Some(other));
+    let strange = server.beside(|settings| settings.keyring = Some(other));
     for ask in [
         server.post("/v1/certificates", &body("r", REQUEST)),
         server.ask("PATCH", "/v1/certificates/r"),
@@ -252,7 +252,7 @@ async fn a_kubeconfig_is_ready_to_use() {
     server.post("/v1/clusters", r#"{"name":"s","cluster_template_id":"racks"}"#).send().await.is(202);
     settled(&server, "/v1/clusters/s", "CREATE_COMPLETE").await;
     let told = server.get("/v1/clusters/s/kubeconfig").send().await.is(400);
-    assert!(told.text.contains("coe kubernetes"), "{}", told.text);
+    assert!(told.text.contains("not kubernetes"), "{}", told.text);
     let attached = r#"{"name":"attached","coe":"kubernetes","image_id":"i","driver":"attach"}"#;
     server.post("/v1/clustertemplates", attached).send().await.is(201);
     server.post("/v1/clusters", r#"{"name":"a","cluster_template_id":"attached"}"#).send().await.is(202);

@@ -1,4 +1,4 @@
-//! A cloud for look-ups over real HTTP: Keystone's tokens, and behind them Nova, Glance and Neutron with a few things. Each can be in trouble.
+//! A mock OpenStack over HTTP for lookups: Keystone, Nova, Glance and Neutron, each with injectable faults.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -14,48 +14,48 @@ use http::{HeaderMap, Method, StatusCode, Uri};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
-/// What a service does instead of answering.
+/// A fault of a service.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Trouble {
-    /// Nobody listens there.
+pub(crate) enum CloudFault {
+    /// The connection is refused.
     Unreachable,
-    /// It takes the request and says nothing.
-    Silent,
-    /// It says 500.
+    /// Accepts the request and never responds.
+    TimedOut,
+    /// Returns 500.
     Broken,
-    /// It says 503.
+    /// Returns 503.
     Busy,
-    /// It says what is no JSON.
-    Garbage,
-    /// It says 403.
+    /// Returns invalid JSON.
+    InvalidResponse,
+    /// Returns 403.
     Forbidden,
-    /// It does not take the token.
+    /// Rejects the token.
     Stranger,
-    /// The catalog does not name it.
+    /// Is missing from the catalog.
     Absent,
 }
 
-/// What is there.
+/// The cloud's state.
 #[derive(Default)]
 pub(crate) struct World {
     pub(crate) journal: Vec<String>,
-    pub(crate) trouble: BTreeMap<&'static str, Trouble>,
+    pub(crate) trouble: BTreeMap<&'static str, CloudFault>,
     /// By `images`, `flavors`, `networks`, `subnets`.
     pub(crate) things: BTreeMap<&'static str, Vec<Value>>,
     /// As `user/name`.
     pub(crate) keypairs: BTreeSet<&'static str>,
-    /// Tokens that have ended.
+    /// Expired tokens.
     pub(crate) ended: BTreeSet<String>,
-    /// Under which ids services were asked.
+    /// The request ids that services received.
     pub(crate) ids: BTreeSet<String>,
 }
 
-/// See the module. Its tasks end with the test's runtime.
+/// The running mock. Its tasks end with the test's runtime.
 #[derive(Clone)]
 pub(crate) struct Cloud {
     pub(crate) url: String,
     world: Arc<Mutex<World>>,
-    /// How long every answer of a service takes.
+    /// The latency of every service response.
     pub(crate) takes: Duration,
     under_way: Arc<AtomicUsize>,
     most: Arc<AtomicUsize>,
@@ -77,12 +77,12 @@ impl Cloud {
         look(&mut self.world.lock().unwrap())
     }
 
-    /// What services were asked since the last time.
+    /// Returns the requests since the last call.
     pub(crate) fn asked(&self) -> Vec<String> {
         self.with(|world| std::mem::take(&mut world.journal))
     }
 
-    /// How many questions were open at once, at the most.
+    /// Returns the peak number of concurrent requests.
     pub(crate) fn most(&self) -> usize {
         self.most.load(Ordering::Relaxed)
     }
@@ -90,8 +90,8 @@ impl Cloud {
     fn token(&self, user: &str) -> Value {
         let trouble = self.with(|world| world.trouble.clone());
         let service = |(name, kind, path): (&str, &str, &str)| match trouble.get(name) {
-            Some(Trouble::Absent) => None,
-            Some(Trouble::Unreachable) => Some(endpoint(kind, "http://127.0.0.1:1")),
+            Some(CloudFault::Absent) => None,
+            Some(CloudFault::Unreachable) => Some(endpoint(kind, "http://127.0.0.1:1")),
             _ => Some(endpoint(kind, &format!("{}{path}", self.url))),
         };
         let services = [("nova", "compute", "/nova/v2.1"), ("glance", "image", "/glance"), ("neutron", "network", "/neutron")];
@@ -104,7 +104,7 @@ impl Cloud {
         } })
     }
 
-    /// What a service knows.
+    /// Responds as a service would.
     fn known(&self, user: &str, path: &str, query: &str) -> (u16, Value) {
         self.with(|world| {
             world.journal.push(if query.is_empty() { path.to_owned() } else { format!("{path}?{query}") });
@@ -128,7 +128,7 @@ impl Cloud {
     }
 }
 
-/// One of each kind, two of one name, and one that lacks something.
+/// One resource of each kind, two with the same name, and one that is incomplete.
 fn things() -> BTreeMap<&'static str, Vec<Value>> {
     let image = |id: &str, name: &str, distro: Value| json!({ "id": id, "name": name, "status": "active", "os_distro": distro });
     let images = vec![
@@ -152,7 +152,7 @@ async fn answer(State(cloud): State<Cloud>, method: Method, uri: Uri, headers: H
     let header = |name: &str| headers.get(name).map(|value| value.to_str().unwrap().to_owned());
     if uri.path() == "/v3/auth/tokens" {
         match cloud.with(|world| world.trouble.get("keystone").copied()) {
-            Some(Trouble::Silent) => std::future::pending().await,
+            Some(CloudFault::TimedOut) => std::future::pending().await,
             Some(_) => return said(500, r#"{"error": {"code": 500, "message": "database is locked"}}"#),
             None => {}
         }
@@ -162,11 +162,11 @@ async fn answer(State(cloud): State<Cloud>, method: Method, uri: Uri, headers: H
             return made;
         }
         let subject = header("x-subject-token").unwrap();
-        // As a real one answers the token of a trust with impersonation.
+        // A real Keystone responds like this for a trust token with impersonation.
         if header("x-auth-token").unwrap() == subject && subject == "impersonated" {
             return said(403, r#"{"error": {"code": 403, "message": "identity:validate_token"}}"#);
         }
-        // What the member remembers of a token outlives it.
+        // The member's cache entry outlives the token.
         if uri.query() != Some("nocatalog") && cloud.with(|world| world.ended.contains(&subject)) {
             return said(404, r#"{"error": {"code": 404, "message": "it has ended"}}"#);
         }
@@ -175,13 +175,13 @@ async fn answer(State(cloud): State<Cloud>, method: Method, uri: Uri, headers: H
     let service = uri.path().split('/').nth(1).unwrap_or_default().to_owned();
     let trouble = cloud.with(|world| world.trouble.get(service.as_str()).copied());
     match trouble {
-        Some(Trouble::Silent) => std::future::pending().await,
-        Some(Trouble::Broken) => return said(500, r#"{"computeFault": {"code": 500, "message": "database is locked"}}"#),
-        Some(Trouble::Busy) => return said(503, "later"),
-        Some(Trouble::Garbage) => return said(200, "<html>"),
-        Some(Trouble::Forbidden) => return said(403, r#"{"forbidden": {"code": 403, "message": "not for you"}}"#),
-        Some(Trouble::Stranger) => return said(401, r#"{"error": {"code": 401, "message": "who is that?"}}"#),
-        Some(Trouble::Unreachable | Trouble::Absent) | None => {}
+        Some(CloudFault::TimedOut) => std::future::pending().await,
+        Some(CloudFault::Broken) => return said(500, r#"{"computeFault": {"code": 500, "message": "database is locked"}}"#),
+        Some(CloudFault::Busy) => return said(503, "later"),
+        Some(CloudFault::InvalidResponse) => return said(200, "<html>"),
+        Some(CloudFault::Forbidden) => return said(403, r#"{"forbidden": {"code": 403, "message": "not for you"}}"#),
+        Some(CloudFault::Stranger) => return said(401, r#"{"error": {"code": 401, "message": "who is that?"}}"#),
+        Some(CloudFault::Unreachable | CloudFault::Absent) | None => {}
     }
     let open = cloud.under_way.fetch_add(1, Ordering::Relaxed) + 1;
     cloud.most.fetch_max(open, Ordering::Relaxed);

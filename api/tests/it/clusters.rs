@@ -1,4 +1,4 @@
-//! Clusters in both vocabularies, at the versions that differ.
+//! Clusters in the current and the classic API, at each microversion that differs.
 
 use serde_json::json;
 
@@ -14,19 +14,19 @@ pub(crate) async fn with_template() -> Server {
     server
 }
 
-/// Makes the template `racks`, whose driver keeps machines in groups.
+/// Creates the template `racks`, whose driver supports node groups.
 pub(crate) async fn racks(server: &Server) {
     let body = r#"{"name":"racks","coe":"swarm","image_id":"i","driver":"racks"}"#;
     server.post("/v1/clustertemplates", body).send().await.is(201);
 }
 
-/// Makes the template `kube`, of the same driver: its clusters have an authority for each purpose.
+/// Creates the template `kube` for the same driver. Its clusters have one CA per purpose.
 pub(crate) async fn kube(server: &Server) {
     let body = r#"{"name":"kube","coe":"kubernetes","image_id":"i","driver":"racks"}"#;
     server.post("/v1/clustertemplates", body).send().await.is(201);
 }
 
-/// Says that the cluster `r` is complete, where nobody owns it.
+/// Marks the unowned cluster `r` as complete.
 pub(crate) async fn complete(server: &Server) {
     let reset = r#"{"status":"CREATE_COMPLETE","reason":"nobody acts here"}"#;
     server.post("/v1/jeroboam/clusters/r/reset-status", reset).as_("admin").send().await.is(200);

@@ -1,4 +1,4 @@
-//! Containers: requests that wait for their owner.
+//! Container requests, which wait for the cluster's owner.
 
 use serde_json::json;
 
@@ -72,7 +72,7 @@ async fn whose_fault_a_failure_is_decides_the_status() {
     ] {
         server.post("/v1/containers", bad).send().await.is(400);
     }
-    // The rows of those that failed remain, in error.
+    // Failed containers keep their record, with an error status.
     let rows = server.get("/v1/containers/?bay_ident=bay").send().await.is(200).json();
     let states: Vec<_> = rows["containers"].as_array().unwrap().iter().map(|row| row["status"].clone()).collect();
     assert_eq!(states, ["Error", "Error", "Error"]);
@@ -100,11 +100,11 @@ async fn volumes_are_ours_and_the_baymodel_says_who_keeps_them() {
     let given = r#"[{"mount_path":"/a","id":"0b8c6a55-2f4e-4a07-b4c5-5f7f3c9fbd10"}]"#;
     for (bay, volumes, words) in [
         ("bay", r#"[{"size":1}]"#, "volumes[0]: mount_path is mandatory"),
-        ("bay", r#"[{"mount_path":"data"}]"#, "must be an absolute path"),
+        ("bay", r#"[{"mount_path":"data"}]"#, "expected an absolute path"),
         ("bay", r#"[{"mount_path":"/a"},{"mount_path":"/a"}]"#, "the same mount_path"),
-        ("bay", given, "has the volume_driver cinder"),
-        ("cinder", r#"[{"mount_path":"/a","id":"v1"}]"#, "is not the id of a volume"),
-        ("cinder", r#"[{"mount_path":"/a"}]"#, "needs a size"),
+        ("bay", given, "has volume_driver cinder"),
+        ("cinder", r#"[{"mount_path":"/a","id":"v1"}]"#, "invalid volume id"),
+        ("cinder", r#"[{"mount_path":"/a"}]"#, "give each a size"),
     ] {
         let refused = create(bay, volumes).send().await.is(400).text;
         assert!(refused.contains(words), "{volumes}: {refused}");
@@ -132,7 +132,7 @@ async fn nobody_waits_for_ever() {
     let server = with_template().await;
     server.post("/v1/bays", r#"{"name":"bay","baymodel_id":"t"}"#).send().await.is(201);
     let patient = std::time::Instant::now();
-    // Nobody owns the cluster: the create goes on without the one who asked.
+    // The cluster has no owner, so the create outlives the request.
     let made = server.post("/v1/containers", r#"{"name":"c","image":"i","bay_uuid":"bay"}"#).send().await.is(201);
     assert_eq!(made.json()["status"], "Unknown");
     assert_eq!(server.ask("PUT", "/v1/containers/c/start").send().await.is(202).json()["operation"].as_str().unwrap().len(), 36);

@@ -1,4 +1,4 @@
-//! What a request costs in here, measured by hand: `cargo test -p api --test it cost -- --ignored --nocapture`.
+//! A manual benchmark of request cost: `cargo test -p api --test it cost -- --ignored --nocapture`.
 
 use std::time::Instant;
 
@@ -8,7 +8,7 @@ use crate::server::Server;
 
 const ROUNDS: u32 = 20_000;
 
-/// Bays when a list is measured, and pages that are asked for.
+/// The number of bays in a measured list, and of pages requested.
 const BAYS: (u32, u32) = (10_000, 200);
 
 #[tokio::test]
@@ -40,8 +40,8 @@ async fn cost_of_a_request() {
 #[tokio::test]
 #[ignore = "prints times, which no check may depend on; `make measure` runs it"]
 async fn cost_of_many_bays() {
-    let folder = tempfile::tempdir().unwrap();
-    let disk = RocksDisk::open(folder.path().join("data")).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let disk = RocksDisk::open(directory.path().join("data")).unwrap();
     let server = Server::start_on(disk, |settings| settings.default_quota = u32::MAX).await;
     server.post("/v1/baymodels", r#"{"name":"t","coe":"swarm","image_id":"i","keypair_id":"k"}"#).send().await.is(201);
     for part in 0..10 {

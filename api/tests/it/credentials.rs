@@ -1,4 +1,4 @@
-//! New credentials of a cluster.
+//! Credential rotation.
 
 use serde_json::json;
 
@@ -18,7 +18,7 @@ async fn members_replace_them_and_an_administrator_alone_does_not() {
     server.ask("PATCH", path).at("1.11").send().await.is(406);
     let id = server.get("/v1/clusters/r").send().await.json()["uuid"].as_str().unwrap().to_owned();
     server.ask("PATCH", &format!("/v1/credentials/{id}")).as_("chief").at("1.12").send().await.is(404);
-    // Clients send no body at all, or say that it is JSON, or octets.
+    // Clients send an empty body with no content type, JSON, or octet-stream.
     for kind in [None, Some("application/json"), Some("application/octet-stream")] {
         let ask = server.ask("PATCH", path).at("1.12");
         let accepted = match kind {

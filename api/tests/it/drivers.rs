@@ -1,4 +1,4 @@
-//! Which driver a cluster gets: Magnum's names and triplets, ours, and what the configuration says of them.
+//! Driver selection: Magnum's names and triplets, our names, and the configuration.
 
 use api::Drivers;
 

@@ -1,21 +1,21 @@
-//! What a request would do, and that it does not.
+//! Dry runs report the result and change nothing.
 
 use serde_json::{Value, json};
 
 use crate::{
     clusters::{settled, with_template},
     owner,
-    server::{Answer, Ask, Server},
+    server::{Answer, RequestBuilder, Server},
 };
 
 const DRY: &str = "jeroboam-dry-run";
 const LATEST: &str = "container-infra latest";
 
-fn dry(ask: Ask<'_>) -> Ask<'_> {
+fn dry(ask: RequestBuilder<'_>) -> RequestBuilder<'_> {
     ask.header(DRY, "true").header("openstack-api-version", LATEST)
 }
 
-/// Everything of the caller that a dry run could have changed.
+/// Reads all of the caller's state that a dry run could have changed.
 async fn everything(server: &Server) -> Vec<Value> {
     let mut all = Vec::new();
     for path in ["/v1/clusters/detail", "/v1/stats", "/v1/jeroboam/operations", "/v1/jeroboam/events"] {
@@ -42,7 +42,7 @@ async fn a_create_is_shown_whole_and_nothing_is_made() {
     assert_eq!(shown["cluster"]["labels"], json!({"x": "1", "y": "3"}), "what the template gives is seen");
     assert_eq!((&shown["cluster"]["node_count"], &shown["cluster"]["flavor_id"]), (&json!(2), &json!("small")));
     assert_eq!((&shown["operation"]["kind"], &shown["operation"]["state"]), (&json!("cluster.create"), &json!("OPEN")));
-    // In the old vocabulary, too, and with a key that is still good for the request itself.
+    // Also in the classic API. The idempotency key stays usable for the real request.
     let bay = r#"{"name":"b","baymodel_id":"t"}"#;
     let keyed = || server.post("/v1/bays", bay).header("idempotency-key", "k");
     let shown = keyed().header(DRY, "true").send().await.is(200);
@@ -63,7 +63,7 @@ async fn a_dry_run_meets_the_refusals_of_the_request() {
     dry(server.post("/v1/clusters", r#"{"cluster_template_id":"nothing"}"#)).send().await.is(404);
     server.post("/v1/clusters", body).send().await.is(202);
     let refused = dry(server.post("/v1/clusters", body)).send().await.is(403);
-    assert!(refused.text.contains("may have 1 clusters"), "{}", refused.text);
+    assert!(refused.text.contains("quota exceeded for Cluster: the limit is 1;"), "{}", refused.text);
     settled(&server, "/v1/clusters/c", "CREATE_COMPLETE").await;
     dry(server.post("/v1/clusters/c/actions/resize", r#"{"node_count":3,"nodegroup":"gpu"}"#)).send().await.is(404);
     dry(server.post("/v1/clusters/c/actions/resize", r#"{"node_count":3}"#).header("if-match", "\"1\"")).send().await.is(412);
@@ -106,7 +106,7 @@ async fn what_has_no_dry_run_says_so_and_does_nothing() {
         ("GET", "/v1/clusters", ""),
     ] {
         let refused = dry(server.ask(method, path).body(body)).send().await.is(400);
-        assert!(refused.text.contains("no dry run"), "{method} {path}: {}", refused.text);
+        assert!(refused.text.contains("does not support a dry run"), "{method} {path}: {}", refused.text);
     }
     server.post("/v1/clusters", r#"{"name":"d","cluster_template_id":"t"}"#).header(DRY, "maybe").send().await.is(400);
     server.post("/v1/clusters", r#"{"name":"d","cluster_template_id":"t"}"#).header(DRY, "false").send().await.is(202);

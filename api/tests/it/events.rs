@@ -1,4 +1,4 @@
-//! The story of a cluster, audit records, and who is told what.
+//! Cluster events, audit records, and their visibility.
 
 use crate::{
     clusters::{settled, with_template},

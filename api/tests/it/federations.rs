@@ -1,4 +1,4 @@
-//! Federations: records that promise nothing.
+//! Federations, which are only records.
 
 use serde_json::json;
 

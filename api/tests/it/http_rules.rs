@@ -118,7 +118,7 @@ async fn large_and_slow_bodies_are_not_waited_for() {
     assert_eq!(answer.header("connection"), Some("close"));
 }
 
-/// Whoever asks and does not read must not fill a member's memory.
+/// A client that never reads its responses must not exhaust a member's memory.
 #[tokio::test]
 async fn large_answers_wait_for_their_clients_in_bounded_room() {
     let server = Server::start_with(|settings| settings.max_waiting_bytes = 1 << 20).await;
@@ -150,18 +150,18 @@ async fn links_name_the_host_that_was_asked() {
 }
 
 #[test]
-fn the_readme_names_every_route() {
-    let readme = include_str!("../../README.md");
+fn the_api_page_lists_every_route() {
+    let readme = include_str!("../../../docs/api.md");
     let named: Vec<_> = readme.lines().filter(|line| line.ends_with("` |") && line.contains("| `/")).collect();
     let routes: Vec<_> = api::routes().iter().map(|(method, path)| format!("| {method} | `{path}` |")).collect();
     assert_eq!(named, routes);
 }
 
-/// The words of the classic vocabulary stay in the files that translate it.
+/// The classic API's terms stay in the files that translate it.
 #[test]
 fn classic_words_stand_where_they_may() {
-    fn look(folder: &std::path::Path, wrong: &mut Vec<String>) {
-        for entry in std::fs::read_dir(folder).unwrap() {
+    fn look(directory: &std::path::Path, wrong: &mut Vec<String>) {
+        for entry in std::fs::read_dir(directory).unwrap() {
             let path = entry.unwrap().path();
             if path.is_dir() {
                 look(&path, wrong);
@@ -171,8 +171,8 @@ fn classic_words_stand_where_they_may() {
             let text = std::fs::read_to_string(&path).unwrap().to_lowercase();
             let mut words = text.split(|char: char| !char.is_ascii_alphabetic());
             let classic = words.any(|word| matches!(word, "bay" | "bays" | "baymodel" | "baymodels"));
-            // The names of rules are operators' words, old ones beside new ones.
-            let rules = path.parent().is_some_and(|folder| folder.ends_with("auth/policy"));
+            // Policy rules have both old and new names.
+            let rules = path.parent().is_some_and(|directory| directory.ends_with("auth/policy"));
             if classic && !rules && !["classic.rs", "router.rs", "version.rs"].contains(&name) {
                 wrong.push(path.display().to_string());
             }

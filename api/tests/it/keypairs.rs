@@ -1,4 +1,4 @@
-//! Key pairs: a store whose private keys only their makers see.
+//! Key pairs, whose private keys only their creators can read.
 
 use serde_json::{Value, json};
 

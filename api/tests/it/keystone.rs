@@ -1,27 +1,26 @@
-//! The API behind a real Keystone (`scripts/keystone.sh`): every kind of token there is. Behind a double of it: what becomes of requests while
-//! Keystone is away.
+//! Every kind of token against a real Keystone (`scripts/keystone.sh`), and outages against a mock.
 
-pub(crate) mod double;
 mod flood;
+pub(crate) mod mock;
 mod outage;
 
 use std::{sync::Arc, time::Duration};
 
 use api::{Identity, Keystone, KeystoneSettings};
 use http::Method;
-use openstack::{Credentials, Limits, Realm, Scope, Secret, Session, Target, User, Wire};
-use raft::seam::{Chance, OsChance, OsWall};
+use openstack::{Credentials, DomainRef, HttpTransport, Limits, Scope, Secret, Session, Target, User};
+use raft::platform::{OsRandom, OsWallClock, RandomSource};
 use serde_json::{Value, json};
 
 use crate::server::Server;
 
 const TEMPLATE: &str = r#"{"name": "web", "image_id": "i", "coe": "swarm", "external_network_id": "public"}"#;
 
-/// Where Keystone is, and its administrator's password.
+/// Returns Keystone's URL and its administrator's password.
 pub(crate) struct Cloud {
     url: String,
     password: String,
-    wire: Arc<Wire>,
+    wire: Arc<HttpTransport>,
 }
 
 impl Cloud {
@@ -29,7 +28,7 @@ impl Cloud {
         let url = std::env::var("JEROBOAM_TEST_KEYSTONE").ok()?;
         let password = std::env::var("JEROBOAM_TEST_KEYSTONE_PASSWORD").unwrap();
         let limits = Limits { whole: Duration::from_secs(60), ..Limits::default() };
-        Some(Self { url, password, wire: Arc::new(Wire::new(limits, None).unwrap()) })
+        Some(Self { url, password, wire: Arc::new(HttpTransport::new(limits, None).unwrap()) })
     }
 
     fn session(&self, credentials: Credentials) -> Session {
@@ -37,7 +36,7 @@ impl Cloud {
     }
 
     fn by_password(&self, name: &str, password: &str, scope: Scope) -> Session {
-        let user = User::Name { name: name.to_owned(), domain: Realm::Id("default".to_owned()) };
+        let user = User::Name { name: name.to_owned(), domain: DomainRef::Id("default".to_owned()) };
         self.session(Credentials::Password { user, password: Secret::new(password), scope })
     }
 
@@ -47,7 +46,7 @@ impl Cloud {
 }
 
 pub(crate) fn project(name: &str) -> Scope {
-    Scope::ProjectNamed { name: name.to_owned(), domain: Realm::Id("default".to_owned()) }
+    Scope::ProjectNamed { name: name.to_owned(), domain: DomainRef::Id("default".to_owned()) }
 }
 
 pub(crate) async fn token(session: &Session) -> String {
@@ -63,15 +62,15 @@ fn id(answer: &Value, kind: &str) -> String {
     answer[kind]["id"].as_str().unwrap().to_owned()
 }
 
-/// Projects and users of one test, told apart from those of others by the word.
-pub(crate) struct People {
+/// Creates the projects and users of one test, with a distinguishing word in their names.
+pub(crate) struct Accounts {
     word: String,
     pub(crate) alpha: String,
 }
 
-impl People {
+impl Accounts {
     pub(crate) async fn make(admin: &Session) -> Self {
-        let word = OsChance.uuid().simple().to_string();
+        let word = OsRandom.uuid().simple().to_string();
         let roles: Value = admin.get(Target::KEYSTONE, "/roles").await.unwrap();
         let role = |name: &str| {
             let found = roles["roles"].as_array().unwrap().iter().find(|role| role["name"] == name);
@@ -101,8 +100,8 @@ impl People {
     }
 }
 
-impl People {
-    /// Who asks with an application credential of somebody's.
+impl Accounts {
+    /// Returns a session that uses a user's application credential.
     pub(crate) async fn application(&self, cloud: &Cloud, holder: &Session, mut with: Value) -> Session {
         let user = holder.granted().await.unwrap().token.user.id.clone();
         with["roles"] = json!([{ "name": "member" }]);
@@ -112,7 +111,7 @@ impl People {
         cloud.session(Credentials::Application { id: text("id"), secret: Secret::new(text("secret")) })
     }
 
-    /// A trust of somebody's, and the service that acts with it.
+    /// Creates a trust from a user, and returns the service session that uses it.
     pub(crate) async fn trusted(&self, cloud: &Cloud, holder: &Session) -> (String, Session) {
         let user = holder.granted().await.unwrap().token.user.id.clone();
         let trustee = self.session(cloud, "service", "admin").granted().await.unwrap().token.user.id.clone();
@@ -124,14 +123,14 @@ impl People {
         (trust, session)
     }
 
-    /// The service that validates tokens.
-    pub(crate) fn identity(&self, cloud: &Cloud, remembered: Duration) -> Identity {
-        let settings = KeystoneSettings { remembered, wait: Duration::from_secs(60), ..KeystoneSettings::default() };
-        Identity::Keystone(Arc::new(Keystone::new(self.session(cloud, "service", "admin"), settings, Arc::new(OsWall))))
+    /// Returns the service's token validator.
+    pub(crate) fn identity(&self, cloud: &Cloud, cache_ttl: Duration) -> Identity {
+        let settings = KeystoneSettings { cache_ttl, wait: Duration::from_secs(60), ..KeystoneSettings::default() };
+        Identity::Keystone(Arc::new(Keystone::new(self.session(cloud, "service", "admin"), settings, Arc::new(OsWallClock))))
     }
 }
 
-/// Takes a token back.
+/// Revokes a token.
 pub(crate) async fn revoke(holder: &Session, secret: &str) {
     let subject = (http::HeaderName::from_static("x-subject-token"), secret.parse().unwrap());
     holder.ask(Target::KEYSTONE, Method::DELETE, "/auth/tokens", None, &[subject]).await.unwrap();
@@ -145,7 +144,7 @@ pub(crate) async fn rule_domain(admin: &Session) {
     admin.call(Target::KEYSTONE, Method::PUT, &path, None).await.unwrap();
 }
 
-async fn server(cloud: &Cloud, people: &People) -> Server {
+async fn server(cloud: &Cloud, people: &Accounts) -> Server {
     let identity = people.identity(cloud, Duration::from_millis(200));
     Server::start_as(identity, |settings| settings.request_timeout = Duration::from_secs(60)).await
 }
@@ -157,7 +156,7 @@ async fn tokens_of_every_kind_are_what_keystone_says() {
         return;
     };
     let admin = cloud.admin(project("admin"));
-    let people = People::make(&admin).await;
+    let people = Accounts::make(&admin).await;
     let server = server(&cloud, &people).await;
     let member = people.session(&cloud, "alpha", "member");
 
@@ -174,7 +173,7 @@ async fn tokens_of_every_kind_are_what_keystone_says() {
     let refused = server.get(&path).as_("gAAAAmade-up").send().await.is(401);
     assert!(refused.header("www-authenticate").unwrap().starts_with("Keystone uri="));
 
-    // An application credential acts for its project, with its maker's roles.
+    // An application credential acts for its project, with its creator's roles.
     let application = people.application(&cloud, &member, json!({ "name": "ci" })).await;
     server.get(&path).as_(&token(&application).await).send().await.is(200);
 
@@ -186,9 +185,9 @@ async fn tokens_of_every_kind_are_what_keystone_says() {
     tokio::time::sleep(Duration::from_millis(300)).await;
     server.get(&path).as_(&trusted).send().await.is(401);
 
-    // Tokens that are for no project do nothing in projects, whatever the role.
+    // Tokens without a project can do nothing in projects, whatever their role.
     rule_domain(&admin).await;
-    for scope in [Scope::System, Scope::Domain(Realm::Id("default".to_owned())), Scope::None] {
+    for scope in [Scope::System, Scope::Domain(DomainRef::Id("default".to_owned())), Scope::None] {
         let session = cloud.admin(scope.clone());
         let Ok(granted) = session.granted().await else { panic!("{scope:?}") };
         let answer = server.post("/v1/baymodels", TEMPLATE).as_(granted.secret.expose()).send().await;
@@ -202,7 +201,7 @@ async fn a_revoked_token_is_refused_as_soon_as_it_is_asked_for_again() {
         println!("SKIPPED: no Keystone (JEROBOAM_TEST_KEYSTONE); `scripts/keystone.sh up` starts one");
         return;
     };
-    let people = People::make(&cloud.admin(project("admin"))).await;
+    let people = Accounts::make(&cloud.admin(project("admin"))).await;
     let server = server(&cloud, &people).await;
     let member = people.session(&cloud, "alpha", "member");
     let secret = token(&member).await;

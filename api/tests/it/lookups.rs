@@ -1,46 +1,46 @@
-//! What templates and clusters name is looked up in a cloud, as whoever asks.
+//! The resources that templates and clusters refer to are looked up in OpenStack with the caller's token.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use api::{Identity, Keystone, KeystoneSettings, LookupService, LookupSettings, Lookups};
-use openstack::{Credentials, Limits, Realm, Scope, Secret, Session, User, Wire};
-use raft::seam::OsWall;
+use openstack::{Credentials, DomainRef, HttpTransport, Limits, Scope, Secret, Session, User};
+use raft::platform::OsWallClock;
 use serde_json::{Value, json};
 
 use crate::{
-    cloud::{Cloud, Trouble},
+    cloud::{Cloud, CloudFault},
     clusters::settled,
     owner,
     server::{Answer, Server},
 };
 
-struct Bed {
+struct Fixture {
     cloud: Cloud,
     server: Server,
 }
 
 /// A member in front of a cloud.
-async fn bed(settings: LookupSettings, takes: Duration) -> Bed {
+async fn bed(settings: LookupSettings, takes: Duration) -> Fixture {
     let cloud = Cloud::start(takes).await;
-    let wire = Arc::new(Wire::new(Limits::default(), None).unwrap());
+    let wire = Arc::new(HttpTransport::new(Limits::default(), None).unwrap());
     let credentials = Credentials::Password {
         user: User::Id("jeroboam".to_owned()),
         password: Secret::new("pw"),
         scope: Scope::Project("service".to_owned()),
     };
     let session = || Session::new(&cloud.url, credentials.clone(), wire.clone());
-    let keystone = Keystone::new(session(), KeystoneSettings::default(), Arc::new(OsWall));
+    let keystone = Keystone::new(session(), KeystoneSettings::default(), Arc::new(OsWallClock));
     let lookups = Lookups::new(session(), settings);
     let server = Server::start_as(Identity::Keystone(Arc::new(keystone)), |settings| settings.lookups = Some(Arc::new(lookups))).await;
-    Bed { cloud, server }
+    Fixture { cloud, server }
 }
 
-/// One that remembers nothing of what it looked up, and is not patient.
-async fn forgetful() -> Bed {
-    bed(LookupSettings { remembered: Duration::ZERO, wait: Duration::from_secs(1), ..LookupSettings::default() }, Duration::ZERO).await
+/// A member without a lookup cache and with a short timeout.
+async fn forgetful() -> Fixture {
+    bed(LookupSettings { cache_ttl: Duration::ZERO, wait: Duration::from_secs(1), ..LookupSettings::default() }, Duration::ZERO).await
 }
 
-/// A template of which all is there, with some of it changed.
+/// A template whose references all exist, with some fields overridden.
 fn template(changes: Value) -> String {
     let mut template = json!({ "name": "web", "coe": "swarm", "image_id": "atomic", "external_network_id": "public", "flavor_id": "small",
         "master_flavor_id": "1", "fixed_network": "inner", "fixed_subnet": "range", "keypair_id": "ops" });
@@ -54,7 +54,7 @@ fn cluster(changes: Value) -> String {
     cluster.to_string()
 }
 
-impl Bed {
+impl Fixture {
     async fn post(&self, path: &str, body: &str) -> Answer {
         self.server.post(path, body).as_("alice").at("1.14").send().await
     }
@@ -64,7 +64,7 @@ impl Bed {
     }
 }
 
-/// Says no with this status and these words.
+/// Asserts that the response has this status and mentions `word`.
 #[track_caller]
 fn refused(answer: Answer, status: u16, word: &str) {
     let answer = answer.is(status);
@@ -89,15 +89,15 @@ async fn what_a_template_names_and_is_not_there_is_refused() {
         ("image_id", "nowhere", 400, "image nowhere could not be found"),
         ("image_id", "99999999-2222-3333-4444-555555555555", 400, "could not be found"),
         ("image_id", "plain", 400, "os_distro"),
-        ("image_id", "twice", 409, "several of kind image"),
+        ("image_id", "twice", 409, "more than one image is named"),
         ("flavor_id", "huge", 400, "flavor huge could not be found"),
         ("master_flavor_id", "huge", 400, "flavor huge could not be found"),
         ("flavor_id", "diskless", 400, "no root disk"),
         ("external_network_id", "nowhere", 400, "external network nowhere could not be found"),
         ("fixed_network", "nowhere", 400, "fixed network nowhere could not be found"),
-        ("fixed_network", "private", 409, "several of kind fixed network"),
+        ("fixed_network", "private", 409, "more than one fixed network is named"),
         ("fixed_subnet", "nowhere", 400, "fixed subnet nowhere could not be found"),
-        ("fixed_subnet", "two", 409, "several of kind fixed subnet"),
+        ("fixed_subnet", "two", 409, "more than one fixed subnet is named"),
     ] {
         for path in ["/v1/clustertemplates", "/v1/baymodels"] {
             refused(bed.post(path, &template(json!({ field: name }))).await, status, word);
@@ -108,7 +108,7 @@ async fn what_a_template_names_and_is_not_there_is_refused() {
     bed.post("/v1/clustertemplates", &other).await.is(201);
     let labelled = template(json!({ "flavor_id": "diskless", "labels": { "boot_volume_size": "10" } }));
     bed.post("/v1/clustertemplates", &labelled).await.is(201);
-    // Only one of the two networks of that name leads out.
+    // Only one of the two networks with that name is external.
     bed.post("/v1/clustertemplates", &template(json!({ "external_network_id": "private" }))).await.is(201);
 }
 
@@ -127,11 +127,11 @@ async fn what_a_cluster_names_and_is_not_there_is_refused() {
     ] {
         refused(bed.post("/v1/clusters", &cluster(json!({ field: name }))).await, status, name);
     }
-    // In the old vocabulary a template that is missing is 400, a key pair 404 all the same.
+    // In the classic API a missing template is a 400, but a missing key pair is still a 404.
     let bay = json!({ "name": "b", "baymodel_id": "web" }).to_string();
     bed.cloud.with(|world| world.keypairs.clear());
     refused(bed.post("/v1/bays", &bay).await, 404, "keypair ops");
-    // What the template named is looked for again: it may be gone since.
+    // The template's references are checked again, because they may have been deleted.
     bed.cloud.with(|world| world.keypairs.insert("alice/ops"));
     bed.cloud.with(|world| world.things.insert("images", Vec::new()));
     refused(bed.post("/v1/clusters", &cluster(json!({}))).await, 400, "image atomic could not be found");
@@ -168,7 +168,7 @@ async fn a_change_is_asked_about_what_it_changes() {
     refused(bed.patch(path, &json!([{ "op": "replace", "path": "/flavor_id", "value": "huge" }])).await, 400, "flavor huge");
     assert_eq!(bed.cloud.asked(), ["/nova/v2.1/flavors/detail"]);
     refused(bed.patch(path, &json!([{ "op": "replace", "path": "/image_id", "value": "plain" }])).await, 400, "image plain");
-    // A flavor without a disk goes with the label that gives machines one, and the label not without it.
+    // A flavor without a disk requires the root volume label, so the label cannot be removed either.
     let both = json!([
         { "op": "add", "path": "/labels/boot_volume_size", "value": "10" },
         { "op": "replace", "path": "/flavor_id", "value": "diskless" },
@@ -183,21 +183,28 @@ async fn a_cloud_in_trouble_is_no_yes_no_no_and_no_error_of_ours() {
     let bed = forgetful().await;
     bed.post("/v1/clustertemplates", &template(json!({}))).await.is(201);
     for service in ["nova", "glance", "neutron"] {
-        for trouble in [Trouble::Unreachable, Trouble::Silent, Trouble::Broken, Trouble::Busy, Trouble::Garbage, Trouble::Stranger] {
+        for trouble in [
+            CloudFault::Unreachable,
+            CloudFault::TimedOut,
+            CloudFault::Broken,
+            CloudFault::Busy,
+            CloudFault::InvalidResponse,
+            CloudFault::Stranger,
+        ] {
             bed.cloud.with(|world| world.trouble.insert(service, trouble));
             for (path, body) in [("/v1/clustertemplates", template(json!({}))), ("/v1/clusters", cluster(json!({})))] {
                 let answer = bed.post(path, &body).await;
                 assert_eq!(answer.status.as_u16(), 503, "{service} {trouble:?} {path}: {}", answer.text);
                 assert!(answer.header("retry-after").is_some(), "{service} {trouble:?}");
             }
-            // What is certainly wrong is said all the same.
+            // A definite error is still reported.
             let wrong = if service == "glance" { json!({ "flavor_id": "huge" }) } else { json!({ "image_id": "nowhere" }) };
             bed.post("/v1/clustertemplates", &template(wrong)).await.is(400);
             bed.cloud.with(|world| world.trouble.clear());
         }
-        bed.cloud.with(|world| world.trouble.insert(service, Trouble::Forbidden));
+        bed.cloud.with(|world| world.trouble.insert(service, CloudFault::Forbidden));
         refused(bed.post("/v1/clustertemplates", &template(json!({}))).await, 403, "not for you");
-        bed.cloud.with(|world| world.trouble.insert(service, Trouble::Absent));
+        bed.cloud.with(|world| world.trouble.insert(service, CloudFault::Absent));
         bed.post("/v1/clustertemplates", &template(json!({ "name": "more" }))).await.is(201);
         bed.cloud.with(|world| world.trouble.clear());
     }
@@ -238,9 +245,9 @@ async fn requests_that_come_together_ask_once() {
 
 #[tokio::test]
 async fn a_keystone_in_trouble_is_no_outage_for_whose_catalog_is_known() {
-    for (trouble, grace) in [(Trouble::Broken, 300), (Trouble::Silent, 300), (Trouble::Broken, 0)] {
+    for (trouble, grace) in [(CloudFault::Broken, 300), (CloudFault::TimedOut, 300), (CloudFault::Broken, 0)] {
         let wait = Duration::from_secs(2);
-        let settings = LookupSettings { remembered: Duration::ZERO, grace: Duration::from_secs(grace), wait, ..LookupSettings::default() };
+        let settings = LookupSettings { cache_ttl: Duration::ZERO, grace: Duration::from_secs(grace), wait, ..LookupSettings::default() };
         let bed = bed(settings, Duration::ZERO).await;
         bed.post("/v1/clustertemplates", &template(json!({}))).await.is(201);
         bed.cloud.with(|world| world.trouble.insert("keystone", trouble));
@@ -286,7 +293,7 @@ async fn a_request_that_was_sent_before_is_answered_as_it_was() {
     assert_eq!(send().await.is(201).json()["uuid"], first["uuid"]);
 }
 
-/// The same against real services (`scripts/openstack.sh`), whose shapes the small cloud only claims to have.
+/// Runs against real services (`scripts/openstack.sh`), to verify the mock's response formats.
 #[tokio::test]
 async fn a_real_cloud_says_what_is_there() {
     let Ok(url) = std::env::var("JEROBOAM_TEST_OPENSTACK") else {
@@ -295,14 +302,15 @@ async fn a_real_cloud_says_what_is_there() {
     };
     let password = std::env::var("JEROBOAM_TEST_OPENSTACK_PASSWORD").unwrap();
     let patient = Duration::from_secs(60);
-    let wire = Arc::new(Wire::new(Limits { whole: patient, ..Limits::default() }, None).unwrap());
+    let wire = Arc::new(HttpTransport::new(Limits { whole: patient, ..Limits::default() }, None).unwrap());
     let session = |name: &str| {
-        let default = || Realm::Id("default".to_owned());
+        let default = || DomainRef::Id("default".to_owned());
         let user = User::Name { name: name.to_owned(), domain: default() };
         let scope = Scope::ProjectNamed { name: name.to_owned(), domain: default() };
         Session::new(&url, Credentials::Password { user, password: Secret::new(&password), scope }, wire.clone())
     };
-    let keystone = Keystone::new(session("admin"), KeystoneSettings { wait: patient, ..KeystoneSettings::default() }, Arc::new(OsWall));
+    let keystone =
+        Keystone::new(session("admin"), KeystoneSettings { wait: patient, ..KeystoneSettings::default() }, Arc::new(OsWallClock));
     let settings = LookupSettings { wait: patient, ..LookupSettings::default() };
     let lookups = Arc::new(Lookups::new(session("admin"), settings));
     let server = Server::start_as(Identity::Keystone(Arc::new(keystone)), |settings| {

@@ -1,11 +1,10 @@
-//! The API over a real member of a group of one, on a simulated disk.
+//! Tests of the API on a real single-member Raft group with a simulated disk.
 #![expect(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 
 mod actions;
 mod admin;
 mod admission;
-mod battery;
-mod canaries;
+mod bad_input;
 mod certificates;
 mod cloud;
 mod clusters;
@@ -29,6 +28,7 @@ mod privileged;
 mod quotas;
 mod rows;
 mod schema;
+mod secret_leaks;
 mod server;
 mod services;
 mod several;

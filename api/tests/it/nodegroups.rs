@@ -1,11 +1,11 @@
-//! Node groups: what they get of their cluster, their bounds and marks, lists, their end.
+//! Node groups: inheritance, size limits, labels and taints, lists and deletion.
 
 use serde_json::{Value, json};
 
 use crate::{
     clusters::{settled, with_template},
     owner,
-    server::{Answer, Ask, Server},
+    server::{Answer, RequestBuilder, Server},
 };
 
 const GROUPS: &str = "/v1/clusters/c/nodegroups";
@@ -52,7 +52,7 @@ async fn a_group_is_made_with_what_its_cluster_has() {
         (&json!({"z": "True"}), &json!({}), &json!({}))
     );
     assert_eq!(made["node_taints"], json!([{"key": "accel", "value": "a", "effect": "NoSchedule"}, {"key": "b", "effect": "NoExecute"}]));
-    // Its owner may be done before the answer is read.
+    // The owner may finish before the response is read.
     assert!(["CREATE_IN_PROGRESS", "CREATE_COMPLETE"].map(|status| json!(status)).contains(&made["status"]), "{made}");
     assert_eq!((&made["merge_labels"], &made["project_id"]), (&json!(false), &json!("a")));
     let cluster = settled(&server, "/v1/clusters/c", "UPDATE_COMPLETE").await;
@@ -63,7 +63,7 @@ async fn a_group_is_made_with_what_its_cluster_has() {
     assert_eq!(shown["links"][0]["href"], href);
     assert_eq!(server.get("/v1/stats").send().await.is(200).json(), json!({"clusters": 1, "nodes": 5}), "masters are machines, too");
 
-    // What is not said is the cluster's; labels of its own take the place of all the others.
+    // Unset fields come from the cluster; the group's own labels replace all of the cluster's.
     post(&server, GROUPS, r#"{"name":"plain"}"#).await.is(202);
     let plain = get(&server, &format!("{GROUPS}/plain")).await.json();
     assert_eq!((&plain["flavor_id"], &plain["role"], &plain["node_count"]), (&json!("small"), &json!("worker"), &json!(1)));
@@ -142,7 +142,7 @@ async fn a_size_lies_within_the_bounds() {
 #[tokio::test]
 async fn a_group_goes_and_is_gone() {
     let server = made().await;
-    let key = async |ask: Ask<'_>| ask.at("1.9").header("idempotency-key", "once").send().await;
+    let key = async |ask: RequestBuilder<'_>| ask.at("1.9").header("idempotency-key", "once").send().await;
     let body = r#"{"name":"g"}"#;
     let made = key(server.post(GROUPS, body)).await.is(202).json();
     let again = key(server.post(GROUPS, body)).await.is(202);
@@ -166,6 +166,6 @@ async fn a_cluster_without_an_address_takes_no_groups() {
     let server = with_template().await;
     server.post("/v1/clusters", r#"{"name":"c","cluster_template_id":"t"}"#).send().await.is(202);
     let refused = post(&server, GROUPS, r#"{"name":"g"}"#).await.is(409);
-    assert!(refused.text.contains("no address yet"), "{}", refused.text);
+    assert!(refused.text.contains("no API address yet"), "{}", refused.text);
     get(&server, GROUPS).await.is(200);
 }

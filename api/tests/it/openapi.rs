@@ -1,4 +1,4 @@
-//! The document of the API says what the API does.
+//! The OpenAPI document matches the API.
 
 use std::collections::BTreeSet;
 
@@ -42,12 +42,12 @@ async fn the_fields_of_bodies_are_those_that_are_read() {
                 let ask = server.ask(&verb.to_uppercase(), &path).as_("admin").body(body.to_string());
                 ask.header("openstack-api-version", "container-infra latest").send_to(&router).await.is(400).text
             };
-            // A list in a list is nothing that any field takes: whoever reads it complains of its value, and nobody of its name.
+            // No field accepts a nested list, so a known field is rejected for its value, never for its name.
             for name in properties.keys() {
                 let complaints = ask(&json!({ name: [[{}]] })).await;
-                assert!(!complaints.contains("there is no field"), "{verb} {path}: {complaints}");
+                assert!(!complaints.contains("unknown field"), "{verb} {path}: {complaints}");
             }
-            assert!(ask(&json!({ "nonsense": null })).await.contains("there is no field"), "{verb} {path}");
+            assert!(ask(&json!({ "nonsense": null })).await.contains("unknown field"), "{verb} {path}");
             for name in schema["required"].as_array().unwrap().iter().filter_map(Value::as_str) {
                 let complaints = ask(&json!({})).await;
                 assert!(complaints.contains(&format!("{name} is mandatory")), "{verb} {path}: {complaints}");

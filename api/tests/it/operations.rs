@@ -13,7 +13,7 @@ async fn operations(server: &Server, query: &str) -> Vec<Value> {
     answer["operations"].as_array().unwrap().clone()
 }
 
-/// A cluster that nobody makes: there is no owner.
+/// Creates a cluster that has no owner, so it is never provisioned.
 async fn making() -> (Server, String) {
     let server = with_template().await;
     server.post("/v1/clusters", r#"{"name":"c","cluster_template_id":"t"}"#).send().await.is(202);

@@ -1,4 +1,4 @@
-//! A stand-in for the conductor: owns every cluster, ends operations by what their container's image says, and answers peer calls.
+//! A mock conductor: owns every cluster, ends operations according to the container's image name, and serves peer RPCs.
 
 use std::sync::Arc;
 
@@ -7,29 +7,29 @@ use futures::StreamExt;
 use model::{
     Command, MemberId,
     cluster::Observed,
-    command::{Assign, Assignment, ContainerSighting, OperationEnd, Sighting, WorkloadSighting},
+    command::{Assign, Assignment, ContainerObservation, Observation, OperationEnd, WorkloadObservation},
     container::{self, ContainerStatus},
     operation::{self, Failure, Kind, Operation, State, Subject},
     ownership::{self, Reason},
     peer::{
-        ContainerLooked, Ended, ExecuteRequest, LookContainer, Output, StatusRequest, Stray, Strays, method,
-        plan::{PlanAnswer, PlanRemark, PlanRequest},
+        Ended, ExecuteRequest, ObserveContainerRequest, ObserveContainerResponse, Orphan, OrphanReport, Output, StatusRequest, method,
+        plan::{PlanNote, PlanRequest, PlanResponse},
     },
     workload::{self, WorkloadStatus},
 };
 use prost::Message;
-use raft::{Answer, ByteStream, Consistency, Handle, Refused, Write};
+use raft::{ByteStream, CallHandler, Consistency, Handle, Refused, Write};
 
 use crate::server::{Server, soon};
 
-/// A size to which no update leads.
+/// A node count for which every update fails.
 pub(crate) const TOO_MANY: u32 = 613;
 
 pub(crate) struct Owner {
     handle: Handle,
 }
 
-/// Starts it; it works until the test ends.
+/// Starts the mock, which runs until the test ends.
 pub(crate) fn start(server: &Server) {
     let handle = server.handle.clone();
     handle.serve(Arc::new(Owner { handle: handle.clone() }));
@@ -63,7 +63,7 @@ async fn write(handle: &Handle, command: Command) {
     handle.write(Write::system(command), soon()).await.unwrap();
 }
 
-/// What the image's name says about the outcome.
+/// Derives the outcome from the image name.
 fn verdict(image: &str) -> Result<(), (Failure, &'static str)> {
     match image {
         "missing" => Err((Failure::Refused, "No such image: missing:latest")),
@@ -78,8 +78,8 @@ async fn end(handle: &Handle, operation: &Operation, epoch: u64) {
     let container = operation.container.and_then(|id| container::query::by_id(&*reading.view, id).unwrap());
     let workload = operation.workload.and_then(|id| workload::query::by_id(&*reading.view, id).unwrap());
     drop(reading);
-    let image = container.as_ref().map(|container| container.wish.image.clone());
-    let image = image.or(workload.as_ref().and_then(|workload| workload.wish.images.first().cloned()));
+    let image = container.as_ref().map(|container| container.spec.image.clone());
+    let image = image.or(workload.as_ref().and_then(|workload| workload.spec.images.first().cloned()));
     let outcome = image.map_or(Ok(()), |image| verdict(&image));
     let outcome = match (operation.kind(), container.as_ref().map(|container| container.status())) {
         (Kind::ContainerUnpause, Some(status)) if status != ContainerStatus::Paused => Err((Failure::State, "Container is not paused")),
@@ -87,7 +87,7 @@ async fn end(handle: &Handle, operation: &Operation, epoch: u64) {
         (Kind::ClusterUpdate, _) if operation.node_count == Some(TOO_MANY) => Err((Failure::Refused, "no room")),
         _ => outcome,
     };
-    let seen = Sighting {
+    let seen = Observation {
         cluster: operation.cluster,
         epoch,
         observed: (operation.subject() == Subject::Cluster).then(|| Observed {
@@ -97,7 +97,7 @@ async fn end(handle: &Handle, operation: &Operation, epoch: u64) {
             ..Observed::default()
         }),
         containers: match (&container, operation.kind(), &outcome) {
-            (Some(container), Kind::ContainerCreate, Ok(())) => vec![ContainerSighting {
+            (Some(container), Kind::ContainerCreate, Ok(())) => vec![ContainerObservation {
                 id: container.id,
                 status: ContainerStatus::Stopped.into(),
                 reason: None,
@@ -106,17 +106,17 @@ async fn end(handle: &Handle, operation: &Operation, epoch: u64) {
             _ => Vec::new(),
         },
         workloads: match (&workload, &outcome) {
-            (Some(workload), Ok(())) => vec![WorkloadSighting {
+            (Some(workload), Ok(())) => vec![WorkloadObservation {
                 id: workload.id,
                 status: WorkloadStatus::Running.into(),
                 engine_id: Some("uid-1".to_owned()),
                 host: Some("n1".to_owned()),
                 address: Some("10.254.0.7".to_owned()),
-                ..WorkloadSighting::default()
+                ..WorkloadObservation::default()
             }],
             _ => Vec::new(),
         },
-        ..Sighting::default()
+        ..Observation::default()
     };
     let command = OperationEnd {
         operation: operation.id,
@@ -130,7 +130,7 @@ async fn end(handle: &Handle, operation: &Operation, epoch: u64) {
 }
 
 #[async_trait::async_trait]
-impl Answer for Owner {
+impl CallHandler for Owner {
     async fn call(&self, _: MemberId, called: &str, body: Bytes) -> Result<Bytes, Refused> {
         match called {
             method::STATUS => {
@@ -138,31 +138,31 @@ impl Answer for Owner {
                 Ok(Bytes::new())
             }
             method::LOOK_CONTAINER => {
-                let asked = LookContainer::decode(body).map_err(|error| Refused::new(error.to_string()))?;
+                let asked = ObserveContainerRequest::decode(body).map_err(|error| Refused::new(error.to_string()))?;
                 let reading = self.handle.read(Consistency::Stale, soon()).await.unwrap();
                 let container = container::query::by_id(&*reading.view, asked.container).unwrap().unwrap();
-                if container.wish.name == "unreachable" {
+                if container.spec.name == "unreachable" {
                     return Err(Refused::new("the engine does not answer"));
                 }
-                let exists = container.engine_id.is_some() && container.wish.name != "vanished";
-                let looked = ContainerLooked { exists, status: container.status, ..ContainerLooked::default() };
+                let exists = container.engine_id.is_some() && container.spec.name != "vanished";
+                let looked = ObserveContainerResponse { exists, status: container.status, ..ObserveContainerResponse::default() };
                 Ok(Bytes::from(looked.encode_to_vec()))
             }
             method::PLAN | method::REBALANCE => {
                 let asked = PlanRequest::decode(body).map_err(|error| Refused::new(error.to_string()))?;
                 let reading = self.handle.read(Consistency::Stale, soon()).await.unwrap();
                 let rows = ownership::query::all(&*reading.view).unwrap();
-                let unmet = rows.iter().filter(|row| row.pin != 0).map(|row| PlanRemark {
+                let unmet = rows.iter().filter(|row| row.pin != 0).map(|row| PlanNote {
                     cluster: row.cluster,
                     why: format!("pinned to member {}, which drains", row.pin),
-                    ..PlanRemark::default()
+                    ..PlanNote::default()
                 });
                 let text = format!("{called} {:?} {} {}", asked.question(), asked.member, asked.limit);
-                Ok(Bytes::from(PlanAnswer { text, unmet: unmet.collect(), ..PlanAnswer::default() }.encode_to_vec()))
+                Ok(Bytes::from(PlanResponse { text, unmet: unmet.collect(), ..PlanResponse::default() }.encode_to_vec()))
             }
             method::STRAYS => {
-                let thing = Stray { what: "network".to_owned(), id: "n1".to_owned(), ..Stray::default() };
-                Ok(Bytes::from(Strays { things: vec![thing], unseen: vec!["heat: no answer".to_owned()] }.encode_to_vec()))
+                let thing = Orphan { what: "network".to_owned(), id: "n1".to_owned(), ..Orphan::default() };
+                Ok(Bytes::from(OrphanReport { things: vec![thing], unseen: vec!["heat: no answer".to_owned()] }.encode_to_vec()))
             }
             other => Err(Refused::new(format!("{other} is not known here"))),
         }

@@ -5,23 +5,23 @@ use std::sync::Arc;
 use api::{Identity, Keystone, KeystoneSettings};
 use model::{id::ClusterId, operation};
 use openstack::Limits;
-use raft::{Consistency, seam::OsWall};
+use raft::{Consistency, platform::OsWallClock};
 use serde_json::json;
 
 use crate::{
     clusters::complete,
-    keystone::double::{Double, Holder, Of},
+    keystone::mock::{MockKeystone, TokenOwner, TokenScope},
     server::{Answer, Server, soon},
 };
 
 const COES: [&str; 2] = ["swarm-mode", "kubernetes"];
 
 /// A server behind a mock Keystone, with the tokens `member` and `admin` of one project.
-async fn behind_keystone(tenant_machines: bool) -> (Server, Double) {
-    let double = Double::start().await;
-    double.knows("member", Holder { user: "alice", of: Of::Project("a"), roles: &["member", "reader"] });
-    double.knows("admin", Holder { user: "root", of: Of::Project("a"), roles: &["admin", "member", "reader"] });
-    let keystone = Keystone::new(double.session(Limits::default()), KeystoneSettings::default(), Arc::new(OsWall));
+async fn behind_keystone(tenant_machines: bool) -> (Server, MockKeystone) {
+    let double = MockKeystone::start().await;
+    double.knows("member", TokenOwner { user: "alice", of: TokenScope::Project("a"), roles: &["member", "reader"] });
+    double.knows("admin", TokenOwner { user: "root", of: TokenScope::Project("a"), roles: &["admin", "member", "reader"] });
+    let keystone = Keystone::new(double.session(Limits::default()), KeystoneSettings::default(), Arc::new(OsWallClock));
     let server = Server::start_as(Identity::Keystone(Arc::new(keystone)), |settings| {
         settings.tenant_machines = tenant_machines;
         settings.default_quota = 1000;

@@ -1,7 +1,7 @@
-//! Each answer against the document of the API: the schema of its route and status, field by field, none missing and none besides.
+//! Validates every response against the OpenAPI schema of its route and status, field by field.
 //!
-//! A small reader of JSON Schema, as much of it as the document uses. Objects are closed here, though the document leaves them open for
-//! clients: what it does not name is a mistake of one of the two.
+//! The validator implements only the JSON Schema features that the document uses. It treats objects as closed, although the document leaves
+//! them open for clients, so an undocumented field is an error.
 
 use std::sync::OnceLock;
 
@@ -9,12 +9,12 @@ use serde_json::Value;
 
 static DOCUMENT: OnceLock<Value> = OnceLock::new();
 
-/// Keeps the document; the first one that is read counts, because all are the same.
+/// Stores the document. All servers have the same one, so the first wins.
 pub(crate) fn keep(document: Value) {
     DOCUMENT.get_or_init(|| document);
 }
 
-/// What is wrong with an answer. An answer to a path or verb that is not in the document is an error's, or a fault.
+/// Returns a response's schema violations. For an undocumented path or method, the response must be an error.
 pub(crate) fn complaint(method: &str, path: &str, status: u16, body: &str) -> Option<String> {
     let document = DOCUMENT.get().filter(|_| method != "HEAD")?;
     let answers = operation(document, method, path).map(|operation| &operation["responses"]);
@@ -33,7 +33,7 @@ pub(crate) fn complaint(method: &str, path: &str, status: u16, body: &str) -> Op
     wrong(document, schema, &body, closed, &mut place)
 }
 
-/// The operation of a request; a literal path hides those with names.
+/// Finds the operation of a request. A literal path shadows those with parameters.
 fn operation<'d>(document: &'d Value, method: &str, path: &str) -> Option<&'d Value> {
     let path = path.split('?').next()?;
     let path = if path.len() > 1 { path.strip_suffix('/').unwrap_or(path) } else { path };

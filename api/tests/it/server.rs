@@ -1,4 +1,4 @@
-//! A member with the API in front of it, spoken to without sockets.
+//! A member and its API, called without sockets.
 
 use std::{sync::Arc, time::Duration};
 
@@ -9,9 +9,9 @@ use http_body_util::BodyExt;
 use model::{Command, command::MemberStarted, member::Member as Record};
 use raft::{
     Addresses, Boot, Handle, Member, Write,
-    seam::{Executor, OsChance, OsWall, Seams, Tcp},
+    platform::{Executor, OsRandom, OsWallClock, Platform, Tcp},
 };
-use secrets::Keeper;
+use secrets::Keyring;
 use serde_json::Value;
 use storage::{Disk, SimDisk, Store};
 use tokio::time::Instant;
@@ -20,7 +20,7 @@ use uuid::Uuid;
 
 use crate::schema;
 
-/// Tokens by the name of what they may: projects `a` and `b`, and `c` of an administrator.
+/// Tokens named after their roles: projects `a` and `b`, and `c` for an administrator.
 const TOKENS: &str = r#"
     [[token]]
     token = "admin"
@@ -58,11 +58,11 @@ const TOKENS: &str = r#"
     roles = ["member"]
 "#;
 
-/// The key that the members of these tests have.
+/// The master key of the test members.
 const KEY: &str = "jeroboam-key-1:MDEyMzQ1Njc4OWFiY2RlZmdoaWprbG1ub3BxcnN0dXY=";
 
-pub(crate) fn keeper() -> Keeper {
-    Keeper::read(KEY).unwrap()
+pub(crate) fn keyring() -> Keyring {
+    Keyring::read(KEY).unwrap()
 }
 
 pub(crate) struct Server {
@@ -72,7 +72,7 @@ pub(crate) struct Server {
     _member: Member,
 }
 
-/// An answer, read whole.
+/// A fully read response.
 #[derive(Debug)]
 pub(crate) struct Answer {
     pub(crate) status: StatusCode,
@@ -90,7 +90,7 @@ impl Answer {
     pub(crate) fn index(&self) -> u64 {
         self.header("jeroboam-index").unwrap().parse().unwrap()
     }
-    /// The answer, which must have this status.
+    /// Asserts the status and returns the response.
     #[track_caller]
     pub(crate) fn is(self, status: u16) -> Self {
         assert_eq!(self.status.as_u16(), status, "{}", self.text);
@@ -98,8 +98,8 @@ impl Answer {
     }
 }
 
-/// A request under way.
-pub(crate) struct Ask<'s> {
+/// A request builder.
+pub(crate) struct RequestBuilder<'s> {
     server: &'s Server,
     request: Request<Body>,
 }
@@ -140,11 +140,16 @@ impl Server {
         model::planted::arm().unwrap();
         let store = Store::create(disk, Uuid::from_u128(7), 1).await.unwrap();
         let executor = Executor::current().unwrap();
-        let seams =
-            Seams { chance: Arc::new(OsChance), wall: Arc::new(OsWall), network: Arc::new(Tcp), raft: executor.clone(), rest: executor };
+        let platform = Platform {
+            rng: Arc::new(OsRandom),
+            wall: Arc::new(OsWallClock),
+            network: Arc::new(Tcp),
+            raft: executor.clone(),
+            rest: executor,
+        };
         let boot = Boot {
             store,
-            seams,
+            platform,
             settings: raft::Settings::default(),
             tls: None,
             listen: "127.0.0.1:0".to_owned(),
@@ -168,7 +173,7 @@ impl Server {
             request_timeout: Duration::from_secs(5),
             body_timeout: Duration::from_millis(300),
             container_timeout: Duration::from_secs(5),
-            keeper: Some(keeper()),
+            keyring: Some(keyring()),
             catalog: drivers::registry::CATALOG,
             ..Settings::default()
         };
@@ -181,7 +186,7 @@ impl Server {
         server
     }
 
-    /// Another API over the same member, as another member would have it.
+    /// Builds a second API on the same Raft handle, as another member would have it.
     pub(crate) fn beside(&self, set: impl FnOnce(&mut Settings)) -> Router {
         let mut settings = Settings { request_timeout: Duration::from_secs(5), catalog: drivers::registry::CATALOG, ..Settings::default() };
         set(&mut settings);
@@ -192,29 +197,29 @@ impl Server {
         self.router.clone().oneshot(request).await.unwrap()
     }
 
-    pub(crate) fn ask(&self, method: &str, path: &str) -> Ask<'_> {
+    pub(crate) fn ask(&self, method: &str, path: &str) -> RequestBuilder<'_> {
         let mut request = Request::new(Body::empty());
         *request.method_mut() = Method::from_bytes(method.as_bytes()).unwrap();
         *request.uri_mut() = path.parse().unwrap_or_else(|error| panic!("{path}: {error}"));
         request.headers_mut().insert("host", HeaderValue::from_static("test:9511"));
-        Ask { server: self, request }.header("x-auth-token", "member")
+        RequestBuilder { server: self, request }.header("x-auth-token", "member")
     }
 
-    pub(crate) fn get(&self, path: &str) -> Ask<'_> {
+    pub(crate) fn get(&self, path: &str) -> RequestBuilder<'_> {
         self.ask("GET", path)
     }
 
-    pub(crate) fn post(&self, path: &str, body: &str) -> Ask<'_> {
+    pub(crate) fn post(&self, path: &str, body: &str) -> RequestBuilder<'_> {
         self.ask("POST", path).body(body.to_owned())
     }
 
-    pub(crate) fn patch(&self, path: &str, body: &str) -> Ask<'_> {
+    pub(crate) fn patch(&self, path: &str, body: &str) -> RequestBuilder<'_> {
         self.ask("PATCH", path).body(body.to_owned())
     }
 }
 
-impl Ask<'_> {
-    /// Sends it to another API than the server's own.
+impl RequestBuilder<'_> {
+    /// Sends the request to another API than the server's own.
     pub(crate) async fn send_to(self, router: &Router) -> Answer {
         read(router.clone().oneshot(self.request).await.unwrap()).await
     }
@@ -231,7 +236,7 @@ impl Ask<'_> {
         self.request.headers_mut().remove("x-auth-token");
         self
     }
-    /// Under a version.
+    /// Sets the microversion.
     pub(crate) fn at(self, version: &str) -> Self {
         self.header("openstack-api-version", &format!("container-infra {version}"))
     }

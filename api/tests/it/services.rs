@@ -1,4 +1,4 @@
-//! `/v1/mservices` as tools expect it that were made for one conductor.
+//! `/v1/mservices` for tools that expect a single conductor.
 
 use serde_json::json;
 

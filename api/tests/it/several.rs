@@ -47,13 +47,13 @@ async fn what_fits_is_deleted_within_the_bound_and_nothing_else() {
     let deleting = |statuses: &[(String, String)]| statuses.iter().filter(|(_, status)| status == "DELETE_IN_PROGRESS").count();
     assert_eq!(deleting(&statuses(&server).await), 3);
 
-    // Sent again under its key it deletes nothing more, whatever fits by now.
+    // A retry with the same key deletes nothing more, whatever matches now.
     make(&server, "member", "ci-4").await;
     let query = "?name=ci-*&status=create_in_progress&cluster_template_id=t&limit=3";
     let again = ask(query).header("idempotency-key", "k").send().await.is(202);
     assert_eq!((names(&again.json()).len(), again.header("jeroboam-replayed")), (0, Some("true")));
     assert_eq!(deleting(&statuses(&server).await), 3);
-    // Once more without the key: those that go already show the operation they go under.
+    // Without the key, clusters that are already being deleted show their running operation.
     let all = ask("?name=ci-*").send().await.is(202).json();
     assert_eq!(names(&all), ["ci-1", "ci-2", "ci-3", "ci-4"]);
     assert_eq!(all["clusters"][0]["operation"], first.json()["clusters"][0]["operation"]);

@@ -1,4 +1,4 @@
-//! Templates in both vocabularies, and what every object shares: revisions, idempotency, pages.
+//! Templates in both APIs, and the features of all resources: revisions, idempotency and pagination.
 
 use serde_json::json;
 
@@ -98,7 +98,7 @@ async fn a_repeated_request_with_its_key_does_nothing_twice() {
     create(r#"{"coe":"swarm","image_id":"other"}"#).send().await.is(422);
     assert_eq!(server.get("/v1/baymodels").send().await.json()["baymodels"].as_array().unwrap().len(), 1);
 
-    // A patch that could not be computed again, under a revision that is gone since: the first answer counts.
+    // The patch no longer applies and its revision is outdated, but a retry still gets the first response.
     let path = format!("/v1/baymodels/{}", first.json()["uuid"].as_str().unwrap());
     let etag = first.header("etag").unwrap();
     let patch = || {

@@ -1,4 +1,4 @@
-//! Nobody sees or changes what is another project's, and roles decide what may be done with one's own.
+//! Project isolation, and the roles required within a project.
 
 use crate::{clusters::with_template, owner, server::Server, workloads};
 

@@ -1,26 +1,26 @@
-//! With what clusters are lent trusts: the token of who asks, which travels sealed.
+//! A cluster's trust is created with the caller's token, which is stored encrypted.
 
 use std::sync::Arc;
 
 use model::{
-    id::ClusterId,
-    operation::{self, Operation},
-    safe::{
+    cluster_secrets::{
         self,
         trust::{PASSWORD, TOKEN},
     },
+    id::ClusterId,
+    operation::{self, Operation},
 };
 use raft::Consistency;
 use secrets::Wrapped;
 use storage::{Disk, RocksDisk, SimDisk};
 
 use crate::{
-    canaries::holding,
     clusters::{complete, racks},
-    server::{Server, keeper, soon},
+    secret_leaks::holding,
+    server::{Server, keyring, soon},
 };
 
-/// A member that has trusts lent, with a cluster `r` in the cloud that `colleague` has asked for. Nobody owns it, so its operations wait.
+/// A member with trusts enabled and a cluster `r` created by `colleague`. The cluster has no owner, so its operations wait.
 async fn begun(disk: Arc<dyn Disk>) -> Server {
     let server = Server::start_on(disk, |settings| (settings.trusts, settings.catalog) = (true, CATALOG)).await;
     racks(&server).await;
@@ -28,18 +28,18 @@ async fn begun(disk: Arc<dyn Disk>) -> Server {
     server
 }
 
-/// The last operation of a cluster, and the token with which it is to lend a trust.
+/// Returns a cluster's last operation and its trustor's token.
 async fn last(server: &Server, name: &str) -> (Operation, Option<String>) {
     let shown = server.get(&format!("/v1/clusters/{name}")).send().await.is(200).json();
     let id: ClusterId = shown["uuid"].as_str().unwrap().parse().unwrap();
     let reading = server.handle.read(Consistency::Linearizable, soon()).await.unwrap();
     let last = operation::query::of_cluster(&*reading.view, id, usize::MAX).unwrap().pop().unwrap();
-    let safe = safe::query::of(&*reading.view, id).unwrap().unwrap();
-    let wrapped = Wrapped { by: safe.data_key.wrapped_by.clone(), bytes: safe.data_key.key.bytes.clone() };
-    let key = keeper().data_key(*id.bytes(), &wrapped).unwrap();
-    let token = last.lender.as_ref().map(|lender| {
-        assert!(key.open(PASSWORD, &lender.password.bytes).unwrap().bytes().len() > 30);
-        key.open(TOKEN, &lender.token.bytes).unwrap().text().unwrap().to_owned()
+    let cluster_secrets = cluster_secrets::query::of(&*reading.view, id).unwrap().unwrap();
+    let wrapped = Wrapped { by: cluster_secrets.data_key.wrapped_by.clone(), bytes: cluster_secrets.data_key.key.bytes.clone() };
+    let key = keyring().data_key(*id.bytes(), &wrapped).unwrap();
+    let token = last.trustor.as_ref().map(|trustor| {
+        assert!(key.decrypt(PASSWORD, &trustor.password.bytes).unwrap().bytes().len() > 30);
+        key.decrypt(TOKEN, &trustor.token.bytes).unwrap().text().unwrap().to_owned()
     });
     (last, token)
 }
@@ -51,7 +51,7 @@ async fn whoever_asks_lends_it_and_another_member_of_the_project_the_next_one() 
     assert_eq!(token.as_deref(), Some("colleague"));
     let path = format!("/v1/operations/{}", create.id);
     server.ask("POST", &format!("{path}/cancel")).send().await.is(200);
-    // Nobody of another project can lend it anything, an administrator neither.
+    // A user of another project cannot delegate a trust to it, not even an administrator.
     server.ask("POST", &format!("{path}/retry")).as_("chief").send().await.is(400);
     server.ask("POST", &format!("{path}/retry")).send().await.is(202);
     assert_eq!(last(&server, "r").await.1.as_deref(), Some("member"));
@@ -79,23 +79,23 @@ async fn a_driver_that_does_not_ask_for_a_trust_gets_none() {
     assert_eq!(last(&server, "r").await.1, None);
 }
 
-/// See `canaries`: what is sealed would be found.
+/// As in `canaries`, the ciphertext proves that the search works.
 #[tokio::test]
 async fn the_token_lies_in_no_file() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("data");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("data");
     let server = begun(RocksDisk::open(path.clone()).unwrap()).await;
-    let sealed = last(&server, "r").await.0.lender.unwrap().token.bytes;
+    let encrypted = last(&server, "r").await.0.trustor.unwrap().token.bytes;
     server.post("/v1/jeroboam/snapshot", "").as_("admin").send().await.is(200);
     assert_eq!(holding(&path, &[b"colleague".to_vec()]), Vec::<String>::new());
-    assert_ne!(holding(&path, &[sealed]), Vec::<String>::new());
+    assert_ne!(holding(&path, &[encrypted]), Vec::<String>::new());
 }
 
 /// A driver that asks for a trust.
 #[derive(Debug)]
-struct Racks;
+struct GroupDriver;
 
-impl model::driver::Capabilities for Racks {
+impl model::driver::Capabilities for GroupDriver {
     fn name(&self) -> &'static str {
         "racks"
     }
@@ -110,4 +110,4 @@ impl model::driver::Capabilities for Racks {
     }
 }
 
-const CATALOG: &[&dyn model::driver::Capabilities] = &[&drivers::local::LocalCapabilities, &Racks];
+const CATALOG: &[&dyn model::driver::Capabilities] = &[&drivers::local::LocalCapabilities, &GroupDriver];

@@ -7,10 +7,10 @@ use axum::body::Body;
 use futures::StreamExt;
 use http::Request;
 use openstack::Limits;
-use raft::seam::OsWall;
+use raft::platform::OsWallClock;
 
 use crate::{
-    keystone::double::{Double, Holder, Of},
+    keystone::mock::{MockKeystone, TokenOwner, TokenScope},
     server::Server,
 };
 
@@ -111,10 +111,10 @@ async fn silence_is_filled_and_the_end_is_told() {
 
 #[tokio::test]
 async fn a_watch_ends_with_the_token_that_opened_it() {
-    let double = Double::start().await;
-    double.knows("alice", Holder { user: "alice", of: Of::Project("a"), roles: &["member", "reader"] });
-    let settings = KeystoneSettings { remembered: Duration::from_millis(50), ..KeystoneSettings::default() };
-    let keystone = Keystone::new(double.session(Limits::default()), settings, Arc::new(OsWall));
+    let double = MockKeystone::start().await;
+    double.knows("alice", TokenOwner { user: "alice", of: TokenScope::Project("a"), roles: &["member", "reader"] });
+    let settings = KeystoneSettings { cache_ttl: Duration::from_millis(50), ..KeystoneSettings::default() };
+    let keystone = Keystone::new(double.session(Limits::default()), settings, Arc::new(OsWallClock));
     let set = |settings: &mut api::Settings| settings.keep_alive = Duration::from_millis(50);
     let server = Server::start_as(Identity::Keystone(Arc::new(keystone)), set).await;
     let mut stream = Stream::open(&server, "alice", "", None).await.ok().unwrap();

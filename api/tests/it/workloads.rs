@@ -1,4 +1,4 @@
-//! Pods, services and replication controllers, as clients of three generations ask for them.
+//! Pods, services and replication controllers, as three generations of clients request them.
 
 use serde_json::{Value, json};
 use tokio::{
@@ -11,7 +11,7 @@ use crate::{clusters::settled, owner, server::Server};
 const POD: &str =
     "apiVersion: v1\nkind: Pod\nmetadata:\n  name: web\n  labels: {name: web}\nspec:\n  containers:\n  - {name: web, image: nginx}\n";
 
-/// What all three kinds take: each reads its own part. The name stands wherever a word fits.
+/// A manifest that is valid for all three kinds. The name appears in every field that allows it.
 const WHATEVER: &str = "metadata: {name: NAME, labels: {app: NAME}}
 spec:
   containers: [{image: NAME}]
@@ -25,7 +25,7 @@ pub(crate) fn manifest(name: &str) -> String {
     WHATEVER.replace("NAME", name)
 }
 
-/// One of each kind, all of this name, in a bay `NAME-bay` of whoever has the token: their collections and ids.
+/// Creates one workload of each kind with this name, in the caller's bay `NAME-bay`. Returns their collections and ids.
 pub(crate) async fn plant(server: &Server, token: &str, name: &str) -> Vec<(&'static str, String)> {
     let bay = format!("{name}-bay");
     let template = json!({"name": bay, "coe": "kubernetes", "image_id": name, "driver": "racks"}).to_string();
@@ -153,7 +153,7 @@ async fn a_change_that_failed_has_failed_when_it_is_sent_again() {
     assert_eq!(change().await.is(400).header("jeroboam-replayed"), Some("true"));
 }
 
-/// Serves one text to everybody; where.
+/// Serves `text` over HTTP and returns the URL.
 async fn serve(text: String) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();

@@ -1,12 +1,12 @@
-//! Pure: an open operation on a cluster × its recorded steps → what comes next.
+//! Chooses the next step of an operation on a cluster from its recorded steps. Pure.
 //!
-//! Making is create-or-adopt and begins at once, whoever left it half done. Changing and removing could be overtaken by an older call that
-//! still travels (a late create after the removal would leave an orphan), so they wait until none can.
+//! Creation is create-or-adopt and starts at once, even if a former owner left it half done. Updates and deletions could be overtaken by an
+//! older call in flight (a late create after a deletion would leave an orphan), so they wait until no call is in doubt.
 //!
-//! Where somebody lends a cluster a trust, that comes first, because what is made is told of it; and what was lent is taken back last.
+//! A Keystone trust is created first, because the nodes need it, and revoked last.
 //!
-//! What works on machines does so batch by batch, each batch a step of its own on an outside name of its own; which machines are in it lies in the
-//! log. When all are done, a last step leads the whole to what is wanted.
+//! Nodes are processed in batches. Each batch is a step with its own target name, and its nodes are recorded in the log. After the last
+//! batch, one more step reconciles the whole cluster with its spec.
 
 use std::time::Duration;
 
@@ -16,68 +16,68 @@ use model::{
     operation::{Kind, Operation, State},
 };
 
-use crate::reconcile::next::{Facts, Machines, Next, Plan, done, quietly};
+use crate::reconcile::next::{Facts, Next, NodeWork, Plan, done, when_quiet};
 
-/// Makes the endpoint.
+/// Creates the endpoint.
 pub const CREATE: &str = "provision.create";
-/// Leads it to what is wanted.
+/// Reconciles the cluster with its spec.
 pub const UPDATE: &str = "provision.update";
-/// Removes it with everything that carries the cluster's tag.
+/// Deletes the endpoint and every resource with the cluster's tag.
 pub const DELETE: &str = "provision.delete";
-/// Leads what is no machine, and machines to come, to another template.
+/// Applies another template to all resources but the existing nodes.
 pub const UPGRADE: &str = "provision.upgrade";
-/// Brings new credentials.
+/// Installs new credentials.
 pub const ROTATE: &str = "provision.rotate";
-/// Lends the cluster a trust, of which what is made then is told.
-pub const LEND: &str = "trust.lend";
-/// Takes back what was lent and is not in use any more.
+/// Creates the Keystone trust that later steps pass to the nodes.
+pub const DELEGATE: &str = "trust.lend";
+/// Revokes trusts that are no longer in use.
 pub const RETURN: &str = "trust.return";
-/// Removes a batch of machines.
+/// Removes a batch of nodes.
 pub const REMOVE_NODES: &str = "nodes.remove";
-/// Replaces a machine.
+/// Replaces a node.
 pub const REPLACE_NODE: &str = "nodes.replace";
-/// Leads a batch of machines to another template.
+/// Upgrades a batch of nodes to another template.
 pub const UPGRADE_NODES: &str = "nodes.upgrade";
 
-/// How long it is waited for that machines may be worked on, unless a change wakes earlier.
-const HELD: Duration = Duration::from_secs(10);
+/// Delay before a blocked batch is reconsidered, unless a change wakes the worker earlier.
+const BLOCKED_RETRY: Duration = Duration::from_secs(10);
 
-/// What comes next for the operation that is open on this cluster.
+/// Returns the next action for the cluster's open operation.
 pub fn decide(cluster: &Cluster, operation: &Operation, facts: &Facts) -> Next {
-    let plan = |name| Plan::new(name, outside(cluster.id, operation), operation.kind());
-    match facts.machines {
-        Machines::Held => return Next::Wait(HELD),
-        Machines::Next => {
-            return match of_machines(operation.kind()) {
-                Some(name) => quietly(facts, plan(name).of_batch()),
-                None => Next::End(State::Failed, format!("{} does not work on machines", operation.kind().word())),
+    let plan = |name| Plan::new(name, step_target(cluster.id, operation), operation.kind());
+    match facts.node_work {
+        NodeWork::Blocked => return Next::Wait(BLOCKED_RETRY),
+        NodeWork::Next => {
+            return match batch_step(operation.kind()) {
+                Some(name) => when_quiet(facts, plan(name).of_batch()),
+                None => Next::End(State::Failed, format!("{} does not operate on nodes", operation.kind().word())),
             };
         }
-        Machines::Done => {}
+        NodeWork::Done => {}
     }
-    let owes = operation.returns && !done(operation, RETURN);
+    let must_revoke = operation.returns && !done(operation, RETURN);
     match operation.kind() {
-        Kind::ClusterCreate if operation.lender.is_some() => Next::Step(plan(LEND)),
+        Kind::ClusterCreate if operation.trustor.is_some() => Next::Step(plan(DELEGATE)),
         Kind::ClusterCreate if done(operation, CREATE) => Next::Finish,
         Kind::ClusterCreate => Next::Step(plan(CREATE)),
         kind if kind.leads() && done(operation, UPDATE) => Next::Finish,
-        kind if kind.leads() => quietly(facts, plan(UPDATE)),
+        kind if kind.leads() => when_quiet(facts, plan(UPDATE)),
         Kind::ClusterUpgrade if done(operation, UPGRADE) => Next::Finish,
-        Kind::ClusterUpgrade => quietly(facts, plan(UPGRADE)),
-        kind if kind.renews() && operation.lender.is_some() => quietly(facts, plan(LEND)),
-        kind if kind.renews() && done(operation, ROTATE) && owes => quietly(facts, plan(RETURN)),
+        Kind::ClusterUpgrade => when_quiet(facts, plan(UPGRADE)),
+        kind if kind.renews() && operation.trustor.is_some() => when_quiet(facts, plan(DELEGATE)),
+        kind if kind.renews() && done(operation, ROTATE) && must_revoke => when_quiet(facts, plan(RETURN)),
         kind if kind.renews() && done(operation, ROTATE) => Next::Finish,
-        kind if kind.renews() => quietly(facts, plan(ROTATE)),
+        kind if kind.renews() => when_quiet(facts, plan(ROTATE)),
         Kind::ClusterHeal => Next::Finish,
-        Kind::ClusterDelete if done(operation, DELETE) && owes => quietly(facts, plan(RETURN)),
+        Kind::ClusterDelete if done(operation, DELETE) && must_revoke => when_quiet(facts, plan(RETURN)),
         Kind::ClusterDelete if done(operation, DELETE) => Next::End(State::Succeeded, String::new()),
-        Kind::ClusterDelete => quietly(facts, plan(DELETE)),
+        Kind::ClusterDelete => when_quiet(facts, plan(DELETE)),
         other => Next::End(State::Failed, format!("{} is not an operation on a cluster", other.word())),
     }
 }
 
-/// The step that works on an operation's machines.
-fn of_machines(kind: Kind) -> Option<&'static str> {
+/// Returns the name of the step that processes a batch of nodes.
+fn batch_step(kind: Kind) -> Option<&'static str> {
     match kind {
         Kind::ClusterUpgrade => Some(UPGRADE_NODES),
         Kind::ClusterHeal => Some(REPLACE_NODE),
@@ -85,9 +85,8 @@ fn of_machines(kind: Kind) -> Option<&'static str> {
     }
 }
 
-/// The outside name that the next step of an operation on a cluster declares: each batch has its own, so that a late call of one is waited for
-/// before another one begins.
-pub(crate) fn outside(cluster: ClusterId, operation: &Operation) -> String {
+/// Returns the target name of an operation's next step. Each batch has its own, so that an in-doubt call of one batch delays the next.
+pub(crate) fn step_target(cluster: ClusterId, operation: &Operation) -> String {
     let target = target(cluster);
     match &operation.roll {
         Some(roll) if !(roll.batch.is_empty() && roll.waiting.is_empty()) => format!("{target}/nodes/{}", roll.number()),
@@ -95,7 +94,7 @@ pub(crate) fn outside(cluster: ClusterId, operation: &Operation) -> String {
     }
 }
 
-/// The outside name that a cluster's steps declare.
+/// Returns the target name that a cluster's steps declare.
 pub fn target(cluster: ClusterId) -> String {
     format!("jeroboam-{cluster}")
 }
@@ -103,16 +102,22 @@ pub fn target(cluster: ClusterId) -> String {
 #[cfg(test)]
 mod tests {
     use model::{
+        cluster_secrets::Trustor,
         node::Node,
-        operation::{Machine, Roll, Step, StepOutcome},
-        safe::Lender,
+        operation::{Machine, Rollout, Step, StepOutcome},
     };
 
     use super::*;
 
-    const QUIET: Facts =
-        Facts { now_ms: 0, unclear: Duration::ZERO, own: Duration::ZERO, caller: false, collect: Duration::ZERO, machines: Machines::Done };
-    const UNCLEAR: Facts = Facts { unclear: Duration::from_secs(7), ..QUIET };
+    const QUIET: Facts = Facts {
+        now_ms: 0,
+        in_doubt: Duration::ZERO,
+        own: Duration::ZERO,
+        caller: false,
+        collect: Duration::ZERO,
+        node_work: NodeWork::Done,
+    };
+    const UNCLEAR: Facts = Facts { in_doubt: Duration::from_secs(7), ..QUIET };
 
     fn operation(kind: Kind, step: Option<(&str, StepOutcome)>) -> Operation {
         let steps =
@@ -150,17 +155,17 @@ mod tests {
     fn machines_come_before_the_rest_and_each_batch_is_a_thing_of_its_own() {
         let machine = |name: &str| Machine { external_id: name.to_owned(), ..Machine::default() };
         let mut resize = operation(Kind::ClusterResize, None);
-        resize.roll = Some(Roll::new(1, vec![machine("a"), machine("b")]));
-        let next = Facts { machines: Machines::of(&resize, &[]), ..QUIET };
+        resize.roll = Some(Rollout::new(1, vec![machine("a"), machine("b")]));
+        let next = Facts { node_work: NodeWork::of(&resize, &[]), ..QUIET };
         let Next::Step(plan) = decide(&Cluster::default(), &resize, &next) else { panic!("a batch is to be begun") };
         assert_eq!((plan.name, plan.batch, plan.target.ends_with("/nodes/1")), (REMOVE_NODES, true, true));
         let noisy = Facts { own: Duration::from_secs(1), ..next };
         assert!(matches!(decide(&Cluster::default(), &resize, &noisy), Next::Wait(_)));
-        resize.roll = resize.roll.map(|roll| Roll { paused: true, ..roll });
-        let held = Facts { machines: Machines::of(&resize, &[]), ..QUIET };
-        assert_eq!(decide(&Cluster::default(), &resize, &held), Next::Wait(HELD));
-        resize.roll = Some(Roll::default());
-        let done = Facts { machines: Machines::of(&resize, &[]), ..QUIET };
+        resize.roll = resize.roll.map(|roll| Rollout { paused: true, ..roll });
+        let held = Facts { node_work: NodeWork::of(&resize, &[]), ..QUIET };
+        assert_eq!(decide(&Cluster::default(), &resize, &held), Next::Wait(BLOCKED_RETRY));
+        resize.roll = Some(Rollout::default());
+        let done = Facts { node_work: NodeWork::of(&resize, &[]), ..QUIET };
         let Next::Step(plan) = decide(&Cluster::default(), &resize, &done) else { panic!("the size is led to in the end") };
         assert_eq!((plan.name, plan.batch), (UPDATE, false));
     }
@@ -168,9 +173,9 @@ mod tests {
     #[test]
     fn a_machine_that_is_well_again_is_not_replaced() {
         let machine = Machine { external_id: "a".to_owned(), ..Machine::default() };
-        let heal = Operation { roll: Some(Roll::new(1, vec![machine])), ..operation(Kind::ClusterHeal, None) };
+        let heal = Operation { roll: Some(Rollout::new(1, vec![machine])), ..operation(Kind::ClusterHeal, None) };
         let node = |not_ready| Node { external_id: Some("a".to_owned()), group: Some(String::new()), not_ready, ..Node::default() };
-        let next = |node| decide(&Cluster::default(), &heal, &Facts { machines: Machines::of(&heal, &[node]), ..QUIET });
+        let next = |node| decide(&Cluster::default(), &heal, &Facts { node_work: NodeWork::of(&heal, &[node]), ..QUIET });
         assert_eq!(step_of(&next(node(true))), Some(REPLACE_NODE));
         assert_eq!(next(node(false)), Next::Finish);
     }
@@ -179,9 +184,9 @@ mod tests {
     fn a_trust_is_lent_first_and_taken_back_last() {
         let next = |operation: &Operation| decide(&Cluster::default(), operation, &QUIET);
         for (kind, then) in [(Kind::ClusterCreate, CREATE), (Kind::ClusterCredentials, ROTATE)] {
-            let lends = Operation { lender: Some(Lender::default()), ..operation(kind, None) };
-            assert_eq!(step_of(&next(&lends)), Some(LEND));
-            assert_eq!(step_of(&next(&operation(kind, Some((LEND, StepOutcome::Done))))), Some(then));
+            let delegates = Operation { trustor: Some(Trustor::default()), ..operation(kind, None) };
+            assert_eq!(step_of(&next(&delegates)), Some(DELEGATE));
+            assert_eq!(step_of(&next(&operation(kind, Some((DELEGATE, StepOutcome::Done))))), Some(then));
         }
         for (kind, before) in [(Kind::ClusterCredentials, ROTATE), (Kind::ClusterDelete, DELETE)] {
             let mut returns = Operation { returns: true, ..operation(kind, Some((before, StepOutcome::Done))) };

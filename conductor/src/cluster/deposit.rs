@@ -1,51 +1,52 @@
-//! The keys of a cluster's authorities on their way to Barbican, where that is the store, and out of it.
+//! Moves a cluster's CA keys to Barbican, if that is the key store, and deletes them there.
 //!
-//! They come sealed with the request, so accepting one needs no Barbican and a refused one leaves nothing there. In the step that brings them the owner
-//! deposits each, and one entry puts references in their place. Who dies in between leaves secrets to which nothing refers; the next owner deposits anew.
+//! The keys arrive encrypted with the request, so accepting it does not need Barbican and rejecting it leaves nothing there. The owner
+//! stores each key, then one log entry replaces the keys with references. A crash in between leaves unreferenced secrets; the next owner
+//! stores the keys again.
 //!
-//! Nothing is removed but with the cluster, and then by name. So no late entry, and no backup that is restored, refers to a key that is gone.
+//! Secrets are deleted only with the cluster, by name, so neither a late entry nor a restored backup can refer to a deleted key.
 
 use drivers::{Error, KeyStore};
-use model::{Command, id::ClusterId, operation::Left, safe::Purpose};
+use model::{Command, cluster_secrets::Purpose, id::ClusterId, operation::Leftover};
 use secrets::Secret;
 
-use crate::{cluster::decide::target, reseal::Opened, shared::Shared};
+use crate::{cluster::decide::target, reencrypt::DecryptedSecrets, shared::Shared};
 
-/// Leaves no key of an authority in the state; whether there was none, and nobody was asked.
-pub(super) async fn bring(shared: &Shared, cluster: ClusterId) -> Result<bool, Error> {
-    let (Some(store), Some(keeper)) = (&shared.settings.key_store, &shared.settings.keeper) else { return Ok(true) };
-    let opened = Opened::of(&*shared.view().await.map_err(unmoved)?, keeper, cluster).map_err(unmoved)?;
-    let Some(mut opened) = opened.filter(|opened| opened.secrets.iter().any(is_key)) else { return Ok(true) };
-    for secret in &mut opened.secrets {
+/// Moves all CA keys from the state to Barbican. Returns true if there were none, so that no call was made.
+pub(super) async fn store_keys(shared: &Shared, cluster: ClusterId) -> Result<bool, Error> {
+    let (Some(store), Some(keyring)) = (&shared.settings.key_store, &shared.settings.keyring) else { return Ok(true) };
+    let decrypted = DecryptedSecrets::of(&*shared.view().await.map_err(move_failed)?, keyring, cluster).map_err(move_failed)?;
+    let Some(mut decrypted) = decrypted.filter(|decrypted| decrypted.secrets.iter().any(is_key)) else { return Ok(true) };
+    for secret in &mut decrypted.secrets {
         if is_key(secret) {
             let reference = store.deposit(&target(cluster), secret.1.text().unwrap_or_default()).await;
-            secret.1 = reference.map_err(|error| Error::of_cloud("the key of an authority could not be stored", &error))?.into();
+            secret.1 = reference.map_err(|error| Error::from_openstack("failed to store a CA key in Barbican", &error))?.into();
         }
     }
-    let written = shared.write(Command::SecretsReseal(opened.seal(keeper).map_err(unmoved)?)).await;
-    written.map_err(unmoved)?.map(|_| false).map_err(|refusal| unmoved(refusal.message))
+    let written = shared.write(Command::SecretsReseal(decrypted.encrypt(keyring).map_err(move_failed)?)).await;
+    written.map_err(move_failed)?.map(|_| false).map_err(|refusal| move_failed(refusal.message))
 }
 
-/// Removes what is kept for a cluster, as much as one list shows; whether there was nothing.
-pub(super) async fn clear(shared: &Shared, cluster: ClusterId) -> Result<bool, Error> {
+/// Deletes one page of the cluster's secrets from Barbican. Returns true if there were none.
+pub(super) async fn delete_keys(shared: &Shared, cluster: ClusterId) -> Result<bool, Error> {
     let Some(store) = &shared.settings.key_store else { return Ok(true) };
-    let left = |error| Error::of_cloud("the keys of the authorities could not be removed", &error);
-    let references = store.references(&target(cluster)).await.map_err(left)?;
+    let failed = |error| Error::from_openstack("failed to delete the cluster's CA keys from Barbican", &error);
+    let references = store.references(&target(cluster)).await.map_err(failed)?;
     for reference in &references {
-        store.remove(reference).await.map_err(left)?;
+        store.remove(reference).await.map_err(failed)?;
     }
     Ok(references.is_empty())
 }
 
-/// What a deletion that gives up leaves in the store. By name only: Barbican may be why it gives up.
-pub(crate) fn left(shared: &Shared, cluster: ClusterId) -> Option<Left> {
-    shared.settings.key_store.as_ref().map(|_| Left { what: "secrets".to_owned(), name: target(cluster), id: String::new() })
+/// Returns the secrets that a forced deletion leaves behind. By name only, since Barbican may be the cause of the failure.
+pub(crate) fn leftover(shared: &Shared, cluster: ClusterId) -> Option<Leftover> {
+    shared.settings.key_store.as_ref().map(|_| Leftover { what: "secrets".to_owned(), name: target(cluster), id: String::new() })
 }
 
 fn is_key((field, secret): &(String, Secret)) -> bool {
     Purpose::ALL.iter().any(|purpose| purpose.field() == *field) && !secret.text().is_some_and(KeyStore::is_reference)
 }
 
-fn unmoved(why: impl std::fmt::Display) -> Error {
-    Error::Broken(format!("the keys of the authorities are not in Barbican yet: {why}"))
+fn move_failed(why: impl std::fmt::Display) -> Error {
+    Error::Broken(format!("failed to move the cluster's CA keys to Barbican: {why}"))
 }

@@ -1,13 +1,15 @@
-//! Operations on a cluster itself: made, changed, removed.
+//! Operations on a cluster itself: create, update, delete.
 //!
-//! [`decide`] is pure; `act` makes the calls, `trust` those about what was lent to a cluster, `deposit` those about its keys in Barbican;
-//! `look` turns what drivers see into what is recorded.
+//! [`decide`] is pure. `act` calls the provisioner, `trust` Keystone and `deposit` Barbican; `observe` converts driver observations to
+//! records.
 
 pub mod decide;
 
+pub(crate) mod job;
+
 pub(crate) mod act;
 
-pub(crate) mod look;
+pub(crate) mod observe;
 
 pub(crate) mod deposit;
 

@@ -1,45 +1,48 @@
-//! What is lent to a cluster: the steps that lend it and take it back, and what its machines are told of it.
+//! Steps that create and revoke a cluster's Keystone trust.
 //!
-//! Which trustees may be there stands in the log, and they are found by name; so whoever owns the cluster next goes on, whatever became of the
-//! owner before. What is sealed is opened for one call.
+//! The log records which trustees may exist and they are found by name, so any later owner can continue. Secrets are decrypted for one call
+//! only.
 
 use drivers::{Error, Trust};
-use model::safe::{
-    Safe, Sealed,
+use model::cluster_secrets::{
+    ClusterSecrets, Encrypted,
     trust::{PASSWORD, TOKEN, trustee},
 };
 use secrets::{Secret, Wrapped};
 
-use crate::{cluster::act::Job, reconcile::step::Effect, shared::Shared};
+use crate::{cluster::job::Job, reconcile::effect::Effect, shared::Shared};
 
-/// Lends the cluster a trust, with the token of who asked.
-pub(super) async fn lend(shared: &Shared, job: &Job) -> Result<Effect, Error> {
-    let (Some(safe), Some(lender)) = (&job.safe, &job.lender) else {
-        return Err(Error::Refused("there is no token any more to lend a trust with".to_owned()));
+/// Creates a trust for the cluster with the requester's token.
+pub(super) async fn delegate(shared: &Shared, job: &Job) -> Result<Effect, Error> {
+    let (Some(cluster_secrets), Some(trustor)) = (&job.cluster_secrets, &job.trustor) else {
+        return Err(Error::Refused("cannot create a Keystone trust: the requester's token is no longer stored".to_owned()));
     };
-    let (token, password) = (open(shared, safe, TOKEN, &lender.token)?, open(shared, safe, PASSWORD, &lender.password)?);
-    let name = trustee(safe.cluster, safe.next_turn());
-    let lent = shared.registry.trusts()?.lend(&name, text(&password), text(&token)).await?;
-    Ok(Effect { lent: Some(lent), ..Effect::default() })
+    let (token, password) = (
+        decrypt_field(shared, cluster_secrets, TOKEN, &trustor.token)?,
+        decrypt_field(shared, cluster_secrets, PASSWORD, &trustor.password)?,
+    );
+    let name = trustee(cluster_secrets.cluster, cluster_secrets.next_turn());
+    let delegated = shared.registry.trusts()?.delegate(&name, text(&password), text(&token)).await?;
+    Ok(Effect { delegated: Some(delegated), ..Effect::default() })
 }
 
-/// Takes back what was lent: all of it, or what is not in use any more.
-pub(super) async fn take_back(shared: &Shared, job: &Job, all: bool) -> Result<Effect, Error> {
-    if let Some(safe) = &job.safe {
+/// Revokes `all` of the cluster's trusts, or only those no longer in use.
+pub(super) async fn revoke(shared: &Shared, job: &Job, all: bool) -> Result<Effect, Error> {
+    if let Some(cluster_secrets) = &job.cluster_secrets {
         let trusts = shared.registry.trusts()?;
-        let used = safe.trust.as_ref().map(|trust| trust.turn).filter(|_| !all);
-        for turn in (0..safe.trustees).filter(|turn| Some(*turn) != used) {
-            trusts.take_back(&trustee(safe.cluster, turn)).await?;
+        let used = cluster_secrets.trust.as_ref().map(|trust| trust.turn).filter(|_| !all);
+        for turn in (0..cluster_secrets.trustees).filter(|turn| Some(*turn) != used) {
+            trusts.revoke(&trustee(cluster_secrets.cluster, turn)).await?;
         }
     }
     Ok(Effect::default())
 }
 
-/// What the machines of the cluster are told of its trust, if it has one.
-pub(super) fn told(shared: &Shared, job: &Job) -> Result<Option<Trust>, Error> {
-    let Some(safe) = &job.safe else { return Ok(None) };
-    let Some(trust) = safe.last_trust() else { return Ok(None) };
-    let password = open(shared, safe, PASSWORD, &trust.password)?;
+/// Returns the trust credentials for the cluster's nodes, if it has a trust.
+pub(super) fn credentials(shared: &Shared, job: &Job) -> Result<Option<Trust>, Error> {
+    let Some(cluster_secrets) = &job.cluster_secrets else { return Ok(None) };
+    let Some(trust) = cluster_secrets.last_trust() else { return Ok(None) };
+    let password = decrypt_field(shared, cluster_secrets, PASSWORD, &trust.password)?;
     Ok(Some(Trust {
         auth_url: shared.registry.trusts()?.public_url().to_owned(),
         trustee_user_id: trust.trustee_user_id.clone(),
@@ -52,11 +55,11 @@ fn text(secret: &Secret) -> &str {
     secret.text().unwrap_or_default()
 }
 
-/// Opens what was sealed for a field of the cluster. Another member may be able to where this one is not.
-fn open(shared: &Shared, safe: &Safe, field: &str, sealed: &Sealed) -> Result<Secret, Error> {
-    let keeper = shared.settings.keeper.as_ref();
-    let keeper = keeper.ok_or_else(|| Error::Broken("this member has no key for secrets: name it in secrets.key_file".to_owned()))?;
-    let wrapped = Wrapped { by: safe.data_key.wrapped_by.clone(), bytes: safe.data_key.key.bytes.clone() };
-    let opened = keeper.data_key(*safe.cluster.bytes(), &wrapped).and_then(|key| key.open(field, &sealed.bytes));
-    opened.map_err(|error| Error::Broken(format!("the trust of the cluster cannot be opened: {error}")))
+/// Decrypts a field of the cluster. Errors are transient, because another member may have the key.
+fn decrypt_field(shared: &Shared, cluster_secrets: &ClusterSecrets, field: &str, encrypted: &Encrypted) -> Result<Secret, Error> {
+    let keyring = shared.settings.keyring.as_ref();
+    let keyring = keyring.ok_or_else(|| Error::Broken("this member has no encryption key; set secrets.key_file".to_owned()))?;
+    let wrapped = Wrapped { by: cluster_secrets.data_key.wrapped_by.clone(), bytes: cluster_secrets.data_key.key.bytes.clone() };
+    let decrypted = keyring.data_key(*cluster_secrets.cluster.bytes(), &wrapped).and_then(|key| key.decrypt(field, &encrypted.bytes));
+    decrypted.map_err(|error| Error::Broken(format!("failed to decrypt the cluster's trust credentials: {error}")))
 }

@@ -1,6 +1,6 @@
-//! One sink during one term: read behind the cursor, deliver, move the cursor, wait.
+//! The delivery loop of one sink during one term: read after the cursor, deliver, advance the cursor, wait.
 //!
-//! Ends only by being dropped. Each await may be the last: what was taken and not noted is delivered again.
+//! Runs until dropped, which is safe at any await: events delivered since the last cursor update are delivered again.
 
 use std::time::Duration;
 
@@ -15,31 +15,31 @@ use raft::{Changed, Changes, handle::SharedView};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
-    error::Halt,
-    outbox::{Sink, Unwilling},
+    error::TaskError,
+    outbox::{Sink, SinkError},
     reconcile::retry,
     shared::Shared,
 };
 
-/// Events delivered together.
-const PORTION: usize = 256;
+/// Most events in one delivery.
+const BATCH: usize = 256;
 
-/// How long others may join before a delivery.
+/// Delay before a delivery, to batch events.
 const GATHER: Duration = Duration::from_millis(50);
 
-/// The cursor is moved at the end of a backlog, and in a long one once in this time: what a fail-over repeats at the most, besides one portion.
-const NOTE: Duration = Duration::from_millis(500);
+/// Interval of cursor updates during a backlog. A failover repeats at most this much, plus one batch.
+const CHECKPOINT_INTERVAL: Duration = Duration::from_millis(500);
 
-/// How long one delivery may take before it counts as failed. A sink has bounds of its own below this.
-const TAKE: Duration = Duration::from_secs(60);
+/// Time limit of one delivery. Sinks have their own, shorter limits.
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Signals that are taken for one.
+/// Most change notifications coalesced into one wake-up.
 const DRAIN: usize = 10_000;
 
-/// The longest time between two looks when no change is heard.
+/// Longest wait without a change notification.
 const IDLE: Duration = Duration::from_secs(5);
 
-/// See the module.
+/// Delivers events to one sink.
 pub(super) struct Delivery<'a> {
     shared: &'a Shared,
     sink: &'a dyn Sink,
@@ -47,15 +47,15 @@ pub(super) struct Delivery<'a> {
     failures: u32,
 }
 
-/// How far this term's delivery is.
-struct Place {
-    /// The cursor as replicated.
-    noted: u64,
-    /// What the sink has taken.
+/// Progress of the delivery in this term.
+struct Cursor {
+    /// The replicated cursor.
+    saved: u64,
+    /// Position of the last delivered event.
     reached: u64,
-    /// Records taken since `noted`.
+    /// Records delivered since the cursor was last replicated.
     records: u64,
-    noted_at: Instant,
+    saved_at: Instant,
 }
 
 impl<'a> Delivery<'a> {
@@ -69,110 +69,110 @@ impl<'a> Delivery<'a> {
         loop {
             match self.serve(&mut changes).await {
                 Ok(()) => {}
-                Err(error) => tracing::debug!(sink = self.sink.name(), %error, "delivery is interrupted"),
+                Err(error) => tracing::debug!(sink = self.sink.name(), %error, "event delivery was interrupted"),
             }
             sleep(self.shared.jittered(Duration::from_millis(500))).await;
         }
     }
 
-    /// From the replicated cursor on, until something is not as it should be: then from the beginning.
-    async fn serve(&mut self, changes: &mut Changes) -> Result<(), Halt> {
+    /// Delivers from the replicated cursor. Returns when the caller must start over.
+    async fn serve(&mut self, changes: &mut Changes) -> Result<(), TaskError> {
         let Some(cursor) = self.open().await? else { return Ok(()) };
-        let mut place = Place { noted: cursor, reached: cursor, records: 0, noted_at: Instant::now() };
+        let mut progress = Cursor { saved: cursor, reached: cursor, records: 0, saved_at: Instant::now() };
         loop {
             let view = self.shared.view().await?;
-            let (events, reached) = event::query::after(&*view, place.reached, PORTION, Scope::All)?;
-            if !self.tell(&view, &place)? {
-                return Ok(()); // somebody closed it
+            let (events, reached) = event::query::after(&*view, progress.reached, BATCH, Scope::All)?;
+            if !self.update_lag(&view, &progress)? {
+                return Ok(()); // the sink was removed, or its cursor moved
             }
             if events.is_empty() {
-                if !self.note(&mut place).await? {
+                if !self.checkpoint(&mut progress).await? {
                     return Ok(());
                 }
                 wait(changes).await;
                 continue;
             }
-            if !self.leads().await? {
+            if !self.confirm_leadership().await? {
                 return Ok(());
             }
             model::fault_point!("outbox::delivery::before");
-            let taken = timeout(TAKE, self.sink.take(&events)).await;
+            let taken = timeout(DELIVERY_TIMEOUT, self.sink.take(&events)).await;
             model::fault_point!("outbox::delivery::after", Ok(()));
-            match taken.unwrap_or_else(|_| Err(Unwilling(format!("it took longer than {} s", TAKE.as_secs())))) {
+            match taken.unwrap_or_else(|_| Err(SinkError(format!("delivery timed out after {} s", DELIVERY_TIMEOUT.as_secs())))) {
                 Ok(records) => {
                     self.failures = 0;
-                    self.shared.metrics.sink_took(self.sink.name(), records);
-                    place.reached = reached;
-                    place.records = place.records.saturating_add(records);
-                    if place.noted_at.elapsed() >= NOTE && !self.note(&mut place).await? {
+                    self.shared.metrics.sink_delivered(self.sink.name(), records);
+                    progress.reached = reached;
+                    progress.records = progress.records.saturating_add(records);
+                    if progress.saved_at.elapsed() >= CHECKPOINT_INTERVAL && !self.checkpoint(&mut progress).await? {
                         return Ok(());
                     }
                 }
-                Err(error) => self.failed(&events, &error).await,
+                Err(error) => self.back_off(&events, &error).await,
             }
         }
     }
 
-    /// Whether this member still leads, as a majority says now.
-    async fn leads(&self) -> Result<bool, Halt> {
+    /// Confirms with a quorum that this member is still the leader.
+    async fn confirm_leadership(&self) -> Result<bool, TaskError> {
         self.shared.handle.read_index(self.shared.deadline()).await?;
-        // The round may have been another leader's.
+        // The round may have been served by another leader.
         let now = self.shared.handle.leadership();
         let now = now.borrow();
         Ok(now.leader == Some(self.shared.member()) && now.term == self.term)
     }
 
-    /// Waits before the same events are delivered again.
-    async fn failed(&mut self, events: &[Event], error: &Unwilling) {
+    /// Backs off before the same events are delivered again.
+    async fn back_off(&mut self, events: &[Event], error: &SinkError) {
         self.failures = self.failures.saturating_add(1);
         self.shared.metrics.sink_failed(self.sink.name());
-        let pause = retry::pause(self.failures, None, &*self.shared.chance);
+        let pause = retry::pause(self.failures, None, &*self.shared.rng);
         let first = events.first().map_or_else(String::new, Event::place);
-        tracing::warn!(sink = self.sink.name(), first, attempt = self.failures, ?pause, %error, "a sink did not take events; they are kept for it");
+        tracing::warn!(sink = self.sink.name(), first, attempt = self.failures, ?pause, %error, "failed to deliver events to a sink; will retry");
         sleep(pause).await;
     }
 
-    /// Makes sure that the sink is known; its cursor. `None`: not yet.
-    async fn open(&self) -> Result<Option<u64>, Halt> {
+    /// Registers the sink if necessary and returns its cursor; `None` if it cannot be registered yet.
+    async fn open(&self) -> Result<Option<u64>, TaskError> {
         let name = self.sink.name();
         if let Some(row) = sink::query::by_name(&*self.shared.fresh_view().await?, name)? {
             return Ok(Some(row.cursor));
         }
         if let Err(refusal) = self.shared.write(Command::SinkOpen(SinkOpen { name: name.to_owned() })).await? {
-            // Until every member runs a program that knows sinks.
-            tracing::debug!(sink = name, reason = refusal.message, "events are not kept for the sink yet");
+            // Refused until the cluster version supports sinks.
+            tracing::debug!(sink = name, reason = refusal.message, "cannot register the sink yet");
             return Ok(None);
         }
         Ok(sink::query::by_name(&*self.shared.view().await?, name)?.map(|row| row.cursor))
     }
 
-    /// Moves the cursor behind what was taken. False: it is not this delivery's any more.
-    async fn note(&self, place: &mut Place) -> Result<bool, Halt> {
-        if place.reached > place.noted {
-            let (from, to) = (place.noted, place.reached);
-            let advance = SinkAdvance { name: self.sink.name().to_owned(), term: self.term, from, to, records: place.records };
+    /// Replicates the cursor. Returns false if another leader has moved it.
+    async fn checkpoint(&self, progress: &mut Cursor) -> Result<bool, TaskError> {
+        if progress.reached > progress.saved {
+            let (from, to) = (progress.saved, progress.reached);
+            let advance = SinkAdvance { name: self.sink.name().to_owned(), term: self.term, from, to, records: progress.records };
             if let Err(refusal) = self.shared.write(Command::SinkAdvance(advance)).await? {
-                tracing::info!(sink = self.sink.name(), reason = refusal.message, "the cursor was moved by somebody else");
+                tracing::info!(sink = self.sink.name(), reason = refusal.message, "the sink's cursor was moved by another leader");
                 return Ok(false);
             }
             model::fault_point!("outbox::cursor::after", Err(raft::Error::Timeout.into()));
         }
-        *place = Place { noted: place.reached, reached: place.reached, records: 0, noted_at: Instant::now() };
+        *progress = Cursor { saved: progress.reached, reached: progress.reached, records: 0, saved_at: Instant::now() };
         Ok(true)
     }
 
-    /// Tells the metrics how far the sink is behind. False: it is not there any more, or its cursor was moved over what was forgotten.
-    fn tell(&self, view: &SharedView, place: &Place) -> Result<bool, Halt> {
+    /// Updates the lag metrics. Returns false if the sink was removed, or its cursor was moved past pruned events.
+    fn update_lag(&self, view: &SharedView, progress: &Cursor) -> Result<bool, TaskError> {
         let Some(row) = sink::query::by_name(&**view, self.sink.name())? else { return Ok(false) };
         let meta = Meta::read(&**view)?;
-        self.shared.metrics.sink_stands(self.sink.name(), sink::query::lag(&meta, &row), row.lost);
-        Ok(row.cursor <= place.reached.max(place.noted))
+        self.shared.metrics.set_sink_lag(self.sink.name(), sink::query::lag(&meta, &row), row.lost);
+        Ok(row.cursor <= progress.reached.max(progress.saved))
     }
 }
 
-/// Waits until something has changed, and a moment longer.
+/// Waits for a change, then briefly for more.
 async fn wait(changes: &mut Changes) {
-    // Without a change a look now and then finds what a lost signal would have said.
+    // The timeout covers lost notifications.
     if let Ok(Changed::Closed) = timeout(IDLE, changes.recv()).await {
         return sleep(IDLE).await;
     }

@@ -1,22 +1,20 @@
-//! The outbox: every event of the log is given to every sink, at least once, by one member at a time.
+//! The outbox: delivers every event to every sink, at least once, from one member at a time.
 //!
-//! *Who.* The leader. Leading is exclusive already, ends by itself when a member is cut off, and needs no assignment of its own; what is
-//! delivered is little beside what a leader does. It asks a quorum whether it still leads before every delivery (a read-index round), so a deposed
-//! leader delivers nothing once the others have turned away; and its advances carry its term, so apply refuses those of an earlier one.
+//! The leader delivers, because leadership is already exclusive and the load is small. It confirms its leadership with a read-index round
+//! before each delivery, so a deposed leader stops. Cursor updates carry the term, so apply refuses those of an earlier leader.
 //!
-//! *What is remembered* is one cursor per sink, replicated ([`model::sink`]). It moves after the sink has taken the events, never before: a leader that
-//! dies in between makes its successor deliver those again. A receiver tells a repetition by the event's place in the log, and a gap by its
-//! serial.
+//! Each sink has a replicated cursor ([`model::sink`]) that advances only after the sink has accepted the events. If the leader dies in
+//! between, its successor delivers them again. Receivers detect duplicates by an event's log position and gaps by its serial number.
 //!
-//! *Bounds.* One portion of events is in memory per sink; the log keeps what a sink has not taken, within its own bound. A sink that fails is tried
-//! again, with pauses that double, for ever: it holds up nobody but itself.
+//! One batch per sink is in memory; the state retains undelivered events up to a limit. A failing sink is retried indefinitely with
+//! exponential backoff and does not delay other sinks.
 //!
-//! What a sink makes of events (audit records, notifications) and where they go is not known here: see `node`.
+//! The sinks themselves (audit files, webhooks) are in the `node` crate.
 
 mod deliver;
 mod sink;
 
-pub(crate) mod keep;
+pub(crate) mod retention;
 pub(crate) mod run;
 
-pub use sink::{Sink, Unwilling};
+pub use sink::{Sink, SinkError};

@@ -1,4 +1,4 @@
-//! One scope per term of leadership: all sinks are served while it lasts, and nothing is left of it afterwards.
+//! Runs the deliveries for the duration of each leadership term.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::{
     shared::Shared,
 };
 
-/// Serves the sinks whenever this member leads, until it is stopped.
+/// Serves the sinks whenever this member is the leader, until `stop`.
 pub(crate) async fn run(shared: Arc<Shared>, sinks: Vec<Arc<dyn Sink>>, stop: CancellationToken) {
     let mut leadership = shared.handle.leadership();
     loop {

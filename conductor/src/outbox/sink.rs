@@ -1,26 +1,26 @@
-//! What delivery needs of a sink.
+//! The interface of an event sink.
 
 use std::fmt::Debug;
 
 use async_trait::async_trait;
 use model::event::Event;
 
-/// Somewhere outside that is to be given every event.
+/// An external destination for events.
 #[async_trait]
 pub trait Sink: Debug + Send + Sync {
-    /// Its name in the log: the same on all members, and never that of another sink.
+    /// Returns the sink's name, which must be unique and the same on all members.
     fn name(&self) -> &str;
 
-    /// Takes events, in the order of the log; how many records it made of them. `Ok` means that they are safe there.
+    /// Delivers events in log order and returns the number of records written. `Ok` means that they are durable.
     ///
-    /// Called again with the same events after an error, and by the next leader after a fail-over. Dropping the future is safe.
+    /// Called again with the same events after an error, and by the next leader after a failover. Cancel safe.
     ///
     /// # Errors
-    /// Not all were taken, or nobody can tell: they are delivered again after a pause.
-    async fn take(&self, events: &[Event]) -> Result<u64, Unwilling>;
+    /// Fails unless all events were certainly accepted. They are then delivered again after a backoff.
+    async fn take(&self, events: &[Event]) -> Result<u64, SinkError>;
 }
 
-/// Why a sink took nothing, in words.
+/// The reason why a delivery failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub struct Unwilling(pub String);
+pub struct SinkError(pub String);

@@ -1,14 +1,12 @@
-//! On the leader: look, plan, propose; for as long as one term of leadership lasts.
+//! Leader task that plans and proposes cluster assignments, for one term at a time.
 //!
-//! Wakes up on a change of clusters, owners or members, every tenth of a lease to see who has fallen silent, and in the moment in which what
-//! was granted to such a member has run out. Of very many assignments those of clusters with open operations come first. Everything it
-//! proposes is checked again by apply (expected epoch, incarnation), so a plan made from an old view does nothing. The scope of a term is one
-//! task that is ended and awaited before the next begins.
+//! It wakes when clusters, owners or members change, every tenth of a lease to detect silent members, and when such a member's lease
+//! expires. Among many assignments, clusters with open operations come first. Apply rechecks every assignment (expected epoch,
+//! incarnation), so a plan made from a stale view has no effect. One term's loop ends before the next begins.
 //!
-//! Drains and pins are planned at every look, imbalance every ten seconds; once something is to be moved for balance, the plan goes on until
-//! there is nothing left to move. An operator's wish for an even spread stands in the log until then, so it does not end with the leader that
-//! heard it. Planned moves wait until every member has had the time to ask this leader for its lease: before that
-//! it would take those that have not for silent.
+//! Drains and pins are planned on every wake-up, imbalance every ten seconds; once started, balancing continues until nothing is left to
+//! move. An operator's rebalance request stays in the log until then, so it survives a leader change. Planned moves wait until every member
+//! has had time to request a lease from this leader; before that, healthy members would appear silent.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -29,20 +27,20 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    error::Halt,
+    error::TaskError,
     ownership::{
+        cache::StateCache,
         grants::Grants,
-        handing::Handing,
-        mirror::Mirror,
-        plan::{Aim, Candidate, Plan, Standing},
+        handover::Handovers,
+        plan::{Candidate, Goal, LeaseStatus, Plan},
     },
     shared::Shared,
 };
 
-/// Changes that are gathered before a plan is made: whoever made a bay does not notice it, and in a storm of them entries are fewer.
+/// Delay before planning: too short for users to notice, and it batches a burst of creates into few entries.
 const GATHER: std::time::Duration = std::time::Duration::from_millis(20);
 
-/// Follows the leadership until it is stopped.
+/// Runs the balancer whenever this member is the leader, until `stop`.
 pub(crate) async fn run(shared: Arc<Shared>, grants: Arc<Grants>, stop: CancellationToken) {
     let mut leadership = shared.handle.leadership();
     while !stop.is_cancelled() {
@@ -62,90 +60,91 @@ pub(crate) async fn run(shared: Arc<Shared>, grants: Arc<Grants>, stop: Cancella
                 }
             }
         };
-        tracing::info!(term = now.term, "this member leads: it assigns clusters");
+        tracing::info!(term = now.term, "became the leader; assigning clusters to members");
         grants.begin(now.term);
-        let reign = Reign { term: now.term, grants: &grants, doubt: AtomicBool::new(false) };
+        let leader = LeaderTerm { term: now.term, grants: &grants, in_doubt: AtomicBool::new(false) };
         tokio::select! {
             () = stop.cancelled() => {}
             () = over => {}
-            () = term(&shared, &reign) => {}
+            () = term(&shared, &leader) => {}
         }
         grants.end();
         shared.metrics.set_overview(0, 0, 0);
     }
 }
 
-/// One term of leading.
-struct Reign<'a> {
-    /// Which; stands in every assignment, and apply skips those that come into the log in another one.
+/// State of one leadership term.
+struct LeaderTerm<'a> {
+    /// Sent with every assignment; apply skips assignments that enter the log in another term.
     term: u64,
-    /// What was granted in it.
+    /// Leases granted in this term.
     grants: &'a Grants,
-    /// Whether assignments were proposed of which nobody knows yet whether they come.
-    doubt: AtomicBool,
+    /// Whether a proposal of assignments has an unknown outcome.
+    in_doubt: AtomicBool,
 }
 
-/// One term. Ends only by being dropped: each await may be the last, and nothing is held across them that must stay whole.
-async fn term(shared: &Shared, reign: &Reign<'_>) {
+/// Runs one term, restarting after errors. Cancel safe: it ends by being dropped.
+async fn term(shared: &Shared, leader: &LeaderTerm<'_>) {
     let mut pause = shared.settings.lease / 20;
     loop {
-        match scope(shared, reign).await {
+        match run_loop(shared, leader).await {
             Ok(()) => return,
-            Err(error) => tracing::debug!(%error, "assigning is interrupted"),
+            Err(error) => tracing::debug!(%error, "cluster assignment was interrupted"),
         }
         sleep(pause).await;
         pause = (pause * 2).min(shared.settings.lease);
     }
 }
 
-async fn scope(shared: &Shared, reign: &Reign<'_>) -> Result<(), Halt> {
+async fn run_loop(shared: &Shared, leader: &LeaderTerm<'_>) -> Result<(), TaskError> {
     let mut changes = shared.handle.changes();
-    let mut desk = Desk { mirror: Mirror::default(), handing: Handing::default(), balanced: Instant::now(), balancing: None };
-    desk.mirror.reload(&*shared.fresh_view().await?)?;
+    let mut balancer =
+        Balancer { cache: StateCache::default(), handovers: Handovers::default(), balanced: Instant::now(), balancing: None };
+    balancer.cache.reload(&*shared.fresh_view().await?)?;
     loop {
-        desk.carry_out(shared, reign).await?;
-        if !gather((shared, reign.grants), &mut desk, &mut changes).await? {
+        balancer.plan_and_apply(shared, leader).await?;
+        if !wait_for_changes((shared, leader.grants), &mut balancer, &mut changes).await? {
             return Ok(());
         }
     }
 }
 
-/// What the leader works with in one scope.
-struct Desk {
-    mirror: Mirror,
-    handing: Handing,
-    /// When balance was last looked at and found.
+/// The balancer's working state, rebuilt after an error.
+struct Balancer {
+    cache: StateCache,
+    handovers: Handovers,
+    /// Time of the last balance check.
     balanced: Instant,
-    /// How far the moves for balance go that are under way.
-    balancing: Option<Aim>,
+    /// The goal of the balancing in progress.
+    balancing: Option<Goal>,
 }
 
-/// Waits until there may be something to do. False: the member has stopped.
-async fn gather((shared, grants): (&Shared, &Grants), desk: &mut Desk, changes: &mut Changes) -> Result<bool, Halt> {
-    let look = Instant::now() + shared.settings.lease / 10;
-    let idle = sleep_until(grants.next_loss().map_or(look, |loss| loss.min(look)));
+/// Waits until there may be something to plan. Returns false if the member has stopped.
+async fn wait_for_changes((shared, grants): (&Shared, &Grants), balancer: &mut Balancer, changes: &mut Changes) -> Result<bool, TaskError> {
+    let tick = Instant::now() + shared.settings.lease / 10;
+    let idle = sleep_until(grants.next_loss().map_or(tick, |loss| loss.min(tick)));
     tokio::pin!(idle);
     loop {
         let changed = tokio::select! {
             () = &mut idle => return Ok(true),
-            () = desk.handing.progress() => continue,
+            () = balancer.handovers.progress() => continue,
             changed = changes.recv() => changed,
         };
         let view = shared.view().await?;
-        let mut news = false;
+        let mut relevant = false;
         match changed {
             Changed::Some(committed) => {
                 for change in &committed.changes {
-                    news |= desk.mirror.follow(&*view, *change)?;
+                    relevant |= balancer.cache.follow(&*view, *change)?;
                 }
             }
             Changed::Lagged => {
-                desk.mirror.reload(&*view)?;
-                news = true;
+                balancer.cache.reload(&*view)?;
+                relevant = true;
             }
             Changed::Closed => return Ok(false),
         }
-        if news {
+        if relevant {
             // A burst of creates becomes one entry.
             let soon = (Instant::now() + GATHER).min(idle.deadline());
             idle.as_mut().reset(soon);
@@ -153,79 +152,81 @@ async fn gather((shared, grants): (&Shared, &Grants), desk: &mut Desk, changes: 
     }
 }
 
-impl Desk {
-    async fn carry_out(&mut self, shared: &Shared, reign: &Reign<'_>) -> Result<(), Halt> {
-        if !be_sure(shared, reign).await? {
-            return Ok(()); // nothing is planned and nobody forgiven in doubt
+impl Balancer {
+    async fn plan_and_apply(&mut self, shared: &Shared, leader: &LeaderTerm<'_>) -> Result<(), TaskError> {
+        if !resolve_in_doubt(shared, leader).await? {
+            return Ok(()); // do not plan or readmit members while a proposal is in doubt
         }
-        if shared.settings.auto_finalize && self.mirror.version < model::VERSION {
+        if shared.settings.auto_finalize && self.cache.version < model::VERSION {
             finalize_upgrade(shared).await?;
         }
-        let aim = self.aim(shared, reign).await?;
-        let mut candidates: Vec<Candidate> = self.mirror.members.values().map(|member| candidate(member, reign.grants)).collect();
-        leave_to_openers(&mut candidates, &self.mirror.members, shared.registry.securing());
+        let goal = self.goal(shared, leader).await?;
+        let mut candidates: Vec<Candidate> = self.cache.members.values().map(|member| candidate(member, leader.grants)).collect();
+        prefer_key_holders(&mut candidates, &self.cache.members, shared.registry.securing());
         let patience = shared.settings.lease + shared.settings.margin;
-        let mut plan = self.mirror.holdings(patience).plan(&candidates, aim);
-        // While somebody is silent nobody can tell yet what it will have: a wish for balance is not fulfilled by that.
-        let silent = candidates.iter().any(|candidate| candidate.standing == Standing::Silent);
-        if aim >= Aim::Bounded && !plan.balances() && !plan.recovers() && !silent {
+        let mut plan = self.cache.entries(patience).plan(&candidates, goal);
+        // A silent member's future load is unknown, so balancing cannot be declared complete.
+        let silent = candidates.iter().any(|candidate| candidate.lease_status == LeaseStatus::Silent);
+        if goal >= Goal::Bounded && !plan.balances() && !plan.recovers() && !silent {
             self.balancing = None;
-            if aim == Aim::Even {
-                fulfilled(shared, self.mirror.wish).await?;
+            if goal == Goal::Even {
+                finish_rebalance(shared, self.cache.rebalance).await?;
             }
         }
-        if plan.takes_entries() {
+        if plan.needs_several_entries() {
             let open = operation::query::open_counts(&*shared.view().await?)?;
             plan.put_first(|cluster| open.contains_key(&cluster));
         }
         if !plan.assign.is_empty() {
             tracing::info!(plan = plan.summary(), "assigning clusters");
-            propose(shared, reign, &plan).await?;
+            propose(shared, leader, &plan).await?;
         }
-        self.settle(reign.grants, &candidates, &plan);
-        self.handing.ask(&shared.handle, &plan.handover, &self.mirror, shared.settings.look);
-        shared.metrics.set_overview(self.mirror.unowned(), plan.stuck.len(), plan.unmet.len());
+        self.readmit_lost(leader.grants, &candidates, &plan);
+        self.handovers.request(&shared.handle, &plan.handover, &self.cache, shared.settings.live_read);
+        shared.metrics.set_overview(self.cache.unowned(), plan.stuck.len(), plan.unmet.len());
         Ok(())
     }
 
-    /// How far the plan goes this time.
-    async fn aim(&mut self, shared: &Shared, reign: &Reign<'_>) -> Result<Aim, Halt> {
-        if !reign.grants.settled_in() {
-            return Ok(Aim::Urgent);
+    /// Chooses the goal of this planning round.
+    async fn goal(&mut self, shared: &Shared, leader: &LeaderTerm<'_>) -> Result<Goal, TaskError> {
+        if !leader.grants.old_leases_expired() {
+            return Ok(Goal::Urgent);
         }
-        let wished = self.mirror.wish != 0 && self.balancing != Some(Aim::Even);
-        if wished || self.balanced.elapsed() >= shared.settings.balance {
-            self.mirror.weigh(&*shared.view().await?)?;
+        let requested = self.cache.rebalance != 0 && self.balancing != Some(Goal::Even);
+        if requested || self.balanced.elapsed() >= shared.settings.balance {
+            self.cache.weigh(&*shared.view().await?)?;
             self.balanced = Instant::now();
-            self.balancing = if wished { Some(Aim::Even) } else { self.balancing.or(Some(Aim::Bounded)) };
+            self.balancing = if requested { Some(Goal::Even) } else { self.balancing.or(Some(Goal::Bounded)) };
         }
-        Ok(self.balancing.unwrap_or(Aim::Wishes))
+        Ok(self.balancing.unwrap_or(Goal::Requested))
     }
 
-    /// A lost member may ask again when nothing is left to be taken from it, and when nothing is being taken, because there is nobody who could
-    /// have it: a leader that stood still finds everybody silent, and the only member with a driver has no successor. To refuse them would be
-    /// for ever. The mirror shows the plan's own assignments only with their changes.
-    fn settle(&self, grants: &Grants, candidates: &[Candidate], plan: &Plan) {
-        let lost = candidates.iter().filter(|candidate| candidate.standing == Standing::Lost);
+    /// Lets lost members request leases again if they own nothing, or if no other member can take their clusters. Otherwise they would be
+    /// refused forever: a leader that was paused finds all members silent, and the only member with a driver has no successor. The cache
+    /// shows this plan's assignments only once their changes arrive.
+    fn readmit_lost(&self, grants: &Grants, candidates: &[Candidate], plan: &Plan) {
+        let lost = candidates.iter().filter(|candidate| candidate.lease_status == LeaseStatus::Lost);
         let lost: BTreeSet<MemberId> = lost.map(|candidate| candidate.member).collect();
-        let holders = self.mirror.holders(&lost);
+        let holders = self.cache.holders(&lost);
         let taken: BTreeSet<MemberId> = plan.assign.iter().filter_map(|one| one.from).collect();
-        lost.iter().filter(|member| !holders.contains(member) || !taken.contains(member)).for_each(|member| grants.settled(*member));
+        lost.iter().filter(|member| !holders.contains(member) || !taken.contains(member)).for_each(|member| grants.readmit(*member));
     }
 }
 
-/// An assignment whose outcome is not known may still be on its way into the log, and whoever it takes a cluster from must not be granted
-/// anything before it. What this leader puts into the log after it is applied after it; so nothing is put there. Whether it is sure now.
-async fn be_sure(shared: &Shared, reign: &Reign<'_>) -> Result<bool, Halt> {
-    if reign.doubt.load(Ordering::Relaxed) {
-        let nothing = Assign { assignments: Vec::new(), term: reign.term };
-        reign.doubt.store(shared.write(Command::Assign(nothing)).await?.is_err(), Ordering::Relaxed);
+/// Resolves a proposal with an unknown outcome and returns whether that succeeded.
+///
+/// The proposal may still be committed, and a member that loses clusters by it must not get a lease before then. A later entry of this
+/// leader is applied after it, so writing an empty assignment acts as a barrier.
+async fn resolve_in_doubt(shared: &Shared, leader: &LeaderTerm<'_>) -> Result<bool, TaskError> {
+    if leader.in_doubt.load(Ordering::Relaxed) {
+        let barrier = Assign { assignments: Vec::new(), term: leader.term };
+        leader.in_doubt.store(shared.write(Command::Assign(barrier)).await?.is_err(), Ordering::Relaxed);
     }
-    Ok(!reign.doubt.load(Ordering::Relaxed))
+    Ok(!leader.in_doubt.load(Ordering::Relaxed))
 }
 
 /// Raises the cluster version if all members support the new one.
-async fn finalize_upgrade(shared: &Shared) -> Result<(), Halt> {
+async fn finalize_upgrade(shared: &Shared) -> Result<(), TaskError> {
     match shared.handle.finalize_upgrade(None, shared.deadline()).await {
         Ok(previous) => tracing::info!(previous, version = model::VERSION, "finalized the upgrade"),
         Err(raft::Error::Refused(reason)) => tracing::debug!(reason, "the upgrade cannot be finalized yet"),
@@ -234,22 +235,22 @@ async fn finalize_upgrade(shared: &Shared) -> Result<(), Halt> {
     Ok(())
 }
 
-/// The wish for balance ends: nothing is left to move for it. Until the change comes back the next look says so once more, to no effect.
-async fn fulfilled(shared: &Shared, wish: u64) -> Result<(), Halt> {
-    if wish != 0 && shared.write(Command::Balance(Balance { fulfilled: wish })).await?.is_ok() {
-        tracing::info!(wish, "the work is spread as evenly as single moves can");
+/// Marks a rebalance request as fulfilled. Repeating this before the change arrives is harmless.
+async fn finish_rebalance(shared: &Shared, request: u64) -> Result<(), TaskError> {
+    if request != 0 && shared.write(Command::Balance(Balance { fulfilled: request })).await?.is_ok() {
+        tracing::info!(request, "rebalance finished");
     }
     Ok(())
 }
 
-async fn propose(shared: &Shared, reign: &Reign<'_>, plan: &Plan) -> Result<(), Halt> {
-    for command in plan.commands(reign.term) {
+async fn propose(shared: &Shared, leader: &LeaderTerm<'_>, plan: &Plan) -> Result<(), TaskError> {
+    for command in plan.commands(leader.term) {
         let proposed = command.assignments.clone();
         model::fault_point!("owner::assignment::before");
-        reign.doubt.store(true, Ordering::Relaxed);
+        leader.in_doubt.store(true, Ordering::Relaxed);
         let assigned = shared.write(Command::Assign(command)).await?;
         model::fault_point!("owner::assignment::after", Err(raft::Error::Timeout.into()));
-        reign.doubt.store(false, Ordering::Relaxed);
+        leader.in_doubt.store(false, Ordering::Relaxed);
         match assigned {
             Ok(done) => count(shared, &proposed, done.revision).await?,
             Err(refusal) => tracing::warn!(%refusal.message, "assignments were refused"),
@@ -258,8 +259,8 @@ async fn propose(shared: &Shared, reign: &Reign<'_>, plan: &Plan) -> Result<(), 
     Ok(())
 }
 
-/// Counts the moves that an entry made, by their reasons: those that were overtaken have been skipped.
-async fn count(shared: &Shared, proposed: &[Assignment], index: u64) -> Result<(), Halt> {
+/// Counts an entry's moves by reason, except those that apply skipped as outdated.
+async fn count(shared: &Shared, proposed: &[Assignment], index: u64) -> Result<(), TaskError> {
     let view = shared.view().await?;
     for assignment in proposed {
         if ownership::query::is_current(&*view, assignment.cluster, index)? {
@@ -269,22 +270,26 @@ async fn count(shared: &Shared, proposed: &[Assignment], index: u64) -> Result<(
     Ok(())
 }
 
-/// Clusters of these drivers trust an authority that only the members' key opens. Without it a member has nothing to show their engines, so it
-/// counts as one without the driver, as long as somebody with the key can be given them. What it has stays with it until it must be assigned anew.
-pub(crate) fn leave_to_openers<'a>(candidates: &mut [Candidate], members: &BTreeMap<u64, Member>, securing: impl Iterator<Item = &'a str>) {
-    let opens = |candidate: &Candidate| members.get(&candidate.member.0).is_some_and(|member| member.opens_secrets);
+/// Hides the `securing` drivers of members that lack the members' key, as long as a member with the key can take such clusters. Without the
+/// key a member cannot authenticate to their engines. Existing assignments are not changed.
+pub(crate) fn prefer_key_holders<'a>(
+    candidates: &mut [Candidate],
+    members: &BTreeMap<u64, Member>,
+    securing: impl Iterator<Item = &'a str>,
+) {
+    let has_key = |candidate: &Candidate| members.get(&candidate.member.0).is_some_and(|member| member.opens_secrets);
     for driver in securing {
-        let takes = |candidate: &Candidate| candidate.standing == Standing::Present && !candidate.draining;
-        if !candidates.iter().any(|candidate| opens(candidate) && takes(candidate) && candidate.drivers.contains(driver)) {
+        let eligible = |candidate: &Candidate| candidate.lease_status == LeaseStatus::Present && !candidate.draining;
+        if !candidates.iter().any(|candidate| has_key(candidate) && eligible(candidate) && candidate.drivers.contains(driver)) {
             continue;
         }
-        for candidate in candidates.iter_mut().filter(|candidate| !opens(candidate)) {
+        for candidate in candidates.iter_mut().filter(|candidate| !has_key(candidate)) {
             candidate.drivers.remove(driver);
         }
     }
 }
 
-/// A member as the planner sees it now.
+/// Converts a member to the planner's input.
 pub(crate) fn candidate(member: &Member, grants: &Grants) -> Candidate {
     Candidate {
         member: member.id(),
@@ -293,7 +298,7 @@ pub(crate) fn candidate(member: &Member, grants: &Grants) -> Candidate {
         weight: member.weight,
         zone: member.zone.clone(),
         draining: member.draining,
-        standing: grants.standing(member.id(), member.incarnation),
+        lease_status: grants.lease_status(member.id(), member.incarnation),
     }
 }
 
@@ -310,23 +315,23 @@ mod tests {
             weight: 100,
             zone: String::new(),
             draining: false,
-            standing: Standing::Present,
+            lease_status: LeaseStatus::Present,
         };
         let member = |number| (number, Member { number, opens_secrets: number == 2, ..Member::default() });
         let members: BTreeMap<u64, Member> = (1..=3).map(member).collect();
         let heat = |candidates: &[Candidate]| {
             let mut candidates = candidates.to_vec();
-            leave_to_openers(&mut candidates, &members, ["heat"].into_iter());
+            prefer_key_holders(&mut candidates, &members, ["heat"].into_iter());
             assert!(candidates.iter().all(|candidate| candidate.drivers.contains("local")));
             candidates.iter().map(|candidate| candidate.drivers.contains("heat")).collect::<Vec<_>>()
         };
         let all: Vec<Candidate> = (1..=3).map(candidate).collect();
         assert_eq!(heat(&all), [false, true, false]);
-        // Where nobody could take them with the key, somebody without it says at least why nothing is known of them.
+        // If no member with the key can take them, one without it can at least report why their health is unknown.
         let mut without = all.clone();
         without[1].draining = true;
         assert_eq!(heat(&without), [true; 3]);
-        without[1] = Candidate { standing: Standing::Lost, ..all[1].clone() };
+        without[1] = Candidate { lease_status: LeaseStatus::Lost, ..all[1].clone() };
         assert_eq!(heat(&without), [true; 3]);
     }
 }

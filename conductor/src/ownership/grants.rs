@@ -1,11 +1,11 @@
-//! The leader's side of the lease: who was granted when, who is granted nothing more, whose clusters may be given away.
+//! The leader's side of the lease: tracks grants and decides when a member's clusters may be reassigned.
 //!
-//! All of it is about *this* leadership in *this* process: it begins empty, and for the first lease + margin nothing is taken from anybody,
-//! because what the last leader granted may still run. (`Bug::HastyLeader` in the model.)
+//! The table covers one term in one process and starts empty. Nothing is reassigned during the first lease + margin, because the previous
+//! leader's grants may still be valid. (`Bug::HastyLeader` in the model.)
 //!
-//! A request counts from its *arrival*, before the read-index round that confirms the leadership: whatever happens to the answer, the
-//! member counts from an even earlier moment, when it sent. Marking a member as suspect and noting a request are under one lock, so no
-//! request slips in between the decision to take a member's clusters and its taking effect. (`Bug::GrantToSuspect`.)
+//! A request counts from its *arrival*, before the read-index round that confirms leadership; the member counts from the even earlier
+//! moment at which it sent it. One lock covers both marking a member as suspect and recording a request, so no lease is granted between the
+//! decision to reassign a member's clusters and its taking effect. (`Bug::GrantToSuspect`.)
 
 use std::{
     collections::BTreeMap,
@@ -16,12 +16,12 @@ use std::{
 use model::MemberId;
 use tokio::time::Instant;
 
-use crate::ownership::plan::Standing;
+use crate::ownership::plan::LeaseStatus;
 
-/// What makes a moment one that is surely after its predecessor: timers know milliseconds.
+/// Timer resolution; added to make an instant strictly later.
 const AFTER: Duration = Duration::from_millis(1);
 
-/// What this leader has granted.
+/// The leases granted by this leader.
 #[derive(Debug)]
 pub struct Grants {
     lease: Duration,
@@ -29,7 +29,7 @@ pub struct Grants {
     inner: Mutex<Option<Term>>,
 }
 
-/// One leadership.
+/// The grants of one term.
 #[derive(Debug)]
 struct Term {
     term: u64,
@@ -45,33 +45,33 @@ struct Last {
     suspect: bool,
 }
 
-/// Why a request is refused.
+/// The reason why a lease is denied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Denied {
-    /// Not the leader, or not known to be.
-    #[error("this member does not lead")]
+    /// This member is not the leader, or does not know it yet.
+    #[error("this member is not the leader")]
     NotLeader,
-    /// Its clusters are being given to others.
-    #[error("the clusters of this member are being given to others")]
+    /// The requester's clusters are being reassigned.
+    #[error("this member's clusters are being reassigned")]
     Suspect,
-    /// A newer start of the same member has asked already.
-    #[error("a newer start of this member has asked already")]
+    /// A newer incarnation of the requester has already requested a lease.
+    #[error("a newer incarnation of this member has requested a lease")]
     OldIncarnation,
 }
 
-/// One member's standing, for people.
+/// One member's last grant, for status output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GrantedAgo {
     /// The member.
     pub member: MemberId,
-    /// Since its last request.
+    /// Time since its last request.
     pub ago: Duration,
-    /// Whether it is granted nothing more.
+    /// Whether further leases are denied.
     pub suspect: bool,
 }
 
 impl Grants {
-    /// Of a member that does not lead yet.
+    /// Creates the table of a member that is not the leader yet.
     pub fn new(lease: Duration, margin: Duration) -> Self {
         Self { lease, margin, inner: Mutex::new(None) }
     }
@@ -80,23 +80,23 @@ impl Grants {
         work(&mut self.inner.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// This member has become the leader: nothing is known of what others granted.
+    /// Starts a term with no knowledge of earlier grants.
     pub fn begin(&self, term: u64) {
         self.locked(|inner| *inner = Some(Term { term, since: Instant::now(), last: BTreeMap::new() }));
     }
 
-    /// It leads no longer.
+    /// Ends the term.
     pub fn end(&self) {
         self.locked(|inner| *inner = None);
     }
 
-    /// The term of the present leadership.
+    /// Returns the current term, if this member is the leader.
     pub fn term(&self) -> Option<u64> {
         self.locked(|inner| inner.as_ref().map(|term| term.term))
     }
 
-    /// A request has arrived. To be called before the read-index round; the term it answers must still be [`Self::term`] after it.
-    pub fn ask(&self, member: MemberId, incarnation: u64, leaving: bool) -> Result<u64, Denied> {
+    /// Records a request. Call this before the read-index round; the returned term must still equal [`Self::term`] after it.
+    pub fn request(&self, member: MemberId, incarnation: u64, leaving: bool) -> Result<u64, Denied> {
         self.locked(|inner| {
             let term = inner.as_mut().ok_or(Denied::NotLeader)?;
             if let Some(last) = term.last.get(&member) {
@@ -112,20 +112,20 @@ impl Grants {
         })
     }
 
-    /// Where `member` stands now. Whoever is found lost is suspect from now on, until [`Self::settled`].
-    pub fn standing(&self, member: MemberId, incarnation: u64) -> Standing {
+    /// Returns a member's lease status. A member found lost is suspect until [`Self::readmit`].
+    pub fn lease_status(&self, member: MemberId, incarnation: u64) -> LeaseStatus {
         self.locked(|inner| {
-            let Some(term) = inner.as_mut() else { return Standing::Silent };
+            let Some(term) = inner.as_mut() else { return LeaseStatus::Silent };
             let now = Instant::now();
             let since = term.since;
             let patience = self.lease + self.margin;
             let Some(last) = term.last.get_mut(&member) else {
-                // Never heard by this leader: the last one may have granted until it was replaced.
+                // No request in this term: the previous leader may have granted leases until it was replaced.
                 return if now.duration_since(since) > patience {
                     term.last.insert(member, Last { incarnation, at: since, leaving: false, suspect: true });
-                    Standing::Lost
+                    LeaseStatus::Lost
                 } else {
-                    Standing::Silent
+                    LeaseStatus::Silent
                 };
             };
             let silence = now.duration_since(last.at);
@@ -133,15 +133,15 @@ impl Grants {
                 last.suspect = true;
             }
             match (last.suspect, last.leaving || silence > self.lease) {
-                (true, _) => Standing::Lost,
-                (false, true) => Standing::Silent,
-                (false, false) => Standing::Present,
+                (true, _) => LeaseStatus::Lost,
+                (false, true) => LeaseStatus::Silent,
+                (false, false) => LeaseStatus::Present,
             }
         })
     }
 
-    /// What was planned for the lost has been applied (or there was nothing to take): they may ask again.
-    pub fn settled(&self, member: MemberId) {
+    /// Lets a lost member request leases again, once its clusters are reassigned or there is nothing to reassign.
+    pub fn readmit(&self, member: MemberId) {
         self.locked(|inner| {
             if let Some(last) = inner.as_mut().and_then(|term| term.last.get_mut(&member)) {
                 last.suspect = false;
@@ -149,26 +149,25 @@ impl Grants {
         });
     }
 
-    /// Whether every lease that any earlier leader granted has run out.
-    pub fn settled_in(&self) -> bool {
+    /// Whether all leases granted by earlier leaders have expired.
+    pub fn old_leases_expired(&self) -> bool {
         let patience = self.lease + self.margin;
         self.locked(|inner| inner.as_ref().is_some_and(|term| term.since.elapsed() > patience))
     }
 
-    /// When the next member is lost, should it stay silent: who looks then loses no time. `None`: nobody is waited for, or this member does
-    /// not lead.
+    /// Returns when the next member becomes lost if it stays silent; `None` if there is none or this member is not the leader.
     pub fn next_loss(&self) -> Option<Instant> {
         let patience = self.lease + self.margin;
         self.locked(|inner| {
             let term = inner.as_ref()?;
-            let heard = term.last.values().filter(|last| !last.suspect).map(|last| last.at.max(term.since));
-            // Of whom it has never heard it reckons from its own beginning.
-            let losses = heard.chain([term.since]).map(|heard| heard + patience + AFTER);
+            let last_request = term.last.values().filter(|last| !last.suspect).map(|last| last.at.max(term.since));
+            // Members that never sent a request count from the start of the term.
+            let losses = last_request.chain([term.since]).map(|last_request| last_request + patience + AFTER);
             losses.filter(|loss| *loss > Instant::now()).min()
         })
     }
 
-    /// For how long this leader has heard nothing of a member; of one it never heard, for how long it has led. `None`: it does not lead.
+    /// Returns the time since a member's last request, or since the start of the term; `None` if this member is not the leader.
     pub fn silence(&self, member: MemberId) -> Option<Duration> {
         self.locked(|inner| {
             let term = inner.as_ref()?;
@@ -176,7 +175,7 @@ impl Grants {
         })
     }
 
-    /// Who was granted when, for people.
+    /// Lists each member's last grant.
     pub fn list(&self) -> Vec<GrantedAgo> {
         self.locked(|inner| {
             let all = inner.iter().flat_map(|term| &term.last);
@@ -206,25 +205,25 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn who_does_not_lead_grants_nothing() {
         let grants = Grants::new(LEASE, MARGIN);
-        assert_eq!(grants.ask(A, 1, false), Err(Denied::NotLeader));
+        assert_eq!(grants.request(A, 1, false), Err(Denied::NotLeader));
         grants.begin(1);
-        assert_eq!(grants.ask(A, 1, false), Ok(1));
+        assert_eq!(grants.request(A, 1, false), Ok(1));
         grants.end();
-        assert_eq!(grants.ask(A, 1, false), Err(Denied::NotLeader));
+        assert_eq!(grants.request(A, 1, false), Err(Denied::NotLeader));
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_member_is_lost_only_after_lease_and_margin() {
         let grants = leading();
         pass(10_000).await;
-        grants.ask(A, 1, false).unwrap();
-        assert_eq!(grants.standing(A, 1), Standing::Present);
+        grants.request(A, 1, false).unwrap();
+        assert_eq!(grants.lease_status(A, 1), LeaseStatus::Present);
         pass(5_001).await;
-        assert_eq!(grants.standing(A, 1), Standing::Silent);
+        assert_eq!(grants.lease_status(A, 1), LeaseStatus::Silent);
         pass(998).await;
-        assert_eq!(grants.standing(A, 1), Standing::Silent);
+        assert_eq!(grants.lease_status(A, 1), LeaseStatus::Silent);
         pass(2).await;
-        assert_eq!(grants.standing(A, 1), Standing::Lost);
+        assert_eq!(grants.lease_status(A, 1), LeaseStatus::Lost);
     }
 
     #[tokio::test(start_paused = true)]
@@ -232,16 +231,16 @@ mod tests {
         let grants = Grants::new(LEASE, MARGIN);
         assert_eq!(grants.next_loss(), None, "it does not lead");
         grants.begin(7);
-        grants.ask(A, 1, false).unwrap();
+        grants.request(A, 1, false).unwrap();
         tokio::time::sleep_until(grants.next_loss().unwrap()).await;
-        assert_eq!((grants.standing(A, 1), grants.standing(MemberId(2), 1)), (Standing::Lost, Standing::Lost));
+        assert_eq!((grants.lease_status(A, 1), grants.lease_status(MemberId(2), 1)), (LeaseStatus::Lost, LeaseStatus::Lost));
         assert_eq!(grants.next_loss(), None, "there is nobody left to wait for");
-        grants.settled(A);
-        grants.ask(A, 1, false).unwrap();
+        grants.readmit(A);
+        grants.request(A, 1, false).unwrap();
         pass(1_000).await;
         let loss = grants.next_loss().unwrap();
         assert_eq!(loss - Instant::now(), LEASE + AFTER, "a lease and a margin after it was heard");
-        grants.ask(A, 1, false).unwrap();
+        grants.request(A, 1, false).unwrap();
         assert_eq!(grants.next_loss(), Some(loss + Duration::from_secs(1)));
     }
 
@@ -249,42 +248,42 @@ mod tests {
     async fn the_lost_is_granted_nothing_until_its_clusters_have_moved() {
         let grants = leading();
         pass(6_001).await;
-        assert_eq!(grants.standing(A, 1), Standing::Lost);
-        assert_eq!(grants.ask(A, 1, false), Err(Denied::Suspect));
-        assert_eq!(grants.standing(A, 1), Standing::Lost);
-        grants.settled(A);
-        assert_eq!(grants.ask(A, 1, false), Ok(7));
-        assert_eq!(grants.standing(A, 1), Standing::Present);
+        assert_eq!(grants.lease_status(A, 1), LeaseStatus::Lost);
+        assert_eq!(grants.request(A, 1, false), Err(Denied::Suspect));
+        assert_eq!(grants.lease_status(A, 1), LeaseStatus::Lost);
+        grants.readmit(A);
+        assert_eq!(grants.request(A, 1, false), Ok(7));
+        assert_eq!(grants.lease_status(A, 1), LeaseStatus::Present);
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_new_leader_waits_for_what_others_granted() {
         let grants = leading();
         pass(5_999).await;
-        assert_eq!(grants.standing(A, 1), Standing::Silent);
-        assert!(!grants.settled_in());
-        // The second leadership of the same process knows nothing of the first either.
+        assert_eq!(grants.lease_status(A, 1), LeaseStatus::Silent);
+        assert!(!grants.old_leases_expired());
+        // A second term in the same process knows nothing of the first either.
         grants.begin(8);
         pass(5_999).await;
-        assert_eq!(grants.standing(A, 1), Standing::Silent);
+        assert_eq!(grants.lease_status(A, 1), LeaseStatus::Silent);
         pass(2).await;
-        assert_eq!(grants.standing(A, 1), Standing::Lost);
-        assert!(grants.settled_in());
+        assert_eq!(grants.lease_status(A, 1), LeaseStatus::Lost);
+        assert!(grants.old_leases_expired());
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_new_start_may_ask_while_the_old_one_is_suspect_but_never_the_other_way_round() {
         let grants = leading();
         pass(6_001).await;
-        assert_eq!(grants.standing(A, 1), Standing::Lost);
-        assert_eq!(grants.ask(A, 2, false), Ok(7));
-        assert_eq!(grants.ask(A, 1, false), Err(Denied::OldIncarnation));
+        assert_eq!(grants.lease_status(A, 1), LeaseStatus::Lost);
+        assert_eq!(grants.request(A, 2, false), Ok(7));
+        assert_eq!(grants.request(A, 1, false), Err(Denied::OldIncarnation));
     }
 
     #[tokio::test(start_paused = true)]
     async fn who_is_leaving_keeps_its_lease_and_gets_nothing() {
         let grants = leading();
-        grants.ask(A, 1, true).unwrap();
-        assert_eq!(grants.standing(A, 1), Standing::Silent);
+        grants.request(A, 1, true).unwrap();
+        assert_eq!(grants.lease_status(A, 1), LeaseStatus::Silent);
     }
 }

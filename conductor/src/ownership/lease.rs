@@ -1,17 +1,15 @@
-//! The owner's side of the lease: may this member still act, and for how long?
+//! The owner's side of the lease: decides whether this member may still call backends.
 //!
-//! A grant is worth one lease from the moment its request was *sent*: everything the leader reckons with came later. (`Bug::LeaseFromReply`
-//! in the model.) It covers the clusters that the state at the granted index, or any later one, shows as assigned to this start of this
-//! member; so [`Lease::may_act`] wants an index at or behind the epoch, and its caller looks at the state it has *after* the grant was recorded,
-//! which is at least that new.
+//! A grant is valid for one lease from the moment its request was *sent*, which is before the leader starts counting.
+//! (`Bug::LeaseFromReply` in the model.) It covers the clusters assigned to this incarnation in the state at the granted index or later. So
+//! [`Lease::may_act`] requires an index at or after the epoch, and its caller must read the state *after* the grant was recorded.
 //!
-//! As long as the lease is renewed before it runs out, nothing can be taken from this member. Once it has run out, anything may have been, and a
-//! later grant says so only for the state at its index. So each unbroken run of grants has a *generation*: a [`Hold`] is taken, then the state
-//! is looked at, then the call is made under that hold, and a call does not outlive its generation.
+//! While the lease is renewed in time, no cluster can be taken from this member. After it expires any may have been, and a later grant
+//! vouches only for the state at its index. So each unbroken run of grants has a *generation*: take a [`Hold`], then check the state, then
+//! make the call under that hold. A call never outlives its generation.
 //!
-//! An outside call is made through [`Lease::guard`]: the right is looked at before *every* poll of the call, so that a process that stood
-//! still finds its lease gone before it sends another byte. Where a backend fences, even that would not be needed; where it does not, the
-//! moment between the look and the sending is all that is left uncovered.
+//! [`Lease::guard`] checks the lease before *every* poll of the call's future, so a process that was paused notices the expiry before it
+//! sends another byte. With a backend that does not fence, only the gap between that check and the send remains uncovered.
 
 use std::{
     future::Future,
@@ -25,41 +23,41 @@ use tokio::{
     time::{Instant, Sleep, sleep_until},
 };
 
-/// What was granted last.
+/// The current grant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Held {
-    /// Until when.
+    /// Expiry time.
     pub until: Instant,
-    /// At which log index.
+    /// The log index of the grant.
     pub index: u64,
-    /// Which unbroken run of grants this is.
+    /// Identifies the unbroken run of grants.
     pub generation: u64,
 }
 
 impl Held {
-    /// How long it still covers `epoch`, if it does.
+    /// Returns the remaining time, if the grant covers `epoch`.
     fn covers(self, epoch: u64) -> Option<Duration> {
         let left = self.until.saturating_duration_since(Instant::now());
         (self.index >= epoch && !left.is_zero()).then_some(left)
     }
 }
 
-/// A right to act that was there when it was taken; see the module for what has to happen between this and a call.
+/// Proof that the lease was valid for an epoch. Check ownership in the state after taking it and before making a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Hold {
     epoch: u64,
     generation: u64,
 }
 
-/// The right to act of this start of this member.
+/// The lease of this incarnation of this member.
 #[derive(Debug)]
 pub struct Lease {
     held: watch::Sender<Option<Held>>,
 }
 
-/// The right to act ran out while a call was under way; it was dropped, its effect is unknown.
+/// The lease expired during a call. The call was dropped and its effect is unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the right to act ran out")]
+#[error("the owner's lease expired")]
 pub struct Lapsed;
 
 impl Default for Lease {
@@ -69,8 +67,8 @@ impl Default for Lease {
 }
 
 impl Lease {
-    /// Records a grant: requested at `sent`, good for `lease` from then, for the state at `index`, which this member has applied. Grants that
-    /// arrive out of order never shorten what is held.
+    /// Records a grant valid for `lease` from `sent`. This member must have applied `index`. Grants that arrive out of order never shorten
+    /// the lease.
     pub fn granted(&self, sent: Instant, lease: Duration, index: u64) {
         let now = Instant::now();
         self.held.send_modify(|held| {
@@ -83,30 +81,30 @@ impl Lease {
         });
     }
 
-    /// The right is given up: nothing may be begun any more, and what runs is dropped.
+    /// Gives up the lease: no new call starts, and running calls are dropped.
     pub fn surrender(&self) {
         self.held.send_modify(|held| *held = held.map(|held| Held { until: Instant::now(), ..held }));
     }
 
-    /// How long this member may still act under `epoch`, if it may. The caller has yet to see that the epoch is its own.
+    /// Returns the remaining time if the lease covers `epoch`. The caller must still check that the epoch is its own.
     pub fn may_act(&self, epoch: u64) -> Option<Duration> {
         (*self.held.borrow())?.covers(epoch)
     }
 
-    /// Takes hold of the right to act under `epoch`, if it is there.
+    /// Returns a hold if the lease covers `epoch`.
     pub fn hold(&self, epoch: u64) -> Option<Hold> {
         let generation = (*self.held.borrow())?.generation;
         let hold = Hold { epoch, generation };
         self.left_of(hold).map(|_| hold)
     }
 
-    /// How long a hold still holds. One look at what is held: between two a member might stand still and be granted something new.
+    /// Returns a hold's remaining time. Reads the grant only once: between two reads the process could pause and get a new one.
     fn left_of(&self, hold: Hold) -> Option<Duration> {
         let held = *self.held.borrow();
         held.filter(|held| held.generation == hold.generation)?.covers(hold.epoch)
     }
 
-    /// How long what was granted still runs, whatever for.
+    /// Returns the lease's remaining time, regardless of epoch.
     pub fn left(&self) -> Duration {
         let held = *self.held.borrow();
         held.map_or(Duration::ZERO, |held| held.until.saturating_duration_since(Instant::now()))
@@ -122,7 +120,7 @@ impl Lease {
         }
     }
 
-    /// Runs an outside call as long as `hold` holds, and drops it when that ends.
+    /// Runs a backend call while `hold` is valid, and drops it afterwards.
     pub async fn guard<F: Future>(&self, hold: Hold, call: F) -> Result<F::Output, Lapsed> {
         let first = self.held.borrow().map_or_else(Instant::now, |held| held.until);
         let guarded = Guarded { lease: self, hold, alarm: pin!(sleep_until(first)), call: pin!(call) };
@@ -143,12 +141,12 @@ impl<F: Future> Future for Guarded<'_, F> {
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         let this = &mut *self;
         loop {
-            // First the right, by the clock itself: after a standstill the timer may not have been told the time yet.
+            // Check the clock first: after a process pause the timer may not have fired yet.
             let Some(left) = this.lease.left_of(this.hold) else { return Poll::Ready(Err(Lapsed)) };
             if this.alarm.as_mut().poll(context).is_pending() {
                 break;
             }
-            // Renewed since the alarm was set: set it to the new end and look again.
+            // Renewed since the timer was set: reset it and check again.
             this.alarm.as_mut().reset(Instant::now() + left);
         }
         this.call.as_mut().poll(context).map(Ok)
@@ -211,7 +209,7 @@ mod tests {
         assert_eq!(lease.guard(hold, pending::<()>()).await, Err(Lapsed));
         assert_eq!(began.elapsed().as_secs(), 9);
         renewals.await.unwrap();
-        // A lease that has run out may have been somebody else's meanwhile: a call of before does not go on under the next one.
+        // After an expiry another member may have acted, so an earlier call must not continue under the next grant.
         lease.granted(Instant::now(), LEASE, 3);
         assert_eq!(lease.guard(hold, async { 5 }).await, Err(Lapsed));
         let hold = lease.hold(1).unwrap();

@@ -1,15 +1,15 @@
-//! Who acts for which cluster, and may it still?
+//! Cluster ownership: which member reconciles which cluster, and whether it may act now.
 //!
-//! Three things that must not be mixed:
-//! * the *assignment*, replicated ([`model::ownership`]): this cluster, that member, that start of it, under this epoch;
-//! * the *decision* ([`plan`]): pure, made on the leader (`balancer`);
-//! * the *right to act* ([`lease`]): granted by the leader ([`grants`]), held for a few seconds, on monotonic clocks only.
+//! Three separate concepts:
+//! * the *assignment* ([`model::ownership`]): a replicated record of cluster, member, incarnation and epoch;
+//! * the *plan* ([`plan`]): a pure function, run by the leader (`balancer`);
+//! * the *lease* ([`lease`]): granted by the leader ([`grants`]) for a few seconds, on monotonic clocks only.
 //!
-//! The lease keeps two members from acting at the same time as long as clocks run; the epoch, checked by apply on every report and by
-//! backends that can compare, is what makes it safe when they do not. `tests/lease-model` explores the protocol exhaustively and names the
-//! mistakes that break it; each of them has a comment at the line where it would be made.
+//! The lease keeps two members from acting at once as long as clocks behave. When they do not, safety comes from the epoch, which apply
+//! checks on every report and fencing backends check on every call. `tests/lease-model` explores the protocol exhaustively and names the
+//! bugs that break it; each has a comment at the line that prevents it.
 //!
-//! Read in this order: `plan`, `grants`, `lease`, `renew`, `holdings`, `mirror`, `handing`, `balancer`, `advice`, `unseen`.
+//! Reading order: `plan`, `grants`, `lease`, `renew`, `cluster_index`, `cache`, `handover`, `balancer`, `preview`, `stale_health`.
 
 pub mod plan;
 
@@ -19,14 +19,14 @@ pub mod lease;
 
 pub(crate) mod renew;
 
-pub(crate) mod holdings;
+pub(crate) mod cluster_index;
 
-pub(crate) mod mirror;
+pub(crate) mod cache;
 
-pub(crate) mod handing;
+pub(crate) mod handover;
 
 pub(crate) mod balancer;
 
-pub(crate) mod advice;
+pub(crate) mod preview;
 
-pub(crate) mod unseen;
+pub(crate) mod stale_health;

@@ -1,24 +1,22 @@
-//! Members × clusters → who should own what. Pure: no clock, no state, the same input gives the same plan.
+//! The planner: decides which member should own each cluster. Pure and deterministic.
 //!
 //! Rules, in order:
-//! 1. A member is given only what it has a driver for, and nothing while it drains or has not asked for a lease lately.
-//! 2. What has an owner that can go on stays with it (least movement).
-//! 3. What has none goes to the member it is pinned to; or back to the one that was started again; or to one in its own zone, if that stays
-//!    within the bound; or to the member with the least work for its weight. Heavy clusters first, so that light ones can fill the gaps.
-//! 4. A planned move (drain, pin, balance) is not an assignment but a wish to the owner to hand over: its lease still runs. Only what has
-//!    been handed over is assigned anew.
-//! 5. Balance begins when a member carries more than [`BOUND`] per cent of the mean, takes as few clusters as bring it down to [`SETTLED`],
-//!    and moves none where that would only swap the roles. The gap between the two keeps plans still while work comes and goes.
-//! 6. A pin to a member that cannot serve is not obeyed and not forgotten: the plan says why, and obeys it when that has changed.
+//! 1. A member gets only clusters whose driver it has, and none while it is draining or silent.
+//! 2. A cluster stays with an owner that can continue (least movement).
+//! 3. Other clusters go to their pinned member; else back to their restarted owner; else to a member in their zone that stays within the
+//!    bound; else to the least loaded member. Heavy clusters go first, so that light ones fill the gaps.
+//! 4. A planned move (drain, pin, balance) only asks the owner to hand over, because its lease is still valid. The cluster is assigned
+//!    after its release.
+//! 5. Balancing starts when a member exceeds [`BOUND`] percent of the mean and moves as few clusters as bring it down to [`SETTLED`], never
+//!    merely swapping roles. The hysteresis keeps plans stable while work fluctuates.
+//! 6. A pin to an ineligible member is kept and reported, and honoured once the member is eligible.
 //! 7. A cluster on one Docker Engine (`local@ENGINE`) goes only to members with that engine, and waits while those are down. If no member
 //!    announces the engine, any member with the driver may own the cluster in order to report that; it hands over when the engine is back.
 //!
-//! *Work* is what a cluster costs its owner ([`Holding::work`]); a member's *share* is its work for its weight, and the mean is over those
-//! that may be given something. A plan is a value: it can be carried out ([`Plan::commands`], [`Plan::handover`]), sent, and read
-//! by people (`Display`, which explains every move).
+//! *Work* is a cluster's cost to its owner ([`ClusterEntry::work`]). A member's *share* is its work divided by its weight; the mean is over
+//! eligible members. A plan can be executed ([`Plan::commands`], [`Plan::handover`]) or printed (`Display` explains every move).
 //!
-//! Deliberately absent: any attempt at the best packing. A greedy plan that is stable and can be explained is worth more than a better one
-//! that nobody can foresee.
+//! The planner is greedy on purpose: a stable, explainable plan is worth more than an optimal packing.
 
 use std::{
     cmp::Reverse,
@@ -33,224 +31,224 @@ use model::{
 };
 
 mod balance;
-mod board;
+mod load_table;
 mod show;
 
-use board::Board;
+use load_table::LoadTable;
 
-/// Assignments in one log entry at most: bounds the entry at about 50 kB.
+/// Most assignments in one log entry, which keeps it under about 50 kB.
 pub const BATCH: usize = 1000;
 
-/// Per cent of the mean share above which a member's clusters are moved away.
+/// Percentage of the mean share above which balancing starts.
 pub const BOUND: u64 = 115;
 
-/// Per cent of the mean share down to which they are, once they are.
+/// Percentage of the mean share at which balancing stops.
 pub const SETTLED: u64 = 110;
 
-/// Per cent of the mean that an operator's wish for evenness goes for.
+/// Percentage of the mean share that an operator's rebalance aims for.
 pub const EVEN: u64 = 100;
 
 /// A member as the planner sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Candidate {
-    /// Its number.
+    /// The member's ID.
     pub member: MemberId,
-    /// Its present start.
+    /// Its current incarnation.
     pub incarnation: u64,
     /// Drivers it has.
     pub drivers: BTreeSet<String>,
-    /// Share of work, 100 is the ordinary one; 0 counts as 100.
+    /// Relative capacity. The default is 100, and 0 means the default.
     pub weight: u32,
     /// Failure zone, may be empty.
     pub zone: String,
     /// Whether its clusters should move away.
     pub draining: bool,
-    /// Where it stands with its lease.
-    pub standing: Standing,
+    /// The status of its lease.
+    pub lease_status: LeaseStatus,
 }
 
-/// Where a member stands with its lease, from the leader's side.
+/// A member's lease status, as the leader sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Standing {
-    /// It asks in time.
+pub enum LeaseStatus {
+    /// Renews its lease in time.
     Present,
-    /// It has not asked for a while, but what it was granted may still run: keeps what it has, gets nothing.
+    /// Has stopped renewing, but its lease may still be valid. Keeps its clusters and gets no new ones.
     Silent,
-    /// What it was granted has run out and it is granted nothing more: loses what it has.
+    /// Its lease has expired and renewals are denied. Loses its clusters.
     Lost,
 }
 
 /// A cluster as the planner sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Holding {
+pub struct ClusterEntry {
     /// The cluster.
     pub cluster: ClusterId,
-    /// Its name, for people.
+    /// Its name, for display.
     pub name: String,
     /// The driver it needs, as `NAME@ENGINE` if it lives on one Docker Engine.
     pub driver: String,
-    /// What it costs its owner, see [`work`].
+    /// Its cost to the owner; see [`work`].
     pub work: u64,
-    /// Where its machines stand, may be empty.
+    /// The zone of its nodes, may be empty.
     pub zone: String,
-    /// The member an operator has bound it to.
+    /// The member an operator has pinned it to.
     pub pin: Option<MemberId>,
-    /// The epoch of the present assignment; 0: it never had one.
+    /// The epoch of the current assignment; 0 if it was never assigned.
     pub epoch: u64,
-    /// The present owner and its start.
+    /// The current owner and its incarnation.
     pub owner: Option<(MemberId, u64)>,
-    /// Without an owner: why. With one: why it was assigned.
+    /// The reason it was assigned or, without an owner, unassigned.
     pub reason: Reason,
-    /// Without an owner: whether the last one's lease may still run (it was removed without having released).
+    /// Whether an unowned cluster's last owner may still hold a lease, because it was removed without releasing.
     pub wait: bool,
 }
 
-/// What a cluster costs its owner, in units of which an empty one costs ten: to keep its endpoint in view, one for each machine to look at,
-/// and five for each operation that is open (eight of them at most: more run one after the other).
+/// Returns a cluster's cost to its owner: 10 for polling the endpoint, 1 per node and 5 per open operation. At most eight operations count,
+/// since no more run concurrently.
 pub fn work(machines: u32, open: u32) -> u64 {
     10 + u64::from(machines) + 5 * u64::from(open.min(8))
 }
 
-/// How far a plan goes.
+/// The extent of a plan. Each goal includes the ones before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Aim {
-    /// Only what nobody can go on acting for.
+pub enum Goal {
+    /// Assigns only clusters without a working owner.
     Urgent,
-    /// Also what should leave its owner: drains and pins.
-    Wishes,
-    /// Also what is needed to stay within [`BOUND`].
+    /// Also executes drains and pins.
+    Requested,
+    /// Also keeps members within [`BOUND`].
     Bounded,
-    /// Also what makes it as even as single moves can.
+    /// Also balances as evenly as single moves allow.
     Even,
 }
 
-/// What should be done.
+/// The planner's result.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Plan {
-    /// Through the log, now.
+    /// Assignments to propose now.
     pub assign: Vec<Move>,
-    /// The owner should be asked to give these back.
+    /// Moves for which the owner must release the cluster first.
     pub handover: Vec<Move>,
-    /// Clusters that must or should leave their owner and that nobody can take.
+    /// Clusters that need another owner and have no eligible one.
     pub stuck: Vec<Stuck>,
-    /// Pins that cannot be obeyed.
+    /// Pins that cannot be honoured.
     pub unmet: Vec<Unmet>,
-    /// The members, before and after.
-    pub seats: Vec<Seat>,
+    /// Each member's load before and after the plan.
+    pub loads: Vec<MemberLoad>,
 }
 
-/// One cluster goes to a member.
+/// The move of one cluster to a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Move {
     /// The cluster.
     pub cluster: ClusterId,
-    /// Its name, for people.
+    /// Its name, for display.
     pub name: String,
-    /// Whose it is, or was until now.
+    /// The current or last owner.
     pub from: Option<MemberId>,
-    /// Whose it becomes.
+    /// The new owner.
     pub to: MemberId,
-    /// Which start of it.
+    /// The new owner's incarnation.
     pub incarnation: u64,
-    /// The epoch it has now.
+    /// The cluster's current epoch.
     pub epoch: u64,
-    /// Why it moves.
+    /// The reason for the move.
     pub reason: Reason,
-    /// Why to that member.
+    /// The reason for choosing the new owner.
     pub choice: Choice,
-    /// What it costs its owner.
+    /// The cluster's cost to its owner.
     pub work: u64,
 }
 
-/// Why a member was chosen.
+/// The reason a member was chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Choice {
-    /// An operator has bound the cluster to it.
+    /// The cluster is pinned to the member.
     Pin,
-    /// It had the cluster before its start.
+    /// The member owned the cluster before it restarted.
     Own,
-    /// It stands in the cluster's zone and is within the bound.
+    /// The member is in the cluster's zone and within the bound.
     Zone,
-    /// It has the least work for its weight.
+    /// The member has the smallest share.
     Least,
-    /// It has the cluster's Docker Engine, and the owner does not.
+    /// The member has the cluster's Docker Engine, and the owner does not.
     Engine,
 }
 
-/// A cluster that nobody can take.
+/// A cluster that no member can take.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stuck {
     /// The cluster.
     pub cluster: ClusterId,
-    /// Its name, for people.
+    /// Its name, for display.
     pub name: String,
-    /// Whose it still is.
+    /// Its current owner.
     pub owner: Option<MemberId>,
-    /// Why nobody takes it.
-    pub lack: Lack,
+    /// The reason no member is eligible.
+    pub ineligible: Ineligible,
 }
 
-/// A pin that is not obeyed.
+/// A pin that cannot be honoured.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unmet {
     /// The cluster.
     pub cluster: ClusterId,
-    /// Its name, for people.
+    /// Its name, for display.
     pub name: String,
-    /// Whom it is bound to.
+    /// The member it is pinned to.
     pub pin: MemberId,
-    /// Why that member does not get it.
-    pub lack: Lack,
+    /// The reason that member is not eligible.
+    pub ineligible: Ineligible,
 }
 
-/// What a member, or all of them, lack to be given a cluster.
+/// The reason a member, or every member, is not eligible for a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Lack {
+pub enum Ineligible {
     /// There is no such member.
     Member,
-    /// The driver of this name.
+    /// The member lacks this driver.
     Driver(String),
-    /// It drains.
-    Drains,
-    /// It has not asked for a lease lately.
+    /// The member is draining.
+    Draining,
+    /// The member has not renewed its lease.
     Silent,
-    /// Some lack one thing and some another.
-    Everybody,
+    /// The members are ineligible for different reasons.
+    Mixed,
 }
 
-/// A member in a plan.
+/// A member's load before and after a plan.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Seat {
-    /// The member as it was planned with.
+pub struct MemberLoad {
+    /// The member.
     pub candidate: Candidate,
-    /// What it has.
+    /// Its current load.
     pub before: Load,
-    /// What it will have.
+    /// Its load after the plan.
     pub after: Load,
 }
 
-/// What a member has.
+/// The clusters of one member, in total.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Load {
-    /// Clusters.
+    /// Number of clusters.
     pub clusters: u64,
-    /// What they cost.
+    /// Their total work.
     pub work: u64,
 }
 
 impl Plan {
-    /// The commands that carry out the assignments in this term, [`BATCH`] in each.
+    /// Returns the commands that make the assignments in `term`, at most [`BATCH`] in each.
     pub fn commands(&self, term: u64) -> Vec<Assign> {
         let batches = self.assign.chunks(BATCH);
         batches.map(|batch| Assign { assignments: batch.iter().map(Move::assignment).collect(), term }).collect()
     }
 
-    /// Whether they are more than one entry takes: then it matters which come first.
-    pub fn takes_entries(&self) -> bool {
+    /// Whether the assignments need several log entries, so that their order matters.
+    pub fn needs_several_entries(&self) -> bool {
         self.assign.len() > BATCH
     }
 
-    /// Puts the assignments of those clusters first that are in the midst of something.
+    /// Moves the assignments of `busy` clusters to the front.
     pub fn put_first(&mut self, busy: impl Fn(ClusterId) -> bool) {
         self.assign.sort_by_key(|one| !busy(one.cluster));
     }
@@ -260,12 +258,12 @@ impl Plan {
         self.assign.is_empty() && self.handover.is_empty()
     }
 
-    /// Whether it assigns what somebody lost: balance waits for that.
+    /// Whether the plan reassigns clusters of a lost or restarted member. Balancing waits for that.
     pub fn recovers(&self) -> bool {
         self.assign.iter().any(|one| matches!(one.reason, Reason::Lost | Reason::Restarted))
     }
 
-    /// Whether it moves anything for the sake of balance.
+    /// Whether the plan moves any cluster for balance.
     pub fn balances(&self) -> bool {
         self.handover.iter().any(|one| one.reason == Reason::Balance)
     }
@@ -283,125 +281,126 @@ impl Move {
     }
 }
 
-/// The plan. Of `holdings` each cluster stands there once.
-pub fn plan<'a>(candidates: &[Candidate], holdings: impl IntoIterator<Item = &'a Holding>, aim: Aim) -> Plan {
-    plan_beside(candidates, &BTreeMap::new(), holdings, aim)
+/// Computes a plan. Each cluster must occur once in `entries`.
+pub fn plan<'a>(candidates: &[Candidate], entries: impl IntoIterator<Item = &'a ClusterEntry>, goal: Goal) -> Plan {
+    plan_partial(candidates, &BTreeMap::new(), entries, goal)
 }
 
-/// The plan beside what stays for certain: of that only the sums are told.
-pub(crate) fn plan_beside<'a>(
+/// Computes a plan, given only the total load (`kept`) of the clusters that certainly stay.
+pub(crate) fn plan_partial<'a>(
     candidates: &[Candidate],
     kept: &BTreeMap<MemberId, Load>,
-    holdings: impl IntoIterator<Item = &'a Holding>,
-    aim: Aim,
+    entries: impl IntoIterator<Item = &'a ClusterEntry>,
+    goal: Goal,
 ) -> Plan {
-    let mut board = Board::of(candidates);
-    kept.iter().for_each(|(owner, load)| board.keep_all(*owner, load));
+    let mut table = LoadTable::of(candidates);
+    kept.iter().for_each(|(owner, load)| table.keep_all(*owner, load));
     let mut sorted = Sorted::default();
-    for holding in holdings {
-        sorted.sort(&mut board, holding, aim);
+    for entry in entries {
+        sorted.sort(&mut table, entry, goal);
     }
-    board.settle(sorted.coming());
-    let mut plan = Plan { unmet: unmet(&board, &sorted.pinned), ..Plan::default() };
-    (plan.assign, plan.stuck) = give_all(&mut board, std::mem::take(&mut sorted.needy));
-    let (handover, stuck) = give_all(&mut board, std::mem::take(&mut sorted.leaving));
+    table.fix_total(sorted.coming());
+    let mut plan = Plan { unmet: unmet(&table, &sorted.pinned), ..Plan::default() };
+    (plan.assign, plan.stuck) = place_all(&mut table, std::mem::take(&mut sorted.must_assign));
+    let (handover, stuck) = place_all(&mut table, std::mem::take(&mut sorted.leaving));
     plan.handover = handover;
     plan.stuck.extend(stuck);
-    if aim >= Aim::Bounded && !plan.recovers() {
-        board.settle(0);
-        plan.handover.extend(balance::moves(&mut board, &sorted.staying, aim));
+    if goal >= Goal::Bounded && !plan.recovers() {
+        table.fix_total(0);
+        plan.handover.extend(balance::moves(&mut table, &sorted.staying, goal));
     }
-    plan.seats = board.seats();
+    plan.loads = table.loads();
     plan
 }
 
-/// Places these clusters: those without a choice first, then the heavy ones.
-fn give_all(board: &mut Board<'_>, mut clusters: Vec<(&Holding, Reason)>) -> (Vec<Move>, Vec<Stuck>) {
-    clusters.sort_by_key(|(holding, _)| (!board.bound_to_one(holding), Reverse(holding.work), holding.cluster));
+/// Places clusters: first those with only one possible owner, then the heaviest.
+fn place_all(table: &mut LoadTable<'_>, mut clusters: Vec<(&ClusterEntry, Reason)>) -> (Vec<Move>, Vec<Stuck>) {
+    clusters.sort_by_key(|(entry, _)| (!table.has_fixed_owner(entry), Reverse(entry.work), entry.cluster));
     let (mut moves, mut stuck) = (Vec::new(), Vec::new());
-    for (holding, reason) in clusters {
-        match board.place(holding) {
-            Ok((to, choice)) => moves.push(board.give(holding, to, reason, choice)),
-            Err(lack) => {
-                let owner = holding.owner.map(|(member, _)| member);
+    for (entry, reason) in clusters {
+        match table.choose_owner(entry) {
+            Ok((to, choice)) => moves.push(table.move_to(entry, to, reason, choice)),
+            Err(ineligible) => {
+                let owner = entry.owner.map(|(member, _)| member);
                 if let Some(owner) = owner.filter(|_| !reason.planned()) {
-                    board.keep(owner, holding.work);
+                    table.keep(owner, entry.work);
                 }
-                stuck.push(Stuck { cluster: holding.cluster, name: holding.name.clone(), owner, lack });
+                stuck.push(Stuck { cluster: entry.cluster, name: entry.name.clone(), owner, ineligible });
             }
         }
     }
     (moves, stuck)
 }
 
-/// The clusters, by what is to be done about them.
+/// Clusters grouped by the action they need.
 #[derive(Default)]
 struct Sorted<'a> {
     /// Must be assigned.
-    needy: Vec<(&'a Holding, Reason)>,
-    /// Should leave an owner that can go on.
-    leaving: Vec<(&'a Holding, Reason)>,
+    must_assign: Vec<(&'a ClusterEntry, Reason)>,
+    /// Should leave a working owner.
+    leaving: Vec<(&'a ClusterEntry, Reason)>,
     /// May stay.
-    staying: Vec<&'a Holding>,
-    /// Bound to somebody else than their owner, or to an owner that they must or should leave.
-    pinned: Vec<&'a Holding>,
+    staying: Vec<&'a ClusterEntry>,
+    /// Pinned to a member other than their owner, or to an owner that they have to leave.
+    pinned: Vec<&'a ClusterEntry>,
 }
 
 impl<'a> Sorted<'a> {
-    /// The work that is to come to members that may be given something.
+    /// Returns the work that eligible members are about to receive.
     fn coming(&self) -> u64 {
         let drained = self.leaving.iter().filter(|(_, reason)| *reason == Reason::Drain);
-        self.needy.iter().chain(drained).map(|(holding, _)| holding.work).sum()
+        self.must_assign.iter().chain(drained).map(|(entry, _)| entry.work).sum()
     }
 
-    fn sort(&mut self, board: &mut Board<'_>, holding: &'a Holding, aim: Aim) {
-        let owner = holding.owner.map(|(member, _)| member);
-        let needs = needs_owner(board, holding);
-        let stays = needs.is_none() && owner.and_then(|owner| board.member(owner)).is_none_or(|member| !member.draining);
-        if holding.pin.is_some_and(|pin| Some(pin) != owner || !stays) {
-            self.pinned.push(holding);
+    fn sort(&mut self, table: &mut LoadTable<'_>, entry: &'a ClusterEntry, goal: Goal) {
+        let owner = entry.owner.map(|(member, _)| member);
+        let needs = needs_owner(table, entry);
+        let stays = needs.is_none() && owner.and_then(|owner| table.member(owner)).is_none_or(|member| !member.draining);
+        if entry.pin.is_some_and(|pin| Some(pin) != owner || !stays) {
+            self.pinned.push(entry);
         }
         if let Some(reason) = needs {
-            self.needy.push((holding, reason));
+            self.must_assign.push((entry, reason));
             return;
         }
         let Some(owner) = owner else { return };
-        board.keep(owner, holding.work);
-        let Some(member) = board.member(owner).filter(|member| member.standing == Standing::Present && aim > Aim::Urgent) else { return };
-        let called = holding.pin.filter(|pin| *pin != owner && board.lack(*pin, &holding.driver).is_none());
-        if called.is_some() {
-            self.leaving.push((holding, Reason::Pinned));
+        table.keep(owner, entry.work);
+        let Some(member) = table.member(owner).filter(|member| member.lease_status == LeaseStatus::Present && goal > Goal::Urgent) else {
+            return;
+        };
+        let pinned_elsewhere = entry.pin.filter(|pin| *pin != owner && table.ineligible(*pin, &entry.driver).is_none());
+        if pinned_elsewhere.is_some() {
+            self.leaving.push((entry, Reason::Pinned));
         } else if member.draining {
-            self.leaving.push((holding, Reason::Drain));
-        } else if aim >= Aim::Bounded && board.misplaced(holding) {
-            self.leaving.push((holding, Reason::Balance));
-        } else if aim >= Aim::Bounded && holding.pin != Some(owner) {
-            self.staying.push(holding);
+            self.leaving.push((entry, Reason::Drain));
+        } else if goal >= Goal::Bounded && table.misplaced(entry) {
+            self.leaving.push((entry, Reason::Balance));
+        } else if goal >= Goal::Bounded && entry.pin != Some(owner) {
+            self.staying.push(entry);
         }
     }
 }
 
-/// Why a cluster must be assigned now; `None`: it must not.
-fn needs_owner(board: &Board<'_>, holding: &Holding) -> Option<Reason> {
-    let Some((owner, incarnation)) = holding.owner else {
-        let overlooked = model::planted!("m11") && holding.reason == Reason::Removed;
-        return (!holding.wait && !overlooked).then_some(if holding.epoch == 0 { Reason::New } else { holding.reason });
+/// Returns the reason a cluster must be assigned now, if it must.
+fn needs_owner(table: &LoadTable<'_>, entry: &ClusterEntry) -> Option<Reason> {
+    let Some((owner, incarnation)) = entry.owner else {
+        return (!entry.wait).then_some(if entry.epoch == 0 { Reason::New } else { entry.reason });
     };
-    match board.member(owner) {
-        // Removed, but not yet by apply's hand: its rows change in the same entry, so this is a moment's view.
+    match table.member(owner) {
+        // The owner was removed. The same entry unassigns its clusters, so this view is transient.
         None => None,
-        // Never the old epoch for a new start: a call of the old start may still be under way and must not share it.
+        // A new incarnation never gets the old epoch: a call of the old one may still be in flight.
         Some(member) if member.incarnation > incarnation => Some(Reason::Restarted),
-        Some(member) if member.standing == Standing::Lost => Some(Reason::Lost),
+        Some(member) if member.lease_status == LeaseStatus::Lost => Some(Reason::Lost),
         Some(_) => None,
     }
 }
 
-fn unmet(board: &Board<'_>, pinned: &[&Holding]) -> Vec<Unmet> {
-    let unmet = pinned.iter().filter_map(|holding| {
-        let pin = holding.pin?;
-        let lack = board.lack(pin, &holding.driver)?;
-        Some(Unmet { cluster: holding.cluster, name: holding.name.clone(), pin, lack })
+fn unmet(table: &LoadTable<'_>, pinned: &[&ClusterEntry]) -> Vec<Unmet> {
+    let unmet = pinned.iter().filter_map(|entry| {
+        let pin = entry.pin?;
+        let ineligible = table.ineligible(pin, &entry.driver)?;
+        Some(Unmet { cluster: entry.cluster, name: entry.name.clone(), pin, ineligible })
     });
     unmet.collect()
 }

@@ -1,42 +1,44 @@
-//! The machine that leads clusters from what they are to what is wanted.
+//! The reconciliation loop that drives each cluster towards its spec.
 //!
-//! *Level, not edge.* A wake-up carries no data. The worker reads the state afresh, pure functions ([`crate::cluster::decide`],
-//! [`crate::workload::container`]) say what comes next, and the answer says when to look again. Signals may be lost: a full pass is the net
-//! under them.
+//! *Level-triggered.* A wake-up carries no data. The worker rereads the state, and pure functions ([`crate::cluster::decide`],
+//! [`crate::workload::container`]) choose the next action. Periodic polls and resyncs cover lost wake-ups.
 //!
-//! *One worker per cluster* and epoch (`worker`), started when this member is given the cluster and ended, and awaited, when it is taken away
-//! (`crew`). It alone acts for the cluster; containers run side by side, each one's operations in their order.
+//! *One worker per cluster* and epoch (`worker`). The `supervisor` starts it on assignment, and stops and awaits it when the assignment
+//! ends. Operations on different containers run concurrently, those on one container in order.
 //!
-//! *Every outside thing is looked at by one member*, its owner, in a rhythm that follows what is seen (`rhythm`). Where an engine tells by itself
-//! of what happens, that brings a look forward (`watches`) and replaces none.
+//! *Only the owner polls* a cluster, at an adaptive interval (`poll_interval`). Engine events (`watches`) bring a poll forward but never
+//! replace one.
 //!
-//! *A step* (`step`) is: intent through the log, the right to act, the outside call, its outcome through the log; all under the epoch. Whoever
-//! comes next finds the intent and goes on from there.
+//! *A step* (`step`) records its intent, checks the lease, calls the backend and records the outcome, all under the epoch. A later owner
+//! continues from the recorded intent.
 //!
-//! Read in this order: `next`, `hazard`, `retry`, `rhythm`, `picture`, `step`, `worker`, `pass`, `report`, `newcomers`, `watches`, `crew`.
+//! Reading order: `next`, `in_doubt`, `retry`, `poll_interval`, `cluster_view`, `step`, `worker`, `poll`, `report`, `startup_throttle`,
+//! `watches`, `supervisor`.
 
 pub mod next;
 
-pub mod hazard;
+pub mod in_doubt;
 
 pub mod retry;
 
-pub mod rhythm;
+pub mod poll_interval;
 
-pub(crate) mod picture;
+pub(crate) mod cluster_view;
 
-pub(crate) mod post;
+pub(crate) mod worker_handle;
+
+pub(crate) mod effect;
 
 pub(crate) mod step;
 
 pub(crate) mod worker;
 
-pub(crate) mod pass;
+pub(crate) mod poll;
 
 pub(crate) mod report;
 
-pub(crate) mod newcomers;
+pub(crate) mod startup_throttle;
 
 pub(crate) mod watches;
 
-pub(crate) mod crew;
+pub(crate) mod supervisor;

@@ -1,4 +1,4 @@
-//! What the pure deciders are told, and what they answer.
+//! Inputs and results of the pure `decide` functions.
 
 use std::time::Duration;
 
@@ -8,110 +8,110 @@ use model::{
     operation::{Kind, Operation, Pick, State, Step, StepOutcome},
 };
 
-use crate::reconcile::hazard;
+use crate::reconcile::in_doubt;
 
-/// What comes next for an operation.
+/// The next action for an operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Next {
     /// Record this intent, make the call, record its outcome.
     Step(Plan),
-    /// All steps are done: look, record what is seen, and end it as succeeded.
+    /// All steps are done: observe the result, record it and end the operation as succeeded.
     Finish,
-    /// Nothing before this time has passed.
+    /// Wait for this long.
     Wait(Duration),
     /// End it without another call.
     End(State, String),
 }
 
-/// A step to be made.
+/// A step to execute.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plan {
     /// Its name, unique in its operation.
     pub name: &'static str,
-    /// The deterministic outside name it works on.
+    /// The deterministic name of the backend resource.
     pub target: String,
-    /// How long after its beginning it may take effect: what the intent declares.
+    /// Time from its start during which it may take effect, as declared in the intent.
     pub effect: Duration,
-    /// Whether it works on a batch of machines.
+    /// Whether it works on a batch of nodes.
     pub batch: bool,
     /// Whether another step comes after it, so that the operation does not end with it.
     pub followed: bool,
 }
 
-/// For how long a backend that takes its time is called again and again under one intent; then the intent is renewed.
+/// Time for which a slow backend is called repeatedly under one intent, before the intent is renewed.
 pub const RENEWED: Duration = Duration::from_secs(300);
 
 impl Plan {
-    /// The step of an operation.
+    /// Plans a step of an operation of this kind.
     pub fn new(name: &'static str, target: String, kind: Kind) -> Self {
         Self { name, target, effect: limit::effect(kind) + RENEWED, batch: false, followed: false }
     }
-    /// The same, on a batch of machines.
+    /// Marks the step as working on a batch of nodes.
     #[must_use]
     pub fn of_batch(self) -> Self {
         Self { batch: true, ..self }
     }
-    /// The same, with another step behind it.
+    /// Marks the step as not the last one.
     #[must_use]
     pub fn followed(self) -> Self {
         Self { followed: true, ..self }
     }
 }
 
-/// What a decision needs besides the records.
+/// The inputs of a decision besides the records.
 #[derive(Clone, Copy, Debug)]
 pub struct Facts {
     /// Log time, milliseconds.
     pub now_ms: u64,
-    /// How long calls from before this worker that concern the same things may still act; zero: none is out.
-    pub unclear: Duration,
-    /// How long this worker's own calls without an answer, of other operations on the same things, may still act.
+    /// Time for which earlier owners' calls on the same resources stay in doubt.
+    pub in_doubt: Duration,
+    /// Time for which this worker's own calls on the same resources, for other operations, stay in doubt.
     pub own: Duration,
-    /// Whether somebody waits for the output of this execute.
+    /// Whether a caller is waiting for the output of this execute.
     pub caller: bool,
-    /// How long an execute waits for that.
+    /// Time an execute waits for a caller.
     pub collect: Duration,
-    /// Whether there are machines to work on.
-    pub machines: Machines,
+    /// Whether there are nodes to work on.
+    pub node_work: NodeWork,
 }
 
-/// Whether an operation has machines to work on.
+/// Whether an operation has nodes to work on.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Machines {
-    /// None, or none any more.
+pub enum NodeWork {
+    /// No nodes are left.
     #[default]
     Done,
-    /// A batch of them goes on, or may be begun.
+    /// A batch is in progress or may start.
     Next,
-    /// Some, but no batch may be begun now: it is paused, or too many are out of service.
-    Held,
+    /// Nodes are left, but the operation is paused or too many nodes are out of service.
+    Blocked,
 }
 
-impl Machines {
-    /// Of this operation, as the cluster's machines were last seen.
+impl NodeWork {
+    /// Derives the state from the operation and the last observed nodes.
     pub fn of(operation: &Operation, nodes: &[Node]) -> Self {
         if recovered(operation, nodes) {
             return Self::Done;
         }
         match operation.roll.as_ref().map(|roll| roll.pick(nodes)) {
             None | Some(Pick::Finished) => Self::Done,
-            Some(Pick::GoesOn | Pick::Begins(_)) => Self::Next,
-            Some(Pick::Paused | Pick::Full) => Self::Held,
+            Some(Pick::Continue | Pick::Begins(_)) => Self::Next,
+            Some(Pick::Paused | Pick::Full) => Self::Blocked,
         }
     }
 }
 
 impl Facts {
-    /// How long a call that is not create-or-adopt has to wait, so that nothing older can take effect after it; zero: not at all.
+    /// Returns how long a call other than create-or-adopt must wait so that no older call can take effect after it.
     ///
-    /// This is the rule that the model in `tests/lease-model` insists on: also when the old call's step has been taken up again and ended
-    /// since, and also for calls of one's own.
-    pub fn noise(&self) -> Duration {
-        self.unclear.max(self.own)
+    /// The model in `tests/lease-model` shows that this must include the worker's own calls, and calls of steps that were since retried and
+    /// ended.
+    pub fn wait_time(&self) -> Duration {
+        self.in_doubt.max(self.own)
     }
 }
 
-/// Whether what was to be replaced is well again, before anything was begun.
+/// Whether the node to be replaced became ready again before healing started.
 fn recovered(operation: &Operation, nodes: &[Node]) -> bool {
     let Some(roll) = operation.roll.as_ref().filter(|roll| operation.kind() == Kind::ClusterHeal && roll.batch.is_empty()) else {
         return false;
@@ -119,7 +119,7 @@ fn recovered(operation: &Operation, nodes: &[Node]) -> bool {
     !roll.waiting.iter().any(|machine| nodes.iter().any(|node| machine.is(node) && node.not_ready))
 }
 
-/// The step of this name as recorded.
+/// Returns the recorded step of this name.
 pub fn step<'a>(operation: &'a Operation, name: &str) -> Option<&'a Step> {
     operation.steps.iter().find(|step| step.name == name)
 }
@@ -129,10 +129,10 @@ pub fn done(operation: &Operation, name: &str) -> bool {
     step(operation, name).is_some_and(|step| step.outcome() == StepOutcome::Done)
 }
 
-/// Waits, or makes the step.
-pub fn quietly(facts: &Facts, plan: Plan) -> Next {
-    match facts.noise() {
+/// Executes the step if no call is in doubt, otherwise waits.
+pub fn when_quiet(facts: &Facts, plan: Plan) -> Next {
+    match facts.wait_time() {
         Duration::ZERO => Next::Step(plan),
-        noise => Next::Wait(noise + hazard::SLACK),
+        wait_time => Next::Wait(wait_time + in_doubt::SLACK),
     }
 }

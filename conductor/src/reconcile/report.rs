@@ -1,11 +1,10 @@
-//! Sightings on their way into the log: gathered over a moment and over clusters, one entry for all.
+//! Batches the observations of many clusters into one log entry.
 //!
-//! Only what is different from the records comes here, and each cluster's worker waits until its own is written; so a storm of changes makes
-//! larger entries, not more of them.
+//! Workers report only differences from the records and wait until they are written, so a burst of changes makes larger entries, not more.
 
 use std::{sync::Arc, time::Duration};
 
-use model::command::{Command, Observe, Sighting};
+use model::command::{Command, Observation, Observe};
 use tokio::{
     sync::{mpsc, oneshot},
     time::sleep,
@@ -14,48 +13,48 @@ use tokio_util::sync::CancellationToken;
 
 use crate::shared::Shared;
 
-/// How long others may join when somebody waits for it: a container or workload that is not as it was.
+/// Batching delay for container and workload changes, which users wait for.
 const SOON: Duration = Duration::from_millis(20);
 
-/// How long others may join when nobody does: health and addresses. Ten entries a second are the most that a storm of them makes.
+/// Batching delay for health and addresses: at most ten entries a second.
 const GATHER: Duration = Duration::from_millis(100);
 
-/// Sightings in one entry.
+/// Most observations in one entry.
 const BATCH: usize = 256;
 
-type Told = (Sighting, oneshot::Sender<()>);
+type Queued = (Observation, oneshot::Sender<()>);
 
-/// Where workers leave what they saw.
+/// The workers' end of the queue.
 #[derive(Clone, Debug)]
 pub(crate) struct Reports {
-    sender: mpsc::Sender<Told>,
+    sender: mpsc::Sender<Queued>,
 }
 
-/// The other end.
+/// The task that writes the queue to the log.
 pub(crate) struct Reporter {
     shared: Arc<Shared>,
-    receiver: mpsc::Receiver<Told>,
+    receiver: mpsc::Receiver<Queued>,
 }
 
-/// Both ends.
+/// Creates both ends of the queue.
 pub(crate) fn reports(shared: Arc<Shared>) -> (Reports, Reporter) {
     let (sender, receiver) = mpsc::channel(BATCH);
     (Reports { sender }, Reporter { shared, receiver })
 }
 
 impl Reports {
-    /// Leaves a sighting and waits until it is in the log, or could not be put there: the next pass sees it again.
-    pub(crate) async fn tell(&self, sighting: Sighting) {
-        let (done, told) = oneshot::channel();
-        if self.sender.send((sighting, done)).await.is_ok() {
-            // An error means that it was dropped, which is as good as told.
-            told.await.ok();
+    /// Queues an observation and waits until the write has ended. If it failed, the next poll reports the difference again.
+    pub(crate) async fn submit(&self, observation: Observation) {
+        let (done, written) = oneshot::channel();
+        if self.sender.send((observation, done)).await.is_ok() {
+            // An error means that the reporter has stopped.
+            written.await.ok();
         }
     }
 }
 
 impl Reporter {
-    /// Writes what is left until it is stopped.
+    /// Writes queued observations until `stop`.
     pub(crate) async fn run(mut self, stop: CancellationToken) {
         loop {
             let first = tokio::select! {
@@ -72,9 +71,9 @@ impl Reporter {
             }
             self.shared.metrics.reported(batch.len());
             model::fault_point!("status::report::before");
-            let sightings = batch.iter().map(|(sighting, _)| sighting.clone()).collect();
-            if let Err(error) = self.shared.write(Command::Observe(Observe { sightings })).await {
-                tracing::debug!(%error, "what was seen could not be recorded; the next pass sees it again");
+            let observations = batch.iter().map(|(observation, _)| observation.clone()).collect();
+            if let Err(error) = self.shared.write(Command::Observe(Observe { observations })).await {
+                tracing::debug!(%error, "failed to record observations; the next poll reports them again");
             }
             model::fault_point!("status::report::after");
             for (_, done) in batch {

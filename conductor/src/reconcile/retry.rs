@@ -1,62 +1,62 @@
-//! What a failed call means for its operation: the policy, alone.
+//! The retry policy for failed backend calls. Pure.
 
 use std::time::Duration;
 
 use drivers::Error;
 use model::operation::Kind;
-use raft::seam::Chance;
+use raft::platform::RandomSource;
 
-/// The first pause; it doubles with every attempt.
+/// The first backoff; it doubles with every attempt.
 const FIRST: Duration = Duration::from_millis(500);
 
-/// The longest.
+/// The longest backoff, before jitter.
 const LAST: Duration = Duration::from_secs(30);
 
-/// What is said of a call that was not made.
-pub const UNMADE: &str = "not called: no right to act just then";
+/// The reason recorded for a call that was not made.
+pub const NOT_CALLED: &str = "not called: the owner had no valid lease";
 
-/// What comes of it.
+/// The consequence of a failed call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
     /// Try again after this time.
     Again(Duration),
-    /// The operation fails with the backend's words.
+    /// The operation fails with the backend's message.
     Fail,
-    /// It must not be tried again and nobody can tell what became of it.
+    /// The call must not be repeated and its outcome is unknown.
     Unknown,
 }
 
-/// Judges a failed call. `attempts` is how often calls of its operation have been begun by anybody, `limit` is the operation's budget.
-pub fn judge(kind: Kind, error: &Error, attempts: u32, limit: u32, chance: &dyn Chance) -> Verdict {
+/// Decides whether to retry. `attempts` counts the operation's attempts by all owners, and `limit` is its budget.
+pub fn judge(kind: Kind, error: &Error, attempts: u32, limit: u32, rng: &dyn RandomSource) -> Verdict {
     if kind.at_most_once() {
         return match error {
             _ if error.outcome_unknown() => Verdict::Unknown,
-            // Whoever takes the output is told at once: nobody would be there for another attempt.
+            // Fail at once: the caller would not wait for another attempt.
             _ if kind.executes() => Verdict::Fail,
-            // Nothing was changed: not yet its one time.
-            Error::Busy { .. } if attempts < limit => Verdict::Again(pause(attempts, error.retry_after(), chance)),
+            // The call had no effect, so it may still run once.
+            Error::Busy { .. } if attempts < limit => Verdict::Again(pause(attempts, error.retry_after(), rng)),
             _ => Verdict::Fail,
         };
     }
     if error.is_final() || attempts >= limit {
         return Verdict::Fail;
     }
-    Verdict::Again(pause(attempts, error.retry_after(), chance))
+    Verdict::Again(pause(attempts, error.retry_after(), rng))
 }
 
-/// What a call is judged by that was not made, for want of the right to act. `None`: by nothing, it is simply begun again.
-pub fn unmade(kind: Kind) -> Option<Error> {
-    let busy = || Error::Busy { reason: UNMADE.to_owned(), retry_after: FIRST };
-    // As above: whoever takes the output is told at once.
+/// Returns the error for a call that was not made for lack of a lease; `None` if the step simply starts again.
+pub fn not_called(kind: Kind) -> Option<Error> {
+    let busy = || Error::Busy { reason: NOT_CALLED.to_owned(), retry_after: FIRST };
+    // As above, the caller of an execute is told at once.
     kind.executes().then(busy)
 }
 
-/// The pause before another attempt: doubling, at least what the backend asked for, with up to half of it by chance.
-pub fn pause(attempts: u32, asked: Option<Duration>, chance: &dyn Chance) -> Duration {
+/// Returns the exponential backoff before another attempt: at least the backend's `asked` delay, plus up to 50 % jitter.
+pub fn pause(attempts: u32, asked: Option<Duration>, rng: &dyn RandomSource) -> Duration {
     let doubled = FIRST.saturating_mul(1 << attempts.saturating_sub(1).min(10)).min(LAST);
     let least = doubled.max(asked.unwrap_or_default());
     let half = u64::try_from(least.as_millis() / 2).unwrap_or(u64::MAX).max(1);
-    least + Duration::from_millis(chance.number() % half)
+    least + Duration::from_millis(rng.number() % half)
 }
 
 #[cfg(test)]
@@ -65,7 +65,7 @@ mod tests {
 
     #[derive(Debug)]
     struct Never;
-    impl Chance for Never {
+    impl RandomSource for Never {
         fn fill(&self, bytes: &mut [u8]) {
             bytes.fill(0);
         }
@@ -90,10 +90,10 @@ mod tests {
     #[test]
     fn whoever_takes_the_output_of_a_call_that_was_not_made_is_told() {
         for kind in [Kind::ContainerExecute, Kind::WorkloadExecute] {
-            let error = unmade(kind).unwrap();
+            let error = not_called(kind).unwrap();
             assert_eq!(judge(kind, &error, 1, 9, &Never), Verdict::Fail);
         }
-        assert!(unmade(Kind::ContainerReboot).is_none(), "it has not run, so it may be begun again");
+        assert!(not_called(Kind::ContainerReboot).is_none(), "it has not run, so it may be begun again");
     }
 
     #[test]

@@ -1,13 +1,11 @@
-//! Which engines this member listens to, and who is woken by what they tell.
+//! Watches engines for events and wakes the affected workers.
 //!
-//! One stream for each endpoint, shared by all clusters of this member there: opened when the first of them is looked at and closed with the
-//! last. Each worker keeps a [`Watching`] for its own; what is wanted is counted from these, and the task that owns the streams brings them
-//! in line with it.
+//! All clusters at one endpoint share a stream. Each worker holds a [`Watching`] guard; the stream opens with the first guard and closes
+//! with the last.
 //!
-//! A hint carries no data: it brings the next look of its worker forward ([`Post::hint`](crate::reconcile::post::Post::hint)), and that one
-//! looks as it always does, under its epoch. Nothing is kept here, so a storm of events is a storm of flags that are set already. A stream
-//! that breaks is opened again after a pause that doubles and varies; what happened meanwhile is found by the looks in their rhythm, which no
-//! watch makes any slower.
+//! An event carries no data. It only brings the worker's next poll forward
+//! ([`WorkerHandle::hint`](crate::reconcile::worker_handle::WorkerHandle::hint)), so a burst of events merely sets a flag. A broken stream
+//! is reopened with exponential backoff and jitter. Regular polls continue at the same rate and cover the gap.
 
 use std::{
     collections::BTreeMap,
@@ -26,17 +24,17 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     error::Error,
-    reconcile::{crew::Posts, retry},
+    reconcile::{retry, worker_handle::WorkerHandles},
     shared::Shared,
 };
 
-/// Endpoints that a member listens to: each is a connection that stays open. Clusters at others are looked at in their rhythm only.
+/// Most endpoints watched, each with one open connection. Clusters at other endpoints are only polled.
 const ENDPOINTS: usize = 256;
 
-/// How long a stream stays open before its earlier breaks are forgotten.
+/// Uptime of a stream after which its backoff is reset.
 const STEADY: Duration = Duration::from_secs(60);
 
-/// What the clusters of this member want to be listened to.
+/// The endpoints that this member's workers want watched.
 #[derive(Default)]
 pub(crate) struct Watches {
     wanted: Mutex<BTreeMap<String, Wanted>>,
@@ -46,11 +44,11 @@ pub(crate) struct Watches {
 /// One endpoint.
 struct Wanted {
     clusters: usize,
-    /// As it was connected to last: what it is shown is replaced now and then.
+    /// The most recent connection, since client certificates are renewed.
     engine: Arc<dyn Engine>,
 }
 
-/// One cluster's engine is listened to, until this is dropped.
+/// Keeps a cluster's engine watched until dropped.
 pub(crate) struct Watching {
     watches: Arc<Watches>,
     endpoint: String,
@@ -61,7 +59,7 @@ impl Watches {
         work(&mut self.wanted.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Has the engine listened to, if it can be.
+    /// Starts watching an engine; `None` if it has no event stream.
     pub(crate) fn watch(self: &Arc<Self>, engine: Arc<dyn Engine>) -> Option<Watching> {
         let Watch { endpoint, .. } = engine.watch()?;
         self.locked(|wanted| {
@@ -74,23 +72,28 @@ impl Watches {
         Some(Watching { watches: Arc::clone(self), endpoint })
     }
 
-    /// The engine at an endpoint as it was connected to last.
+    /// Returns the most recent connection to an endpoint.
     fn engine(&self, endpoint: &str) -> Option<Arc<dyn Engine>> {
         self.locked(|wanted| wanted.get(endpoint).map(|one| Arc::clone(&one.engine)))
     }
 
-    /// Opens, holds and closes the streams until it is stopped; all have ended when it returns.
+    /// Manages the streams until `stop`. All have ended when it returns.
     ///
     /// # Errors
-    /// A driver broke while it was listened to.
-    pub(crate) async fn run(self: Arc<Self>, shared: Arc<Shared>, posts: Arc<Posts>, stop: CancellationToken) -> Result<(), Error> {
+    /// Fails if a driver panicked in a stream.
+    pub(crate) async fn run(
+        self: Arc<Self>,
+        shared: Arc<Shared>,
+        handles: Arc<WorkerHandles>,
+        stop: CancellationToken,
+    ) -> Result<(), Error> {
         let mut streams = JoinSet::new();
         let mut open: BTreeMap<String, AbortHandle> = BTreeMap::new();
         loop {
             tokio::select! {
                 () = stop.cancelled() => break,
                 () = self.changed.notified() => {}
-                Some(ended) = streams.join_next() => whole(ended)?,
+                Some(ended) = streams.join_next() => check_exit(ended)?,
             }
             self.locked(|wanted| {
                 open.retain(|endpoint, stream| {
@@ -102,7 +105,7 @@ impl Watches {
                 });
                 let missing: Vec<_> = wanted.iter().filter(|(endpoint, _)| !open.contains_key(*endpoint)).collect();
                 for (endpoint, one) in missing.into_iter().take(ENDPOINTS.saturating_sub(open.len())) {
-                    let listens = listen(Arc::clone(&shared), Arc::clone(&posts), Arc::clone(&self), Arc::clone(&one.engine));
+                    let listens = listen(Arc::clone(&shared), Arc::clone(&handles), Arc::clone(&self), Arc::clone(&one.engine));
                     open.insert(endpoint.clone(), streams.spawn(listens));
                 }
             });
@@ -126,35 +129,35 @@ impl Drop for Watching {
     }
 }
 
-/// A stream that was closed on purpose ended well.
-fn whole(ended: Result<(), JoinError>) -> Result<(), Error> {
+/// Fails if a stream's task panicked; an aborted one ended normally.
+fn check_exit(ended: Result<(), JoinError>) -> Result<(), Error> {
     match ended {
         Err(error) if !error.is_cancelled() => Err(Error::Task(error.to_string())),
         _ => Ok(()),
     }
 }
 
-/// Listens to one engine, and again whenever the stream breaks.
-async fn listen(shared: Arc<Shared>, posts: Arc<Posts>, watches: Arc<Watches>, mut engine: Arc<dyn Engine>) {
+/// Watches one engine, reconnecting whenever the stream breaks.
+async fn listen(shared: Arc<Shared>, handles: Arc<WorkerHandles>, watches: Arc<Watches>, mut engine: Arc<dyn Engine>) {
     let mut breaks = 0_u32;
     while let Some(Watch { endpoint, mut hints }) = engine.watch() {
         let opened = Instant::now();
         let why = loop {
             match timeout(limit::QUIET, hints.next()).await {
                 Ok(Some(Ok(hint))) => {
-                    if let Some(post) = posts.of(hint.cluster) {
-                        post.hint(hint.about);
+                    if let Some(handle) = handles.of(hint.cluster) {
+                        handle.hint(hint.about);
                     }
                 }
                 Ok(Some(Err(error))) => break error.to_string(),
-                Ok(None) => break "it ended".to_owned(),
-                Err(_) => break "nothing was heard for long".to_owned(),
+                Ok(None) => break "the stream ended".to_owned(),
+                Err(_) => break "the stream was idle for too long".to_owned(),
             }
         };
         drop(hints);
         breaks = if opened.elapsed() > STEADY { 1 } else { breaks.saturating_add(1) };
-        tracing::debug!(endpoint, why, breaks, "an engine is listened to no longer; again soon");
-        sleep(retry::pause(breaks, None, &*shared.chance)).await;
+        tracing::debug!(endpoint, why, breaks, "engine watch disconnected; will reconnect");
+        sleep(retry::pause(breaks, None, &*shared.rng)).await;
         engine = watches.engine(&endpoint).unwrap_or(engine);
     }
 }

@@ -1,10 +1,9 @@
-//! One cluster, one epoch, one worker.
+//! The worker that reconciles one cluster under one epoch.
 //!
-//! A turn: read the state afresh; drop calls of operations that were overtaken; ask the deciders what comes next for everything that is
-//! open; start what may start; say when to look again. Between turns it waits for a wake-up, the end of a step, or that time.
+//! Each iteration rereads the state, drops the calls of operations that have ended, decides the next action for every open operation and
+//! starts the steps that may start. It then sleeps until a wake-up, the end of a step, or the next due time.
 //!
-//! Its memory (`pauses`, `hazards`) is a matter of patience only: a worker that starts with none of it waits where the log says that something
-//! may still be under way.
+//! Its in-memory state (`pauses`, `in_doubt_calls`) affects only timing: a new worker derives from the log how long it must wait.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,7 +15,7 @@ use drivers::About;
 use futures::FutureExt;
 use model::{
     cluster::heal,
-    command::{ClusterHeal, Command, OperationEnd, Release, Sighting},
+    command::{ClusterHeal, Command, Observation, OperationEnd, Release},
     id::{ClusterId, OperationId},
     node::Node,
     operation::{self, Failure, Kind, Operation, State, StepOutcome, Subject},
@@ -32,28 +31,28 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     cluster,
-    error::Halt,
+    error::TaskError,
     reconcile::{
-        hazard,
-        newcomers::{Newcomers, Place},
-        next::{Facts, Machines, Next, Plan},
-        pass,
-        picture::Picture,
-        post::Post,
+        cluster_view::ClusterView,
+        in_doubt,
+        next::{Facts, Next, NodeWork, Plan},
+        poll,
+        poll_interval::{self, PollInterval, PollOutcome},
         report::Reports,
         retry,
-        rhythm::{self, Rhythm, Sight},
-        step::{Act, Came, Step},
+        startup_throttle::{Permit, StartupThrottle},
+        step::{Act, AttemptResult, Step},
         watches::{Watches, Watching},
+        worker_handle::WorkerHandle,
     },
     shared::Shared,
     workload,
 };
 
-/// Looks that hints ask for at the same time begin within so many milliseconds.
+/// Polls triggered by simultaneous events are spread over this many milliseconds.
 const SPREAD_MS: u64 = 500;
 
-/// What hints are told of that a step works on.
+/// Converts a step's subject to the form in which engine events name it.
 fn about(subject: Subject) -> Option<About> {
     match subject {
         Subject::Cluster => None,
@@ -64,194 +63,191 @@ fn about(subject: Subject) -> Option<About> {
 
 struct Running {
     operation: OperationId,
-    outside: String,
+    step_target: String,
     overtaken: CancellationToken,
-    /// Which task it is.
     task: tokio::task::Id,
 }
 
-struct Hazard {
+struct InDoubtCall {
     target: Subject,
     operation: OperationId,
-    /// The outside name it works on.
-    outside: String,
+    /// The step's target name.
+    step_target: String,
     until: Instant,
 }
 
-/// What is said of an end.
+/// The details recorded when an operation ends.
 #[derive(Default)]
-struct How {
+struct EndDetails {
     reason: Option<String>,
     failure: Failure,
-    seen: Option<Sighting>,
+    seen: Option<Observation>,
 }
 
-/// See the module.
+/// Reconciles one cluster.
 pub(crate) struct Worker {
     shared: Arc<Shared>,
     reports: Reports,
-    newcomers: Newcomers,
+    throttle: StartupThrottle,
     cluster: ClusterId,
-    post: Arc<Post>,
-    /// When this worker began: not before its epoch did.
+    handle: Arc<WorkerHandle>,
+    /// Start of this worker, which is never before the start of its epoch.
     began: Instant,
-    jobs: JoinSet<(Subject, OperationId, Came)>,
+    jobs: JoinSet<(Subject, OperationId, AttemptResult)>,
     running: BTreeMap<Subject, Running>,
     pauses: BTreeMap<OperationId, (Instant, u32)>,
-    hazards: Vec<Hazard>,
-    pass_at: Instant,
-    rhythm: Rhythm,
-    /// When the last look ended, and how long it took.
-    looked: (Instant, Duration),
+    in_doubt_calls: Vec<InDoubtCall>,
+    poll_at: Instant,
+    poll_interval: PollInterval,
+    /// End and duration of the last poll.
+    last_poll: (Instant, Duration),
     watches: Arc<Watches>,
-    /// Its engine is listened to.
+    /// Keeps the cluster's engine watched.
     watching: Option<Watching>,
-    /// Looks without an answer in a row.
-    unanswered: u32,
+    /// Consecutive polls that timed out.
+    timed_out: u32,
     /// Another owner may have acted before, and the backend has not been shown this epoch yet.
     inherited: bool,
-    /// Machines that were not ready at the last look.
+    /// Nodes that were not ready at the last poll.
     down: BTreeSet<String>,
 }
 
 impl Worker {
     pub(crate) fn new(
         shared: Arc<Shared>,
-        (reports, newcomers, watches): (Reports, Newcomers, Arc<Watches>),
+        (reports, throttle, watches): (Reports, StartupThrottle, Arc<Watches>),
         cluster: ClusterId,
-        post: Arc<Post>,
+        handle: Arc<WorkerHandle>,
     ) -> Self {
         let now = Instant::now();
         let (least, most) = shared.settings.looks;
         Self {
-            rhythm: Rhythm::new(least, most),
-            unanswered: 0,
+            poll_interval: PollInterval::new(least, most),
+            timed_out: 0,
             inherited: true,
             shared,
             reports,
-            newcomers,
+            throttle,
             cluster,
-            post,
+            handle,
             began: now,
             jobs: JoinSet::new(),
             running: BTreeMap::new(),
             pauses: BTreeMap::new(),
-            hazards: Vec::new(),
-            pass_at: now,
-            looked: (now, Duration::ZERO),
+            in_doubt_calls: Vec::new(),
+            poll_at: now,
+            last_poll: (now, Duration::ZERO),
             watches,
             watching: None,
             down: BTreeSet::new(),
         }
     }
 
-    /// Acts for the cluster until it is parked, lost or gone. All its tasks have ended when it returns.
+    /// Runs until the cluster is released, lost or deleted. All its tasks have ended when it returns.
     pub(crate) async fn run(mut self) {
-        let post = Arc::clone(&self.post);
+        let handle = Arc::clone(&self.handle);
         let began = tokio::select! {
-            () = post.lost.cancelled() => false,
-            () = post.park.cancelled() => true,
-            () = self.shared.lease.wait(post.epoch) => true,
+            () = handle.lost.cancelled() => false,
+            () = handle.park.cancelled() => true,
+            () = self.shared.lease.wait(handle.epoch) => true,
         };
         if began {
             tokio::select! {
-                () = post.lost.cancelled() => {}
+                () = handle.lost.cancelled() => {}
                 () = self.work() => {}
             }
         }
-        post.lost.cancel();
-        // Nobody is left for its hints.
+        handle.lost.cancel();
+        // No worker is left to receive events.
         drop(self.watching.take());
         self.jobs.shutdown().await;
     }
 
     async fn work(&mut self) {
-        let post = Arc::clone(&self.post);
-        let mut place = self.place().await;
-        while !(post.leaves() && self.jobs.is_empty()) {
-            let again = match self.turn().await {
+        let handle = Arc::clone(&self.handle);
+        let mut permit = self.startup_permit().await;
+        while !(handle.should_release() && self.jobs.is_empty()) {
+            let again = match self.reconcile().await {
                 Ok(Some(at)) => at,
-                Ok(None) | Err(Halt::Stale) => return,
+                Ok(None) | Err(TaskError::Stale) => return,
                 Err(error) => {
-                    tracing::debug!(cluster = %self.cluster, %error, "a turn was interrupted");
+                    tracing::debug!(cluster = %self.cluster, %error, "reconciliation was interrupted");
                     Instant::now() + self.shared.jittered(Duration::from_millis(200))
                 }
             };
-            drop(place.take());
-            let again = post.next_hold().map_or(again, |hold| hold.min(again));
+            drop(permit.take());
+            let again = handle.next_pause().map_or(again, |pause_at| pause_at.min(again));
             tokio::select! {
-                () = post.wake.notified() => {}
+                () = handle.wake.notified() => {}
                 () = sleep_until(again) => {}
-                () = post.park.cancelled(), if !post.park.is_cancelled() => {}
-                Some(ended) = self.jobs.join_next() => if !self.absorb(ended) { return },
+                () = handle.park.cancelled(), if !handle.park.is_cancelled() => {}
+                Some(ended) = self.jobs.join_next() => if !self.on_step_end(ended) { return },
             }
-            // The end of a step and the entry that tells of it come together: one turn answers both.
+            // A step's end and the wake-up for its log entry arrive together; one iteration handles both.
             while let Some(ended) = self.jobs.try_join_next() {
-                if !self.absorb(ended) {
+                if !self.on_step_end(ended) {
                     return;
                 }
             }
-            post.wake.notified().now_or_never();
+            handle.wake.notified().now_or_never();
         }
         self.release().await;
     }
 
-    /// Lets those go ahead that have something to do; what comes back is kept until the first look is over.
-    async fn place(&self) -> Option<Place> {
+    /// Waits for a startup permit, so that clusters with open operations start first. The caller holds it until the first poll ends.
+    async fn startup_permit(&self) -> Option<Permit> {
         tokio::select! {
             biased;
-            () = self.called_upon() => None,
-            place = self.newcomers.place() => place,
+            () = self.wait_for_work() => None,
+            permit = self.throttle.acquire() => permit,
         }
     }
 
-    /// Resolves when there is more to do than to look: an operation, a farewell, or a state that cannot be read, which is the first turn's
-    /// matter.
-    async fn called_upon(&self) {
-        while !self.post.leaves() && self.idle().await.unwrap_or(false) {
+    /// Resolves when there is more to do than polling: an operation, a release, or a read error for the first iteration to handle.
+    async fn wait_for_work(&self) {
+        while !self.handle.should_release() && self.idle().await.unwrap_or(false) {
             tokio::select! {
-                () = self.post.wake.notified() => {}
-                () = self.post.park.cancelled() => return,
+                () = self.handle.wake.notified() => {}
+                () = self.handle.park.cancelled() => return,
             }
         }
     }
 
-    async fn idle(&self) -> Result<bool, Halt> {
+    async fn idle(&self) -> Result<bool, TaskError> {
         let view = self.shared.view().await?;
         Ok(operation::query::open_count(&*view, self.cluster, 1)? == 0)
     }
 
-    /// Takes note of the end of a step. False: the epoch is over.
-    fn absorb(&mut self, ended: Result<(Subject, OperationId, Came), tokio::task::JoinError>) -> bool {
-        let (target, operation, came) = match ended {
+    /// Handles the end of a step. Returns false if the epoch is over.
+    fn on_step_end(&mut self, ended: Result<(Subject, OperationId, AttemptResult), tokio::task::JoinError>) -> bool {
+        let (target, operation, attempt_result) = match ended {
             Ok(ended) => ended,
-            Err(error) => match self.broke(&error) {
+            Err(error) => match self.on_step_panic(&error) {
                 Some(ended) => ended,
                 None => return false,
             },
         };
-        let outside = self.running.remove(&target).map(|running| running.outside).unwrap_or_default();
+        let step_target = self.running.remove(&target).map(|running| running.step_target).unwrap_or_default();
         if let Some(about) = about(target) {
-            self.post.acts_on(about, false);
+            self.handle.set_acting(about, false);
         }
-        if let Some(act) = came.hazard {
-            self.hazards.push(Hazard { target, operation, outside, until: Instant::now() + act + hazard::SLACK });
+        if let Some(act) = attempt_result.in_doubt {
+            self.in_doubt_calls.push(InDoubtCall { target, operation, step_target, until: Instant::now() + act + in_doubt::SLACK });
         }
-        if !came.pause.is_zero() {
-            self.pause(operation, came.pause);
+        if !attempt_result.pause.is_zero() {
+            self.pause(operation, attempt_result.pause);
         }
-        !came.stale
+        !attempt_result.stale
     }
 
-    /// A step's task panicked: nobody knows how far its call came. It is tried again like any call without an answer, ever more seldom; the
-    /// rest of the cluster's work goes on.
-    fn broke(&self, error: &tokio::task::JoinError) -> Option<(Subject, OperationId, Came)> {
-        tracing::error!(cluster = %self.cluster, error = error as &dyn std::error::Error, "a step broke");
+    /// Handles a panic in a step's task. Its call is treated as in doubt and retried with backoff; the cluster's other work continues.
+    fn on_step_panic(&self, error: &tokio::task::JoinError) -> Option<(Subject, OperationId, AttemptResult)> {
+        tracing::error!(cluster = %self.cluster, error = error as &dyn std::error::Error, "a step panicked");
         let (target, running) = self.running.iter().find(|(_, running)| running.task == error.id())?;
         let times = self.pauses.get(&running.operation).map_or(0, |(_, times)| *times);
-        let pause = retry::pause(times + 1, None, &*self.shared.chance);
-        let residual = hazard::residual(Kind::ContainerStop, self.shared.settings.tail);
-        Some((*target, running.operation, Came { pause, hazard: Some(residual), stale: false }))
+        let pause = retry::pause(times + 1, None, &*self.shared.rng);
+        let residual = in_doubt::residual(Kind::ContainerStop, self.shared.settings.tail);
+        Some((*target, running.operation, AttemptResult { pause, in_doubt: Some(residual), stale: false }))
     }
 
     fn pause(&mut self, operation: OperationId, pause: Duration) {
@@ -259,267 +255,266 @@ impl Worker {
         self.pauses.insert(operation, (Instant::now() + pause, times));
     }
 
-    /// One turn; when to look again. `None`: there is nothing to act for any more.
-    async fn turn(&mut self) -> Result<Option<Instant>, Halt> {
+    /// Runs one iteration and returns when the next is due; `None` if the cluster is gone.
+    async fn reconcile(&mut self) -> Result<Option<Instant>, TaskError> {
         let view = self.shared.view().await?;
-        if self.shared.epoch_in(&view, self.cluster)? != Some(self.post.epoch) {
-            return Err(Halt::Stale);
+        if self.shared.epoch_in(&view, self.cluster)? != Some(self.handle.epoch) {
+            return Err(TaskError::Stale);
         }
         if self.occupied(&view)? {
-            return Ok(Some(self.pass_at));
+            return Ok(Some(self.poll_at));
         }
-        // What ended before this worker began matters only while its calls may still act.
-        let young = self.began.elapsed() <= hazard::residual(Kind::ContainerStop, self.shared.settings.tail);
-        let waited = !self.post.called().is_empty();
-        let Some(picture) = self.shared.picture(&*view, self.cluster, (young, waited))? else { return Ok(None) };
-        self.drop_overtaken(&picture);
-        self.forget(&picture);
-        if let Some(until) = self.post.holds() {
+        // Earlier owners' steps matter only while their calls may be in doubt.
+        let young = self.began.elapsed() <= in_doubt::residual(Kind::ContainerStop, self.shared.settings.tail);
+        let waited = !self.handle.awaited_operations().is_empty();
+        let Some(cluster_view) = self.shared.cluster_view(&*view, self.cluster, (young, waited))? else { return Ok(None) };
+        self.drop_overtaken(&cluster_view);
+        self.prune(&cluster_view);
+        if let Some(until) = self.handle.paused_until() {
             return Ok(Some(until));
         }
-        // Who may not act does not look either: a successor may be looking already.
-        if self.shared.lease.may_act(self.post.epoch).is_none() {
+        // Without a lease, do not poll either: a successor may already be polling.
+        if self.shared.lease.may_act(self.handle.epoch).is_none() {
             return Ok(Some(Instant::now() + self.shared.settings.lease / 20));
         }
         self.follow_hint();
-        if (self.pass_at <= Instant::now() || self.post.pass_asked()) && self.pass(&picture).await? {
-            return Ok(Some(Instant::now())); // the look took its time: read afresh
+        if (self.poll_at <= Instant::now() || self.handle.take_poll_request()) && self.poll(&cluster_view).await? {
+            return Ok(Some(Instant::now())); // the view is outdated after the poll
         }
-        let mut again = self.pass_at.min(self.heal(&picture).await?);
-        for operation in self.runnable(&picture) {
-            again = again.min(self.advance(&picture, operation).await?);
+        let mut again = self.poll_at.min(self.heal(&cluster_view).await?);
+        for operation in self.runnable(&cluster_view) {
+            again = again.min(self.advance(&cluster_view, operation).await?);
         }
         Ok(Some(again))
     }
 
-    /// Whether something is done to the cluster itself and still wanted: nothing is begun beside it, so unless somebody asks for something else
-    /// there is nothing to read.
-    fn occupied(&self, view: &SharedView) -> Result<bool, Halt> {
+    /// Whether the iteration can be skipped: a step of an open operation on the cluster itself is running, and no poll or output is wanted.
+    fn occupied(&self, view: &SharedView) -> Result<bool, TaskError> {
         let Some(own) = self.running.get(&Subject::Cluster) else { return Ok(false) };
-        if self.pass_at <= Instant::now() || self.post.asked() {
+        if self.poll_at <= Instant::now() || self.handle.has_requests() {
             return Ok(false);
         }
         Ok(operation::query::by_id(&**view, own.operation)?.is_some_and(|operation| operation.open()))
     }
 
-    /// Brings the next look forward if something has happened outside; by a little chance, so that an engine that starts again is not asked by
-    /// all its clusters at once.
+    /// Brings the next poll forward after an engine event, with jitter, so that a restarted engine is not polled for all its clusters at
+    /// once.
     fn follow_hint(&mut self) {
-        if self.post.hinted() {
-            let (ended, took) = self.looked;
-            let chance = Duration::from_millis(self.shared.chance.number() % SPREAD_MS);
-            self.pass_at = self.pass_at.min(Instant::now() + rhythm::hinted(ended.elapsed(), took) + chance);
+        if self.handle.hinted() {
+            let (ended, took) = self.last_poll;
+            let jitter = Duration::from_millis(self.shared.rng.number() % SPREAD_MS);
+            self.poll_at = self.poll_at.min(Instant::now() + poll_interval::hinted(ended.elapsed(), took) + jitter);
         }
     }
 
-    /// Asks for a machine to be replaced that has not been ready for as long as the cluster's policy says; when to look again otherwise.
+    /// Requests the replacement of a node that has been unready for as long as the cluster's policy allows. Returns when to check again.
     ///
-    /// The log decides, so asking twice does no harm; asked for is only what this worker has itself seen down, and only where the log would not
-    /// refuse it for as long as nobody does anything about the cluster.
-    async fn heal(&self, picture: &Picture) -> Result<Instant, Halt> {
-        let Some(after_ms) = heal::policy(&picture.cluster).filter(|_| picture.cluster.status().changeable()) else {
-            return Ok(self.pass_at);
+    /// Apply decides, so a repeated request is harmless. Only nodes that this worker has itself observed as down are requested, and only
+    /// while the cluster's status permits changes.
+    async fn heal(&self, cluster_view: &ClusterView) -> Result<Instant, TaskError> {
+        let Some(after_ms) = heal::policy(&cluster_view.cluster).filter(|_| cluster_view.cluster.status().changeable()) else {
+            return Ok(self.poll_at);
         };
         let seen = |node: &&Node| node.external_id.as_ref().is_some_and(|id| self.down.contains(id));
-        let groups = &picture.spec.groups;
-        let due = picture.nodes.iter().filter(seen).filter_map(|node| Some((heal::due_ms(node, groups, after_ms)?, node.id))).min();
-        let Some((due_ms, node)) = due else { return Ok(self.pass_at) };
+        let groups = &cluster_view.desired.groups;
+        let due = cluster_view.nodes.iter().filter(seen).filter_map(|node| Some((heal::due_ms(node, groups, after_ms)?, node.id))).min();
+        let Some((due_ms, node)) = due else { return Ok(self.poll_at) };
         let wait = due_ms.saturating_sub(self.shared.handle.now_ms());
         if wait > 0 {
             return Ok(Instant::now() + Duration::from_millis(wait));
         }
-        let operation = OperationId::new(self.shared.handle.seams().id());
-        let command = ClusterHeal { id: self.cluster, epoch: self.post.epoch, node, operation };
+        let operation = OperationId::new(self.shared.handle.platform().id());
+        let command = ClusterHeal { id: self.cluster, epoch: self.handle.epoch, node, operation };
         match self.shared.write(Command::ClusterHeal(command)).await? {
-            Ok(_) => tracing::warn!(cluster = %self.cluster, %node, "a node that has failed is replaced"),
-            Err(refusal) => tracing::debug!(cluster = %self.cluster, %node, %refusal.message, "a node is not replaced now"),
+            Ok(_) => tracing::warn!(cluster = %self.cluster, %node, "replacing a failed node"),
+            Err(refusal) => tracing::debug!(cluster = %self.cluster, %node, %refusal.message, "node replacement was refused"),
         }
         Ok(Instant::now() + self.shared.jittered(Duration::from_secs(1)))
     }
 
-    /// Calls of operations that have ended (by a deletion, by their deadline) are dropped.
-    fn drop_overtaken(&self, picture: &Picture) {
+    /// Drops the calls of operations that were superseded, cancelled or expired.
+    fn drop_overtaken(&self, cluster_view: &ClusterView) {
         for running in self.running.values() {
-            if !picture.open.iter().any(|operation| operation.id == running.operation) {
+            if !cluster_view.open.iter().any(|operation| operation.id == running.operation) {
                 running.overtaken.cancel();
             }
         }
     }
 
-    fn forget(&mut self, picture: &Picture) {
+    fn prune(&mut self, cluster_view: &ClusterView) {
         let now = Instant::now();
-        let open: BTreeSet<OperationId> = picture.open.iter().map(|operation| operation.id).collect();
+        let open: BTreeSet<OperationId> = cluster_view.open.iter().map(|operation| operation.id).collect();
         self.pauses.retain(|operation, _| open.contains(operation));
-        self.hazards.retain(|hazard| hazard.until > now);
-        for operation in self.post.called() {
+        self.in_doubt_calls.retain(|call| call.until > now);
+        for operation in self.handle.awaited_operations() {
             if !open.contains(&operation) && !self.running.values().any(|running| running.operation == operation) {
-                self.dismiss(picture, operation);
+                self.dismiss(cluster_view, operation);
             }
         }
     }
 
-    /// Tells whoever waits for an execute that has ended without running.
-    fn dismiss(&self, picture: &Picture, operation: OperationId) {
-        if let Some(caller) = self.post.take_caller(operation) {
-            let ended = picture.history.iter().find(|other| other.id == operation);
+    /// Notifies the caller of an execute that ended without running.
+    fn dismiss(&self, cluster_view: &ClusterView, operation: OperationId) {
+        if let Some(caller) = self.handle.take_caller(operation) {
+            let ended = cluster_view.history.iter().find(|other| other.id == operation);
             let failure = ended.map_or(0, |operation| operation.failure);
-            let reason = ended.and_then(|operation| operation.reason.clone()).unwrap_or_else(|| "there is no such operation".to_owned());
-            // Whoever does not listen any more learns of it from the operation.
+            let reason = ended.and_then(|operation| operation.reason.clone()).unwrap_or_else(|| "operation not found".to_owned());
+            // A caller that has gone can read the reason from the operation.
             caller
                 .try_send(Output { data: bytes::Bytes::new(), ended: Some(Ended { reason: Some(reason), failure, ..Ended::default() }) })
                 .ok();
         }
     }
 
-    /// The operations whose turn it is and on whose target nothing runs: the cluster's own first; containers and workloads only when it has none,
-    /// or while that waits between two batches, for a day perhaps.
-    fn runnable<'a>(&self, picture: &'a Picture) -> Vec<&'a Operation> {
-        let own = picture.open.iter().find(|operation| operation.subject() == Subject::Cluster);
-        if let Some(own) = own.filter(|own| Machines::of(own, &picture.nodes) != Machines::Held) {
-            // A cluster that is made or removed is nobody else's at that time.
+    /// Returns the first open operation of each subject without a running step. The cluster's own operation excludes all others, except
+    /// while it is blocked between batches, which may last a day.
+    fn runnable<'a>(&self, cluster_view: &'a ClusterView) -> Vec<&'a Operation> {
+        let own = cluster_view.open.iter().find(|operation| operation.subject() == Subject::Cluster);
+        if let Some(own) = own.filter(|own| NodeWork::of(own, &cluster_view.nodes) != NodeWork::Blocked) {
+            // An operation on the cluster itself runs alone.
             return if self.running.is_empty() { vec![own] } else { Vec::new() };
         }
         let mut seen = BTreeSet::new();
-        let first = picture.open.iter().filter(|operation| seen.insert(operation.subject()));
+        let first = cluster_view.open.iter().filter(|operation| seen.insert(operation.subject()));
         first.filter(|operation| !self.running.contains_key(&operation.subject())).collect()
     }
 
-    /// Decides about one operation and does it, if it may begin; when to look again otherwise.
-    async fn advance(&mut self, picture: &Picture, operation: &Operation) -> Result<Instant, Halt> {
+    /// Decides on one operation and acts if it may. Returns when to check again.
+    async fn advance(&mut self, cluster_view: &ClusterView, operation: &Operation) -> Result<Instant, TaskError> {
         let now = Instant::now();
         if let Some((until, _)) = self.pauses.get(&operation.id).filter(|(until, _)| *until > now) {
             return Ok(*until);
         }
-        // Whoever failed last has said for how long the backend is left alone, also to whoever comes after it.
-        let left_alone = operation.retry_ms().saturating_sub(self.shared.handle.now_ms());
-        if left_alone > 0 {
-            return Ok(now + Duration::from_millis(left_alone));
+        // The backoff is in the log, so it also binds later owners.
+        let backoff_ms = operation.retry_ms().saturating_sub(self.shared.handle.now_ms());
+        if backoff_ms > 0 {
+            return Ok(now + Duration::from_millis(backoff_ms));
         }
         if self.running.len() >= self.shared.settings.concurrency {
-            return Ok(self.pass_at); // the end of a step wakes
+            return Ok(self.poll_at); // woken when a step ends
         }
-        let facts = self.facts(picture, operation);
+        let facts = self.facts(cluster_view, operation);
         let next = match operation.subject() {
-            Subject::Cluster => cluster::decide::decide(&picture.cluster, operation, &facts),
-            Subject::Container(container) => workload::container::decide(operation, picture.containers.get(&container), &facts),
-            Subject::Workload(workload) => workload::manifest::decide(operation, picture.workloads.get(&workload), &facts),
+            Subject::Cluster => cluster::decide::decide(&cluster_view.cluster, operation, &facts),
+            Subject::Container(container) => workload::container::decide(operation, cluster_view.containers.get(&container), &facts),
+            Subject::Workload(workload) => workload::manifest::decide(operation, cluster_view.workloads.get(&workload), &facts),
         };
         match next {
             Next::Wait(time) => Ok(now + time),
             Next::Step(plan) => {
-                self.begin(picture, operation, plan).await?;
-                Ok(self.pass_at)
+                self.begin(cluster_view, operation, plan).await?;
+                Ok(self.poll_at)
             }
             Next::End(state, reason) => {
-                self.end(operation, state, How { reason: (!reason.is_empty()).then_some(reason), ..How::default() }).await?;
+                self.end(operation, state, EndDetails { reason: (!reason.is_empty()).then_some(reason), ..EndDetails::default() }).await?;
                 Ok(now)
             }
-            Next::Finish => self.finish(picture, operation).await,
+            Next::Finish => self.finish(cluster_view, operation).await,
         }
     }
 
-    fn facts(&self, picture: &Picture, operation: &Operation) -> Facts {
+    fn facts(&self, cluster_view: &ClusterView, operation: &Operation) -> Facts {
         let settings = &self.shared.settings;
         let here = operation.subject();
-        let outside = cluster::decide::outside(self.cluster, operation);
-        // Of the operation itself: calls on what it has left behind, such as an earlier batch of machines.
-        let other = |hazard: &Hazard| hazard.operation != operation.id || (here == Subject::Cluster && hazard.outside != outside);
-        let concerns = |hazard: &&Hazard| other(hazard) && (here == Subject::Cluster || hazard.target == here);
-        let own = self.hazards.iter().filter(concerns).map(|hazard| hazard.until).max();
+        let step_target = cluster::decide::step_target(self.cluster, operation);
+        // The operation's own calls count only if they had another target, such as an earlier batch.
+        let other = |call: &InDoubtCall| call.operation != operation.id || (here == Subject::Cluster && call.step_target != step_target);
+        let concerns = |call: &&InDoubtCall| other(call) && (here == Subject::Cluster || call.target == here);
+        let own = self.in_doubt_calls.iter().filter(concerns).map(|call| call.until).max();
         let now_ms = self.shared.handle.now_ms();
         Facts {
             now_ms,
-            unclear: picture.unclear(operation, settings.tail, self.began.elapsed(), now_ms),
+            in_doubt: cluster_view.in_doubt(operation, settings.tail, self.began.elapsed(), now_ms),
             own: own.map_or(Duration::ZERO, |until| until.saturating_duration_since(Instant::now())),
-            caller: self.post.has_caller(operation.id),
+            caller: self.handle.has_caller(operation.id),
             collect: settings.collect,
-            machines: Machines::of(operation, &picture.nodes),
+            node_work: NodeWork::of(operation, &cluster_view.nodes),
         }
     }
 
-    async fn begin(&mut self, picture: &Picture, operation: &Operation, plan: Plan) -> Result<(), Halt> {
-        // Without an endpoint nothing was ever made there.
-        if matches!(operation.kind(), Kind::ContainerDelete | Kind::WorkloadDelete) && picture.provisioned().is_none() {
-            return self.end(operation, State::Succeeded, How::default()).await;
+    async fn begin(&mut self, cluster_view: &ClusterView, operation: &Operation, plan: Plan) -> Result<(), TaskError> {
+        // Without an endpoint nothing was ever created.
+        if matches!(operation.kind(), Kind::ContainerDelete | Kind::WorkloadDelete) && cluster_view.provisioned().is_none() {
+            return self.end(operation, State::Succeeded, EndDetails::default()).await;
         }
-        let act = match self.act(picture, operation).await {
+        let act = match self.act(cluster_view, operation).await {
             Ok(act) => act,
-            Err(error) => return self.unreachable(operation, &error).await,
+            Err(error) => return self.on_unreachable(operation, &error).await,
         };
         let overtaken = CancellationToken::new();
-        let outside = plan.target.clone();
+        let step_target = plan.target.clone();
         let step = Step {
             shared: Arc::clone(&self.shared),
             cluster: self.cluster,
-            epoch: self.post.epoch,
+            epoch: self.handle.epoch,
             operation: operation.clone(),
             plan,
             act,
             overtaken: overtaken.clone(),
-            lost: self.post.lost.clone(),
+            lost: self.handle.lost.clone(),
         };
         let (target, id) = (operation.subject(), operation.id);
         if let Some(about) = about(target) {
-            self.post.acts_on(about, true);
+            self.handle.set_acting(about, true);
         }
         let task = self.jobs.spawn(async move { (target, id, step.run().await) }).id();
-        self.running.insert(target, Running { operation: id, outside, overtaken, task });
+        self.running.insert(target, Running { operation: id, step_target, overtaken, task });
         Ok(())
     }
 
-    /// What to call for an operation; the error says that there is nobody.
-    async fn act(&self, picture: &Picture, operation: &Operation) -> Result<Act, drivers::Error> {
-        let container = operation.container.and_then(|container| picture.containers.get(&container));
-        let workload = operation.workload.and_then(|workload| picture.workloads.get(&workload));
+    /// Prepares the call for an operation. Fails if the engine cannot be connected.
+    async fn act(&self, cluster_view: &ClusterView, operation: &Operation) -> Result<Act, drivers::Error> {
+        let container = operation.container.and_then(|container| cluster_view.containers.get(&container));
+        let workload = operation.workload.and_then(|workload| cluster_view.workloads.get(&workload));
         Ok(match (container, workload) {
             (Some(container), _) => Act::Container {
-                engine: pass::engine(&self.shared, picture).await?,
-                spec: Box::new(picture.spec.clone()),
+                engine: poll::engine(&self.shared, cluster_view).await?,
+                desired: Box::new(cluster_view.desired.clone()),
                 container: Box::new(container.clone()),
-                caller: self.post.take_caller(operation.id),
+                caller: self.handle.take_caller(operation.id),
             },
             (None, Some(workload)) => Act::Workload {
-                engine: pass::engine(&self.shared, picture).await?,
+                engine: poll::engine(&self.shared, cluster_view).await?,
                 workload: Box::new(workload.clone()),
-                caller: self.post.take_caller(operation.id),
+                caller: self.handle.take_caller(operation.id),
             },
-            (None, None) => Act::Cluster(Box::new(picture.spec.clone())),
+            (None, None) => Act::Cluster(Box::new(cluster_view.desired.clone())),
         })
     }
 
-    /// There is nobody to call.
-    async fn unreachable(&mut self, operation: &Operation, error: &drivers::Error) -> Result<(), Halt> {
+    /// Backs off, or fails the operation, when its backend cannot be reached.
+    async fn on_unreachable(&mut self, operation: &Operation, error: &drivers::Error) -> Result<(), TaskError> {
         let times = self.pauses.get(&operation.id).map_or(0, |(_, times)| *times);
         if error.is_final() || times >= self.shared.settings.attempts {
-            let how = How { reason: Some(error.to_string()), failure: error.failure(), seen: None };
-            return self.end(operation, State::Failed, how).await;
+            let details = EndDetails { reason: Some(error.to_string()), failure: error.failure(), seen: None };
+            return self.end(operation, State::Failed, details).await;
         }
-        self.pause(operation.id, retry::pause(times + 1, error.retry_after(), &*self.shared.chance));
-        self.post.wake.notify_one();
+        self.pause(operation.id, retry::pause(times + 1, error.retry_after(), &*self.shared.rng));
+        self.handle.wake.notify_one();
         Ok(())
     }
 
-    /// All steps are done: look and end.
-    async fn finish(&mut self, picture: &Picture, operation: &Operation) -> Result<Instant, Halt> {
+    /// Observes the result and ends an operation whose steps are all done.
+    async fn finish(&mut self, cluster_view: &ClusterView, operation: &Operation) -> Result<Instant, TaskError> {
         if operation.subject() != Subject::Cluster {
-            self.end(operation, State::Succeeded, How::default()).await?;
+            self.end(operation, State::Succeeded, EndDetails::default()).await?;
             return Ok(Instant::now());
         }
-        let caller = self.shared.caller(self.cluster, self.post.epoch, "finish").at(operation.id, "finish");
-        match caller.makes(cluster::look::whole(&self.shared, &picture.spec)).await {
-            Ok(look) => {
-                let reason = cluster::look::remark(&picture.spec, &look);
-                let seen = look.sighting(self.cluster, self.post.epoch);
-                self.end(operation, State::Succeeded, How { reason, seen: Some(seen), ..How::default() }).await?;
+        let caller = self.shared.caller(self.cluster, self.handle.epoch, "finish").at(operation.id, "finish");
+        match caller.makes(cluster::observe::cluster(&self.shared, &cluster_view.desired)).await {
+            Ok(observed) => {
+                let reason = cluster::observe::node_count_note(&cluster_view.desired, &observed);
+                let seen = observed.observation(self.cluster, self.handle.epoch);
+                self.end(operation, State::Succeeded, EndDetails { reason, seen: Some(seen), ..EndDetails::default() }).await?;
             }
-            Err(error) => self.unreachable(operation, &error).await?,
+            Err(error) => self.on_unreachable(operation, &error).await?,
         }
         Ok(Instant::now())
     }
 
-    async fn end(&self, operation: &Operation, state: State, how: How) -> Result<(), Halt> {
-        let How { reason, failure, seen } = how;
-        let (epoch, failure) = (self.post.epoch, failure.into());
+    async fn end(&self, operation: &Operation, state: State, details: EndDetails) -> Result<(), TaskError> {
+        let EndDetails { reason, failure, seen } = details;
+        let (epoch, failure) = (self.handle.epoch, failure.into());
         let end = OperationEnd { operation: operation.id, epoch, state: state.into(), reason, seen, failure };
         model::fault_point!("operation::end::before");
         let ended = self.shared.write(Command::OperationEnd(end)).await?;
@@ -529,7 +524,7 @@ impl Worker {
                 let took = self.shared.handle.now_ms().saturating_sub(operation.accepted_ms);
                 self.shared.metrics.ended(operation.kind(), state, took);
             }
-            Err(refusal) => tracing::debug!(operation = %operation.id, %refusal.message, "an end was refused"),
+            Err(refusal) => tracing::debug!(operation = %operation.id, %refusal.message, "the operation's end was refused"),
         }
         if state == State::Unknown {
             self.shared.metrics.step(StepOutcome::Unknown);
@@ -537,70 +532,71 @@ impl Worker {
         Ok(())
     }
 
-    /// Shows the backend this epoch before anything is changed under it, where somebody else has acted before.
-    async fn first_act(&mut self, picture: &Picture) -> Result<(), Halt> {
+    /// Shows this epoch to the backend before the first change, if the cluster had an earlier owner.
+    async fn announce_epoch(&mut self, cluster_view: &ClusterView) -> Result<(), TaskError> {
         let view = self.shared.view().await?;
         let row = ownership::query::of(&*view, self.cluster)?;
         self.inherited = row.is_some_and(|row| row.reason() != Reason::New);
         if self.inherited {
-            let caller = self.shared.caller(self.cluster, self.post.epoch, "list");
-            // A backend that does not answer is asked again with the next look; its steps do not wait for that.
-            self.inherited = !caller.makes(pass::list(&self.shared, picture)).await;
+            let caller = self.shared.caller(self.cluster, self.handle.epoch, "list");
+            // Without a response, this is repeated at the next poll; steps do not wait for it.
+            self.inherited = !caller.makes(poll::announce_epoch(&self.shared, cluster_view)).await;
         }
         Ok(())
     }
 
-    /// The full look, in line: nothing else is begun meanwhile, so what it sees is not overtaken by this worker's own steps. False: there was
-    /// nothing to look at.
-    async fn pass(&mut self, picture: &Picture) -> Result<bool, Halt> {
-        // Should there be nothing to look at, or the look itself be interrupted.
-        self.pass_at = Instant::now() + self.shared.jittered(self.shared.settings.looks.0);
-        self.post.looks();
-        let deleting = picture.open.iter().any(|operation| operation.kind() == Kind::ClusterDelete);
-        if self.inherited && (deleting || picture.provisioned().is_none()) {
-            self.first_act(picture).await?;
+    /// Polls inline, so that no new step of this worker can outdate the result. Returns false if there was nothing to poll.
+    async fn poll(&mut self, cluster_view: &ClusterView) -> Result<bool, TaskError> {
+        // Applies if there is nothing to poll or the poll is interrupted.
+        self.poll_at = Instant::now() + self.shared.jittered(self.shared.settings.looks.0);
+        self.handle.clear_hint();
+        let deleting = cluster_view.open.iter().any(|operation| operation.kind() == Kind::ClusterDelete);
+        if self.inherited && (deleting || cluster_view.provisioned().is_none()) {
+            self.announce_epoch(cluster_view).await?;
         }
-        let caller = |step| self.shared.caller(self.cluster, self.post.epoch, step);
-        self.watching = pass::engine(&self.shared, picture).await.ok().and_then(|engine| self.watches.watch(engine));
+        let caller = |step| self.shared.caller(self.cluster, self.handle.epoch, step);
+        self.watching = poll::engine(&self.shared, cluster_view).await.ok().and_then(|engine| self.watches.watch(engine));
         let began = Instant::now();
-        let seen = if deleting { None } else { caller("look").makes(pass::look(&self.shared, picture, self.post.epoch)).await? };
-        self.looked = (Instant::now(), began.elapsed());
+        let seen = if deleting { None } else { caller("look").makes(poll::run(&self.shared, cluster_view, self.handle.epoch)).await? };
+        self.last_poll = (Instant::now(), began.elapsed());
         model::fault_point!("look::cluster::after", Err(raft::Error::Timeout.into()));
         let Some(seen) = seen else { return Ok(false) };
-        self.unanswered = if seen.unanswered() { self.unanswered.saturating_add(1) } else { 0 };
-        if self.unanswered == 1 {
-            return Ok(true); // one lost answer says nothing; the next look follows soon
+        self.timed_out = if seen.timed_out() { self.timed_out.saturating_add(1) } else { 0 };
+        if self.timed_out == 1 {
+            return Ok(true); // ignore a single timeout; the next poll follows soon
         }
-        caller("sweep").makes(pass::sweep(&self.shared, picture, self.post.epoch, &seen)).await?;
+        caller("sweep").makes(poll::remove_orphans(&self.shared, cluster_view, self.handle.epoch, &seen)).await?;
         let view: SharedView = self.shared.view().await?;
         let Some(cluster) = model::cluster::query::by_id(&*view, self.cluster)? else { return Ok(true) };
-        self.down = pass::down(&seen, &picture.nodes).unwrap_or_default();
+        self.down = poll::unready_nodes(&seen, &cluster_view.nodes).unwrap_or_default();
         let busy = |subject: Subject| self.running.contains_key(&subject);
-        let news = pass::news(&view, &cluster, self.post.epoch, &seen, &busy)?;
-        self.look_again(match &news {
-            Some(_) => Sight::News,
-            None if seen.well() => Sight::Same,
-            None => Sight::Unwell,
+        let changes = poll::diff(&view, &cluster, self.handle.epoch, &seen, &busy)?;
+        self.schedule_poll(match &changes {
+            Some(_) => PollOutcome::Changed,
+            None if seen.healthy() => PollOutcome::Unchanged,
+            None => PollOutcome::Unhealthy,
         });
-        if let Some(news) = news {
-            self.reports.tell(news).await;
+        if let Some(changes) = changes {
+            self.reports.submit(changes).await;
         }
         Ok(true)
     }
 
-    fn look_again(&mut self, sight: Sight) {
-        self.pass_at = Instant::now() + self.shared.jittered(self.rhythm.after(sight));
+    fn schedule_poll(&mut self, outcome: PollOutcome) {
+        self.poll_at = Instant::now() + self.shared.jittered(self.poll_interval.after(outcome));
     }
 
-    /// Gives the cluster back: whoever gets it next need not wait for the lease.
+    /// Releases the cluster, so that the next owner need not wait for the lease to expire.
     async fn release(&self) {
         model::fault_point!("owner::release::before");
-        let release = Release { cluster: self.cluster, epoch: self.post.epoch, reason: self.post.away() };
+        let release = Release { cluster: self.cluster, epoch: self.handle.epoch, reason: self.handle.handover_reason() };
         let released = self.shared.write(Command::Release(release)).await;
         model::fault_point!("owner::release::after");
         match released {
-            Ok(_) => tracing::info!(cluster = %self.cluster, epoch = self.post.epoch, "released"),
-            Err(error) => tracing::debug!(cluster = %self.cluster, %error, "not released; it moves when the lease has run out"),
+            Ok(_) => tracing::info!(cluster = %self.cluster, epoch = self.handle.epoch, "released the cluster"),
+            Err(error) => {
+                tracing::debug!(cluster = %self.cluster, %error, "failed to release the cluster; it moves when the lease expires")
+            }
         }
     }
 }

@@ -1,11 +1,11 @@
-//! The calls of operations on containers and workloads.
+//! Engine calls for operations on containers and workloads.
 
 use std::{sync::Arc, time::Duration};
 
-use drivers::{ContainerSeen, Engine, Error, Execution, Mark, Progress, WorkloadName, WorkloadSeen, WorkloadSpec};
+use drivers::{DesiredWorkload, Engine, Error, Execution, Mark, ObservedContainer, ObservedWorkload, Progress, WorkloadName};
 use futures::StreamExt;
 use model::{
-    command::{ContainerSighting, WorkloadSighting},
+    command::{ContainerObservation, WorkloadObservation},
     container::Container,
     operation::{Kind, Operation},
     peer::Output,
@@ -14,16 +14,16 @@ use model::{
 use tokio::sync::mpsc;
 
 use crate::{
-    reconcile::step::Effect,
-    workload::volumes::{ATTACH, Home, REMOVE},
+    reconcile::effect::Effect,
+    workload::volumes::{ATTACH, ContainerHost, REMOVE},
 };
 
-/// How long a reader of output may stand still before it is given up; the command runs on.
+/// Time a reader of output may stall before it is dropped. The command keeps running.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Makes the call of an operation's step once.
-pub(crate) async fn call(
-    home: &Home<'_>,
+/// Makes one call for a step on a container.
+pub(crate) async fn call_container(
+    home: &ContainerHost<'_>,
     mark: &Mark,
     (step, operation): (&str, &Operation),
     container: &Container,
@@ -37,8 +37,8 @@ pub(crate) async fn call(
     }
     let seen = match operation.kind() {
         Kind::ContainerCreate => match home.with_volumes(mark, container).await? {
-            Progress::Done(spec) => engine.create(mark, &spec).await?,
-            Progress::Working { look_again } => return Ok(Effect { again: Some(look_again), ..Effect::default() }),
+            Progress::Done(desired) => engine.create(mark, &desired).await?,
+            Progress::Working { poll_after } => return Ok(Effect { again: Some(poll_after), ..Effect::default() }),
         },
         Kind::ContainerStart => engine.start(mark, id).await?,
         Kind::ContainerStop => engine.stop(mark, id).await?,
@@ -54,28 +54,28 @@ pub(crate) async fn call(
             return collect(execution, caller).await;
         }
     };
-    Ok(Effect { external_id: Some(seen.external_id.clone()), seen: Some(sighting(&seen)), ..Effect::default() })
+    Ok(Effect { external_id: Some(seen.external_id.clone()), seen: Some(container_observation(&seen)), ..Effect::default() })
 }
 
-/// What is recorded of a container that was seen.
-pub(crate) fn sighting(seen: &ContainerSeen) -> ContainerSighting {
-    ContainerSighting { id: seen.id, status: seen.status.into(), reason: seen.reason.clone(), engine_id: Some(seen.external_id.clone()) }
+/// Converts an observed container to its report.
+pub(crate) fn container_observation(seen: &ObservedContainer) -> ContainerObservation {
+    ContainerObservation { id: seen.id, status: seen.status.into(), reason: seen.reason.clone(), engine_id: Some(seen.external_id.clone()) }
 }
 
-/// Makes the call of an operation on a workload once.
-pub(crate) async fn lead(
+/// Makes one call for an operation on a workload.
+pub(crate) async fn call_workload(
     engine: &Arc<dyn Engine>,
     mark: &Mark,
     operation: &Operation,
     workload: &Workload,
     caller: Option<mpsc::Sender<Output>>,
 ) -> Result<Effect, Error> {
-    let name = WorkloadName::from(&workload.wish);
+    let name = WorkloadName::from(&workload.spec);
     match operation.kind() {
         Kind::WorkloadDelete => {
             return Ok(match engine.withdraw(mark, workload.id, &name).await? {
                 Progress::Done(()) => Effect::default(),
-                Progress::Working { look_again } => Effect { again: Some(look_again), ..Effect::default() },
+                Progress::Working { poll_after } => Effect { again: Some(poll_after), ..Effect::default() },
             });
         }
         Kind::WorkloadExecute => {
@@ -84,15 +84,17 @@ pub(crate) async fn lead(
         }
         _ => {}
     }
-    Ok(match engine.apply(mark, &WorkloadSpec::read(workload)?).await? {
-        Progress::Done(seen) => Effect { external_id: Some(seen.external_id.clone()), workload: Some(placed(&seen)), ..Effect::default() },
-        Progress::Working { look_again } => Effect { again: Some(look_again), ..Effect::default() },
+    Ok(match engine.apply(mark, &DesiredWorkload::read(workload)?).await? {
+        Progress::Done(seen) => {
+            Effect { external_id: Some(seen.external_id.clone()), workload: Some(workload_observation(&seen)), ..Effect::default() }
+        }
+        Progress::Working { poll_after } => Effect { again: Some(poll_after), ..Effect::default() },
     })
 }
 
-/// What is recorded of a workload that was seen.
-pub(crate) fn placed(seen: &WorkloadSeen) -> WorkloadSighting {
-    WorkloadSighting {
+/// Converts an observed workload to its report.
+pub(crate) fn workload_observation(seen: &ObservedWorkload) -> WorkloadObservation {
+    WorkloadObservation {
         id: seen.id,
         status: seen.status.into(),
         reason: seen.reason.clone(),
@@ -104,7 +106,7 @@ pub(crate) fn placed(seen: &WorkloadSeen) -> WorkloadSighting {
     }
 }
 
-/// Streams the output to whoever asked and waits for the end of the command. A reader that goes away does not end the command.
+/// Streams the output to the caller and waits for the command to exit. A caller that disconnects does not end the command.
 async fn collect(mut execution: Execution, mut caller: Option<mpsc::Sender<Output>>) -> Result<Effect, Error> {
     while let Some(piece) = execution.output.next().await {
         let data = piece?;

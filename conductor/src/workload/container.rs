@@ -1,8 +1,7 @@
-//! Pure: an open operation on a container × its recorded step → what comes next.
+//! Chooses the next step of an operation on a container. Pure.
 //!
-//! Each operation is one step; but where a container has volumes of Cinder, they come first when it is made, and go last when it is removed. A create
-//! begins at once; all others wait until no older call can arrive behind them. What runs at most once is not begun a second time: interrupted, it ends
-//! as "outcome unknown".
+//! Each operation is one step, except that Cinder volumes are attached before a create and removed after a delete. A create starts at once;
+//! all others wait until no older call is in doubt. An interrupted at-most-once operation is not retried and ends as "outcome unknown".
 
 use model::{
     container::Container,
@@ -11,23 +10,23 @@ use model::{
 };
 
 use crate::{
-    reconcile::next::{Facts, Next, Plan, done, quietly},
+    reconcile::next::{Facts, Next, Plan, done, when_quiet},
     workload::{
         once::{interrupted, uncollected},
         volumes::{ATTACH, REMOVE},
     },
 };
 
-/// What comes next for the first open operation of a container; `container`: its record.
+/// Returns the next action for a container's first open operation.
 pub fn decide(operation: &Operation, container: Option<&Container>, facts: &Facts) -> Next {
     let Some(container) = container else {
-        return Next::End(State::Failed, "the container is gone".to_owned());
+        return Next::End(State::Failed, "the container has been deleted".to_owned());
     };
-    let (kind, attaches) = (operation.kind(), container.wish.attaches());
+    let (kind, attaches) = (operation.kind(), container.spec.attaches());
     let plan = |name| Plan::new(name, target(container.id), kind);
     if done(operation, kind.word()) {
         let left = attaches && kind == Kind::ContainerDelete && !done(operation, REMOVE);
-        return if left { quietly(facts, plan(REMOVE)) } else { Next::Finish };
+        return if left { when_quiet(facts, plan(REMOVE)) } else { Next::Finish };
     }
     if let Some(end) = interrupted(operation) {
         return end;
@@ -36,7 +35,7 @@ pub fn decide(operation: &Operation, container: Option<&Container>, facts: &Fact
     match kind {
         Kind::ContainerCreate if attaches && !done(operation, ATTACH) => Next::Step(plan(ATTACH).followed()),
         Kind::ContainerCreate => Next::Step(own),
-        Kind::ContainerDelete if attaches => quietly(facts, own.followed()),
+        Kind::ContainerDelete if attaches => when_quiet(facts, own.followed()),
         Kind::ContainerExecute if !facts.caller => uncollected(operation, facts),
         Kind::ContainerStart
         | Kind::ContainerStop
@@ -44,12 +43,12 @@ pub fn decide(operation: &Operation, container: Option<&Container>, facts: &Fact
         | Kind::ContainerUnpause
         | Kind::ContainerReboot
         | Kind::ContainerDelete
-        | Kind::ContainerExecute => quietly(facts, own),
+        | Kind::ContainerExecute => when_quiet(facts, own),
         _ => Next::End(State::Failed, format!("{} is not an operation on a container", kind.word())),
     }
 }
 
-/// The outside name that a container's steps declare.
+/// Returns the target name that a container's steps declare.
 pub fn target(container: ContainerId) -> String {
     format!("jeroboam-{container}")
 }
@@ -59,23 +58,23 @@ mod tests {
     use std::time::Duration;
 
     use model::{
-        container::{ContainerWish, Volume, volume::CINDER},
+        container::{ContainerSpec, Volume, volume::CINDER},
         operation::{Step, StepOutcome},
     };
     use uuid::Uuid;
 
     use super::*;
-    use crate::reconcile::next::Machines;
+    use crate::reconcile::next::NodeWork;
 
     const QUIET: Facts = Facts {
         now_ms: 20_000,
-        unclear: Duration::ZERO,
+        in_doubt: Duration::ZERO,
         own: Duration::ZERO,
         caller: false,
         collect: Duration::from_secs(15),
-        machines: Machines::Done,
+        node_work: NodeWork::Done,
     };
-    const UNCLEAR: Facts = Facts { unclear: Duration::from_secs(10), ..QUIET };
+    const UNCLEAR: Facts = Facts { in_doubt: Duration::from_secs(10), ..QUIET };
 
     fn operation(kind: Kind, step: Option<StepOutcome>) -> Operation {
         let steps =
@@ -130,7 +129,7 @@ mod tests {
         assert!(begins(&decide(&execute, true, &Facts { caller: true, ..QUIET })));
         assert_eq!(decide(&execute, true, &QUIET), Next::Wait(Duration::from_secs(5)));
         let next = decide(&execute, true, &Facts { now_ms: 25_000, ..QUIET });
-        assert_eq!(next, Next::End(State::Failed, "nobody came for the output".to_owned()));
+        assert_eq!(next, Next::End(State::Failed, "no client connected to read the output".to_owned()));
     }
 
     #[test]
@@ -146,7 +145,7 @@ mod tests {
     #[test]
     fn volumes_of_cinder_come_before_their_container_and_go_after_it() {
         let volume = Volume { driver: Some(CINDER.to_owned()), ..Volume::default() };
-        let container = Container { wish: ContainerWish { volumes: vec![volume], ..ContainerWish::default() }, ..Container::default() };
+        let container = Container { spec: ContainerSpec { volumes: vec![volume], ..ContainerSpec::default() }, ..Container::default() };
         for (kind, steps) in [
             (Kind::ContainerCreate, [(ATTACH, true), ("container.create", false)]),
             (Kind::ContainerDelete, [("container.delete", true), (REMOVE, false)]),

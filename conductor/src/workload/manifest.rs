@@ -1,8 +1,7 @@
-//! Pure: an open operation on a workload × its recorded step → what comes next.
+//! Chooses the next step of an operation on a workload. Pure.
 //!
-//! Each operation is one step, and all but an execute may be repeated. Making is create-or-adopt and begins at once. Leading to another manifest and
-//! withdrawing wait until no older call can arrive behind them: an engine that compares epochs refuses those by itself, but not every engine
-//! does, and none knows of a call that made nothing yet.
+//! Each operation is one step, and all but execute are idempotent. A create is create-or-adopt and starts at once. Updates and deletions
+//! wait until no older call is in doubt: not every engine fences by epoch, and none can fence a call whose object does not exist yet.
 
 use model::{
     operation::{Kind, Operation, State, StepOutcome},
@@ -10,14 +9,14 @@ use model::{
 };
 
 use crate::{
-    reconcile::next::{Facts, Next, Plan, quietly},
+    reconcile::next::{Facts, Next, Plan, when_quiet},
     workload::once::{interrupted, uncollected},
 };
 
-/// What comes next for the first open operation of a workload; `workload`: its record.
+/// Returns the next action for a workload's first open operation.
 pub fn decide(operation: &Operation, workload: Option<&Workload>, facts: &Facts) -> Next {
     let Some(workload) = workload else {
-        return Next::End(State::Failed, "the workload is gone".to_owned());
+        return Next::End(State::Failed, "the workload has been deleted".to_owned());
     };
     if operation.steps.iter().any(|step| step.outcome() == StepOutcome::Done) {
         return Next::Finish;
@@ -30,15 +29,15 @@ pub fn decide(operation: &Operation, workload: Option<&Workload>, facts: &Facts)
     match kind {
         Kind::WorkloadCreate => Next::Step(plan),
         Kind::WorkloadExecute if !facts.caller => uncollected(operation, facts),
-        Kind::WorkloadUpdate | Kind::WorkloadDelete | Kind::WorkloadExecute => quietly(facts, plan),
+        Kind::WorkloadUpdate | Kind::WorkloadDelete | Kind::WorkloadExecute => when_quiet(facts, plan),
         _ => Next::End(State::Failed, format!("{} is not an operation on a workload", kind.word())),
     }
 }
 
-/// The outside name that a workload's steps declare.
+/// Returns the target name that a workload's steps declare.
 pub fn target(workload: &Workload) -> String {
-    let wish = &workload.wish;
-    format!("{}/{}/{}", wish.kind().word(), wish.namespace, wish.name)
+    let spec = &workload.spec;
+    format!("{}/{}/{}", spec.kind().word(), spec.namespace, spec.name)
 }
 
 #[cfg(test)]
@@ -47,30 +46,30 @@ mod tests {
 
     use model::{
         operation::Step,
-        workload::{WorkloadKind, WorkloadWish},
+        workload::{WorkloadKind, WorkloadSpec},
     };
 
     use super::*;
-    use crate::reconcile::next::Machines;
+    use crate::reconcile::next::NodeWork;
 
     const QUIET: Facts = Facts {
         now_ms: 20_000,
-        unclear: Duration::ZERO,
+        in_doubt: Duration::ZERO,
         own: Duration::ZERO,
         caller: false,
         collect: Duration::ZERO,
-        machines: Machines::Done,
+        node_work: NodeWork::Done,
     };
-    const UNCLEAR: Facts = Facts { unclear: Duration::from_secs(10), ..QUIET };
+    const UNCLEAR: Facts = Facts { in_doubt: Duration::from_secs(10), ..QUIET };
 
     fn workload() -> Workload {
-        let wish = WorkloadWish {
+        let spec = WorkloadSpec {
             kind: WorkloadKind::Service.into(),
             namespace: "default".to_owned(),
             name: "web".to_owned(),
-            ..WorkloadWish::default()
+            ..WorkloadSpec::default()
         };
-        Workload { wish, ..Workload::default() }
+        Workload { spec, ..Workload::default() }
     }
 
     fn next(kind: Kind, step: Option<StepOutcome>, facts: &Facts) -> Next {
@@ -98,10 +97,10 @@ mod tests {
 
     #[test]
     fn an_execute_runs_once_and_for_somebody() {
-        let called = Facts { caller: true, ..QUIET };
-        assert!(matches!(next(Kind::WorkloadExecute, None, &called), Next::Step(_)));
+        let awaited_operations = Facts { caller: true, ..QUIET };
+        assert!(matches!(next(Kind::WorkloadExecute, None, &awaited_operations), Next::Step(_)));
         assert!(matches!(next(Kind::WorkloadExecute, None, &QUIET), Next::End(State::Failed, _)));
-        assert!(matches!(next(Kind::WorkloadExecute, Some(StepOutcome::Begun), &called), Next::End(State::Unknown, _)));
+        assert!(matches!(next(Kind::WorkloadExecute, Some(StepOutcome::Begun), &awaited_operations), Next::End(State::Unknown, _)));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Operations on what runs in a cluster: containers, and the pods, services and replication controllers of engines that keep them.
+//! Operations on containers and on workloads (pods, services and replication controllers).
 
 pub mod container;
 pub mod manifest;

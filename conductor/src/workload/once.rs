@@ -1,4 +1,4 @@
-//! What runs at most once: not begun a second time, and not for somebody who does not come for what it says.
+//! Rules for at-most-once operations: never start one twice, nor without a caller for its output.
 
 use std::time::Duration;
 
@@ -6,21 +6,21 @@ use model::operation::{Operation, State, StepOutcome};
 
 use crate::reconcile::next::{Facts, Next};
 
-/// The end of an operation that must not be begun again.
+/// Ends an at-most-once operation as unknown if it was started and interrupted.
 pub(super) fn interrupted(operation: &Operation) -> Option<Next> {
     let begun = operation.steps.iter().find(|step| matches!(step.outcome(), StepOutcome::Begun | StepOutcome::Unknown))?;
     operation.kind().at_most_once().then(|| {
         let words =
-            format!("interrupted after it was begun under epoch {}; it runs at most once, so nobody can tell whether it ran", begun.epoch);
+            format!("interrupted in epoch {}; it may or may not have run, and is not retried because it runs at most once", begun.epoch);
         Next::End(State::Unknown, words)
     })
 }
 
-/// An execute whose output nobody has come for.
+/// Waits for a caller to read an execute's output, and fails the operation on timeout.
 pub(super) fn uncollected(operation: &Operation, facts: &Facts) -> Next {
     let waited = Duration::from_millis(facts.now_ms.saturating_sub(operation.accepted_ms));
     match facts.collect.saturating_sub(waited) {
-        Duration::ZERO => Next::End(State::Failed, "nobody came for the output".to_owned()),
+        Duration::ZERO => Next::End(State::Failed, "no client connected to read the output".to_owned()),
         left => Next::Wait(left),
     }
 }

@@ -1,56 +1,56 @@
-//! Volumes of Cinder that a container keeps its data in: there before it is made, and gone after it.
+//! A container's Cinder volumes, attached before it is created and removed after it.
 //!
-//! Who makes the machines of a cluster knows their cloud, and attaches volumes to them; their engine chooses the machine. Both steps stand in the log,
-//! but what they made does not: whoever needs to know looks at the cloud, where a repetition finds everything done.
+//! The engine chooses the node and the provisioner attaches the volumes to it. Later steps find the volumes by repeating the idempotent
+//! call to the cloud, not from the log.
 
 use std::sync::Arc;
 
-use drivers::{ClusterSpec, ContainerSpec, Engine, Error, Mark, Progress};
+use drivers::{DesiredCluster, DesiredContainer, Engine, Error, Mark, Progress};
 use model::container::Container;
 
-use crate::{reconcile::step::Effect, shared::Shared};
+use crate::{reconcile::effect::Effect, shared::Shared};
 
-/// Makes the volumes and attaches them.
+/// Creates and attaches the volumes.
 pub const ATTACH: &str = "volumes.attach";
-/// Takes them off and removes those that were made for the container.
+/// Detaches the volumes and deletes those created for the container.
 pub const REMOVE: &str = "volumes.remove";
 
-/// Where a container is: its cluster, and the engine of that.
-pub(crate) struct Home<'a> {
+/// The cluster and engine on which a container runs.
+pub(crate) struct ContainerHost<'a> {
     pub(crate) shared: &'a Shared,
-    pub(crate) cluster: &'a ClusterSpec,
+    pub(crate) cluster: &'a DesiredCluster,
     pub(crate) engine: &'a Arc<dyn Engine>,
 }
 
-impl Home<'_> {
-    /// The container as its engine is told of it, with its volumes where they have to be.
-    pub(super) async fn with_volumes(&self, mark: &Mark, container: &Container) -> Result<Progress<ContainerSpec>, Error> {
-        let spec = ContainerSpec::from(container);
-        if !spec.wish.attaches() {
-            return Ok(Progress::Done(spec));
+impl ContainerHost<'_> {
+    /// Returns the container's spec for the engine, with its volumes attached to the chosen node.
+    pub(super) async fn with_volumes(&self, mark: &Mark, container: &Container) -> Result<Progress<DesiredContainer>, Error> {
+        let desired = DesiredContainer::from(container);
+        if !desired.spec.attaches() {
+            return Ok(Progress::Done(desired));
         }
-        let machine = self.engine.home(&spec).await?;
+        let machine = self.engine.home(&desired).await?;
         let provisioner = self.shared.registry.provisioner(self.cluster)?;
-        provisioner.attach_volumes(mark, self.cluster, &ContainerSpec { machine, ..spec }).await
+        provisioner.attach_volumes(mark, self.cluster, &DesiredContainer { machine, ..desired }).await
     }
 
-    /// The first step of a container that has such volumes.
+    /// Runs the [`ATTACH`] step.
     pub(super) async fn attach(&self, mark: &Mark, container: &Container) -> Result<Effect, Error> {
         Ok(match self.with_volumes(mark, container).await? {
-            Progress::Done(spec) => {
-                let ids: Vec<String> = spec.wish.volumes.into_iter().filter_map(|volume| volume.id).collect();
+            Progress::Done(desired) => {
+                let ids: Vec<String> = desired.spec.volumes.into_iter().filter_map(|volume| volume.id).collect();
                 Effect { external_id: Some(ids.join(" ")), ..Effect::default() }
             }
-            Progress::Working { look_again } => Effect { again: Some(look_again), ..Effect::default() },
+            Progress::Working { poll_after } => Effect { again: Some(poll_after), ..Effect::default() },
         })
     }
 
-    /// The last step.
+    /// Runs the [`REMOVE`] step.
     pub(super) async fn remove(&self, mark: &Mark, container: &Container) -> Result<Effect, Error> {
         let provisioner = self.shared.registry.provisioner(self.cluster)?;
-        Ok(match provisioner.remove_volumes(mark, self.cluster, &ContainerSpec::from(container)).await? {
+        Ok(match provisioner.remove_volumes(mark, self.cluster, &DesiredContainer::from(container)).await? {
             Progress::Done(()) => Effect::default(),
-            Progress::Working { look_again } => Effect { again: Some(look_again), ..Effect::default() },
+            Progress::Working { poll_after } => Effect { again: Some(poll_after), ..Effect::default() },
         })
     }
 }

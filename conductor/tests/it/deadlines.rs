@@ -1,4 +1,4 @@
-//! No status is in progress past its time and a minute, whatever became of the backend, the owner, the leader.
+//! No status stays in progress more than a minute past its deadline, whatever happens to the backend, owner or leader.
 
 use std::time::Duration;
 
@@ -12,26 +12,26 @@ use model::{
 };
 use tokio::time::sleep;
 
-use crate::rig::Rig;
+use crate::fixture::Fixture;
 
-/// What every operation here may take: a minute.
+/// The timeout of every operation in these tests.
 const TIME: Duration = Duration::from_secs(60);
 
-/// And how much later it has ended at the latest.
+/// The longest delay between the deadline and the operation's end.
 const GRACE: Duration = Duration::from_secs(60);
 
-async fn bay(rig: &Rig) -> ClusterId {
+async fn bay(rig: &Fixture) -> ClusterId {
     let (id, operation) = rig.begin_bay_within(Some(1)).await;
     assert_eq!(rig.ended(operation).await.state(), State::Succeeded);
     id
 }
 
-async fn all(rig: &Rig) -> (Vec<Cluster>, Vec<Operation>) {
+async fn all(rig: &Fixture) -> (Vec<Cluster>, Vec<Operation>) {
     rig.read(|view| (model::record::all(view).unwrap(), model::record::all(view).unwrap())).await
 }
 
-/// Something of every kind is accepted; nothing of it can be done.
-async fn begin_everything(rig: &Rig, bays: &[ClusterId; 3]) {
+/// Starts an operation of every kind, none of which can succeed.
+async fn begin_everything(rig: &Fixture, bays: &[ClusterId; 3]) {
     let containers = [rig.made_container(bays[0]).await, rig.made_container(bays[0]).await, rig.made_container(bays[0]).await];
     rig.outside.hang();
     rig.begin_bay_within(Some(1)).await;
@@ -46,7 +46,7 @@ async fn begin_everything(rig: &Rig, bays: &[ClusterId; 3]) {
 }
 
 /// Nothing is in progress, and everything has ended in time.
-async fn nothing_is_late(rig: &Rig, expected: &[(Status, usize)]) {
+async fn nothing_is_late(rig: &Fixture, expected: &[(Status, usize)]) {
     let (clusters, operations) = all(rig).await;
     for (status, times) in expected {
         assert_eq!(clusters.iter().filter(|cluster| cluster.status() == *status).count(), *times, "{status:?}");
@@ -61,7 +61,7 @@ async fn nothing_is_late(rig: &Rig, expected: &[(Status, usize)]) {
 
 #[tokio::test(start_paused = true)]
 async fn a_backend_that_hangs_leaves_nothing_in_progress_and_a_way_on() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bays = [bay(&rig).await, bay(&rig).await, bay(&rig).await];
     begin_everything(&rig, &bays).await;
     sleep(TIME + GRACE).await;
@@ -95,9 +95,9 @@ async fn a_backend_that_hangs_leaves_nothing_in_progress_and_a_way_on() {
 
 #[tokio::test(start_paused = true)]
 async fn without_an_owner_nothing_stays_in_progress() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bays = [bay(&rig).await, bay(&rig).await, bay(&rig).await];
-    // The one member there is has lost its driver: what it gives back nobody takes.
+    // The only member has lost its driver, so released clusters stay unowned.
     let member = rig.read(|view| model::member::query::by_number(view, rig.member()).unwrap().unwrap()).await;
     rig.done(Command::MemberStarted(MemberStarted { member: Member { drivers: Vec::new(), ..member } })).await;
     for row in rig.read(|view| model::ownership::query::all(view).unwrap()).await {
@@ -119,13 +119,13 @@ async fn without_an_owner_nothing_stays_in_progress() {
 
 #[tokio::test(start_paused = true)]
 async fn a_deletion_that_hangs_is_forced_to_its_end() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bay = bay(&rig).await;
     rig.made_container(bay).await;
     rig.outside.hang();
     let operation = OperationId::new(rig.uuid());
     rig.done(Command::ClusterDelete(ClusterDelete { id: bay, expected_revision: 0, operation, force: true })).await;
-    sleep(Duration::from_millis(model::operation::FORCED_MS) + GRACE).await;
+    sleep(Duration::from_millis(model::operation::FORCE_TIMEOUT_MS) + GRACE).await;
     let ended = rig.read(|view| model::operation::query::by_id(view, operation).unwrap().unwrap()).await;
     assert_eq!(ended.state(), State::Succeeded);
     let left: Vec<_> = ended.left.iter().map(|left| left.what.as_str()).collect();

@@ -1,4 +1,4 @@
-//! Members leave one after the other while work is accepted all the time: nothing fails, nothing is done twice, nothing waits long.
+//! Members are drained one by one under continuous load: nothing fails, runs twice or waits long.
 
 use std::{
     collections::BTreeMap,
@@ -9,26 +9,26 @@ use std::{
 use model::{
     Actor, Command, MemberId,
     command::{ContainerAct, ContainerCreate, MemberDrain},
-    container::ContainerWish,
+    container::ContainerSpec,
     id::{ClusterId, ContainerId, OperationId},
     operation::{self, Kind, Operation, State},
     ownership::{self, Reason},
 };
-use raft::{Consistency, Handle, Write, seam::Chance};
+use raft::{Consistency, Handle, Write, platform::RandomSource};
 use tokio::{
     task::JoinSet,
     time::{Instant, sleep, timeout},
 };
 
-use crate::{group::Group, rig::LIMIT, scripted::Trouble};
+use crate::{fixture::LIMIT, group::Group, scripted::ScriptedFault};
 
-/// Bays under work.
+/// Bays under load.
 const BAYS: usize = 12;
 
-/// What an operation may wait for its owner at most, milliseconds of log time.
+/// The longest wait for an owner, in milliseconds of log time.
 const WAIT_MS: u64 = 2_000;
 
-/// Work on all bays until it is stopped: on each, one container after the other is made, started and removed.
+/// A load generator that creates, starts and removes containers on every bay.
 struct Work {
     bays: Vec<ClusterId>,
     accepted: Arc<Mutex<Vec<OperationId>>>,
@@ -36,7 +36,7 @@ struct Work {
 }
 
 impl Work {
-    /// Bays on which every call takes its time, so that there is always something under way.
+    /// Bays with slow calls, so that a step is always running.
     async fn on(group: &Group) -> Self {
         Self::on_slow(group, 50, 400).await
     }
@@ -49,9 +49,10 @@ impl Work {
         }
         for (at, what) in ["create", "start", "remove"].into_iter().enumerate() {
             for round in 0..4_000_u64 {
-                group
-                    .outside
-                    .script(what, Trouble::Slow(Duration::from_millis(least + (round * 37 + u64::try_from(at).unwrap() * 11) % span)));
+                group.outside.script(
+                    what,
+                    ScriptedFault::Slow(Duration::from_millis(least + (round * 37 + u64::try_from(at).unwrap() * 11) % span)),
+                );
             }
         }
         Self { bays, accepted: Arc::default(), workers: JoinSet::new() }
@@ -66,15 +67,15 @@ impl Work {
     /// One container at a time on each bay.
     fn begin_one(&mut self, group: &Group, through: u64) {
         for bay in self.bays.clone() {
-            let (handle, chance, accepted) = (group.members[&through].member.handle(), group.chance.clone(), self.accepted.clone());
+            let (handle, rng, accepted) = (group.members[&through].member.handle(), group.rng.clone(), self.accepted.clone());
             self.workers.spawn(async move {
                 loop {
-                    let id = ContainerId::new(chance.uuid());
-                    let operation = OperationId::new(chance.uuid());
-                    let wish = ContainerWish { name: "c".to_owned(), image: "busybox".to_owned(), ..ContainerWish::default() };
-                    let create = ContainerCreate { id, cluster: bay, wish, operation, timeout_ms: 60_000 };
+                    let id = ContainerId::new(rng.uuid());
+                    let operation = OperationId::new(rng.uuid());
+                    let spec = ContainerSpec { name: "c".to_owned(), image: "busybox".to_owned(), ..ContainerSpec::default() };
+                    let create = ContainerCreate { id, cluster: bay, spec, operation, timeout_ms: 60_000 };
                     let act = |kind: Kind, operation| ContainerAct { id, kind: kind.into(), operation, timeout_ms: 60_000, command: None };
-                    let (start, remove) = (OperationId::new(chance.uuid()), OperationId::new(chance.uuid()));
+                    let (start, remove) = (OperationId::new(rng.uuid()), OperationId::new(rng.uuid()));
                     for (operation, command) in [
                         (operation, Command::ContainerCreate(create)),
                         (start, Command::ContainerAct(act(Kind::ContainerStart, start))),
@@ -108,7 +109,7 @@ async fn ended(handle: &Handle, id: OperationId) {
     }
 }
 
-/// What became of all accepted operations.
+/// The outcomes of all accepted operations.
 async fn outcomes(group: &Group, work: &Work) -> Vec<Operation> {
     let accepted = work.accepted.lock().unwrap().clone();
     let mut all = Vec::new();
@@ -141,7 +142,7 @@ async fn open(group: &Group, work: &Work) -> usize {
     work.bays.iter().map(|bay| operation::query::open_count(&*reading.view, *bay, 10).unwrap()).sum()
 }
 
-/// Drains a member until it owns nothing; how long that took.
+/// Drains a member until it owns nothing, and returns the time taken.
 async fn drained(group: &Group, member: u64) -> Duration {
     let began = Instant::now();
     group.write(Command::MemberDrain(MemberDrain { member, draining: true })).await;
@@ -234,7 +235,7 @@ async fn a_rolling_restart_by_draining_each_member_is_as_quiet() {
         work.pause().await;
     }
     flawless(&outcomes(&group, &work).await);
-    // A client that was ended in the midst of a request does not know that it was accepted; that one ends, too.
+    // A client stopped mid-request may not know that its operation was accepted; that one must end, too.
     let rest = async {
         while open(&group, &work).await > 0 {
             sleep(Duration::from_millis(20)).await;

@@ -1,4 +1,4 @@
-//! Owners that are slow, cut off, killed or removed, and writes that are sent twice: what the log and the outside make of them.
+//! Fencing of slow, partitioned, killed and removed owners, and deduplication of repeated writes.
 
 use std::{sync::Arc, time::Duration};
 
@@ -17,9 +17,9 @@ use tokio::{
 };
 
 use crate::{
+    fixture::{Fixture, LIMIT, actor},
     group::{Group, called},
-    rig::{LIMIT, Rig, actor},
-    scripted::Trouble,
+    scripted::ScriptedFault,
 };
 
 #[tokio::test(start_paused = true)]
@@ -29,10 +29,10 @@ async fn a_lease_runs_from_when_it_was_asked_for_however_late_the_answer_comes()
     let id = group.made_container(bay).await;
     sleep(Duration::from_secs(10)).await;
     let word = Arc::new(Notify::new());
-    group.outside.script("start", Trouble::Held(Arc::clone(&word)));
+    group.outside.script("start", ScriptedFault::Held(Arc::clone(&word)));
     let operation = group.begin_act(id, Kind::ContainerStart).await;
     called(&group.outside, "start", 1).await;
-    // The last grant before the link breaks was long under way; nothing else that this member hears is late.
+    // The last grant before the link breaks is delayed; no other message is.
     group.ways.back_to(before.member, Duration::from_millis(2_300));
     let asked = group.ways.asks(before.member).await;
     sleep_until(asked + Duration::from_millis(2_350)).await;
@@ -55,12 +55,12 @@ async fn what_an_owner_that_was_cut_off_reports_late_does_not_count() {
     let id = group.made_container(bay).await;
     sleep(Duration::from_secs(10)).await;
     let (first, second) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
-    group.outside.script("start", Trouble::Held(Arc::clone(&first)));
-    group.outside.script("start", Trouble::Held(Arc::clone(&second)));
+    group.outside.script("start", ScriptedFault::Held(Arc::clone(&first)));
+    group.outside.script("start", ScriptedFault::Held(Arc::clone(&second)));
     let operation = group.begin_act(id, Kind::ContainerStart).await;
     called(&group.outside, "start", 1).await;
     group.sever(before.member);
-    // Its call ends under a lease that still runs; what it has to say of it cannot leave.
+    // Its call ends under a valid lease, but the outcome cannot be reported.
     first.notify_waiters();
     let after = group.owner_when(bay, |row| row.owner().is_some() && row.epoch != before.epoch).await;
     called(&group.outside, "start", 2).await;
@@ -72,7 +72,7 @@ async fn what_an_owner_that_was_cut_off_reports_late_does_not_count() {
     assert_eq!(group.ended(operation).await.state(), State::Succeeded);
 }
 
-/// The steps of an operation as those who are left know them.
+/// An operation's steps as the surviving members see them.
 fn steps(operation: &Operation) -> Vec<(StepOutcome, u64)> {
     operation.steps.iter().map(|step| (step.outcome(), step.epoch)).collect()
 }
@@ -80,7 +80,7 @@ fn steps(operation: &Operation) -> Vec<(StepOutcome, u64)> {
 #[tokio::test(start_paused = true)]
 async fn a_call_that_is_out_stands_in_the_log_when_its_owner_dies() {
     let mut group = Group::new().await;
-    let (_, before, operation) = group.in_trouble(Trouble::Hangs).await;
+    let (_, before, operation) = group.in_trouble(ScriptedFault::Hangs).await;
     group.kill(before.member).await;
     assert_eq!(steps(&group.operation(operation).await), [(StepOutcome::Begun, before.epoch)], "nobody knows of the call that is out");
     assert_eq!(group.ended(operation).await.state(), State::Succeeded);
@@ -88,10 +88,10 @@ async fn a_call_that_is_out_stands_in_the_log_when_its_owner_dies() {
 
 #[tokio::test(start_paused = true)]
 async fn a_deletion_reckons_with_a_call_whose_owner_died_in_it() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bay = rig.bay().await;
-    // It travels on after its sender is dead, and nobody was told anything.
-    rig.outside.script("create", Trouble::Silent(Duration::from_secs(8)));
+    // The call stays in flight after its sender has died.
+    rig.outside.script("create", ScriptedFault::Silent(Duration::from_secs(8)));
     rig.begin_container(bay).await;
     called(&rig.outside, "create", 1).await;
     let rig = rig.crash().await;
@@ -104,9 +104,9 @@ async fn a_deletion_reckons_with_a_call_whose_owner_died_in_it() {
 
 #[tokio::test(start_paused = true)]
 async fn a_record_goes_only_when_the_outside_has_gone() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bay = rig.bay().await;
-    rig.outside.script("provision.delete", Trouble::Hangs);
+    rig.outside.script("provision.delete", ScriptedFault::Hangs);
     let delete = rig.begin_delete(bay).await;
     sleep(Duration::from_secs(5)).await;
     assert!(rig.cluster(bay).await.is_some(), "the record has gone, and {} network is there", rig.outside.networks());
@@ -118,14 +118,14 @@ async fn a_record_goes_only_when_the_outside_has_gone() {
 }
 
 /// The calls from `from` on, with the epochs that they show.
-fn shown(rig: &Rig, from: usize) -> Vec<(&'static str, u64)> {
+fn shown(rig: &Fixture, from: usize) -> Vec<(&'static str, u64)> {
     rig.outside.journal()[from..].iter().map(|called| (called.what, called.shown)).collect()
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_new_owner_of_a_bay_without_an_endpoint_shows_its_epoch_before_it_changes_anything() {
-    let rig = Rig::new().await;
-    rig.outside.script("provision.create", Trouble::Hangs);
+    let rig = Fixture::new().await;
+    rig.outside.script("provision.create", ScriptedFault::Hangs);
     let (bay, create) = rig.begin_bay().await;
     called(&rig.outside, "provision.create", 1).await;
     let epoch = rig.epoch(bay).await;
@@ -139,9 +139,9 @@ async fn a_new_owner_of_a_bay_without_an_endpoint_shows_its_epoch_before_it_chan
 
 #[tokio::test(start_paused = true)]
 async fn a_new_owner_of_a_bay_that_is_deleted_shows_its_epoch_first() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bay = rig.bay().await;
-    rig.outside.script("provision.delete", Trouble::Hangs);
+    rig.outside.script("provision.delete", ScriptedFault::Hangs);
     let delete = rig.begin_delete(bay).await;
     called(&rig.outside, "provision.delete", 1).await;
     let before = rig.outside.journal().len();
@@ -163,14 +163,14 @@ async fn the_bay_of_a_removed_member_finds_a_new_owner() {
     group.handle().remove(MemberId(before.member), Instant::now() + LIMIT).await.unwrap();
     let after = group.owner_when(bay, |row| row.owner().is_some() && row.epoch != before.epoch).await;
     assert_eq!(after.reason(), Reason::Removed);
-    // What it was granted may still run: a lease, a margin, and the leader's next look.
+    // Its lease may still be valid: wait a lease, a margin and the leader's next check.
     let waited = removed.elapsed();
     assert!(waited > Duration::from_secs(5) && waited < Duration::from_secs(8), "{waited:?}");
     let operation = group.begin_container(bay).await;
     assert_eq!(group.ended(operation).await.state(), State::Succeeded);
 }
 
-/// The quota of a project becomes this number, whatever it was.
+/// Sets a project's quota.
 fn set(project: &str, hard_limit: u32) -> Command {
     let (project_id, resource) = (project.to_owned(), quota::CLUSTER.to_owned());
     Command::QuotaSet(QuotaSet { project_id, resource, hard_limit, create: None })
@@ -193,7 +193,7 @@ async fn break_the_link_at_each_step_of_a_write() -> u64 {
     let leader = group.leader().unwrap().0;
     let follower = (1..=3).find(|member| *member != leader).unwrap();
     let mut shown = 0;
-    // The link breaks a little later each time, until the answer is quicker.
+    // The link breaks a little later each time, until the response arrives first.
     for steps in 0.. {
         let project = format!("after {steps}");
         let handle = group.members[&follower].member.handle();

@@ -1,4 +1,4 @@
-//! Three members with a network between them that can be cut, and one outside world: what happens when owners die, stand apart, restart, stop.
+//! Three members with a partitionable network and one backend: owners die, are partitioned, restart and stop.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -11,16 +11,16 @@ use conductor::{Conductor, Settings};
 use model::{
     Actor, Command, View,
     command::{ClusterCreate, ContainerAct, ContainerCreate, MemberDrain, MemberStarted, TemplateCreate},
-    container::ContainerWish,
+    container::ContainerSpec,
     id::{ClusterId, ContainerId, OperationId, TemplateId},
     member,
     operation::{self, Kind, Operation, State},
     ownership::{self, Ownership, Reason},
-    template::TemplateWish,
+    template::TemplateSpec,
 };
 use raft::{
     Addresses, Boot, Consistency, Handle, Member, MemberId, Write,
-    seam::{BoxedIo, Chance, Executor, Listener, Network, Seams},
+    platform::{BoxedIo, Executor, Listener, Network, Platform, RandomSource},
 };
 use storage::{Expect, SimDisk, Store};
 use tokio::{
@@ -33,15 +33,15 @@ use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
 use crate::{
-    late::Ways,
+    delayed_leases::Routes,
+    fixture::{Counting, FixedClock, LIMIT, actor, swarm},
     outbox::Receiver,
-    rig::{Counting, LIMIT, Noon, actor, swarm},
-    scripted::{Outside, Trouble},
+    scripted::{ScriptedBackend, ScriptedFault},
 };
 
-/// All wires.
+/// The simulated network.
 #[derive(Debug, Default)]
-struct Wires {
+struct MemoryNetwork {
     doors: BTreeMap<String, mpsc::Sender<DuplexStream>>,
     cut: BTreeSet<String>,
     /// Of the hosts in `cut`, those that may open connections themselves.
@@ -50,23 +50,23 @@ struct Wires {
     alive: BTreeMap<String, CancellationToken>,
 }
 
-/// One host's plug.
+/// One host's network endpoint.
 #[derive(Debug, Clone)]
-struct Plug {
+struct NetworkEndpoint {
     own: String,
-    wires: Arc<Mutex<Wires>>,
+    wires: Arc<Mutex<MemoryNetwork>>,
 }
 
-struct Door(mpsc::Receiver<DuplexStream>, String);
+struct MemoryListener(mpsc::Receiver<DuplexStream>, String);
 
 #[async_trait::async_trait]
-impl Network for Plug {
+impl Network for NetworkEndpoint {
     async fn connect(&self, address: &str) -> io::Result<BoxedIo> {
         let (door, tokens) = {
             let mut wires = self.wires.lock().unwrap();
             let refused = (wires.cut.contains(&self.own) && !wires.outbound.contains(&self.own)) || wires.cut.contains(address);
             let door = wires.doors.get(address).filter(|_| !refused).cloned().ok_or(io::ErrorKind::ConnectionRefused)?;
-            let token = |wires: &mut Wires, host: &str| wires.alive.entry(host.to_owned()).or_default().clone();
+            let token = |wires: &mut MemoryNetwork, host: &str| wires.alive.entry(host.to_owned()).or_default().clone();
             (door, (token(&mut wires, &self.own), token(&mut wires, address)))
         };
         let (near, mut inner_near) = duplex(1 << 16);
@@ -85,12 +85,12 @@ impl Network for Plug {
     async fn listen(&self, address: &str) -> io::Result<Box<dyn Listener>> {
         let (sender, receiver) = mpsc::channel(16);
         self.wires.lock().unwrap().doors.insert(address.to_owned(), sender);
-        Ok(Box::new(Door(receiver, address.to_owned())))
+        Ok(Box::new(MemoryListener(receiver, address.to_owned())))
     }
 }
 
 #[async_trait::async_trait]
-impl Listener for Door {
+impl Listener for MemoryListener {
     async fn accept(&mut self) -> io::Result<(BoxedIo, String)> {
         match self.0.recv().await {
             Some(stream) => Ok((Box::new(stream), "somewhere".to_owned())),
@@ -102,24 +102,24 @@ impl Listener for Door {
     }
 }
 
-pub(crate) struct One {
+pub(crate) struct TestMember {
     pub(crate) member: Member,
     pub(crate) stop: CancellationToken,
     pub(crate) running: JoinSet<Result<(), conductor::Error>>,
     pub(crate) disk: SimDisk,
 }
 
-/// See the module.
+/// A Raft group of three members with conductors.
 pub(crate) struct Group {
     receiver: Receiver,
-    pub(crate) outside: Outside,
+    pub(crate) outside: ScriptedBackend,
     /// Members that have a backend of their own instead of `outside`.
-    separate: BTreeMap<u64, Outside>,
-    wires: Arc<Mutex<Wires>>,
-    pub(crate) chance: Arc<Counting>,
-    pub(crate) members: BTreeMap<u64, One>,
-    /// How late the leader's grants come back.
-    pub(crate) ways: Ways,
+    separate: BTreeMap<u64, ScriptedBackend>,
+    wires: Arc<Mutex<MemoryNetwork>>,
+    pub(crate) rng: Arc<Counting>,
+    pub(crate) members: BTreeMap<u64, TestMember>,
+    /// Delays of the leader's lease grants.
+    pub(crate) ways: Routes,
     template: TemplateId,
 }
 
@@ -128,27 +128,27 @@ impl Group {
         Self::listened(Receiver::default()).await
     }
 
-    /// With somebody who is given the events.
+    /// Starts the group with event sinks.
     pub(crate) async fn listened(receiver: Receiver) -> Self {
         Self::with(receiver, BTreeMap::new()).await
     }
 
     /// With one backend for each member.
-    pub(crate) async fn with_backends(backends: [&Outside; 3]) -> Self {
-        Self::with(Receiver::default(), (1..).zip(backends.map(Outside::clone)).collect()).await
+    pub(crate) async fn with_backends(backends: [&ScriptedBackend; 3]) -> Self {
+        Self::with(Receiver::default(), (1..).zip(backends.map(ScriptedBackend::clone)).collect()).await
     }
 
-    async fn with(receiver: Receiver, separate: BTreeMap<u64, Outside>) -> Self {
+    async fn with(receiver: Receiver, separate: BTreeMap<u64, ScriptedBackend>) -> Self {
         #[cfg(feature = "faults")]
         model::planted::arm().unwrap();
         let mut group = Self {
             receiver,
-            outside: Outside::default(),
+            outside: ScriptedBackend::default(),
             separate,
             wires: Arc::default(),
-            chance: Arc::default(),
+            rng: Arc::default(),
             members: BTreeMap::new(),
-            ways: Ways::default(),
+            ways: Routes::default(),
             template: TemplateId::new(Uuid::from_u128(4)),
         };
         let disk = SimDisk::new(1);
@@ -171,17 +171,17 @@ impl Group {
             .await
             .unwrap();
         }
-        group.write(Command::TemplateCreate(TemplateCreate { id: group.template, wish: swarm() })).await;
+        group.write(Command::TemplateCreate(TemplateCreate { id: group.template, spec: swarm() })).await;
         group
     }
 
     fn boot(&self, number: u64, store: Store) -> Boot {
         let own = format!("m{number}:1");
         let executor = Executor::current().unwrap();
-        let network = Arc::new(Plug { own: own.clone(), wires: self.wires.clone() });
-        let seams = Seams { chance: self.chance.clone(), wall: Arc::new(Noon), network, raft: executor.clone(), rest: executor };
+        let network = Arc::new(NetworkEndpoint { own: own.clone(), wires: self.wires.clone() });
+        let platform = Platform { rng: self.rng.clone(), wall: Arc::new(FixedClock), network, raft: executor.clone(), rest: executor };
         let addresses = Addresses { peer: own.clone(), api: format!("m{number}:2"), name: format!("m{number}") };
-        Boot { store, seams, settings: raft::Settings::default(), tls: None, listen: own, addresses }
+        Boot { store, platform, settings: raft::Settings::default(), tls: None, listen: own, addresses }
     }
 
     async fn enlist(&mut self, number: u64, member: Member, disk: SimDisk) {
@@ -189,13 +189,13 @@ impl Group {
         let registry = self.separate.get(&number).unwrap_or(&self.outside).registry();
         registry.refresh_engine_ids().await;
         let drivers = registry.names().into_iter().filter(|name| name.starts_with("local")).collect();
-        let conductor = Conductor::new(handle.clone(), registry, Settings::default(), self.chance.clone());
+        let conductor = Conductor::new(handle.clone(), registry, Settings::default(), self.rng.clone());
         let conductor = conductor.with_sinks(self.receiver.sinks(number));
         handle.serve(self.ways.under(conductor.answers()));
         let stop = CancellationToken::new();
         let mut running = JoinSet::new();
         running.spawn(conductor.run(stop.clone()));
-        self.members.insert(number, One { member, stop, running, disk });
+        self.members.insert(number, TestMember { member, stop, running, disk });
         let record = async {
             loop {
                 let reading = handle.read(Consistency::Stale, Instant::now() + LIMIT).await.unwrap();
@@ -210,7 +210,7 @@ impl Group {
         self.write(Command::MemberStarted(MemberStarted { member })).await;
     }
 
-    /// A member says that it can drive nothing any more.
+    /// Makes a member announce no drivers.
     pub(crate) async fn without_drivers(&self, number: u64) {
         let record = self.view(|view| member::query::by_number(view, MemberId(number)).unwrap().unwrap()).await;
         self.write(Command::MemberStarted(MemberStarted { member: member::Member { drivers: Vec::new(), ..record } })).await;
@@ -237,7 +237,7 @@ impl Group {
         written.await.unwrap().outcome.into_result().unwrap();
     }
 
-    /// What a living member's state shows.
+    /// Reads the state of a running member.
     pub(crate) async fn view<T>(&self, work: impl FnOnce(&dyn View) -> T) -> T {
         let reading = self.handle().read(Consistency::Linearizable, Instant::now() + LIMIT).await.unwrap();
         work(&*reading.view)
@@ -278,8 +278,8 @@ impl Group {
     }
 
     pub(crate) async fn bay(&self, name: &str) -> ClusterId {
-        let mut create = self.chance.creation("local", self.template);
-        create.wish.name = name.to_owned();
+        let mut create = self.rng.creation("local", self.template);
+        create.spec.name = name.to_owned();
         let (id, operation) = (create.id, create.operation);
         self.write(Command::ClusterCreate(create)).await;
         assert_eq!(self.ended(operation).await.state(), State::Succeeded);
@@ -291,13 +291,13 @@ impl Group {
     }
 
     async fn container(&self, cluster: ClusterId) -> (ContainerId, OperationId) {
-        let (id, operation) = (ContainerId::new(self.chance.uuid()), OperationId::new(self.chance.uuid()));
-        let wish = ContainerWish { name: "c".to_owned(), image: "busybox".to_owned(), ..ContainerWish::default() };
-        self.write(Command::ContainerCreate(ContainerCreate { id, cluster, wish, operation, timeout_ms: 60_000 })).await;
+        let (id, operation) = (ContainerId::new(self.rng.uuid()), OperationId::new(self.rng.uuid()));
+        let spec = ContainerSpec { name: "c".to_owned(), image: "busybox".to_owned(), ..ContainerSpec::default() };
+        self.write(Command::ContainerCreate(ContainerCreate { id, cluster, spec, operation, timeout_ms: 60_000 })).await;
         (id, operation)
     }
 
-    /// A container that is there.
+    /// Creates a container and waits for it.
     pub(crate) async fn made_container(&self, cluster: ClusterId) -> ContainerId {
         let (id, operation) = self.container(cluster).await;
         assert_eq!(self.ended(operation).await.state(), State::Succeeded);
@@ -305,7 +305,7 @@ impl Group {
     }
 
     pub(crate) async fn begin_act(&self, id: ContainerId, kind: Kind) -> OperationId {
-        let operation = OperationId::new(self.chance.uuid());
+        let operation = OperationId::new(self.rng.uuid());
         self.write(Command::ContainerAct(ContainerAct { id, kind: kind.into(), operation, timeout_ms: 60_000, command: None })).await;
         operation
     }
@@ -340,7 +340,7 @@ impl Group {
         }
     }
 
-    /// Lets severed members dial out again, while nobody can dial them.
+    /// Lets partitioned members dial out again, while they stay unreachable.
     pub(crate) fn heal_outbound(&self) {
         let mut wires = self.wires.lock().unwrap();
         wires.outbound = wires.cut.clone();
@@ -356,7 +356,7 @@ impl Group {
         self.handle().leadership().borrow().leader
     }
 
-    /// A bay whose owner does not lead.
+    /// Creates a bay whose owner is not the leader.
     pub(crate) async fn bay_of_a_follower(&self) -> (ClusterId, Ownership) {
         for number in 0..6 {
             let bay = self.bay(&format!("bay{number}")).await;
@@ -368,8 +368,8 @@ impl Group {
         panic!("all bays went to the leader");
     }
 
-    /// Such a bay with its owner, and the operation that makes a container there, whose first call is out and meets this trouble.
-    pub(crate) async fn in_trouble(&self, trouble: Trouble) -> (ClusterId, Ownership, OperationId) {
+    /// Returns such a bay, its owner, and a container creation whose first call is in flight with this fault.
+    pub(crate) async fn in_trouble(&self, trouble: ScriptedFault) -> (ClusterId, Ownership, OperationId) {
         let (bay, owner) = self.bay_of_a_follower().await;
         sleep(Duration::from_secs(10)).await;
         self.outside.script("create", trouble);
@@ -378,7 +378,7 @@ impl Group {
         (bay, owner, operation)
     }
 
-    /// No epoch's call came in after a newer epoch's: what a fence would have enforced.
+    /// Asserts that no call arrived after one of a newer epoch, as a fence would enforce.
     pub(crate) fn epochs_never_fall(&self) {
         let epochs: Vec<_> = self.outside.journal().iter().map(|called| called.epoch).filter(|epoch| *epoch != 0).collect();
         assert!(epochs.is_sorted(), "{:?}", self.outside.journal());
@@ -391,7 +391,7 @@ impl Group {
     }
 }
 
-pub(crate) async fn called(outside: &Outside, what: &str, times: usize) {
+pub(crate) async fn called(outside: &ScriptedBackend, what: &str, times: usize) {
     let waits = async {
         while outside.count(what) < times {
             sleep(Duration::from_millis(10)).await;
@@ -414,7 +414,7 @@ async fn bays_are_spread_over_all_members() {
 #[tokio::test(start_paused = true)]
 async fn the_bay_of_a_killed_owner_moves_after_lease_and_margin_and_its_work_goes_on() {
     let mut group = Group::new().await;
-    let (bay, before, operation) = group.in_trouble(Trouble::Hangs).await;
+    let (bay, before, operation) = group.in_trouble(ScriptedFault::Hangs).await;
     let killed = Instant::now();
     group.kill(before.member).await;
     let after = group.owner_when(bay, |row| row.epoch != before.epoch).await;
@@ -450,7 +450,7 @@ async fn an_owner_that_is_cut_off_stops_before_its_successor_begins() {
     let group = Group::new().await;
     let (bay, before) = group.bay_of_a_follower().await;
     // In the middle of a call that would only work after its lease has run out.
-    group.outside.script("create", Trouble::Slow(Duration::from_secs(30)));
+    group.outside.script("create", ScriptedFault::Slow(Duration::from_secs(30)));
     let operation = group.begin_container(bay).await;
     let calls = group.outside.count("create");
     called(&group.outside, "create", calls.max(1)).await;
@@ -507,7 +507,7 @@ async fn a_drained_member_hands_over() {
     assert_eq!(after.reason(), Reason::Drain);
 }
 
-/// A create of a project that may have 20 clusters; sent again, to any member, until there is an answer.
+/// Creates a cluster under a quota of 20, retrying on any member until there is a response.
 async fn create_somewhere(handles: Vec<Handle>, first: usize, command: Command) -> Result<(), String> {
     let actor = Actor { project_id: "quota".to_owned(), user_id: "u".to_owned(), ..Actor::default() };
     for attempt in 0.. {
@@ -524,13 +524,13 @@ async fn create_somewhere(handles: Vec<Handle>, first: usize, command: Command) 
 #[tokio::test(start_paused = true)]
 async fn of_two_hundred_creates_over_all_members_exactly_the_quota_succeeds_whoever_leads() {
     let mut group = Group::new().await;
-    let wish = TemplateWish { public: true, ..swarm() };
-    let template_id = TemplateId::new(group.chance.uuid());
-    group.write(Command::TemplateCreate(TemplateCreate { id: template_id, wish })).await;
+    let spec = TemplateSpec { public: true, ..swarm() };
+    let template_id = TemplateId::new(group.rng.uuid());
+    group.write(Command::TemplateCreate(TemplateCreate { id: template_id, spec })).await;
     let handles: Vec<Handle> = group.members.values().map(|one| one.member.handle()).collect();
     let mut creates = JoinSet::new();
     for number in 0..200 {
-        let create = ClusterCreate { default_quota: 20, ..group.chance.creation("local", template_id) };
+        let create = ClusterCreate { default_quota: 20, ..group.rng.creation("local", template_id) };
         let handles = handles.clone();
         creates.spawn(async move {
             sleep(Duration::from_micros(number * 50)).await;
@@ -548,7 +548,7 @@ async fn of_two_hundred_creates_over_all_members_exactly_the_quota_succeeds_whoe
     let reading = group.handle().read(Consistency::Linearizable, Instant::now() + LIMIT).await.unwrap();
     let there = model::cluster::query::count_of_project(&*reading.view, "quota").unwrap();
     assert_eq!(there, 20, "{answers:?}");
-    // A create that was accepted just before the leader died may be told that it is there already.
+    // A create accepted just before the leader died may get a conflict.
     let accepted = answers.remove("accepted").unwrap_or_default() + answers.remove("cluster-exists").unwrap_or_default();
     assert_eq!((accepted, answers), (20, BTreeMap::from([("quota-exceeded".to_owned(), 180)])));
 }
@@ -573,7 +573,7 @@ async fn a_deadline_outlives_the_leader_under_whom_it_was_set() {
 async fn a_new_owner_leaves_the_backend_alone_for_as_long_as_the_old_one_would_have() {
     let mut group = Group::new().await;
     let busy = drivers::Error::Busy { reason: "in maintenance".to_owned(), retry_after: Duration::from_secs(25) };
-    let (_, before, operation) = group.in_trouble(Trouble::Fails(busy)).await;
+    let (_, before, operation) = group.in_trouble(ScriptedFault::Fails(busy)).await;
     let asked = Instant::now();
     sleep(Duration::from_millis(100)).await;
     group.kill(before.member).await;

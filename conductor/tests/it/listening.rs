@@ -1,19 +1,19 @@
-//! What an engine tells by itself: it brings looks forward, costs little however much it is, and is listened to once.
+//! Engine events bring polls forward, stay cheap in bursts, and share one stream.
 
 use std::time::Duration;
 
 use model::{container::ContainerStatus, id::ContainerId, operation::Kind};
 use tokio::time::sleep;
 
-use crate::rig::Rig;
+use crate::fixture::Fixture;
 
 async fn s(seconds: u64) {
     sleep(Duration::from_secs(seconds)).await;
 }
 
-/// One bay with a container, and the engine tells what happens to it. All has stood still for long.
-async fn quiet() -> (Rig, ContainerId) {
-    let rig = Rig::new().await;
+/// One long-idle bay with a container, on an engine that emits events.
+async fn quiet() -> (Fixture, ContainerId) {
+    let rig = Fixture::new().await;
     rig.outside.talk();
     let bay = rig.bay().await;
     let container = rig.made_container(bay).await;
@@ -21,8 +21,8 @@ async fn quiet() -> (Rig, ContainerId) {
     (rig, container)
 }
 
-/// A look was just made, so that no other one is due for ten seconds.
-async fn looked(rig: &Rig, container: ContainerId) -> usize {
+/// A poll has just run, so none is due for ten seconds.
+async fn looked(rig: &Fixture, container: ContainerId) -> usize {
     rig.outside.set_status(container, ContainerStatus::Paused);
     s(2).await;
     let before = rig.outside.count("look");
@@ -68,7 +68,7 @@ async fn own_changes_cost_no_look() {
 
 #[tokio::test(start_paused = true)]
 async fn an_engine_is_listened_to_once_as_long_as_a_bay_is_there() {
-    let mut rig = Rig::new().await;
+    let mut rig = Fixture::new().await;
     rig.outside.talk();
     let mut bays = Vec::new();
     for _ in 0..5 {

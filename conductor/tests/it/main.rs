@@ -1,26 +1,26 @@
-//! The conductor of one member, with a real log under it and a scripted world around it.
+//! Tests of the conductor with a real Raft log and a scripted backend.
 
 #![expect(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 mod deadlines;
+mod delayed_leases;
 mod draining;
 mod fencing;
+mod fixture;
 mod group;
-mod late;
-mod lending;
 mod listening;
-mod looking;
+mod node_pool;
 mod outbox;
 mod overlap;
 mod placement;
-mod racks;
-mod rig;
+mod polling;
+mod rebalance;
+mod recovery;
 mod rolling;
 mod scripted;
 mod secured;
+mod trusts;
 mod volumes;
-mod ways_on;
-mod wishes;
 mod workloads;
 
 use std::time::Duration;
@@ -28,6 +28,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use conductor::Settings;
 use drivers::Error;
+use fixture::Fixture;
 use futures::StreamExt;
 use model::{
     cluster::{Health, Status},
@@ -36,11 +37,12 @@ use model::{
     node,
     operation::{Kind, State, StepOutcome},
     ownership,
-    peer::{ContainerLooked, ExecuteRequest, LogsRequest, LookContainer, Output, OwnershipStatus, StatusRequest, method},
+    peer::{
+        ExecuteRequest, LogsRequest, ObserveContainerRequest, ObserveContainerResponse, Output, OwnershipStatus, StatusRequest, method,
+    },
 };
 use prost::Message;
-use rig::Rig;
-use scripted::Trouble;
+use scripted::ScriptedFault;
 use tokio::time::{Instant, sleep};
 
 fn soon() -> Instant {
@@ -49,7 +51,7 @@ fn soon() -> Instant {
 
 #[tokio::test(start_paused = true)]
 async fn a_bay_is_assigned_made_and_looked_at() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let id = rig.bay().await;
     let cluster = rig.cluster(id).await.unwrap();
     assert_eq!(cluster.status(), Status::CreateComplete);
@@ -64,7 +66,7 @@ async fn a_bay_is_assigned_made_and_looked_at() {
 
 #[tokio::test(start_paused = true)]
 async fn a_container_is_led_through_its_life() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bay = rig.bay().await;
     let id = rig.made_container(bay).await;
     for (kind, status) in [(Kind::ContainerStart, ContainerStatus::Running), (Kind::ContainerStop, ContainerStatus::Stopped)] {
@@ -80,10 +82,10 @@ async fn a_container_is_led_through_its_life() {
 
 #[tokio::test(start_paused = true)]
 async fn every_call_carries_the_epoch_and_stands_in_the_log_first() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bay = rig.bay().await;
     let epoch = rig.read(|view| ownership::query::of(view, bay).unwrap().unwrap().epoch).await;
-    rig.outside.script("create", Trouble::Slow(Duration::from_secs(2)));
+    rig.outside.script("create", ScriptedFault::Slow(Duration::from_secs(2)));
     let (_, operation) = rig.begin_container(bay).await;
     rig.until("the intent", |view| {
         let operation = model::operation::query::by_id(view, operation).unwrap().unwrap();
@@ -96,10 +98,10 @@ async fn every_call_carries_the_epoch_and_stands_in_the_log_first() {
 
 #[tokio::test(start_paused = true)]
 async fn a_lost_answer_makes_nothing_twice() {
-    let rig = Rig::new().await;
-    rig.outside.script("provision.create", Trouble::AnswerLost);
+    let rig = Fixture::new().await;
+    rig.outside.script("provision.create", ScriptedFault::AnswerLost);
     let bay = rig.bay().await;
-    rig.outside.script("create", Trouble::AnswerLost);
+    rig.outside.script("create", ScriptedFault::AnswerLost);
     rig.made_container(bay).await;
     assert_eq!((rig.outside.count("create"), rig.outside.containers().len()), (2, 1));
     assert_eq!((rig.outside.count("provision.create"), rig.outside.networks()), (2, 1));
@@ -108,9 +110,9 @@ async fn a_lost_answer_makes_nothing_twice() {
 
 #[tokio::test(start_paused = true)]
 async fn a_refusal_fails_the_operation_with_the_backends_words() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bay = rig.bay().await;
-    rig.outside.script("create", Trouble::Fails(Error::Refused("no such image: nonsense".to_owned())));
+    rig.outside.script("create", ScriptedFault::Fails(Error::Refused("no such image: nonsense".to_owned())));
     let (id, operation) = rig.begin_container(bay).await;
     let operation = rig.ended(operation).await;
     assert_eq!((operation.state(), operation.reason.as_deref()), (State::Failed, Some("no such image: nonsense")));
@@ -120,11 +122,11 @@ async fn a_refusal_fails_the_operation_with_the_backends_words() {
 
 #[tokio::test(start_paused = true)]
 async fn a_broken_backend_is_tried_again_until_the_deadline_and_never_for_ever() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bay = rig.bay().await;
     let id = rig.made_container(bay).await;
     for _ in 0..50 {
-        rig.outside.script("start", Trouble::Fails(Error::Broken("connection refused".to_owned())));
+        rig.outside.script("start", ScriptedFault::Fails(Error::Broken("connection refused".to_owned())));
     }
     let operation = rig.act(id, Kind::ContainerStart).await;
     assert_eq!(operation.state(), State::Failed);
@@ -135,10 +137,10 @@ async fn a_broken_backend_is_tried_again_until_the_deadline_and_never_for_ever()
 
 #[tokio::test(start_paused = true)]
 async fn a_call_that_hangs_is_ended_by_the_deadline() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bay = rig.bay().await;
     let id = rig.made_container(bay).await;
-    rig.outside.script("start", Trouble::Hangs);
+    rig.outside.script("start", ScriptedFault::Hangs);
     let operation = rig.act(id, Kind::ContainerStart).await;
     assert_eq!((operation.state(), operation.reason.as_deref()), (State::Failed, Some("timed out after 60 s")));
     // The container is not stuck: the next operation runs.
@@ -147,10 +149,10 @@ async fn a_call_that_hangs_is_ended_by_the_deadline() {
 
 #[tokio::test(start_paused = true)]
 async fn after_a_crash_the_new_epoch_finishes_what_the_old_one_began() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bay = rig.bay().await;
     let before = rig.read(|view| ownership::query::of(view, bay).unwrap().unwrap()).await;
-    rig.outside.script("create", Trouble::Hangs);
+    rig.outside.script("create", ScriptedFault::Hangs);
     let (_, operation) = rig.begin_container(bay).await;
     while rig.outside.count("create") == 0 {
         sleep(Duration::from_millis(10)).await;
@@ -168,14 +170,14 @@ async fn after_a_crash_the_new_epoch_finishes_what_the_old_one_began() {
 
 #[tokio::test(start_paused = true)]
 async fn a_new_epochs_first_act_is_to_list_what_carries_the_tag() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bay = rig.bay().await;
-    rig.outside.script("create", Trouble::Hangs);
+    rig.outside.script("create", ScriptedFault::Hangs);
     let (_, operation) = rig.begin_container(bay).await;
     while rig.outside.count("create") == 0 {
         sleep(Duration::from_millis(10)).await;
     }
-    // What a call of the old epoch has left, which no record knows of.
+    // An orphan left by a call of the old epoch.
     rig.outside.plant(bay, ContainerId::new(rig.uuid()));
     let before = rig.outside.journal().len();
     let rig = rig.crash().await;
@@ -186,10 +188,10 @@ async fn a_new_epochs_first_act_is_to_list_what_carries_the_tag() {
 
 #[tokio::test(start_paused = true)]
 async fn after_a_crash_a_delete_waits_for_the_old_epochs_late_create() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bay = rig.bay().await;
-    // The old epoch's call travels on after its sender is dead.
-    rig.outside.script("create", Trouble::Late(Duration::from_secs(8)));
+    // The old epoch's call stays in flight after its sender has died.
+    rig.outside.script("create", ScriptedFault::Late(Duration::from_secs(8)));
     let (id, operation) = rig.begin_container(bay).await;
     while rig.outside.count("create") == 0 {
         sleep(Duration::from_millis(10)).await;
@@ -204,10 +206,10 @@ async fn after_a_crash_a_delete_waits_for_the_old_epochs_late_create() {
 
 #[tokio::test(start_paused = true)]
 async fn a_delete_waits_for_ones_own_late_create() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bay = rig.bay().await;
     sleep(Duration::from_secs(60)).await;
-    rig.outside.script("create", Trouble::Late(Duration::from_secs(8)));
+    rig.outside.script("create", ScriptedFault::Late(Duration::from_secs(8)));
     let id = rig.made_container(bay).await;
     assert_eq!(rig.act(id, Kind::ContainerDelete).await.state(), State::Succeeded);
     let deleted = Instant::now();
@@ -217,13 +219,13 @@ async fn a_delete_waits_for_ones_own_late_create() {
     assert_eq!(rig.outside.made(), 2, "a sweep has hidden an orphan");
 }
 
-/// What the two tests before this one would find, if nothing waited; and that the full pass is the net under it.
+/// Without the wait, the two previous tests would leave this orphan; polling removes it.
 #[tokio::test(start_paused = true)]
 async fn without_the_wait_there_is_an_orphan_until_the_next_sweep() {
-    let rig = Rig::with(Settings { tail: Duration::ZERO, ..Settings::default() }).await;
+    let rig = Fixture::with(Settings { tail: Duration::ZERO, ..Settings::default() }).await;
     let bay = rig.bay().await;
     sleep(Duration::from_secs(60)).await;
-    rig.outside.script("create", Trouble::Late(Duration::from_secs(8)));
+    rig.outside.script("create", ScriptedFault::Late(Duration::from_secs(8)));
     let id = rig.made_container(bay).await;
     assert_eq!(rig.act(id, Kind::ContainerDelete).await.state(), State::Succeeded);
     sleep(Duration::from_secs(60)).await;
@@ -233,10 +235,10 @@ async fn without_the_wait_there_is_an_orphan_until_the_next_sweep() {
 
 #[tokio::test(start_paused = true)]
 async fn a_reboot_that_was_interrupted_is_not_repeated() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bay = rig.bay().await;
     let id = rig.made_container(bay).await;
-    rig.outside.script("reboot", Trouble::Hangs);
+    rig.outside.script("reboot", ScriptedFault::Hangs);
     let (operation, _) = rig.begin_act(id, Kind::ContainerReboot).await;
     while rig.outside.count("reboot") == 0 {
         sleep(Duration::from_millis(10)).await;
@@ -251,17 +253,17 @@ async fn a_reboot_that_was_interrupted_is_not_repeated() {
 
 #[tokio::test(start_paused = true)]
 async fn a_reboot_without_an_answer_ends_as_unknown() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bay = rig.bay().await;
     let id = rig.made_container(bay).await;
-    rig.outside.script("reboot", Trouble::AnswerLost);
+    rig.outside.script("reboot", ScriptedFault::AnswerLost);
     assert_eq!(rig.act(id, Kind::ContainerReboot).await.state(), State::Unknown);
     assert_eq!(rig.outside.count("reboot"), 1);
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_execute_streams_to_whoever_came() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bay = rig.bay().await;
     let id = rig.made_container(bay).await;
     let (operation, index) = rig.begin_act(id, Kind::ContainerExecute).await;
@@ -284,11 +286,11 @@ async fn an_execute_streams_to_whoever_came() {
 
 #[tokio::test(start_paused = true)]
 async fn whoever_came_hears_that_a_busy_engine_runs_nothing() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bay = rig.bay().await;
     let id = rig.made_container(bay).await;
     let busy = Error::Busy { reason: "too many requests".to_owned(), retry_after: Duration::from_secs(1) };
-    rig.outside.script("execute", Trouble::Fails(busy));
+    rig.outside.script("execute", ScriptedFault::Fails(busy));
     let (operation, index) = rig.begin_act(id, Kind::ContainerExecute).await;
     let request = ExecuteRequest { operation, index }.encode_to_vec().into();
     let stream = rig.handle.call_stream(rig.member(), method::EXECUTE, request, soon()).await.unwrap();
@@ -301,17 +303,17 @@ async fn whoever_came_hears_that_a_busy_engine_runs_nothing() {
 
 #[tokio::test(start_paused = true)]
 async fn an_execute_nobody_comes_for_fails_without_running() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bay = rig.bay().await;
     let id = rig.made_container(bay).await;
     let operation = rig.act(id, Kind::ContainerExecute).await;
-    assert_eq!((operation.state(), operation.reason.as_deref()), (State::Failed, Some("nobody came for the output")));
+    assert_eq!((operation.state(), operation.reason.as_deref()), (State::Failed, Some("no client connected to read the output")));
     assert_eq!(rig.outside.count("execute"), 0);
 }
 
 #[tokio::test(start_paused = true)]
 async fn looks_and_logs_come_from_the_owner() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bay = rig.bay().await;
     let id = rig.made_container(bay).await;
     let request = LogsRequest { container: id, ..LogsRequest::default() }.encode_to_vec().into();
@@ -319,10 +321,10 @@ async fn looks_and_logs_come_from_the_owner() {
     let pieces: Vec<_> = stream.map(|piece| Output::decode(piece.unwrap()).unwrap().data).collect().await;
     assert_eq!(pieces.concat(), b"one\ntwo\n");
     rig.outside.set_status(id, ContainerStatus::Paused);
-    let request = LookContainer { container: id }.encode_to_vec().into();
+    let request = ObserveContainerRequest { container: id }.encode_to_vec().into();
     let looked = rig.handle.call(rig.member(), method::LOOK_CONTAINER, request, soon()).await.unwrap();
-    assert_eq!(ContainerLooked::decode(looked).unwrap().status(), ContainerStatus::Paused);
-    // What a look found is recorded soon after, long before the next pass.
+    assert_eq!(ObserveContainerResponse::decode(looked).unwrap().status(), ContainerStatus::Paused);
+    // A difference found by a live read is recorded long before the next regular poll.
     let began = Instant::now();
     rig.until("the sighting", |view| {
         model::container::query::by_id(view, id).unwrap().filter(|container| container.status() == ContainerStatus::Paused)
@@ -333,7 +335,7 @@ async fn looks_and_logs_come_from_the_owner() {
 
 #[tokio::test(start_paused = true)]
 async fn orphans_are_swept_and_strange_states_are_seen() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bay = rig.bay().await;
     let id = rig.made_container(bay).await;
     rig.outside.plant(bay, ContainerId::new(rig.uuid()));
@@ -347,10 +349,10 @@ async fn orphans_are_swept_and_strange_states_are_seen() {
 
 #[tokio::test(start_paused = true)]
 async fn a_silent_engine_is_unhealthy_and_recovers() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bay = rig.bay().await;
     for _ in 0..2 {
-        rig.outside.script("look", Trouble::Fails(Error::Broken("connection refused".to_owned())));
+        rig.outside.script("look", ScriptedFault::Fails(Error::Broken("connection refused".to_owned())));
     }
     let health = |wanted: Health| {
         move |view: &dyn model::View| {
@@ -364,7 +366,7 @@ async fn a_silent_engine_is_unhealthy_and_recovers() {
 
 #[tokio::test(start_paused = true)]
 async fn a_quiet_bay_writes_nothing_into_the_log() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bay = rig.bay().await;
     rig.made_container(bay).await;
     sleep(Duration::from_secs(70)).await;
@@ -376,10 +378,10 @@ async fn a_quiet_bay_writes_nothing_into_the_log() {
 
 #[tokio::test(start_paused = true)]
 async fn deleting_a_bay_overtakes_what_runs_in_it_and_leaves_nothing() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bay = rig.bay().await;
     rig.made_container(bay).await;
-    rig.outside.script("create", Trouble::Hangs);
+    rig.outside.script("create", ScriptedFault::Hangs);
     let (_, hanging) = rig.begin_container(bay).await;
     while rig.outside.count("create") < 2 {
         sleep(Duration::from_millis(10)).await;
@@ -395,9 +397,9 @@ async fn deleting_a_bay_overtakes_what_runs_in_it_and_leaves_nothing() {
 
 #[tokio::test(start_paused = true)]
 async fn a_stop_gives_everything_back() {
-    let mut rig = Rig::new().await;
+    let mut rig = Fixture::new().await;
     let bay = rig.bay().await;
-    rig.outside.script("create", Trouble::Slow(Duration::from_secs(3)));
+    rig.outside.script("create", ScriptedFault::Slow(Duration::from_secs(3)));
     let (_, operation) = rig.begin_container(bay).await;
     while rig.outside.count("create") == 0 {
         sleep(Duration::from_millis(10)).await;
@@ -411,9 +413,9 @@ async fn a_stop_gives_everything_back() {
 
 #[tokio::test(start_paused = true)]
 async fn a_stop_does_not_wait_for_ever() {
-    let mut rig = Rig::with(Settings { stop: Duration::from_secs(3), ..Settings::default() }).await;
+    let mut rig = Fixture::with(Settings { stop: Duration::from_secs(3), ..Settings::default() }).await;
     let bay = rig.bay().await;
-    rig.outside.script("create", Trouble::Hangs);
+    rig.outside.script("create", ScriptedFault::Hangs);
     rig.begin_container(bay).await;
     while rig.outside.count("create") == 0 {
         sleep(Duration::from_millis(10)).await;
@@ -425,7 +427,7 @@ async fn a_stop_does_not_wait_for_ever() {
 
 #[tokio::test(start_paused = true)]
 async fn the_status_says_what_is_owned() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bay = rig.bay().await;
     let request = StatusRequest {}.encode_to_vec().into();
     let status = rig.handle.call(rig.member(), method::STATUS, request, soon()).await.unwrap();

@@ -1,4 +1,4 @@
-//! Events on their way to a sink: at least once each, by one member at a time, and never lost in silence.
+//! Event delivery: at least once, by one member at a time, and never silently lost.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -9,7 +9,7 @@ use std::{
 use async_trait::async_trait;
 use conductor::{
     Settings,
-    outbox::{Sink, Unwilling},
+    outbox::{Sink, SinkError},
 };
 use model::{
     View,
@@ -19,24 +19,24 @@ use model::{
 use tokio::time::{sleep, timeout};
 
 use crate::{
+    fixture::{Fixture, LIMIT, swarm},
     group::Group,
-    rig::{LIMIT, Rig, swarm},
 };
 
 #[derive(Debug, Default)]
 struct Inner {
-    /// By whom, and what, in the order of arrival.
+    /// The delivering member and the event, in order of arrival.
     taken: Vec<(u64, Event)>,
     calls: usize,
     down: bool,
-    /// Takes, and does not answer.
+    /// Accepts events but never responds.
     mute: bool,
-    /// Deliveries under way, and the most there ever were.
+    /// Current and maximum number of concurrent deliveries.
     busy: usize,
     busiest: usize,
 }
 
-/// The outside end of a sink, and the sinks of all members.
+/// The receiver shared by the sinks of all members.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Receiver {
     inner: Arc<Mutex<Inner>>,
@@ -45,15 +45,15 @@ pub(crate) struct Receiver {
 
 /// One member's sink.
 #[derive(Debug)]
-struct Ear {
+struct RecordingSink {
     member: u64,
     receiver: Receiver,
 }
 
 /// Counts a delivery until it ends or is dropped.
-struct Busy(Receiver);
+struct DeliveryGuard(Receiver);
 
-impl Drop for Busy {
+impl Drop for DeliveryGuard {
     fn drop(&mut self) {
         self.0.with(|inner| inner.busy -= 1);
     }
@@ -64,9 +64,9 @@ impl Receiver {
         Self { on: true, ..Self::default() }
     }
 
-    /// What the conductor of a member is given.
+    /// Returns the sinks of one member.
     pub(crate) fn sinks(&self, member: u64) -> Vec<Arc<dyn Sink>> {
-        if self.on { vec![Arc::new(Ear { member, receiver: self.clone() })] } else { Vec::new() }
+        if self.on { vec![Arc::new(RecordingSink { member, receiver: self.clone() })] } else { Vec::new() }
     }
 
     fn with<T>(&self, work: impl FnOnce(&mut Inner) -> T) -> T {
@@ -77,7 +77,7 @@ impl Receiver {
         self.with(|inner| inner.taken.iter().map(|(_, event)| (event.index, event.part)).collect())
     }
 
-    /// Waits until all these were taken.
+    /// Waits until all these events were delivered.
     async fn has(&self, expected: &BTreeSet<(u64, u32)>) {
         let waits = async {
             while !self.places().into_iter().collect::<BTreeSet<_>>().is_superset(expected) {
@@ -89,12 +89,12 @@ impl Receiver {
 }
 
 #[async_trait]
-impl Sink for Ear {
+impl Sink for RecordingSink {
     fn name(&self) -> &str {
         "ear"
     }
 
-    async fn take(&self, events: &[Event]) -> Result<u64, Unwilling> {
+    async fn take(&self, events: &[Event]) -> Result<u64, SinkError> {
         let (down, mute) = self.receiver.with(|inner| {
             inner.calls += 1;
             inner.busy += 1;
@@ -104,12 +104,12 @@ impl Sink for Ear {
             }
             (inner.down, inner.mute)
         });
-        let _busy = Busy(self.receiver.clone());
+        let _busy = DeliveryGuard(self.receiver.clone());
         sleep(Duration::from_millis(5)).await;
         if mute {
             std::future::pending::<()>().await;
         }
-        if down { Err(Unwilling("nobody listens".to_owned())) } else { Ok(u64::try_from(events.len()).unwrap()) }
+        if down { Err(SinkError("nobody listens".to_owned())) } else { Ok(u64::try_from(events.len()).unwrap()) }
     }
 }
 
@@ -118,7 +118,7 @@ fn all(view: &dyn View) -> BTreeSet<(u64, u32)> {
     record::all::<Event>(view).unwrap().iter().map(|event| (event.index, event.part)).collect()
 }
 
-async fn templates(rig: &Rig, number: usize) {
+async fn templates(rig: &Fixture, number: usize) {
     for _ in 0..number {
         rig.template(swarm()).await;
     }
@@ -132,7 +132,7 @@ fn lag(view: &dyn View) -> u64 {
 #[tokio::test(start_paused = true)]
 async fn every_event_is_delivered_once_and_in_order_when_nothing_goes_wrong() {
     let receiver = Receiver::listening();
-    let rig = Rig::listened(receiver.clone(), Settings::default()).await;
+    let rig = Fixture::listened(receiver.clone(), Settings::default()).await;
     rig.bay().await;
     templates(&rig, 600).await;
     receiver.has(&rig.read(all).await).await;
@@ -150,7 +150,7 @@ async fn every_event_is_delivered_once_and_in_order_when_nothing_goes_wrong() {
 async fn a_sink_that_is_down_for_a_while_loses_nothing_and_is_left_in_peace() {
     let receiver = Receiver::listening();
     receiver.with(|inner| inner.down = true);
-    let rig = Rig::listened(receiver.clone(), Settings::default()).await;
+    let rig = Fixture::listened(receiver.clone(), Settings::default()).await;
     rig.until("the sink is known", |view| sink::query::by_name(view, "ear").unwrap().map(drop)).await;
     rig.bay().await;
     sleep(Duration::from_secs(600)).await;
@@ -170,7 +170,7 @@ async fn a_sink_that_is_down_for_a_while_loses_nothing_and_is_left_in_peace() {
 async fn beyond_the_bound_events_are_lost_and_counted() {
     let receiver = Receiver::listening();
     receiver.with(|inner| inner.down = true);
-    let rig = Rig::listened(receiver.clone(), Settings { events: Some((1_000, 1_000)), ..Settings::default() }).await;
+    let rig = Fixture::listened(receiver.clone(), Settings { events: Some((1_000, 1_000)), ..Settings::default() }).await;
     rig.until("the sink is known", |view| sink::query::by_name(view, "ear").unwrap().map(drop)).await;
     rig.until("fewer events are kept", |view| (event::bounds(&model::meta::Meta::read(view).unwrap()) == (1_000, 1_000)).then_some(()))
         .await;

@@ -14,7 +14,7 @@ use model::{
     id::{ClusterId, NodeGroupId, OperationId, TemplateId},
     node,
     nodegroup::{self, DEFAULT_WORKER, NodeGroup},
-    template::TemplateWish,
+    template::TemplateSpec,
 };
 use proptest::{
     prelude::Rng as _,
@@ -22,7 +22,7 @@ use proptest::{
 };
 use tokio::time::sleep;
 
-use crate::rig::{Rig, swarm};
+use crate::fixture::{Fixture, swarm};
 
 const SEEDS: u8 = 24;
 const REQUESTS: usize = 30;
@@ -38,7 +38,7 @@ struct Expected {
 }
 
 struct History {
-    rig: Rig,
+    rig: Fixture,
     rng: TestRng,
     cluster: ClusterId,
     groups: BTreeMap<String, Expected>,
@@ -54,7 +54,7 @@ struct History {
 
 impl History {
     async fn start(seed: u8) -> Self {
-        let rig = Rig::new().await;
+        let rig = Fixture::new().await;
         let labels = [("auto_healing_enabled", "true"), ("auto_healing_after", "0")].map(|(key, value)| (key.to_owned(), value.to_owned()));
         let (cluster, operation) = rig.begin_racks(6, labels.into()).await;
         rig.ended(operation).await;
@@ -172,7 +172,7 @@ impl History {
     /// As in Magnum, an upgrade is refused while the cluster is busy.
     async fn upgrade(&mut self) {
         let image = format!("image{}", self.log.len());
-        let template = self.rig.template(TemplateWish { image_id: image.clone(), ..swarm() }).await;
+        let template = self.rig.template(TemplateSpec { image_id: image.clone(), ..swarm() }).await;
         let upgrade = ClusterUpgrade { id: self.cluster, template, max_batch_size: 4, operation: self.operation(), ..Default::default() };
         match self.rig.write(Command::ClusterUpgrade(upgrade)).await.outcome.into_result() {
             Ok(_) => {
@@ -259,7 +259,7 @@ impl History {
         self.settle().await;
         let (cluster, nodes) = (self.rig.cluster(self.cluster).await.unwrap(), self.rig.outside.machines(self.cluster));
         assert_eq!(cluster.status(), Status::UpdateComplete, "{:?} after {:#?}", cluster.status_reason, self.log);
-        let wanted = |node: &drivers::NodeSeen| node.master || self.groups.contains_key(node.group.as_ref().unwrap());
+        let wanted = |node: &drivers::ObservedNode| node.master || self.groups.contains_key(node.group.as_ref().unwrap());
         assert!(nodes.iter().all(|node| wanted(node) && !self.named.contains(&node.name)), "{nodes:?} after {:#?}", self.log);
         let stored = self.stored_groups().await.into_iter().filter(|group| group.role != "master");
         let stored: BTreeMap<_, _> =

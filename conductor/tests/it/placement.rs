@@ -11,24 +11,24 @@ use model::{
     id::{ClusterId, OperationId},
     operation::{Kind, State},
 };
-use raft::seam::Chance;
+use raft::platform::RandomSource;
 use tokio::time::sleep;
 
 use crate::{
+    fixture::Fixture,
     group::Group,
-    rig::Rig,
-    scripted::{Outside, Trouble},
+    scripted::{ScriptedBackend, ScriptedFault},
 };
 
 /// Longer than a lease, the balancing interval and the longest polling interval.
 const SETTLE: Duration = Duration::from_secs(90);
 
-fn set_id(outside: &Outside, id: &str) {
+fn set_id(outside: &ScriptedBackend, id: &str) {
     outside.world(|world| world.engine_id = Some(id.to_owned()));
 }
 
 /// Puts an empty engine with another ID behind the same endpoint.
-fn replace_engine(outside: &Outside) {
+fn replace_engine(outside: &ScriptedBackend) {
     set_id(outside, "other");
     outside.world(|world| world.networks.clear());
 }
@@ -37,8 +37,8 @@ fn recorded(cluster: &Cluster) -> Option<&str> {
     engine_id::recorded(cluster).1
 }
 
-async fn rig() -> Rig {
-    let rig = Rig::with(Settings { attempts: 2, ..Settings::default() }).await;
+async fn rig() -> Fixture {
+    let rig = Fixture::with(Settings { attempts: 2, ..Settings::default() }).await;
     set_id(&rig.outside, "first");
     rig
 }
@@ -48,7 +48,7 @@ async fn read(group: &Group, id: ClusterId) -> Cluster {
 }
 
 async fn begin_delete(group: &Group, id: ClusterId) -> OperationId {
-    let operation = OperationId::new(group.chance.uuid());
+    let operation = OperationId::new(group.rng.uuid());
     group.write(Command::ClusterDelete(ClusterDelete { id, expected_revision: 0, operation, force: false })).await;
     operation
 }
@@ -67,7 +67,7 @@ async fn restart_all(group: &mut Group) {
 
 #[tokio::test(start_paused = true)]
 async fn a_bay_fails_over_only_to_a_member_with_its_engine() {
-    let (shared, own) = (Outside::default(), Outside::default());
+    let (shared, own) = (ScriptedBackend::default(), ScriptedBackend::default());
     set_id(&shared, "shared");
     set_id(&own, "own");
     let mut group = Group::with_backends([&shared, &own, &shared]).await;
@@ -132,7 +132,7 @@ async fn an_owner_with_another_engine_reports_it_and_leaves_containers_alone() {
 #[tokio::test(start_paused = true)]
 async fn an_interrupted_create_is_not_repeated_on_another_engine() {
     let rig = rig().await;
-    (0..2).for_each(|_| rig.outside.script("provision.create", Trouble::AnswerLost));
+    (0..2).for_each(|_| rig.outside.script("provision.create", ScriptedFault::AnswerLost));
     let (bay, operation) = rig.begin_bay().await;
     assert_eq!((rig.ended(operation).await.state(), rig.outside.networks()), (State::Failed, 1));
     assert_eq!(recorded(&rig.cluster(bay).await.unwrap()), Some("first"));
@@ -173,7 +173,7 @@ async fn bays_without_a_recorded_engine_keep_working_on_a_shared_engine() {
 
 #[tokio::test(start_paused = true)]
 async fn a_bay_without_a_recorded_engine_is_deleted_only_where_it_is_found() {
-    let engines = [(); 3].map(|()| Outside::default());
+    let engines = [(); 3].map(|()| ScriptedBackend::default());
     let mut group = Group::with_backends(engines.each_ref()).await;
     let bay = group.bay("old").await;
     let home = group.owner(bay).await.unwrap().member;
@@ -191,5 +191,5 @@ async fn a_bay_without_a_recorded_engine_is_deleted_only_where_it_is_found() {
     group.write(Command::MemberDrain(MemberDrain { member: home, draining: false })).await;
     group.write(Command::Pin(Pin { cluster: bay, member: home })).await;
     assert_eq!(group.ended(delete).await.state(), State::Succeeded);
-    assert_eq!(engines.each_ref().map(Outside::networks), [0; 3]);
+    assert_eq!(engines.each_ref().map(ScriptedBackend::networks), [0; 3]);
 }

@@ -1,4 +1,4 @@
-//! Work on machines by a worker: batches across deaths and changes of owner, pauses, replacements.
+//! Rollouts: batches across crashes and owner changes, pauses, and node replacement.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -12,20 +12,20 @@ use model::{
     id::{ClusterId, NodeGroupId, OperationId},
     nodegroup::{self, NodeGroup},
     operation::{self, Kind, Operation, State},
-    template::TemplateWish,
+    template::TemplateSpec,
 };
 use tokio::time::sleep;
 
 use crate::{
-    racks::REBUILT,
-    rig::{Rig, swarm},
-    scripted::{Called, Trouble},
+    fixture::{Fixture, swarm},
+    node_pool::REBUILT,
+    scripted::{RecordedCall, ScriptedFault},
 };
 
 const NAMES: [&str; 5] = ["default-worker-002", "default-worker-003", "default-worker-004", "default-worker-005", "default-worker-006"];
 
 /// A bay of one master and five workers.
-async fn racks(rig: &Rig, labels: &[(&str, &str)]) -> ClusterId {
+async fn racks(rig: &Fixture, labels: &[(&str, &str)]) -> ClusterId {
     let labels: BTreeMap<_, _> = labels.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
     let (bay, operation) = rig.begin_racks(5, labels).await;
     assert_eq!(rig.ended(operation).await.state(), State::Succeeded);
@@ -33,11 +33,11 @@ async fn racks(rig: &Rig, labels: &[(&str, &str)]) -> ClusterId {
     bay
 }
 
-fn names(rig: &Rig, bay: ClusterId) -> Vec<String> {
+fn names(rig: &Fixture, bay: ClusterId) -> Vec<String> {
     rig.outside.machines(bay).into_iter().map(|machine| machine.name).collect()
 }
 
-async fn resize(rig: &Rig, id: ClusterId, node_count: u32, remove: &[&str], max_batch_size: u32) -> OperationId {
+async fn resize(rig: &Fixture, id: ClusterId, node_count: u32, remove: &[&str], max_batch_size: u32) -> OperationId {
     let operation = OperationId::new(rig.uuid());
     let remove = remove.iter().map(|name| (*name).to_owned()).collect();
     let command = ClusterResize { id, node_count, remove, max_batch_size, operation, ..ClusterResize::default() };
@@ -45,19 +45,19 @@ async fn resize(rig: &Rig, id: ClusterId, node_count: u32, remove: &[&str], max_
     operation
 }
 
-async fn upgrade(rig: &Rig, id: ClusterId, max_batch_size: u32) -> OperationId {
-    let template = rig.template(TemplateWish { image_id: "next".to_owned(), ..swarm() }).await;
+async fn upgrade(rig: &Fixture, id: ClusterId, max_batch_size: u32) -> OperationId {
+    let template = rig.template(TemplateSpec { image_id: "next".to_owned(), ..swarm() }).await;
     let operation = OperationId::new(rig.uuid());
     rig.done(Command::ClusterUpgrade(ClusterUpgrade { id, template, max_batch_size, operation, ..ClusterUpgrade::default() })).await;
     operation
 }
 
-async fn operation(rig: &Rig, id: OperationId) -> Operation {
+async fn operation(rig: &Fixture, id: OperationId) -> Operation {
     rig.read(|view| operation::query::by_id(view, id).unwrap().unwrap()).await
 }
 
-/// Waits until this batch has begun outside.
-async fn batch(rig: &Rig, id: OperationId, number: u32, what: &str) {
+/// Waits until the backend has started this batch.
+async fn batch(rig: &Fixture, id: OperationId, number: u32, what: &str) {
     rig.until("the batch", |view| {
         let roll = operation::query::by_id(view, id).unwrap().unwrap().roll.unwrap();
         (roll.batches == number && !roll.batch.is_empty()).then_some(())
@@ -71,7 +71,7 @@ async fn batch(rig: &Rig, id: OperationId, number: u32, what: &str) {
 
 #[tokio::test(start_paused = true)]
 async fn named_machines_go_batch_by_batch_though_every_owner_dies() {
-    let mut rig = Rig::new().await;
+    let mut rig = Fixture::new().await;
     let bay = racks(&rig, &[]).await;
     let operation = resize(&rig, bay, 1, &[NAMES[0], NAMES[2], NAMES[1]], 2).await;
     for number in 1..=2 {
@@ -88,7 +88,7 @@ async fn named_machines_go_batch_by_batch_though_every_owner_dies() {
 
 #[tokio::test(start_paused = true)]
 async fn an_upgrade_is_paused_between_batches_and_goes_on() {
-    let mut rig = Rig::new().await;
+    let mut rig = Fixture::new().await;
     let bay = racks(&rig, &[]).await;
     let id = upgrade(&rig, bay, 2).await;
     batch(&rig, id, 2, "nodes.upgrade").await;
@@ -96,7 +96,7 @@ async fn an_upgrade_is_paused_between_batches_and_goes_on() {
     sleep(REBUILT * 2).await;
     rig = rig.crash().await;
     sleep(Duration::from_secs(60)).await;
-    let upgraded = |rig: &Rig| rig.outside.machines(bay).iter().filter(|machine| machine.image.as_deref() == Some("next")).count();
+    let upgraded = |rig: &Fixture| rig.outside.machines(bay).iter().filter(|machine| machine.image.as_deref() == Some("next")).count();
     let paused = operation(&rig, id).await;
     assert_eq!((upgraded(&rig), paused.roll.clone().unwrap().done, paused.open_step()), (3, 3, None), "the batch that was begun, no more");
     rig.done(Command::OperationPause(OperationPause { operation: id, paused: false })).await;
@@ -107,7 +107,7 @@ async fn an_upgrade_is_paused_between_batches_and_goes_on() {
 
 #[tokio::test(start_paused = true)]
 async fn while_an_upgrade_is_paused_containers_are_served() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bay = racks(&rig, &[]).await;
     let id = upgrade(&rig, bay, 2).await;
     batch(&rig, id, 1, "nodes.upgrade").await;
@@ -121,12 +121,12 @@ async fn while_an_upgrade_is_paused_containers_are_served() {
 
 #[tokio::test(start_paused = true)]
 async fn an_upgrade_that_breaks_machines_stops_by_itself() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bay = racks(&rig, &[]).await;
     for name in [NAMES[3], NAMES[4]] {
         rig.outside.set_ready(bay, name, false);
     }
-    // Seen only because something is under way that minds.
+    // Observed only because a rollout is open.
     let id = upgrade(&rig, bay, 2).await;
     batch(&rig, id, 1, "nodes.upgrade").await;
     sleep(Duration::from_secs(100)).await;
@@ -138,9 +138,9 @@ async fn an_upgrade_that_breaks_machines_stops_by_itself() {
 
 #[tokio::test(start_paused = true)]
 async fn a_late_call_of_a_batch_is_waited_out_before_the_next_batch() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bay = racks(&rig, &[]).await;
-    rig.outside.script("nodes.remove", Trouble::Late(Duration::from_secs(8)));
+    rig.outside.script("nodes.remove", ScriptedFault::Late(Duration::from_secs(8)));
     let id = resize(&rig, bay, 3, &[NAMES[0], NAMES[1]], 1).await;
     let ended = rig.ended(id).await;
     assert_eq!(ended.state(), State::Succeeded);
@@ -149,9 +149,9 @@ async fn a_late_call_of_a_batch_is_waited_out_before_the_next_batch() {
 
 #[tokio::test(start_paused = true)]
 async fn a_batch_that_fails_ends_the_operation_and_is_first_when_it_is_done_again() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bay = racks(&rig, &[]).await;
-    rig.outside.script("nodes.remove", Trouble::Fails(Error::Refused("the server is locked".to_owned())));
+    rig.outside.script("nodes.remove", ScriptedFault::Fails(Error::Refused("the server is locked".to_owned())));
     let id = resize(&rig, bay, 4, &[NAMES[1]], 1).await;
     let failed = rig.ended(id).await;
     assert_eq!((failed.state(), failed.reason.as_deref()), (State::Failed, Some("the server is locked")));
@@ -164,7 +164,7 @@ async fn a_batch_that_fails_ends_the_operation_and_is_first_when_it_is_done_agai
 
 #[tokio::test(start_paused = true)]
 async fn credentials_are_replaced() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bay = racks(&rig, &[]).await;
     let operation = OperationId::new(rig.uuid());
     rig.done(Command::ClusterRotate(ClusterRotate { id: bay, operation, ..ClusterRotate::default() })).await;
@@ -174,7 +174,7 @@ async fn credentials_are_replaced() {
 
 #[tokio::test(start_paused = true)]
 async fn a_node_that_stays_away_is_replaced_once_though_owners_die() {
-    let mut rig = Rig::new().await;
+    let mut rig = Fixture::new().await;
     let bay = racks(&rig, &[("auto_healing_enabled", "true"), ("auto_healing_after", "120")]).await;
     rig.outside.set_ready(bay, NAMES[1], false);
     sleep(Duration::from_secs(60)).await;
@@ -198,7 +198,7 @@ async fn a_node_that_stays_away_is_replaced_once_though_owners_die() {
     assert_eq!(names(&rig, bay).len(), 6);
     let operations = rig.read(|view| operation::query::of_cluster(view, bay, 100).unwrap()).await;
     assert_eq!(operations.iter().filter(|operation| operation.kind() == Kind::ClusterHeal).count(), 1);
-    let made = |called: &Called| called.what == "nodes.replace";
+    let made = |called: &RecordedCall| called.what == "nodes.replace";
     assert!(
         rig.outside
             .journal()
@@ -213,9 +213,9 @@ async fn a_node_that_stays_away_is_replaced_once_though_owners_die() {
 
 #[tokio::test(start_paused = true)]
 async fn a_failed_machine_of_a_bay_that_could_not_be_deleted_costs_the_log_nothing() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bay = racks(&rig, &[("auto_healing_enabled", "true"), ("auto_healing_after", "60")]).await;
-    rig.outside.script("provision.delete", Trouble::Fails(Error::Refused("it is locked".to_owned())));
+    rig.outside.script("provision.delete", ScriptedFault::Fails(Error::Refused("it is locked".to_owned())));
     let deletion = rig.begin_delete(bay).await;
     assert_eq!(rig.ended(deletion).await.state(), State::Failed);
     rig.outside.set_ready(bay, NAMES[1], false);
@@ -230,27 +230,27 @@ async fn a_failed_machine_of_a_bay_that_could_not_be_deleted_costs_the_log_nothi
 
 #[tokio::test]
 async fn machines_in_groups_pass_the_contract() {
-    let outside = crate::scripted::Outside::default();
+    let outside = crate::scripted::ScriptedBackend::default();
     let registry = outside.registry();
-    let spec = drivers::ClusterSpec {
+    let desired = drivers::DesiredCluster {
         id: uuid::Uuid::from_u128(77).into(),
         coe: "swarm".to_owned(),
         driver: "racks".to_owned(),
-        template: TemplateWish { image_id: "first".to_owned(), ..TemplateWish::default() },
-        ..drivers::ClusterSpec::default()
+        template: TemplateSpec { image_id: "first".to_owned(), ..TemplateSpec::default() },
+        ..drivers::DesiredCluster::default()
     };
     tokio::time::pause();
-    drivers::contract::nodes(&registry, &spec, 1).await.unwrap();
-    drivers::contract::without_nodes(&registry, &drivers::ClusterSpec { driver: "local".to_owned(), ..spec }, 1).await.unwrap();
+    drivers::contract::nodes(&registry, &desired, 1).await.unwrap();
+    drivers::contract::without_nodes(&registry, &drivers::DesiredCluster { driver: "local".to_owned(), ..desired }, 1).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
 async fn node_groups_come_and_go_with_their_machines_though_the_owner_dies() {
-    let mut rig = Rig::new().await;
+    let mut rig = Fixture::new().await;
     let bay = racks(&rig, &[]).await;
     let (group, made, gone) = (NodeGroupId::new(rig.uuid()), OperationId::new(rig.uuid()), OperationId::new(rig.uuid()));
-    let wish = NodeGroup { id: group, cluster: bay, name: "gpu".to_owned(), role: "gpu".to_owned(), node_count: 2, ..NodeGroup::default() };
-    rig.done(Command::NodeGroupCreate(NodeGroupCreate { group: wish, operation: made, warning: None })).await;
+    let spec = NodeGroup { id: group, cluster: bay, name: "gpu".to_owned(), role: "gpu".to_owned(), node_count: 2, ..NodeGroup::default() };
+    rig.done(Command::NodeGroupCreate(NodeGroupCreate { group: spec, operation: made, warning: None })).await;
     assert_eq!(rig.ended(made).await.state(), State::Succeeded);
     assert_eq!(names(&rig, bay)[6..], ["gpu-007", "gpu-008"]);
     rig.until("its machines are seen", |view| {
@@ -268,17 +268,17 @@ async fn node_groups_come_and_go_with_their_machines_though_the_owner_dies() {
 
 #[tokio::test(start_paused = true)]
 async fn a_failed_machine_of_a_group_that_is_to_go_is_left_alone_and_hides_no_other_one() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bay = racks(&rig, &[("auto_healing_enabled", "true"), ("auto_healing_after", "60")]).await;
     let (group, made, gone) = (NodeGroupId::new(rig.uuid()), OperationId::new(rig.uuid()), OperationId::new(rig.uuid()));
-    let wish = NodeGroup { id: group, cluster: bay, name: "gpu".to_owned(), role: "gpu".to_owned(), node_count: 1, ..NodeGroup::default() };
-    rig.done(Command::NodeGroupCreate(NodeGroupCreate { group: wish, operation: made, warning: None })).await;
+    let spec = NodeGroup { id: group, cluster: bay, name: "gpu".to_owned(), role: "gpu".to_owned(), node_count: 1, ..NodeGroup::default() };
+    rig.done(Command::NodeGroupCreate(NodeGroupCreate { group: spec, operation: made, warning: None })).await;
     assert_eq!(rig.ended(made).await.state(), State::Succeeded);
     rig.until("its machine is seen", |view| {
         model::node::query::of_cluster(view, bay).unwrap().into_iter().find(|node| node.group.as_deref() == Some("gpu")).map(drop)
     })
     .await;
-    rig.outside.script("nodes.remove", Trouble::Fails(Error::Refused("the server is locked".to_owned())));
+    rig.outside.script("nodes.remove", ScriptedFault::Fails(Error::Refused("the server is locked".to_owned())));
     rig.done(Command::NodeGroupDelete(NodeGroupDelete { id: group, expected_revision: 0, operation: gone })).await;
     assert_eq!(rig.ended(gone).await.state(), State::Failed);
     rig.outside.set_ready(bay, "gpu-007", false);
@@ -290,10 +290,10 @@ async fn a_failed_machine_of_a_group_that_is_to_go_is_left_alone_and_hides_no_ot
 
 #[tokio::test(start_paused = true)]
 async fn machines_that_a_failed_growth_has_made_go_with_its_rollback() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bay = racks(&rig, &[]).await;
     // The machines are made before this call fails.
-    rig.outside.script("provision.update", Trouble::Fails(Error::Refused("no room".to_owned())));
+    rig.outside.script("provision.update", ScriptedFault::Fails(Error::Refused("no room".to_owned())));
     let (grow, back) = (OperationId::new(rig.uuid()), OperationId::new(rig.uuid()));
     let update = ClusterUpdate { id: bay, node_count: Some(7), operation: grow, rollback: Some(back), ..ClusterUpdate::default() };
     rig.done(Command::ClusterUpdate(update)).await;

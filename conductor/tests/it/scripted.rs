@@ -1,5 +1,4 @@
-//! An outside world that does what a test tells it: one engine and one provisioner in memory, with unique names, a journal of every call,
-//! and a script of what goes wrong next.
+//! A scripted in-memory engine and provisioner, with unique names, a journal of all calls, and injectable faults.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -10,9 +9,9 @@ use std::{
 use async_trait::async_trait;
 use bytes::Bytes;
 use drivers::{
-    About, Access, Caller, ClusterSpec, Connector, ContainerSeen, ContainerSpec, Engine, EngineSeen, Error, Execution, Hint, LogOptions,
-    Mark, Phase, Progress, Provisioned, Provisioner, Registry, Tagged, Trust, Watch, WorkloadName, WorkloadSeen, WorkloadSpec,
-    seen::NodeSeen,
+    About, Access, Caller, Connector, DesiredCluster, DesiredContainer, DesiredWorkload, Engine, Error, Execution, Hint, LogOptions, Mark,
+    ObservedContainer, ObservedEngine, ObservedWorkload, Phase, Progress, Provisioned, Provisioner, Registry, TaggedResource, Trust, Watch,
+    WorkloadName, observed::ObservedNode,
 };
 use futures::{
     FutureExt, StreamExt,
@@ -27,36 +26,36 @@ use model::{
 use tokio::sync::{Notify, broadcast};
 
 use crate::{
-    racks::{Grouped, Racks},
+    node_pool::{GroupProvisioner, NodePool},
     secured::Secured,
 };
 
-/// What happens to the next call of a name.
+/// A fault injected into the next call of a name.
 #[derive(Clone, Debug)]
-pub(crate) enum Trouble {
+pub(crate) enum ScriptedFault {
     /// It fails without an effect.
     Fails(Error),
-    /// It takes effect at once, its answer is lost.
+    /// Takes effect at once, but the response is lost.
     AnswerLost,
     /// The caller hears a time-out at once; the effect comes after this time.
     Late(Duration),
-    /// It never answers and has no effect.
+    /// Never responds and has no effect.
     Hangs,
     /// It takes this long, then works.
     Slow(Duration),
-    /// It waits for the test's word, then works.
+    /// Blocks until the test releases it, then succeeds.
     Held(Arc<Notify>),
-    /// It never answers; the effect comes after this time, whoever still waits.
+    /// Never responds, and takes effect after this time even if the caller is gone.
     Silent(Duration),
-    /// It takes effect, and its caller's task breaks.
+    /// Takes effect, then panics.
     Panics,
 }
 
-/// One call as it came in.
+/// One received call.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Called {
+pub(crate) struct RecordedCall {
     pub(crate) what: &'static str,
-    /// What it is marked with; 0: it changes nothing.
+    /// The epoch in its mark; 0 for a read.
     pub(crate) epoch: u64,
     /// The epoch that its caller shows.
     pub(crate) shown: u64,
@@ -67,40 +66,41 @@ pub(crate) struct World {
     /// The ID that the engine reports, if any.
     pub(crate) engine_id: Option<String>,
     pub(crate) networks: BTreeMap<ClusterId, u64>,
-    containers: BTreeMap<ContainerId, ContainerSeen>,
+    containers: BTreeMap<ContainerId, ObservedContainer>,
     /// Workloads; whether each is on its way out.
-    pub(crate) workloads: BTreeMap<WorkloadId, (WorkloadSeen, bool)>,
+    pub(crate) workloads: BTreeMap<WorkloadId, (ObservedWorkload, bool)>,
     made: u64,
-    journal: Vec<Called>,
+    journal: Vec<RecordedCall>,
     /// The calls that have acted, in that order.
-    effects: Vec<Called>,
-    script: BTreeMap<&'static str, VecDeque<Trouble>>,
+    effects: Vec<RecordedCall>,
+    script: BTreeMap<&'static str, VecDeque<ScriptedFault>>,
     sick: bool,
     /// Machines in groups.
-    pub(crate) racks: Racks,
-    /// What the engine of each cluster was shown last.
+    pub(crate) racks: NodePool,
+    /// The client certificate last presented to each cluster's engine.
     pub(crate) shown: BTreeMap<ClusterId, Option<Access>>,
-    /// Trustees at Keystone by name, each with the token that has lent it something.
+    /// Keystone trustees by name, each with its trustor's token.
     pub(crate) trustees: BTreeMap<String, String>,
-    /// Trusts that machines were told of, in that order.
+    /// Trusts passed to nodes, in order.
     pub(crate) told: Vec<Trust>,
     /// Cinder's volumes of containers, each with its status.
     pub(crate) volumes: BTreeMap<ContainerId, &'static str>,
-    /// Looks since the health goes up and down; 0: it does not.
+    /// Polls since the health started flapping; 0 if it does not.
     flapping: usize,
-    /// To whoever listens; none: this engine tells nothing by itself.
+    /// The event stream's sender; `None` if the engine emits no events.
     hints: Option<broadcast::Sender<Hint>>,
 }
 
-/// See the module.
+/// The scripted backend.
 #[derive(Clone, Default)]
-pub(crate) struct Outside {
+pub(crate) struct ScriptedBackend {
     world: Arc<Mutex<World>>,
 }
 
-impl Outside {
+impl ScriptedBackend {
     pub(crate) fn registry(&self) -> Registry {
-        let registry = Registry::new().with_provisioner("local", Arc::new(self.clone())).with_provisioner("racks", Grouped::shared(self));
+        let registry =
+            Registry::new().with_provisioner("local", Arc::new(self.clone())).with_provisioner("racks", GroupProvisioner::shared(self));
         let registry = registry.with_provisioner("secured", Arc::new(Secured(self.clone())));
         let registry = registry.with_trusts(Arc::new(self.clone()));
         registry.with_connector("swarm", Arc::new(self.clone())).with_connector("kubernetes", Arc::new(self.clone()))
@@ -110,12 +110,12 @@ impl Outside {
         work(&mut self.world.lock().unwrap())
     }
 
-    /// The next call of this name goes like this; several stand in line.
-    pub(crate) fn script(&self, what: &'static str, trouble: Trouble) {
+    /// Queues a fault for the next call of this name.
+    pub(crate) fn script(&self, what: &'static str, trouble: ScriptedFault) {
         self.world(|world| world.script.entry(what).or_default().push_back(trouble));
     }
 
-    /// Nothing answers any more, whatever is asked.
+    /// Makes every call hang.
     pub(crate) fn hang(&self) {
         self.world(|world| world.sick = true);
     }
@@ -128,17 +128,17 @@ impl Outside {
         });
     }
 
-    /// Whether the health is another at every look.
+    /// Sets whether the health changes at every poll.
     pub(crate) fn flap(&self, on: bool) {
         self.world(|world| world.flapping = usize::from(on));
     }
 
-    /// From now on it tells what happens to containers. Whoever listened before hears no more: as if it were another connection.
+    /// Starts emitting container events. Earlier subscribers get no more, as after a reconnect.
     pub(crate) fn talk(&self) {
         self.world(|world| world.hints = Some(broadcast::Sender::new(16)));
     }
 
-    /// How many listen.
+    /// Returns the number of subscribers.
     pub(crate) fn listeners(&self) -> usize {
         self.world(|world| world.hints.as_ref().map_or(0, broadcast::Sender::receiver_count))
     }
@@ -148,16 +148,16 @@ impl Outside {
         self.world(|world| world.journal.iter().filter(|called| called.what == what).count())
     }
 
-    pub(crate) fn journal(&self) -> Vec<Called> {
+    pub(crate) fn journal(&self) -> Vec<RecordedCall> {
         self.world(|world| world.journal.clone())
     }
 
-    /// What has acted, in that order.
-    pub(crate) fn effects(&self) -> Vec<Called> {
+    /// Returns the calls that took effect, in order.
+    pub(crate) fn effects(&self) -> Vec<RecordedCall> {
         self.world(|world| world.effects.clone())
     }
 
-    pub(crate) fn containers(&self) -> Vec<ContainerSeen> {
+    pub(crate) fn containers(&self) -> Vec<ObservedContainer> {
         self.world(|world| world.containers.values().cloned().collect())
     }
 
@@ -176,23 +176,23 @@ impl Outside {
         self.world(|world| world.create(&mark, id, "planted"));
     }
 
-    /// Changes a container behind everybody's back.
+    /// Changes a container out of band.
     pub(crate) fn set_status(&self, id: ContainerId, status: ContainerStatus) {
         self.world(|world| world.lead(id, status).unwrap());
     }
 
-    /// Writes the call down, lets the script have its way, and makes the change.
+    /// Records the call, applies any injected fault, and makes the change.
     pub(crate) async fn call<T: Send + 'static>(
         &self,
         what: &'static str,
         epoch: u64,
         change: impl FnOnce(&mut World) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
-        let called = Called { what, epoch, shown: Caller::current().map_or(0, |caller| caller.epoch) };
+        let called = RecordedCall { what, epoch, shown: Caller::current().map_or(0, |caller| caller.epoch) };
         let trouble = self.world(|world| {
             world.journal.push(called.clone());
             let scripted = world.script.get_mut(what).and_then(VecDeque::pop_front);
-            if world.sick { Some(Trouble::Hangs) } else { scripted }
+            if world.sick { Some(ScriptedFault::Hangs) } else { scripted }
         });
         let change = move |world: &mut World| {
             world.effects.push(called);
@@ -200,12 +200,12 @@ impl Outside {
         };
         match trouble {
             None => self.world(change),
-            Some(Trouble::Fails(error)) => Err(error),
-            Some(Trouble::AnswerLost) => {
+            Some(ScriptedFault::Fails(error)) => Err(error),
+            Some(ScriptedFault::AnswerLost) => {
                 self.world(change)?;
                 Err(Error::Timeout("the answer was lost".to_owned()))
             }
-            Some(Trouble::Late(time)) => {
+            Some(ScriptedFault::Late(time)) => {
                 let world = Arc::clone(&self.world);
                 tokio::spawn(async move {
                     tokio::time::sleep(time).await;
@@ -213,16 +213,16 @@ impl Outside {
                 });
                 Err(Error::Timeout("no answer".to_owned()))
             }
-            Some(Trouble::Hangs) => std::future::pending().await,
-            Some(Trouble::Slow(time)) => {
+            Some(ScriptedFault::Hangs) => std::future::pending().await,
+            Some(ScriptedFault::Slow(time)) => {
                 tokio::time::sleep(time).await;
                 self.world(change)
             }
-            Some(Trouble::Held(word)) => {
+            Some(ScriptedFault::Held(word)) => {
                 word.notified().await;
                 self.world(change)
             }
-            Some(Trouble::Silent(time)) => {
+            Some(ScriptedFault::Silent(time)) => {
                 let world = Arc::clone(&self.world);
                 tokio::spawn(async move {
                     tokio::time::sleep(time).await;
@@ -230,7 +230,7 @@ impl Outside {
                 });
                 std::future::pending().await
             }
-            Some(Trouble::Panics) => {
+            Some(ScriptedFault::Panics) => {
                 self.world(change)?;
                 panic!("a driver that breaks");
             }
@@ -244,11 +244,11 @@ impl World {
         self.networks.contains_key(&cluster)
     }
 
-    fn create(&mut self, mark: &Mark, id: ContainerId, name: &str) -> ContainerSeen {
+    fn create(&mut self, mark: &Mark, id: ContainerId, name: &str) -> ObservedContainer {
         let made = &mut self.made;
         let seen = self.containers.entry(id).or_insert_with(|| {
             *made += 1;
-            ContainerSeen {
+            ObservedContainer {
                 id,
                 cluster: mark.cluster,
                 external_id: format!("outside-{made}"),
@@ -267,18 +267,18 @@ impl World {
         seen
     }
 
-    fn tell(&self, seen: &ContainerSeen) {
+    fn tell(&self, seen: &ObservedContainer) {
         if let Some(hints) = &self.hints {
             hints.send(Hint { cluster: seen.cluster, about: About::Container(seen.id) }).ok();
         }
     }
 
-    /// Makes a workload, or leads the one that is there.
-    pub(crate) fn apply(&mut self, mark: &Mark, id: WorkloadId, name: WorkloadName) -> WorkloadSeen {
+    /// Creates or updates a workload.
+    pub(crate) fn apply(&mut self, mark: &Mark, id: WorkloadId, name: WorkloadName) -> ObservedWorkload {
         let made = &mut self.made;
         let (seen, _) = self.workloads.entry(id).or_insert_with(|| {
             *made += 1;
-            let seen = WorkloadSeen {
+            let seen = ObservedWorkload {
                 id,
                 cluster: mark.cluster,
                 name,
@@ -299,7 +299,7 @@ impl World {
         seen.clone()
     }
 
-    /// Changes a workload behind everybody's back, and tells of it.
+    /// Changes a workload out of band and emits an event.
     pub(crate) fn place(&mut self, id: WorkloadId, status: WorkloadStatus) {
         let (seen, _) = self.workloads.get_mut(&id).unwrap();
         seen.status = status;
@@ -308,7 +308,7 @@ impl World {
         }
     }
 
-    fn lead(&mut self, id: ContainerId, status: ContainerStatus) -> Result<ContainerSeen, Error> {
+    fn lead(&mut self, id: ContainerId, status: ContainerStatus) -> Result<ObservedContainer, Error> {
         let seen = self.containers.get_mut(&id).ok_or_else(|| Error::Gone(format!("no container {id}")))?;
         seen.status = status;
         let seen = seen.clone();
@@ -339,18 +339,18 @@ fn found(number: u64) -> Provisioned {
 }
 
 #[async_trait]
-impl Provisioner for Outside {
+impl Provisioner for ScriptedBackend {
     fn coes(&self) -> &[&'static str] {
         &["swarm", "kubernetes"]
     }
     async fn engine_id(&self) -> Result<Option<String>, Error> {
         Ok(self.world(|world| world.engine_id.clone()))
     }
-    async fn look(&self, cluster: &ClusterSpec) -> Result<Option<Provisioned>, Error> {
+    async fn look(&self, cluster: &DesiredCluster) -> Result<Option<Provisioned>, Error> {
         let id = cluster.id;
         self.call("provision.look", 0, move |world| Ok(world.networks.get(&id).copied().map(found))).await
     }
-    async fn create(&self, mark: &Mark, cluster: &ClusterSpec) -> Result<Progress<Provisioned>, Error> {
+    async fn create(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<Provisioned>, Error> {
         let (id, trust) = (cluster.id, cluster.trust.clone());
         self.call("provision.create", mark.epoch, move |world| {
             world.told.extend(trust);
@@ -358,11 +358,11 @@ impl Provisioner for Outside {
         })
         .await
     }
-    async fn update(&self, mark: &Mark, cluster: &ClusterSpec) -> Result<Progress<Provisioned>, Error> {
+    async fn update(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<Provisioned>, Error> {
         let id = cluster.id;
         self.call("provision.update", mark.epoch, move |world| Ok(Progress::Done(world.provisioned(id)))).await
     }
-    async fn delete(&self, mark: &Mark, cluster: &ClusterSpec) -> Result<Progress<()>, Error> {
+    async fn delete(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
         let id = cluster.id;
         self.call("provision.delete", mark.epoch, move |world| {
             world.containers.retain(|_, container| container.cluster != id);
@@ -375,78 +375,83 @@ impl Provisioner for Outside {
     async fn attach_volumes(
         &self,
         mark: &Mark,
-        _cluster: &ClusterSpec,
-        container: &ContainerSpec,
-    ) -> Result<Progress<ContainerSpec>, Error> {
+        _cluster: &DesiredCluster,
+        container: &DesiredContainer,
+    ) -> Result<Progress<DesiredContainer>, Error> {
         self.attach(mark, container).await
     }
-    async fn remove_volumes(&self, mark: &Mark, _cluster: &ClusterSpec, container: &ContainerSpec) -> Result<Progress<()>, Error> {
+    async fn remove_volumes(&self, mark: &Mark, _cluster: &DesiredCluster, container: &DesiredContainer) -> Result<Progress<()>, Error> {
         self.release(mark, container.id).await
     }
-    async fn tagged(&self) -> Result<Vec<Tagged>, Error> {
+    async fn tagged(&self) -> Result<Vec<TaggedResource>, Error> {
         self.call("provision.tagged", 0, |world| {
             let networks = world.networks.iter().map(|(cluster, number)| (*cluster, "network", format!("network-{number}")));
             let containers = world.containers.values().map(|seen| (seen.cluster, "container", seen.external_id.clone()));
-            Ok(networks.chain(containers).map(|(cluster, what, id)| Tagged { cluster, what, name: String::new(), id }).collect())
+            Ok(networks.chain(containers).map(|(cluster, what, id)| TaggedResource { cluster, what, name: String::new(), id }).collect())
         })
         .await
     }
 }
 
-impl Outside {
-    /// Leaves the network of a cluster that nobody knows.
+impl ScriptedBackend {
+    /// Leaves an orphaned network of an unknown cluster.
     pub(crate) fn leave(&self, cluster: ClusterId) {
         self.world(|world| world.provisioned(cluster));
     }
 }
 
-impl Connector for Outside {
-    fn connect(&self, cluster: &ClusterSpec, _provisioned: &Provisioned) -> Result<Arc<dyn Engine>, Error> {
+impl Connector for ScriptedBackend {
+    fn connect(&self, cluster: &DesiredCluster, _provisioned: &Provisioned) -> Result<Arc<dyn Engine>, Error> {
         self.world(|world| world.shown.insert(cluster.id, cluster.access.clone()));
         Ok(Arc::new(self.clone()))
     }
 }
 
 #[async_trait]
-impl Engine for Outside {
+impl Engine for ScriptedBackend {
     fn watch(&self) -> Option<Watch> {
         let hints = self.world(|world| world.hints.clone())?;
         let opened = stream::once(async move { hints.subscribe() });
         let told = opened.flat_map(|told| stream::unfold(told, |mut told| async move { Some((Ok(told.recv().await.ok()?), told)) }));
         Some(Watch { endpoint: "memory://".to_owned(), hints: told.boxed() })
     }
-    async fn look(&self) -> Result<EngineSeen, Error> {
+    async fn look(&self) -> Result<ObservedEngine, Error> {
         self.call("look", 0, |world| {
             let words = if world.flapping == 0 { "ok".to_owned() } else { format!("trouble {}", world.flapping) };
             world.flapping += usize::from(world.flapping != 0);
-            Ok(EngineSeen {
+            Ok(ObservedEngine {
                 coe_version: Some("27.0".to_owned()),
                 health: Some(if words == "ok" { Health::Healthy } else { Health::Unhealthy }),
                 health_reason: BTreeMap::from([("api".to_owned(), words)]),
-                nodes: vec![NodeSeen { external_id: "host".to_owned(), name: "host".to_owned(), ready: true, ..NodeSeen::default() }],
-                ..EngineSeen::default()
+                nodes: vec![ObservedNode {
+                    external_id: "host".to_owned(),
+                    name: "host".to_owned(),
+                    ready: true,
+                    ..ObservedNode::default()
+                }],
+                ..ObservedEngine::default()
             })
         })
         .await
     }
-    async fn containers(&self, cluster: ClusterId) -> Result<Vec<ContainerSeen>, Error> {
+    async fn containers(&self, cluster: ClusterId) -> Result<Vec<ObservedContainer>, Error> {
         self.call("containers", 0, move |world| Ok(world.containers.values().filter(|seen| seen.cluster == cluster).cloned().collect()))
             .await
     }
-    async fn container(&self, id: ContainerId) -> Result<Option<ContainerSeen>, Error> {
+    async fn container(&self, id: ContainerId) -> Result<Option<ObservedContainer>, Error> {
         self.call("container", 0, move |world| Ok(world.containers.get(&id).cloned())).await
     }
-    async fn create(&self, mark: &Mark, container: &ContainerSpec) -> Result<ContainerSeen, Error> {
-        let (mark, id, name) = (*mark, container.id, container.wish.name.clone());
+    async fn create(&self, mark: &Mark, container: &DesiredContainer) -> Result<ObservedContainer, Error> {
+        let (mark, id, name) = (*mark, container.id, container.spec.name.clone());
         self.call("create", mark.epoch, move |world| Ok(world.create(&mark, id, &name))).await
     }
-    async fn start(&self, mark: &Mark, id: ContainerId) -> Result<ContainerSeen, Error> {
+    async fn start(&self, mark: &Mark, id: ContainerId) -> Result<ObservedContainer, Error> {
         self.call("start", mark.epoch, move |world| world.lead(id, ContainerStatus::Running)).await
     }
-    async fn stop(&self, mark: &Mark, id: ContainerId) -> Result<ContainerSeen, Error> {
+    async fn stop(&self, mark: &Mark, id: ContainerId) -> Result<ObservedContainer, Error> {
         self.call("stop", mark.epoch, move |world| world.lead(id, ContainerStatus::Stopped)).await
     }
-    async fn reboot(&self, mark: &Mark, id: ContainerId) -> Result<ContainerSeen, Error> {
+    async fn reboot(&self, mark: &Mark, id: ContainerId) -> Result<ObservedContainer, Error> {
         self.call("reboot", mark.epoch, move |world| world.lead(id, ContainerStatus::Running)).await
     }
     async fn remove(&self, mark: &Mark, id: ContainerId) -> Result<(), Error> {
@@ -459,17 +464,17 @@ impl Engine for Outside {
     async fn logs(&self, _id: ContainerId, _options: &LogOptions) -> Result<BoxStream<'static, Result<Bytes, Error>>, Error> {
         Ok(stream::iter([Ok(Bytes::from_static(b"one\n")), Ok(Bytes::from_static(b"two\n"))]).boxed())
     }
-    async fn workloads(&self, cluster: ClusterId) -> Result<Vec<WorkloadSeen>, Error> {
+    async fn workloads(&self, cluster: ClusterId) -> Result<Vec<ObservedWorkload>, Error> {
         Ok(self.world(|world| world.workloads.values().map(|(seen, _)| seen.clone()).filter(|seen| seen.cluster == cluster).collect()))
     }
-    async fn apply(&self, mark: &Mark, workload: &WorkloadSpec) -> Result<Progress<WorkloadSeen>, Error> {
+    async fn apply(&self, mark: &Mark, workload: &DesiredWorkload) -> Result<Progress<ObservedWorkload>, Error> {
         let (mark, id, name) = (*mark, workload.id, workload.name.clone());
         self.call("apply", mark.epoch, move |world| Ok(Progress::Done(world.apply(&mark, id, name)))).await
     }
-    /// As engines do: it is asked to go, and is gone a look later.
+    /// As with real engines, the deletion completes one poll later.
     async fn withdraw(&self, mark: &Mark, id: WorkloadId, _name: &WorkloadName) -> Result<Progress<()>, Error> {
         self.call("withdraw", mark.epoch, move |world| {
-            let working = Progress::Working { look_again: Duration::from_secs(1) };
+            let working = Progress::Working { poll_after: Duration::from_secs(1) };
             Ok(match world.workloads.get_mut(&id) {
                 Some((_, leaving)) if !*leaving => {
                     *leaving = true;

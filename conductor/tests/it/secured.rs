@@ -1,32 +1,32 @@
-//! Bays whose engines ask for a certificate of the bay's own authority.
+//! Bays whose engines require a client certificate from the bay's own CA.
 
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use certificates::Authority;
+use certificates::CertificateAuthority;
 use conductor::Settings;
-use drivers::{Access, ClusterSpec, Error, Identity, Mark, Progress, Provisioned, Provisioner, Tagged};
+use drivers::{Access, DesiredCluster, Error, Identity, Mark, Progress, Provisioned, Provisioner, TaggedResource};
 use model::{
     Command, View,
     cluster::{self, Health, Observed},
+    cluster_secrets::{self, Encrypted, Purpose, Secrets},
     command::{ClusterCreate, ClusterRotate},
     id::{ClusterId, OperationId},
     operation::State,
-    safe::{self, Purpose, Sealed, Secrets},
 };
-use raft::seam::Wall as _;
-use secrets::{DataKey, Keeper, Secret};
+use raft::platform::WallClock as _;
+use secrets::{DataKey, Keyring, Secret};
 use tokio::sync::Notify;
 use uuid::Uuid;
 use x509_parser::pem::parse_x509_pem;
 
 use crate::{
-    rig::{Noon, Rig, swarm},
-    scripted::{Outside, Trouble},
+    fixture::{FixedClock, Fixture, swarm},
+    scripted::{ScriptedBackend, ScriptedFault},
 };
 
-/// Makes endpoints that trust the authorities of their clusters.
-pub(crate) struct Secured(pub(crate) Outside);
+/// A provisioner whose endpoints trust their cluster's CAs.
+pub(crate) struct Secured(pub(crate) ScriptedBackend);
 
 fn over_tls(made: Provisioned) -> Provisioned {
     Provisioned { api_address: Some("https://10.0.0.1:6443".to_owned()), ..made }
@@ -44,85 +44,85 @@ impl Provisioner for Secured {
     fn secures(&self, _coe: &str) -> bool {
         true
     }
-    async fn look(&self, cluster: &ClusterSpec) -> Result<Option<Provisioned>, Error> {
+    async fn look(&self, cluster: &DesiredCluster) -> Result<Option<Provisioned>, Error> {
         Ok(self.0.look(cluster).await?.map(over_tls))
     }
-    async fn create(&self, mark: &Mark, cluster: &ClusterSpec) -> Result<Progress<Provisioned>, Error> {
+    async fn create(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<Provisioned>, Error> {
         // A boot script needs it.
         cluster.authorities.open(Purpose::Cluster).await?;
         self.0.create(mark, cluster).await.map(made)
     }
-    async fn update(&self, mark: &Mark, cluster: &ClusterSpec) -> Result<Progress<Provisioned>, Error> {
+    async fn update(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<Provisioned>, Error> {
         self.0.update(mark, cluster).await.map(made)
     }
-    async fn delete(&self, mark: &Mark, cluster: &ClusterSpec) -> Result<Progress<()>, Error> {
+    async fn delete(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
         self.0.delete(mark, cluster).await
     }
-    /// What carries tags is listed by the one it stands on.
-    async fn tagged(&self) -> Result<Vec<Tagged>, Error> {
+    /// Tagged resources are listed by the wrapped provisioner.
+    async fn tagged(&self) -> Result<Vec<TaggedResource>, Error> {
         Ok(Vec::new())
     }
-    async fn rotate(&self, mark: &Mark, _cluster: &ClusterSpec, _credentials: u64) -> Result<Progress<()>, Error> {
+    async fn rotate(&self, mark: &Mark, _cluster: &DesiredCluster, _credentials: u64) -> Result<Progress<()>, Error> {
         self.0.call("rotate", mark.epoch, |_| Ok(Progress::Done(()))).await
     }
 }
 
-/// The bay of these tests, with the keys that seal its secrets.
+/// The bay of these tests, with the keys that encrypt its secrets.
 struct Bay {
     id: ClusterId,
-    keeper: Keeper,
+    keyring: Keyring,
     key: DataKey,
-    data_key: safe::DataKey,
+    data_key: cluster_secrets::DataKey,
 }
 
 impl Bay {
     fn new() -> Self {
         let id = ClusterId::new(Uuid::from_u128(7));
-        let keeper = Keeper::read(Keeper::generate().unwrap().text().unwrap()).unwrap();
-        let (key, wrapped) = keeper.new_data_key("", *id.bytes()).unwrap();
-        Self { id, keeper, key, data_key: safe::DataKey { wrapped_by: wrapped.by, key: Sealed { bytes: wrapped.bytes } } }
+        let keyring = Keyring::read(Keyring::generate().unwrap().text().unwrap()).unwrap();
+        let (key, wrapped) = keyring.new_data_key("", *id.bytes()).unwrap();
+        Self { id, keyring, key, data_key: cluster_secrets::DataKey { wrapped_by: wrapped.by, key: Encrypted { bytes: wrapped.bytes } } }
     }
 
     /// Settings of a member that has the key.
     fn settings(&self) -> Settings {
-        Settings { keeper: Some(self.keeper.clone()), ..Settings::default() }
+        Settings { keyring: Some(self.keyring.clone()), ..Settings::default() }
     }
 
-    /// An authority for all purposes as it is proposed, and its certificate.
+    /// Returns a CA for all purposes, as proposed, and its certificate.
     fn authority(&self) -> (Secrets, String) {
         self.authority_for(3650)
     }
 
     fn authority_for(&self, days: u64) -> (Secrets, String) {
-        let made = Authority::lasting("bay", Noon.now_ms(), Duration::from_secs(days * 86_400)).unwrap();
-        let sealed = |purpose: Purpose| safe::Authority {
+        let made = CertificateAuthority::with_validity("bay", FixedClock.now_ms(), Duration::from_secs(days * 86_400)).unwrap();
+        let encrypted = |purpose: Purpose| cluster_secrets::CertificateAuthority {
             purpose: purpose.into(),
             certificate: made.certificate_pem().to_owned(),
-            key: Sealed { bytes: self.key.seal(&purpose.field(), &Secret::from(made.key().pem().to_owned())).unwrap() },
+            key: Encrypted { bytes: self.key.encrypt(&purpose.field(), &Secret::from(made.key().pem().to_owned())).unwrap() },
         };
         (
             Secrets {
                 data_key: self.data_key.clone(),
-                authorities: Purpose::of("swarm").iter().copied().map(sealed).collect(),
-                lender: None,
+                authorities: Purpose::of("swarm").iter().copied().map(encrypted).collect(),
+                trustor: None,
             },
             made.certificate_pem().to_owned(),
         )
     }
 
-    async fn begin(&self, rig: &Rig, secrets: Secrets) -> OperationId {
-        let create = rig.chance.creation("secured", rig.template(swarm()).await);
+    async fn begin(&self, rig: &Fixture, secrets: Secrets) -> OperationId {
+        let create = rig.rng.creation("secured", rig.template(swarm()).await);
         rig.begin_with(ClusterCreate { id: self.id, secrets: Some(secrets), ..create }).await.1
     }
 
-    /// What its engine was shown last, once that is as it should be.
-    async fn shown(&self, rig: &Rig, what: &str, right: impl Fn(&Access) -> bool) {
+    /// Waits until the credentials presented to the engine are as expected.
+    async fn shown(&self, rig: &Fixture, what: &str, right: impl Fn(&Access) -> bool) {
         let shown = |_: &dyn View| rig.outside.world(|world| world.shown.get(&self.id).cloned().flatten()).filter(&right).map(drop);
         rig.until(what, shown).await;
     }
 }
 
-/// Whether it has a certificate that this authority has signed, and trusts these alone.
+/// Whether the credentials are signed by this CA and trust exactly these CAs.
 fn is_of(access: &Access, authority: &str, trusted: &[&str]) -> bool {
     let Identity::Certificate { certificate, .. } = &access.identity else { return false };
     let (_, certificate) = parse_x509_pem(certificate.as_bytes()).unwrap();
@@ -134,7 +134,7 @@ fn is_of(access: &Access, authority: &str, trusted: &[&str]) -> bool {
 #[tokio::test(start_paused = true)]
 async fn the_owner_shows_a_certificate_that_it_has_signed_itself() {
     let bay = Bay::new();
-    let rig = Rig::with(bay.settings()).await;
+    let rig = Fixture::with(bay.settings()).await;
     let (secrets, authority) = bay.authority();
     let operation = bay.begin(&rig, secrets).await;
     assert_eq!(rig.ended(operation).await.state(), State::Succeeded);
@@ -146,24 +146,24 @@ async fn the_owner_shows_a_certificate_that_it_has_signed_itself() {
 #[tokio::test(start_paused = true)]
 async fn a_rotation_is_followed_phase_by_phase() {
     let bay = Bay::new();
-    let rig = Rig::with(bay.settings()).await;
+    let rig = Fixture::with(bay.settings()).await;
     let (secrets, old) = bay.authority();
     let operation = bay.begin(&rig, secrets).await;
     rig.ended(operation).await;
     let (secrets, new) = bay.authority();
     let (word, operation) = (Arc::new(Notify::new()), OperationId::new(rig.uuid()));
-    rig.outside.script("rotate", Trouble::Held(Arc::clone(&word)));
+    rig.outside.script("rotate", ScriptedFault::Held(Arc::clone(&word)));
     rig.done(Command::ClusterRotate(ClusterRotate { id: bay.id, expected_revision: 0, operation, secrets: Some(secrets) })).await;
     bay.shown(&rig, "the old one while both are trusted", |access| is_of(access, &old, &[&old, &new])).await;
     word.notify_one();
-    // Outside the old one is gone; that the rotation has ended is recorded after a look.
+    // The backend has dropped the old CA; the end of the rotation is recorded after a poll.
     bay.shown(&rig, "the new one before its end is recorded", |access| is_of(access, &new, &[&old, &new])).await;
     assert_eq!(rig.ended(operation).await.state(), State::Succeeded);
     bay.shown(&rig, "the new one alone", |access| is_of(access, &new, &[&new])).await;
 }
 
-/// What the bay was warned of, and the days that the metric shows, after the leader has looked twice.
-async fn warnings(rig: &Rig, bay: &Bay) -> (Vec<String>, i64) {
+/// Returns the bay's expiry warnings and the metric in days, after two scans by the leader.
+async fn warnings(rig: &Fixture, bay: &Bay) -> (Vec<String>, i64) {
     tokio::time::sleep(Duration::from_secs(130)).await;
     let events = rig.read(|view| model::event::query::of_cluster(view, bay.id, 0, 1000).unwrap()).await;
     let told = events.into_iter().filter(|event| event.action == "expiring").filter_map(|event| event.reason);
@@ -173,7 +173,7 @@ async fn warnings(rig: &Rig, bay: &Bay) -> (Vec<String>, i64) {
 #[tokio::test(start_paused = true)]
 async fn the_end_of_each_authority_is_told_once_also_across_a_crash() {
     let bay = Bay::new();
-    let rig = Rig::with(bay.settings()).await;
+    let rig = Fixture::with(bay.settings()).await;
     rig.ended(bay.begin(&rig, bay.authority_for(20).0).await).await;
     let (told, days) = warnings(&rig, &bay).await;
     assert!(told.len() == 1 && told[0].contains("expires within 30 days") && days == 20, "{told:?}, {days}");
@@ -190,7 +190,7 @@ async fn the_end_of_each_authority_is_told_once_also_across_a_crash() {
 #[tokio::test(start_paused = true)]
 async fn a_member_without_the_key_says_so() {
     let bay = Bay::new();
-    let rig = Rig::with(bay.settings()).await;
+    let rig = Fixture::with(bay.settings()).await;
     let (secrets, _) = bay.authority();
     let operation = bay.begin(&rig, secrets).await;
     rig.ended(operation).await;
@@ -207,7 +207,7 @@ async fn a_member_without_the_key_says_so() {
 
 #[tokio::test(start_paused = true)]
 async fn what_a_boot_script_needs_cannot_be_had_without_the_key() {
-    let (bay, rig) = (Bay::new(), Rig::new().await);
+    let (bay, rig) = (Bay::new(), Fixture::new().await);
     let (secrets, _) = bay.authority();
     let operation = bay.begin(&rig, secrets).await;
     let ended = rig.ended(operation).await;

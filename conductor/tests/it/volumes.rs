@@ -1,29 +1,29 @@
-//! Volumes of Cinder: there before their container, gone after it, whoever dies over which call.
+//! Cinder volumes are created before their container and removed after it, across owner crashes at any call.
 
 use std::time::Duration;
 
-use drivers::{ContainerSpec, Error, Mark, Progress};
+use drivers::{DesiredContainer, Error, Mark, Progress};
 use model::{
     Command,
     command::ContainerCreate,
-    container::{ContainerStatus, ContainerWish, Volume},
+    container::{ContainerSpec, ContainerStatus, Volume},
     id::{ClusterId, ContainerId, OperationId},
     operation::{Kind, State},
-    template::TemplateWish,
+    template::TemplateSpec,
 };
 
 use crate::{
+    fixture::{Fixture, swarm},
     group::called,
-    rig::{Rig, swarm},
-    scripted::{Outside, Trouble},
+    scripted::{ScriptedBackend, ScriptedFault},
 };
 
-/// How long a cloud is at something.
+/// The duration of one cloud operation.
 const WORKING: Duration = Duration::from_secs(1);
 
-impl Outside {
-    /// As a cloud does it: each call begins the next thing, and the last one finds all done.
-    pub(crate) async fn attach(&self, mark: &Mark, container: &ContainerSpec) -> Result<Progress<ContainerSpec>, Error> {
+impl ScriptedBackend {
+    /// Like a real cloud: each call starts the next stage, and the last finds everything done.
+    pub(crate) async fn attach(&self, mark: &Mark, container: &DesiredContainer) -> Result<Progress<DesiredContainer>, Error> {
         let id = container.id;
         let (what, status) = match self.world(|world| world.volumes.get(&id).copied()) {
             None => ("volume.create", "available"),
@@ -32,7 +32,7 @@ impl Outside {
         };
         self.call(what, mark.epoch, move |world| {
             world.volumes.insert(id, status);
-            Ok(Progress::Working { look_again: WORKING })
+            Ok(Progress::Working { poll_after: WORKING })
         })
         .await
     }
@@ -43,35 +43,35 @@ impl Outside {
             Some("in-use") => self.call("volume.detach", mark.epoch, move |world| Ok(world.volumes.insert(id, "available"))).await?,
             Some(_) => self.call("volume.delete", mark.epoch, move |world| Ok(world.volumes.remove(&id))).await?,
         };
-        Ok(Progress::Working { look_again: WORKING })
+        Ok(Progress::Working { poll_after: WORKING })
     }
 }
 
 /// A bay of this driver whose template says that volumes are Cinder's.
-async fn bay(rig: &Rig, driver: &str) -> ClusterId {
-    let template = rig.template(TemplateWish { volume_driver: Some("cinder".to_owned()), ..swarm() }).await;
-    let (id, operation) = rig.begin_with(rig.chance.creation(driver, template)).await;
+async fn bay(rig: &Fixture, driver: &str) -> ClusterId {
+    let template = rig.template(TemplateSpec { volume_driver: Some("cinder".to_owned()), ..swarm() }).await;
+    let (id, operation) = rig.begin_with(rig.rng.creation(driver, template)).await;
     assert_eq!(rig.ended(operation).await.state(), State::Succeeded);
     id
 }
 
-/// Begins to make a container that keeps something.
-async fn begin(rig: &Rig, cluster: ClusterId) -> (ContainerId, OperationId) {
+/// Starts creating a container with a volume.
+async fn begin(rig: &Fixture, cluster: ClusterId) -> (ContainerId, OperationId) {
     let (id, operation) = (ContainerId::new(rig.uuid()), OperationId::new(rig.uuid()));
     let volumes = vec![Volume { mount_path: "/data".to_owned(), size: Some(1), ..Volume::default() }];
-    let wish = ContainerWish { name: "c".to_owned(), image: "busybox".to_owned(), volumes, ..ContainerWish::default() };
-    rig.done(Command::ContainerCreate(ContainerCreate { id, cluster, wish, operation, timeout_ms: 600_000 })).await;
+    let spec = ContainerSpec { name: "c".to_owned(), image: "busybox".to_owned(), volumes, ..ContainerSpec::default() };
+    rig.done(Command::ContainerCreate(ContainerCreate { id, cluster, spec, operation, timeout_ms: 600_000 })).await;
     (id, operation)
 }
 
-/// What was done to volumes and containers, in that order.
-fn acts(rig: &Rig) -> Vec<&'static str> {
+/// The volume and container calls, in order.
+fn acts(rig: &Fixture) -> Vec<&'static str> {
     let acts = ["volume.create", "volume.attach", "create", "start", "remove", "volume.detach", "volume.delete"];
     rig.outside.effects().iter().map(|called| called.what).filter(|what| acts.contains(what)).collect()
 }
 
-/// Each of these calls takes effect, and its owner dies before it hears of that.
-async fn dies_over(mut rig: Rig, calls: &[&'static str]) -> Rig {
+/// Each of these calls takes effect, and its owner dies before the response.
+async fn dies_over(mut rig: Fixture, calls: &[&'static str]) -> Fixture {
     for call in calls {
         called(&rig.outside, call, 1).await;
         rig = rig.crash().await;
@@ -81,11 +81,11 @@ async fn dies_over(mut rig: Rig, calls: &[&'static str]) -> Rig {
 
 #[tokio::test(start_paused = true)]
 async fn a_volume_comes_and_goes_with_its_container_whoever_dies_over_it() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bay = bay(&rig, "local").await;
     let (makes, removes) = (["volume.create", "volume.attach", "create"], ["remove", "volume.detach", "volume.delete"]);
     for call in makes.into_iter().chain(["start"]).chain(removes) {
-        rig.outside.script(call, Trouble::Silent(Duration::ZERO));
+        rig.outside.script(call, ScriptedFault::Silent(Duration::ZERO));
     }
     let (id, create) = begin(&rig, bay).await;
     let rig = dies_over(rig, &makes).await;
@@ -101,7 +101,7 @@ async fn a_volume_comes_and_goes_with_its_container_whoever_dies_over_it() {
     assert_eq!(rig.ended(delete).await.state(), State::Succeeded);
     assert!(rig.container(id).await.is_none() && rig.outside.containers().is_empty());
     assert!(rig.outside.world(|world| world.volumes.is_empty()));
-    // Whoever comes next finds volumes as they are; an engine is asked again, and finds its containers.
+    // The next owner finds the existing volumes and containers.
     let mut acts = acts(&rig);
     acts.dedup();
     assert_eq!(acts, [makes.as_slice(), &["start"], &removes].concat());
@@ -109,10 +109,10 @@ async fn a_volume_comes_and_goes_with_its_container_whoever_dies_over_it() {
 
 #[tokio::test(start_paused = true)]
 async fn without_its_volume_no_container_is_made_and_the_reason_is_cinders() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let words = "Cinder answered 413: VolumeSizeExceedsAvailableQuota";
     let bay = bay(&rig, "local").await;
-    rig.outside.script("volume.create", Trouble::Fails(Error::Refused(words.to_owned())));
+    rig.outside.script("volume.create", ScriptedFault::Fails(Error::Refused(words.to_owned())));
     let (id, create) = begin(&rig, bay).await;
     let failed = rig.ended(create).await;
     assert_eq!((failed.state(), failed.reason.as_deref()), (State::Failed, Some(words)));
@@ -122,10 +122,10 @@ async fn without_its_volume_no_container_is_made_and_the_reason_is_cinders() {
 
 #[tokio::test(start_paused = true)]
 async fn a_driver_without_a_cloud_says_so() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bay = bay(&rig, "racks").await;
     let (id, create) = begin(&rig, bay).await;
     let reason = rig.ended(create).await.reason.unwrap();
-    assert_eq!(reason, "the driver \"racks\" cannot attach volumes of Cinder");
+    assert_eq!(reason, "the driver \"racks\" cannot attach Cinder volumes");
     assert_eq!(rig.act(id, Kind::ContainerDelete).await.state(), State::Succeeded);
 }

@@ -1,4 +1,5 @@
-//! Pods, services and replication controllers: applied under the owner's epoch, adopted by the next one, followed, withdrawn, swept.
+//! Pods, services and replication controllers: applied under the owner's epoch, adopted by the next owner, polled, deleted, and removed as
+//! orphans.
 
 use std::time::Duration;
 
@@ -7,50 +8,50 @@ use model::{
     command::{Command, WorkloadCreate, WorkloadDelete, WorkloadUpdate},
     id::{ClusterId, OperationId, WorkloadId},
     operation::{Operation, State},
-    workload::{Workload, WorkloadKind, WorkloadStatus, WorkloadWish, query},
+    workload::{Workload, WorkloadKind, WorkloadSpec, WorkloadStatus, query},
 };
 use tokio::time::sleep;
 
-use crate::{rig::Rig, scripted::Trouble};
+use crate::{fixture::Fixture, scripted::ScriptedFault};
 
-fn wish() -> WorkloadWish {
+fn spec() -> WorkloadSpec {
     let (namespace, manifest) = ("default".to_owned(), "metadata: {name: web}".to_owned());
-    WorkloadWish { kind: WorkloadKind::Pod.into(), namespace, name: "web".to_owned(), manifest, ..WorkloadWish::default() }
+    WorkloadSpec { kind: WorkloadKind::Pod.into(), namespace, name: "web".to_owned(), manifest, ..WorkloadSpec::default() }
 }
 
-async fn stored(rig: &Rig, id: WorkloadId) -> Option<Workload> {
+async fn stored(rig: &Fixture, id: WorkloadId) -> Option<Workload> {
     rig.read(|view| query::by_id(view, id).unwrap()).await
 }
 
-async fn begin(rig: &Rig, cluster: ClusterId) -> (WorkloadId, OperationId) {
+async fn begin(rig: &Fixture, cluster: ClusterId) -> (WorkloadId, OperationId) {
     let (id, operation) = (WorkloadId::new(rig.uuid()), OperationId::new(rig.uuid()));
-    rig.done(Command::WorkloadCreate(WorkloadCreate { id, cluster, wish: wish(), operation, timeout_ms: 60_000 })).await;
+    rig.done(Command::WorkloadCreate(WorkloadCreate { id, cluster, spec: spec(), operation, timeout_ms: 60_000 })).await;
     (id, operation)
 }
 
-async fn made(rig: &Rig, cluster: ClusterId) -> WorkloadId {
+async fn made(rig: &Fixture, cluster: ClusterId) -> WorkloadId {
     let (id, operation) = begin(rig, cluster).await;
     assert_eq!(rig.ended(operation).await.state(), State::Succeeded);
     id
 }
 
-async fn delete(rig: &Rig, id: WorkloadId) -> Operation {
+async fn delete(rig: &Fixture, id: WorkloadId) -> Operation {
     let operation = OperationId::new(rig.uuid());
     rig.done(Command::WorkloadDelete(WorkloadDelete { id, expected_revision: 0, operation, timeout_ms: 60_000 })).await;
     rig.ended(operation).await
 }
 
-async fn update(rig: &Rig, id: WorkloadId) -> Operation {
+async fn update(rig: &Fixture, id: WorkloadId) -> Operation {
     let operation = OperationId::new(rig.uuid());
     let expected_revision = stored(rig, id).await.unwrap().revision;
-    let wish = WorkloadWish { manifest: "{\"metadata\": {\"name\": \"web\"}}".to_owned(), ..wish() };
-    rig.done(Command::WorkloadUpdate(WorkloadUpdate { id, expected_revision, wish, operation, timeout_ms: 60_000 })).await;
+    let spec = WorkloadSpec { manifest: "{\"metadata\": {\"name\": \"web\"}}".to_owned(), ..spec() };
+    rig.done(Command::WorkloadUpdate(WorkloadUpdate { id, expected_revision, spec, operation, timeout_ms: 60_000 })).await;
     rig.ended(operation).await
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_workload_is_applied_changed_and_withdrawn_under_the_owners_epoch() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bay = rig.kubernetes().await;
     let id = made(&rig, bay).await;
     let record = stored(&rig, id).await.unwrap();
@@ -66,9 +67,9 @@ async fn a_workload_is_applied_changed_and_withdrawn_under_the_owners_epoch() {
 
 #[tokio::test(start_paused = true)]
 async fn what_a_dead_owner_applied_is_adopted_and_not_made_again() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bay = rig.kubernetes().await;
-    rig.outside.script("apply", Trouble::Silent(Duration::from_secs(2)));
+    rig.outside.script("apply", ScriptedFault::Silent(Duration::from_secs(2)));
     let before = rig.outside.made();
     let (id, operation) = begin(&rig, bay).await;
     rig.until("the call is made", |_| (rig.outside.count("apply") == 1).then_some(())).await;
@@ -81,9 +82,9 @@ async fn what_a_dead_owner_applied_is_adopted_and_not_made_again() {
 
 #[tokio::test(start_paused = true)]
 async fn a_refused_manifest_fails_in_the_engines_words_and_can_be_tried_again() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bay = rig.kubernetes().await;
-    rig.outside.script("apply", Trouble::Fails(Error::Refused("spec.ports: invalid".to_owned())));
+    rig.outside.script("apply", ScriptedFault::Fails(Error::Refused("spec.ports: invalid".to_owned())));
     let (id, operation) = begin(&rig, bay).await;
     assert_eq!(rig.ended(operation).await.state(), State::Failed);
     let record = stored(&rig, id).await.unwrap();
@@ -94,7 +95,7 @@ async fn a_refused_manifest_fails_in_the_engines_words_and_can_be_tried_again() 
 
 #[tokio::test(start_paused = true)]
 async fn what_happens_outside_is_seen_soon_and_what_vanished_is_said() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     rig.outside.talk();
     let bay = rig.kubernetes().await;
     let id = made(&rig, bay).await;
@@ -113,7 +114,7 @@ async fn what_happens_outside_is_seen_soon_and_what_vanished_is_said() {
 
 #[tokio::test(start_paused = true)]
 async fn what_has_no_record_is_swept() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bay = rig.kubernetes().await;
     let id = made(&rig, bay).await;
     let orphan = WorkloadId::new(rig.uuid());
@@ -127,7 +128,7 @@ async fn what_has_no_record_is_swept() {
 
 #[tokio::test(start_paused = true)]
 async fn workloads_go_with_their_bay() {
-    let rig = Rig::new().await;
+    let rig = Fixture::new().await;
     let bay = rig.kubernetes().await;
     let id = made(&rig, bay).await;
     let operation = rig.begin_delete(bay).await;

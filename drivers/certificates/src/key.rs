@@ -1,4 +1,4 @@
-//! Private keys: shown to nobody, wiped when they are dropped.
+//! Private keys that are redacted in `Debug` and zeroized on drop.
 
 use std::fmt;
 
@@ -7,17 +7,17 @@ use zeroize::{Zeroize as _, Zeroizing};
 
 use crate::Error;
 
-/// A private key as PKCS #8 in PEM; `Debug` shows nothing of it.
+/// A private key as PKCS #8 PEM, redacted in `Debug`.
 #[derive(Clone, PartialEq, Eq)]
 pub struct PrivateKey(Zeroizing<String>);
 
 impl PrivateKey {
-    /// A new one, ECDSA P-256, that belongs to no certificate.
+    /// Generates an ECDSA P-256 key.
     pub fn generate() -> Result<Self, Error> {
         Signer::new().map(|signer| signer.private())
     }
 
-    /// The text: to be written to a file that only its owner may read, or to be sealed.
+    /// Returns the PEM text. Encrypt it, or write it to a file that only its owner can read.
     pub fn pem(&self) -> &str {
         &self.0
     }
@@ -29,21 +29,21 @@ impl fmt::Debug for PrivateKey {
     }
 }
 
-/// A key that signs. The library's own form of it is not wiped by itself.
+/// A signing key. Wraps the library's type, which is not zeroized on drop.
 pub(crate) struct Signer(KeyPair);
 
 impl Signer {
-    /// A new key.
+    /// Generates an ECDSA P-256 key.
     pub(crate) fn new() -> Result<Self, Error> {
         KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map(Self).map_err(Error::Library)
     }
 
-    /// The key of a text (PKCS #8, SEC 1 or PKCS #1 in PEM).
+    /// Parses a PEM key (PKCS #8, SEC 1 or PKCS #1).
     pub(crate) fn from_pem(text: &str) -> Result<Self, Error> {
         KeyPair::from_pem(text).map(Self).map_err(Error::Key)
     }
 
-    /// The key as text.
+    /// Exports the key as PEM.
     pub(crate) fn private(&self) -> PrivateKey {
         PrivateKey(Zeroizing::new(self.0.serialize_pem()))
     }

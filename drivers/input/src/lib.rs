@@ -1,14 +1,14 @@
-//! The one reader for text that people save: files, request bodies and downloads.
+//! Decodes user-supplied text: files, request bodies and downloads.
 //!
-//! Editors and shells add byte order marks (BOMs), choose UTF-16 and change line endings. This crate undoes that, or says what it cannot undo.
-//! [`pem`] and [`yaml`] do the same for the two formats that several crates read.
+//! Editors and shells add byte order marks (BOMs), choose UTF-16 and change line endings. This crate undoes that, or says what it cannot
+//! undo. [`pem`] and [`yaml`] do the same for the two formats that several crates read.
 //!
 //! # Invariants
 //! * A file is read up to [`FILE_MAX`] bytes, and an error about it starts with its path.
 //! * Errors do not quote values, which may be secrets.
 //! * The functions that read files wipe their buffers. YAML trees are not wiped.
 //!
-//! # Absent on purpose
+//! # Non-goals
 //! Guessing an encoding that has no BOM: a wrong guess would silently change a password.
 
 mod encoding;
@@ -26,7 +26,7 @@ pub const FILE_MAX: usize = 16 << 20;
 /// Text that is wiped when it is dropped.
 pub type Text = Zeroizing<String>;
 
-/// Why an input cannot be read.
+/// The reason an input cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Error(String);
@@ -83,8 +83,8 @@ fn trimmed(bytes: &[u8]) -> Result<Text, Error> {
     Ok(Text::new(encoding::decode_wiped(bytes)?.trim().to_owned()))
 }
 
-/// Explains a syntax error that is caused by a character which looks right on the screen. `rest` is the text from the position of the error.
-/// The result is appended to the parser's message, and is empty if there is nothing to explain.
+/// Explains a syntax error that is caused by a character which looks right on the screen. `rest` is the text from the position of the
+/// error. The result is appended to the parser's message, and is empty if there is nothing to explain.
 pub fn syntax_hint(rest: &str) -> &'static str {
     match rest.trim_start_matches([' ', '\t']).chars().next() {
         Some('“' | '”' | '„' | '‘' | '’') => "; replace the typographic quotes with straight ones",

@@ -1,6 +1,6 @@
 //! PEM as it arrives after mail, copy and paste, or a Windows editor: indented, rewrapped, on one line, or in UTF-16.
 //!
-//! The functions return PEM that every parser reads. What a block contains is checked by whoever uses it.
+//! The functions return normalized PEM that every parser accepts. Callers validate the contents of the blocks.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use zeroize::Zeroizing;
@@ -21,7 +21,7 @@ struct Block<'a> {
     body: &'a str,
 }
 
-/// One certificate or a bundle.
+/// Returns the certificates in a file or bundle.
 ///
 /// # Errors
 /// There is no certificate, or one is damaged.
@@ -41,7 +41,7 @@ pub fn certificates(bytes: &[u8]) -> Result<String, Error> {
     Ok(standard.iter().map(|block| block.as_str()).collect())
 }
 
-/// The first private key. Certificates and EC parameters beside it are skipped.
+/// Returns the first private key. Certificates and EC parameters beside it are skipped.
 ///
 /// # Errors
 /// There is no key, or it is encrypted or damaged.
@@ -54,7 +54,7 @@ pub fn private_key(bytes: &[u8]) -> Result<Text, Error> {
     }
 }
 
-/// The first certificate signing request.
+/// Returns the first certificate signing request.
 ///
 /// # Errors
 /// There is no request, or it is damaged.

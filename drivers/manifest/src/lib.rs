@@ -1,13 +1,11 @@
-//! What does a manifest ask for?
+//! Parses, validates and downloads Kubernetes manifests.
 //!
-//! A manifest is one object in the words of Kubernetes, as JSON or YAML: a pod, a service or a replication controller. [`wish`] reads it, says
-//! everything that is wrong with it in one sentence, and gives what is kept of it; [`object`] is what an engine is told. Both read the same
-//! text in the same way, which is kubectl's, so what was accepted can be applied.
+//! A manifest is one pod, service or replication controller, as JSON or YAML. [`spec`] validates it and returns the fields to store;
+//! [`object`] returns the object to send to an engine. Both parse as kubectl does, so an accepted manifest can be applied.
 //!
-//! [`fetch()`] brings a manifest from where somebody else keeps it, with bounds on all that another side decides: time, bytes, redirects,
-//! and the addresses that a member may be sent to ([`Reach`]).
+//! [`fetch()`] downloads a manifest, with limits on time, size, redirects and target addresses ([`AddressPolicy`]).
 //!
-//! Absent on purpose: whether a cluster would take it. Only its engine knows.
+//! Full schema validation is left to the cluster's engine.
 
 mod fetch;
 mod parse;
@@ -16,14 +14,14 @@ mod read;
 
 pub use fetch::fetch;
 pub use parse::object;
-pub use reach::{Range, Reach};
-pub use read::wish;
+pub use reach::{AddressPolicy, Range};
+pub use read::spec;
 
-/// What is wrong with a manifest, or with where it was to come from: always a matter of who sent it.
+/// An invalid manifest or manifest URL. Always the client's error.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Error(pub String);
 
-fn wrong<T>(words: impl Into<String>) -> Result<T, Error> {
+fn fail<T>(words: impl Into<String>) -> Result<T, Error> {
     Err(Error(words.into()))
 }

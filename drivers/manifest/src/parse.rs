@@ -1,10 +1,10 @@
-//! From the text of a manifest to its one object, as kubectl and the API server read it.
+//! Parses a manifest into its single object, as kubectl and the API server do.
 
 use input::yaml;
 use model::workload::MANIFEST_MAX;
 use serde_json::{Map, Value};
 
-use crate::{Error, wrong};
+use crate::{Error, fail};
 
 /// Maps of strings, in which Kubernetes reads null as the empty string.
 const STRING_MAPS: [&str; 7] = [
@@ -17,7 +17,7 @@ const STRING_MAPS: [&str; 7] = [
     "/spec/template/spec/nodeSelector",
 ];
 
-/// The object of a stored manifest.
+/// Parses a stored manifest.
 ///
 /// # Errors
 /// The text is too long, is not JSON or YAML, or does not contain exactly one object.
@@ -34,23 +34,23 @@ fn parse_as_first_release(text: &str) -> Option<Map<String, Value>> {
     serde_saphyr::from_str_with_options(text, options).ok()
 }
 
-/// The object of a new manifest.
+/// Parses a new manifest.
 pub(crate) fn parse(text: &str) -> Result<Map<String, Value>, Error> {
     if text.len() > MANIFEST_MAX {
-        return wrong(format!("a manifest has {MANIFEST_MAX} bytes at most"));
+        return fail(format!("a manifest may have {MANIFEST_MAX} bytes at most"));
     }
     let objects: Vec<Value> = documents(text.trim_start_matches('\u{feff}'))?.into_iter().flat_map(list_items).collect();
     let mut object = match <[Value; 1]>::try_from(objects) {
         Ok([object]) => object,
-        Err(objects) if objects.is_empty() => return wrong("the manifest contains no object"),
+        Err(objects) if objects.is_empty() => return fail("the manifest contains no object"),
         Err(objects) => {
-            return wrong(format!("the manifest contains {} documents or list items; send one object per request", objects.len()));
+            return fail(format!("the manifest contains {} documents or list items; send one object per request", objects.len()));
         }
     };
     apply_defaults(&mut object);
     match object {
         Value::Object(object) => Ok(object),
-        _ => wrong("the manifest must be a mapping with the keys metadata and spec"),
+        _ => fail("the manifest must be a mapping with the keys metadata and spec"),
     }
 }
 
@@ -63,7 +63,7 @@ fn documents(text: &str) -> Result<Vec<Value>, Error> {
         }
         // Flow-style YAML starts with a brace too. If the text is neither, the first key shows which was meant.
         Err(error) if after_brace.trim_start().starts_with('"') => {
-            yaml_documents(text).or_else(|_| wrong(format!("the manifest is not valid JSON: {error}{}", input::json_hint(text))))
+            yaml_documents(text).or_else(|_| fail(format!("the manifest is not valid JSON: {error}{}", input::json_hint(text))))
         }
         Err(_) => yaml_documents(text),
     }
@@ -76,7 +76,7 @@ fn yaml_documents(text: &str) -> Result<Vec<Value>, Error> {
         // The last duplicate key wins, which would silently drop the first of two concatenated objects.
         let second = |name| pairs.iter().filter(|(key, _)| key.text() == Some(name)).nth(1);
         if let (Some((kind, _)), Some(_)) = (second("kind"), second("metadata")) {
-            return wrong(format!("the manifest has a second kind on line {}; send one object per request", kind.line));
+            return fail(format!("the manifest has a second kind on line {}; send one object per request", kind.line));
         }
     }
     documents.iter().map(|document| document.to_json().map_err(invalid)).collect()
@@ -124,7 +124,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::wish;
+    use crate::spec;
 
     const POD: &str = "kind: Pod\nmetadata: {name: web}\nspec: {containers: [{image: i}], volumes: [{secret: {defaultMode: 0400}}]}\n";
 
@@ -148,7 +148,7 @@ mod tests {
             json!({"kind": "PodList", "items": [expected]}).to_string(),
             flow,
         ] {
-            let stored = wish(WorkloadKind::Pod, &text, None).unwrap_or_else(|error| panic!("{text}: {error}")).manifest;
+            let stored = spec(WorkloadKind::Pod, &text, None).unwrap_or_else(|error| panic!("{text}: {error}")).manifest;
             assert_eq!(Value::Object(object(&stored).unwrap()), expected, "{text}");
         }
     }
@@ -171,19 +171,19 @@ mod tests {
         for selector in ["", "selector: {}, ", "selector: null, "] {
             let template = "template: {metadata: {labels: {app: web, empty: null}}, spec: {containers: [{image: i}]}}";
             let text = format!("metadata: {{name: r, namespace: ''}}\nspec: {{{selector}{template}}}");
-            let controller = wish(WorkloadKind::ReplicationController, &text, None).unwrap();
+            let controller = spec(WorkloadKind::ReplicationController, &text, None).unwrap();
             assert_eq!((&controller.selector, controller.namespace.as_str()), (&controller.labels, "default"));
             assert_eq!(object(&text).unwrap()["spec"]["selector"], json!({"app": "web", "empty": ""}));
         }
-        for spec in ["{clusterIP: None}", "{clusterIPs: [None], ports: []}", "{type: ExternalName, externalName: db.example}"] {
-            assert!(wish(WorkloadKind::Service, &format!("metadata: {{name: s}}\nspec: {spec}"), None).unwrap().ports.is_empty());
+        for body in ["{clusterIP: None}", "{clusterIPs: [None], ports: []}", "{type: ExternalName, externalName: db.example}"] {
+            assert!(spec(WorkloadKind::Service, &format!("metadata: {{name: s}}\nspec: {body}"), None).unwrap().ports.is_empty());
         }
     }
 
     #[test]
     fn a_manifest_stored_by_the_first_release_stays_readable() {
         let text = format!("{POD}status: {{“odd”: key}}\n");
-        assert!(wish(WorkloadKind::Pod, &text, None).is_err());
+        assert!(spec(WorkloadKind::Pod, &text, None).is_err());
         assert_eq!(object(&text).unwrap()["metadata"]["name"], "web");
     }
 }

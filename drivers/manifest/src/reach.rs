@@ -1,11 +1,11 @@
-//! Which addresses a member may be sent to by somebody who only names a URL.
+//! The addresses that a member may contact for a user-supplied URL (SSRF protection).
 //!
-//! Whoever may ask for a pod could otherwise have a member read what only the member can reach: the cloud's metadata, which gives out
-//! credentials, and whatever listens on its own machine. So loopback, link-local and metadata addresses are refused in all their spellings,
-//! unless an operator allows a range; other private ranges are what bays and their users live in.
+//! Without this, any user who can create a pod could make a member read the cloud's metadata service, which hands out credentials, or a
+//! service on the member's own machine. Loopback, link-local and metadata addresses are refused in every notation, unless an operator
+//! allows their range. Other private ranges are allowed, because clusters and their users live there.
 //!
-//! An address of IPv6 may be a wrapping in which a way, or somebody on the way, finds one of IPv4 ([`wrapped`]). Then it leads there, and is
-//! allowed only if that one is. Where a wrapping has room for several, all of them have to be allowed.
+//! An IPv6 address may embed IPv4 addresses that a host or gateway translates it to ([`embedded_ipv4`]). It is allowed only if all of them
+//! are.
 
 use std::{
     fmt,
@@ -13,9 +13,9 @@ use std::{
     str::FromStr,
 };
 
-use crate::{Error, wrong};
+use crate::{Error, fail};
 
-/// Addresses outside of link-local at which clouds give out what belongs to the machine.
+/// Cloud metadata addresses outside the link-local range.
 const METADATA: [Range; 5] = [
     Range { address: IpAddr::V4(Ipv4Addr::new(100, 100, 100, 200)), bits: 32 },
     Range { address: IpAddr::V4(Ipv4Addr::new(168, 63, 129, 16)), bits: 32 },
@@ -32,19 +32,19 @@ pub struct Range {
 }
 
 impl Range {
-    fn holds(&self, address: IpAddr) -> bool {
+    fn contains(&self, address: IpAddr) -> bool {
         match (self.address, address) {
             (IpAddr::V4(range), IpAddr::V4(address)) => {
-                alike(u128::from(range.to_bits()) << 96, u128::from(address.to_bits()) << 96, self.bits)
+                same_prefix(u128::from(range.to_bits()) << 96, u128::from(address.to_bits()) << 96, self.bits)
             }
-            (IpAddr::V6(range), IpAddr::V6(address)) => alike(range.to_bits(), address.to_bits(), self.bits),
+            (IpAddr::V6(range), IpAddr::V6(address)) => same_prefix(range.to_bits(), address.to_bits(), self.bits),
             _ => false,
         }
     }
 }
 
-/// Whether the first so many bits are the same.
-fn alike(one: u128, other: u128, bits: u32) -> bool {
+/// Whether the first `bits` bits are equal.
+fn same_prefix(one: u128, other: u128, bits: u32) -> bool {
     bits == 0 || (one ^ other).leading_zeros() >= bits
 }
 
@@ -53,11 +53,11 @@ impl FromStr for Range {
 
     fn from_str(text: &str) -> Result<Self, Error> {
         let (address, bits) = text.split_once('/').map_or((text, None), |(address, bits)| (address, Some(bits)));
-        let Ok(address) = address.parse::<IpAddr>() else { return wrong(format!("{text:?} is no address and no range of addresses")) };
+        let Ok(address) = address.parse::<IpAddr>() else { return fail(format!("{text:?} is not an IP address or CIDR range")) };
         let most = if address.is_ipv4() { 32 } else { 128 };
         match bits.map_or(Ok(most), str::parse) {
             Ok(bits) if bits <= most => Ok(Self { address, bits }),
-            _ => wrong(format!("{text:?} is no range of addresses")),
+            _ => fail(format!("{text:?} has an invalid prefix length")),
         }
     }
 }
@@ -68,40 +68,40 @@ impl fmt::Display for Range {
     }
 }
 
-/// Where a member may be sent: everywhere but to itself and to the cloud's metadata, unless it is allowed.
+/// The policy for outgoing requests: allows everything but local and metadata addresses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Reach {
-    /// Ranges that are allowed all the same.
+pub struct AddressPolicy {
+    /// Ranges that are allowed despite being local or metadata addresses.
     pub allowed: Vec<Range>,
 }
 
-impl Reach {
-    /// Whether an address may be spoken to.
+impl AddressPolicy {
+    /// Whether an address may be contacted.
     pub fn allows(&self, address: IpAddr) -> bool {
         let address = address.to_canonical();
-        let may = |address| self.names(address) || !own(address);
-        may(address) && wrapped(address).into_iter().all(|inner| may(IpAddr::V4(inner)))
+        let may = |address| self.allows_explicitly(address) || !is_restricted(address);
+        may(address) && embedded_ipv4(address).into_iter().all(|inner| may(IpAddr::V4(inner)))
     }
 
-    /// Whether an operator has allowed this very address.
-    pub(crate) fn names(&self, address: IpAddr) -> bool {
-        self.allowed.iter().any(|range| range.holds(address))
+    /// Whether an operator has allowed this address explicitly.
+    pub(crate) fn allows_explicitly(&self, address: IpAddr) -> bool {
+        self.allowed.iter().any(|range| range.contains(address))
     }
 }
 
-/// The IPv4 addresses that an IPv6 address may be a wrapping of.
-fn wrapped(address: IpAddr) -> Vec<Ipv4Addr> {
+/// Returns the IPv4 addresses that an IPv6 address may embed.
+fn embedded_ipv4(address: IpAddr) -> Vec<Ipv4Addr> {
     let IpAddr::V6(address) = address else { return Vec::new() };
     let bits = address.to_bits();
-    // Thirty-two bits from this one on.
+    // The 32 bits starting at bit `first`.
     let from = |first: u32| Ipv4Addr::from_bits(u32::try_from(bits << first >> 96).unwrap_or_default());
     let mut found = match address.segments() {
-        // Translated by a host (`::ffff:0:a.b.c.d`), or on the way by NAT64 under its usual prefix.
+        // Translated by a host (`::ffff:0:a.b.c.d`), or by NAT64 under its well-known prefix.
         [0, 0, 0, 0, 0xffff, 0, ..] | [0x64, 0xff9b, 0, 0, 0, 0, ..] => vec![from(96)],
-        [0x64, 0xff9b, 1, ..] => translated(address),
+        [0x64, 0xff9b, 1, ..] => nat64_candidates(address),
         // 6to4.
         [0x2002, ..] => vec![from(16)],
-        // Teredo: the server, and the client with its bits turned over.
+        // Teredo: the server, and the client with its bits inverted.
         [0x2001, 0, ..] => vec![from(32), Ipv4Addr::from_bits(!from(96).to_bits())],
         _ => Vec::new(),
     };
@@ -112,27 +112,27 @@ fn wrapped(address: IpAddr) -> Vec<Ipv4Addr> {
     found
 }
 
-/// What NAT64 may make of an address under `64:ff9b:1::/48`, of which each network takes a prefix as long as it likes (RFC 6052). Bits 64 to 71 belong
-/// to none of them, and nobody translates to an address that begins with zero.
-fn translated(address: Ipv6Addr) -> Vec<Ipv4Addr> {
+/// Returns the NAT64 translations of an address in `64:ff9b:1::/48` for each prefix length (RFC 6052). Bits 64 to 71 are reserved, and no
+/// translation starts with a zero octet.
+fn nat64_candidates(address: Ipv6Addr) -> Vec<Ipv4Addr> {
     let [_, _, _, _, _, _, a, b, _, c, d, e, f, g, h, i] = address.octets();
     let found = [[a, b, c, d], [b, c, d, e], [c, d, e, f], [f, g, h, i]];
     found.into_iter().filter(|[first, ..]| *first != 0).map(Ipv4Addr::from).collect()
 }
 
-/// Whether it leads to the machine itself, to its own link, to its cloud, or to nobody in particular.
-fn own(address: IpAddr) -> bool {
+/// Whether an address is loopback, link-local, metadata, or not a unicast destination.
+fn is_restricted(address: IpAddr) -> bool {
     let special = address.is_loopback() || address.is_unspecified() || address.is_multicast();
     special
-        || METADATA.iter().any(|range| range.holds(address))
+        || METADATA.iter().any(|range| range.contains(address))
         || match address {
             IpAddr::V4(address) => address.is_link_local() || address.is_broadcast() || address.octets()[0] == 0,
-            IpAddr::V6(address) => address.is_unicast_link_local() || compatible(address),
+            IpAddr::V6(address) => address.is_unicast_link_local() || is_ipv4_compatible(address),
         }
 }
 
-/// The old way of writing an IPv4 address, `::127.0.0.1`, that nothing real has any more.
-fn compatible(address: Ipv6Addr) -> bool {
+/// Whether an address has the deprecated IPv4-compatible form, such as `::127.0.0.1`.
+fn is_ipv4_compatible(address: Ipv6Addr) -> bool {
     address.segments()[..6].iter().all(|segment| *segment == 0)
 }
 
@@ -140,14 +140,14 @@ fn compatible(address: Ipv6Addr) -> bool {
 mod tests {
     use super::*;
 
-    fn allows(reach: &Reach, address: &str) -> bool {
+    fn allows(reach: &AddressPolicy, address: &str) -> bool {
         reach.allows(address.parse().unwrap())
     }
 
     #[test]
     fn nobody_is_sent_to_the_machine_itself_or_to_its_cloud() {
-        let reach = Reach::default();
-        for own in [
+        let reach = AddressPolicy::default();
+        for is_restricted in [
             "127.0.0.1",
             "127.9.9.9",
             "0.0.0.0",
@@ -172,17 +172,17 @@ mod tests {
             "::ffff:168.63.129.16",
             "ff02::1",
         ] {
-            assert!(!allows(&reach, own), "{own}");
+            assert!(!allows(&reach, is_restricted), "{is_restricted}");
         }
         for other in ["8.8.8.8", "10.0.0.1", "192.168.1.1", "172.17.0.2", "2001:db8::1", "fd12::1", "::ffff:10.0.0.1", "168.63.129.17"] {
             assert!(allows(&reach, other), "{other}");
         }
     }
 
-    /// Each way of wrapping 169.254.169.254 and 8.8.8.8.
+    /// Every way to embed 169.254.169.254 and 8.8.8.8.
     #[test]
     fn a_wrapping_leads_where_its_inside_does() {
-        let reach = Reach::default();
+        let reach = AddressPolicy::default();
         for (metadata, other) in [
             ("::ffff:0:a9fe:a9fe", "::ffff:0:808:808"),
             ("64:ff9b::a9fe:a9fe", "64:ff9b::808:808"),
@@ -200,18 +200,19 @@ mod tests {
             assert!(!allows(&reach, metadata), "{metadata}");
             assert!(allows(&reach, other), "{other}");
         }
-        let metadata = Reach { allowed: vec!["169.254.169.254".parse().unwrap()] };
+        let metadata = AddressPolicy { allowed: vec!["169.254.169.254".parse().unwrap()] };
         assert!(allows(&metadata, "64:ff9b::a9fe:a9fe") && !allows(&metadata, "64:ff9b::7f00:1"));
     }
 
     #[test]
     fn an_operator_allows_ranges() {
-        let reach = Reach { allowed: vec!["127.0.0.0/8".parse().unwrap(), "fe80::/10".parse().unwrap(), "169.254.1.1".parse().unwrap()] };
+        let reach =
+            AddressPolicy { allowed: vec!["127.0.0.0/8".parse().unwrap(), "fe80::/10".parse().unwrap(), "169.254.1.1".parse().unwrap()] };
         assert!(
             allows(&reach, "127.3.4.5") && allows(&reach, "::ffff:127.0.0.1") && allows(&reach, "fe80::7") && allows(&reach, "169.254.1.1")
         );
         assert!(!allows(&reach, "169.254.1.2") && !allows(&reach, "::1"));
-        assert!(allows(&Reach { allowed: vec!["0.0.0.0/0".parse().unwrap()] }, "169.254.169.254"));
+        assert!(allows(&AddressPolicy { allowed: vec!["0.0.0.0/0".parse().unwrap()] }, "169.254.169.254"));
         for bad in ["", "x", "10.0.0.0/33", "::/129", "10.0.0.0/-1", "10.0.0.0/"] {
             assert!(bad.parse::<Range>().is_err(), "{bad}");
         }

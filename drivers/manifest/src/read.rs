@@ -1,67 +1,67 @@
-//! The checks of a new manifest, and the fields that are stored beside its text.
+//! Validates a new manifest and extracts the fields that are stored beside its text.
 
 use std::collections::BTreeMap;
 
-use model::workload::{WorkloadKind, WorkloadWish};
+use model::workload::{WorkloadKind, WorkloadSpec};
 use serde_json::{Value, json};
 
-use crate::{Error, parse::parse, wrong};
+use crate::{Error, fail, parse::parse};
 
 /// The only version that these objects have ever had.
 const VERSION: &str = "v1";
-/// Where they are when a manifest does not say.
+/// The default namespace.
 const NAMESPACE: &str = "default";
 /// The longest name: that of a DNS subdomain.
 const NAME_MAX: usize = 253;
-/// What Kubernetes Services called a port without a name in 2015.
+/// The name that Kubernetes Services gave unnamed ports in 2015.
 const PORT_NAME: &str = "k8s-service";
 /// The most characters of a manifest that an error repeats.
 const QUOTED_MAX: usize = 200;
 
-/// What is kept of a manifest that asks for this kind of thing; `url`: where it came from, if it was fetched.
+/// Validates a manifest of this `kind` and returns the spec to store. `url` is its source, if it was downloaded.
 ///
 /// # Errors
-/// It is none, or one of something else, or it lacks what must be in it.
-pub fn wish(kind: WorkloadKind, text: &str, url: Option<String>) -> Result<WorkloadWish, Error> {
-    let whole = Value::Object(parse(text)?);
-    if whole.pointer("/metadata/name").is_none() && whole.pointer("/metadata/generateName").is_some() {
-        return wrong("metadata.generateName is not supported, because a workload is addressed by its name; set metadata.name");
+/// Fails if the manifest is malformed, is of another kind, or lacks a required field.
+pub fn spec(kind: WorkloadKind, text: &str, url: Option<String>) -> Result<WorkloadSpec, Error> {
+    let root = Value::Object(parse(text)?);
+    if root.pointer("/metadata/name").is_none() && root.pointer("/metadata/generateName").is_some() {
+        return fail("metadata.generateName is not supported, because a workload is addressed by its name; set metadata.name");
     }
-    said(&whole, "/kind", kind.word())?;
-    said(&whole, "/apiVersion", VERSION)?;
-    let namespace = match whole.pointer("/metadata/namespace") {
+    expect_value(&root, "/kind", kind.word())?;
+    expect_value(&root, "/apiVersion", VERSION)?;
+    let namespace = match root.pointer("/metadata/namespace") {
         None | Some(Value::Null) => NAMESPACE.to_owned(),
         Some(Value::String(name)) if name.is_empty() => NAMESPACE.to_owned(),
-        Some(_) => text_at(&whole, "/metadata/namespace")?,
+        Some(_) => text_at(&root, "/metadata/namespace")?,
     };
-    let mut wish = WorkloadWish {
+    let mut spec = WorkloadSpec {
         kind: kind.into(),
-        name: text_at(&whole, "/metadata/name")?,
+        name: text_at(&root, "/metadata/name")?,
         namespace,
         manifest: text.to_owned(),
         manifest_url: url,
-        labels: texts_at(&whole, "/metadata/labels")?,
-        ..WorkloadWish::default()
+        labels: texts_at(&root, "/metadata/labels")?,
+        ..WorkloadSpec::default()
     };
-    fits(&wish.name, "metadata.name", NAME_MAX, |byte| byte == b'.')?;
-    fits(&wish.namespace, "metadata.namespace", 63, |_| false)?;
+    validate_name(&spec.name, "metadata.name", NAME_MAX, |byte| byte == b'.')?;
+    validate_name(&spec.namespace, "metadata.namespace", 63, |_| false)?;
     match kind {
-        WorkloadKind::Pod => wish.images = images(&whole, "/spec/containers")?,
+        WorkloadKind::Pod => spec.images = images(&root, "/spec/containers")?,
         WorkloadKind::Service => {
-            wish.ports = ports(&whole)?;
-            wish.selector = texts_at(&whole, "/spec/selector")?;
+            spec.ports = ports(&root)?;
+            spec.selector = texts_at(&root, "/spec/selector")?;
         }
         WorkloadKind::ReplicationController => {
-            wish.images = images(&whole, "/spec/template/spec/containers")?;
-            wish.selector = texts_at(&whole, "/spec/selector")?;
-            wish.labels = texts_at(&whole, "/spec/template/metadata/labels")?;
-            wish.replicas = replicas(&whole)?;
-            if wish.labels.is_empty() {
-                return wrong("a replication controller needs spec.template.metadata.labels, which are also its default spec.selector");
+            spec.images = images(&root, "/spec/template/spec/containers")?;
+            spec.selector = texts_at(&root, "/spec/selector")?;
+            spec.labels = texts_at(&root, "/spec/template/metadata/labels")?;
+            spec.replicas = replicas(&root)?;
+            if spec.labels.is_empty() {
+                return fail("a replication controller needs spec.template.metadata.labels, which are also its default spec.selector");
             }
         }
     }
-    Ok(wish)
+    Ok(spec)
 }
 
 /// The beginning of the first line, for an error message.
@@ -69,94 +69,96 @@ fn excerpt(text: &impl ToString) -> String {
     text.to_string().chars().take_while(|char| *char != '\n').take(QUOTED_MAX).collect()
 }
 
-/// A pointer as people write it.
-fn words(pointer: &str) -> String {
+/// Converts a JSON pointer to a dotted field path.
+fn field_path(pointer: &str) -> String {
     pointer.trim_start_matches('/').replace('/', ".")
 }
 
-/// Refuses another word than this one, but not that there is none.
-fn said(whole: &Value, pointer: &str, word: &str) -> Result<(), Error> {
-    match whole.pointer(pointer) {
+/// Fails if a field is present and differs from `word`.
+fn expect_value(root: &Value, pointer: &str, word: &str) -> Result<(), Error> {
+    match root.pointer(pointer) {
         None | Some(Value::Null) => Ok(()),
         Some(Value::String(found)) if found == word => Ok(()),
-        Some(found) => wrong(format!("{} of the manifest is {}, not {word}", words(pointer), excerpt(found))),
+        Some(found) => fail(format!("{} of the manifest is {}, not {word}", field_path(pointer), excerpt(found))),
     }
 }
 
-fn text_at(whole: &Value, pointer: &str) -> Result<String, Error> {
-    match whole.pointer(pointer) {
+fn text_at(root: &Value, pointer: &str) -> Result<String, Error> {
+    match root.pointer(pointer) {
         Some(Value::String(text)) => Ok(text.clone()),
-        Some(_) => wrong(format!("{} of the manifest must be a string; write it in quotes", words(pointer))),
-        None => wrong(format!("the manifest has no {}", words(pointer))),
+        Some(_) => fail(format!("{} of the manifest must be a string; write it in quotes", field_path(pointer))),
+        None => fail(format!("the manifest has no {}", field_path(pointer))),
     }
 }
 
-/// A mapping from texts to texts, which may be absent. A number or a word that YAML reads as something else is what Kubernetes refuses, too.
-fn texts_at(whole: &Value, pointer: &str) -> Result<BTreeMap<String, String>, Error> {
-    let map = match whole.pointer(pointer) {
+/// Reads an optional map of strings. Like Kubernetes, it rejects values that YAML parses as numbers or booleans.
+fn texts_at(root: &Value, pointer: &str) -> Result<BTreeMap<String, String>, Error> {
+    let map = match root.pointer(pointer) {
         None | Some(Value::Null) => return Ok(BTreeMap::new()),
         Some(Value::Object(map)) => map,
-        Some(_) => return wrong(format!("{} of the manifest must be a mapping", words(pointer))),
+        Some(_) => return fail(format!("{} of the manifest must be a mapping", field_path(pointer))),
     };
     map.iter()
         .map(|(key, value)| match value {
             Value::String(text) => Ok((key.clone(), text.clone())),
-            Value::Object(_) | Value::Array(_) if pointer == "/spec/selector" => wrong(
+            Value::Object(_) | Value::Array(_) if pointer == "/spec/selector" => fail(
                 "spec.selector of the manifest must map labels to values; matchLabels and matchExpressions are not valid for this kind",
             ),
-            _ => wrong(format!("{}.{} of the manifest must be a string; write it in quotes", words(pointer), excerpt(key))),
+            _ => fail(format!("{}.{} of the manifest must be a string; write it in quotes", field_path(pointer), excerpt(key))),
         })
         .collect()
 }
 
-fn list_at<'a>(whole: &'a Value, pointer: &str) -> Result<&'a [Value], Error> {
-    match whole.pointer(pointer) {
+fn list_at<'a>(root: &'a Value, pointer: &str) -> Result<&'a [Value], Error> {
+    match root.pointer(pointer) {
         Some(Value::Array(list)) if !list.is_empty() => Ok(list),
-        Some(Value::Object(_)) => wrong(format!("{} of the manifest must be a list; start each item with \"- \"", words(pointer))),
-        _ => wrong(format!("the manifest needs at least one of {}", words(pointer))),
+        Some(Value::Object(_)) => fail(format!("{} of the manifest must be a list; start each item with \"- \"", field_path(pointer))),
+        _ => fail(format!("the manifest needs at least one of {}", field_path(pointer))),
     }
 }
 
-fn images(whole: &Value, pointer: &str) -> Result<Vec<String>, Error> {
+fn images(root: &Value, pointer: &str) -> Result<Vec<String>, Error> {
     let image = |container: &Value| match container.get("image") {
         Some(Value::String(image)) if !image.is_empty() => Ok(image.clone()),
-        Some(Value::Number(_) | Value::Bool(_)) => wrong(format!("an image in {} must be a string; write it in quotes", words(pointer))),
-        _ => wrong(format!("one of {} in the manifest has no image", words(pointer))),
+        Some(Value::Number(_) | Value::Bool(_)) => {
+            fail(format!("an image in {} must be a string; write it in quotes", field_path(pointer)))
+        }
+        _ => fail(format!("one of {} in the manifest has no image", field_path(pointer))),
     };
-    list_at(whole, pointer)?.iter().map(image).collect()
+    list_at(root, pointer)?.iter().map(image).collect()
 }
 
-fn ports(whole: &Value) -> Result<Vec<String>, Error> {
-    let is = |pointer, word: &str| whole.pointer(pointer).is_some_and(|value| value == word);
+fn ports(root: &Value) -> Result<Vec<String>, Error> {
+    let is = |pointer, word: &str| root.pointer(pointer).is_some_and(|value| value == word);
     let dns_only = is("/spec/clusterIP", "None") || is("/spec/clusterIPs/0", "None") || is("/spec/type", "ExternalName");
-    if dns_only && whole.pointer("/spec/ports").is_none_or(|ports| ports.is_null() || ports.as_array().is_some_and(Vec::is_empty)) {
+    if dns_only && root.pointer("/spec/ports").is_none_or(|ports| ports.is_null() || ports.as_array().is_some_and(Vec::is_empty)) {
         return Ok(Vec::new());
     }
     let port = |port: &Value| {
-        let Value::Object(port) = port else { return wrong("each item of spec.ports must be a mapping, such as {port: 80}") };
+        let Value::Object(port) = port else { return fail("each item of spec.ports must be a mapping, such as {port: 80}") };
         if !port.get("port").and_then(Value::as_u64).is_some_and(|number| (1..=65_535).contains(&number)) {
-            return wrong("each item of spec.ports needs a port: a number from 1 to 65535, without quotes");
+            return fail("each item of spec.ports needs a port: a number from 1 to 65535, without quotes");
         }
         let mut port = port.clone();
         port.entry("name").or_insert_with(|| json!(PORT_NAME));
         port.entry("protocol").or_insert_with(|| json!("TCP"));
         Ok(Value::Object(port).to_string())
     };
-    list_at(whole, "/spec/ports")?.iter().map(port).collect()
+    list_at(root, "/spec/ports")?.iter().map(port).collect()
 }
 
-fn replicas(whole: &Value) -> Result<Option<u32>, Error> {
-    match whole.pointer("/spec/replicas") {
+fn replicas(root: &Value) -> Result<Option<u32>, Error> {
+    match root.pointer("/spec/replicas") {
         None | Some(Value::Null) => Ok(None),
         Some(number) => match number.as_u64().and_then(|number| u32::try_from(number).ok()) {
             Some(number) => Ok(Some(number)),
-            None => wrong("spec.replicas of the manifest must be a whole number of 0 or more, without quotes"),
+            None => fail("spec.replicas of the manifest must be a whole number of 0 or more, without quotes"),
         },
     }
 }
 
-/// A name as Kubernetes has them: small letters, digits and dashes, and whatever `besides` allows.
-fn fits(name: &str, what: &str, max: usize, besides: fn(u8) -> bool) -> Result<(), Error> {
+/// Validates a Kubernetes name: lowercase letters, digits, inner dashes, and the characters that `besides` accepts.
+fn validate_name(name: &str, what: &str, max: usize, besides: fn(u8) -> bool) -> Result<(), Error> {
     let edge = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
     let inner = |byte: u8| edge(byte) || byte == b'-' || besides(byte);
     let bytes = name.as_bytes();
@@ -165,7 +167,7 @@ fn fits(name: &str, what: &str, max: usize, besides: fn(u8) -> bool) -> Result<(
         return Ok(());
     }
     let name = excerpt(&name.escape_default());
-    wrong(format!("{what} \"{name}\" is not a valid name: use up to {max} lowercase letters, digits and inner dashes"))
+    fail(format!("{what} \"{name}\" is not a valid name: use up to {max} lowercase letters, digits and inner dashes"))
 }
 
 #[cfg(test)]
@@ -182,15 +184,15 @@ mod tests {
         "apiVersion: v1\nkind: Pod\nmetadata:\n  name: web\n  labels: {name: web}\nspec:\n  containers:\n  - {name: web, image: nginx}\n";
 
     fn said_of(kind: WorkloadKind, text: &str) -> String {
-        wish(kind, text, None).unwrap_err().to_string()
+        spec(kind, text, None).unwrap_err().to_string()
     }
 
     #[test]
     fn yaml_and_json_say_the_same() {
-        let yaml = wish(WorkloadKind::Pod, POD, None).unwrap();
+        let yaml = spec(WorkloadKind::Pod, POD, None).unwrap();
         let text = Value::Object(object(POD).unwrap()).to_string();
-        let json = wish(WorkloadKind::Pod, &text, None).unwrap();
-        assert_eq!(WorkloadWish { manifest: String::new(), ..yaml.clone() }, WorkloadWish { manifest: String::new(), ..json });
+        let json = spec(WorkloadKind::Pod, &text, None).unwrap();
+        assert_eq!(WorkloadSpec { manifest: String::new(), ..yaml.clone() }, WorkloadSpec { manifest: String::new(), ..json });
         assert_eq!(
             (yaml.name.as_str(), yaml.namespace.as_str(), yaml.images.as_slice()),
             ("web", "default", ["nginx".to_owned()].as_slice())
@@ -201,13 +203,13 @@ mod tests {
     #[test]
     fn each_kind_needs_what_it_needs() {
         let service = r#"{"metadata": {"name": "s"}, "spec": {"ports": [{"port": 88, "targetPort": 6379}], "selector": {"a": "b"}}}"#;
-        let service = wish(WorkloadKind::Service, service, Some("http://h/s".to_owned())).unwrap();
+        let service = spec(WorkloadKind::Service, service, Some("http://h/s".to_owned())).unwrap();
         assert_eq!(service.ports, [r#"{"port":88,"targetPort":6379,"name":"k8s-service","protocol":"TCP"}"#]);
         assert_eq!(service.manifest_url.as_deref(), Some("http://h/s"));
         let rc = "metadata: {name: r}\nspec:\n  replicas: 20\n  selector: {a: b}\n  template:\n    metadata: {labels: {a: b}}\n    spec: {containers: [{image: i}]}\n";
-        let rc = wish(WorkloadKind::ReplicationController, rc, None).unwrap();
+        let rc = spec(WorkloadKind::ReplicationController, rc, None).unwrap();
         assert_eq!((rc.replicas, rc.images.as_slice(), rc.labels.len()), (Some(20), ["i".to_owned()].as_slice(), 1));
-        for (kind, text, words) in [
+        for (kind, text, field_path) in [
             (WorkloadKind::Pod, "[1, 2]", "must be a mapping"),
             (WorkloadKind::Pod, "{\"a\": ", "not valid JSON"),
             (WorkloadKind::Pod, "a: [", "not valid YAML: line 1"),
@@ -231,7 +233,7 @@ mod tests {
                 "spec.selector",
             ),
         ] {
-            assert!(said_of(kind, text).contains(words), "{text}: {}", said_of(kind, text));
+            assert!(said_of(kind, text).contains(field_path), "{text}: {}", said_of(kind, text));
         }
     }
 

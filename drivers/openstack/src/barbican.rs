@@ -1,6 +1,6 @@
-//! Barbican's calls: secrets that are kept elsewhere.
+//! Barbican (key manager) calls.
 //!
-//! A secret is known by a whole address, of which only the id is kept: with our token nobody is asked but who the catalog names.
+//! Barbican identifies a secret by a URL. Only the ID in it is kept, so that our token is sent only to the catalog's endpoint.
 
 use http::{HeaderValue, Method, StatusCode, header};
 use serde::Deserialize;
@@ -12,19 +12,19 @@ use crate::{
     ident::{encoded, segment},
     page,
     removal::Removal,
-    session::{Session, Target, accepted, garbage, read_at},
+    session::{Session, Target, ensure_success, invalid_response, read_at},
 };
 
 const TARGET: Target = Target::BARBICAN;
 
-/// What a secret is.
+/// The type of a secret.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// A certificate.
     Certificate,
-    /// The private key of one.
+    /// A private key.
     PrivateKey,
-    /// A text that only means something to whoever stored it.
+    /// Arbitrary text.
     Opaque,
 }
 
@@ -48,63 +48,62 @@ struct Row {
     secret_ref: String,
 }
 
-/// The ids of the secrets of this name in the session's project, the newest first. Names are not unique: whoever wants one secret makes them
-/// so.
+/// Returns the IDs of the project's secrets with this name, newest first. Barbican does not enforce unique names.
 ///
 /// # Errors
-/// Barbican does not say.
+/// Fails if the request to Barbican fails.
 pub async fn named(session: &Session, name: &str) -> Result<Vec<String>, Error> {
-    // It shows ten of a list unless it is asked for more, and a hundred at the most.
+    // The default page size is 10, and the maximum 100.
     let path = format!("/secrets?name={}&limit=100", encoded(name));
     let found: Vec<Row> = page::all(session, TARGET, &path, "secrets").await?;
-    // It takes the name for a pattern.
+    // Barbican treats the name as a pattern.
     let ours = found.into_iter().filter(|row| row.name.as_deref() == Some(name));
     let mut ours: Vec<(String, String)> = ours.map(|row| id(&row.secret_ref).map(|id| (row.created, id))).collect::<Result<_, Error>>()?;
-    // Of two that were made in the same moment the ids decide, so that everybody sees the same order.
+    // Ties are broken by ID, so that all members see the same order.
     ours.sort_unstable();
     Ok(ours.into_iter().rev().map(|(_, id)| id).collect())
 }
 
-/// Stores a text under a name and gives its id. What is stored never changes, so a name is for one text only; look for it first.
+/// Stores a secret and returns its ID. Secrets are immutable, so use a name for one payload only and look it up first.
 ///
 /// # Errors
-/// Barbican refuses, or does not say.
+/// Fails if the request to Barbican fails.
 pub async fn store(session: &Session, name: &str, kind: Kind, payload: &Secret) -> Result<String, Error> {
     let body = json!({
         "name": name, "secret_type": kind.as_str(), "payload": payload.expose(), "payload_content_type": "text/plain",
     });
-    let answer = session.call(TARGET, Method::POST, "/secrets", Some(&body)).await?;
-    id(&read_at::<String>(TARGET.name, &answer, "secret_ref")?)
+    let response = session.call(TARGET, Method::POST, "/secrets", Some(&body)).await?;
+    id(&read_at::<String>(TARGET.name, &response, "secret_ref")?)
 }
 
-/// What was stored; `None`: there is no such secret.
+/// Returns a secret's payload; `None` if the secret does not exist.
 ///
 /// # Errors
-/// Barbican refuses, or does not say.
+/// Fails if the request to Barbican fails.
 pub async fn payload(session: &Session, id: &str) -> Result<Option<Secret>, Error> {
     let Some(id) = segment(id) else { return Ok(None) };
     let text = [(header::ACCEPT, HeaderValue::from_static("text/plain"))];
-    let answer = session.ask(TARGET, Method::GET, &format!("/secrets/{id}/payload"), None, &text).await?;
-    if answer.status == StatusCode::NOT_FOUND {
+    let response = session.ask(TARGET, Method::GET, &format!("/secrets/{id}/payload"), None, &text).await?;
+    if response.status == StatusCode::NOT_FOUND {
         return Ok(None);
     }
-    let answer = accepted(TARGET.name, answer)?;
-    let text = std::str::from_utf8(&answer.body).map_err(|_| garbage(TARGET.name, "a secret that is no text"))?;
+    let response = ensure_success(TARGET.name, response)?;
+    let text = std::str::from_utf8(&response.body).map_err(|_| invalid_response(TARGET.name, "the secret is not UTF-8 text"))?;
     Ok(Some(Secret::new(text)))
 }
 
-/// Removes a secret.
+/// Deletes a secret.
 ///
 /// # Errors
-/// Barbican refuses, or does not say.
+/// Fails if the request to Barbican fails.
 pub async fn remove(session: &Session, id: &str) -> Result<Removal, Error> {
     let Some(id) = segment(id) else { return Ok(Removal::Gone) };
-    let answer = session.ask(TARGET, Method::DELETE, &format!("/secrets/{id}"), None, &[]).await?;
-    Removal::of(TARGET, &answer, Removal::Gone, &[])
+    let response = session.ask(TARGET, Method::DELETE, &format!("/secrets/{id}"), None, &[]).await?;
+    Removal::of(TARGET, &response, Removal::Gone, &[])
 }
 
-/// The last part of the address of a secret.
+/// Extracts the ID from a secret's URL.
 fn id(address: &str) -> Result<String, Error> {
     let id = address.trim_end_matches('/').rsplit('/').next().and_then(segment);
-    id.ok_or_else(|| garbage(TARGET.name, "a secret without an address"))
+    id.ok_or_else(|| invalid_response(TARGET.name, "a secret has no valid secret_ref"))
 }

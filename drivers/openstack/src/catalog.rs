@@ -1,21 +1,21 @@
-//! Where services are, as a token's catalog says.
+//! The service catalog of a token.
 
 use serde::Deserialize;
 
-/// Which of a service's doors.
+/// The interface of an endpoint.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Interface {
-    /// For everybody.
+    /// For end users.
     #[default]
     Public,
-    /// For services among themselves.
+    /// For traffic between services.
     Internal,
     /// For administrators.
     Admin,
 }
 
 impl Interface {
-    /// As the catalog writes it.
+    /// Returns the name used in the catalog.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Public => "public",
@@ -33,12 +33,12 @@ impl std::str::FromStr for Interface {
             "public" | "publicURL" => Ok(Self::Public),
             "internal" | "internalURL" => Ok(Self::Internal),
             "admin" | "adminURL" => Ok(Self::Admin),
-            other => Err(format!("{other} is none of public, internal and admin")),
+            other => Err(format!("{other} is not a valid interface; use public, internal or admin")),
         }
     }
 }
 
-/// All services of a token.
+/// The services and endpoints available to a token.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(transparent)]
 pub struct Catalog(Vec<Service>);
@@ -62,18 +62,18 @@ struct Endpoint {
 }
 
 impl Catalog {
-    /// Whether it names nothing.
+    /// Whether the catalog lists no service.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Forgets services of all types but these: of a large cloud's catalog little is worth keeping.
+    /// Drops all services but those of these types, to save memory with a large cloud.
     pub fn keep(&mut self, kinds: &[&str]) {
         self.0.retain(|service| kinds.contains(&service.kind.as_str()));
     }
 
-    /// The first endpoint of the first of these types that has one, without a slash at its end. Several types, because services were
-    /// renamed over the years (`block-storage`, `volumev3`).
+    /// Returns the first matching endpoint, without a trailing slash. `kinds` are tried in order, because services were renamed over the
+    /// years (`block-storage`, `volumev3`).
     pub fn endpoint(&self, kinds: &[&str], interface: Interface, region: Option<&str>) -> Option<&str> {
         kinds.iter().find_map(|kind| {
             let services = self.0.iter().filter(|service| service.kind == *kind);

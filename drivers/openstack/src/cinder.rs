@@ -1,6 +1,6 @@
-//! Cinder's calls: volumes.
+//! Cinder (block storage) calls.
 //!
-//! A volume's name is not unique. Whoever makes one gives it a name and marks (its metadata) by which it finds it again.
+//! Volume names are not unique, so a volume is found again by its name and metadata together.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use crate::{
     ident::{encoded, segment},
     page,
     removal::Removal,
-    session::{Session, Target, accepted, read},
+    session::{Session, Target, ensure_success, read},
 };
 
 const TARGET: Target = Target::CINDER;
@@ -28,46 +28,46 @@ pub struct Volume {
     pub name: Option<String>,
     /// `creating`, `available`, `in-use`, `deleting`, `error`, and others.
     pub status: String,
-    /// Gigabytes.
+    /// Size in gigabytes.
     pub size: u64,
-    /// What it is marked with.
+    /// Its metadata.
     #[serde(default)]
     pub metadata: BTreeMap<String, String>,
-    /// The project that it belongs to, where Cinder says so.
+    /// The owning project, if Cinder reports it.
     #[serde(rename = "os-vol-tenant-attr:tenant_id", default)]
     pub project_id: Option<String>,
-    /// When it was made; as texts these are in the order of time.
+    /// The creation time, in a format that sorts chronologically.
     #[serde(default)]
     pub created_at: Option<String>,
-    /// Who has it.
+    /// Its attachments to servers.
     #[serde(default)]
     pub attachments: Vec<Attachment>,
 }
 
-/// That somebody has a volume.
+/// An attachment of a volume.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct Attachment {
-    /// The machine, if it is one of Nova's.
+    /// The Nova server, if it is attached to one.
     #[serde(default)]
     pub server_id: Option<String>,
 }
 
-/// A volume to be made.
+/// Parameters of a new volume.
 #[derive(Clone, Copy, Debug)]
-pub struct Wish<'a> {
+pub struct Spec<'a> {
     /// Its name.
     pub name: &'a str,
-    /// Gigabytes.
+    /// Size in gigabytes.
     pub size: u64,
-    /// Its type, by name or id; `None`: Cinder's usual one.
+    /// Its type, by name or id; `None` for Cinder's default.
     pub volume_type: Option<&'a str>,
-    /// Where; `None`: Cinder chooses.
+    /// Its availability zone; `None` lets Cinder choose.
     pub zone: Option<&'a str>,
-    /// What it is marked with: with the name this says whose it is.
+    /// Metadata that, with the name, identifies the volume.
     pub marks: &'a BTreeMap<String, String>,
 }
 
-/// A type of volumes.
+/// A volume type.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct VolumeType {
     /// Its id.
@@ -76,22 +76,22 @@ pub struct VolumeType {
     pub name: String,
 }
 
-/// What a project may have and has. A limit below nothing is none.
+/// A project's quota and usage. A negative limit means unlimited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Limits {
-    /// Volumes it may have.
+    /// Maximum number of volumes.
     pub max_total_volumes: i64,
-    /// Volumes it has.
+    /// Volumes in use.
     pub total_volumes_used: i64,
-    /// Gigabytes it may have.
+    /// Maximum total gigabytes.
     pub max_total_volume_gigabytes: i64,
-    /// Gigabytes it has.
+    /// Gigabytes in use.
     pub total_gigabytes_used: i64,
 }
 
 impl Limits {
-    /// Whether this many volumes of so many gigabytes in all still find room.
+    /// Whether this many more volumes and total gigabytes fit the quota.
     pub fn have_room(&self, volumes: i64, gigabytes: i64) -> bool {
         let fits = |used: i64, more: i64, most: i64| most < 0 || used.saturating_add(more) <= most;
         fits(self.total_volumes_used, volumes, self.max_total_volumes)
@@ -99,75 +99,75 @@ impl Limits {
     }
 }
 
-/// Volumes of a name, in the session's project.
+/// Lists the project's volumes with this name.
 ///
 /// # Errors
-/// Cinder does not say.
+/// Fails if the request to Cinder fails.
 pub async fn named(session: &Session, name: &str) -> Result<Vec<Volume>, Error> {
     let mut volumes = list(session, &format!("name={}", encoded(name))).await?;
     volumes.retain(|volume| volume.name.as_deref() == Some(name));
     Ok(volumes)
 }
 
-/// Volumes that are marked with this value under this key, in the session's project.
+/// Lists the project's volumes with this metadata entry.
 ///
 /// # Errors
-/// Cinder does not say.
+/// Fails if the request to Cinder fails.
 pub async fn marked(session: &Session, key: &str, value: &str) -> Result<Vec<Volume>, Error> {
     let mut volumes = list(session, &format!("metadata={}", encoded(&json!({ key: value }).to_string()))).await?;
-    // What is found here is removed: a server that does not know the filter must not make all volumes the cluster's.
-    volumes.retain(|volume| volume.metadata.get(key).is_some_and(|there| there == value));
+    // The results get deleted, so filter again in case the server ignores the query.
+    volumes.retain(|volume| volume.metadata.get(key).is_some_and(|existing| existing == value));
     Ok(volumes)
 }
 
-/// The volume as wished: the one that is there with this name and these marks, or a new one, which is `creating` for a while.
+/// Returns the existing volume with this name and metadata, or creates one, which starts as `creating`.
 ///
 /// # Errors
-/// Cinder refuses (over the quota: 413; no such type: 404; no such size: 400), or does not say.
-pub async fn make(session: &Session, wish: Wish<'_>) -> Result<Volume, Error> {
-    let ours = |volume: &Volume| wish.marks.iter().all(|(key, value)| volume.metadata.get(key) == Some(value));
-    let going = |volume: &Volume| volume.status.ends_with("deleting");
-    if let Some(there) = named(session, wish.name).await?.into_iter().find(|volume| ours(volume) && !going(volume)) {
-        return Ok(there);
+/// Fails if the request fails or Cinder rejects it (413: over quota; 404: unknown type; 400: invalid size).
+pub async fn find_or_create(session: &Session, spec: Spec<'_>) -> Result<Volume, Error> {
+    let ours = |volume: &Volume| spec.marks.iter().all(|(key, value)| volume.metadata.get(key) == Some(value));
+    let deleting = |volume: &Volume| volume.status.ends_with("deleting");
+    if let Some(existing) = named(session, spec.name).await?.into_iter().find(|volume| ours(volume) && !deleting(volume)) {
+        return Ok(existing);
     }
-    create(session, wish).await
+    create(session, spec).await
 }
 
-/// A new volume, whatever there is already; it is `creating` for a while.
+/// Creates a volume unconditionally. It starts as `creating`.
 ///
 /// # Errors
-/// As those of [`make`].
-pub async fn create(session: &Session, wish: Wish<'_>) -> Result<Volume, Error> {
-    let mut volume = json!({ "name": wish.name, "size": wish.size, "metadata": wish.marks });
-    let further = [("volume_type", wish.volume_type), ("availability_zone", wish.zone)];
+/// As [`find_or_create`].
+pub async fn create(session: &Session, spec: Spec<'_>) -> Result<Volume, Error> {
+    let mut volume = json!({ "name": spec.name, "size": spec.size, "metadata": spec.marks });
+    let optional = [("volume_type", spec.volume_type), ("availability_zone", spec.zone)];
     if let Some(volume) = volume.as_object_mut() {
-        volume.extend(further.into_iter().filter_map(|(key, value)| Some((key.to_owned(), json!(value?)))));
+        volume.extend(optional.into_iter().filter_map(|(key, value)| Some((key.to_owned(), json!(value?)))));
     }
     session.make(TARGET, "/volumes", &json!({ "volume": volume }), "volume").await
 }
 
-/// All volumes in the session's project.
+/// Lists all volumes of the project.
 ///
 /// # Errors
-/// Cinder does not say.
+/// Fails if the request to Cinder fails.
 pub async fn all(session: &Session) -> Result<Vec<Volume>, Error> {
     list(session, "").await
 }
 
-/// A volume by its id; `None`: there is none.
+/// Returns a volume by ID; `None` if it does not exist.
 ///
 /// # Errors
-/// Cinder does not say.
+/// Fails if the request to Cinder fails.
 pub async fn show(session: &Session, id: &str) -> Result<Option<Volume>, Error> {
     let Some(id) = segment(id) else { return Ok(None) };
     session.find(TARGET, &format!("/volumes/{id}"), "volume").await
 }
 
-/// Why a volume is in error, as Cinder tells people; `None`: it does not say.
+/// Returns Cinder's user message about a volume in error, if there is one.
 ///
 /// # Errors
-/// Cinder cannot be asked, or is older than these messages.
-pub async fn trouble(session: &Session, id: &str) -> Result<Option<String>, Error> {
+/// Fails if the request fails or Cinder predates the messages API.
+pub async fn error_message(session: &Session, id: &str) -> Result<Option<String>, Error> {
     #[derive(Deserialize)]
     struct Answer {
         messages: Vec<Message>,
@@ -178,55 +178,55 @@ pub async fn trouble(session: &Session, id: &str) -> Result<Option<String>, Erro
         user_message: String,
     }
     let version = [(HeaderName::from_static("openstack-api-version"), HeaderValue::from_static("volume 3.5"))];
-    let answer = session.ask(TARGET, Method::GET, &format!("/messages?resource_uuid={}", encoded(id)), None, &version).await?;
-    let answer: Answer = read(TARGET.name, &accepted(TARGET.name, answer)?)?;
-    let own = answer.messages.into_iter().find(|message| message.resource_uuid.as_deref() == Some(id));
+    let response = session.ask(TARGET, Method::GET, &format!("/messages?resource_uuid={}", encoded(id)), None, &version).await?;
+    let response: Answer = read(TARGET.name, &ensure_success(TARGET.name, response)?)?;
+    let own = response.messages.into_iter().find(|message| message.resource_uuid.as_deref() == Some(id));
     Ok(own.map(|message| message.user_message))
 }
 
-/// Begins to remove a volume; one that a machine still has (400) is held.
+/// Starts deleting a volume. One that is still attached (400) is [`Removal::Held`].
 ///
 /// # Errors
-/// Cinder refuses, or does not say.
+/// Fails if the request to Cinder fails.
 pub async fn remove(session: &Session, id: &str) -> Result<Removal, Error> {
-    let Some(place) = segment(id) else { return Ok(Removal::Gone) };
-    let answer = session.ask(TARGET, Method::DELETE, &format!("/volumes/{place}"), None, &[]).await?;
-    // It answers 400 to what is being deleted already, too; whether that is so its status says.
-    if answer.status == StatusCode::BAD_REQUEST && show(session, id).await?.is_none_or(|volume| volume.status == "deleting") {
+    let Some(encoded_id) = segment(id) else { return Ok(Removal::Gone) };
+    let response = session.ask(TARGET, Method::DELETE, &format!("/volumes/{encoded_id}"), None, &[]).await?;
+    // Cinder also returns 400 for a volume that is already being deleted.
+    if response.status == StatusCode::BAD_REQUEST && show(session, id).await?.is_none_or(|volume| volume.status == "deleting") {
         return Ok(Removal::Going);
     }
-    Removal::of(TARGET, &answer, Removal::Going, &[StatusCode::BAD_REQUEST])
+    Removal::of(TARGET, &response, Removal::Going, &[StatusCode::BAD_REQUEST])
 }
 
-/// Removes all volumes that are marked so, as far as they are free.
+/// Starts deleting all unattached volumes with this metadata entry.
 ///
 /// # Errors
-/// Cinder refuses, or does not say.
+/// Fails if the request to Cinder fails.
 pub async fn clear(session: &Session, key: &str, value: &str) -> Result<Removal, Error> {
-    let mut come_to = Removal::Gone;
+    let mut progress = Removal::Gone;
     for volume in marked(session, key, value).await? {
         match remove(session, &volume.id).await? {
             Removal::Gone => {}
-            Removal::Going if come_to == Removal::Gone => come_to = Removal::Going,
+            Removal::Going if progress == Removal::Gone => progress = Removal::Going,
             Removal::Going => {}
-            held @ Removal::Held(_) => come_to = held,
+            held @ Removal::Held(_) => progress = held,
         }
     }
-    Ok(come_to)
+    Ok(progress)
 }
 
-/// The types there are, the usual one first if Cinder lists it so.
+/// Lists the volume types in Cinder's order.
 ///
 /// # Errors
-/// Cinder does not say.
+/// Fails if the request to Cinder fails.
 pub async fn types(session: &Session) -> Result<Vec<VolumeType>, Error> {
     page::all(session, TARGET, "/types?", "volume_types").await
 }
 
-/// What the session's project may have and has.
+/// Returns the project's quota and usage.
 ///
 /// # Errors
-/// Cinder does not say.
+/// Fails if the request to Cinder fails.
 pub async fn limits(session: &Session) -> Result<Limits, Error> {
     #[derive(Deserialize)]
     struct Answer {
@@ -236,7 +236,7 @@ pub async fn limits(session: &Session) -> Result<Limits, Error> {
     struct Absolute {
         absolute: Limits,
     }
-    session.get::<Answer>(TARGET, "/limits").await.map(|answer| answer.limits.absolute)
+    session.get::<Answer>(TARGET, "/limits").await.map(|response| response.limits.absolute)
 }
 
 async fn list(session: &Session, query: &str) -> Result<Vec<Volume>, Error> {

@@ -1,21 +1,21 @@
-//! Who we are to Keystone, and for what: the body of `POST /v3/auth/tokens`.
+//! Keystone credentials and scopes: the body of `POST /v3/auth/tokens`.
 
 use std::fmt;
 
 use serde_json::{Value, json};
 use zeroize::Zeroize as _;
 
-/// A text nobody is shown, wiped when it is dropped.
+/// A secret string, redacted in `Debug` and zeroized on drop.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret(String);
 
 impl Secret {
-    /// Takes a text out of sight.
+    /// Wraps a string.
     pub fn new(text: impl Into<String>) -> Self {
         Self(text.into())
     }
 
-    /// The text, for the one place that sends it.
+    /// Returns the plaintext.
     pub fn expose(&self) -> &str {
         &self.0
     }
@@ -35,14 +35,14 @@ impl fmt::Debug for Secret {
 
 /// A domain, by id or by name.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Realm {
+pub enum DomainRef {
     /// By id.
     Id(String),
     /// By name.
     Name(String),
 }
 
-impl Realm {
+impl DomainRef {
     fn body(&self) -> Value {
         match self {
             Self::Id(id) => json!({ "id": id }),
@@ -61,7 +61,7 @@ pub enum User {
         /// The name.
         name: String,
         /// Its domain.
-        domain: Realm,
+        domain: DomainRef,
     },
 }
 
@@ -74,10 +74,10 @@ impl User {
     }
 }
 
-/// What the token shall be for.
+/// The scope of a token.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Scope {
-    /// Nothing in particular.
+    /// Unscoped.
     None,
     /// A project by id.
     Project(String),
@@ -86,13 +86,13 @@ pub enum Scope {
         /// The name.
         name: String,
         /// Its domain.
-        domain: Realm,
+        domain: DomainRef,
     },
     /// A whole domain.
-    Domain(Realm),
+    Domain(DomainRef),
     /// The whole deployment.
     System,
-    /// What somebody entrusted us with, by the trust's id.
+    /// A trust, by id.
     Trust(String),
 }
 
@@ -109,19 +109,19 @@ impl Scope {
     }
 }
 
-/// How we prove who we are.
+/// An authentication method with its credentials.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Credentials {
     /// By password.
     Password {
-        /// Who.
+        /// The user.
         user: User,
         /// The password.
         password: Secret,
-        /// For what.
+        /// The scope of the token.
         scope: Scope,
     },
-    /// By an application credential, which knows its project itself.
+    /// By an application credential, which implies its project.
     Application {
         /// Its id.
         id: String,
@@ -137,17 +137,17 @@ pub enum Credentials {
         /// Its secret.
         secret: Secret,
     },
-    /// By a token that somebody holds already: the requester of a trust, a command line.
+    /// By an existing token, such as that of a trustor or a CLI user.
     Token {
         /// The token.
         token: Secret,
-        /// For what.
+        /// The scope of the new token.
         scope: Scope,
     },
 }
 
 impl Credentials {
-    /// The request's body.
+    /// Returns the request body.
     pub(crate) fn body(&self) -> Value {
         let (identity, scope) = match self {
             Self::Password { user, password, scope } => {
@@ -181,8 +181,8 @@ mod tests {
 
     #[test]
     fn each_way_has_its_body() {
-        let user = User::Name { name: "jeroboam".to_owned(), domain: Realm::Id("default".to_owned()) };
-        let scope = Scope::ProjectNamed { name: "service".to_owned(), domain: Realm::Name("Default".to_owned()) };
+        let user = User::Name { name: "jeroboam".to_owned(), domain: DomainRef::Id("default".to_owned()) };
+        let scope = Scope::ProjectNamed { name: "service".to_owned(), domain: DomainRef::Name("Default".to_owned()) };
         let password = Credentials::Password { user, password: Secret::new("pw"), scope };
         assert_eq!(
             password.body(),

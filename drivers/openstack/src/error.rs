@@ -1,72 +1,72 @@
-//! What can go wrong between us and a service of the cloud.
+//! Errors of requests to OpenStack services.
 
 use std::time::Duration;
 
-/// Why there is no answer, or not the one that was asked for. Texts hold no token and no secret.
+/// A failed request. Messages never contain tokens or secrets.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// No connection: the request was certainly not received.
     #[error("{service} cannot be reached: {reason}")]
     Unreachable {
-        /// Which service, as its catalog type.
+        /// The service's name.
         service: String,
-        /// In words.
+        /// The cause.
         reason: String,
     },
-    /// The connection broke before the whole answer was there: it may have acted on the request, or may still.
-    #[error("{service} broke off: {reason}")]
+    /// The connection broke before the response was complete. The request may have taken effect, or still may.
+    #[error("the connection to {service} was lost: {reason}")]
     Lost {
-        /// Which service.
+        /// The service's name.
         service: String,
-        /// In words.
+        /// The cause.
         reason: String,
     },
-    /// It took the request (perhaps) and did not answer in time: it may still act on it.
-    #[error("{service} did not answer within {limit:?}")]
-    Silent {
-        /// Which service.
+    /// The request timed out and may still take effect.
+    #[error("the request to {service} timed out after {limit:?}")]
+    TimedOut {
+        /// The service's name.
         service: String,
-        /// How long was waited.
+        /// The timeout.
         limit: Duration,
     },
-    /// It answered no.
+    /// The service returned an error status.
     #[error("{service} answered {status}: {message}")]
     Refused {
-        /// Which service.
+        /// The service's name.
         service: String,
         /// Its HTTP status, 300 to 599.
         status: u16,
-        /// Its own words.
+        /// Its error message.
         message: String,
     },
-    /// It answered what nobody can read.
-    #[error("{service} answered what makes no sense: {reason}")]
-    Garbage {
-        /// Which service.
+    /// The response could not be parsed.
+    #[error("{service} sent an invalid response: {reason}")]
+    InvalidResponse {
+        /// The service's name.
         service: String,
-        /// What is wrong with it.
+        /// The cause.
         reason: String,
     },
-    /// Keystone does not take the credentials or the token that a session was made with.
-    #[error("Keystone refuses the credentials: {0}")]
+    /// Keystone rejected the session's credentials or token.
+    #[error("Keystone rejected the credentials: {0}")]
     Credentials(String),
     /// The catalog has no such service.
-    #[error("the catalog names no endpoint for {service}{region} (interface {interface})")]
+    #[error("the service catalog has no endpoint for {service}{region} (interface {interface})")]
     NoEndpoint {
-        /// Which service was looked for.
+        /// The service's name.
         service: String,
-        /// ` in region X`, or nothing.
+        /// ` in region X`, or empty.
         region: String,
-        /// Which interface.
+        /// The requested interface.
         interface: &'static str,
     },
-    /// The settings make no session.
+    /// The configuration is invalid.
     #[error("{0}")]
     Settings(String),
 }
 
 impl Error {
-    /// The status of a refusal.
+    /// Returns the HTTP status of an error response.
     pub fn status(&self) -> Option<u16> {
         match self {
             Self::Refused { status, .. } => Some(*status),
@@ -74,10 +74,12 @@ impl Error {
         }
     }
 
-    /// Whether the service, not the request, is the trouble: the same request may succeed later.
-    pub fn passing(&self) -> bool {
+    /// Whether the error is transient, so that the same request may succeed later.
+    pub fn is_transient(&self) -> bool {
         match self {
-            Self::Unreachable { .. } | Self::Lost { .. } | Self::Silent { .. } | Self::Garbage { .. } | Self::Credentials(_) => true,
+            Self::Unreachable { .. } | Self::Lost { .. } | Self::TimedOut { .. } | Self::InvalidResponse { .. } | Self::Credentials(_) => {
+                true
+            }
             Self::Refused { status, .. } => *status >= 500 || *status == 429,
             Self::NoEndpoint { .. } | Self::Settings(_) => false,
         }

@@ -1,4 +1,4 @@
-//! Glance's calls: what machines begin with.
+//! Glance (image) calls.
 
 use http::{Method, StatusCode};
 use serde::Deserialize;
@@ -7,7 +7,7 @@ use crate::{
     error::Error,
     ident::{encoded, is_id},
     page,
-    session::{Session, Target, accepted, read},
+    session::{Session, Target, ensure_success, read},
 };
 
 /// An image.
@@ -15,29 +15,29 @@ use crate::{
 pub struct Image {
     /// Its id.
     pub id: String,
-    /// Its name, which others may have, too.
+    /// Its name, which need not be unique.
     #[serde(default)]
     pub name: Option<String>,
-    /// The distribution in it, where somebody said so.
+    /// The `os_distro` property, if set.
     #[serde(default)]
     pub os_distro: Option<String>,
 }
 
-/// The images of this id or name which the session's project sees: `GET /images/{id}`, 200 or 404, or `GET /images?name=`.
+/// Returns the visible images with this ID or name: `GET /images/{id}`, then `GET /images?name=`.
 ///
 /// # Errors
-/// Glance does not say, or says that the image is not for this project (403).
+/// Fails if the request fails or the project may not see the image (403).
 pub async fn images(session: &Session, ident: &str) -> Result<Vec<Image>, Error> {
     if is_id(ident) {
-        let answer = session.ask(Target::GLANCE, Method::GET, &format!("/images/{ident}"), None, &[]).await?;
-        if answer.status != StatusCode::NOT_FOUND {
-            let answer = accepted(Target::GLANCE.name, answer)?;
-            return Ok(vec![read(Target::GLANCE.name, &answer)?]);
+        let response = session.ask(Target::GLANCE, Method::GET, &format!("/images/{ident}"), None, &[]).await?;
+        if response.status != StatusCode::NOT_FOUND {
+            let response = ensure_success(Target::GLANCE.name, response)?;
+            return Ok(vec![read(Target::GLANCE.name, &response)?]);
         }
     }
     let list = format!("/images?name={}", encoded(ident));
     let mut images: Vec<Image> = page::all(session, Target::GLANCE, &list, "images").await?;
-    // A name that looks like one of Glance's operators finds others.
+    // Glance may parse a name as a filter operator and return other images.
     images.retain(|image| image.name.as_deref() == Some(ident));
     Ok(images)
 }

@@ -1,6 +1,6 @@
-//! Ids and names that people wrote, on their way into a path or a query.
+//! Encodes user-supplied IDs and names for URLs.
 
-/// As it stands in a query, whatever it holds: it cannot begin another parameter.
+/// Percent-encodes a query value, so that it cannot start another parameter.
 pub(crate) fn encoded(text: &str) -> String {
     let mut encoded = String::with_capacity(text.len());
     for byte in text.bytes() {
@@ -13,12 +13,12 @@ pub(crate) fn encoded(text: &str) -> String {
     encoded
 }
 
-/// As a part of a path; `None` for what can be none: nothing, and the dots by which a path would lead elsewhere, encoded or not.
+/// Percent-encodes a path segment. Returns `None` for an empty text, `.` and `..`, which would change the path even when encoded.
 pub(crate) fn segment(text: &str) -> Option<String> {
     (!matches!(text, "" | "." | "..")).then(|| encoded(text))
 }
 
-/// Whether services would take it for an id: 32 hexadecimal digits, with dashes or without.
+/// Whether services treat the text as an ID: 32 hexadecimal digits, with or without dashes.
 pub(crate) fn is_id(text: &str) -> bool {
     let digits = text.bytes().filter(u8::is_ascii_hexdigit).count();
     let dashes = text.bytes().filter(|byte| *byte == b'-').count();

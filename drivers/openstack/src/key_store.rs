@@ -1,7 +1,7 @@
-//! Private keys that are kept in Barbican, each a secret of its own.
+//! Stores private keys in Barbican, one secret per key.
 //!
-//! Whoever deposits a key keeps a *reference* in its place, `barbican:` and the secret's id. All secrets of a cluster have one name, by which they are
-//! found whether or not a reference to them was ever written down.
+//! The caller keeps a *reference*, `barbican:` plus the secret's ID, instead of the key. All secrets of a cluster share one name, so they
+//! can be found even if a reference was never recorded.
 
 use crate::{
     barbican::{self, Kind},
@@ -12,56 +12,55 @@ use crate::{
 
 const SCHEME: &str = "barbican:";
 
-/// See the module.
+/// A store of private keys in Barbican.
 #[derive(Debug)]
 pub struct KeyStore {
     session: Session,
 }
 
 impl KeyStore {
-    /// In the project of this session.
+    /// Creates a store in the session's project.
     pub fn new(session: Session) -> Self {
         Self { session }
     }
 
-    /// Whether a text stands in the place of a key.
+    /// Whether a text is a reference rather than a key.
     pub fn is_reference(text: &str) -> bool {
         text.starts_with(SCHEME)
     }
 
-    /// Stores a key, PEM; its reference. Each call makes a secret.
+    /// Stores a PEM key as a new secret and returns its reference.
     ///
     /// # Errors
-    /// Barbican refuses, or does not say.
+    /// Fails if the request to Barbican fails.
     pub async fn deposit(&self, name: &str, key: &str) -> Result<String, Error> {
         Ok(reference(&barbican::store(&self.session, name, Kind::PrivateKey, &Secret::new(key)).await?))
     }
 
-    /// References to all that is kept under a name.
+    /// Returns references to all secrets with this name.
     ///
     /// # Errors
-    /// Barbican does not say.
+    /// Fails if the request to Barbican fails.
     pub async fn references(&self, name: &str) -> Result<Vec<String>, Error> {
         Ok(barbican::named(&self.session, name).await?.iter().map(|id| reference(id)).collect())
     }
 
-    /// Removes a key; gone is success.
+    /// Deletes a key. Succeeds if it is already gone.
     ///
     /// # Errors
-    /// Barbican refuses, or does not say.
+    /// Fails if the request to Barbican fails.
     pub async fn remove(&self, reference: &str) -> Result<(), Error> {
         barbican::remove(&self.session, reference.trim_start_matches(SCHEME)).await.map(drop)
     }
 
-    /// The key that a text refers to; `None`: the text is no reference, but the key itself.
+    /// Returns the key that `text` refers to; `None` if `text` is not a reference.
     ///
     /// # Errors
-    /// There is no store to ask, the secret is gone (404), or Barbican does not say.
+    /// Fails if no store is configured, the secret does not exist (404), or the request fails.
     pub async fn resolve(store: Option<&Self>, text: &str) -> Result<Option<Secret>, Error> {
         let Some(id) = text.strip_prefix(SCHEME) else { return Ok(None) };
         let unknown = || Error::Settings("its key is in Barbican: set secrets.certificate_store = \"barbican\" on all members".to_owned());
-        let gone =
-            || Error::Refused { service: Target::BARBICAN.name.to_owned(), status: 404, message: format!("the secret {id} is gone") };
+        let gone = || Error::Refused { service: Target::BARBICAN.name.to_owned(), status: 404, message: format!("secret {id} not found") };
         barbican::payload(&store.ok_or_else(unknown)?.session, id).await?.ok_or_else(gone).map(Some)
     }
 }

@@ -1,4 +1,4 @@
-//! Keystone's own calls: what somebody's token stands for.
+//! Keystone (identity) calls: token validation and project lookup.
 
 use http::{HeaderName, HeaderValue, Method, StatusCode};
 use serde::Deserialize;
@@ -11,22 +11,22 @@ use crate::{
 
 const SUBJECT: HeaderName = HeaderName::from_static("x-subject-token");
 
-/// What a token that somebody brought stands for; `None`: nothing (made up, expired, revoked, its project disabled).
+/// Validates a user's token; `None` if it is unknown, expired or revoked, or its project is disabled.
 ///
-/// `GET /v3/auth/tokens?nocatalog` with our own token beside it: 200, or 404. A token of an application credential with access rules is
-/// answered as unknown, because we do not say that we would enforce them.
+/// Sends `GET /v3/auth/tokens?nocatalog` with the session's own token. Keystone reports a token of an application credential with access
+/// rules as unknown, because we do not declare that we enforce them.
 ///
 /// # Errors
-/// Keystone cannot be asked, or refuses ourselves.
+/// Fails if the request fails or Keystone rejects the session's own credentials.
 pub async fn validate(session: &Session, subject: &str) -> Result<Option<Token>, Error> {
     examine(session, subject, "/auth/tokens?nocatalog").await
 }
 
-/// As [`validate`], with the token's own catalog. Its holder cannot always ask for that: by Keystone's policy who impersonates somebody through a
-/// trust is not the subject of the token.
+/// As [`validate`], but includes the token's catalog. The holder cannot always fetch that itself: by Keystone's policy, a trustee that
+/// impersonates a user is not the token's subject.
 ///
 /// # Errors
-/// Keystone cannot be asked, or refuses ourselves.
+/// Fails if the request fails or Keystone rejects the session's own credentials.
 pub async fn describe(session: &Session, subject: &str) -> Result<Option<Token>, Error> {
     examine(session, subject, "/auth/tokens").await
 }
@@ -34,21 +34,23 @@ pub async fn describe(session: &Session, subject: &str) -> Result<Option<Token>,
 async fn examine(session: &Session, subject: &str, path: &str) -> Result<Option<Token>, Error> {
     let Ok(mut value) = HeaderValue::try_from(subject) else { return Ok(None) };
     value.set_sensitive(true);
-    let answer = session.ask(Target::KEYSTONE, Method::GET, path, None, &[(SUBJECT, value)]).await?;
+    let response = session.ask(Target::KEYSTONE, Method::GET, path, None, &[(SUBJECT, value)]).await?;
     let name = Target::KEYSTONE.name;
-    match answer.status {
-        StatusCode::OK => read::<Envelope>(name, &answer).map(|envelope| Some(envelope.token)),
+    match response.status {
+        StatusCode::OK => read::<Envelope>(name, &response).map(|envelope| Some(envelope.token)),
         StatusCode::NOT_FOUND => Ok(None),
-        // A service user without the right to look at others' tokens is a fault of the configuration, not of the caller.
-        StatusCode::FORBIDDEN => Err(Error::Credentials("it may not validate tokens (give it the role admin or service)".to_owned())),
+        // The service user lacks a role. That is a configuration error, not the caller's.
+        StatusCode::FORBIDDEN => {
+            Err(Error::Credentials("the service user may not validate tokens (give it the role admin or service)".to_owned()))
+        }
         status => Err(Error::Refused { service: name.to_owned(), status: status.as_u16(), message: status.to_string() }),
     }
 }
 
-/// Ids of the projects in which the session's user has a role, disabled ones left out: `GET /v3/auth/projects`.
+/// Returns the IDs of the enabled projects in which the session's user has a role: `GET /v3/auth/projects`.
 ///
 /// # Errors
-/// Keystone cannot be asked, or refuses ourselves.
+/// Fails if the request fails or Keystone rejects the session's own credentials.
 pub async fn own_projects(session: &Session) -> Result<Vec<String>, Error> {
     #[derive(Deserialize)]
     struct Project {
@@ -59,17 +61,17 @@ pub async fn own_projects(session: &Session) -> Result<Vec<String>, Error> {
     Ok(projects.into_iter().flatten().filter(|project| project.enabled).map(|project| project.id).collect())
 }
 
-/// Whether there is such a project: `GET /v3/projects/{id}`, 200 or 404. Where we may not know (403) it is taken as there.
+/// Whether a project exists: `GET /v3/projects/{id}`. On 403 it is assumed to exist.
 ///
 /// # Errors
-/// Keystone cannot be asked, or refuses ourselves.
+/// Fails if the request fails or Keystone rejects the session's own credentials.
 pub async fn has_project(session: &Session, id: &str) -> Result<bool, Error> {
     let plain = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '-' | '_' | '.');
     if id.is_empty() || !id.chars().all(plain) {
-        return Ok(false); // no project has such an id, and it could lead the request elsewhere
+        return Ok(false); // not a valid project ID, and it could alter the request path
     }
-    let answer = session.ask(Target::KEYSTONE, Method::GET, &format!("/projects/{id}"), None, &[]).await?;
-    match answer.status {
+    let response = session.ask(Target::KEYSTONE, Method::GET, &format!("/projects/{id}"), None, &[]).await?;
+    match response.status {
         StatusCode::OK | StatusCode::FORBIDDEN => Ok(true),
         StatusCode::NOT_FOUND => Ok(false),
         status => Err(Error::Refused { service: Target::KEYSTONE.name.to_owned(), status: status.as_u16(), message: status.to_string() }),

@@ -1,4 +1,4 @@
-//! Nova's calls: what machines are made with, and which volumes they have.
+//! Nova (compute) calls: flavors, key pairs and volume attachments.
 
 use http::{Method, StatusCode};
 use serde::Deserialize;
@@ -9,17 +9,17 @@ use crate::{
     ident::{encoded, segment},
     page,
     removal::Removal,
-    session::{Session, Target, accepted},
+    session::{Session, Target, ensure_success},
 };
 
-/// What a machine is like.
+/// A server flavor.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct Flavor {
     /// Its id.
     pub id: String,
-    /// Its name; no two have the same.
+    /// Its unique name.
     pub name: String,
-    /// Its root disk in gigabytes; 0: as large as the image, or none.
+    /// Root disk size in gigabytes; 0 means the image's size, or no disk.
     #[serde(default)]
     pub disk: u64,
 }
@@ -27,20 +27,20 @@ pub struct Flavor {
 /// Whether the session's user has a key pair of this name: `GET /os-keypairs/{name}`, 200 or 404.
 ///
 /// # Errors
-/// Nova does not say.
+/// Fails if the request to Nova fails.
 pub async fn has_keypair(session: &Session, name: &str) -> Result<bool, Error> {
     let Some(name) = segment(name) else { return Ok(false) };
-    let answer = session.ask(Target::NOVA, Method::GET, &format!("/os-keypairs/{name}"), None, &[]).await?;
-    if answer.status == StatusCode::NOT_FOUND {
+    let response = session.ask(Target::NOVA, Method::GET, &format!("/os-keypairs/{name}"), None, &[]).await?;
+    if response.status == StatusCode::NOT_FOUND {
         return Ok(false);
     }
-    accepted(Target::NOVA.name, answer).map(|_| true)
+    ensure_success(Target::NOVA.name, response).map(|_| true)
 }
 
-/// The public half of the session's user's key pair of this name, if there is one.
+/// Returns the public key of the session user's key pair with this name, if it exists.
 ///
 /// # Errors
-/// Nova does not say.
+/// Fails if the request to Nova fails.
 pub async fn public_key(session: &Session, name: &str) -> Result<Option<String>, Error> {
     #[derive(Deserialize)]
     struct Pair {
@@ -50,36 +50,35 @@ pub async fn public_key(session: &Session, name: &str) -> Result<Option<String>,
     Ok(session.find::<Pair>(Target::NOVA, &format!("/os-keypairs/{name}"), "keypair").await?.map(|pair| pair.public_key))
 }
 
-/// The flavor of this id or, if there is none, of this name. Nova finds one by its id only, so the list is looked through:
-/// `GET /flavors/detail`, of those that the session's project may use.
+/// Returns the flavor with this ID, or else this name. Nova cannot look up by name, so this searches `GET /flavors/detail`.
 ///
 /// # Errors
-/// Nova does not say.
+/// Fails if the request to Nova fails.
 pub async fn flavor(session: &Session, ident: &str) -> Result<Option<Flavor>, Error> {
     let mut flavors: Vec<Flavor> = page::all(session, Target::NOVA, "/flavors/detail?", "flavors").await?;
     let by_id = flavors.iter().position(|flavor| flavor.id == ident);
-    let place = by_id.or_else(|| flavors.iter().position(|flavor| flavor.name == ident));
-    Ok(place.map(|place| flavors.swap_remove(place)))
+    let index = by_id.or_else(|| flavors.iter().position(|flavor| flavor.name == ident));
+    Ok(index.map(|index| flavors.swap_remove(index)))
 }
 
-/// Begins to attach a volume to a machine: `POST /servers/{id}/os-volume_attachments`, 200. How far it is the volume's status says.
+/// Starts attaching a volume to a server: `POST /servers/{id}/os-volume_attachments`. The volume's status shows the progress.
 ///
 /// # Errors
-/// Nova refuses (no such machine: 404; the machine is at something else: 409; the volume is not free: 400), or does not say.
+/// Fails if the request fails or Nova rejects it (404: unknown server; 409: server busy; 400: volume not available).
 pub async fn attach(session: &Session, server: &str, volume: &str) -> Result<(), Error> {
     let body = json!({ "volumeAttachment": { "volumeId": volume } });
     session.call(Target::NOVA, Method::POST, &attachments(server), Some(&body)).await.map(|_| ())
 }
 
-/// Begins to take a volume off a machine; one that the machine does not have, or that of a machine that is gone, is off. While either is at something
-/// else (409, 400), the volume is held.
+/// Starts detaching a volume. Returns [`Removal::Gone`] if it is not attached or the server does not exist, and [`Removal::Held`] while
+/// either is busy (409, 400).
 ///
 /// # Errors
-/// Nova refuses, or does not say.
+/// Fails if the request to Nova fails.
 pub async fn detach(session: &Session, server: &str, volume: &str) -> Result<Removal, Error> {
     let Some(volume) = segment(volume) else { return Ok(Removal::Gone) };
-    let answer = session.ask(Target::NOVA, Method::DELETE, &format!("{}/{volume}", attachments(server)), None, &[]).await?;
-    Removal::of(Target::NOVA, &answer, Removal::Going, &[StatusCode::CONFLICT, StatusCode::BAD_REQUEST])
+    let response = session.ask(Target::NOVA, Method::DELETE, &format!("{}/{volume}", attachments(server)), None, &[]).await?;
+    Removal::of(Target::NOVA, &response, Removal::Going, &[StatusCode::CONFLICT, StatusCode::BAD_REQUEST])
 }
 
 fn attachments(server: &str) -> String {

@@ -1,7 +1,7 @@
-//! Octavia's calls: load balancers that clusters leave behind.
+//! Octavia (load balancer) calls: finds and deletes load balancers that clusters leave behind.
 //!
-//! None is made here: stacks make those of masters, and a Kubernetes cluster makes those of its services by itself. The latter are in no stack;
-//! their descriptions end in words that name the cluster, and they have to go before its network can.
+//! Nothing is created here. Stacks create the masters' load balancers, and Kubernetes those of its services. The latter belong to no stack,
+//! have the cluster's name at the end of their description, and must be deleted before its network.
 
 use http::{Method, StatusCode};
 use serde::Deserialize;
@@ -24,68 +24,68 @@ pub struct Balancer {
     /// Its name.
     #[serde(default)]
     pub name: String,
-    /// What whoever made it says of it.
+    /// Its description.
     #[serde(default)]
     pub description: Option<String>,
-    /// `ACTIVE`, `ERROR`, or on its way: `PENDING_…`, which takes no change.
+    /// `ACTIVE`, `ERROR`, or `PENDING_…`, during which it is immutable.
     pub provisioning_status: String,
-    /// The port of its address, to which a floating address may lead.
+    /// The port of its VIP, which may have a floating IP.
     #[serde(default)]
     pub vip_port_id: Option<String>,
-    /// What it is marked with.
+    /// Its tags.
     #[serde(default)]
     pub tags: Vec<String>,
 }
 
-/// Load balancers that carry a tag, of those the session's project sees.
+/// Lists the visible load balancers with this tag.
 ///
 /// # Errors
-/// Octavia does not say.
+/// Fails if the request to Octavia fails.
 pub async fn tagged(session: &Session, tag: &str) -> Result<Vec<Balancer>, Error> {
     let mut balancers = list(session, &format!("tags={}", encoded(tag))).await?;
-    // What is found here is removed: a server that does not know the filter must not make all of them the cluster's.
-    balancers.retain(|balancer| balancer.tags.iter().any(|there| there == tag));
+    // The results get deleted, so filter again in case the server ignores the query.
+    balancers.retain(|balancer| balancer.tags.iter().any(|existing| existing == tag));
     Ok(balancers)
 }
 
-/// Load balancers that the cloud provider of a Kubernetes cluster made; it knows the cluster by this name.
+/// Lists the load balancers created by the cloud provider of the Kubernetes cluster with this name.
 ///
 /// # Errors
-/// Octavia does not say.
+/// Fails if the request to Octavia fails.
 pub async fn of_cluster(session: &Session, cluster: &str) -> Result<Vec<Balancer>, Error> {
     let ending = format!("from cluster {cluster}");
     let mut balancers = list(session, "").await?;
-    balancers.retain(|balancer| balancer.description.as_deref().is_some_and(|words| words.ends_with(&ending)));
+    balancers.retain(|balancer| balancer.description.as_deref().is_some_and(|description| description.ends_with(&ending)));
     Ok(balancers)
 }
 
-/// A load balancer by its id; `None`: there is none.
+/// Returns a load balancer by ID; `None` if it does not exist.
 ///
 /// # Errors
-/// Octavia does not say.
+/// Fails if the request to Octavia fails.
 pub async fn show(session: &Session, id: &str) -> Result<Option<Balancer>, Error> {
     let Some(id) = segment(id) else { return Ok(None) };
     session.find(TARGET, &format!("/lbaas/loadbalancers/{id}"), "loadbalancer").await
 }
 
-/// Begins to remove a load balancer with all that is in it. While something else is being done to it (409) it is held.
+/// Starts a cascading delete of a load balancer. One with another change pending (409) is [`Removal::Held`].
 ///
 /// # Errors
-/// Octavia refuses, or does not say.
+/// Fails if the request to Octavia fails.
 pub async fn remove(session: &Session, id: &str) -> Result<Removal, Error> {
     let Some(id) = segment(id) else { return Ok(Removal::Gone) };
-    let answer = session.ask(TARGET, Method::DELETE, &format!("/lbaas/loadbalancers/{id}?cascade=true"), None, &[]).await?;
-    Removal::of(TARGET, &answer, Removal::Going, &[StatusCode::CONFLICT])
+    let response = session.ask(TARGET, Method::DELETE, &format!("/lbaas/loadbalancers/{id}?cascade=true"), None, &[]).await?;
+    Removal::of(TARGET, &response, Removal::Going, &[StatusCode::CONFLICT])
 }
 
-/// Begins to remove a load balancer that the cloud provider of this Kubernetes cluster made. The floating addresses that were made for it go
-/// before it: without its port nobody knows any more whose they were.
+/// Starts deleting a load balancer created by a Kubernetes cluster's cloud provider. Its floating IPs go first, because they can be found
+/// only through its port.
 ///
 /// # Errors
-/// Octavia or Neutron refuses, or does not say.
+/// Fails if a request to Octavia or Neutron fails.
 pub async fn remove_of_cluster(session: &Session, cluster: &str, balancer: &Balancer) -> Result<Removal, Error> {
     if let Some(port) = &balancer.vip_port_id {
-        neutron::remove_addresses(session, port, cluster).await?;
+        neutron::remove_floating_ips(session, port, cluster).await?;
     }
     remove(session, &balancer.id).await
 }

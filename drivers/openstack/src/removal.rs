@@ -1,28 +1,28 @@
-//! How far something is on its way out.
+//! The progress of a deletion.
 
 use http::StatusCode;
 
-use crate::{error::Error, session::Target, transport::Answer};
+use crate::{error::Error, session::Target, transport::HttpResponse};
 
-/// What a request to remove something came to. It may be made again, as often as it takes, until all is [`Gone`](Self::Gone).
+/// The result of a delete request. Repeat the request until it is [`Gone`](Self::Gone).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Removal {
-    /// There is no such thing (any more).
+    /// The resource does not exist.
     Gone,
-    /// The service is at it.
+    /// The deletion is in progress.
     Going,
-    /// Something else uses it and has to go first: the service's words.
+    /// The resource is in use; holds the service's message.
     Held(String),
 }
 
 impl Removal {
-    /// What an answer to `DELETE` means where success means `begun`, and `held` is how the service says that something is in use.
-    pub(crate) fn of(target: Target, answer: &Answer, begun: Self, held: &[StatusCode]) -> Result<Self, Error> {
-        match answer.status {
+    /// Interprets the response to a `DELETE`. Success maps to `begun`; `held` lists the statuses that mean "in use".
+    pub(crate) fn of(target: Target, response: &HttpResponse, begun: Self, held: &[StatusCode]) -> Result<Self, Error> {
+        match response.status {
             status if status.is_success() => Ok(begun),
             StatusCode::NOT_FOUND => Ok(Self::Gone),
-            status if held.contains(&status) => Ok(Self::Held(answer.message())),
-            status => Err(Error::Refused { service: target.name.to_owned(), status: status.as_u16(), message: answer.message() }),
+            status if held.contains(&status) => Ok(Self::Held(response.message())),
+            status => Err(Error::Refused { service: target.name.to_owned(), status: status.as_u16(), message: response.message() }),
         }
     }
 }

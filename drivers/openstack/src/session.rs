@@ -1,4 +1,4 @@
-//! One identity at one Keystone, with a token that is always good.
+//! An authenticated session that renews its Keystone token.
 
 use std::{sync::Arc, time::Duration};
 
@@ -13,25 +13,24 @@ use crate::{
     credentials::{Credentials, Secret},
     error::Error,
     token::{Envelope, Granted, Token},
-    transport::{Answer, Transport, WORDS},
+    transport::{HttpResponse, MESSAGE_MAX, Transport},
 };
 
 const TOKEN: HeaderName = HeaderName::from_static("x-auth-token");
 const SUBJECT: HeaderName = HeaderName::from_static("x-subject-token");
 const REQUEST: HeaderName = HeaderName::from_static("x-openstack-request-id");
 
-/// How long before its end a token is not used any more: as long as the longest call may take, and some.
+/// A token is renewed this long before it expires, which exceeds the longest call.
 const MARGIN: Duration = Duration::from_secs(60);
 
-/// A service to ask, and how its name stands in catalogs.
+/// An OpenStack service and its catalog types.
 #[derive(Clone, Copy, Debug)]
 pub struct Target {
-    /// What people call it, for errors.
+    /// The name used in errors.
     pub name: &'static str,
     /// Its types in catalogs, the preferred one first.
     pub kinds: &'static [&'static str],
-    /// What stands between its endpoint and a path where the endpoint does not end in a version. Empty for services whose endpoints always
-    /// say it.
+    /// The path prefix for endpoints that do not end in a version. Empty if the service's endpoints always do.
     pub version: &'static str,
 }
 
@@ -40,7 +39,7 @@ impl Target {
     pub const KEYSTONE: Self = Self { name: "Keystone", kinds: &["identity"], version: "" };
     /// Orchestration.
     pub const HEAT: Self = Self { name: "Heat", kinds: &["orchestration"], version: "" };
-    /// Machines.
+    /// Compute.
     pub const NOVA: Self = Self { name: "Nova", kinds: &["compute"], version: "" };
     /// Images.
     pub const GLANCE: Self = Self { name: "Glance", kinds: &["image"], version: "/v2" };
@@ -53,74 +52,73 @@ impl Target {
     /// Secrets.
     pub const BARBICAN: Self = Self { name: "Barbican", kinds: &["key-manager"], version: "/v1" };
 
-    /// What comes between this endpoint and a path: some clouds write the version into the catalog, others leave it out.
-    fn version_behind(self, endpoint: &str) -> &'static str {
+    /// Returns the version prefix that this endpoint needs: some clouds include it in the catalog, others do not.
+    fn version_prefix(self, endpoint: &str) -> &'static str {
         let last = endpoint.rsplit('/').next().unwrap_or_default();
         let version = |number: &str| !number.is_empty() && number.chars().all(|char| char.is_ascii_digit() || char == '.');
         if last.strip_prefix('v').is_some_and(version) { "" } else { self.version }
     }
 }
 
-/// See the module.
+/// Sends requests to the services of one cloud as one identity.
 #[derive(Debug)]
 pub struct Session {
-    /// Keystone's address with its version: `http://host:5000/v3`.
+    /// Keystone's address with its version: `http://with_guest_token:5000/v3`.
     auth_url: String,
-    who: Who,
+    source: TokenSource,
     region: Option<String>,
     interface: Interface,
     /// Replaces the catalog's endpoints.
     endpoint_override: Option<String>,
     request_id: Option<HeaderValue>,
     transport: Arc<dyn Transport>,
-    /// Held while a token is fetched, so that one request fetches it for all.
-    current: Mutex<Option<Current>>,
+    /// Locked while a token is fetched, so that concurrent callers share one request.
+    current: Mutex<Option<CachedToken>>,
 }
 
-/// Whose token is used.
+/// The source of a session's token.
 #[derive(Debug)]
-enum Who {
-    /// Ours: fetched, and fetched again when it ends.
+enum TokenSource {
+    /// Fetched with credentials and renewed on expiry.
     Own(Credentials),
-    /// Somebody's who brought it: used as it is, and of no use when it ends.
+    /// A user's token, used as it is and never renewed.
     Guest(Secret),
     /// A token for a known endpoint, used without Keystone.
     Static(Secret),
 }
 
 #[derive(Clone, Debug)]
-struct Current {
+struct CachedToken {
     granted: Arc<Granted>,
     until: Instant,
 }
 
-impl Current {
-    /// A token that was asked for at this moment.
+impl CachedToken {
+    /// Caches a token that was requested at `asked`.
     fn new(asked: Instant, secret: Secret, token: Arc<Token>) -> Self {
         let life = token.life();
-        // One that hardly lives is used all the same, for half its life at least.
+        // A short-lived token is still used for at least half its lifetime.
         let until = asked + life.saturating_sub(MARGIN.min(life / 2));
         Self { granted: Arc::new(Granted { secret, token }), until }
     }
 }
 
 impl Session {
-    /// A session that asks for nothing yet. `auth_url` with or without `/v3` at its end.
+    /// Creates a session without contacting Keystone. `auth_url` may end in `/v3`.
     pub fn new(auth_url: &str, credentials: Credentials, transport: Arc<dyn Transport>) -> Self {
-        Self::of(auth_url, Who::Own(credentials), None, transport)
+        Self::of(auth_url, TokenSource::Own(credentials), None, transport)
     }
 
-    /// A session in which somebody else's token is used as it is: what they may see is seen, and nothing else. It is for the few requests
-    /// made on their behalf, not to be kept. `known` is what the token stands for, where it was asked lately; otherwise Keystone is asked
-    /// first, because the catalog with the services' addresses is the token's own.
+    /// Creates a short-lived session that acts with a user's token, and so with exactly that user's permissions. `known` is the token's
+    /// recent validation result; without it, Keystone is first asked for the token's catalog.
     pub fn guest(auth_url: &str, secret: Secret, known: Option<Arc<Token>>, transport: Arc<dyn Transport>) -> Self {
-        let current = known.map(|token| Current::new(Instant::now(), secret.clone(), token));
-        Self::of(auth_url, Who::Guest(secret), current, transport)
+        let current = known.map(|token| CachedToken::new(Instant::now(), secret.clone(), token));
+        Self::of(auth_url, TokenSource::Guest(secret), current, transport)
     }
 
     /// A session that sends a fixed token to one endpoint and never contacts Keystone.
     pub(crate) fn with_static_token(endpoint: &str, token: Secret, transport: Arc<dyn Transport>) -> Self {
-        Self::of(endpoint, Who::Static(token), None, transport).with_endpoint(Some(endpoint))
+        Self::of(endpoint, TokenSource::Static(token), None, transport).with_endpoint(Some(endpoint))
     }
 
     /// Sends the requests for every service but Keystone to this endpoint instead of the catalog's.
@@ -129,26 +127,35 @@ impl Session {
         self
     }
 
-    fn of(auth_url: &str, who: Who, current: Option<Current>, transport: Arc<dyn Transport>) -> Self {
+    fn of(auth_url: &str, source: TokenSource, current: Option<CachedToken>, transport: Arc<dyn Transport>) -> Self {
         let url = auth_url.trim_end_matches('/');
         let auth_url = if url.ends_with("/v3") { url.to_owned() } else { format!("{url}/v3") };
         let interface = Interface::default();
-        Self { auth_url, who, region: None, interface, endpoint_override: None, request_id: None, transport, current: Mutex::new(current) }
+        Self {
+            auth_url,
+            source,
+            region: None,
+            interface,
+            endpoint_override: None,
+            request_id: None,
+            transport,
+            current: Mutex::new(current),
+        }
     }
 
-    /// A session of other credentials at the same cloud, over the same connections.
+    /// Returns a session with other credentials for the same cloud, sharing the connection pool.
     #[must_use]
-    pub fn beside(&self, credentials: Credentials) -> Self {
+    pub fn with_credentials(&self, credentials: Credentials) -> Self {
         Self::new(&self.auth_url, credentials, Arc::clone(&self.transport)).at(self.interface, self.region.clone())
     }
 
-    /// A [guest](Self::guest) at the same cloud, over the same connections.
+    /// Returns a [guest](Self::guest) session for the same cloud, sharing the connection pool.
     #[must_use]
-    pub fn host(&self, secret: Secret, known: Arc<Token>) -> Self {
+    pub fn with_guest_token(&self, secret: Secret, known: Arc<Token>) -> Self {
         Self::guest(&self.auth_url, secret, Some(known), Arc::clone(&self.transport)).at(self.interface, self.region.clone())
     }
 
-    /// Which endpoints of the catalog count.
+    /// Selects the interface and region of endpoints.
     #[must_use]
     pub fn at(mut self, interface: Interface, region: Option<String>) -> Self {
         self.interface = interface;
@@ -156,22 +163,22 @@ impl Session {
         self
     }
 
-    /// The id, `req-<uuid>`, of the request for which all of this is asked: services write it into their logs beside their own.
+    /// Sets the global request ID (`req-<uuid>`), which services log beside their own.
     #[must_use]
-    pub fn under(mut self, request_id: &str) -> Self {
+    pub fn with_request_id(mut self, request_id: &str) -> Self {
         self.request_id = HeaderValue::try_from(request_id).ok();
         self
     }
 
-    /// Keystone's address, with `/v3`.
+    /// Returns Keystone's URL, with `/v3`.
     pub fn auth_url(&self) -> &str {
         &self.auth_url
     }
 
-    /// A token that is good for a while yet; fetched if need be.
+    /// Returns a valid token, fetching one if necessary.
     ///
     /// # Errors
-    /// [`Error::Credentials`] if Keystone refuses ours, or that it cannot be asked.
+    /// [`Error::Credentials`] if Keystone rejects the credentials, or the error of the request.
     pub async fn granted(&self) -> Result<Arc<Granted>, Error> {
         let mut current = self.current.lock().await;
         if let Some(current) = &*current
@@ -185,22 +192,22 @@ impl Session {
         Ok(granted)
     }
 
-    /// Throws a token away that somebody refused, unless there is a newer one.
-    async fn refused(&self, granted: &Arc<Granted>) {
+    /// Discards a rejected token, unless it has already been replaced.
+    async fn invalidate(&self, granted: &Arc<Granted>) {
         let mut current = self.current.lock().await;
         if current.as_ref().is_some_and(|current| Arc::ptr_eq(&current.granted, granted)) {
             *current = None;
         }
     }
 
-    async fn fetch(&self) -> Result<Current, Error> {
+    async fn fetch(&self) -> Result<CachedToken, Error> {
         let asked = Instant::now();
-        let (secret, token) = match &self.who {
-            Who::Own(credentials) => self.log_in(credentials).await?,
-            Who::Guest(secret) => (secret.clone(), self.introduce(secret).await?),
-            Who::Static(_) => return Err(Error::Settings("auth_type admin_token cannot log in to Keystone".to_owned())),
+        let (secret, token) = match &self.source {
+            TokenSource::Own(credentials) => self.log_in(credentials).await?,
+            TokenSource::Guest(secret) => (secret.clone(), self.validate_own(secret).await?),
+            TokenSource::Static(_) => return Err(Error::Settings("auth_type admin_token cannot log in to Keystone".to_owned())),
         };
-        Ok(Current::new(asked, secret, Arc::new(token)))
+        Ok(CachedToken::new(asked, secret, Arc::new(token)))
     }
 
     /// `POST /v3/auth/tokens`: 201, the token in `X-Subject-Token`.
@@ -208,36 +215,36 @@ impl Session {
         let body = Bytes::from(credentials.body().to_string());
         let request = self.request(&Method::POST, &format!("{}/auth/tokens", self.auth_url), Some(body), &[])?;
         let name = Target::KEYSTONE.name;
-        let answer = self.transport.send(name, request).await?;
-        if matches!(answer.status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) {
-            return Err(Error::Credentials(answer.message()));
+        let response = self.transport.send(name, request).await?;
+        if matches!(response.status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) {
+            return Err(Error::Credentials(response.message()));
         }
-        let answer = accepted(name, answer)?;
-        let secret = answer.headers.get(&SUBJECT).and_then(|value| value.to_str().ok());
-        let secret = Secret::new(secret.ok_or_else(|| garbage(name, "a token without X-Subject-Token"))?);
-        let Envelope { token } = read(name, &answer)?;
-        tracing::debug!(user = token.user.id, life_s = token.life().as_secs(), "Keystone gave a token");
+        let response = ensure_success(name, response)?;
+        let secret = response.headers.get(&SUBJECT).and_then(|value| value.to_str().ok());
+        let secret = Secret::new(secret.ok_or_else(|| invalid_response(name, "the header X-Subject-Token is missing"))?);
+        let Envelope { token } = read(name, &response)?;
+        tracing::debug!(user = token.user.id, life_s = token.life().as_secs(), "obtained a Keystone token");
         Ok((secret, token))
     }
 
-    /// `GET /v3/auth/tokens` of a token about itself: 200, with the catalog; 403 for that of a trust with impersonation.
-    async fn introduce(&self, secret: &Secret) -> Result<Token, Error> {
-        let token = carried(secret)?;
+    /// Validates a token with itself to get its catalog: `GET /v3/auth/tokens`. Keystone returns 403 for a trust token with impersonation.
+    async fn validate_own(&self, secret: &Secret) -> Result<Token, Error> {
+        let token = token_header(secret)?;
         let headers = [(TOKEN, token.clone()), (SUBJECT, token)];
         let request = self.request(&Method::GET, &format!("{}/auth/tokens", self.auth_url), None, &headers)?;
         let name = Target::KEYSTONE.name;
-        let answer = self.transport.send(name, request).await?;
-        if matches!(answer.status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN | StatusCode::NOT_FOUND) {
-            return Err(Error::Credentials(answer.message()));
+        let response = self.transport.send(name, request).await?;
+        if matches!(response.status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN | StatusCode::NOT_FOUND) {
+            return Err(Error::Credentials(response.message()));
         }
-        read(name, &accepted(name, answer)?).map(|Envelope { token }| token)
+        read(name, &ensure_success(name, response)?).map(|Envelope { token }| token)
     }
 
-    /// One request to a service with our token, again with a new one if the first was refused. `path` begins with a slash and follows the
-    /// endpoint of the catalog.
+    /// Sends an authenticated request, and retries once with a new token after a 401. `path` starts with a slash and is appended to the
+    /// endpoint.
     ///
     /// # Errors
-    /// No token, no endpoint, no answer. Every status but 401 is an answer: see [`accepted`](Self::call) for calls that must succeed.
+    /// Fails without a token, an endpoint or a response. Statuses other than 401 are returned; use [`call`](Self::call) to require success.
     pub async fn ask(
         &self,
         target: Target,
@@ -245,66 +252,66 @@ impl Session {
         path: &str,
         body: Option<&Value>,
         headers: &[(HeaderName, HeaderValue)],
-    ) -> Result<Answer, Error> {
+    ) -> Result<HttpResponse, Error> {
         let body = body.map(|body| Bytes::from(body.to_string()));
         let request = |endpoint: &str, token: &Secret| {
-            let url = format!("{endpoint}{}{path}", target.version_behind(endpoint));
-            let mut all = vec![(TOKEN, carried(token)?)];
+            let url = format!("{endpoint}{}{path}", target.version_prefix(endpoint));
+            let mut all = vec![(TOKEN, token_header(token)?)];
             all.extend_from_slice(headers);
             self.request(&method, &url, body.clone(), &all)
         };
-        if let (Who::Static(token), Some(endpoint)) = (&self.who, &self.endpoint_override) {
+        if let (TokenSource::Static(token), Some(endpoint)) = (&self.source, &self.endpoint_override) {
             return self.transport.send(target.name, request(endpoint, token)?).await;
         }
         let mut again = true;
         loop {
             let granted = self.granted().await?;
             let request = request(self.endpoint(target, &granted)?, &granted.secret)?;
-            let answer = self.transport.send(target.name, request).await?;
-            if answer.status != StatusCode::UNAUTHORIZED {
-                return Ok(answer);
+            let response = self.transport.send(target.name, request).await?;
+            if response.status != StatusCode::UNAUTHORIZED {
+                return Ok(response);
             }
-            self.refused(&granted).await;
+            self.invalidate(&granted).await;
             if !again {
-                return Err(Error::Credentials(format!("{} answered 401: {}", target.name, answer.message())));
+                return Err(Error::Credentials(format!("{} answered 401: {}", target.name, response.message())));
             }
             again = false;
         }
     }
 
-    /// As [`ask`](Self::ask), but only a 2xx is an answer.
+    /// As [`ask`](Self::ask), but requires a 2xx status.
     ///
     /// # Errors
-    /// [`Error::Refused`] with the service's words besides.
-    pub async fn call(&self, target: Target, method: Method, path: &str, body: Option<&Value>) -> Result<Answer, Error> {
-        accepted(target.name, self.ask(target, method, path, body, &[]).await?)
+    /// Also returns [`Error::Refused`] with the service's message.
+    pub async fn call(&self, target: Target, method: Method, path: &str, body: Option<&Value>) -> Result<HttpResponse, Error> {
+        ensure_success(target.name, self.ask(target, method, path, body, &[]).await?)
     }
 
-    /// `GET` of JSON.
+    /// Sends a `GET` and parses the JSON response.
     ///
     /// # Errors
-    /// As [`call`](Self::call), or JSON of another shape.
+    /// As [`call`](Self::call), or the JSON has an unexpected shape.
     pub async fn get<T: DeserializeOwned>(&self, target: Target, path: &str) -> Result<T, Error> {
         read(target.name, &self.call(target, Method::GET, path, None).await?)
     }
 
-    /// `GET` of what stands under a key; `None`: there is no such thing (404).
+    /// Sends a `GET` and parses the value under `key`; `None` on 404.
     pub(crate) async fn find<T: DeserializeOwned>(&self, target: Target, path: &str, key: &str) -> Result<Option<T>, Error> {
-        let answer = self.ask(target, Method::GET, path, None, &[]).await?;
-        if answer.status == StatusCode::NOT_FOUND {
+        let response = self.ask(target, Method::GET, path, None, &[]).await?;
+        if response.status == StatusCode::NOT_FOUND {
             return Ok(None);
         }
-        read_at(target.name, &accepted(target.name, answer)?, key).map(Some)
+        read_at(target.name, &ensure_success(target.name, response)?, key).map(Some)
     }
 
-    /// A request with a body, answered with what it made under a key.
+    /// Sends a `POST` and parses the value under `key`.
     pub(crate) async fn make<T: DeserializeOwned>(&self, target: Target, path: &str, body: &Value, key: &str) -> Result<T, Error> {
         read_at(target.name, &self.call(target, Method::POST, path, Some(body)).await?, key)
     }
 
     fn endpoint<'a>(&'a self, target: Target, granted: &'a Granted) -> Result<&'a str, Error> {
         if target.name == Target::KEYSTONE.name {
-            return Ok(&self.auth_url); // what the operator wrote, not what the catalog thinks
+            return Ok(&self.auth_url); // the configured URL wins over the catalog
         }
         if let Some(endpoint) = &self.endpoint_override {
             return Ok(endpoint);
@@ -341,38 +348,34 @@ impl Session {
     }
 }
 
-/// # Errors
-/// What is no 2xx, in the service's words.
-pub(crate) fn accepted(service: &str, answer: Answer) -> Result<Answer, Error> {
-    if answer.status.is_success() {
-        return Ok(answer);
+/// Converts a status other than 2xx into [`Error::Refused`].
+pub(crate) fn ensure_success(service: &str, response: HttpResponse) -> Result<HttpResponse, Error> {
+    if response.status.is_success() {
+        return Ok(response);
     }
-    Err(Error::Refused { service: service.to_owned(), status: answer.status.as_u16(), message: answer.message() })
+    Err(Error::Refused { service: service.to_owned(), status: response.status.as_u16(), message: response.message() })
 }
 
-/// # Errors
-/// A body of another shape.
-pub(crate) fn read<T: DeserializeOwned>(service: &str, answer: &Answer) -> Result<T, Error> {
-    serde_json::from_slice(&answer.body).map_err(|error| garbage(service, &error.to_string()))
+/// Parses a JSON body.
+pub(crate) fn read<T: DeserializeOwned>(service: &str, response: &HttpResponse) -> Result<T, Error> {
+    serde_json::from_slice(&response.body).map_err(|error| invalid_response(service, &error.to_string()))
 }
 
-/// What stands under a key of a body.
-///
-/// # Errors
-/// A body of another shape.
-pub(crate) fn read_at<T: DeserializeOwned>(service: &str, answer: &Answer, key: &str) -> Result<T, Error> {
-    let mut body: Map<String, Value> = read(service, answer)?;
-    let value = body.remove(key).ok_or_else(|| garbage(service, &format!("there is no {key} in it")))?;
-    serde_json::from_value(value).map_err(|error| garbage(service, &error.to_string()))
+/// Parses the value under `key` of a JSON body.
+pub(crate) fn read_at<T: DeserializeOwned>(service: &str, response: &HttpResponse, key: &str) -> Result<T, Error> {
+    let mut body: Map<String, Value> = read(service, response)?;
+    let value = body.remove(key).ok_or_else(|| invalid_response(service, &format!("the field {key} is missing")))?;
+    serde_json::from_value(value).map_err(|error| invalid_response(service, &error.to_string()))
 }
 
-/// A token as it travels.
-fn carried(secret: &Secret) -> Result<HeaderValue, Error> {
-    let mut value = HeaderValue::try_from(secret.expose()).map_err(|_| garbage("Keystone", "a token that no header can carry"))?;
+/// Converts a token to a sensitive header value.
+fn token_header(secret: &Secret) -> Result<HeaderValue, Error> {
+    let mut value =
+        HeaderValue::try_from(secret.expose()).map_err(|_| invalid_response("Keystone", "the token is not a valid header value"))?;
     value.set_sensitive(true);
     Ok(value)
 }
 
-pub(crate) fn garbage(service: &str, reason: &str) -> Error {
-    Error::Garbage { service: service.to_owned(), reason: reason.chars().take(WORDS).collect() }
+pub(crate) fn invalid_response(service: &str, reason: &str) -> Error {
+    Error::InvalidResponse { service: service.to_owned(), reason: reason.chars().take(MESSAGE_MAX).collect() }
 }

@@ -1,4 +1,4 @@
-//! What a token says: the `token` object of Keystone's answers.
+//! The `token` object of Keystone's responses.
 
 use std::{sync::Arc, time::Duration};
 
@@ -7,7 +7,7 @@ use serde::Deserialize;
 
 use crate::{catalog::Catalog, credentials::Secret};
 
-/// Something with an id and a name.
+/// A reference to a Keystone entity.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct Named {
     /// Its id.
@@ -18,7 +18,7 @@ pub struct Named {
     pub name: String,
 }
 
-/// Something with an id and a name in a domain.
+/// A user or project, with its domain.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct Owned {
     /// Its id.
@@ -26,84 +26,84 @@ pub struct Owned {
     /// Its name.
     #[serde(default)]
     pub name: String,
-    /// The domain it lives in.
+    /// Its domain.
     #[serde(default)]
     pub domain: Named,
 }
 
-/// What a token stands for.
+/// The identity and scope of a token.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct Token {
-    /// Who holds it (for a trust with impersonation: the trustor).
+    /// The token's user; the trustor for a trust with impersonation.
     pub user: Owned,
-    /// The project it is for.
+    /// The project, if it is project-scoped.
     pub project: Option<Owned>,
-    /// The domain it is for.
+    /// The domain, if it is domain-scoped.
     pub domain: Option<Named>,
-    /// The deployment, if it is for that.
+    /// Present if it is system-scoped.
     pub system: Option<System>,
-    /// Roles there, implied ones included.
+    /// Roles in that scope, including implied ones.
     #[serde(default)]
     pub roles: Vec<Named>,
-    /// When it ends.
+    /// The expiry time.
     pub expires_at: Timestamp,
-    /// When it was made.
+    /// The issue time.
     pub issued_at: Timestamp,
     /// The trust it comes from.
     #[serde(rename = "OS-TRUST:trust")]
     pub trust: Option<Trust>,
     /// The application credential it comes from.
     pub application_credential: Option<Application>,
-    /// Whether the project is the one that Keystone declares to be that of administrators.
+    /// Whether the project is Keystone's admin project.
     #[serde(default)]
     pub is_admin_project: Option<bool>,
-    /// Where the services are; left out of validations.
+    /// The service catalog; empty after a validation with `nocatalog`.
     #[serde(default)]
     pub catalog: Catalog,
 }
 
-/// `system`
+/// The system scope of a token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 pub struct System {
-    /// The one scope there is.
+    /// Whether it covers the whole deployment, the only system scope there is.
     #[serde(default)]
     pub all: bool,
 }
 
-/// `OS-TRUST:trust`
+/// The trust of a token (`OS-TRUST:trust`).
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct Trust {
     /// Its id.
     pub id: String,
 }
 
-/// `application_credential`
+/// The application credential of a token.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct Application {
     /// Its id.
     pub id: String,
-    /// Whether it may make no further credentials and trusts.
+    /// Whether it is barred from creating credentials and trusts.
     #[serde(default)]
     pub restricted: bool,
 }
 
 impl Token {
-    /// For how long it was made.
+    /// Returns the token's total lifetime.
     pub fn life(&self) -> Duration {
         Duration::try_from(self.expires_at.duration_since(self.issued_at)).unwrap_or_default()
     }
 }
 
-/// A token that can be used.
+/// A token with its secret.
 #[derive(Clone, Debug)]
 pub struct Granted {
-    /// What is sent as `X-Auth-Token`.
+    /// The value of `X-Auth-Token`.
     pub secret: Secret,
-    /// What it stands for.
+    /// Its identity and scope.
     pub token: Arc<Token>,
 }
 
-/// The envelope of answers.
+/// The body of Keystone's token responses.
 #[derive(Deserialize)]
 pub(crate) struct Envelope {
     pub(crate) token: Token,

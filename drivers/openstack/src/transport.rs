@@ -1,6 +1,6 @@
-//! One request and its answer, whoever carries them.
+//! The HTTP transport.
 //!
-//! [`Wire`] is the real one. A simulation or a test hands in another: everything above speaks in `http` types with whole bodies.
+//! [`HttpTransport`] is the real one; tests and simulations supply their own. All layers above use `http` types with complete bodies.
 
 use std::{fmt::Debug, time::Duration};
 
@@ -12,15 +12,15 @@ use serde_json::Value;
 
 use crate::error::Error;
 
-/// How much of a refusing answer is told to people.
-pub(crate) const WORDS: usize = 1000;
+/// Most characters of a service's error message that are kept.
+pub(crate) const MESSAGE_MAX: usize = 1000;
 
-/// How much of an error with its causes is told to people.
-const CAUSES: usize = 300;
+/// Most characters of an error chain that are kept.
+const ERROR_CHAIN_MAX: usize = 300;
 
-/// An answer with its whole body.
+/// A response with its complete body.
 #[derive(Clone, Debug)]
-pub struct Answer {
+pub struct HttpResponse {
     /// HTTP status.
     pub status: StatusCode,
     /// Headers.
@@ -29,43 +29,42 @@ pub struct Answer {
     pub body: Bytes,
 }
 
-impl Answer {
-    /// The words of a refusal. Each service has a shape of its own: `{error: {message}}` (Keystone, Heat), `{KindOfError: {message}}`
-    /// (Neutron, Cinder, Nova), `{faultstring}` (Octavia), `{errors: [{detail}]}` (Magnum),
-    /// `{description}` (Barbican), `{message}` (what stands before them all), plain text
-    /// (Glance), or none but the status.
+impl HttpResponse {
+    /// Extracts the error message. The format depends on the service: `{error: {message}}` (Keystone, Heat), `{KindOfError: {message}}`
+    /// (Neutron, Cinder, Nova), `{faultstring}` (Octavia), `{errors: [{detail}]}` (Magnum), `{description}` (Barbican), `{message}`
+    /// (middleware) or plain text (Glance). Falls back to the status.
     pub fn message(&self) -> String {
-        let told = serde_json::from_slice::<Value>(&self.body).ok().and_then(|body| {
+        let message = serde_json::from_slice::<Value>(&self.body).ok().and_then(|body| {
             let body = body.as_object()?;
             let inner = body.values().find_map(|value| value.get("message"));
             let own = || ["faultstring", "description", "message"].into_iter().find_map(|key| body.get(key));
             let listed = || body.get("errors")?.pointer("/0/detail");
             inner.or_else(own).or_else(listed)?.as_str().map(str::to_owned)
         });
-        let told = told.unwrap_or_else(|| String::from_utf8_lossy(&self.body).into_owned());
-        let told = told.trim();
-        if told.is_empty() { self.status.to_string() } else { told.chars().take(WORDS).collect() }
+        let message = message.unwrap_or_else(|| String::from_utf8_lossy(&self.body).into_owned());
+        let message = message.trim();
+        if message.is_empty() { self.status.to_string() } else { message.chars().take(MESSAGE_MAX).collect() }
     }
 }
 
-/// Carries requests.
+/// Sends HTTP requests.
 #[async_trait]
 pub trait Transport: Debug + Send + Sync + 'static {
-    /// Sends one request to `service` (a name for errors) and reads the whole answer.
+    /// Sends one request and reads the complete response. `service` is the name used in errors.
     ///
     /// # Errors
-    /// Only when there is no answer: every status is an answer.
-    async fn send(&self, service: &str, request: Request<Bytes>) -> Result<Answer, Error>;
+    /// Fails only if there is no response; error statuses are returned as responses.
+    async fn send(&self, service: &str, request: Request<Bytes>) -> Result<HttpResponse, Error>;
 }
 
-/// Bounds of one exchange.
+/// Limits of one request.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// From the first byte of the request to the last of the answer. Default 10 s.
+    /// Timeout from the first byte of the request to the last of the response. Default 10 s.
     pub whole: Duration,
-    /// Until there is a connection. Default 3 s.
+    /// Timeout for connecting. Default 3 s.
     pub connect: Duration,
-    /// The longest answer, in bytes. Default 8 MiB (a stack with its outputs).
+    /// Largest response, in bytes. Default 8 MiB (a stack with its outputs).
     pub bytes: usize,
 }
 
@@ -86,19 +85,18 @@ pub(crate) struct TlsOptions<'a> {
     pub(crate) insecure: bool,
 }
 
-/// Real connections, kept and used again; certificates are checked against the system's authorities and those handed in. No variable of
-/// the environment puts a proxy in between.
+/// The real transport, with a connection pool. It trusts the system's CAs and any additional ones, and ignores proxy variables.
 #[derive(Debug)]
-pub struct Wire {
+pub struct HttpTransport {
     client: reqwest::Client,
     limits: Limits,
 }
 
-impl Wire {
-    /// With further authorities as PEM, if the cloud has its own.
+impl HttpTransport {
+    /// Creates a transport that also trusts the PEM CA certificates in `authorities`.
     ///
     /// # Errors
-    /// Authorities that cannot be read.
+    /// Fails if the CA certificates cannot be parsed.
     pub fn new(limits: Limits, authorities: Option<&[u8]>) -> Result<Self, Error> {
         Self::with_tls(limits, &TlsOptions { authorities, ..TlsOptions::default() })
     }
@@ -113,58 +111,58 @@ impl Wire {
             .pool_idle_timeout(Duration::from_secs(30))
             .user_agent(concat!("jeroboam/", env!("CARGO_PKG_VERSION")));
         if let Some(pem) = tls.identity {
-            let unusable = |error| Error::Settings(format!("the client certificate cannot be used: {}", words(&error)));
+            let unusable = |error| Error::Settings(format!("the client certificate cannot be used: {}", error_chain(&error)));
             builder = builder.identity(reqwest::Identity::from_pem(pem).map_err(unusable)?);
         }
         if let Some(pem) = tls.authorities {
             let found = reqwest::Certificate::from_pem_bundle(pem);
             let found =
-                found.map_err(|error| Error::Settings(format!("the authorities of the cloud cannot be read: {}", words(&error))))?;
+                found.map_err(|error| Error::Settings(format!("failed to parse the cloud's CA certificates: {}", error_chain(&error))))?;
             builder = builder.tls_certs_merge(found);
         }
-        let client = builder.build().map_err(|error| Error::Settings(words(&error)))?;
+        let client = builder.build().map_err(|error| Error::Settings(error_chain(&error)))?;
         Ok(Self { client, limits })
     }
 
-    fn broken(&self, service: &str, error: reqwest::Error) -> Error {
+    fn classify(&self, service: &str, error: reqwest::Error) -> Error {
         let error = error.without_url();
-        let (service, reason) = (service.to_owned(), words(&error));
+        let (service, reason) = (service.to_owned(), error_chain(&error));
         if error.is_connect() {
             return Error::Unreachable { service, reason };
         }
-        if error.is_timeout() { Error::Silent { service, limit: self.limits.whole } } else { Error::Lost { service, reason } }
+        if error.is_timeout() { Error::TimedOut { service, limit: self.limits.whole } } else { Error::Lost { service, reason } }
     }
 }
 
 #[async_trait]
-impl Transport for Wire {
-    async fn send(&self, service: &str, request: Request<Bytes>) -> Result<Answer, Error> {
-        let request = reqwest::Request::try_from(request).map_err(|error| Error::Settings(words(&error.without_url())))?;
-        let answer = self.client.execute(request).await.map_err(|error| self.broken(service, error))?;
-        let (status, headers) = (answer.status(), answer.headers().clone());
+impl Transport for HttpTransport {
+    async fn send(&self, service: &str, request: Request<Bytes>) -> Result<HttpResponse, Error> {
+        let request = reqwest::Request::try_from(request).map_err(|error| Error::Settings(error_chain(&error.without_url())))?;
+        let response = self.client.execute(request).await.map_err(|error| self.classify(service, error))?;
+        let (status, headers) = (response.status(), response.headers().clone());
         let mut body = BytesMut::new();
-        let mut stream = answer.bytes_stream();
+        let mut stream = response.bytes_stream();
         while let Some(part) = stream.next().await {
-            body.extend_from_slice(&part.map_err(|error| self.broken(service, error))?);
+            body.extend_from_slice(&part.map_err(|error| self.classify(service, error))?);
             if body.len() > self.limits.bytes {
-                let reason = format!("the answer is longer than {} bytes", self.limits.bytes);
-                return Err(Error::Garbage { service: service.to_owned(), reason });
+                let reason = format!("the response is longer than {} bytes", self.limits.bytes);
+                return Err(Error::InvalidResponse { service: service.to_owned(), reason });
             }
         }
-        Ok(Answer { status, headers, body: body.freeze() })
+        Ok(HttpResponse { status, headers, body: body.freeze() })
     }
 }
 
-/// An error with its causes, in a bounded number of letters. Public, because requests that go elsewhere fail in the same way.
-pub fn words(error: &dyn std::error::Error) -> String {
-    let mut words = error.to_string();
+/// Formats an error and its sources, truncated to a fixed length. Public because other HTTP clients need the same.
+pub fn error_chain(error: &dyn std::error::Error) -> String {
+    let mut text = error.to_string();
     let mut cause = error.source();
     while let Some(inner) = cause {
-        words.push_str(": ");
-        words.push_str(&inner.to_string());
+        text.push_str(": ");
+        text.push_str(&inner.to_string());
         cause = inner.source();
     }
-    words.chars().take(CAUSES).collect()
+    text.chars().take(ERROR_CHAIN_MAX).collect()
 }
 
 #[cfg(test)]
@@ -176,34 +174,34 @@ mod tests {
 
     use super::*;
 
-    fn told(body: &str) -> String {
+    fn message(body: &str) -> String {
         let body = Bytes::copy_from_slice(body.as_bytes());
-        Answer { status: StatusCode::CONFLICT, headers: HeaderMap::new(), body }.message()
+        HttpResponse { status: StatusCode::CONFLICT, headers: HeaderMap::new(), body }.message()
     }
 
     #[test]
     fn every_service_is_understood_in_its_own_shape() {
-        assert_eq!(told(r#"{"error": {"code": 401, "message": "no", "title": "Unauthorized"}}"#), "no");
-        assert_eq!(told(r#"{"NeutronError": {"type": "NetworkInUse", "message": "in use", "detail": ""}}"#), "in use");
-        assert_eq!(told(r#"{"code": 409, "title": "Conflict", "error": {"type": "StackExists", "message": "exists"}}"#), "exists");
-        assert_eq!(told(r#"{"faultcode": "Client", "faultstring": "immutable", "debuginfo": null}"#), "immutable");
-        assert_eq!(told(r#"{"code": "503 Service Unavailable", "message": "later", "title": "Service Unavailable"}"#), "later");
-        assert_eq!(told(r#"{"errors": [{"status": 403, "detail": "not allowed"}]}"#), "not allowed");
-        assert_eq!(told(" 404 Not Found\n"), "404 Not Found");
-        assert_eq!(told(""), "409 Conflict");
+        assert_eq!(message(r#"{"error": {"code": 401, "message": "no", "title": "Unauthorized"}}"#), "no");
+        assert_eq!(message(r#"{"NeutronError": {"type": "NetworkInUse", "message": "in use", "detail": ""}}"#), "in use");
+        assert_eq!(message(r#"{"code": 409, "title": "Conflict", "error": {"type": "StackExists", "message": "exists"}}"#), "exists");
+        assert_eq!(message(r#"{"faultcode": "Client", "faultstring": "immutable", "debuginfo": null}"#), "immutable");
+        assert_eq!(message(r#"{"code": "503 Service Unavailable", "message": "later", "title": "Service Unavailable"}"#), "later");
+        assert_eq!(message(r#"{"errors": [{"status": 403, "detail": "not allowed"}]}"#), "not allowed");
+        assert_eq!(message(" 404 Not Found\n"), "404 Not Found");
+        assert_eq!(message(""), "409 Conflict");
     }
 
-    /// Sends one request to a service that reads it, answers `answer` and hangs up; with `None` it stays silent.
-    async fn sent(answer: Option<&str>) -> Error {
+    /// Sends one request to a server that replies with `response` and closes; with `None` it never replies.
+    async fn sent(response: Option<&str>) -> Error {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let request = Request::get(format!("http://{}/", listener.local_addr().unwrap())).body(Bytes::new()).unwrap();
-        let wire = Wire::new(Limits { whole: Duration::from_millis(500), ..Limits::default() }, None).unwrap();
+        let wire = HttpTransport::new(Limits { whole: Duration::from_millis(500), ..Limits::default() }, None).unwrap();
         let serve = async {
             let (mut stream, _) = listener.accept().await.unwrap();
             let mut head = [0; 4];
             stream.read_exact(&mut head).await.unwrap();
-            match answer {
-                Some(answer) => stream.write_all(answer.as_bytes()).await.unwrap(),
+            match response {
+                Some(response) => stream.write_all(response.as_bytes()).await.unwrap(),
                 None => std::future::pending().await,
             }
         };
@@ -219,7 +217,7 @@ mod tests {
     #[tokio::test]
     async fn a_lost_answer_is_told_from_a_request_that_nobody_received() {
         let closed = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
-        let wire = Wire::new(Limits::default(), None).unwrap();
+        let wire = HttpTransport::new(Limits::default(), None).unwrap();
         let nobody = wire.send("Heat", Request::get(format!("http://{closed}/")).body(Bytes::new()).unwrap()).await.unwrap_err();
         assert!(matches!(nobody, Error::Unreachable { .. }), "{nobody}");
         for cut in ["", "HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nhalf"] {
@@ -227,6 +225,6 @@ mod tests {
             assert!(matches!(lost, Error::Lost { .. }), "{lost}");
         }
         let silent = sent(None).await;
-        assert!(matches!(silent, Error::Silent { .. }), "{silent}");
+        assert!(matches!(silent, Error::TimedOut { .. }), "{silent}");
     }
 }

@@ -1,34 +1,34 @@
-//! A data key: all secrets of one cluster are sealed under it.
+//! The data key that encrypts all secrets of one cluster.
 
 use std::fmt;
 
 use crate::{Error, Secret, cipher::Cipher};
 
-/// A data key, unwrapped. It is made and unwrapped by a [`crate::Keeper`].
+/// An unwrapped data key, obtained from a [`crate::Keyring`].
 pub struct DataKey {
     pub(crate) cipher: Cipher,
     pub(crate) owner: [u8; 16],
 }
 
 impl DataKey {
-    /// Seals a secret for a field of the owner, such as `keypair.<id>`.
+    /// Encrypts a secret for a field of the owner, such as `keypair.<id>`.
     ///
     /// # Errors
-    /// If the library fails.
-    pub fn seal(&self, field: &str, secret: &Secret) -> Result<Vec<u8>, Error> {
-        self.cipher.seal(&self.about(field), secret)
+    /// Fails if the cryptographic library does.
+    pub fn encrypt(&self, field: &str, secret: &Secret) -> Result<Vec<u8>, Error> {
+        self.cipher.encrypt(&self.associated_data(field), secret)
     }
 
-    /// Opens what was sealed for this field of the owner.
+    /// Decrypts a field of the owner.
     ///
     /// # Errors
-    /// If it was damaged, or sealed for something else.
-    pub fn open(&self, field: &str, sealed: &[u8]) -> Result<Secret, Error> {
-        self.cipher.open(&self.about(field), sealed)
+    /// Fails if the ciphertext is corrupt or belongs to another owner or field.
+    pub fn decrypt(&self, field: &str, encrypted: &[u8]) -> Result<Secret, Error> {
+        self.cipher.decrypt(&self.associated_data(field), encrypted)
     }
 
-    /// The owner's id has a fixed length, so no two pairs of owner and field read alike.
-    fn about(&self, field: &str) -> Vec<u8> {
+    /// Returns the associated data. The owner's ID has a fixed length, so the concatenation is unambiguous.
+    fn associated_data(&self, field: &str) -> Vec<u8> {
         [b"jeroboam field ".as_slice(), &self.owner, field.as_bytes()].concat()
     }
 }

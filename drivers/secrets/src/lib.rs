@@ -1,33 +1,30 @@
-//! How is a secret kept from everybody who reads the disk?
+//! Envelope encryption of cluster secrets.
 //!
-//! It is *sealed* before it is proposed. Every cluster has a *data key* of its own, under which all its secrets are sealed; the data key
-//! lies in the state, too, wrapped by a key of the members ([`Keeper`]), which is in a file of each member or in Barbican, and nowhere else. So
-//! the log, snapshots and backups can be read without learning anything, and a member opens a secret only for as long as it needs it. Members
-//! may have several keys: one wraps, all open, and so one can take the place of another while everything goes on.
+//! Secrets are encrypted before they are proposed, so the log, snapshots and backups contain no plaintext. Each cluster has its own *data
+//! key*. It is stored in the state, wrapped by one of the members' keys ([`Keyring`]), which exist only in a file on each member or in
+//! Barbican. A keyring may hold several keys, so that they can be rotated without downtime.
 //!
 //! # Invariants
-//! * AES-256-GCM throughout, with a random nonce of 96 bits. A data key seals the few secrets of one cluster, and a members' key wraps one
-//!   data key per cluster: both stay far below the number of messages that random nonces bear.
-//! * What is sealed is bound to whose it is and to its field: moved to another cluster, or to another field, it does not open.
-//! * A secret in the clear is a [`Secret`]: its `Debug` shows nothing, and its memory is wiped when it is dropped.
+//! * All encryption is AES-256-GCM with a random 96-bit nonce. A data key encrypts the few secrets of one cluster, and a members' key wraps
+//!   one data key per cluster, so both stay far below the safe limit for random nonces.
+//! * A ciphertext is bound to its cluster and field, and does not decrypt anywhere else.
+//! * Plaintext lives in a [`Secret`], which is redacted in `Debug` and zeroized on drop. Copies made elsewhere, such as network buffers or
+//!   a library's stack, are not.
 //!
-//! Keys and nonces come from the cryptographic library's own randomness and not from the seam of chance: nothing is ordered or decided by
-//! them, and no seed of a simulation must be able to foretell a key. What cannot be wiped from here are copies that others make: the
-//! buffers of a connection, the stack of a library.
+//! Keys and nonces come from the cryptographic library's RNG, not the platform's: no decision depends on them, and a simulation seed must
+//! not predict a key.
 //!
-//! # Absent on purpose
-//! * Files: text in and text out, the caller reads and writes.
-//! * A change of a data key, for which every secret of the cluster would have to be sealed anew.
+//! Reading key files and re-encrypting a cluster under a new data key are left to callers.
 //!
-//! Read in this order: `secret`, `keeper`, `data_key`.
+//! Reading order: `secret`, `keyring`, `data_key`.
 
 mod cipher;
 mod data_key;
 mod error;
-mod keeper;
+mod keyring;
 mod secret;
 
 pub use data_key::DataKey;
 pub use error::Error;
-pub use keeper::{Keeper, Wrapped};
+pub use keyring::{Keyring, Wrapped};
 pub use secret::Secret;

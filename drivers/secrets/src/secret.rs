@@ -1,4 +1,4 @@
-//! A secret in the clear, for as long as it is needed.
+//! Plaintext secrets in memory.
 
 use std::fmt;
 
@@ -10,33 +10,32 @@ use crate::{
     cipher::{KEY_LEN, random},
 };
 
-/// Bytes that nobody may see: `Debug` shows nothing of them, and they are wiped when they are dropped.
+/// Secret bytes, redacted in `Debug` and zeroized on drop.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret(Zeroizing<Vec<u8>>);
 
 impl Secret {
-    /// Takes these bytes; nothing is copied.
+    /// Takes ownership of the bytes without copying them.
     pub fn new(bytes: Vec<u8>) -> Self {
         Self(Zeroizing::new(bytes))
     }
 
-    /// A new password that nobody can guess. It has letters of both kinds, a digit and a sign whatever the random part comes to, because some
-    /// services ask for them.
+    /// Generates a random password. A fixed prefix adds both letter cases, a digit and a symbol, which some services require.
     ///
     /// # Errors
-    /// If there is no randomness to be had.
+    /// Fails if the system's RNG does.
     pub fn password() -> Result<Self, Error> {
         let bytes = Zeroizing::new(random::<KEY_LEN>()?);
         let encoded = Zeroizing::new(URL_SAFE_NO_PAD.encode(bytes.as_slice()));
         Ok(Self::new([b"Jb1-".as_slice(), encoded.as_bytes()].concat()))
     }
 
-    /// The bytes.
+    /// Returns the bytes.
     pub fn bytes(&self) -> &[u8] {
         &self.0
     }
 
-    /// The text, if it is one.
+    /// Returns the secret as text, if it is valid UTF-8.
     pub fn text(&self) -> Option<&str> {
         std::str::from_utf8(&self.0).ok()
     }
@@ -62,7 +61,7 @@ mod tests {
     fn passwords_are_long_and_never_the_same() {
         let (one, other) = (Secret::password().unwrap(), Secret::password().unwrap());
         assert_ne!(one, other);
-        // 256 random bits, six to a letter, behind what is the same in all.
+        // 256 random bits, six per character, after the fixed prefix.
         assert_eq!(one.text().unwrap().len(), 4 + 43);
     }
 }

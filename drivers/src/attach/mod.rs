@@ -1,11 +1,11 @@
-//! The provisioner `attach`: a cluster on a Kubernetes API that is there already and that somebody else looks after.
+//! The `attach` provisioner: clusters on an existing, externally managed Kubernetes.
 //!
-//! A cluster is a namespace of its own there, named after its id, with a network policy that keeps the pods of others out; the server's machines
-//! are its machines, whatever node counts were asked for. An operator names the servers and gives a kubeconfig for each; a template or a
-//! cluster says which one by the label `attach_to`, which it may leave out where there is only one.
+//! A cluster is a namespace named after its ID, with a network policy that isolates it from other pods. Its nodes are the server's nodes,
+//! whatever node counts were requested. The operator configures a kubeconfig for each server. The label `attach_to` on a template or
+//! cluster selects one, and is optional if there is only one.
 //!
-//! The namespace is the whole of what is made, and everything else lies in it: so it is made first, adopted by its label, and with it all goes.
-//! A namespace of that name without the label is somebody else's: it is never adopted and never removed.
+//! The namespace contains all other resources, so it is created first, adopted by its label, and deleting it deletes everything. A
+//! namespace of that name without the label is never adopted or deleted.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,52 +15,57 @@ use std::{
 
 use async_trait::async_trait;
 use http::Method;
-use model::{id::ClusterId, template::TemplateWish};
+use model::{id::ClusterId, template::TemplateSpec};
 use serde_json::{Value, json};
 
 use crate::{
+    components::Components,
+    desired::DesiredCluster,
     error::Error,
     kubernetes::{
-        Client,
-        client::{Content, encoded, within},
-        fault::Fault,
+        Client, KubernetesConnector,
+        client::{Payload, encoded, with_timeout},
+        connector::{ATTACH_DRIVER, namespace},
+        error::CallError,
         kubeconfig::Server,
-        object::{MANAGER, Marks, list, text},
+        object::{MANAGER, Metadata, list, text},
         pod_security, policy,
     },
     limit,
     mark::{self, Mark},
+    observed::{Phase, Provisioned, TaggedResource},
     provision::{Progress, Provisioner},
-    seen::{Phase, Provisioned, Tagged},
-    spec::ClusterSpec,
 };
 
-/// Its name: what clusters and members call it.
-pub const NAME: &str = "attach";
+/// The driver name.
+pub const NAME: &str = ATTACH_DRIVER;
 
-/// The label by which a cluster or its template names one of the servers.
+/// The cluster or template label that selects a server.
 pub const LABEL: &str = "attach_to";
 
-/// When to call again for a namespace that is going.
-const SOON: Duration = Duration::from_secs(2);
-/// How often a call that met another one looks again.
-const LOOKS: u32 = 5;
+/// Poll interval for a terminating namespace.
+const RETRY_AFTER: Duration = Duration::from_secs(2);
+/// Attempts after conflicts with concurrent calls.
+const MAX_ATTEMPTS: u32 = 5;
 
-/// Which servers there are, by the names that labels may say.
+/// The configuration of the driver.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Settings {
-    /// Them.
+    /// The servers, by the name that [`LABEL`] refers to.
     pub servers: BTreeMap<String, Server>,
     /// Turns pod security off: manifests are not checked, and namespaces are not labelled.
     pub allow_privileged: bool,
 }
 
-/// The namespace of a cluster.
-pub(crate) fn namespace(cluster: ClusterId) -> String {
-    format!("jeroboam-{cluster}")
+/// Builds the driver, and the Kubernetes connector that shares its clients.
+pub(crate) fn build(settings: Option<Settings>) -> Result<Components, Error> {
+    let attach = settings.map(Attach::new).transpose()?;
+    let connector =
+        attach.as_ref().map(|attach| KubernetesConnector::new(attach.servers.values().cloned().collect(), attach.allow_privileged));
+    Ok(Components::new(attach).with_connector("kubernetes", connector.unwrap_or_default()))
 }
 
-/// Clusters on servers that are there already.
+/// Provisions namespaces on existing Kubernetes servers.
 #[derive(Debug)]
 pub struct Attach {
     servers: BTreeMap<String, Arc<Client>>,
@@ -82,7 +87,7 @@ impl model::driver::Capabilities for AttachCapabilities {
 }
 
 impl Attach {
-    /// Clusters on these servers. Errors are about their addresses.
+    /// Creates the provisioner. Fails if a server's address is invalid.
     pub fn new(settings: Settings) -> Result<Self, Error> {
         let clients = settings
             .servers
@@ -91,96 +96,87 @@ impl Attach {
         Ok(Self { servers: clients.collect::<Result<_, Error>>()?, allow_privileged: settings.allow_privileged })
     }
 
-    /// The clients of all servers, so that the engine uses the same ones.
-    pub(crate) fn clients(&self) -> Vec<Arc<Client>> {
-        self.servers.values().cloned().collect()
-    }
-
-    pub(crate) fn allows_privileged(&self) -> bool {
-        self.allow_privileged
-    }
-
-    fn server(&self, cluster: &ClusterSpec) -> Result<&Arc<Client>, Error> {
-        let named = cluster.wish.labels.get(LABEL).or_else(|| cluster.template.labels.get(LABEL));
+    fn server(&self, cluster: &DesiredCluster) -> Result<&Arc<Client>, Error> {
+        let named = cluster.spec.labels.get(LABEL).or_else(|| cluster.template.labels.get(LABEL));
         let mut all = self.servers.values();
         match (named, all.next(), all.next()) {
-            (Some(name), ..) => {
-                self.servers.get(name).ok_or_else(|| Error::Refused(format!("there is no server called {name:?} to attach to")))
-            }
+            (Some(name), ..) => self.servers.get(name).ok_or_else(|| {
+                Error::Refused(format!("label {LABEL} names the unknown server {name:?}; use one from drivers.attach.kubeconfigs"))
+            }),
             (None, Some(only), None) => Ok(only),
-            (None, ..) => Err(Error::Refused(format!("the label {LABEL} must say which of the servers the cluster is on"))),
+            (None, ..) => Err(Error::Refused(format!("set the label {LABEL} to one of the servers in drivers.attach.kubeconfigs"))),
         }
     }
 
-    async fn find(&self, cluster: &ClusterSpec) -> Result<Option<Provisioned>, Fault> {
+    async fn find(&self, cluster: &DesiredCluster) -> Result<Option<Provisioned>, CallError> {
         let client = self.server(cluster)?;
         let Some(found) = client.get(&path(cluster.id)).await? else { return Ok(None) };
-        let marks = Marks::read(&found);
-        if marks.cluster != Some(cluster.id) {
+        let meta = Metadata::read(&found);
+        if meta.cluster != Some(cluster.id) {
             return Ok(None);
         }
-        Ok(Some(provisioned(client, cluster.id, &marks)))
+        Ok(Some(provisioned(client, cluster.id, &meta)))
     }
 
-    async fn make(&self, mark: &Mark, cluster: &ClusterSpec) -> Result<Progress<Provisioned>, Fault> {
+    async fn create_namespace(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<Provisioned>, CallError> {
         let client = self.server(cluster)?;
-        for _ in 0..LOOKS {
-            let made = match client.get(&path(cluster.id)).await? {
+        for _ in 0..MAX_ATTEMPTS {
+            let created = match client.get(&path(cluster.id)).await? {
                 Some(found) => Ok(found),
                 None => {
-                    let namespace = Content::Object(wanted(mark, self.allow_privileged));
+                    let namespace = Payload::Object(namespace_manifest(mark, self.allow_privileged));
                     client.object(Method::POST, &format!("/api/v1/namespaces?fieldManager={MANAGER}"), &namespace).await
                 }
             };
-            let made = match made {
-                Err(fault) if fault.is(409) => continue,
-                made => made?,
+            let created = match created {
+                Err(failure) if failure.is(409) => continue,
+                created => created?,
             };
-            let marks = Marks::read(&made);
-            if marks.cluster != Some(cluster.id) {
-                let words =
-                    format!("there is a namespace {} already that was not made by this service; it is left alone", namespace(cluster.id));
-                return Err(Error::Refused(words).into());
+            let meta = Metadata::read(&created);
+            if meta.cluster != Some(cluster.id) {
+                let message =
+                    format!("namespace {} already exists and was not created by Jeroboam; it is left alone", namespace(cluster.id));
+                return Err(Error::Refused(message).into());
             }
-            if marks.leaving {
-                return Ok(Progress::Working { look_again: SOON });
+            if meta.deleting {
+                return Ok(Progress::Working { poll_after: RETRY_AFTER });
             }
             if !self.allow_privileged {
-                label_pod_security(client, cluster.id, &made).await?;
+                label_pod_security(client, cluster.id, &created).await?;
             }
             let pods = pods(client).await?;
             policy::apply(client, mark, &namespace(cluster.id), &pods).await?;
-            return Ok(Progress::Done(provisioned(client, cluster.id, &marks)));
+            return Ok(Progress::Done(provisioned(client, cluster.id, &meta)));
         }
-        Ok(Progress::Working { look_again: SOON })
+        Ok(Progress::Working { poll_after: RETRY_AFTER })
     }
 
-    async fn clear(&self, cluster: &ClusterSpec) -> Result<Progress<()>, Fault> {
+    async fn delete_namespace(&self, cluster: &DesiredCluster) -> Result<Progress<()>, CallError> {
         let client = self.server(cluster)?;
-        for _ in 0..LOOKS {
+        for _ in 0..MAX_ATTEMPTS {
             let Some(found) = client.get(&path(cluster.id)).await? else { return Ok(Progress::Done(())) };
-            let marks = Marks::read(&found);
-            if marks.cluster != Some(cluster.id) {
+            let meta = Metadata::read(&found);
+            if meta.cluster != Some(cluster.id) {
                 return Ok(Progress::Done(()));
             }
-            if marks.leaving {
+            if meta.deleting {
                 break;
             }
-            let options = json!({"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": {"uid": marks.uid}});
-            match client.bytes(Method::DELETE, &path(cluster.id), &Content::Object(options)).await {
+            let options = json!({"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": {"uid": meta.uid}});
+            match client.bytes(Method::DELETE, &path(cluster.id), &Payload::Object(options)).await {
                 Ok(_) => {}
-                Err(fault) if fault.is(404) || fault.is(409) => {}
-                Err(fault) => return Err(fault),
+                Err(failure) if failure.is(404) || failure.is(409) => {}
+                Err(failure) => return Err(failure),
             }
         }
-        Ok(Progress::Working { look_again: SOON })
+        Ok(Progress::Working { poll_after: RETRY_AFTER })
     }
 
-    async fn all(&self) -> Result<Vec<Tagged>, Fault> {
+    async fn all(&self) -> Result<Vec<TaggedResource>, CallError> {
         let mut all = Vec::new();
         for client in self.servers.values() {
             let selector = encoded(mark::CLUSTER);
-            let listed = client.object(Method::GET, &format!("/api/v1/namespaces?labelSelector={selector}"), &Content::Nothing).await?;
+            let listed = client.object(Method::GET, &format!("/api/v1/namespaces?labelSelector={selector}"), &Payload::Nothing).await?;
             all.extend(list(&listed, "/items").iter().filter_map(tagged));
         }
         Ok(all)
@@ -191,8 +187,8 @@ fn path(cluster: ClusterId) -> String {
     format!("/api/v1/namespaces/{}", namespace(cluster))
 }
 
-/// The namespace as it is made.
-fn wanted(mark: &Mark, allow_privileged: bool) -> Value {
+/// Returns the manifest of a new namespace.
+fn namespace_manifest(mark: &Mark, allow_privileged: bool) -> Value {
     let mut labels = BTreeMap::from([(mark::CLUSTER, mark.cluster.to_string())]);
     if !allow_privileged {
         labels.insert(pod_security::LABEL.0, pod_security::LABEL.1.to_owned());
@@ -209,15 +205,15 @@ fn wanted(mark: &Mark, allow_privileged: bool) -> Value {
 }
 
 /// Adds the pod security label to a namespace that has none. A level that the server's administrator has chosen stays.
-async fn label_pod_security(client: &Client, cluster: ClusterId, namespace: &Value) -> Result<(), Fault> {
+async fn label_pod_security(client: &Client, cluster: ClusterId, namespace: &Value) -> Result<(), CallError> {
     let (name, level) = pod_security::LABEL;
     if namespace.pointer("/metadata/labels").is_some_and(|labels| labels.get(name).is_some()) {
         return Ok(());
     }
-    let patch = Content::Merge(json!({"metadata": {"labels": {name: level}}}));
+    let patch = Payload::Merge(json!({"metadata": {"labels": {name: level}}}));
     match client.object(Method::PATCH, &format!("{}?fieldManager={MANAGER}", path(cluster)), &patch).await {
         // Version 0.1.0 needed no right to patch namespaces, and the engine checks manifests without the label too.
-        Err(fault) if fault.is(403) => {
+        Err(failure) if failure.is(403) => {
             tracing::warn!(%cluster, "cannot add the pod security label: the kubeconfig may not patch namespaces");
             Ok(())
         }
@@ -225,31 +221,31 @@ async fn label_pod_security(client: &Client, cluster: ClusterId, namespace: &Val
     }
 }
 
-fn provisioned(client: &Client, cluster: ClusterId, marks: &Marks) -> Provisioned {
+fn provisioned(client: &Client, cluster: ClusterId, meta: &Metadata) -> Provisioned {
     Provisioned {
-        backend_id: marks.uid.clone(),
-        phase: if marks.leaving { Phase::Deleting } else { Phase::Ready },
+        backend_id: meta.uid.clone(),
+        phase: if meta.deleting { Phase::Deleting } else { Phase::Ready },
         api_address: Some(client.address().to_owned()),
         network: Some(namespace(cluster)),
         master_addresses: Vec::new(),
         node_addresses: Vec::new(),
-        epoch: Some(marks.epoch),
+        epoch: Some(meta.epoch),
     }
 }
 
-fn tagged(object: &Value) -> Option<Tagged> {
-    let marks = Marks::read(object);
+fn tagged(object: &Value) -> Option<TaggedResource> {
+    let meta = Metadata::read(object);
     let name = text(object, "/metadata/name")?.to_owned();
-    Some(Tagged { cluster: marks.cluster?, what: "namespace", name, id: marks.uid })
+    Some(TaggedResource { cluster: meta.cluster?, what: "namespace", name, id: meta.uid })
 }
 
-/// The addresses of pods, as far as the machines say which are theirs: all machines, and both ranges of one that speaks IPv4 and IPv6. What is
-/// left out here is taken for the outside, and let in.
-async fn pods(client: &Client) -> Result<Vec<String>, Fault> {
+/// Returns the pod CIDRs of all nodes, both families for dual-stack nodes. The network policy treats any other address as external, and
+/// admits it.
+async fn pods(client: &Client) -> Result<Vec<String>, CallError> {
     let mut ranges = BTreeSet::new();
     let mut next = String::new();
     loop {
-        let nodes = client.object(Method::GET, &format!("/api/v1/nodes?limit=500{next}"), &Content::Nothing).await?;
+        let nodes = client.object(Method::GET, &format!("/api/v1/nodes?limit=500{next}"), &Payload::Nothing).await?;
         for node in list(&nodes, "/items") {
             let all = list(node, "/spec/podCIDRs").iter().filter_map(Value::as_str);
             ranges.extend(all.chain(text(node, "/spec/podCIDR")).map(str::to_owned));
@@ -267,49 +263,49 @@ impl Provisioner for Attach {
         &["kubernetes"]
     }
 
-    async fn look(&self, cluster: &ClusterSpec) -> Result<Option<Provisioned>, Error> {
-        within(limit::LOOK, "show the namespace", self.find(cluster)).await
+    async fn look(&self, cluster: &DesiredCluster) -> Result<Option<Provisioned>, Error> {
+        with_timeout(limit::LOOK, "get the namespace", self.find(cluster)).await
     }
 
-    async fn create(&self, mark: &Mark, cluster: &ClusterSpec) -> Result<Progress<Provisioned>, Error> {
-        within(limit::PROVISION, "make the namespace", self.make(mark, cluster)).await
+    async fn create(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<Provisioned>, Error> {
+        with_timeout(limit::PROVISION, "create the namespace", self.create_namespace(mark, cluster)).await
     }
 
-    async fn update(&self, mark: &Mark, cluster: &ClusterSpec) -> Result<Progress<Provisioned>, Error> {
+    async fn update(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<Provisioned>, Error> {
         if self.look(cluster).await?.is_none() {
-            return Err(Error::Gone(format!("there is no namespace of the cluster {}", cluster.id)));
+            return Err(Error::Gone(format!("the namespace of cluster {} does not exist", cluster.id)));
         }
         self.create(mark, cluster).await
     }
 
-    async fn delete(&self, _mark: &Mark, cluster: &ClusterSpec) -> Result<Progress<()>, Error> {
-        within(limit::PROVISION, "remove the namespace", self.clear(cluster)).await
+    async fn delete(&self, _mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
+        with_timeout(limit::PROVISION, "remove the namespace", self.delete_namespace(cluster)).await
     }
 
-    async fn tagged(&self) -> Result<Vec<Tagged>, Error> {
-        within(limit::LOOK, "list what carries our labels", self.all()).await
+    async fn tagged(&self) -> Result<Vec<TaggedResource>, Error> {
+        with_timeout(limit::LOOK, "list the resources of all clusters", self.all()).await
     }
 
-    async fn remove_nodes(&self, _mark: &Mark, _cluster: &ClusterSpec, _nodes: &[String]) -> Result<Progress<()>, Error> {
-        Err(cannot("its machines are those of the server, which stay as long as their owner likes"))
+    async fn remove_nodes(&self, _mark: &Mark, _cluster: &DesiredCluster, _nodes: &[String]) -> Result<Progress<()>, Error> {
+        Err(unsupported("ask its administrator to remove nodes"))
     }
 
-    async fn replace_node(&self, _mark: &Mark, _cluster: &ClusterSpec, _node: &str) -> Result<Progress<()>, Error> {
-        Err(cannot("its machines are those of the server; whoever looks after that replaces them"))
+    async fn replace_node(&self, _mark: &Mark, _cluster: &DesiredCluster, _node: &str) -> Result<Progress<()>, Error> {
+        Err(unsupported("ask its administrator to replace nodes"))
     }
 
-    async fn upgrade(&self, _mark: &Mark, _cluster: &ClusterSpec, _to: &TemplateWish, _nodes: &[String]) -> Result<Progress<()>, Error> {
-        Err(cannot("the server is upgraded by whoever looks after it, for all clusters there at once"))
+    async fn upgrade(&self, _mark: &Mark, _cluster: &DesiredCluster, _to: &TemplateSpec, _nodes: &[String]) -> Result<Progress<()>, Error> {
+        Err(unsupported("ask its administrator to upgrade it"))
     }
 
-    async fn rotate(&self, _mark: &Mark, _cluster: &ClusterSpec, _credentials: u64) -> Result<Progress<()>, Error> {
-        Err(cannot("the certificates of the server are replaced by whoever looks after it"))
+    async fn rotate(&self, _mark: &Mark, _cluster: &DesiredCluster, _credentials: u64) -> Result<Progress<()>, Error> {
+        Err(unsupported("ask its administrator to rotate its certificates"))
     }
 }
 
-/// What cannot be done for one cluster on somebody's server.
-fn cannot(why: &str) -> Error {
-    Error::Refused(format!("a cluster of the driver \"attach\" is a part of somebody's Kubernetes: {why}"))
+/// Returns the error for an action that is up to the server's administrator.
+fn unsupported(why: &str) -> Error {
+    Error::Refused(format!("driver attach uses an externally managed Kubernetes; {why}"))
 }
 
 #[cfg(test)]
@@ -322,10 +318,10 @@ mod tests {
         Attach::new(Settings { servers: names.iter().map(server).collect(), ..Settings::default() }).unwrap()
     }
 
-    fn named(name: Option<&str>) -> ClusterSpec {
-        let mut spec = ClusterSpec::default();
-        spec.template.labels.extend(name.map(|name| (LABEL.to_owned(), name.to_owned())));
-        spec
+    fn named(name: Option<&str>) -> DesiredCluster {
+        let mut desired = DesiredCluster::default();
+        desired.template.labels.extend(name.map(|name| (LABEL.to_owned(), name.to_owned())));
+        desired
     }
 
     #[test]

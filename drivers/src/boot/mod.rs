@@ -1,9 +1,9 @@
-//! What machines do when they boot, and how they take other authorities: one shell script for each coe and role, put together of the parts here.
+//! Boot scripts for nodes, one per COE and role, concatenated from the parts in this directory. They also handle CA rotation.
 //!
-//! A provisioner writes behind it what the machine is told (`take`, `hold`) and the line `up "$@"`. The scripts are the same for a server of a cloud
-//! and for a container on this host, but for [`CONTAINER`]; so whoever tries one tries most of the other.
+//! A provisioner appends the node's settings and files (`take`, `hold`) and the line `up "$@"`. Nova servers and local containers run the
+//! same scripts except for [`CONTAINER`], so testing one covers most of the other.
 //!
-//! Absent on purpose: installing. An image brings the programs, and a machine says which it lacks.
+//! The scripts install nothing: the image must contain the programs, and a node reports any that are missing.
 
 pub(crate) mod rotation;
 
@@ -15,10 +15,10 @@ const NODE: &str = include_str!("kubernetes.sh");
 const JOIN: &str = include_str!("swarm.sh");
 const ENGINE: &[&str] = &[COMMON, AUTHORITIES, DOOR, DOCKER, include_str!("engine.sh")];
 
-/// What stands behind a script of [`KUBERNETES`] where the machine is a container.
+/// Appended to a [`KUBERNETES`] script if the node is a container.
 pub(crate) const CONTAINER: &str = concat!(include_str!("confine.sh"), include_str!("container.sh"));
 
-/// The parts of the scripts of one coe, in their order.
+/// The script parts of one COE, in order.
 #[derive(Debug)]
 pub(crate) struct Scripts {
     pub(crate) master: &'static [&'static str],

@@ -1,43 +1,43 @@
-//! What machines are told of other authorities, in two phases (`authorities.sh` reads it).
+//! The node metadata for a two-phase CA rotation, which `authorities.sh` reads.
 //!
-//! First they trust the old authority and the new one, and go on to show what the old one has signed. When all have said so they get the new one
-//! alone. It is complete each time, so whoever missed a phase misses nothing.
+//! First nodes trust both CAs and keep their old certificates. When all have confirmed that, they get the new CA only. Each phase's
+//! metadata is complete, so a node can skip a phase.
 
-use certificates::Authority;
-use model::safe::Purpose;
+use certificates::CertificateAuthority;
+use model::cluster_secrets::Purpose;
 use serde_json::{Map, Value, json};
 
-use crate::{authorities::Authorities, error::Error};
+use crate::{authorities::CertificateAuthorities, error::Error};
 
-/// The phase in which they trust both authorities.
+/// The phase in which nodes trust both CAs.
 pub(crate) const BOTH: &str = "both";
-/// That in which they have the new one alone.
+/// The phase in which nodes have only the new CA.
 pub(crate) const NEW: &str = "new";
-/// Under this name stands the key, which is not for minions of Kubernetes.
+/// The metadata key of the CA's private key, which Kubernetes workers must not get.
 pub(crate) const KEY: &str = "jeroboam.ca.key";
 
-/// Characters of one text that Nova tells a machine.
-const LONGEST: usize = 255;
-/// Texts that certificates are cut into: always as many, because Nova takes away in one request what it changes in another.
-const TEXTS: usize = 8;
+/// The longest Nova metadata value, in characters.
+const METADATA_VALUE_MAX: usize = 255;
+/// The number of values that certificates are split into. It is fixed, because Nova removes and updates keys in separate requests.
+const CHUNKS: usize = 8;
 
-/// Their metadata in the phase [`BOTH`].
-pub(crate) async fn both(authorities: &Authorities) -> Result<Map<String, Value>, Error> {
-    told(&authorities.trusted(Purpose::Cluster), &authorities.open(Purpose::Cluster).await?)
+/// Returns the metadata for the phase [`BOTH`].
+pub(crate) async fn both(authorities: &CertificateAuthorities) -> Result<Map<String, Value>, Error> {
+    metadata(&authorities.trusted(Purpose::Cluster), &authorities.open(Purpose::Cluster).await?)
 }
 
-/// Their metadata in the phase [`NEW`].
-pub(crate) fn alone(new: &Authority) -> Result<Map<String, Value>, Error> {
-    told(new.certificate_pem(), new)
+/// Returns the metadata for the phase [`NEW`].
+pub(crate) fn new_only(new: &CertificateAuthority) -> Result<Map<String, Value>, Error> {
+    metadata(new.certificate_pem(), new)
 }
 
-fn told(trusted: &str, signer: &Authority) -> Result<Map<String, Value>, Error> {
-    let mut told = Map::from_iter([(KEY.to_owned(), json!(signer.key().pem()))]);
+fn metadata(trusted: &str, signer: &CertificateAuthority) -> Result<Map<String, Value>, Error> {
+    let mut metadata = Map::from_iter([(KEY.to_owned(), json!(signer.key().pem()))]);
     let mut rest = trusted;
-    for number in 0..TEXTS {
-        let (text, after) = rest.split_at_checked(LONGEST).unwrap_or((rest, ""));
-        told.insert(format!("jeroboam.ca.{number}"), json!(text));
+    for number in 0..CHUNKS {
+        let (text, after) = rest.split_at_checked(METADATA_VALUE_MAX).unwrap_or((rest, ""));
+        metadata.insert(format!("jeroboam.ca.{number}"), json!(text));
         rest = after;
     }
-    if rest.is_empty() { Ok(told) } else { Err(Error::Refused("the certificates of the authorities are too long".to_owned())) }
+    if rest.is_empty() { Ok(metadata) } else { Err(Error::Refused("the CA certificates are too long for the nodes' metadata".to_owned())) }
 }

@@ -1,4 +1,4 @@
-//! The scripts, as far as they can be tried without a machine; `scripts/boot.sh` has machines.
+//! Tests the boot scripts without a node; `scripts/boot.sh` runs them on nodes.
 
 use std::{
     fs,
@@ -8,12 +8,12 @@ use std::{
     process::{Command, Stdio},
 };
 
-use certificates::Authority;
+use certificates::CertificateAuthority;
 use serde_json::json;
 
 use super::*;
 
-/// What Nova takes of a text that a machine is told, before it is written in base64.
+/// Nova's limit for user data, before base64 encoding.
 const LONGEST: usize = 65_535 / 4 * 3;
 
 #[test]
@@ -21,9 +21,9 @@ fn boot_scripts_are_scripts_and_fit_into_what_a_machine_is_told() {
     for (coe, scripts) in [("kubernetes", KUBERNETES), ("mesos", MESOS), ("swarm", SWARM), ("swarm-mode", SWARM_MODE)] {
         for (name, text) in [("master", scripts.master.concat()), ("minion", scripts.minion.concat())] {
             assert!(text.starts_with("#!/bin/bash\n") && text.contains("\nboot() {"), "{coe} {name}");
-            // Heat writes a machine's number over these words wherever they stand.
+            // Heat replaces this placeholder with the node's index wherever it occurs.
             assert!(!text.contains("%index%"), "{coe} {name}");
-            // Besides come settings, and certificates of a few thousand characters.
+            // Leave room for the settings and a few thousand characters of certificates.
             assert!(text.len() + 10_000 < LONGEST, "{coe} {name} has {} characters", text.len());
             assert!(runs(Command::new("bash").args(["-n", "-s"]), &text), "{coe} {name}");
         }
@@ -36,11 +36,11 @@ fn runs(bash: &mut Command, text: &str) -> bool {
     bash.wait().unwrap().success()
 }
 
-/// What is written down on a machine that was born with one trust and asks its cloud once; nothing: the cloud does not answer.
-fn followed(etc: &Path, birth: &str, answer: &str) -> String {
+/// Returns the trust file of a node that booted with one trust and polled its metadata once. An empty response simulates an outage.
+fn followed(etc: &Path, birth: &str, response: &str) -> String {
     let stand_ins = "curl() { [ -n \"$ANSWER\" ] && echo \"$ANSWER\"; }\nsleep() { exit; }\nfollow\n";
     let text = COMMON.replace("/etc/", &format!("{}/", etc.display())) + stand_ins;
-    assert!(runs(Command::new("bash").arg("-s").env("TRUST", birth).env("ANSWER", answer), &text));
+    assert!(runs(Command::new("bash").arg("-s").env("TRUST", birth).env("ANSWER", response), &text));
     fs::read_to_string(etc.join("openstack/cloud.conf")).unwrap_or_default()
 }
 
@@ -65,7 +65,7 @@ fn a_machine_learns_of_a_later_trust_by_itself() {
 #[test]
 fn a_machine_takes_each_authority_that_its_cloud_tells_of_and_says_so_once() {
     let etc = std::env::temp_dir().join(format!("jeroboam-door-{}", std::process::id()));
-    let folder = etc.join("jeroboam");
+    let directory = etc.join("jeroboam");
     let stand_ins = r#"
         exec 2>>"$folder/log"
         curl() { case "$*" in *169.254*) echo "$ANSWER" ;; *) echo "$*" >>"$folder/said" ;; esac; }
@@ -76,23 +76,23 @@ fn a_machine_takes_each_authority_that_its_cloud_tells_of_and_says_so_once() {
     let known = [("PREFIX", "minion"), ("NUMBER", "0"), ("ADDRESS", "10.0.0.1"), ("SIGNAL_URL", "http://h/resources/signal/signal")];
     let nothing = ["OUTSIDE", "BALANCER", "BALANCER_OUTSIDE", "PROXY"].map(|name| (name, ""));
     let answers = ["both", "new"].map(|phase| {
-        let made = Authority::new("cluster", 1_800_000_000_000).unwrap();
-        let (trusted, key) = (made.certificate_pem(), made.key());
+        let created = CertificateAuthority::new("cluster", 1_800_000_000_000).unwrap();
+        let (trusted, key) = (created.certificate_pem(), created.key());
         let told = json!({"jeroboam.ca.0": trusted, "jeroboam.ca.1": "", "jeroboam.ca.key": key.pem(), "jeroboam.rotation": phase,
             "jeroboam.signal_token": phase});
         (json!({"uuid": "x", "meta": told}).to_string(), trusted.to_owned())
     });
-    for (answer, times) in [(0, 1), (0, 1), (1, 2)] {
-        let (answer, trusted) = &answers[answer];
-        assert!(runs(Command::new("bash").arg("-s").envs(known).envs(nothing).env("ANSWER", answer), &text));
-        assert_eq!(fs::read_to_string(folder.join("ca.crt")).unwrap().trim(), trusted.trim());
-        let said = fs::read_to_string(folder.join("said")).unwrap();
-        assert_eq!(said.matches("SUCCESS").count(), times, "{said}");
+    for (response, times) in [(0, 1), (0, 1), (1, 2)] {
+        let (response, trusted) = &answers[response];
+        assert!(runs(Command::new("bash").arg("-s").envs(known).envs(nothing).env("ANSWER", response), &text));
+        assert_eq!(fs::read_to_string(directory.join("ca.crt")).unwrap().trim(), trusted.trim());
+        let reported = fs::read_to_string(directory.join("said")).unwrap();
+        assert_eq!(reported.matches("SUCCESS").count(), times, "{reported}");
         let verify = ["verify", "-no_check_time", "-CAfile"];
-        let shown = Command::new("openssl").args(verify).args(["ca.crt", "engine.pem"]).current_dir(&folder).output().unwrap();
+        let shown = Command::new("openssl").args(verify).args(["ca.crt", "engine.pem"]).current_dir(&directory).output().unwrap();
         assert!(shown.status.success(), "{shown:?}");
     }
-    let said = fs::read_to_string(folder.join("said")).unwrap();
-    assert!(["both", "new"].iter().all(|phase| said.contains(&format!("http://h/resources/{phase}/signal"))), "{said}");
+    let reported = fs::read_to_string(directory.join("said")).unwrap();
+    assert!(["both", "new"].iter().all(|phase| reported.contains(&format!("http://h/resources/{phase}/signal"))), "{reported}");
     fs::remove_dir_all(&etc).unwrap();
 }

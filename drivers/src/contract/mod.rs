@@ -1,149 +1,145 @@
-//! The suite that every driver must pass.
+//! The conformance suite that every driver must pass. It needs the feature `contract`.
 //!
-//! It speaks to the traits only and makes no difference between backends, so a driver's own tests consist of starting its backend and
-//! calling these functions; a backend scripted for a test has to pass them too. Each returns the first sentence that does not hold.
-//! A driver that refuses a group of calls altogether (pausing in swarm mode) leaves that group out, and says why in the table of `tests/it/rows`, which
-//! knows of every driver and every function here and becomes the page `CONTRACT.md`.
+//! It uses only the traits, so a driver's tests start a backend and call these functions; mock backends must pass them too. Each returns
+//! the first violated expectation. A driver that does not support a feature, such as pausing in swarm mode, skips that check.
 //!
-//! The ids are the caller's, so that the suite draws no random numbers; they must never have been used with the same backend.
+//! IDs are derived from the caller's seed, so the suite is deterministic. They must be new to the backend.
 
 mod containers;
-mod inhabitant;
+mod faults;
 mod nodes;
 mod output;
 mod provision;
-mod troubles;
+mod sample;
 mod volumes;
 mod workloads;
 
 use std::{sync::Arc, time::Duration};
 
 use model::{
-    container::ContainerWish,
+    container::ContainerSpec,
     id::{ClusterId, ContainerId, OperationId},
 };
 use tokio::time::Instant;
 use uuid::Uuid;
 
-pub use containers::{adoption, interruption, life, ownership, pausing, refusals};
+pub use containers::{adoption, interruption, lifecycle, ownership, pausing, refusals};
+pub use faults::{InjectedFault, engine_faults, provisioner_faults};
 pub use nodes::{groups, nodes, without_nodes};
 pub use output::{executions, logs};
 pub use provision::provisioner;
-pub use troubles::{Trouble, troubled_engine, troubled_provisioner};
 pub use volumes::volumes;
 pub use workloads::{machines, workloads};
 
-use crate::{engine::Engine, error::Error, mark::Mark, spec::ContainerSpec};
+use crate::{desired::DesiredContainer, engine::Engine, error::Error, mark::Mark};
 
-/// What the suite works with.
+/// The engine under test and its parameters.
 #[derive(Clone)]
-pub struct Place {
+pub struct Fixture {
     /// The engine.
     pub engine: Arc<dyn Engine>,
-    /// An image that the engine has or can bring, with `sh` and the ordinary small programs.
+    /// An image that the engine has or can pull, with `sh` and basic utilities.
     pub image: String,
     /// The cluster that the engine was provisioned for.
     pub cluster: ClusterId,
-    /// Base of the ids of this run; a hundred after it are used.
+    /// The first of the hundred IDs that this run uses.
     pub seed: u128,
 }
 
-impl std::fmt::Debug for Place {
+impl std::fmt::Debug for Fixture {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Place").field("image", &self.image).field("cluster", &self.cluster).finish_non_exhaustive()
     }
 }
 
-/// A command line that runs until it is told to end, and then ends at once.
-const LONG: &str = "sh -c 'trap \"exit 0\" TERM; while true; do sleep 0.1; done'";
+/// A command that runs until SIGTERM, and then exits at once.
+const LONG_RUNNING: &str = "sh -c 'trap \"exit 0\" TERM; while true; do sleep 0.1; done'";
 
-/// An epoch after all others here.
-const LAST: u64 = 1 << 20;
+/// An epoch that is newer than all others in the suite.
+const LAST_EPOCH: u64 = 1 << 20;
 
-impl Place {
-    /// The mark of an epoch.
+impl Fixture {
     fn mark(&self, epoch: u64) -> Mark {
         let operation = OperationId::new(Uuid::from_u128(self.seed.wrapping_add(99)));
         Mark { cluster: self.cluster, epoch, operation }
     }
 
-    /// The id with this number.
+    /// Returns the container ID at this offset from the seed.
     fn id(&self, number: u8) -> ContainerId {
         ContainerId::new(Uuid::from_u128(self.seed.wrapping_add(u128::from(number))))
     }
 
-    /// A container that runs `command`.
-    fn spec(&self, number: u8, command: &str) -> ContainerSpec {
-        let wish = ContainerWish {
+    /// Returns the spec of a container that runs `command`.
+    fn desired(&self, number: u8, command: &str) -> DesiredContainer {
+        let spec = ContainerSpec {
             name: format!("contract {number}"),
             image: self.image.clone(),
             command: Some(command.to_owned()),
-            ..ContainerWish::default()
+            ..ContainerSpec::default()
         };
-        ContainerSpec { id: self.id(number), wish, ..ContainerSpec::default() }
+        DesiredContainer { id: self.id(number), spec, ..DesiredContainer::default() }
     }
 
-    /// Creates and starts it.
-    async fn run(&self, number: u8, command: &str) -> Verdict {
+    /// Creates and starts a container.
+    async fn run(&self, number: u8, command: &str) -> CheckResult {
         let mark = self.mark(1);
-        said("create", self.engine.create(&mark, &self.spec(number, command)).await)?;
-        said("start", self.engine.start(&mark, self.id(number)).await)?;
+        succeeds("create", self.engine.create(&mark, &self.desired(number, command)).await)?;
+        succeeds("start", self.engine.start(&mark, self.id(number)).await)?;
         Ok(())
     }
 
-    /// Removes it as the last of its owners, as often as the engine says that it is busy with that.
-    async fn end(&self, number: u8) -> Verdict {
+    /// Removes a container under the newest epoch, and retries while the engine is busy.
+    async fn end(&self, number: u8) -> CheckResult {
         let end = Instant::now() + Duration::from_secs(20);
         loop {
-            match self.engine.remove(&self.mark(LAST), self.id(number)).await {
+            match self.engine.remove(&self.mark(LAST_EPOCH), self.id(number)).await {
                 Err(Error::Busy { retry_after, .. }) if Instant::now() < end => tokio::time::sleep(retry_after).await,
-                answer => return said("remove", answer),
+                response => return succeeds("remove", response),
             }
         }
     }
 }
 
-/// `Err`: the sentence that does not hold.
-pub type Verdict = Result<(), String>;
+/// The result of a check. The error describes the violated expectation.
+pub type CheckResult = Result<(), String>;
 
-/// Looking at the engine itself.
-pub async fn looks(place: &Place) -> Verdict {
-    let first = said("look", place.engine.look().await)?;
-    must(first.coe_version.as_ref().is_some_and(|version| !version.is_empty()), "an engine knows its version")?;
-    must(!first.nodes.is_empty(), "a cluster has a node")?;
-    let nodes = |seen: &crate::seen::EngineSeen| seen.nodes.iter().map(|node| node.external_id.clone()).collect::<Vec<_>>();
+/// Checks the engine's report of its version and nodes.
+pub async fn observation(fixture: &Fixture) -> CheckResult {
+    let first = succeeds("look", fixture.engine.look().await)?;
+    ensure(first.coe_version.as_ref().is_some_and(|version| !version.is_empty()), "an engine knows its version")?;
+    ensure(!first.nodes.is_empty(), "a cluster has a node")?;
+    let nodes = |observed: &crate::observed::ObservedEngine| observed.nodes.iter().map(|node| node.external_id.clone()).collect::<Vec<_>>();
     let mut ids = nodes(&first);
-    must(ids.iter().all(|id| !id.is_empty()), "a node has an id of the engine's")?;
-    must(first.nodes.is_sorted_by(|a, b| a.name <= b.name), "nodes come in the order of their names")?;
-    let again = said("look again", place.engine.look().await)?;
-    must(nodes(&again) == ids, "two looks show the same nodes in the same order")?;
+    ensure(ids.iter().all(|id| !id.is_empty()), "a node has an id of the engine's")?;
+    ensure(first.nodes.is_sorted_by(|a, b| a.name <= b.name), "nodes come in the order of their names")?;
+    let again = succeeds("look again", fixture.engine.look().await)?;
+    ensure(nodes(&again) == ids, "two looks show the same nodes in the same order")?;
     ids.dedup();
-    must(ids.len() == again.nodes.len(), "no node is shown twice")
+    ensure(ids.len() == again.nodes.len(), "no node is shown twice")
 }
 
-/// Turns a call that must succeed into a verdict.
-fn said<T>(what: &str, result: Result<T, Error>) -> Result<T, String> {
+/// Returns the value of a call that must succeed.
+fn succeeds<T>(what: &str, result: Result<T, Error>) -> Result<T, String> {
     result.map_err(|error| format!("{what} must succeed, but: {error:?}"))
 }
 
-/// Turns a condition into a verdict.
-fn must(holds: bool, sentence: &str) -> Verdict {
+fn ensure(holds: bool, sentence: &str) -> CheckResult {
     if holds { Ok(()) } else { Err(format!("does not hold: {sentence}")) }
 }
 
-/// The error of a call that must fail.
-fn failed<T: std::fmt::Debug>(what: &str, result: Result<T, Error>) -> Result<Error, String> {
+/// Returns the error of a call that must fail.
+fn fails<T: std::fmt::Debug>(what: &str, result: Result<T, Error>) -> Result<Error, String> {
     match result {
         Ok(value) => Err(format!("{what} must fail, but answered {value:?}")),
         Err(error) => Ok(error),
     }
 }
 
-/// Waits until `look` answers true, for `seconds` at most.
-async fn until<F: Future<Output = Result<bool, String>>>(seconds: u64, sentence: &str, mut look: impl FnMut() -> F) -> Verdict {
+/// Polls `look` until it returns true, for at most `seconds`.
+async fn until<F: Future<Output = Result<bool, String>>>(seconds: u64, sentence: &str, mut look: impl FnMut() -> F) -> CheckResult {
     let end = Instant::now() + Duration::from_secs(seconds);
     while !look().await? {
-        must(Instant::now() < end, sentence)?;
+        ensure(Instant::now() < end, sentence)?;
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! Machines of a cluster: what a provisioner that keeps them in groups must hold, what one that makes further groups, and what one that keeps none.
+//! Checks for provisioners with default node groups, with additional groups, and without groups.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -6,222 +6,227 @@ use model::{
     cluster::Status,
     id::OperationId,
     nodegroup::{DEFAULT_MASTER, DEFAULT_WORKER, NodeGroup, ROLE_MASTER, ROLE_WORKER},
-    template::TemplateWish,
+    template::TemplateSpec,
 };
 use uuid::Uuid;
 
-use super::{Verdict, failed, must, provision::PATIENCE, said};
+use super::{CheckResult, ensure, fails, provision::PATIENCE, succeeds};
 use crate::{
+    desired::DesiredCluster,
     error::{Class, Error},
     mark::Mark,
+    observed::ObservedNode,
     provision::{Progress, Provisioner},
     registry::Registry,
-    seen::NodeSeen,
-    spec::ClusterSpec,
 };
 
-/// The name of a node group beside the two of every cluster.
+/// The name of the additional node group.
 const POOL: &str = "pool";
 
-/// A provisioner and one of its clusters, with a successor for every epoch.
-struct Bay {
+/// A provisioner and the cluster under test.
+struct TestCluster {
     provisioner: Arc<dyn Provisioner>,
-    spec: ClusterSpec,
+    desired: DesiredCluster,
     operation: OperationId,
 }
 
-impl Bay {
+impl TestCluster {
     fn mark(&self, epoch: u64) -> Mark {
-        Mark { cluster: self.spec.id, epoch, operation: self.operation }
+        Mark { cluster: self.desired.id, epoch, operation: self.operation }
     }
 
-    /// A node group as it is while an operation changes it.
+    /// Returns a node group that is being updated.
     fn group(&self, serial: u64, name: &str, role: &str, node_count: u32) -> NodeGroup {
         NodeGroup {
-            id: Uuid::from_u128(self.spec.id.uuid().as_u128().wrapping_add(serial.into())).into(),
+            id: Uuid::from_u128(self.desired.id.uuid().as_u128().wrapping_add(serial.into())).into(),
             serial,
-            cluster: self.spec.id,
+            cluster: self.desired.id,
             name: name.to_owned(),
             role: role.to_owned(),
             node_count,
             is_default: name != POOL,
-            image_id: Some(self.spec.template.image_id.clone()),
+            image_id: Some(self.desired.template.image_id.clone()),
             status: Status::UpdateInProgress.into(),
             ..NodeGroup::default()
         }
     }
 
-    /// Leads the default groups to these sizes.
+    /// Sets the desired sizes of the default groups.
     fn sized(&mut self, masters: u32, workers: u32) {
-        self.spec.groups = vec![self.group(1, DEFAULT_MASTER, ROLE_MASTER, masters), self.group(2, DEFAULT_WORKER, ROLE_WORKER, workers)];
+        self.desired.groups =
+            vec![self.group(1, DEFAULT_MASTER, ROLE_MASTER, masters), self.group(2, DEFAULT_WORKER, ROLE_WORKER, workers)];
     }
 
-    /// Puts this group in the place of the one beside the default groups.
+    /// Sets the desired additional group.
     fn pooled(&mut self, pool: NodeGroup) {
-        self.spec.groups.retain(|group| group.is_default);
-        self.spec.groups.push(pool);
+        self.desired.groups.retain(|group| group.is_default);
+        self.desired.groups.push(pool);
     }
 
-    /// The ids of that one's machines.
+    /// Returns the node IDs of the additional group.
     async fn pool(&self) -> Result<BTreeSet<String>, String> {
         let mut nodes = self.nodes().await?;
         nodes.retain(|node| node.group.as_deref() == Some(POOL));
         Ok(ids(&nodes))
     }
 
-    async fn nodes(&self) -> Result<Vec<NodeSeen>, String> {
-        said("nodes", self.provisioner.nodes(&self.spec).await)?.ok_or_else(|| "does not hold: it keeps machines in groups".to_owned())
+    async fn nodes(&self) -> Result<Vec<ObservedNode>, String> {
+        succeeds("nodes", self.provisioner.nodes(&self.desired).await)?
+            .ok_or_else(|| "does not hold: it keeps machines in groups".to_owned())
     }
 
-    async fn workers(&self) -> Result<Vec<NodeSeen>, String> {
+    async fn workers(&self) -> Result<Vec<ObservedNode>, String> {
         let mut nodes = self.nodes().await?;
         nodes.retain(|node| !node.master);
         Ok(nodes)
     }
 
-    async fn resized(&self, epoch: u64) -> Verdict {
+    async fn resized(&self, epoch: u64) -> CheckResult {
         let mark = self.mark(epoch);
-        settled("update", || self.provisioner.update(&mark, &self.spec)).await
+        until_done("update", || self.provisioner.update(&mark, &self.desired)).await
     }
 
-    async fn removed(&self, epoch: u64, nodes: &[String]) -> Verdict {
+    async fn removed(&self, epoch: u64, nodes: &[String]) -> CheckResult {
         let mark = self.mark(epoch);
-        settled("remove nodes", || self.provisioner.remove_nodes(&mark, &self.spec, nodes)).await
+        until_done("remove nodes", || self.provisioner.remove_nodes(&mark, &self.desired, nodes)).await
     }
 
-    async fn replaced(&self, epoch: u64, node: &str) -> Verdict {
+    async fn replaced(&self, epoch: u64, node: &str) -> CheckResult {
         let mark = self.mark(epoch);
-        settled("replace a node", || self.provisioner.replace_node(&mark, &self.spec, node)).await
+        until_done("replace a node", || self.provisioner.replace_node(&mark, &self.desired, node)).await
     }
 
-    async fn upgraded(&self, epoch: u64, to: &TemplateWish, nodes: &[String]) -> Verdict {
+    async fn upgraded(&self, epoch: u64, to: &TemplateSpec, nodes: &[String]) -> CheckResult {
         let mark = self.mark(epoch);
-        settled("upgrade", || self.provisioner.upgrade(&mark, &self.spec, to, nodes)).await
+        until_done("upgrade", || self.provisioner.upgrade(&mark, &self.desired, to, nodes)).await
     }
 }
 
-/// Machines are in groups, of the sizes that were asked for; those that are named go, are replaced or upgraded, and no others; an owner may die
-/// at any moment of it.
+/// Checks that groups get their sizes, and that exactly the named nodes are removed, replaced or upgraded, even if calls are interrupted.
 ///
-/// The spec is of a cluster that was never made, with a template; its groups are the suite's own.
-pub async fn nodes(registry: &Registry, spec: &ClusterSpec, seed: u128) -> Verdict {
-    let provisioner = said("finding the driver", registry.provisioner(spec))?;
-    let mut bay = Bay { provisioner, spec: spec.clone(), operation: OperationId::new(Uuid::from_u128(seed)) };
-    bay.sized(1, 3);
-    let mark = bay.mark(1);
-    settled("create", || bay.provisioner.create(&mark, &bay.spec)).await?;
-    let first = bay.nodes().await?;
-    must(first.len() == 4 && first.iter().filter(|node| node.master).count() == 1, "there are as many machines as were asked for")?;
-    must(
+/// `desired` must be a cluster that does not exist yet, with a template. The suite sets its groups.
+pub async fn nodes(registry: &Registry, desired: &DesiredCluster, seed: u128) -> CheckResult {
+    let provisioner = succeeds("finding the driver", registry.provisioner(desired))?;
+    let mut cluster = TestCluster { provisioner, desired: desired.clone(), operation: OperationId::new(Uuid::from_u128(seed)) };
+    cluster.sized(1, 3);
+    let mark = cluster.mark(1);
+    until_done("create", || cluster.provisioner.create(&mark, &cluster.desired)).await?;
+    let first = cluster.nodes().await?;
+    ensure(first.len() == 4 && first.iter().filter(|node| node.master).count() == 1, "there are as many machines as were asked for")?;
+    ensure(
         first.iter().all(|node| node.group.is_some() && !node.external_id.is_empty() && node.ready),
         "each has a group and an id, and is ready",
     )?;
-    must(first.is_sorted_by(|a, b| a.name <= b.name), "machines come in the order of their names")?;
-    must(ids(&first).len() == first.len(), "no machine is shown twice")?;
-    sizes(&mut bay).await?;
-    batches(&mut bay).await?;
-    upgrades(&mut bay).await?;
-    interrupted(&mut bay).await?;
-    credentials(&bay).await?;
-    let mark = bay.mark(31);
-    settled("delete", || bay.provisioner.delete(&mark, &bay.spec)).await?;
-    let error =
-        failed("removing a machine of what is gone", bay.provisioner.remove_nodes(&bay.mark(32), &bay.spec, &["x".to_owned()]).await)?;
-    must(error.class() == Class::Gone, "a machine of what is gone is gone")
+    ensure(first.is_sorted_by(|a, b| a.name <= b.name), "machines come in the order of their names")?;
+    ensure(ids(&first).len() == first.len(), "no machine is shown twice")?;
+    sizes(&mut cluster).await?;
+    batches(&mut cluster).await?;
+    upgrades(&mut cluster).await?;
+    interrupted(&mut cluster).await?;
+    credentials(&cluster).await?;
+    let mark = cluster.mark(31);
+    until_done("delete", || cluster.provisioner.delete(&mark, &cluster.desired)).await?;
+    let error = fails(
+        "removing a machine of what is gone",
+        cluster.provisioner.remove_nodes(&cluster.mark(32), &cluster.desired, &["x".to_owned()]).await,
+    )?;
+    ensure(error.class() == Class::Gone, "a machine of what is gone is gone")
 }
 
-async fn sizes(bay: &mut Bay) -> Verdict {
-    let before = bay.workers().await?;
-    bay.sized(1, 5);
-    bay.resized(2).await?;
-    let more = bay.workers().await?;
-    must(more.len() == 5 && ids(&before).is_subset(&ids(&more)), "a group grows and keeps what it has")?;
-    bay.resized(2).await?;
-    must(bay.workers().await? == more, "the same size again changes nothing")?;
-    bay.sized(1, 4);
-    bay.resized(3).await?;
-    let fewer = bay.workers().await?;
-    must(fewer.len() == 4 && ids(&fewer).is_subset(&ids(&more)), "a group shrinks")
+async fn sizes(cluster: &mut TestCluster) -> CheckResult {
+    let before = cluster.workers().await?;
+    cluster.sized(1, 5);
+    cluster.resized(2).await?;
+    let more = cluster.workers().await?;
+    ensure(more.len() == 5 && ids(&before).is_subset(&ids(&more)), "a group grows and keeps what it has")?;
+    cluster.resized(2).await?;
+    ensure(cluster.workers().await? == more, "the same size again changes nothing")?;
+    cluster.sized(1, 4);
+    cluster.resized(3).await?;
+    let fewer = cluster.workers().await?;
+    ensure(fewer.len() == 4 && ids(&fewer).is_subset(&ids(&more)), "a group shrinks")
 }
 
-async fn batches(bay: &mut Bay) -> Verdict {
-    let before = bay.workers().await?;
-    // Neither the first nor the last: those that a backend would not choose by itself.
+async fn batches(cluster: &mut TestCluster) -> CheckResult {
+    let before = cluster.workers().await?;
+    // Neither the first nor the last, which a backend might choose by itself.
     let named: Vec<String> = before.iter().skip(1).take(2).map(|node| node.external_id.clone()).collect();
-    bay.sized(1, 2);
-    bay.removed(4, &named).await?;
+    cluster.sized(1, 2);
+    cluster.removed(4, &named).await?;
     let stay: BTreeSet<String> = ids(&before).into_iter().filter(|id| !named.contains(id)).collect();
-    must(ids(&bay.workers().await?) == stay, "exactly those that were named are gone")?;
-    bay.removed(5, &named).await?;
-    must(ids(&bay.workers().await?) == stay, "what is gone already takes nothing else along")?;
-    bay.resized(5).await?;
-    must(ids(&bay.workers().await?) == stay, "and the size is what was asked for")?;
+    ensure(ids(&cluster.workers().await?) == stay, "exactly those that were named are gone")?;
+    cluster.removed(5, &named).await?;
+    ensure(ids(&cluster.workers().await?) == stay, "what is gone already takes nothing else along")?;
+    cluster.resized(5).await?;
+    ensure(ids(&cluster.workers().await?) == stay, "and the size is what was asked for")?;
     let old = stay.first().cloned().unwrap_or_default();
-    bay.replaced(6, &old).await?;
-    let after = ids(&bay.workers().await?);
-    must(
+    cluster.replaced(6, &old).await?;
+    let after = ids(&cluster.workers().await?);
+    ensure(
         after.len() == 2 && !after.contains(&old) && after.intersection(&stay).count() == 1,
         "one machine stands in the place of another",
     )?;
-    bay.replaced(7, &old).await?;
-    must(ids(&bay.workers().await?) == after, "the same machine is replaced once")
+    cluster.replaced(7, &old).await?;
+    ensure(ids(&cluster.workers().await?) == after, "the same machine is replaced once")
 }
 
-/// Or they are refused in plain words, by a driver that cannot upgrade anything in place.
-async fn upgrades(bay: &mut Bay) -> Verdict {
-    if let Err(error) = bay.provisioner.upgrade(&bay.mark(8), &bay.spec, &bay.spec.template, &[]).await
+/// Checks rolling upgrades, or that the driver rejects them with an explanation.
+async fn upgrades(cluster: &mut TestCluster) -> CheckResult {
+    if let Err(error) = cluster.provisioner.upgrade(&cluster.mark(8), &cluster.desired, &cluster.desired.template, &[]).await
         && error.class() == Class::Refused
     {
-        bay.sized(1, 3);
-        bay.resized(11).await?;
-        return must(error.to_string().len() > 20, "what cannot be done is refused in plain words");
+        cluster.sized(1, 3);
+        cluster.resized(11).await?;
+        return ensure(error.to_string().len() > 20, "what cannot be done is refused in plain words");
     }
-    let to = TemplateWish { image_id: format!("{}-next", bay.spec.template.image_id), ..bay.spec.template.clone() };
-    let new = |node: &NodeSeen| node.image.as_deref() == Some(to.image_id.as_str());
-    let before = bay.nodes().await?;
-    must(!before.iter().any(new), "nothing is upgraded by itself")?;
+    let to = TemplateSpec { image_id: format!("{}-next", cluster.desired.template.image_id), ..cluster.desired.template.clone() };
+    let new = |node: &ObservedNode| node.image.as_deref() == Some(to.image_id.as_str());
+    let before = cluster.nodes().await?;
+    ensure(!before.iter().any(new), "nothing is upgraded by itself")?;
     let mut done = BTreeSet::new();
     for node in &before {
         for epoch in [8, 9] {
-            bay.upgraded(epoch, &to, std::slice::from_ref(&node.external_id)).await?;
+            cluster.upgraded(epoch, &to, std::slice::from_ref(&node.external_id)).await?;
         }
         done.insert(node.name.clone());
-        let now = bay.nodes().await?;
-        let there: BTreeSet<String> = now.iter().filter(|node| new(node)).map(|node| node.name.clone()).collect();
-        must(there == done && now.len() == before.len(), "exactly those machines are upgraded whose turn it was")?;
+        let now = cluster.nodes().await?;
+        let existing: BTreeSet<String> = now.iter().filter(|node| new(node)).map(|node| node.name.clone()).collect();
+        ensure(existing == done && now.len() == before.len(), "exactly those machines are upgraded whose turn it was")?;
     }
-    bay.upgraded(10, &to, &[]).await?;
-    bay.sized(1, 3);
-    bay.resized(11).await?;
-    must(bay.nodes().await?.iter().all(new), "machines to come are of the new template")
+    cluster.upgraded(10, &to, &[]).await?;
+    cluster.sized(1, 3);
+    cluster.resized(11).await?;
+    ensure(cluster.nodes().await?.iter().all(new), "machines to come are of the new template")
 }
 
-/// Credentials are brought once for each number, by machines that stay as they are; or rotation is refused in plain words. Nothing outside
-/// shows credentials yet, so that they are new is not seen here: the first driver that brings some has to show them.
-async fn credentials(bay: &Bay) -> Verdict {
-    let before = ids(&bay.nodes().await?);
-    match bay.provisioner.rotate(&bay.mark(30), &bay.spec, 1).await {
+/// Checks that a rotation is idempotent and keeps the nodes, or is rejected with an explanation. The traits do not expose credentials, so
+/// this cannot check that they changed.
+async fn credentials(cluster: &TestCluster) -> CheckResult {
+    let before = ids(&cluster.nodes().await?);
+    match cluster.provisioner.rotate(&cluster.mark(30), &cluster.desired, 1).await {
         Err(error) if error.class() == Class::Refused => {
-            must(error.to_string().len() > 20, "what cannot be done is refused in plain words")?;
+            ensure(error.to_string().len() > 20, "what cannot be done is refused in plain words")?;
         }
         _ => {
-            let again = bay.mark(31);
-            settled("rotate once more", || bay.provisioner.rotate(&again, &bay.spec, 1)).await?;
+            let again = cluster.mark(31);
+            until_done("rotate once more", || cluster.provisioner.rotate(&again, &cluster.desired, 1)).await?;
         }
     }
-    must(ids(&bay.nodes().await?) == before, "no machine is made or lost by it")
+    ensure(ids(&cluster.nodes().await?) == before, "no machine is made or lost by it")
 }
 
-/// An owner dies in the middle of a call, and its successor makes the same call again.
-async fn interrupted(bay: &mut Bay) -> Verdict {
+/// Checks that a replacement which is cancelled, and repeated by a new owner, replaces one node.
+async fn interrupted(cluster: &mut TestCluster) -> CheckResult {
     for moment in 0..6 {
-        let before = bay.workers().await?;
-        let Some(old) = before.first().map(|node| node.external_id.clone()) else { return must(false, "there are machines") };
-        let died = Duration::from_millis(4 * moment);
-        drop(tokio::time::timeout(died, bay.provisioner.replace_node(&bay.mark(12 + moment), &bay.spec, &old)).await);
-        bay.replaced(13 + moment, &old).await?;
-        let after = bay.workers().await?;
-        must(
+        let before = cluster.workers().await?;
+        let Some(old) = before.first().map(|node| node.external_id.clone()) else { return ensure(false, "there are machines") };
+        let cancel_after = Duration::from_millis(4 * moment);
+        drop(
+            tokio::time::timeout(cancel_after, cluster.provisioner.replace_node(&cluster.mark(12 + moment), &cluster.desired, &old)).await,
+        );
+        cluster.replaced(13 + moment, &old).await?;
+        let after = cluster.workers().await?;
+        ensure(
             after.len() == before.len() && ids(&after).intersection(&ids(&before)).count() == before.len() - 1,
             "a replacement that was cut short replaces one machine",
         )?;
@@ -229,71 +234,71 @@ async fn interrupted(bay: &mut Bay) -> Verdict {
     Ok(())
 }
 
-/// Groups beside the two of every cluster are made once, whoever dies over it, are worked on and go without the others, and go with their cluster.
+/// Checks that an additional group is created once despite interruptions, changes independently, and is deleted with its cluster.
 ///
-/// The spec is as for [`nodes`].
-pub async fn groups(registry: &Registry, spec: &ClusterSpec, seed: u128) -> Verdict {
-    let provisioner = said("finding the driver", registry.provisioner(spec))?;
-    let mut bay = Bay { provisioner, spec: spec.clone(), operation: OperationId::new(Uuid::from_u128(seed)) };
-    bay.sized(1, 2);
-    let mark = bay.mark(1);
-    settled("create", || bay.provisioner.create(&mark, &bay.spec)).await?;
-    let first = ids(&bay.nodes().await?);
+/// `desired` is as for [`nodes`].
+pub async fn groups(registry: &Registry, desired: &DesiredCluster, seed: u128) -> CheckResult {
+    let provisioner = succeeds("finding the driver", registry.provisioner(desired))?;
+    let mut cluster = TestCluster { provisioner, desired: desired.clone(), operation: OperationId::new(Uuid::from_u128(seed)) };
+    cluster.sized(1, 2);
+    let mark = cluster.mark(1);
+    until_done("create", || cluster.provisioner.create(&mark, &cluster.desired)).await?;
+    let first = ids(&cluster.nodes().await?);
     for (moment, serial) in (1..=5).zip(3..) {
-        bay.pooled(bay.group(serial, POOL, ROLE_WORKER, 2));
-        let (died, former) = (Duration::from_millis(3 * moment), bay.mark(10 * moment));
-        drop(tokio::time::timeout(died, bay.provisioner.update(&former, &bay.spec)).await);
-        bay.resized(10 * moment + 1).await?;
-        let pool = bay.pool().await?;
-        let all = ids(&bay.nodes().await?);
-        must(
+        cluster.pooled(cluster.group(serial, POOL, ROLE_WORKER, 2));
+        let (cancel_after, former) = (Duration::from_millis(3 * moment), cluster.mark(10 * moment));
+        drop(tokio::time::timeout(cancel_after, cluster.provisioner.update(&former, &cluster.desired)).await);
+        cluster.resized(10 * moment + 1).await?;
+        let pool = cluster.pool().await?;
+        let all = ids(&cluster.nodes().await?);
+        ensure(
             pool.len() == 2 && all.len() == first.len() + 2 && first.is_subset(&all),
             "a further group is made beside the others, and once",
         )?;
 
         let named: Vec<String> = pool.iter().take(1).cloned().collect();
-        bay.pooled(bay.group(serial, POOL, ROLE_WORKER, 1));
-        bay.removed(10 * moment + 2, &named).await?;
-        bay.resized(10 * moment + 3).await?;
+        cluster.pooled(cluster.group(serial, POOL, ROLE_WORKER, 1));
+        cluster.removed(10 * moment + 2, &named).await?;
+        cluster.resized(10 * moment + 3).await?;
         let left: BTreeSet<String> = pool.into_iter().filter(|id| !named.contains(id)).collect();
-        must(bay.pool().await? == left, "exactly that machine of it is gone that was named")?;
+        ensure(cluster.pool().await? == left, "exactly that machine of it is gone that was named")?;
 
-        bay.pooled(NodeGroup { status: Status::DeleteInProgress.into(), ..bay.group(serial, POOL, ROLE_WORKER, 0) });
-        bay.removed(10 * moment + 4, &left.into_iter().collect::<Vec<_>>()).await?;
-        bay.resized(10 * moment + 5).await?;
-        must(ids(&bay.nodes().await?) == first, "a group that is to go goes, and nothing else does")?;
+        cluster.pooled(NodeGroup { status: Status::DeleteInProgress.into(), ..cluster.group(serial, POOL, ROLE_WORKER, 0) });
+        cluster.removed(10 * moment + 4, &left.into_iter().collect::<Vec<_>>()).await?;
+        cluster.resized(10 * moment + 5).await?;
+        ensure(ids(&cluster.nodes().await?) == first, "a group that is to go goes, and nothing else does")?;
     }
-    bay.pooled(bay.group(20, POOL, ROLE_WORKER, 1));
-    bay.resized(100).await?;
-    let mark = bay.mark(101);
-    settled("delete", || bay.provisioner.delete(&mark, &bay.spec)).await?;
-    must(said("look", bay.provisioner.look(&bay.spec).await)?.is_none(), "all groups go with their cluster")
+    cluster.pooled(cluster.group(20, POOL, ROLE_WORKER, 1));
+    cluster.resized(100).await?;
+    let mark = cluster.mark(101);
+    until_done("delete", || cluster.provisioner.delete(&mark, &cluster.desired)).await?;
+    ensure(succeeds("look", cluster.provisioner.look(&cluster.desired).await)?.is_none(), "all groups go with their cluster")
 }
 
-/// A provisioner that keeps no machines in groups says so, and refuses to work on them in words. The cluster need not be there.
-pub async fn without_nodes(registry: &Registry, spec: &ClusterSpec, seed: u128) -> Verdict {
-    let provisioner = said("finding the driver", registry.provisioner(spec))?;
-    let mark = Mark { cluster: spec.id, epoch: 1, operation: OperationId::new(Uuid::from_u128(seed)) };
-    must(said("nodes", provisioner.nodes(spec).await)?.is_none(), "it says that it keeps no machines in groups")?;
+/// Checks that a provisioner without groups reports that, and rejects node operations with an explanation. The cluster need not exist.
+pub async fn without_nodes(registry: &Registry, desired: &DesiredCluster, seed: u128) -> CheckResult {
+    let provisioner = succeeds("finding the driver", registry.provisioner(desired))?;
+    let mark = Mark { cluster: desired.id, epoch: 1, operation: OperationId::new(Uuid::from_u128(seed)) };
+    ensure(succeeds("nodes", provisioner.nodes(desired).await)?.is_none(), "it says that it keeps no machines in groups")?;
     let names = ["x".to_owned()];
     let answers = [
-        failed("remove nodes", provisioner.remove_nodes(&mark, spec, &names).await)?,
-        failed("replace a node", provisioner.replace_node(&mark, spec, "x").await)?,
-        failed("upgrade", provisioner.upgrade(&mark, spec, &spec.template, &[]).await)?,
+        fails("remove nodes", provisioner.remove_nodes(&mark, desired, &names).await)?,
+        fails("replace a node", provisioner.replace_node(&mark, desired, "x").await)?,
+        fails("upgrade", provisioner.upgrade(&mark, desired, &desired.template, &[]).await)?,
     ];
-    must(answers.iter().all(|error| error.class() == Class::Refused && error.to_string().len() > 20), "it refuses in plain words")
+    ensure(answers.iter().all(|error| error.class() == Class::Refused && error.to_string().len() > 20), "it refuses in plain words")
 }
 
-fn ids(nodes: &[NodeSeen]) -> BTreeSet<String> {
+fn ids(nodes: &[ObservedNode]) -> BTreeSet<String> {
     nodes.iter().map(|node| node.external_id.clone()).collect()
 }
 
-/// Makes a call until it is done.
-async fn settled<T, F: Future<Output = Result<Progress<T>, Error>>>(what: &str, mut call: impl FnMut() -> F) -> Verdict {
+/// Repeats a call until it is done.
+async fn until_done<T, F: Future<Output = Result<Progress<T>, Error>>>(what: &str, mut call: impl FnMut() -> F) -> CheckResult {
     for _ in 0..PATIENCE {
         match call().await {
             Ok(Progress::Done(_)) => return Ok(()),
-            Ok(Progress::Working { look_again: wait }) | Err(Error::Busy { retry_after: wait, .. }) => tokio::time::sleep(wait).await,
+            Ok(Progress::Working { poll_after: wait }) | Err(Error::Busy { retry_after: wait, .. }) => tokio::time::sleep(wait).await,
             Err(error) => return Err(format!("{what} must succeed, but: {error:?}")),
         }
     }

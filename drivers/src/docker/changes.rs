@@ -1,4 +1,4 @@
-//! Changes of a container's state: look, act by the engine's own id, look again.
+//! Container state changes: inspect, act by Docker's ID, inspect again.
 
 use bollard::{
     errors::Error as Failure,
@@ -8,16 +8,16 @@ use model::{container::ContainerStatus, id::ContainerId};
 
 use crate::{
     docker::{
-        client::{Client, Fault},
+        client::{CallError, Client},
         containers,
     },
     error::Error,
     limit,
     mark::Mark,
-    seen::ContainerSeen,
+    observed::ObservedContainer,
 };
 
-/// What is done to a container.
+/// A requested state change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Change {
     Start,
@@ -28,8 +28,8 @@ pub(crate) enum Change {
 }
 
 impl Change {
-    /// Whether the change can be made to a container in this state.
-    fn possible(self, status: ContainerStatus) -> bool {
+    /// Returns whether a container in this state accepts the change.
+    fn is_allowed_from(self, status: ContainerStatus) -> bool {
         match self {
             Self::Start => status != ContainerStatus::Paused,
             Self::Pause => status == ContainerStatus::Running,
@@ -37,8 +37,8 @@ impl Change {
             Self::Stop | Self::Reboot => true,
         }
     }
-    /// Whether a container in this state is where the change leads. Nobody can say so of a reboot.
-    fn reached(self, status: ContainerStatus) -> bool {
+    /// Returns whether this is the target state. A reboot has none.
+    fn is_reached(self, status: ContainerStatus) -> bool {
         match self {
             Self::Start | Self::Unpause => status == ContainerStatus::Running,
             Self::Stop => status == ContainerStatus::Stopped,
@@ -48,29 +48,29 @@ impl Change {
     }
 }
 
-/// Makes the change, unless it is made already, and answers what is seen afterwards.
-pub(crate) async fn make(client: &Client, mark: &Mark, id: ContainerId, change: Change) -> Result<ContainerSeen, Error> {
-    let before = containers::ours(client, mark, id).await?;
-    if change.reached(before.status) {
+/// Applies the change unless the container is already in the target state, and returns the container afterwards.
+pub(crate) async fn apply(client: &Client, mark: &Mark, id: ContainerId, change: Change) -> Result<ObservedContainer, Error> {
+    let before = containers::find_owned(client, mark, id).await?;
+    if change.is_reached(before.status) {
         return Ok(before);
     }
-    let outcome = act(&client.docker()?, &before.external_id, change).await.map_err(Fault::from);
+    let outcome = act(&client.docker()?, &before.external_id, change).await.map_err(CallError::from);
     model::fault_point!("docker::container::acted", Err(Error::Timeout("the answer was lost".to_owned())));
-    // What the engine says of a failure is one thing, what is seen is another: a second caller may have been faster, and 404 may be
-    // about the container, its network or its program.
-    let Err(fault) = outcome else { return containers::ours(client, mark, id).await };
-    if let Fault::Error(error) = fault {
+    // An error response is not conclusive: a concurrent caller may have been faster, and a 404 may refer to the container, its network or
+    // its program.
+    let Err(failure) = outcome else { return containers::find_owned(client, mark, id).await };
+    if let CallError::Error(error) = failure {
         return Err(error);
     }
-    let after = containers::ours(client, mark, id).await?;
-    if change.reached(after.status) {
+    let after = containers::find_owned(client, mark, id).await?;
+    if change.is_reached(after.status) {
         return Ok(after);
     }
-    Err(match fault {
-        // Engines answer with different statuses to what the container's own state forbids.
-        Fault::Answer(_, words) if !change.possible(after.status) => Error::State(words),
-        Fault::Answer(404, words) => Error::Refused(words),
-        fault => fault.into(),
+    Err(match failure {
+        // Engines differ in the status code for a change that the container's state forbids.
+        CallError::Response(_, message) if !change.is_allowed_from(after.status) => Error::State(message),
+        CallError::Response(404, message) => Error::Refused(message),
+        failure => failure.into(),
     })
 }
 

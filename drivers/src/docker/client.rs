@@ -1,4 +1,4 @@
-//! One Docker endpoint: its address, a client made when first needed, bounds and errors.
+//! A lazily connected Docker client, with timeouts and error mapping.
 
 use std::{
     fmt,
@@ -12,22 +12,22 @@ use http::uri::Authority;
 
 use crate::{access::Access, caller::Caller, docker::transport, error::Error, limit};
 
-/// The library's own limit, so long that ours always end a call first. Seconds.
+/// bollard's timeout in seconds; long enough that ours always fire first.
 const LIBRARY_LIMIT_S: u64 = 3600;
-/// When to come back to an engine that says it is overloaded.
-const OVERLOADED: Duration = Duration::from_secs(2);
+/// Backoff after an overload response.
+const OVERLOAD_BACKOFF: Duration = Duration::from_secs(2);
 
-/// Schemes of engines that speak without TLS.
+/// Schemes for plain connections.
 const PLAIN: [&str; 2] = ["tcp://", "http://"];
-/// Schemes of engines that speak TLS.
+/// Schemes for TLS connections.
 const SECURED: [&str; 2] = ["tcp://", "https://"];
 
-/// A Docker endpoint. Nothing is opened before the first call.
+/// A client for one Docker endpoint. It connects on the first call.
 pub struct Client {
     address: String,
-    /// What it is shown over TLS; none: it speaks without.
+    /// The TLS credentials; `None` for a plain connection.
     access: Option<Access>,
-    made: Mutex<Option<bollard::Docker>>,
+    cached: Mutex<Option<bollard::Docker>>,
 }
 
 impl fmt::Debug for Client {
@@ -36,61 +36,58 @@ impl fmt::Debug for Client {
     }
 }
 
-/// How a call failed: with an answer that the caller may know better how to read, or otherwise.
+/// A failed call. Error responses stay raw, so that callers can interpret the status code.
 #[derive(Debug)]
-pub(crate) enum Fault {
-    /// The engine's answer: HTTP status and words.
-    Answer(u16, String),
-    /// Anything else.
+pub(crate) enum CallError {
+    /// The HTTP status and the message.
+    Response(u16, String),
+    /// A failure without a response.
     Error(Error),
 }
 
 impl Client {
-    /// A client for `unix:///path`, `tcp://host:port` or `http://host:port`. Errors are about the address only.
+    /// Creates a client for `unix:///path`, `tcp://host:port` or `http://host:port`. Fails if the address is invalid.
     pub fn new(address: &str) -> Result<Self, Error> {
         let path = address.strip_prefix("unix://").is_some_and(|path| path.starts_with('/'));
         if path || authority(address, PLAIN).is_some() {
-            return Ok(Self { address: address.to_owned(), access: None, made: Mutex::new(None) });
+            return Ok(Self { address: address.to_owned(), access: None, cached: Mutex::new(None) });
         }
-        Err(Error::Refused(format!("{address:?} is no address of a Docker Engine; unix:///path and tcp://host:port are")))
+        Err(Error::Refused(format!("invalid Docker Engine address {address:?}; expected unix:///path or tcp://host:port")))
     }
 
-    /// A client for `tcp://host:port` or `https://host:port` that speaks TLS and shows this. Errors are about the address only.
+    /// Creates a TLS client for `tcp://host:port` or `https://host:port`. Fails if the address is invalid.
     pub fn secured(address: &str, access: Access) -> Result<Self, Error> {
         if authority(address, SECURED).is_some() {
-            return Ok(Self { address: address.to_owned(), access: Some(access), made: Mutex::new(None) });
+            return Ok(Self { address: address.to_owned(), access: Some(access), cached: Mutex::new(None) });
         }
-        Err(Error::Refused(format!(
-            "{address:?} is no address of a Docker Engine that speaks TLS; tcp://host:port and https://host:port are"
-        )))
+        Err(Error::Refused(format!("invalid Docker Engine TLS address {address:?}; expected tcp://host:port or https://host:port")))
     }
 
-    /// Its address, as given.
+    /// Returns the address as configured.
     pub fn address(&self) -> &str {
         &self.address
     }
 
-    /// What it is shown over TLS.
     pub(crate) fn access(&self) -> Option<&Access> {
         self.access.as_ref()
     }
 
-    /// The version of the engine that answers there.
+    /// Queries the engine's version.
     ///
     /// # Errors
-    /// If none does.
+    /// The engine is unreachable or does not respond in time.
     pub async fn version(&self) -> Result<String, Error> {
-        let ask = async { self.docker()?.version().await.map_err(|failure| Error::from(Fault::from(failure))) };
-        Ok(within(limit::LOOK, "say its version", ask).await?.version.unwrap_or_default())
+        let ask = async { self.docker()?.version().await.map_err(|failure| Error::from(CallError::from(failure))) };
+        Ok(with_timeout(limit::LOOK, "report its version", ask).await?.version.unwrap_or_default())
     }
 
-    /// The host that the address names; an engine behind a socket file is on this machine.
+    /// Returns the host of the address, or the loopback address for a Unix socket.
     pub(crate) fn host(&self) -> String {
         let host = authority(&self.address, PLAIN).or_else(|| authority(&self.address, SECURED));
         host.map_or_else(|| "127.0.0.1".to_owned(), |host| host.host().trim_matches(['[', ']']).to_owned())
     }
 
-    /// The library's client. What it sends carries whoever is the [`Caller`] now, also when it is sent later.
+    /// Returns a bollard client whose requests carry the current [`Caller`], even if they are sent later.
     pub(crate) fn docker(&self) -> Result<bollard::Docker, Error> {
         let docker = self.open()?;
         let Some(caller) = Caller::current() else { return Ok(docker) };
@@ -102,8 +99,8 @@ impl Client {
     }
 
     fn open(&self) -> Result<bollard::Docker, Error> {
-        let mut made = self.made.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(docker) = made.as_ref() {
+        let mut cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(docker) = cached.as_ref() {
             return Ok(docker.clone());
         }
         let opened = if let Some(access) = &self.access {
@@ -113,65 +110,65 @@ impl Client {
         } else {
             transport::plain(&self.address, LIBRARY_LIMIT_S)
         };
-        let docker = opened.map_err(|failure| Error::from(Fault::from(failure)))?;
-        *made = Some(docker.clone());
+        let docker = opened.map_err(|failure| Error::from(CallError::from(failure)))?;
+        *cached = Some(docker.clone());
         Ok(docker)
     }
 }
 
-/// Ends `call` after `limit`; `what` is for the words of the error.
-pub(crate) async fn within<T>(limit: Duration, what: &str, call: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+/// Runs `call` with a timeout. `what` names the action in the error.
+pub(crate) async fn with_timeout<T>(limit: Duration, what: &str, call: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
     match tokio::time::timeout(limit, call).await {
         Ok(result) => result,
-        Err(_) => Err(Error::Timeout(format!("the Docker Engine did not finish to {what} within {} s", limit.as_secs()))),
+        Err(_) => Err(Error::Timeout(format!("the Docker Engine did not {what} within {} s", limit.as_secs()))),
     }
 }
 
-/// Host and port of an address with one of these schemes.
+/// Parses the host and port of an address with one of `schemes`.
 fn authority(address: &str, schemes: [&str; 2]) -> Option<Authority> {
     let host = schemes.into_iter().find_map(|scheme| address.strip_prefix(scheme))?;
     host.parse::<Authority>().ok().filter(|host| host.port_u16().is_some())
 }
 
-impl From<Failure> for Fault {
+impl From<Failure> for CallError {
     fn from(failure: Failure) -> Self {
         Self::Error(match failure {
-            Failure::DockerResponseServerError { status_code, message } => return Self::Answer(status_code, message),
-            Failure::SocketNotFoundError(path) => Error::Broken(format!("no Docker Engine is there: {path} does not exist")),
+            Failure::DockerResponseServerError { status_code, message } => return Self::Response(status_code, message),
+            Failure::SocketNotFoundError(path) => Error::Broken(format!("cannot connect to the Docker Engine: {path} does not exist")),
             Failure::HyperLegacyError { err } if err.is_connect() => {
-                Error::Broken(format!("the Docker Engine cannot be reached: {}", causes(&err)))
+                Error::Broken(format!("cannot connect to the Docker Engine: {}", causes(&err)))
             }
-            Failure::HyperLegacyError { err } => Error::Timeout(format!("the Docker Engine broke off: {}", causes(&err))),
-            Failure::HyperResponseError { err } => Error::Timeout(format!("the Docker Engine broke off: {}", causes(&err))),
-            Failure::IOError { err } => Error::Timeout(format!("the Docker Engine broke off: {}", causes(&err))),
-            Failure::RequestTimeoutError => Error::Timeout("the Docker Engine does not answer".to_owned()),
+            Failure::HyperLegacyError { err } => Error::Timeout(format!("lost the connection to the Docker Engine: {}", causes(&err))),
+            Failure::HyperResponseError { err } => Error::Timeout(format!("lost the connection to the Docker Engine: {}", causes(&err))),
+            Failure::IOError { err } => Error::Timeout(format!("lost the connection to the Docker Engine: {}", causes(&err))),
+            Failure::RequestTimeoutError => Error::Timeout("the request to the Docker Engine timed out".to_owned()),
             Failure::DockerStreamError { error } => Error::Broken(error),
-            failure => Error::Broken(format!("the Docker Engine answered what cannot be read: {}", causes(&failure))),
+            failure => Error::Broken(format!("invalid response from the Docker Engine: {}", causes(&failure))),
         })
     }
 }
 
-impl From<Fault> for Error {
-    fn from(fault: Fault) -> Self {
-        match fault {
-            Fault::Error(error) => error,
-            Fault::Answer(404, message) => Self::Gone(message),
-            Fault::Answer(429 | 503, reason) => Self::Busy { reason, retry_after: OVERLOADED },
-            Fault::Answer(409, message) => Self::State(message),
-            Fault::Answer(400..=499 | 501, message) => Self::Refused(message),
-            Fault::Answer(_, message) => Self::Broken(message),
+impl From<CallError> for Error {
+    fn from(failure: CallError) -> Self {
+        match failure {
+            CallError::Error(error) => error,
+            CallError::Response(404, message) => Self::Gone(message),
+            CallError::Response(429 | 503, reason) => Self::Busy { reason, retry_after: OVERLOAD_BACKOFF },
+            CallError::Response(409, message) => Self::State(message),
+            CallError::Response(400..=499 | 501, message) => Self::Refused(message),
+            CallError::Response(_, message) => Self::Broken(message),
         }
     }
 }
 
-/// An error with all that stands behind it, in one line.
+/// Formats an error and its sources on one line.
 fn causes(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut next = error.source();
     while let Some(cause) = next {
-        let words = cause.to_string();
-        if !text.contains(&words) {
-            text = format!("{text}: {words}");
+        let message = cause.to_string();
+        if !text.contains(&message) {
+            text = format!("{text}: {message}");
         }
         next = cause.source();
     }
@@ -203,7 +200,7 @@ mod tests {
 
     #[test]
     fn an_answer_is_classed_by_its_status() {
-        let class = |status| Error::from(Fault::Answer(status, "words".to_owned())).class();
+        let class = |status| Error::from(CallError::Response(status, "words".to_owned())).class();
         assert_eq!(
             [400, 404, 409, 429, 500, 503].map(class),
             [Class::Refused, Class::Gone, Class::State, Class::Busy, Class::Broken, Class::Busy]
@@ -221,13 +218,13 @@ mod tests {
             drop(listener.accept().await.unwrap());
         });
         let () = accepted;
-        assert_eq!(Error::from(Fault::from(failure)).class(), Class::Timeout);
+        assert_eq!(Error::from(CallError::from(failure)).class(), Class::Timeout);
         drop(listener);
         let failure = client.docker().unwrap().info().await.unwrap_err();
-        assert_eq!(Error::from(Fault::from(failure)).class(), Class::Broken);
+        assert_eq!(Error::from(CallError::from(failure)).class(), Class::Broken);
     }
 
-    /// Everything up to the empty line of one request to the listener.
+    /// Reads the head of one HTTP request.
     async fn head(listener: &tokio::net::TcpListener) -> String {
         use tokio::io::AsyncReadExt;
         let (mut stream, _) = listener.accept().await.unwrap();
@@ -250,9 +247,9 @@ mod tests {
             operation: None,
             step: "look",
         };
-        let words = ["jeroboam-member: 3", "jeroboam-incarnation: 2", "jeroboam-epoch: 812", "jeroboam-step: look", "-456789abcdef"];
+        let message = ["jeroboam-member: 3", "jeroboam-incarnation: 2", "jeroboam-epoch: 812", "jeroboam-step: look", "-456789abcdef"];
         let (_, sent) = tokio::join!(caller.makes(async { client.docker().unwrap().info().await }), head(&listener));
-        assert!(words.iter().all(|word| sent.contains(word)) && !sent.contains("jeroboam-operation"), "{sent}");
+        assert!(message.iter().all(|word| sent.contains(word)) && !sent.contains("jeroboam-operation"), "{sent}");
         let step = caller.at("11234567-89ab-4def-8123-456789abcdef".parse().unwrap(), "container.start");
         let kept = step.makes(async { client.docker().unwrap() }).await;
         let (_, sent) = tokio::join!(kept.start_container("x", None), head(&listener));
@@ -263,7 +260,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_call_that_never_ends_is_ended() {
-        let error = within(Duration::from_secs(3), "look", std::future::pending::<Result<(), Error>>()).await.unwrap_err();
+        let error = with_timeout(Duration::from_secs(3), "look", std::future::pending::<Result<(), Error>>()).await.unwrap_err();
         assert_eq!(error.class(), Class::Timeout);
     }
 }

@@ -1,4 +1,4 @@
-//! Containers: finding, listing, creating or adopting, removing.
+//! Finds, lists, creates, adopts and removes containers.
 
 use std::time::Duration;
 
@@ -10,150 +10,155 @@ use futures::{StreamExt, TryStreamExt, stream};
 use model::id::{ClusterId, ContainerId};
 
 use crate::{
+    desired::DesiredContainer,
     docker::{
-        client::{Client, Fault},
-        images, name, sight, volumes, wish,
+        client::{CallError, Client},
+        images, name, observe, spec, volumes,
     },
     error::Error,
     limit,
     mark::{self, Mark},
-    seen::{ContainerSeen, Tagged},
-    spec::ContainerSpec,
+    observed::{ObservedContainer, TaggedResource},
 };
 
-/// Inspections and removals under way at once.
-const AT_ONCE: usize = 8;
-/// How often a taken name is looked at again before the create is given back as busy.
-const LOOKS: u32 = 15;
-/// Between two such looks.
-const PAUSE: Duration = Duration::from_millis(200);
-/// When to come back to what the engine is removing, or making, just now.
-const SOON: Duration = Duration::from_millis(500);
+/// Concurrent inspections or removals.
+const CONCURRENCY: usize = 8;
+/// Attempts after name conflicts, before the create fails as busy.
+const MAX_ATTEMPTS: u32 = 15;
+/// Pause between those attempts.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// Backoff while the engine is creating or removing the container.
+const RETRY_AFTER: Duration = Duration::from_millis(500);
 
-/// The container, `None` when there is none. One of that name without our labels is refused.
-pub(crate) async fn find(client: &Client, id: ContainerId) -> Result<Option<ContainerSeen>, Error> {
+/// Returns the container, if it exists. Fails if a container of that name lacks our labels.
+pub(crate) async fn find(client: &Client, id: ContainerId) -> Result<Option<ObservedContainer>, Error> {
     let name = name::container(id);
-    let seen = inspect(client, &name).await?;
-    match seen {
+    let observed = inspect(client, &name).await?;
+    match observed {
         None => Ok(None),
-        Some(Some(seen)) if seen.id == id => Ok(Some(seen)),
-        Some(_) => Err(Error::Refused(format!("the engine has a container {name} which does not carry its labels: it is not ours"))),
+        Some(Some(observed)) if observed.id == id => Ok(Some(observed)),
+        Some(_) => Err(Error::Refused(format!("container {name} already exists and was not created by Jeroboam"))),
     }
 }
 
-/// The container, which must be there and belong to the mark's cluster.
-pub(crate) async fn ours(client: &Client, mark: &Mark, id: ContainerId) -> Result<ContainerSeen, Error> {
-    let seen = find(client, id).await?.ok_or_else(|| gone(id))?;
-    own(mark, seen)
+/// Returns the container. Fails unless it exists and belongs to the mark's cluster.
+pub(crate) async fn find_owned(client: &Client, mark: &Mark, id: ContainerId) -> Result<ObservedContainer, Error> {
+    let observed = find(client, id).await?.ok_or_else(|| gone(id))?;
+    check_owner(mark, observed)
 }
 
-/// That there is no such container.
+/// Returns the error for a missing container.
 pub(crate) fn gone(id: ContainerId) -> Error {
-    Error::Gone(format!("the engine has no container {}", name::container(id)))
+    Error::Gone(format!("container {} does not exist in the Docker Engine", name::container(id)))
 }
 
-fn own(mark: &Mark, seen: ContainerSeen) -> Result<ContainerSeen, Error> {
-    if seen.cluster == mark.cluster {
-        return Ok(seen);
+fn check_owner(mark: &Mark, observed: ObservedContainer) -> Result<ObservedContainer, Error> {
+    if observed.cluster == mark.cluster {
+        return Ok(observed);
     }
-    Err(Error::Refused(format!("the container {} belongs to the cluster {}", seen.id, seen.cluster)))
+    Err(Error::Refused(format!("the container {} belongs to the cluster {}", observed.id, observed.cluster)))
 }
 
-/// All containers of a cluster, in the order of their ids.
-pub(crate) async fn list(client: &Client, cluster: ClusterId) -> Result<Vec<ContainerSeen>, Error> {
-    let shown = tagged(client, cluster).await?;
-    if shown.len() > limit::CONTAINERS {
-        return Err(Error::Broken(format!("the cluster has {} containers, {} can be looked at", shown.len(), limit::CONTAINERS)));
+/// Lists a cluster's containers, ordered by ID.
+pub(crate) async fn list(client: &Client, cluster: ClusterId) -> Result<Vec<ObservedContainer>, Error> {
+    let reported = tagged(client, cluster).await?;
+    if reported.len() > limit::CONTAINERS {
+        return Err(Error::Broken(format!("cannot list the cluster's {} containers: the limit is {}", reported.len(), limit::CONTAINERS)));
     }
-    let look = |shown: ContainerSummary| async move {
-        if let Some(seen) = sight::listed(&shown) {
-            return Ok(Some(seen));
+    let observe_one = |reported: ContainerSummary| async move {
+        if let Some(observed) = observe::listed(&reported) {
+            return Ok(Some(observed));
         }
-        Ok::<_, Error>(inspect(client, shown.id.as_deref().unwrap_or_default()).await?.flatten())
+        Ok::<_, Error>(inspect(client, reported.id.as_deref().unwrap_or_default()).await?.flatten())
     };
-    let looks: Vec<Option<ContainerSeen>> = stream::iter(shown).map(look).buffer_unordered(AT_ONCE).try_collect().await?;
-    let mut seen: Vec<ContainerSeen> = looks.into_iter().flatten().filter(|seen| seen.cluster == cluster).collect();
-    seen.sort_by_key(|seen| seen.id);
-    Ok(seen)
+    let results: Vec<Option<ObservedContainer>> =
+        stream::iter(reported).map(observe_one).buffer_unordered(CONCURRENCY).try_collect().await?;
+    let mut observed: Vec<ObservedContainer> = results.into_iter().flatten().filter(|observed| observed.cluster == cluster).collect();
+    observed.sort_by_key(|observed| observed.id);
+    Ok(observed)
 }
 
-/// Creates or adopts. The name is what decides: whoever is refused it looks again for what has it.
-pub(crate) async fn create(client: &Client, mark: &Mark, spec: &ContainerSpec, network: Option<&str>) -> Result<ContainerSeen, Error> {
-    let body = wish::body(mark, spec, network)?;
-    let options = CreateContainerOptionsBuilder::new().name(&name::container(spec.id)).build();
+/// Creates or adopts a container. The unique name decides races: after a conflict, the loser adopts the winner's container.
+pub(crate) async fn create(
+    client: &Client,
+    mark: &Mark,
+    desired: &DesiredContainer,
+    network: Option<&str>,
+) -> Result<ObservedContainer, Error> {
+    let body = spec::body(mark, desired, network)?;
+    let options = CreateContainerOptionsBuilder::new().name(&name::container(desired.id)).build();
     let docker = client.docker()?;
     let mut pulled = false;
-    for _ in 0..LOOKS {
-        if let Some(seen) = find(client, spec.id).await? {
-            if model::planted!("m9") && seen.epoch != mark.epoch {
-                let other = format!("{}-{}", name::container(spec.id), mark.epoch);
-                drop(docker.create_container(Some(CreateContainerOptionsBuilder::new().name(&other).build()), body).await);
-            }
-            return own(mark, seen);
+    for _ in 0..MAX_ATTEMPTS {
+        if let Some(observed) = find(client, desired.id).await? {
+            return check_owner(mark, observed);
         }
-        volumes::look(client, mark, spec).await?;
+        volumes::check_owner(client, mark, desired).await?;
         model::fault_point!("docker::container::before");
-        let made = docker.create_container(Some(options.clone()), body.clone()).await;
+        let created = docker.create_container(Some(options.clone()), body.clone()).await;
         model::fault_point!("docker::container::made", Err(Error::Timeout("the answer was lost".to_owned())));
-        match made.map_err(Fault::from) {
+        match created.map_err(CallError::from) {
             Ok(_) => {}
-            // Somebody has the name but cannot be seen yet, or not any more.
-            Err(Fault::Answer(409, _)) => tokio::time::sleep(PAUSE).await,
-            Err(Fault::Answer(404, words)) if pulled => return Err(Error::Refused(words)),
-            Err(Fault::Answer(404, words)) => {
-                images::bring(&docker, body.image.as_deref().unwrap_or_default(), words).await?;
+            // The name is taken by a container that is not visible yet, or any more.
+            Err(CallError::Response(409, _)) => tokio::time::sleep(POLL_INTERVAL).await,
+            Err(CallError::Response(404, message)) if pulled => return Err(Error::Refused(message)),
+            Err(CallError::Response(404, message)) => {
+                images::pull_if_missing(&docker, body.image.as_deref().unwrap_or_default(), message).await?;
                 pulled = true;
             }
-            Err(fault) => return Err(fault.into()),
+            Err(failure) => return Err(failure.into()),
         }
     }
-    Err(Error::Busy { reason: format!("the name of {} is taken by something that cannot be seen", spec.id), retry_after: SOON })
+    Err(Error::Busy {
+        reason: format!("the name of container {} is in use by a container that is being created or removed", desired.id),
+        retry_after: RETRY_AFTER,
+    })
 }
 
-/// Removes one container by the engine's own id; gone is success.
+/// Removes a container by Docker's ID. A missing container is not an error.
 pub(crate) async fn remove(client: &Client, external_id: &str) -> Result<(), Error> {
     let options = RemoveContainerOptionsBuilder::new().force(true).v(true).build();
     let removed = client.docker()?.remove_container(external_id, Some(options)).await;
     model::fault_point!("docker::container::removed", Err(Error::Timeout("the answer was lost".to_owned())));
-    match removed.map_err(Fault::from) {
-        Ok(()) | Err(Fault::Answer(404, _)) => Ok(()),
-        Err(Fault::Answer(409, reason)) => Err(Error::Busy { reason, retry_after: SOON }),
-        Err(fault) => Err(fault.into()),
+    match removed.map_err(CallError::from) {
+        Ok(()) | Err(CallError::Response(404, _)) => Ok(()),
+        Err(CallError::Response(409, reason)) => Err(Error::Busy { reason, retry_after: RETRY_AFTER }),
+        Err(failure) => Err(failure.into()),
     }
 }
 
-/// Removes whatever carries the cluster's label, readable or not; answers how many there were.
+/// Removes all containers with the cluster's label, even those with invalid other labels, and returns their number.
 pub(crate) async fn sweep(client: &Client, cluster: ClusterId) -> Result<usize, Error> {
-    let shown = tagged(client, cluster).await?;
-    let ids: Vec<String> = shown.into_iter().filter_map(|shown| shown.id).collect();
+    let reported = tagged(client, cluster).await?;
+    let ids: Vec<String> = reported.into_iter().filter_map(|reported| reported.id).collect();
     let count = ids.len();
     let remove = |id: String| async move { remove(client, &id).await };
-    stream::iter(ids).map(remove).buffer_unordered(AT_ONCE).try_collect::<Vec<()>>().await?;
+    stream::iter(ids).map(remove).buffer_unordered(CONCURRENCY).try_collect::<Vec<()>>().await?;
     Ok(count)
 }
 
-/// Whatever carries the label of any cluster.
-pub(crate) async fn of_all(client: &Client) -> Result<Vec<Tagged>, Error> {
+/// Lists the containers of all clusters.
+pub(crate) async fn list_tagged(client: &Client) -> Result<Vec<TaggedResource>, Error> {
     let options = ListContainersOptionsBuilder::new().all(true).filters(&name::of_any_cluster()).build();
-    let shown = client.docker()?.list_containers(Some(options)).await.map_err(|failure| Error::from(Fault::from(failure)))?;
-    let row = |shown: ContainerSummary| {
-        let cluster = shown.labels?.get(mark::CLUSTER)?.parse().ok()?;
-        let name = shown.names.unwrap_or_default().first().map(|name| name.trim_start_matches('/').to_owned());
-        Some(Tagged { cluster, what: "container", name: name.unwrap_or_default(), id: shown.id? })
+    let reported = client.docker()?.list_containers(Some(options)).await.map_err(|failure| Error::from(CallError::from(failure)))?;
+    let row = |reported: ContainerSummary| {
+        let cluster = reported.labels?.get(mark::CLUSTER)?.parse().ok()?;
+        let name = reported.names.unwrap_or_default().first().map(|name| name.trim_start_matches('/').to_owned());
+        Some(TaggedResource { cluster, what: "container", name: name.unwrap_or_default(), id: reported.id? })
     };
-    Ok(shown.into_iter().filter_map(row).collect())
+    Ok(reported.into_iter().filter_map(row).collect())
 }
 
 async fn tagged(client: &Client, cluster: ClusterId) -> Result<Vec<ContainerSummary>, Error> {
     let options = ListContainersOptionsBuilder::new().all(true).filters(&name::of_cluster(cluster)).build();
-    client.docker()?.list_containers(Some(options)).await.map_err(|failure| Fault::from(failure).into())
+    client.docker()?.list_containers(Some(options)).await.map_err(|failure| CallError::from(failure).into())
 }
 
-/// `None`: there is nothing. `Some(None)`: there is something, and it is not ours.
-async fn inspect(client: &Client, name: &str) -> Result<Option<Option<ContainerSeen>>, Error> {
-    match client.docker()?.inspect_container(name, None).await.map_err(Fault::from) {
-        Ok(shown) => Ok(Some(sight::container(shown))),
-        Err(Fault::Answer(404, _)) => Ok(None),
-        Err(fault) => Err(fault.into()),
+/// Returns `None` if the container does not exist, and `Some(None)` if it is not ours.
+async fn inspect(client: &Client, name: &str) -> Result<Option<Option<ObservedContainer>>, Error> {
+    match client.docker()?.inspect_container(name, None).await.map_err(CallError::from) {
+        Ok(reported) => Ok(Some(observe::container(reported))),
+        Err(CallError::Response(404, _)) => Ok(None),
+        Err(failure) => Err(failure.into()),
     }
 }

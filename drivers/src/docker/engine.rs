@@ -1,4 +1,4 @@
-//! The engine trait over the Docker API: bounds here, the doing in the neighbouring files.
+//! Implements [`Engine`] for the Docker API. This file sets the timeouts; its siblings do the work.
 
 use std::{
     collections::BTreeMap,
@@ -13,34 +13,37 @@ use model::id::{ClusterId, ContainerId};
 
 use crate::{
     access::Access,
+    desired::{DesiredCluster, DesiredContainer},
     docker::{
         changes::{self, Change},
-        client::{Client, Fault, within},
-        containers, events, output, sight, volumes,
+        client::{CallError, Client, with_timeout},
+        containers, events, observe, output, volumes,
     },
     engine::{Connector, Engine, Execution, LogOptions, Watch},
     error::Error,
-    limit, local,
+    limit,
     mark::Mark,
-    seen::{ContainerSeen, EngineSeen, Provisioned},
-    spec::{ClusterSpec, ContainerSpec},
+    observed::{ObservedContainer, ObservedEngine, Provisioned},
 };
+
+/// The driver whose clusters run on the member's own engine.
+pub(crate) const LOCAL_DRIVER: &str = "local";
 
 /// One cluster's Docker endpoint.
 #[derive(Clone, Debug)]
 pub struct DockerEngine {
     client: Arc<Client>,
-    /// The network its containers are put into; the engine's default network when there is none.
+    /// The network for new containers; `None` uses Docker's default.
     network: Option<String>,
 }
 
 impl DockerEngine {
-    /// An engine that puts its containers into `network`.
+    /// Creates an engine that puts its containers into `network`.
     pub fn new(client: Arc<Client>, network: Option<String>) -> Self {
         Self { client, network }
     }
 
-    async fn change(&self, mark: &Mark, id: ContainerId, change: Change) -> Result<ContainerSeen, Error> {
+    async fn change(&self, mark: &Mark, id: ContainerId, change: Change) -> Result<ObservedContainer, Error> {
         let limit = if matches!(change, Change::Stop | Change::Reboot) { limit::STOP } else { limit::CHANGE };
         let what = match change {
             Change::Start => "start the container",
@@ -49,104 +52,104 @@ impl DockerEngine {
             Change::Unpause => "unpause the container",
             Change::Reboot => "restart the container",
         };
-        within(limit, what, changes::make(&self.client, mark, id, change)).await
+        with_timeout(limit, what, changes::apply(&self.client, mark, id, change)).await
     }
 }
 
 #[async_trait]
 impl Engine for DockerEngine {
-    async fn look(&self) -> Result<EngineSeen, Error> {
+    async fn look(&self) -> Result<ObservedEngine, Error> {
         let look = async {
-            let shown = self.client.docker()?.info().await.map_err(|failure| Error::from(Fault::from(failure)))?;
-            Ok(sight::engine(shown, Some(self.client.host())))
+            let reported = self.client.docker()?.info().await.map_err(|failure| Error::from(CallError::from(failure)))?;
+            Ok(observe::engine(reported, Some(self.client.host())))
         };
-        within(limit::LOOK, "describe itself", look).await
+        with_timeout(limit::LOOK, "report its status", look).await
     }
 
     fn watch(&self) -> Option<Watch> {
         Some(Watch { endpoint: self.client.address().to_owned(), hints: events::hints(&self.client) })
     }
 
-    async fn containers(&self, cluster: ClusterId) -> Result<Vec<ContainerSeen>, Error> {
-        within(limit::LOOK, "list the containers", containers::list(&self.client, cluster)).await
+    async fn containers(&self, cluster: ClusterId) -> Result<Vec<ObservedContainer>, Error> {
+        with_timeout(limit::LOOK, "list the containers", containers::list(&self.client, cluster)).await
     }
 
-    async fn container(&self, id: ContainerId) -> Result<Option<ContainerSeen>, Error> {
-        within(limit::LOOK, "show the container", containers::find(&self.client, id)).await
+    async fn container(&self, id: ContainerId) -> Result<Option<ObservedContainer>, Error> {
+        with_timeout(limit::LOOK, "inspect the container", containers::find(&self.client, id)).await
     }
 
-    async fn create(&self, mark: &Mark, container: &ContainerSpec) -> Result<ContainerSeen, Error> {
+    async fn create(&self, mark: &Mark, container: &DesiredContainer) -> Result<ObservedContainer, Error> {
         let create = containers::create(&self.client, mark, container, self.network.as_deref());
-        within(limit::CREATE, "create the container", create).await
+        with_timeout(limit::CREATE, "create the container", create).await
     }
 
-    async fn start(&self, mark: &Mark, id: ContainerId) -> Result<ContainerSeen, Error> {
+    async fn start(&self, mark: &Mark, id: ContainerId) -> Result<ObservedContainer, Error> {
         self.change(mark, id, Change::Start).await
     }
 
-    async fn stop(&self, mark: &Mark, id: ContainerId) -> Result<ContainerSeen, Error> {
+    async fn stop(&self, mark: &Mark, id: ContainerId) -> Result<ObservedContainer, Error> {
         self.change(mark, id, Change::Stop).await
     }
 
-    async fn pause(&self, mark: &Mark, id: ContainerId) -> Result<ContainerSeen, Error> {
+    async fn pause(&self, mark: &Mark, id: ContainerId) -> Result<ObservedContainer, Error> {
         self.change(mark, id, Change::Pause).await
     }
 
-    async fn unpause(&self, mark: &Mark, id: ContainerId) -> Result<ContainerSeen, Error> {
+    async fn unpause(&self, mark: &Mark, id: ContainerId) -> Result<ObservedContainer, Error> {
         self.change(mark, id, Change::Unpause).await
     }
 
-    async fn reboot(&self, mark: &Mark, id: ContainerId) -> Result<ContainerSeen, Error> {
+    async fn reboot(&self, mark: &Mark, id: ContainerId) -> Result<ObservedContainer, Error> {
         self.change(mark, id, Change::Reboot).await
     }
 
     async fn remove(&self, mark: &Mark, id: ContainerId) -> Result<(), Error> {
         let remove = async {
-            match containers::ours(&self.client, mark, id).await {
-                Ok(seen) => containers::remove(&self.client, &seen.external_id).await?,
-                // Whoever removed it may have died before its volumes had gone.
+            match containers::find_owned(&self.client, mark, id).await {
+                Ok(observed) => containers::remove(&self.client, &observed.external_id).await?,
+                // A previous attempt may have removed the container but not its volumes.
                 Err(Error::Gone(_)) => {}
                 Err(error) => return Err(error),
             }
             volumes::clear(&self.client, mark, id).await
         };
-        within(limit::REMOVE, "remove the container", remove).await
+        with_timeout(limit::REMOVE, "remove the container", remove).await
     }
 
     async fn logs(&self, id: ContainerId, options: &LogOptions) -> Result<BoxStream<'static, Result<Bytes, Error>>, Error> {
         let open = async {
-            let seen = containers::find(&self.client, id).await?.ok_or_else(|| containers::gone(id))?;
-            Ok(output::logs(&self.client.docker()?, &seen.external_id, options))
+            let observed = containers::find(&self.client, id).await?.ok_or_else(|| containers::gone(id))?;
+            Ok(output::logs(&self.client.docker()?, &observed.external_id, options))
         };
-        within(limit::OPEN, "open the logs", open).await
+        with_timeout(limit::OPEN, "open the logs", open).await
     }
 
     async fn execute(&self, mark: &Mark, id: ContainerId, command: &str) -> Result<Execution, Error> {
         let open = async {
-            let seen = containers::ours(&self.client, mark, id).await?;
-            output::execute(&self.client.docker()?, &seen.external_id, command).await
+            let observed = containers::find_owned(&self.client, mark, id).await?;
+            output::execute(&self.client.docker()?, &observed.external_id, command).await
         };
-        within(limit::OPEN, "begin the command", open).await
+        with_timeout(limit::OPEN, "start the command", open).await
     }
 }
 
-/// Connects to Docker endpoints: the coe `swarm`.
+/// Connects to Docker endpoints, for the COE `swarm`.
 ///
-/// Only clusters of the driver `local` get the client of the member's own engine. Other clients are created on demand and kept,
-/// so that looks at the same endpoint share connections. An engine is spoken to over TLS where the cluster brings something to show it.
+/// Only clusters of the driver `local` get the client of the member's own engine. Other clients are created on demand and cached, so that
+/// polls share connections. TLS is used if the cluster has credentials.
 #[derive(Debug, Default)]
 pub struct DockerConnector {
     own: Option<Arc<Client>>,
-    made: Mutex<BTreeMap<String, Arc<Client>>>,
+    cached: Mutex<BTreeMap<String, Arc<Client>>>,
 }
 
-/// Clients that are kept; where there are more endpoints, all are forgotten and made again as they are needed.
-const KEPT: usize = 1024;
+/// The client cache is cleared when it reaches this size.
+const MAX_CACHED: usize = 1024;
 
 impl DockerConnector {
     /// `own` is the client of the member's own engine, if it has one.
     pub fn new(own: Option<Arc<Client>>) -> Self {
-        Self { own, made: Mutex::default() }
+        Self { own, cached: Mutex::default() }
     }
 
     /// The client for a cluster's own engine, with the credentials for TLS if there are any.
@@ -154,17 +157,17 @@ impl DockerConnector {
         if self.is_reserved(address) {
             return Err(Error::Refused(format!("{address} is reserved for the driver local and cannot be the engine of this cluster")));
         }
-        let mut made = self.made.lock().unwrap_or_else(PoisonError::into_inner);
-        // Credentials are replaced now and then: a client that shows others is no longer wanted.
-        if let Some(client) = made.get(address).filter(|client| client.access() == access) {
+        let mut cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
+        // After a credential rotation the cached client is stale.
+        if let Some(client) = cached.get(address).filter(|client| client.access() == access) {
             return Ok(Arc::clone(client));
         }
         let client = access.map_or_else(|| Client::new(address), |access| Client::secured(address, access.clone()));
         let client = Arc::new(client?);
-        if made.len() >= KEPT {
-            made.clear();
+        if cached.len() >= MAX_CACHED {
+            cached.clear();
         }
-        made.insert(address.to_owned(), Arc::clone(&client));
+        cached.insert(address.to_owned(), Arc::clone(&client));
         Ok(client)
     }
 
@@ -181,9 +184,9 @@ impl DockerConnector {
 }
 
 impl Connector for DockerConnector {
-    fn connect(&self, cluster: &ClusterSpec, provisioned: &Provisioned) -> Result<Arc<dyn Engine>, Error> {
+    fn connect(&self, cluster: &DesiredCluster, provisioned: &Provisioned) -> Result<Arc<dyn Engine>, Error> {
         // The recorded address is the creating member's, and may lead to another engine from this host.
-        if let Some(own) = self.own.as_ref().filter(|_| cluster.driver == local::NAME) {
+        if let Some(own) = self.own.as_ref().filter(|_| cluster.driver == LOCAL_DRIVER) {
             return Ok(Arc::new(DockerEngine::new(Arc::clone(own), provisioned.network.clone())));
         }
         let address = provisioned.api_address.as_deref();
@@ -208,9 +211,9 @@ mod tests {
         };
         let first = secured("a");
         assert!(Arc::ptr_eq(&secured("a"), &first) && !Arc::ptr_eq(&secured("b"), &first));
-        for port in 1..=KEPT {
+        for port in 1..=MAX_CACHED {
             connector.client(&format!("tcp://10.0.0.2:{port}"), None).unwrap();
         }
-        assert!(connector.made.lock().unwrap().len() <= KEPT);
+        assert!(connector.cached.lock().unwrap().len() <= MAX_CACHED);
     }
 }

@@ -1,7 +1,7 @@
-//! What happens to containers, as the engine tells it: `GET /events`.
+//! Turns Docker's `GET /events` into hints.
 //!
-//! One stream for all clusters of the engine. Asked for is only what may make a container look different from before: a check of a
-//! container's health, say, is three more events each time, and none of them would show us anything.
+//! One stream serves all clusters on the engine. It is filtered to actions that can change a container's status; each health check, for
+//! example, would add three useless events.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use futures::{
 
 use crate::{
     docker::{
-        client::{Client, Fault},
+        client::{CallError, Client},
         name,
     },
     engine::{About, Hint},
@@ -21,21 +21,21 @@ use crate::{
     mark,
 };
 
-/// What may make a container look different.
+/// The actions that can change an observed container.
 const ACTIONS: [&str; 7] = ["create", "start", "die", "pause", "unpause", "rename", "destroy"];
 
-/// The containers to which something happens, from the first poll on.
+/// Returns a stream of hints, which connects when it is first polled.
 pub(crate) fn hints(client: &Arc<Client>) -> BoxStream<'static, Result<Hint, Error>> {
     let client = Arc::clone(client);
     let opened = stream::once(async move {
         let docker = client.docker()?;
-        let options = EventsOptionsBuilder::new().filters(&name::of_happenings(&ACTIONS)).build();
-        Ok::<_, Error>(docker.events(Some(options)).map_err(|failure| Error::from(Fault::from(failure))))
+        let options = EventsOptionsBuilder::new().filters(&name::of_events(&ACTIONS)).build();
+        Ok::<_, Error>(docker.events(Some(options)).map_err(|failure| Error::from(CallError::from(failure))))
     });
     opened.try_flatten().try_filter_map(|event| future::ready(Ok(hint(&event)))).boxed()
 }
 
-/// Which container it is about; `None`: none of ours.
+/// Returns `None` for an event about a container that is not ours.
 fn hint(event: &EventMessage) -> Option<Hint> {
     let labels = event.actor.as_ref()?.attributes.as_ref()?;
     let cluster = labels.get(mark::CLUSTER)?.parse().ok()?;

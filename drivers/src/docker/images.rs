@@ -1,37 +1,37 @@
-//! Images: brought when they are missing, left alone when they are there.
+//! Pulls missing images.
 //!
-//! Nothing is asked of a registry for an image the engine has, so a machine without any registry works with images built on it.
+//! No registry is contacted for an image that the engine has, so locally built images work offline.
 
 use bollard::query_parameters::CreateImageOptionsBuilder;
 use futures::TryStreamExt;
 
 use crate::{
-    docker::client::{Fault, within},
+    docker::client::{CallError, with_timeout},
     error::Error,
     limit,
 };
 
-/// Brings an image because a create answered 404 with these `words`; if the image is there they were about something else.
-pub(crate) async fn bring(docker: &bollard::Docker, image: &str, words: String) -> Result<(), Error> {
-    match docker.inspect_image(image).await.map_err(Fault::from) {
-        Ok(_) => return Err(Error::Refused(words)),
-        Err(Fault::Answer(404, _)) => {}
-        Err(fault) => return Err(fault.into()),
+/// Pulls the image after a create failed with 404. If the image exists, the 404 had another cause, and its `message` is the error.
+pub(crate) async fn pull_if_missing(docker: &bollard::Docker, image: &str, message: String) -> Result<(), Error> {
+    match docker.inspect_image(image).await.map_err(CallError::from) {
+        Ok(_) => return Err(Error::Refused(message)),
+        Err(CallError::Response(404, _)) => {}
+        Err(failure) => return Err(failure.into()),
     }
     tracing::info!(image, "image is missing, pulling it");
     let options = CreateImageOptionsBuilder::new().from_image(image).build();
     let pull = async {
         let answers = docker.create_image(Some(options), None, None);
-        answers.try_for_each(|_| std::future::ready(Ok(()))).await.map_err(|failure| explained(image, failure.into()))
+        answers.try_for_each(|_| std::future::ready(Ok(()))).await.map_err(|failure| pull_error(image, failure.into()))
     };
-    within(limit::PULL, "pull the image", pull).await
+    with_timeout(limit::PULL, "pull the image", pull).await
 }
 
-fn explained(image: &str, fault: Fault) -> Error {
-    let say = |words: String| format!("the engine does not have the image {image} and could not pull it: {words}");
-    match fault {
-        Fault::Answer(400..=499, words) => Error::Refused(say(words)),
-        Fault::Answer(_, words) | Fault::Error(Error::Broken(words)) => Error::Broken(say(words)),
-        Fault::Error(error) => error,
+fn pull_error(image: &str, failure: CallError) -> Error {
+    let say = |message: String| format!("failed to pull the image {image}: {message}");
+    match failure {
+        CallError::Response(400..=499, message) => Error::Refused(say(message)),
+        CallError::Response(_, message) | CallError::Error(Error::Broken(message)) => Error::Broken(say(message)),
+        CallError::Error(error) => error,
     }
 }

@@ -1,15 +1,12 @@
-//! The Docker API: one Docker Engine, or anything that answers like one (coe `swarm`).
+//! The engine for a single Docker Engine or a compatible API (COE `swarm`).
 //!
-//! A container of ours is called `jeroboam-<its id>` and carries our labels; the engine refuses a second one of that name with 409,
-//! which is what makes create-or-adopt safe. The engine cannot fence: it compares no epochs. What remains is written in
-//! [`engine`](crate::engine): unique names, changes by the engine's own id, ids that are never used again.
+//! A container is named `jeroboam-<id>` and carries our labels. Docker rejects a duplicate name with 409, which makes create-or-adopt safe.
+//! Docker cannot fence by epoch; [`engine`](crate::engine) explains why unique names and never reused IDs suffice.
 //!
-//! Every request made for a cluster carries its [`Caller`](crate::Caller) as headers: Docker ignores them, a fencing proxy need not.
+//! Every request for a cluster carries its [`Caller`](crate::Caller) as headers, for a fencing proxy.
 //!
-//! Requests name no API version, so every engine speaks its own newest, and what we read from an answer is in all of them since
-//! Docker 1.12. Registries that ask for a password are not here yet.
-//!
-//! Read in this order: `name`, `wish`, `sight`, `transport`, `client`, `containers`, `volumes`, `changes`, `output`, `events`, `networks`.
+//! Requests name no API version, so each engine uses its newest; the fields that we read exist since Docker 1.12. Registries that need
+//! authentication are not supported.
 
 mod changes;
 mod client;
@@ -19,13 +16,14 @@ pub(crate) mod events;
 mod images;
 pub(crate) mod name;
 pub(crate) mod networks;
+pub(crate) mod observe;
 pub(crate) mod output;
-pub(crate) mod sight;
+pub(crate) mod spec;
 mod transport;
 pub(crate) mod volumes;
-pub(crate) mod wish;
 
 pub use client::Client;
-pub(crate) use client::{Fault, within};
+pub(crate) use client::{CallError, with_timeout};
+pub(crate) use engine::LOCAL_DRIVER;
 pub use engine::{DockerConnector, DockerEngine};
-pub(crate) use wish::words;
+pub(crate) use spec::split_command;

@@ -1,54 +1,53 @@
-//! Outside names: derived from our ids and from nothing else.
+//! Docker names and label filters, derived only from our IDs.
 
 use model::id::{ClusterId, ContainerId};
 
-/// The engine's name of a container; unique in an engine.
+/// Returns a container's name, which is unique in an engine.
 pub(crate) fn container(id: ContainerId) -> String {
     format!("jeroboam-{id}")
 }
 
-/// The engine's name of the volume that was made for a container, by its place among the container's.
-pub(crate) fn own_volume(id: ContainerId, place: usize) -> String {
-    format!("jeroboam-{id}-{place}")
+/// Returns the name of a container's anonymous volume, by its index in the spec.
+pub(crate) fn own_volume(id: ContainerId, index: usize) -> String {
+    format!("jeroboam-{id}-{index}")
 }
 
-/// The engine's name of a cluster's volume that its user gave a name.
+/// Returns the name of a named volume, which a cluster's containers share.
 pub(crate) fn shared_volume(id: ClusterId, name: &str) -> String {
     format!("jeroboam-{id}-{name}")
 }
 
-/// The engine's name of a cluster's network; **not** unique in an engine.
+/// Returns the name of a cluster's network. Docker does **not** keep network names unique.
 pub(crate) fn network(id: ClusterId) -> String {
     format!("jeroboam-{id}")
 }
 
-/// The bridge interface of a cluster's network; unique in an engine. An interface's name has 15 bytes, so it is only the id's last 52
-/// bits, which are random in every kind of id we use.
+/// Returns the name of a cluster's bridge interface, which is unique in an engine. Interface names are limited to 15 bytes, so it uses only
+/// the ID's last 52 bits, which are random in every kind of ID we use.
 pub(crate) fn interface(id: ClusterId) -> String {
     let digits = id.uuid().simple().to_string();
     format!("jb{}", digits.get(19..).unwrap_or(&digits))
 }
 
-/// The filter "carries the label of any cluster", as lists of the Docker API take it.
+/// Returns the list filter for resources of any cluster.
 pub(crate) fn of_any_cluster() -> std::collections::HashMap<String, Vec<String>> {
     [("label".to_owned(), vec![crate::mark::CLUSTER.to_owned()])].into()
 }
 
-/// The filter "one of these things has happened to a container that carries the label of any cluster", as the events of the Docker API
-/// take it.
-pub(crate) fn of_happenings(actions: &[&str]) -> std::collections::HashMap<String, Vec<String>> {
+/// Returns the event filter for these actions on containers of any cluster.
+pub(crate) fn of_events(actions: &[&str]) -> std::collections::HashMap<String, Vec<String>> {
     let actions = actions.iter().map(|&action| action.to_owned()).collect();
     let mut filter = of_any_cluster();
     filter.extend([("type".to_owned(), vec!["container".to_owned()]), ("event".to_owned(), actions)]);
     filter
 }
 
-/// The filter "carries this cluster's label", as lists of the Docker API take it.
+/// Returns the list filter for resources of one cluster.
 pub(crate) fn of_cluster(id: ClusterId) -> std::collections::HashMap<String, Vec<String>> {
     [("label".to_owned(), vec![format!("{}={id}", crate::mark::CLUSTER)])].into()
 }
 
-/// The filter "carries this container's label", as lists of the Docker API take it.
+/// Returns the list filter for resources of one container.
 pub(crate) fn of_container(id: ContainerId) -> std::collections::HashMap<String, Vec<String>> {
     [("label".to_owned(), vec![format!("{}={id}", crate::mark::CONTAINER)])].into()
 }

@@ -1,11 +1,11 @@
-//! The network of a cluster.
+//! Creates, lists and removes a cluster's network.
 //!
-//! Names of networks are not unique in an engine, but names of bridge interfaces are: the engine refuses a second network with the same
-//! one. So the interface is named after the cluster as well, and whoever is refused looks again for what has it. Going by age alone
-//! would not do, because a network gets its time before it can be seen: two who list at the wrong moment keep different ones.
+//! Docker allows duplicate network names, but not duplicate bridge interface names. So the interface is also named after the cluster, and
+//! the loser of a race adopts the winner's network. Keeping the oldest would not suffice: a network gets its timestamp before it is
+//! visible, so two callers could keep different ones.
 //!
-//! Where several carry the label all the same (made by hand, or by an engine without that rule), the oldest stays, and a younger one
-//! is removed unless something runs in it.
+//! If several networks carry the label anyway (created by hand, or on an engine without that rule), the oldest stays and unused younger
+//! ones are removed.
 
 use std::time::Duration;
 
@@ -17,80 +17,80 @@ use model::id::ClusterId;
 
 use crate::{
     docker::{
-        client::{Client, Fault},
+        client::{CallError, Client},
         name,
     },
     error::Error,
     mark::{self, Mark},
-    seen::Tagged,
+    observed::TaggedResource,
 };
 
 /// The option that names the bridge interface.
 const INTERFACE: &str = "com.docker.network.bridge.name";
-/// How often a refused network is looked for before the create is given back as busy.
-const LOOKS: u32 = 15;
-/// Between two such looks.
-const PAUSE: Duration = Duration::from_millis(200);
+/// Attempts after conflicts, before the create fails as busy.
+const MAX_ATTEMPTS: u32 = 15;
+/// Pause between those attempts.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// A network of ours.
+/// A cluster's network.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Found {
-    /// The engine's id.
+    /// Docker's ID.
     pub(crate) id: String,
-    /// The epoch under which it was made.
+    /// The epoch under which it was created.
     pub(crate) epoch: Option<u64>,
-    made: Option<jiff::Timestamp>,
+    created: Option<jiff::Timestamp>,
 }
 
-/// All that carry the cluster's label, the oldest first.
+/// Lists the networks with the cluster's label, oldest first.
 pub(crate) async fn list(client: &Client, cluster: ClusterId) -> Result<Vec<Found>, Error> {
     let options = ListNetworksOptionsBuilder::new().filters(&name::of_cluster(cluster)).build();
-    let shown = client.docker()?.list_networks(Some(options)).await.map_err(|failure| Error::from(Fault::from(failure)))?;
-    let mut found: Vec<Found> = shown.into_iter().filter_map(read).collect();
-    // One whose time cannot be read counts as the youngest.
-    found.sort_by(|a, b| (a.made.is_none(), a.made, &a.id).cmp(&(b.made.is_none(), b.made, &b.id)));
+    let reported = client.docker()?.list_networks(Some(options)).await.map_err(|failure| Error::from(CallError::from(failure)))?;
+    let mut found: Vec<Found> = reported.into_iter().filter_map(read).collect();
+    // A network with an unparsable timestamp counts as the youngest.
+    found.sort_by(|a, b| (a.created.is_none(), a.created, &a.id).cmp(&(b.created.is_none(), b.created, &b.id)));
     Ok(found)
 }
 
-/// Whatever carries the label of any cluster.
-pub(crate) async fn of_all(client: &Client) -> Result<Vec<Tagged>, Error> {
+/// Lists the networks of all clusters.
+pub(crate) async fn list_tagged(client: &Client) -> Result<Vec<TaggedResource>, Error> {
     let options = ListNetworksOptionsBuilder::new().filters(&name::of_any_cluster()).build();
-    let shown = client.docker()?.list_networks(Some(options)).await.map_err(|failure| Error::from(Fault::from(failure)))?;
-    let row = |shown: Network| {
-        let cluster = shown.labels?.get(mark::CLUSTER)?.parse().ok()?;
-        Some(Tagged { cluster, what: "network", name: shown.name.unwrap_or_default(), id: shown.id? })
+    let reported = client.docker()?.list_networks(Some(options)).await.map_err(|failure| Error::from(CallError::from(failure)))?;
+    let row = |reported: Network| {
+        let cluster = reported.labels?.get(mark::CLUSTER)?.parse().ok()?;
+        Some(TaggedResource { cluster, what: "network", name: reported.name.unwrap_or_default(), id: reported.id? })
     };
-    Ok(shown.into_iter().filter_map(row).collect())
+    Ok(reported.into_iter().filter_map(row).collect())
 }
 
-/// Finds it or makes it.
+/// Creates or adopts the cluster's network.
 pub(crate) async fn create(client: &Client, mark: &Mark) -> Result<Found, Error> {
     let docker = client.docker()?;
     let mut last = String::new();
-    for _ in 0..LOOKS {
+    for _ in 0..MAX_ATTEMPTS {
         let mut found = list(client, mark.cluster).await?.into_iter();
         if let Some(oldest) = found.next() {
-            return keep(client, oldest, found).await;
+            return remove_duplicates(client, oldest, found).await;
         }
         model::fault_point!("docker::network::before");
-        let made = docker.create_network(wish(mark)).await;
+        let created = docker.create_network(spec(mark)).await;
         model::fault_point!("docker::network::made", Err(Error::Timeout("the answer was lost".to_owned())));
-        match made.map_err(Fault::from) {
+        match created.map_err(CallError::from) {
             Ok(_) => {}
-            // Somebody has the interface, or the name, but cannot be seen yet, or not any more.
-            Err(Fault::Answer(403 | 409, words)) => {
-                last = words;
-                tokio::time::sleep(PAUSE).await;
+            // The interface or the name is taken by a network that is not visible yet, or any more.
+            Err(CallError::Response(403 | 409, message)) => {
+                last = message;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
-            // Nothing was asked for that could be missing: the engine has no addresses left for one more network.
-            Err(Fault::Answer(404, words)) => return Err(Error::Refused(words)),
-            Err(fault) => return Err(fault.into()),
+            // The request refers to nothing that could be missing, so the engine's address pools are exhausted.
+            Err(CallError::Response(404, message)) => return Err(Error::Refused(message)),
+            Err(failure) => return Err(failure.into()),
         }
     }
-    Err(Error::Busy { reason: format!("the network cannot be made or seen: {last}"), retry_after: PAUSE })
+    Err(Error::Busy { reason: format!("failed to create or find the cluster's network: {last}"), retry_after: POLL_INTERVAL })
 }
 
-fn wish(mark: &Mark) -> NetworkCreateRequest {
+fn spec(mark: &Mark) -> NetworkCreateRequest {
     NetworkCreateRequest {
         name: name::network(mark.cluster),
         driver: Some("bridge".to_owned()),
@@ -100,8 +100,8 @@ fn wish(mark: &Mark) -> NetworkCreateRequest {
     }
 }
 
-/// Keeps the oldest of several.
-async fn keep(client: &Client, oldest: Found, others: impl Iterator<Item = Found>) -> Result<Found, Error> {
+/// Removes unused duplicates and returns the oldest network.
+async fn remove_duplicates(client: &Client, oldest: Found, others: impl Iterator<Item = Found>) -> Result<Found, Error> {
     for younger in others {
         match remove(client, &younger.id).await {
             Ok(()) | Err(Error::Refused(_) | Error::State(_)) => {}
@@ -111,16 +111,16 @@ async fn keep(client: &Client, oldest: Found, others: impl Iterator<Item = Found
     Ok(oldest)
 }
 
-/// Removes one by the engine's id; gone is success, one with running containers in it is refused by the engine.
+/// Removes a network by Docker's ID. A missing network is not an error; Docker refuses to remove one with running containers.
 pub(crate) async fn remove(client: &Client, id: &str) -> Result<(), Error> {
-    match client.docker()?.remove_network(id).await.map_err(Fault::from) {
-        Ok(()) | Err(Fault::Answer(404, _)) => Ok(()),
-        Err(fault) => Err(fault.into()),
+    match client.docker()?.remove_network(id).await.map_err(CallError::from) {
+        Ok(()) | Err(CallError::Response(404, _)) => Ok(()),
+        Err(failure) => Err(failure.into()),
     }
 }
 
-fn read(shown: Network) -> Option<Found> {
-    let labels = shown.labels.unwrap_or_default();
+fn read(reported: Network) -> Option<Found> {
+    let labels = reported.labels.unwrap_or_default();
     let epoch = labels.get(mark::EPOCH).and_then(|epoch| epoch.parse().ok());
-    Some(Found { id: shown.id?, epoch, made: shown.created.and_then(|made| made.parse().ok()) })
+    Some(Found { id: reported.id?, epoch, created: reported.created.and_then(|created| created.parse().ok()) })
 }

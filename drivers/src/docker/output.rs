@@ -1,4 +1,4 @@
-//! What containers say: logs and executions, without the engine's framing, bounded in bytes and in time.
+//! Container logs and exec output, demultiplexed and limited in size and time.
 
 use std::time::Duration;
 
@@ -16,30 +16,30 @@ use futures::{
 use tokio::time::Instant;
 
 use crate::{
-    cut::Cut,
-    docker::{client::Fault, wish},
+    bounded_output::BoundedOutput,
+    docker::{client::CallError, spec},
     engine::{Execution, LogOptions},
     error::Error,
     limit,
 };
 
-/// What is read beyond the cut of an execution's output, so that its exit status still comes. Bytes.
-const BEYOND: u64 = 16 * limit::EXECUTE_BYTES;
-/// How long and how often an exit status is waited for after the output has ended.
+/// Bytes of exec output that are discarded after truncation, so that the exit code still arrives.
+const DRAIN_BYTES: u64 = 16 * limit::EXECUTE_BYTES;
+/// Timeout and interval for polling the exit code after the output has ended.
 const EXIT_WAIT: Duration = Duration::from_secs(2);
 const EXIT_PAUSE: Duration = Duration::from_millis(20);
 
-/// The logs of the container with this id of the engine.
+/// Streams the logs of a container, given Docker's ID.
 pub(crate) fn logs(docker: &bollard::Docker, external_id: &str, options: &LogOptions) -> BoxStream<'static, Result<Bytes, Error>> {
-    // The library's stream borrows nothing, but its type does not say so; the client moves in with it.
+    // bollard's stream type borrows the client, so the client moves into the stream.
     let (docker, external_id, query) = (docker.clone(), external_id.to_owned(), query(options));
-    cut(options, stream::once(async move { raw(docker.logs(&external_id, Some(query))).boxed() }).flatten().boxed())
+    bounded(options, stream::once(async move { raw(docker.logs(&external_id, Some(query))).boxed() }).flatten().boxed())
 }
 
-/// The logs of the task with this id of a swarm, wherever it runs.
+/// Streams the logs of a swarm task on any node.
 pub(crate) fn task_logs(docker: &bollard::Docker, task: &str, options: &LogOptions) -> BoxStream<'static, Result<Bytes, Error>> {
     let (docker, task, query) = (docker.clone(), task.to_owned(), query(options));
-    cut(options, stream::once(async move { raw(docker.task_logs(&task, Some(query))).boxed() }).flatten().boxed())
+    bounded(options, stream::once(async move { raw(docker.task_logs(&task, Some(query))).boxed() }).flatten().boxed())
 }
 
 fn query(options: &LogOptions) -> LogsOptions {
@@ -53,43 +53,50 @@ fn query(options: &LogOptions) -> LogsOptions {
         .build()
 }
 
-fn cut(options: &LogOptions, output: BoxStream<'static, Result<Bytes, Error>>) -> BoxStream<'static, Result<Bytes, Error>> {
-    let silence = (!options.follow).then_some(limit::SILENCE);
-    Cut { left: options.bytes_max, beyond: 0, silence, until: None, noted: false, inner: Some(output) }.stream()
+fn bounded(options: &LogOptions, output: BoxStream<'static, Result<Bytes, Error>>) -> BoxStream<'static, Result<Bytes, Error>> {
+    let idle_timeout = (!options.follow).then_some(limit::SILENCE);
+    BoundedOutput { remaining: options.bytes_max, drain: 0, idle_timeout, deadline: None, truncated: false, inner: Some(output) }.stream()
 }
 
-/// Runs a command line in the container with this id of the engine.
+/// Runs a command line in a container, given Docker's ID.
 pub(crate) async fn execute(docker: &bollard::Docker, external_id: &str, command: &str) -> Result<Execution, Error> {
-    let words = wish::words(command)?;
+    let words = spec::split_command(command)?;
     if words.is_empty() {
         return Err(Error::Refused("there is no command to execute".to_owned()));
     }
     let options =
         CreateExecOptions { cmd: Some(words), attach_stdout: Some(true), attach_stderr: Some(true), ..CreateExecOptions::default() };
-    let id = docker.create_exec(external_id, options).await.map_err(|failure| Error::from(Fault::from(failure)))?.id;
+    let id = docker.create_exec(external_id, options).await.map_err(|failure| Error::from(CallError::from(failure)))?.id;
     let started = docker.start_exec(&id, Some(StartExecOptions::default())).await;
-    let StartExecResults::Attached { output, input } = started.map_err(|failure| Error::from(Fault::from(failure)))? else {
-        return Err(Error::Broken("the engine ran the command without showing its output".to_owned()));
+    let StartExecResults::Attached { output, input } = started.map_err(|failure| Error::from(CallError::from(failure)))? else {
+        return Err(Error::Broken("the Docker Engine ran the command without attaching its output".to_owned()));
     };
-    // The writing half is kept as long as the output is read: closing it early makes some engines close both.
-    let output = raw(output).map(move |piece| {
+    // Keep the write half while the output is read: closing it early makes some engines close both.
+    let output = raw(output).map(move |chunk| {
         let _kept = &input;
-        piece
+        chunk
     });
-    let until = Some(Instant::now() + limit::EXECUTE);
-    let cut = Cut { left: limit::EXECUTE_BYTES, beyond: BEYOND, silence: None, until, noted: false, inner: Some(output.boxed()) };
-    Ok(Execution { output: cut.stream(), exit: exit(docker.clone(), id).boxed() })
+    let deadline = Some(Instant::now() + limit::EXECUTE);
+    let bounded = BoundedOutput {
+        remaining: limit::EXECUTE_BYTES,
+        drain: DRAIN_BYTES,
+        idle_timeout: None,
+        deadline,
+        truncated: false,
+        inner: Some(output.boxed()),
+    };
+    Ok(Execution { output: bounded.stream(), exit: exit(docker.clone(), id).boxed() })
 }
 
-/// The exit status: the engine notes it a moment after it has closed the output.
+/// Polls for the exit code, which Docker records shortly after it closes the output.
 async fn exit(docker: bollard::Docker, id: String) -> Result<Option<i64>, Error> {
     let end = Instant::now() + EXIT_WAIT;
     loop {
-        let shown = tokio::time::timeout(limit::LOOK, docker.inspect_exec(&id)).await;
-        let shown = shown.map_err(|_| Error::Timeout("the Docker Engine does not say how the command ended".to_owned()))?;
-        let shown = shown.map_err(|failure| Error::from(Fault::from(failure)))?;
-        if shown.running == Some(false) {
-            return Ok(shown.exit_code);
+        let reported = tokio::time::timeout(limit::LOOK, docker.inspect_exec(&id)).await;
+        let reported = reported.map_err(|_| Error::Timeout("the Docker Engine did not report the command's exit code".to_owned()))?;
+        let reported = reported.map_err(|failure| Error::from(CallError::from(failure)))?;
+        if reported.running == Some(false) {
+            return Ok(reported.exit_code);
         }
         if Instant::now() >= end {
             return Ok(None);
@@ -99,5 +106,5 @@ async fn exit(docker: bollard::Docker, id: String) -> Result<Option<i64>, Error>
 }
 
 fn raw(output: impl Stream<Item = Result<LogOutput, Failure>> + Send) -> impl Stream<Item = Result<Bytes, Error>> + Send {
-    output.map(|piece| piece.map(LogOutput::into_bytes).map_err(|failure| Fault::from(failure).into()))
+    output.map(|chunk| chunk.map(LogOutput::into_bytes).map_err(|failure| CallError::from(failure).into()))
 }

@@ -1,8 +1,7 @@
-//! How the library's client reaches an engine over the network.
+//! The HTTP and TLS transport for bollard.
 //!
-//! It would open a connection for each request, and read certificates from files. Ours are in memory and nowhere else; and an owner asks the same
-//! engine several things in a row, where a connection costs more than a question. So it is handed a transport that has the certificates, keeps
-//! connections for a while, and notices early when the machine at the other end is gone: what waits for an answer there would wait for long.
+//! bollard's own transport opens a connection per request and reads certificates from files. This one takes certificates from memory, pools
+//! connections for an owner's consecutive requests, and detects a dead peer early with TCP keepalives.
 
 use std::{fmt::Display, sync::Arc, time::Duration};
 
@@ -24,20 +23,19 @@ use crate::{
     error::Error,
 };
 
-/// How long a connection without a request is kept: from one question of an owner to the next, not from one look to the next; and shorter than
-/// whoever stands before an engine keeps one.
+/// The idle timeout of pooled connections. It spans consecutive requests but not polls, and is shorter than a proxy's.
 const IDLE: Duration = Duration::from_secs(2);
-/// Connections without a request to one engine.
-const IDLE_MOST: usize = 8;
-/// How long there may be no sign from the other machine, whether something was sent or is waited for.
-const SILENT: Duration = Duration::from_secs(5);
+/// Idle connections per engine.
+const MAX_IDLE: usize = 8;
+/// The TCP keepalive time and user timeout.
+const TCP_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The library's client of an engine that speaks without TLS. Nothing is opened yet.
+/// Creates a plain client without connecting.
 pub(super) fn plain(address: &str, limit_s: u64) -> Result<Docker, Failure> {
     over(http(), address.replacen("tcp://", "http://", 1), limit_s)
 }
 
-/// The library's client of an engine that asks for certificates, such as `dockerd --tlsverify`. Nothing is opened yet.
+/// Creates a TLS client, as for `dockerd --tlsverify`, without connecting.
 pub(super) fn secured(address: &str, config: ClientConfig, limit_s: u64) -> Result<Docker, Failure> {
     over(HttpsConnector::from((http(), config)), address.replacen("tcp://", "https://", 1), limit_s)
 }
@@ -46,19 +44,19 @@ fn http() -> HttpConnector {
     let mut http = HttpConnector::new();
     http.enforce_http(false);
     http.set_nodelay(true);
-    http.set_keepalive(Some(SILENT));
-    http.set_tcp_user_timeout(Some(SILENT));
+    http.set_keepalive(Some(TCP_TIMEOUT));
+    http.set_tcp_user_timeout(Some(TCP_TIMEOUT));
     http
 }
 
 fn over(connector: impl Connect + Clone + Send + Sync + 'static, address: String, limit_s: u64) -> Result<Docker, Failure> {
     let mut builder = Client::builder(TokioExecutor::new());
-    let client = builder.pool_timer(TokioTimer::new()).pool_idle_timeout(IDLE).pool_max_idle_per_host(IDLE_MOST).build(connector);
+    let client = builder.pool_timer(TokioTimer::new()).pool_idle_timeout(IDLE).pool_max_idle_per_host(MAX_IDLE).build(connector);
     let transport = move |request: BollardRequest| client.request(request).map_err(Failure::from);
     Docker::connect_with_custom_transport(transport, Some(address), limit_s, API_DEFAULT_VERSION)
 }
 
-/// Whom to trust and what to show.
+/// Builds the TLS configuration from the CA and the client certificate.
 pub(super) fn config(access: &Access) -> Result<ClientConfig, Error> {
     let mut roots = RootCertStore::empty();
     for authority in certificates(access.authority.as_deref().unwrap_or_default())? {
@@ -68,12 +66,12 @@ pub(super) fn config(access: &Access) -> Result<ClientConfig, Error> {
     let config = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions().map_err(|error| unusable(&error))?;
     let config = config.with_root_certificates(roots);
     match &access.identity {
-        Identity::Nobody => Ok(config.with_no_client_auth()),
+        Identity::Anonymous => Ok(config.with_no_client_auth()),
         Identity::Certificate { certificate, key } => {
             let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(|error| unusable(&error))?;
             config.with_client_auth_cert(certificates(certificate)?, key).map_err(|error| unusable(&error))
         }
-        Identity::Token(_) | Identity::Password { .. } => Err(unusable(&"a Docker Engine knows its clients by certificates only")),
+        Identity::Token(_) | Identity::Password { .. } => Err(unusable(&"a Docker Engine supports only client certificates")),
     }
 }
 
@@ -82,5 +80,5 @@ fn certificates(pem: &str) -> Result<Vec<CertificateDer<'static>>, Error> {
 }
 
 fn unusable(why: &dyn Display) -> Error {
-    Error::Refused(format!("the credentials of the cluster cannot be used: {why}"))
+    Error::Refused(format!("invalid cluster credentials: {why}"))
 }

@@ -1,12 +1,11 @@
-//! Volumes of containers: the engine's own, by name.
+//! Docker volumes for containers.
 //!
-//! One that is made for its container is called after it and its place among its volumes, carries its label, and goes when it has gone.
-//! One with a name is the cluster's: it is called after both, has no container's label, and goes with the cluster.
-//! The engine makes either together with the first container that mounts it, and finds it again for whatever mounts it later: a container that is
-//! made anew has what was written before.
+//! An anonymous volume is named after its container and its index, carries the container's label, and is removed after it. A named volume
+//! belongs to the cluster, has no container label, and is removed with the cluster. Docker creates either with the first container that
+//! mounts it, and reuses it, so a recreated container keeps its data.
 //!
-//! Where its template says so, what is in a volume lies elsewhere. One of Cinder's has been attached to the machine before the engine hears of it, which
-//! then mounts a disk; or a plugin of the engine makes and attaches what it needs by itself.
+//! The template may select a volume driver. A Cinder volume is attached to the node beforehand and mounted as a local disk; any other
+//! driver is a Docker plugin that creates and attaches its own storage.
 
 use std::{collections::HashMap, time::Duration};
 
@@ -20,28 +19,28 @@ use model::{
 };
 
 use crate::{
+    desired::DesiredContainer,
     docker::{
-        client::{Client, Fault},
+        client::{CallError, Client},
         name,
     },
     error::Error,
     mark::{self, Mark},
-    seen::Tagged,
-    spec::ContainerSpec,
+    observed::TaggedResource,
 };
 
-/// When to come back to one that something still has.
-const SOON: Duration = Duration::from_millis(500);
+/// Backoff while a volume is still in use.
+const RETRY_AFTER: Duration = Duration::from_millis(500);
 
-/// How many characters of a volume's id a disk shows: what a virtual one has room for.
-const SHOWN: usize = 20;
+/// The characters of a volume ID that fit into a virtio disk's serial number.
+const MAX_EXCERPT: usize = 20;
 
-/// Who keeps what is in a volume; `None`: the engine itself, on its own disk.
-fn keeper(volume: &container::Volume) -> Option<DriverConfig> {
+/// Returns the volume driver and its options; `None` stores the volume on the engine's disk.
+fn driver_config(volume: &container::Volume) -> Option<DriverConfig> {
     let driver = volume.driver.as_deref()?;
     let size = volume.size.map(|size| size.to_string());
     let (name, options) = if driver == CINDER {
-        let id: String = volume.id.iter().flat_map(|id| id.chars()).take(SHOWN).collect();
+        let id: String = volume.id.iter().flat_map(|id| id.chars()).take(MAX_EXCERPT).collect();
         ("local", [("type", Some("ext4".to_owned())), ("device", Some(format!("/dev/disk/by-id/virtio-{id}")))])
     } else {
         (driver, [("size", size), ("volumetype", volume.volume_type.clone())])
@@ -50,15 +49,15 @@ fn keeper(volume: &container::Volume) -> Option<DriverConfig> {
     Some(DriverConfig { name: Some(name.to_owned()), options: Some(options) })
 }
 
-/// What a container mounts, with the labels that its volumes get if they are made for that.
-pub(crate) fn mounts(mark: &Mark, spec: &ContainerSpec) -> Vec<Mount> {
-    let mount = |(place, volume): (usize, &container::Volume)| {
+/// Returns a container's mounts, with the labels for volumes that Docker creates for them.
+pub(crate) fn mounts(mark: &Mark, desired: &DesiredContainer) -> Vec<Mount> {
+    let mount = |(index, volume): (usize, &container::Volume)| {
         let mut labels: HashMap<String, String> = mark.labels().into_iter().map(|(key, value)| (key.to_owned(), value)).collect();
         let source = match &volume.name {
             Some(name) => name::shared_volume(mark.cluster, name),
             None => {
-                labels.insert(mark::CONTAINER.to_owned(), spec.id.to_string());
-                name::own_volume(spec.id, place)
+                labels.insert(mark::CONTAINER.to_owned(), desired.id.to_string());
+                name::own_volume(desired.id, index)
             }
         };
         Mount {
@@ -68,35 +67,34 @@ pub(crate) fn mounts(mark: &Mark, spec: &ContainerSpec) -> Vec<Mount> {
             read_only: Some(volume.read_only),
             volume_options: Some(MountVolumeOptions {
                 labels: Some(labels),
-                driver_config: keeper(volume),
+                driver_config: driver_config(volume),
                 ..MountVolumeOptions::default()
             }),
             ..Mount::default()
         }
     };
-    spec.wish.volumes.iter().enumerate().map(mount).collect()
+    desired.spec.volumes.iter().enumerate().map(mount).collect()
 }
 
-/// # Errors
-/// There is one of the names of these volumes that does not carry the cluster's label: it is not ours, and nothing of ours is written into it.
-pub(crate) async fn look(client: &Client, mark: &Mark, spec: &ContainerSpec) -> Result<(), Error> {
-    for mount in mounts(mark, spec) {
+/// Fails if one of the container's volumes exists without the cluster's label, so that we never write to a foreign volume.
+pub(crate) async fn check_owner(client: &Client, mark: &Mark, desired: &DesiredContainer) -> Result<(), Error> {
+    for mount in mounts(mark, desired) {
         let name = mount.source.unwrap_or_default();
-        match client.docker()?.inspect_volume(&name).await.map_err(Fault::from) {
-            Ok(shown) if is_of(&shown, mark.cluster) => {}
-            Ok(_) => return Err(Error::Refused(format!("the engine has a volume {name} which does not carry its labels: it is not ours"))),
-            Err(Fault::Answer(404, _)) => {}
-            Err(fault) => return Err(fault.into()),
+        match client.docker()?.inspect_volume(&name).await.map_err(CallError::from) {
+            Ok(reported) if is_of(&reported, mark.cluster) => {}
+            Ok(_) => return Err(Error::Refused(format!("volume {name} already exists and was not created for this cluster"))),
+            Err(CallError::Response(404, _)) => {}
+            Err(failure) => return Err(failure.into()),
         }
     }
     Ok(())
 }
 
-fn is_of(shown: &Volume, cluster: ClusterId) -> bool {
-    shown.labels.get(mark::CLUSTER).is_some_and(|label| *label == cluster.to_string())
+fn is_of(reported: &Volume, cluster: ClusterId) -> bool {
+    reported.labels.get(mark::CLUSTER).is_some_and(|label| *label == cluster.to_string())
 }
 
-/// Removes what was made for a container that has gone.
+/// Removes the anonymous volumes of a removed container.
 pub(crate) async fn clear(client: &Client, mark: &Mark, id: ContainerId) -> Result<(), Error> {
     for volume in list(client, &name::of_container(id)).await? {
         if is_of(&volume, mark.cluster) {
@@ -106,7 +104,7 @@ pub(crate) async fn clear(client: &Client, mark: &Mark, id: ContainerId) -> Resu
     Ok(())
 }
 
-/// Removes whatever carries the cluster's label; answers how many there were.
+/// Removes all volumes with the cluster's label, and returns their number.
 pub(crate) async fn sweep(client: &Client, cluster: ClusterId) -> Result<usize, Error> {
     let volumes = list(client, &name::of_cluster(cluster)).await?;
     for volume in &volumes {
@@ -115,33 +113,33 @@ pub(crate) async fn sweep(client: &Client, cluster: ClusterId) -> Result<usize, 
     Ok(volumes.len())
 }
 
-/// Whatever carries the label of any cluster.
-pub(crate) async fn of_all(client: &Client) -> Result<Vec<Tagged>, Error> {
+/// Lists the volumes of all clusters.
+pub(crate) async fn list_tagged(client: &Client) -> Result<Vec<TaggedResource>, Error> {
     let row = |volume: Volume| {
         let cluster = volume.labels.get(mark::CLUSTER)?.parse().ok()?;
-        Some(Tagged { cluster, what: "volume", id: volume.name.clone(), name: volume.name })
+        Some(TaggedResource { cluster, what: "volume", id: volume.name.clone(), name: volume.name })
     };
     Ok(list(client, &name::of_any_cluster()).await?.into_iter().filter_map(row).collect())
 }
 
 async fn list(client: &Client, filter: &HashMap<String, Vec<String>>) -> Result<Vec<Volume>, Error> {
     let options = ListVolumesOptionsBuilder::new().filters(filter).build();
-    let shown = client.docker()?.list_volumes(Some(options)).await.map_err(|failure| Error::from(Fault::from(failure)))?;
-    Ok(shown.volumes.unwrap_or_default())
+    let reported = client.docker()?.list_volumes(Some(options)).await.map_err(|failure| Error::from(CallError::from(failure)))?;
+    Ok(reported.volumes.unwrap_or_default())
 }
 
-/// Removes one; gone is success, one that a container has is busy.
+/// Removes a volume. A missing one is not an error; one in use is busy.
 async fn remove(client: &Client, name: &str) -> Result<(), Error> {
-    match client.docker()?.remove_volume(name, None::<RemoveVolumeOptions>).await.map_err(Fault::from) {
-        Ok(()) | Err(Fault::Answer(404, _)) => Ok(()),
-        Err(Fault::Answer(409, reason)) => Err(Error::Busy { reason, retry_after: SOON }),
-        Err(fault) => Err(fault.into()),
+    match client.docker()?.remove_volume(name, None::<RemoveVolumeOptions>).await.map_err(CallError::from) {
+        Ok(()) | Err(CallError::Response(404, _)) => Ok(()),
+        Err(CallError::Response(409, reason)) => Err(Error::Busy { reason, retry_after: RETRY_AFTER }),
+        Err(failure) => Err(failure.into()),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use model::container::ContainerWish;
+    use model::container::ContainerSpec;
 
     use super::*;
 
@@ -151,9 +149,9 @@ mod tests {
         let own = container::Volume { mount_path: "/a".to_owned(), size: Some(3), ..Default::default() };
         let shared =
             container::Volume { mount_path: "/b".to_owned(), name: Some("conf".to_owned()), read_only: true, ..Default::default() };
-        let wish = ContainerWish { volumes: vec![own, shared], ..ContainerWish::default() };
-        let mounts = mounts(&mark, &ContainerSpec { id: uuid::Uuid::from_u128(2).into(), wish, ..ContainerSpec::default() });
-        let shown: Vec<_> = mounts
+        let spec = ContainerSpec { volumes: vec![own, shared], ..ContainerSpec::default() };
+        let mounts = mounts(&mark, &DesiredContainer { id: uuid::Uuid::from_u128(2).into(), spec, ..DesiredContainer::default() });
+        let reported: Vec<_> = mounts
             .iter()
             .map(|mount| {
                 let labels = mount.volume_options.as_ref().and_then(|options| options.labels.as_ref()).unwrap();
@@ -164,7 +162,7 @@ mod tests {
             ("jeroboam-00000000-0000-0000-0000-000000000002-0", "/a", Some(false), true),
             ("jeroboam-00000000-0000-0000-0000-000000000001-conf", "/b", Some(true), false),
         ];
-        assert_eq!(shown, expected);
+        assert_eq!(reported, expected);
     }
 
     #[test]
@@ -178,7 +176,7 @@ mod tests {
                 volume_type: text("fast"),
                 ..Default::default()
             };
-            let config = keeper(&volume)?;
+            let config = driver_config(&volume)?;
             let mut options: Vec<_> = config.options?.into_iter().map(|(key, value)| format!("{key}={value}")).collect();
             options.sort();
             Some(format!("{} {}", config.name?, options.join(",")))

@@ -3,22 +3,23 @@
 //! With `tenant_projects` a tenant can edit the stack and its outputs. Only IP addresses are accepted, because a name could resolve
 //! differently at connection time, and none that leads to the member itself or to a metadata service.
 //!
-//! Scheme and port are not compared with the template: an upgrade changes the template but not the stack's port, and the tenant chooses both.
+//! Scheme and port are not compared with the template: an upgrade changes the template but not the stack's port, and the tenant chooses
+//! both.
 
 use std::net::{IpAddr, SocketAddr};
 
-use manifest::Reach;
+use manifest::AddressPolicy;
 
-use crate::{error::Error, seen::Provisioned};
+use crate::{error::Error, observed::Provisioned};
 
 /// The longest part of an address that an error repeats, in characters.
-const SHOWN: usize = 100;
+const MAX_EXCERPT: usize = 100;
 
 /// Checks all addresses of a stack. `api_cidr` is the members' network; if it is a loopback range, the whole cloud is a test setup on this
 /// host, and its addresses are allowed.
 pub(super) fn check(provisioned: &Provisioned, api_cidr: &str) -> Result<(), Error> {
     let loopback = api_cidr.split('/').next().and_then(|first| first.parse::<IpAddr>().ok()).is_some_and(|first| first.is_loopback());
-    let allowed = |ip: IpAddr| Reach::default().allows(ip) || (loopback && ip.is_loopback());
+    let allowed = |ip: IpAddr| AddressPolicy::default().allows(ip) || (loopback && ip.is_loopback());
     if let Some(address) = &provisioned.api_address
         && !socket(address).is_some_and(|socket| socket.port() != 0 && allowed(socket.ip()))
     {
@@ -37,7 +38,7 @@ fn socket(address: &str) -> Option<SocketAddr> {
 }
 
 fn invalid(output: &str, address: &str, expected: &str) -> Error {
-    let shown: String = address.chars().take(SHOWN).collect();
+    let shown: String = address.chars().take(MAX_EXCERPT).collect();
     Error::Refused(format!(
         "the stack's {output} {shown:?} is invalid: expected {expected}, and no loopback, link-local or metadata address"
     ))

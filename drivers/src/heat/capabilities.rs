@@ -10,9 +10,9 @@ use model::{
 use super::{
     NAME,
     coe::{self, Coe},
-    marks, parameters,
+    node_labels, parameters,
 };
-use crate::spec::ClusterSpec;
+use crate::desired::DesiredCluster;
 
 const KUBERNETES: &str = "kubernetes";
 
@@ -76,7 +76,7 @@ impl Capabilities for HeatCapabilities {
 
     fn check_create(&self, subject: Subject<'_>, _master_count: u32) -> Result<(), String> {
         let Subject { cluster, template } = subject;
-        parameters::check(&spec(subject)).map_err(|error| error.to_string())?;
+        parameters::check(&desired(subject)).map_err(|error| error.to_string())?;
         // Each of these becomes one line of the boot script's settings.
         let lines = [
             ("discovery_url", &cluster.discovery_url),
@@ -97,23 +97,23 @@ impl Capabilities for HeatCapabilities {
     }
 
     fn check_new_group(&self, subject: Subject<'_>, group: &NodeGroup) -> Result<(), String> {
-        parameters::volume(&spec(subject), group.docker_volume_size).map(drop).map_err(|error| error.to_string())
+        parameters::volume(&desired(subject), group.docker_volume_size).map(drop).map_err(|error| error.to_string())
     }
 
     fn check_node_labels(&self, subject: Subject<'_>, group: &NodeGroup) -> Result<(), String> {
         if subject.template.coe != KUBERNETES {
             return Ok(());
         }
-        marks::labels(group).and_then(|_| marks::taints(group)).map_err(|error| error.to_string())?;
-        let mut seen = std::collections::BTreeSet::new();
-        match group.node_taints.iter().find(|taint| !seen.insert((&taint.key, &taint.effect))) {
+        node_labels::labels(group).and_then(|_| node_labels::taints(group)).map_err(|error| error.to_string())?;
+        let mut observed = std::collections::BTreeSet::new();
+        match group.node_taints.iter().find(|taint| !observed.insert((&taint.key, &taint.effect))) {
             Some(taint) => Err(format!("node_taints has the key {:?} twice with the effect {}", taint.key, taint.effect)),
             None => Ok(()),
         }
     }
 
     fn check_upgrade(&self, Subject { cluster, template }: Subject<'_>, masters: bool) -> Result<(), String> {
-        if masters && cluster.docker_volume_size.is_none() && Coe::of(&template.coe).is_ok_and(|coe| coe.remembers) {
+        if masters && cluster.docker_volume_size.is_none() && Coe::of(&template.coe).is_ok_and(|coe| coe.stateful) {
             return Err(
                 "cannot upgrade: the cluster was created without docker_volume_size, so rebuilding its masters would erase its state; \
                         create a new cluster instead"
@@ -141,8 +141,8 @@ impl Capabilities for HeatCapabilities {
     }
 }
 
-fn spec(Subject { cluster, template }: Subject<'_>) -> ClusterSpec {
-    ClusterSpec { coe: template.coe.clone(), wish: cluster.clone(), template: template.clone(), ..ClusterSpec::default() }
+fn desired(Subject { cluster, template }: Subject<'_>) -> DesiredCluster {
+    DesiredCluster { coe: template.coe.clone(), spec: cluster.clone(), template: template.clone(), ..DesiredCluster::default() }
 }
 
 /// The IPv4 range of a label, if it is set.

@@ -1,125 +1,110 @@
-//! Heat, asked with a session of the crate `openstack`; and what its answers, and their absence, mean to the conductor.
+//! The Heat client, and the mapping of its failures to [`Error`].
 //!
-//! Every request says who calls, that for a token included: whoever fences or keeps a journal in front of the cloud sees the caller of each.
-//! What something means follows from statuses, from the type by which Heat tells its refusals apart, and from kinds of errors, never from
-//! words for people.
+//! All requests carry the caller, token requests included, so that a proxy in front of the cloud can fence or log them. Errors are
+//! classified by status code, Heat's error type and transport failure, never by message text.
 
 use std::{sync::Arc, time::Duration};
 
-use async_trait::async_trait;
-use bytes::Bytes;
-use http::{Method, Request};
+use http::Method;
 use model::id::ClusterId;
-use openstack::{Answer, Interface, Limits, Session, Target, Transport, Wire, nova, octavia};
+use openstack::{HttpResponse, HttpTransport, Interface, Limits, Session, Target, nova, octavia};
 use serde_json::Value;
 
-use crate::{caller::Caller, error::Error, heat::settings::Settings, spec::ClusterSpec};
+use crate::{caller::CallerTransport, desired::DesiredCluster, error::Error, heat::settings::Settings};
 
-/// Bounds of one request: Heat takes its time.
+/// Limits of one request; Heat is slow.
 const LIMITS: Limits = Limits { whole: Duration::from_secs(20), connect: Duration::from_secs(5), bytes: 8 << 20 };
-/// When to come back to a service that says it is overloaded and not for how long.
-pub(super) const OVERLOADED: Duration = Duration::from_secs(5);
+/// Backoff after an overload response without `Retry-After`.
+pub(super) const OVERLOAD_BACKOFF: Duration = Duration::from_secs(5);
 
-/// See the module.
+/// A session with an OpenStack cloud.
 #[derive(Debug)]
 pub(super) struct Cloud {
-    /// With which its other services are asked, too.
+    /// Also used for Cinder, Nova and Octavia.
     pub(super) session: Session,
 }
 
 impl Cloud {
-    /// Opens nothing; errors are about the settings.
+    /// Creates the session without connecting. Fails if the settings are invalid.
     pub(super) fn new(settings: &Settings) -> Result<Self, Error> {
-        let wire = Wire::new(LIMITS, settings.authorities.as_deref()).map_err(unanswered)?;
-        let session = Session::new(&settings.auth_url, settings.credentials.clone(), Arc::new(Named(wire)));
+        let wire = HttpTransport::new(LIMITS, settings.authorities.as_deref()).map_err(transport_error)?;
+        let session = Session::new(&settings.auth_url, settings.credentials.clone(), Arc::new(CallerTransport(wire)));
         Ok(Self { session: session.at(Interface::Public, settings.region.clone()) })
     }
 
-    /// Asks Heat; `path` begins behind the project and is encoded. Any status but 401 is an answer.
-    pub(super) async fn ask(&self, method: Method, path: &str, body: Option<&Value>) -> Result<Answer, Error> {
-        self.session.ask(Target::HEAT, method, path, body, &[]).await.map_err(unanswered)
+    /// Sends a request to Heat. `path` is percent-encoded and relative to the project. Any status but 401 is `Ok`.
+    pub(super) async fn ask(&self, method: Method, path: &str, body: Option<&Value>) -> Result<HttpResponse, Error> {
+        self.session.ask(Target::HEAT, method, path, body, &[]).await.map_err(transport_error)
     }
 
-    /// The public key that a cluster names. Key pairs are a user's, so it is asked for by the trust; without one there is none to be had.
-    pub(super) async fn public_key(&self, spec: &ClusterSpec) -> Result<Option<String>, Error> {
-        let (Some(name), Some(trust)) = (&spec.wish.keypair, &spec.trust) else { return Ok(None) };
-        match nova::public_key(&self.session.beside(trust.credentials()), name).await {
+    /// Fetches the public key of the cluster's key pair. Key pairs belong to a user, so this needs the trust, and returns `None` without
+    /// one.
+    pub(super) async fn public_key(&self, desired: &DesiredCluster) -> Result<Option<String>, Error> {
+        let (Some(name), Some(trust)) = (&desired.spec.keypair, &desired.trust) else { return Ok(None) };
+        match nova::public_key(&self.session.with_credentials(trust.credentials()), name).await {
             Err(openstack::Error::NoEndpoint { .. }) => Ok(None),
-            key => key.map_err(|error| Error::of_cloud("the key pair of the cluster cannot be read by its trust", &error)),
+            key => key.map_err(|error| Error::from_openstack("failed to read the cluster's key pair with its trust", &error)),
         }
     }
 
-    /// Begins to remove the load balancers that a Kubernetes cluster made for its services, with their floating addresses: they are in no stack, and
-    /// its network cannot go before them. Whether there are none.
-    pub(super) async fn unburden(&self, cluster: ClusterId) -> Result<bool, Error> {
+    /// Starts deleting the load balancers, and their floating IPs, that Kubernetes created for services. They are outside the stack and
+    /// block the deletion of its network. Returns whether none is left.
+    pub(super) async fn delete_service_load_balancers(&self, cluster: ClusterId) -> Result<bool, Error> {
         let cluster = cluster.to_string();
         let balancers = match octavia::of_cluster(&self.session, &cluster).await {
-            // Where there are none, or none that we may see, there is nothing to remove.
+            // Without Octavia, or without access to it, there is nothing to delete.
             Err(openstack::Error::NoEndpoint { .. } | openstack::Error::Refused { status: 403 | 404, .. }) => return Ok(true),
-            balancers => balancers.map_err(unanswered)?,
+            balancers => balancers.map_err(transport_error)?,
         };
         for balancer in &balancers {
-            octavia::remove_of_cluster(&self.session, &cluster, balancer).await.map_err(unanswered)?;
+            octavia::remove_of_cluster(&self.session, &cluster, balancer).await.map_err(transport_error)?;
         }
         Ok(balancers.is_empty())
     }
 }
 
-/// A wire whose requests say who calls.
-#[derive(Debug)]
-pub(crate) struct Named(pub(crate) Wire);
-
-#[async_trait]
-impl Transport for Named {
-    async fn send(&self, service: &str, mut request: Request<Bytes>) -> Result<Answer, openstack::Error> {
-        if let Some(caller) = Caller::current() {
-            request.headers_mut().extend(caller.headers());
-        }
-        self.0.send(service, request).await
+/// Classifies an error response from Heat.
+pub(super) fn refused(response: &HttpResponse) -> Error {
+    let message = response.message();
+    match response.status.as_u16() {
+        404 => Error::Gone(message),
+        409 if is_action_in_progress(response) => Error::Busy { reason: message, retry_after: retry_after(response) },
+        413 | 429 | 503 => Error::Busy { reason: message, retry_after: retry_after(response) },
+        502 | 504 => Error::Timeout(message),
+        500..=599 => Error::Broken(message),
+        _ => Error::Refused(message),
     }
 }
 
-/// What an answer of Heat without success means where nothing more is known of it.
-pub(super) fn refused(answer: &Answer) -> Error {
-    let words = answer.message();
-    match answer.status.as_u16() {
-        404 => Error::Gone(words),
-        409 if in_action(answer) => Error::Busy { reason: words, retry_after: retry_after(answer) },
-        413 | 429 | 503 => Error::Busy { reason: words, retry_after: retry_after(answer) },
-        502 | 504 => Error::Timeout(words),
-        500..=599 => Error::Broken(words),
-        _ => Error::Refused(words),
-    }
-}
-
-/// Whether Heat says that it is at something else with this stack.
-fn in_action(answer: &Answer) -> bool {
-    let body: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
+/// Returns whether Heat reports another action in progress on the stack.
+fn is_action_in_progress(response: &HttpResponse) -> bool {
+    let body: Value = serde_json::from_slice(&response.body).unwrap_or_default();
     body.pointer("/error/type").and_then(Value::as_str) == Some("ActionInProgress")
 }
 
-fn retry_after(answer: &Answer) -> Duration {
-    let seconds = answer.headers.get(http::header::RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
-    seconds.map_or(OVERLOADED, |seconds: u64| Duration::from_secs(seconds.clamp(1, 300)))
+fn retry_after(response: &HttpResponse) -> Duration {
+    let seconds = response.headers.get(http::header::RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
+    seconds.map_or(OVERLOAD_BACKOFF, |seconds: u64| Duration::from_secs(seconds.clamp(1, 300)))
 }
 
-/// What it means that Heat gave no answer.
-pub(super) fn unanswered(error: openstack::Error) -> Error {
+/// Classifies a request that got no response from Heat.
+pub(super) fn transport_error(error: openstack::Error) -> Error {
     use openstack::Error as Cause;
-    let words = error.to_string();
+    let message = error.to_string();
     match error {
-        Cause::Silent { .. } | Cause::Lost { .. } => Error::Timeout(words),
-        Cause::Unreachable { .. } | Cause::Garbage { .. } => Error::Broken(words),
-        // Keystone's: without a token Heat is not asked, so no stack is gone, and nothing happens later.
-        Cause::Refused { status: 413 | 429 | 503, .. } => Error::Busy { reason: words, retry_after: OVERLOADED },
-        Cause::Refused { status: 500..=599, .. } => Error::Broken(words),
-        Cause::Credentials(_) => Error::Refused(format!("drivers.heat: {words}")),
-        Cause::Refused { .. } | Cause::NoEndpoint { .. } | Cause::Settings(_) => Error::Refused(words),
+        Cause::TimedOut { .. } | Cause::Lost { .. } => Error::Timeout(message),
+        Cause::Unreachable { .. } | Cause::InvalidResponse { .. } => Error::Broken(message),
+        // These come from Keystone. Heat was never called, so the stack is not gone, and nothing can happen later.
+        Cause::Refused { status: 413 | 429 | 503, .. } => Error::Busy { reason: message, retry_after: OVERLOAD_BACKOFF },
+        Cause::Refused { status: 500..=599, .. } => Error::Broken(message),
+        Cause::Credentials(_) => Error::Refused(format!("drivers.heat: {message}")),
+        Cause::Refused { .. } | Cause::NoEndpoint { .. } | Cause::Settings(_) => Error::Refused(message),
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
     use http::{HeaderMap, StatusCode};
 
     use super::*;
@@ -127,7 +112,7 @@ mod tests {
 
     fn class(status: u16, body: &'static str) -> Class {
         let status = StatusCode::from_u16(status).unwrap();
-        refused(&Answer { status, headers: HeaderMap::new(), body: Bytes::from_static(body.as_bytes()) }).class()
+        refused(&HttpResponse { status, headers: HeaderMap::new(), body: Bytes::from_static(body.as_bytes()) }).class()
     }
 
     #[test]
@@ -141,7 +126,7 @@ mod tests {
     #[test]
     fn a_keystone_that_gives_no_token_makes_no_stack_gone() {
         let keystone = |status| openstack::Error::Refused { service: "Keystone".to_owned(), status, message: "no".to_owned() };
-        let classes = [404, 500, 503, 504].map(|status| unanswered(keystone(status)).class());
+        let classes = [404, 500, 503, 504].map(|status| transport_error(keystone(status)).class());
         assert_eq!(classes, [Class::Refused, Class::Broken, Class::Busy, Class::Broken]);
     }
 
@@ -149,7 +134,7 @@ mod tests {
     fn only_a_request_that_nobody_received_has_certainly_had_no_effect() {
         let (service, reason) = ("Heat".to_owned(), "reset".to_owned());
         let lost = openstack::Error::Lost { service: service.clone(), reason: reason.clone() };
-        assert!(unanswered(lost).outcome_unknown());
-        assert!(!unanswered(openstack::Error::Unreachable { service, reason }).outcome_unknown());
+        assert!(transport_error(lost).outcome_unknown());
+        assert!(!transport_error(openstack::Error::Unreachable { service, reason }).outcome_unknown());
     }
 }

@@ -1,81 +1,78 @@
-//! What stacks of different engines do not share: where the engine answers, whether several masters work together, and what machines do when they
-//! boot.
-//!
-//! The templates are the same for all (`template/`).
+//! The differences between COEs: API port, support for multiple masters, and boot scripts. All share the templates in `template/`.
 
 use std::collections::BTreeMap;
 
-use model::template::TemplateWish;
+use model::template::TemplateSpec;
 
 use crate::{boot, error::Error};
 
-/// Names of all of them.
+/// The supported COEs.
 pub(super) const NAMES: [&str; 4] = ["kubernetes", "mesos", "swarm", "swarm-mode"];
 
-/// One of each machine.
+/// The nested template of each node.
 const NODE: &str = include_str!("template/node.yaml");
-/// One of each master's place in the network.
+/// The nested template of each master's port.
 const PLACE: &str = include_str!("template/place.yaml");
 
-/// An engine, as far as its stacks differ from those of others.
+/// The stack properties of one COE.
 #[derive(Debug)]
 pub(super) struct Coe {
     name: &'static str,
-    /// How it is spoken to without TLS: scheme and port; `None`: never.
+    /// The scheme and port without TLS, if supported.
     plain: Option<(&'static str, u32)>,
-    /// Its port where it speaks TLS; `None`: never.
+    /// The TLS port, if supported.
     secured: Option<u32>,
-    /// Whether masters work together, so that there may be several, behind a load balancer.
-    pub(super) together: bool,
-    /// Whether masters keep what the cluster knows.
-    pub(super) remembers: bool,
+    /// Whether there may be several masters behind a load balancer.
+    pub(super) multi_master: bool,
+    /// Whether masters store the cluster's state.
+    pub(super) stateful: bool,
     scripts: boot::Scripts,
 }
 
 /// In the order of [`NAMES`].
 static ALL: [Coe; 4] = [
-    Coe { name: "kubernetes", plain: None, secured: Some(6443), together: true, remembers: true, scripts: boot::KUBERNETES },
-    Coe { name: "mesos", plain: Some(("http", 8080)), secured: None, together: false, remembers: true, scripts: boot::MESOS },
-    Coe { name: "swarm", plain: Some(("tcp", 2375)), secured: Some(2376), together: false, remembers: false, scripts: boot::SWARM },
+    Coe { name: "kubernetes", plain: None, secured: Some(6443), multi_master: true, stateful: true, scripts: boot::KUBERNETES },
+    Coe { name: "mesos", plain: Some(("http", 8080)), secured: None, multi_master: false, stateful: true, scripts: boot::MESOS },
+    Coe { name: "swarm", plain: Some(("tcp", 2375)), secured: Some(2376), multi_master: false, stateful: false, scripts: boot::SWARM },
     Coe {
         name: "swarm-mode",
-        // A machine asks a master for the way into the swarm, and the master has to know who asks.
+        // A node fetches the join token from a master, which must authenticate it.
         plain: None,
         secured: Some(2376),
-        together: true,
-        remembers: true,
+        multi_master: true,
+        stateful: true,
         scripts: boot::SWARM_MODE,
     },
 ];
 
-/// Where an engine answers.
+/// The scheme and port of a cluster's API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Api {
     pub(super) scheme: &'static str,
     pub(super) port: u32,
-    /// Whether it speaks TLS.
+    /// Whether it uses TLS.
     pub(super) secured: bool,
 }
 
 impl Coe {
-    /// The one of this name.
+    /// Looks up a COE by name.
     pub(super) fn of(name: &str) -> Result<&'static Self, Error> {
-        ALL.iter().find(|coe| coe.name == name).ok_or_else(|| Error::Refused(format!("there are no stacks of the coe {name:?}")))
+        ALL.iter().find(|coe| coe.name == name).ok_or_else(|| Error::Refused(format!("driver heat does not support the COE {name:?}")))
     }
 
-    /// Where the engine of a cluster of this template answers.
-    pub(super) fn api(&self, template: &TemplateWish) -> Result<Api, Error> {
+    /// Returns the API scheme and port for clusters of this template.
+    pub(super) fn api(&self, template: &TemplateSpec) -> Result<Api, Error> {
         let (scheme, port, secured) = match (self.secured.filter(|_| !template.tls_disabled), self.plain) {
             (Some(port), _) => ("https", port, true),
             (None, Some((scheme, port))) => (scheme, port, false),
             (None, None) => {
-                return Err(Error::Refused(format!("the machines of the coe {} speak TLS only: leave tls_disabled out", self.name)));
+                return Err(Error::Refused(format!("the COE {} requires TLS; use a template without tls_disabled", self.name)));
             }
         };
         Ok(Api { scheme, port: template.apiserver_port.unwrap_or(port), secured })
     }
 
-    /// The files that the template names.
+    /// Returns the files that the Heat template refers to.
     pub(super) fn files(&self) -> BTreeMap<&'static str, String> {
         let templates = [("node.yaml", NODE.to_owned()), ("place.yaml", PLACE.to_owned())];
         templates.into_iter().chain([("master.sh", self.scripts.master.concat()), ("minion.sh", self.scripts.minion.concat())]).collect()
@@ -95,7 +92,7 @@ mod tests {
     #[test]
     fn an_engine_speaks_tls_unless_it_cannot_or_need_not() {
         let api = |name: &str, tls_disabled: bool, apiserver_port: Option<u32>| {
-            let api = Coe::of(name).unwrap().api(&TemplateWish { tls_disabled, apiserver_port, ..TemplateWish::default() });
+            let api = Coe::of(name).unwrap().api(&TemplateSpec { tls_disabled, apiserver_port, ..TemplateSpec::default() });
             api.map(|api| format!("{}:{}", api.scheme, api.port)).ok()
         };
         let secured = NAMES.map(|name| api(name, false, None).unwrap());

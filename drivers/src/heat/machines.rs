@@ -1,32 +1,33 @@
-//! Pure: the machines of a stack, and the parameters that remove, replace or upgrade some of them.
+//! Pure functions that read a stack's nodes, and compute the parameters that remove, replace or upgrade them.
 
 use std::{collections::BTreeSet, net::IpAddr};
 
-use model::{cluster::Status, template::TemplateWish};
+use model::{cluster::Status, template::TemplateSpec};
 use serde_json::{Map, Value, json};
 
 use super::{
     coe::Coe,
     parameters::{self, REMOVED, VOLUME},
-    part::Part,
+    server_group::ServerGroup,
     stack::Stack,
 };
 use crate::{
+    desired::DesiredCluster,
     error::Error,
-    seen::{NodeSeen, Phase},
-    spec::ClusterSpec,
+    observed::{ObservedNode, Phase},
 };
 
-/// Ids of what is broken, or shares its stack with what is: a server whose boot or whose volume failed is of no use.
+/// Returns the IDs of failed resources and of their siblings: a server whose boot or volume failed is unusable.
 pub(super) fn broken(resources: &[Value]) -> BTreeSet<String> {
     let failed = |row: &Value| text(row, "resource_status").is_some_and(|status| status.ends_with("_FAILED"));
-    let ill: BTreeSet<&str> = resources.iter().filter(|row| failed(row)).filter_map(home).collect();
-    let broken = resources.iter().filter(|row| failed(row) || home(row).is_some_and(|home| ill.contains(home)));
+    let failed_stacks: BTreeSet<&str> = resources.iter().filter(|row| failed(row)).filter_map(nested_stack).collect();
+    let broken =
+        resources.iter().filter(|row| failed(row) || nested_stack(row).is_some_and(|nested_stack| failed_stacks.contains(nested_stack)));
     broken.filter_map(|row| text(row, "physical_resource_id")).map(str::to_owned).collect()
 }
 
-/// The stack that a resource is in; there is one for each machine.
-fn home(row: &Value) -> Option<&str> {
+/// Returns the nested stack that contains a resource; each node has one.
+fn nested_stack(row: &Value) -> Option<&str> {
     let links = row.get("links")?.as_array()?;
     links.iter().find(|link| text(link, "rel") == Some("stack")).and_then(|link| text(link, "href"))
 }
@@ -35,82 +36,86 @@ fn text<'r>(row: &'r Value, key: &str) -> Option<&'r str> {
     row.get(key).and_then(Value::as_str)
 }
 
-/// The machines of one group; of one that the cluster does not know any more none, for the next change takes it away.
-pub(super) fn nodes(spec: &ClusterSpec, stack: &Stack, part: Part, broken: &BTreeSet<String>) -> Vec<NodeSeen> {
-    let Some(group) = part.group(spec) else { return Vec::new() };
-    let (addresses, own, common) =
-        (stack.by_number(&part.its("addresses")), stack.map(&part.its("images")), stack.parameter(&part.its("image")));
-    let node = |(number, id): (u64, String)| NodeSeen {
-        name: part.machine(number),
+/// Returns a group's nodes. A group that the cluster no longer has yields none, because the next update removes it.
+pub(super) fn nodes(desired: &DesiredCluster, stack: &Stack, server_group: ServerGroup, broken: &BTreeSet<String>) -> Vec<ObservedNode> {
+    let Some(group) = server_group.group(desired) else { return Vec::new() };
+    let (addresses, own, common) = (
+        stack.by_number(&server_group.key("addresses")),
+        stack.map(&server_group.key("images")),
+        stack.parameter(&server_group.key("image")),
+    );
+    let node = |(number, id): (u64, String)| ObservedNode {
+        name: server_group.machine(number),
         address: addresses.get(&number).filter(|address| address.parse::<IpAddr>().is_ok()).cloned(),
         image: own.get(&number.to_string()).cloned().or_else(|| common.clone()),
         group: Some(group.to_owned()),
-        master: part == Part::Masters,
+        master: server_group == ServerGroup::Masters,
         ready: !broken.contains(&id),
         external_id: id,
-        ..NodeSeen::default()
+        ..ObservedNode::default()
     };
-    stack.by_number(&part.its("ids")).into_iter().map(node).collect()
+    stack.by_number(&server_group.key("ids")).into_iter().map(node).collect()
 }
 
 /// The parameters that remove `nodes`. A group shrinks no further than to its requested size; Heat replaces the rest in the same update.
-pub(super) fn removal(spec: &ClusterSpec, stack: &Stack, nodes: &[String]) -> Result<Map<String, Value>, Error> {
-    let (mut told, mut removed) = (Map::new(), Vec::new());
-    for part in Part::all(stack).into_iter().filter(|part| *part != Part::Masters) {
-        let there = stack.by_number(&part.its("ids"));
-        let left = there.values().filter(|id| !nodes.contains(id)).count();
-        if left < there.len() {
-            let requested = spec.groups.iter().find(|group| Part::of(group) == part).map_or(0, |group| group.node_count);
-            told.insert(part.count(), json!(usize::try_from(requested).unwrap_or(usize::MAX).clamp(left, there.len())));
-            removed.extend(there.into_values().filter(|id| nodes.contains(id)));
+pub(super) fn removal(desired: &DesiredCluster, stack: &Stack, nodes: &[String]) -> Result<Map<String, Value>, Error> {
+    let (mut changes, mut removed) = (Map::new(), Vec::new());
+    for server_group in ServerGroup::all(stack).into_iter().filter(|server_group| *server_group != ServerGroup::Masters) {
+        let existing = stack.by_number(&server_group.key("ids"));
+        let left = existing.values().filter(|id| !nodes.contains(id)).count();
+        if left < existing.len() {
+            let requested = desired.groups.iter().find(|group| ServerGroup::of(group) == server_group).map_or(0, |group| group.node_count);
+            changes.insert(server_group.count(), json!(usize::try_from(requested).unwrap_or(usize::MAX).clamp(left, existing.len())));
+            removed.extend(existing.into_values().filter(|id| nodes.contains(id)));
         }
     }
     if !removed.is_empty() {
-        told.insert(REMOVED.to_owned(), json!(removed));
+        changes.insert(REMOVED.to_owned(), json!(removed));
     }
-    Ok(told)
+    Ok(changes)
 }
 
-/// This minion goes, and another one comes because the size of its group stays.
+/// Returns the parameters that replace a worker: it is removed while the group keeps its size.
 pub(super) fn replacement(stack: &Stack, node: &str) -> Result<Map<String, Value>, Error> {
-    let holds = |part: &Part| stack.by_number(&part.its("ids")).values().any(|id| id == node);
-    match Part::all(stack).into_iter().find(holds) {
-        Some(Part::Masters) => Err(Error::Refused("a master is not replaced: the others would have to take in another one".to_owned())),
+    let holds = |server_group: &ServerGroup| stack.by_number(&server_group.key("ids")).values().any(|id| id == node);
+    match ServerGroup::all(stack).into_iter().find(holds) {
+        Some(ServerGroup::Masters) => Err(Error::Refused("cannot replace a master: existing masters cannot admit a new one".to_owned())),
         Some(_) => Ok(Map::from_iter([(REMOVED.to_owned(), json!([node]))])),
         None => Ok(Map::new()),
     }
 }
 
-/// Refuses to give a master another image if the cluster would be forgotten with the one it has.
-pub(super) fn lasting(spec: &ClusterSpec, stack: &Stack, nodes: &[String]) -> Result<(), Error> {
-    let named = stack.by_number(&Part::Masters.its("ids")).values().any(|id| nodes.contains(id));
-    if named && Coe::of(&spec.coe)?.remembers && stack.parameter(VOLUME).is_none_or(|size| size == "0") {
-        let words = "the masters of this cluster have no volumes (docker_volume_size) and would forget it with the image they have: make another one";
-        return Err(Error::Refused(words.to_owned()));
+/// Fails if rebuilding one of `nodes` would erase the cluster's state, because it is a master without a volume.
+pub(super) fn check_master_volumes(desired: &DesiredCluster, stack: &Stack, nodes: &[String]) -> Result<(), Error> {
+    let named = stack.by_number(&ServerGroup::Masters.key("ids")).values().any(|id| nodes.contains(id));
+    if named && Coe::of(&desired.coe)?.stateful && stack.parameter(VOLUME).is_none_or(|size| size == "0") {
+        let message =
+            "cannot upgrade: without docker_volume_size, rebuilding the masters would erase the cluster's state; create a new cluster";
+        return Err(Error::Refused(message.to_owned()));
     }
     Ok(())
 }
 
-/// Images of single machines, or of machines to come of the groups that are being updated. The latter is also of every machine without an image of its
-/// own: one that came after the batches were counted is rebuilt with them.
-pub(super) fn images(spec: &ClusterSpec, stack: &Stack, to: &TemplateWish, nodes: &[String]) -> Map<String, Value> {
+/// Returns the parameters that set the image of `nodes` or, if that is empty, the default image of the groups being updated. The default
+/// also rebuilds nodes that were added after the batches were planned.
+pub(super) fn images(desired: &DesiredCluster, stack: &Stack, to: &TemplateSpec, nodes: &[String]) -> Map<String, Value> {
     if nodes.is_empty() {
-        let due = spec.groups.iter().filter(|group| group.status() == Status::UpdateInProgress);
-        let images = due.map(|group| (Part::of(group).its("image"), json!(to.image_id)));
+        let due = desired.groups.iter().filter(|group| group.status() == Status::UpdateInProgress);
+        let images = due.map(|group| (ServerGroup::of(group).key("image"), json!(to.image_id)));
         return parameters::missing(stack, images.collect());
     }
     let mut wanted = Map::new();
-    for part in Part::all(stack) {
-        let (before, there) = (stack.map(&part.its("images")), stack.by_number(&part.its("ids")));
+    for server_group in ServerGroup::all(stack) {
+        let (before, existing) = (stack.map(&server_group.key("images")), stack.by_number(&server_group.key("ids")));
         let mut own = before.clone();
-        let named = there.iter().filter(|(_, id)| nodes.contains(id));
+        let named = existing.iter().filter(|(_, id)| nodes.contains(id));
         own.extend(named.map(|(number, _)| (number.to_string(), to.image_id.clone())));
-        // Numbers never come again, so those of machines that are gone would be kept for ever. Of what failed not every machine may be shown.
+        // Indexes are never reused, so entries of removed nodes would accumulate. A failed stack may not list all nodes.
         if own != before {
             own.retain(|number, _| {
-                stack.phase() != Some(Phase::Ready) || number.parse::<u64>().is_ok_and(|number| there.contains_key(&number))
+                stack.phase() != Some(Phase::Ready) || number.parse::<u64>().is_ok_and(|number| existing.contains_key(&number))
             });
-            wanted.insert(part.its("images"), json!(own));
+            wanted.insert(server_group.key("images"), json!(own));
         }
     }
     wanted

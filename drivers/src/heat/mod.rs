@@ -1,40 +1,36 @@
-//! The provisioner `heat`: a cluster is one stack of a cloud's Heat.
+//! The `heat` provisioner: each cluster is one Heat stack.
 //!
-//! The stack's name is derived from the cluster's id and is unique in the project; its tags carry the mark, and by the cluster's tag it is found,
-//! whoever made it. It lies in the driver's project or in the cluster's (`projects`). The templates are ours (`template/`), the same for all coes: a
-//! network, a group of masters, perhaps behind a load balancer, and one of minions for each other node group (`part`). What a machine becomes is the
-//! matter of the boot script of its role (`boot`), which it is told with its settings and with what it makes its certificates of: the cluster's
-//! authority, but for minions of Kubernetes, for which the masters sign. A machine says by itself that it is up, or why not, and its stack waits for
-//! that; so what it lacks is in the status reason a moment later.
+//! The stack is named after the cluster ID, tagged with the mark, and found by the cluster's tag. It lives in the driver's project or the
+//! cluster's (`projects`). All COEs share the templates in `template/`: a network, masters with an optional load balancer, and one server
+//! group per other node group (`server_group`). A node runs its role's boot script (`boot`) with its settings and the cluster's CA;
+//! Kubernetes workers get their certificates from the masters instead. The stack waits for each node to signal success or failure, so a
+//! boot error soon appears in the status reason.
 //!
-//! A request begins an action that goes on by itself; the answer then is "working", and the same call is simply made again. What a call
-//! wants is compared with what the stack says of itself, so a repetition changes nothing, and one of a stack that has failed is told from a new
-//! attempt by the operation in its tags: the same operation is told the stack's reason, verbatim; another one tries again. Heat takes no second
-//! change while it is at one (409), which is "busy".
+//! Stack actions are asynchronous: a call returns [`Progress::Working`] and is repeated. Each call compares the desired parameters with the
+//! stack's, so it is idempotent. For a failed stack, the operation in its tags tells a repetition, which gets Heat's reason, from a new
+//! operation, which retries. Heat rejects concurrent actions with 409, which becomes [`Error::Busy`].
 //!
-//! Machines are known by the ids of their servers. Heat gives them numbers that never come twice; they are removed by id (`minions_to_remove`), and
-//! upgraded by giving single numbers an image of their own, so that exactly those are rebuilt. A machine is not ready when a check of its stack
-//! found it broken. Of the cluster's trust they are told, and of each later one, too; so they are of other authorities (`rotation`). Nothing else
-//! reaches them after their birth.
+//! Nodes are identified by server ID, and Heat gives each a never reused index. They are removed by ID (`minions_to_remove`) and upgraded
+//! by a per-index image, which rebuilds exactly those. A node is not ready if a stack check found it broken. After boot, only new trusts
+//! and CAs (`rotation`) reach a node. Cinder volumes for containers are attached outside the stack (`volumes`).
 //!
-//! Containers have volumes of Cinder beside the stack (`volumes`): those are attached to machines that are there, and their engine mounts them.
-//!
-//! Absent so far: the check itself, which is somebody else's to ask for (`openstack stack check`). It is an action, during which the stack takes no
-//! other change, so it is no part of a look, which has no intent in the log and may come from an owner that does not know yet that it is none:
-//! it wants a step of an operation of its own. Labels and taints of machines that are there, when those of their node group change. And a real
-//! fence: Heat compares nothing.
+//! # Limitations
+//! * The driver does not run `openstack stack check`. A check locks the stack, so it needs a logged step: a poll may come from a stale
+//!   owner.
+//! * Changed node group labels and taints do not reach existing nodes.
+//! * Heat has no compare-and-swap, so there is no fencing.
 
 mod addresses;
 mod capabilities;
 mod cloud;
 mod coe;
 mod machines;
-mod marks;
+mod node_labels;
 mod parameters;
-mod part;
 mod project;
 mod projects;
 mod rotation;
+mod server_group;
 pub mod settings;
 mod stack;
 mod trust;
@@ -44,35 +40,40 @@ use std::{future::Future, time::Duration};
 
 use async_trait::async_trait;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use model::template::TemplateWish;
+use model::template::TemplateSpec;
 
 pub use capabilities::HeatCapabilities;
-pub(crate) use cloud::Named;
 pub use settings::Settings;
 
 use self::{
-    machines::{images, lasting, removal, replacement},
-    project::{Found, provisioned},
+    machines::{check_master_volumes, images, removal, replacement},
+    project::{Outcome, provisioned},
     projects::Projects,
     rotation::Rotation,
     stack::Stack,
 };
 use crate::{
+    components::Components,
+    desired::{DesiredCluster, DesiredContainer},
     error::Error,
     limit,
     mark::Mark,
+    observed::{ObservedNode, Provisioned, TaggedResource},
     provision::{Progress, Provisioner},
-    seen::{NodeSeen, Provisioned, Tagged},
-    spec::{ClusterSpec, ContainerSpec},
 };
 
-/// Its name: what clusters and members call it.
+/// The driver name.
 pub const NAME: &str = "heat";
 
-/// Projects that are looked through at a time.
-const AT_ONCE: usize = 8;
+/// Projects that are listed concurrently.
+const CONCURRENCY: usize = 8;
 
-/// Clusters as stacks.
+/// Builds the driver.
+pub(crate) fn build(settings: Option<Settings>) -> Result<Components, Error> {
+    Ok(Components::new(settings.map(Heat::new).transpose()?))
+}
+
+/// Provisions clusters as Heat stacks.
 #[derive(Debug)]
 pub struct Heat {
     projects: Projects,
@@ -80,7 +81,7 @@ pub struct Heat {
 }
 
 impl Heat {
-    /// Opens nothing; errors are about the settings.
+    /// Creates the provisioner without connecting. Fails if the settings are invalid.
     pub fn new(settings: Settings) -> Result<Self, Error> {
         let api_cidr = settings.api_cidr.clone();
         Projects::new(settings).map(|projects| Self { projects, api_cidr })
@@ -97,97 +98,114 @@ impl Provisioner for Heat {
         addresses::check(provisioned, &self.api_cidr)
     }
 
-    async fn look(&self, cluster: &ClusterSpec) -> Result<Option<Provisioned>, Error> {
-        within(limit::LOOK, "show the stack", async { Ok(self.projects.of(cluster).find(cluster).await?.map(|stack| provisioned(&stack))) })
-            .await
+    async fn look(&self, cluster: &DesiredCluster) -> Result<Option<Provisioned>, Error> {
+        with_timeout(limit::LOOK, "return the stack", async {
+            Ok(self.projects.of(cluster).find(cluster).await?.map(|stack| provisioned(&stack)))
+        })
+        .await
     }
 
-    async fn create(&self, mark: &Mark, cluster: &ClusterSpec) -> Result<Progress<Provisioned>, Error> {
-        within(limit::PROVISION, "make the stack", self.projects.of(cluster).make(mark, cluster)).await
+    async fn create(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<Provisioned>, Error> {
+        with_timeout(limit::PROVISION, "create the stack", self.projects.of(cluster).create_or_adopt(mark, cluster)).await
     }
 
-    async fn update(&self, mark: &Mark, cluster: &ClusterSpec) -> Result<Progress<Provisioned>, Error> {
+    async fn update(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<Provisioned>, Error> {
         let project = self.projects.of(cluster);
         let update = async {
-            Ok(match project.led(mark, project.there(cluster).await?, |stack| parameters::led(cluster, stack)).await? {
-                Found::Ready(stack) => Progress::Done(provisioned(&stack)),
-                Found::Working => project.working(),
-            })
+            Ok(
+                match project
+                    .reconcile(mark, project.require_stack(cluster).await?, |stack| parameters::group_changes(cluster, stack))
+                    .await?
+                {
+                    Outcome::Ready(stack) => Progress::Done(provisioned(&stack)),
+                    Outcome::Working => project.working(),
+                },
+            )
         };
-        within(limit::PROVISION, "change the stack", update).await
+        with_timeout(limit::PROVISION, "update the stack", update).await
     }
 
-    async fn delete(&self, _mark: &Mark, cluster: &ClusterSpec) -> Result<Progress<()>, Error> {
-        within(limit::PROVISION, "delete the stack", self.projects.of(cluster).clear(cluster)).await
+    async fn delete(&self, _mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
+        with_timeout(limit::PROVISION, "delete the stack", self.projects.of(cluster).delete_stack(cluster)).await
     }
 
-    /// Where its machines are given certificates; whether an engine speaks TLS is told by its address.
+    /// Nodes may always need the CA; the engine's address tells whether it uses TLS.
     fn secures(&self, _coe: &str) -> bool {
         true
     }
 
-    async fn tagged(&self) -> Result<Vec<Tagged>, Error> {
+    async fn tagged(&self) -> Result<Vec<TaggedResource>, Error> {
         let list = async {
             let mut lists = Vec::new();
             for project in self.projects.all().await? {
-                lists.push(async move { Ok::<_, Error>([project.all().await?, project.kept().await?].concat()) });
+                lists.push(async move { Ok::<_, Error>([project.all().await?, project.tagged_volumes().await?].concat()) });
             }
-            stream::iter(lists).buffered(AT_ONCE).try_concat().await
+            stream::iter(lists).buffered(CONCURRENCY).try_concat().await
         };
-        within(limit::LOOK, "list the stacks and volumes", list).await
+        with_timeout(limit::LOOK, "list the stacks and volumes", list).await
     }
 
-    async fn nodes(&self, cluster: &ClusterSpec) -> Result<Option<Vec<NodeSeen>>, Error> {
-        within(limit::LOOK, "show the machines", self.projects.of(cluster).machines(cluster)).await.map(Some)
+    async fn nodes(&self, cluster: &DesiredCluster) -> Result<Option<Vec<ObservedNode>>, Error> {
+        with_timeout(limit::LOOK, "list the nodes", self.projects.of(cluster).machines(cluster)).await.map(Some)
     }
 
-    async fn remove_nodes(&self, mark: &Mark, cluster: &ClusterSpec, nodes: &[String]) -> Result<Progress<()>, Error> {
-        within(limit::PROVISION, "remove machines", self.projects.of(cluster).lead(mark, cluster, |stack| removal(cluster, stack, nodes)))
-            .await
+    async fn remove_nodes(&self, mark: &Mark, cluster: &DesiredCluster, nodes: &[String]) -> Result<Progress<()>, Error> {
+        with_timeout(
+            limit::PROVISION,
+            "remove the nodes",
+            self.projects.of(cluster).reconcile_parameters(mark, cluster, |stack| removal(cluster, stack, nodes)),
+        )
+        .await
     }
 
-    async fn replace_node(&self, mark: &Mark, cluster: &ClusterSpec, node: &str) -> Result<Progress<()>, Error> {
-        within(limit::PROVISION, "replace a machine", self.projects.of(cluster).lead(mark, cluster, |stack| replacement(stack, node))).await
+    async fn replace_node(&self, mark: &Mark, cluster: &DesiredCluster, node: &str) -> Result<Progress<()>, Error> {
+        with_timeout(
+            limit::PROVISION,
+            "replace the node",
+            self.projects.of(cluster).reconcile_parameters(mark, cluster, |stack| replacement(stack, node)),
+        )
+        .await
     }
 
-    async fn upgrade(&self, mark: &Mark, cluster: &ClusterSpec, to: &TemplateWish, nodes: &[String]) -> Result<Progress<()>, Error> {
-        let wanted = |stack: &Stack| lasting(cluster, stack, nodes).map(|()| images(cluster, stack, to, nodes));
-        within(limit::PROVISION, "upgrade machines", self.projects.of(cluster).lead(mark, cluster, wanted)).await
+    async fn upgrade(&self, mark: &Mark, cluster: &DesiredCluster, to: &TemplateSpec, nodes: &[String]) -> Result<Progress<()>, Error> {
+        let wanted = |stack: &Stack| check_master_volumes(cluster, stack, nodes).map(|()| images(cluster, stack, to, nodes));
+        with_timeout(limit::PROVISION, "upgrade the nodes", self.projects.of(cluster).reconcile_parameters(mark, cluster, wanted)).await
     }
 
-    async fn rotate(&self, mark: &Mark, cluster: &ClusterSpec, _credentials: u64) -> Result<Progress<()>, Error> {
+    async fn rotate(&self, mark: &Mark, cluster: &DesiredCluster, _credentials: u64) -> Result<Progress<()>, Error> {
         let project = self.projects.of(cluster);
         let rotate = async {
             let Some(rotation) = Rotation::of(cluster).await? else { return Ok(Progress::Done(())) };
-            Ok(match project.led(mark, project.there(cluster).await?, |stack| rotation.next(mark, stack)).await? {
-                Found::Ready(_) => Progress::Done(()),
-                Found::Working => project.working(),
+            Ok(match project.reconcile(mark, project.require_stack(cluster).await?, |stack| rotation.next(mark, stack)).await? {
+                Outcome::Ready(_) => Progress::Done(()),
+                Outcome::Working => project.working(),
             })
         };
-        within(limit::PROVISION, "replace the authorities", rotate).await
+        with_timeout(limit::PROVISION, "rotate the CA", rotate).await
     }
 
-    async fn entrust(&self, mark: &Mark, cluster: &ClusterSpec) -> Result<Progress<()>, Error> {
-        let wanted = |stack: &Stack| Ok(trust::untold(stack, trust::parameters(cluster.trust.as_ref())));
-        within(limit::PROVISION, "tell the machines of a trust", self.projects.of(cluster).lead(mark, cluster, wanted)).await
+    async fn install_trust(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
+        let wanted = |stack: &Stack| Ok(trust::if_changed(stack, trust::parameters(cluster.trust.as_ref())));
+        with_timeout(limit::PROVISION, "pass the trust to the nodes", self.projects.of(cluster).reconcile_parameters(mark, cluster, wanted))
+            .await
     }
 
     async fn attach_volumes(
         &self,
         mark: &Mark,
-        cluster: &ClusterSpec,
-        container: &ContainerSpec,
-    ) -> Result<Progress<ContainerSpec>, Error> {
-        within(limit::PROVISION, "attach the volumes", self.projects.of(cluster).attach(mark, cluster, container)).await
+        cluster: &DesiredCluster,
+        container: &DesiredContainer,
+    ) -> Result<Progress<DesiredContainer>, Error> {
+        with_timeout(limit::PROVISION, "attach the volumes", self.projects.of(cluster).attach(mark, cluster, container)).await
     }
 
-    async fn remove_volumes(&self, _mark: &Mark, cluster: &ClusterSpec, container: &ContainerSpec) -> Result<Progress<()>, Error> {
-        within(limit::PROVISION, "remove the volumes", self.projects.of(cluster).release(cluster, container)).await
+    async fn remove_volumes(&self, _mark: &Mark, cluster: &DesiredCluster, container: &DesiredContainer) -> Result<Progress<()>, Error> {
+        with_timeout(limit::PROVISION, "remove the volumes", self.projects.of(cluster).release(cluster, container)).await
     }
 }
 
-/// Ends a call after its limit.
-async fn within<T>(limit: Duration, what: &str, call: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+/// Runs `call` with a timeout. `what` names the action in the error.
+async fn with_timeout<T>(limit: Duration, what: &str, call: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
     match tokio::time::timeout(limit, call).await {
         Ok(result) => result,
         Err(_) => Err(Error::Timeout(format!("the cloud did not {what} within {} s", limit.as_secs()))),

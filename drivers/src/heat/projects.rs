@@ -1,6 +1,6 @@
-//! In which project the stack of a cluster lies: in the driver's own, or in the cluster's.
+//! Selects the project of a cluster's stack: the driver's own, or with `tenant_projects` the cluster's.
 //!
-//! In both it is the driver's user who acts, so a cluster outlives whoever asked for it. It has a token for each project that it has lately worked in.
+//! The driver's user acts in both, so a cluster outlives its creator's account. Tokens are cached per project.
 
 use std::{
     collections::BTreeMap,
@@ -10,16 +10,16 @@ use std::{
 use openstack::{Credentials, Scope, keystone};
 
 use super::{
-    cloud::{Cloud, unanswered},
+    cloud::{Cloud, transport_error},
     project::Project,
     settings::Settings,
 };
-use crate::{error::Error, spec::ClusterSpec};
+use crate::{desired::DesiredCluster, error::Error};
 
-/// Projects whose tokens are kept; where there are more, all are forgotten and fetched again as they are needed.
-const KEPT: usize = 4096;
+/// The session cache is cleared when it reaches this size.
+const MAX_CACHED: usize = 4096;
 
-/// See the module.
+/// The driver's own project, and a cache of tenant projects.
 #[derive(Debug)]
 pub(super) struct Projects {
     own: Arc<Project>,
@@ -27,27 +27,27 @@ pub(super) struct Projects {
 }
 
 impl Projects {
-    /// Opens nothing; errors are about the settings.
+    /// Creates the sessions without connecting. Fails if the settings are invalid.
     pub(super) fn new(settings: Settings) -> Result<Self, Error> {
         if settings.tenant_projects && !matches!(settings.credentials, Credentials::Password { .. }) {
-            let words = "tenant_projects needs a user with a password: an application credential is for one project only";
-            return Err(Error::Refused(words.to_owned()));
+            let message = "tenant_projects needs a user with a password: an application credential is for one project only";
+            return Err(Error::Refused(message.to_owned()));
         }
         let own = Project { cloud: Cloud::new(&settings)?, settings: Arc::new(settings) };
         Ok(Self { own: Arc::new(own), tenants: Mutex::default() })
     }
 
-    /// Where the stack of a cluster is.
-    pub(super) fn of(&self, cluster: &ClusterSpec) -> Arc<Project> {
+    /// Returns the project of a cluster's stack.
+    pub(super) fn of(&self, cluster: &DesiredCluster) -> Arc<Project> {
         self.for_tenant(&cluster.project_id)
     }
 
-    /// All in which stacks may be.
+    /// Returns all projects that may contain stacks.
     pub(super) async fn all(&self) -> Result<Vec<Arc<Project>>, Error> {
         if !self.own.settings.tenant_projects {
             return Ok(vec![Arc::clone(&self.own)]);
         }
-        let ids = keystone::own_projects(&self.own.cloud.session).await.map_err(unanswered)?;
+        let ids = keystone::own_projects(&self.own.cloud.session).await.map_err(transport_error)?;
         Ok(ids.iter().map(|id| self.for_tenant(id)).collect())
     }
 
@@ -57,13 +57,13 @@ impl Projects {
             return Arc::clone(&self.own);
         };
         let mut tenants = self.tenants.lock().unwrap_or_else(PoisonError::into_inner);
-        if tenants.len() >= KEPT {
+        if tenants.len() >= MAX_CACHED {
             tenants.clear();
         }
         Arc::clone(tenants.entry(id.to_owned()).or_insert_with(|| {
             let credentials =
                 Credentials::Password { user: user.clone(), password: password.clone(), scope: Scope::Project(id.to_owned()) };
-            Arc::new(Project { cloud: Cloud { session: cloud.session.beside(credentials) }, settings: Arc::clone(settings) })
+            Arc::new(Project { cloud: Cloud { session: cloud.session.with_credentials(credentials) }, settings: Arc::clone(settings) })
         }))
     }
 }

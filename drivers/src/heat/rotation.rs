@@ -1,52 +1,50 @@
-//! Other authorities for the machines of a stack, in two phases, each an update of the stack.
+//! Two-phase CA rotation, with one stack update per phase.
 //!
-//! They find what a phase tells them ([`rotation`]) in the metadata of their server, and say by themselves that they have it, or why not. Heat waits for
-//! that, a quarter of an hour at most.
+//! Nodes read each phase ([`rotation`]) from their server's metadata, and signal success or failure. Heat waits up to 15 minutes for that.
 //!
-//! How far a rotation is the stack says: by the phase among its parameters, and by the operation in its tags. So whoever owns the cluster next goes on
-//! where it stands. Another operation begins anew. After one that got stuck it first takes back the phase, because only with a new one come new tokens, by
-//! which machines say anything.
+//! The stack records the progress, as the phase parameter and the operation tag, so a new owner resumes. A new operation starts over. After
+//! a stuck rotation it first clears the phase, because only a change of phase gives the nodes new signal tokens.
 
-use certificates::Authority;
-use model::safe::Purpose;
+use certificates::CertificateAuthority;
+use model::cluster_secrets::Purpose;
 use serde_json::{Map, Value, json};
 
 use crate::{
     boot::rotation::{self, BOTH, NEW},
+    desired::DesiredCluster,
     error::Error,
     heat::{coe::Coe, stack::Stack},
     mark::Mark,
-    spec::ClusterSpec,
 };
 
-/// The parameter that says which phase machines are to follow.
+/// The parameter that holds the current phase.
 pub(super) const PHASE: &str = "rotation";
 
-/// What a rotation tells the machines in each phase: the parameters of their stack.
+/// The stack parameters for each phase.
 pub(super) struct Rotation {
     both: Value,
     new: Value,
 }
 
 impl Rotation {
-    /// That of a cluster; `None`: its machines have nothing of an authority.
-    pub(super) async fn of(spec: &ClusterSpec) -> Result<Option<Self>, Error> {
-        let refused = |words: &str| Err(Error::Refused(words.to_owned()));
-        let Some(new) = spec.authorities.coming(Purpose::Cluster).await? else {
-            return refused("of its credentials a cluster of the driver \"heat\" gets another trust only, and here none are lent");
+    /// Prepares a cluster's rotation. Returns `None` if its nodes use no CA.
+    pub(super) async fn of(desired: &DesiredCluster) -> Result<Option<Self>, Error> {
+        let refused = |message: &str| Err(Error::Refused(message.to_owned()));
+        let Some(new) = desired.authorities.coming(Purpose::Cluster).await? else {
+            return refused("cannot rotate credentials: driver heat rotates only the Keystone trust, and trusts are not configured");
         };
-        if !Coe::of(&spec.coe)?.api(&spec.template)?.secured {
+        if !Coe::of(&desired.coe)?.api(&desired.template)?.secured {
             return Ok(None);
         }
-        let both = rotation::both(&spec.authorities).await?;
-        Ok(Some(Self { both: json!({ PHASE: BOTH, "authority": both }), new: alone(&new)? }))
+        let both = rotation::both(&desired.authorities).await?;
+        Ok(Some(Self { both: json!({ PHASE: BOTH, "authority": both }), new: new_only(&new)? }))
     }
 
-    /// The request that leads a stack on; nothing, if this operation has led it to the end.
+    /// Returns the next update request, which is empty once this operation has finished the rotation.
     pub(super) fn next(&self, mark: &Mark, stack: &Stack) -> Result<Map<String, Value>, Error> {
         let Some(phase) = stack.parameter(PHASE) else {
-            let words = "the machines of this cluster are of a time when none could take another authority: make another cluster";
-            return Err(Error::Refused(words.to_owned()));
+            let message = "cannot rotate the CA: the cluster's nodes predate support for CA rotation; create a new cluster";
+            return Err(Error::Refused(message.to_owned()));
         };
         let parameters = match (phase.as_str(), stack.is_of(mark)) {
             (NEW, true) => return Ok(Map::new()),
@@ -58,8 +56,8 @@ impl Rotation {
     }
 }
 
-/// The last phase, after which machines to come are born with the new authority.
-fn alone(new: &Authority) -> Result<Value, Error> {
+/// Returns the parameters of the last phase, which also give the new CA to future nodes.
+fn new_only(new: &CertificateAuthority) -> Result<Value, Error> {
     let (certificate, key) = (new.certificate_pem(), new.key());
-    Ok(json!({ PHASE: NEW, "authority": rotation::alone(new)?, "ca_certificate": certificate, "ca_key": key.pem() }))
+    Ok(json!({ PHASE: NEW, "authority": rotation::new_only(new)?, "ca_certificate": certificate, "ca_key": key.pem() }))
 }

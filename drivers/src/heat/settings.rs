@@ -1,24 +1,24 @@
-//! What the driver is told at start: which cloud, who asks, how patiently.
+//! The configuration of the Heat driver.
 
 use std::time::Duration;
 
 use openstack::Credentials;
 
-/// Where Keystone is, and who asks there.
+/// The cloud, and the credentials with which the driver uses it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
     /// Keystone's address with its version, such as `https://cloud.example:5000/v3`.
     pub auth_url: String,
-    /// The region whose Heat is meant; the first one in the catalog when there is none.
+    /// The region of the Heat endpoint; `None` uses the first in the catalog.
     pub region: Option<String>,
-    /// Who asks.
+    /// The driver's credentials.
     pub credentials: Credentials,
-    /// Whether a stack is made in its cluster's project, where who asks has a role; otherwise all are in that of the credentials.
+    /// Creates each stack in its cluster's project, where the driver's user needs a role, instead of in the credentials' project.
     pub tenant_projects: bool,
-    /// Authorities that are trusted besides the system's, PEM.
+    /// CA certificates to trust besides the system's, as PEM.
     pub authorities: Option<Vec<u8>>,
-    /// When to look again at a stack that is being worked on.
+    /// The poll interval while a stack action is in progress.
     pub poll: Duration,
-    /// The addresses from which the engines of clusters are reached, such as `10.1.0.0/24`: the members'.
+    /// The members' network, such as `10.1.0.0/24`, from which cluster APIs are reachable.
     pub api_cidr: String,
 }

@@ -1,4 +1,4 @@
-//! A stack as Heat shows it, and what its status means.
+//! Heat's representation of a stack, and the meaning of its status.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::{
     mark::{self, Mark},
-    seen::{Phase, Tagged},
+    observed::{Phase, TaggedResource},
 };
 
 /// A stack. Lists leave out parameters and outputs.
@@ -36,26 +36,26 @@ struct Output {
     value: Value,
 }
 
-/// The tags of a stack that is made or changed under a mark.
+/// Formats a mark as stack tags.
 pub(super) fn tags(mark: &Mark) -> String {
     mark.labels().map(|(key, value)| format!("{key}={value}")).join(",")
 }
 
-/// The tag by which the stack of a cluster is found.
+/// Returns the tag that identifies a cluster's stack.
 pub(super) fn tag(cluster: model::id::ClusterId) -> String {
     format!("{}={cluster}", mark::CLUSTER)
 }
 
 impl Stack {
-    /// Where it stands; `None`: it is deleted, and only its memory is shown.
+    /// Maps the status to a phase. Returns `None` for a deleted stack, which Heat still shows.
     pub(super) fn phase(&self) -> Option<Phase> {
         let reason = || Phase::Failed(self.reason());
         Some(match self.status.as_str() {
             "DELETE_COMPLETE" => return None,
             "DELETE_IN_PROGRESS" => Phase::Deleting,
-            // What was asked for was not done, however well it was undone.
+            // Even a successful rollback means that the request failed.
             status if status.starts_with("ROLLBACK") && !status.ends_with("IN_PROGRESS") => reason(),
-            // A check found something broken in it: which machine that is its resources say.
+            // The stack is usable; its resources tell which node is broken.
             "CHECK_FAILED" => Phase::Ready,
             status if status.ends_with("_IN_PROGRESS") => Phase::Working,
             status if status.ends_with("_COMPLETE") => Phase::Ready,
@@ -63,18 +63,18 @@ impl Stack {
         })
     }
 
-    /// Why it stands so, in Heat's words.
+    /// Returns Heat's status reason.
     pub(super) fn reason(&self) -> String {
         let reason = self.reason.as_deref().unwrap_or_default();
         if reason.is_empty() { format!("the stack is {}", self.status) } else { reason.to_owned() }
     }
 
-    /// Whether its last action was begun by this operation.
+    /// Returns whether the mark's operation started the last action.
     pub(super) fn is_of(&self, mark: &Mark) -> bool {
         self.tagged(mark::OPERATION) == Some(mark.operation.to_string().as_str())
     }
 
-    /// The epoch under which it was last changed.
+    /// Returns the epoch of the last change.
     pub(super) fn epoch(&self) -> Option<u64> {
         self.tagged(mark::EPOCH)?.parse().ok()
     }
@@ -83,18 +83,18 @@ impl Stack {
         self.tags.iter().flatten().find_map(|tag| tag.strip_prefix(key)?.strip_prefix('='))
     }
 
-    /// As a thing of the cluster whose tag it carries; `None`: it carries none.
-    pub(super) fn owned(self) -> Option<Tagged> {
+    /// Converts the stack to a tagged resource, if it has a cluster tag.
+    pub(super) fn owned(self) -> Option<TaggedResource> {
         let cluster = self.tagged(mark::CLUSTER)?.parse().ok()?;
-        Some(Tagged { cluster, what: "stack", name: self.name, id: self.id })
+        Some(TaggedResource { cluster, what: "stack", name: self.name, id: self.id })
     }
 
-    /// The names of the parameters that its template has: Heat shows all of them, those included of which nothing was said.
-    pub(super) fn told(&self) -> impl Iterator<Item = &str> {
+    /// Returns the names of all template parameters; Heat includes those left at their defaults.
+    pub(super) fn parameter_names(&self) -> impl Iterator<Item = &str> {
         self.parameters.keys().map(String::as_str)
     }
 
-    /// A parameter as text, which is how Heat shows all of them.
+    /// Returns a parameter as a string, which is how Heat reports all of them.
     pub(super) fn parameter(&self, name: &str) -> Option<String> {
         match self.parameters.get(name)? {
             Value::String(text) => Some(text.clone()),
@@ -102,7 +102,7 @@ impl Stack {
         }
     }
 
-    /// A parameter that is a map, such as the images of single machines.
+    /// Returns a map parameter, such as the per-node images.
     pub(super) fn map(&self, name: &str) -> BTreeMap<String, String> {
         match self.parameters.get(name) {
             Some(Value::String(text)) => serde_json::from_str(text).unwrap_or_default(),
@@ -111,12 +111,12 @@ impl Stack {
         }
     }
 
-    /// An output.
+    /// Returns an output, unless it is null.
     pub(super) fn output(&self, key: &str) -> Option<&Value> {
         self.outputs.iter().find(|output| output.key == key).map(|output| &output.value).filter(|value| !value.is_null())
     }
 
-    /// An output that has a text for each machine, by the machine's number.
+    /// Returns an output that maps node indexes to strings.
     pub(super) fn by_number(&self, key: &str) -> BTreeMap<u64, String> {
         let rows = self.output(key).and_then(Value::as_object);
         let row = |(number, value): (&String, &Value)| Some((number.parse().ok()?, value.as_str()?.to_owned()));
@@ -131,8 +131,8 @@ mod tests {
     use super::*;
 
     fn stack(status: &str) -> Stack {
-        let shown = json!({"id": "1", "stack_name": "n", "stack_status": status, "stack_status_reason": "No valid host", "tags": null});
-        serde_json::from_value(shown).unwrap()
+        let reported = json!({"id": "1", "stack_name": "n", "stack_status": status, "stack_status_reason": "No valid host", "tags": null});
+        serde_json::from_value(reported).unwrap()
     }
 
     #[test]

@@ -1,17 +1,17 @@
-//! The templates against each other and against what they are told.
+//! Checks the Heat templates against each other and against the parameters that the driver sends.
 
-#[path = "../../tests/it/sealed.rs"]
-mod sealed;
+#[path = "../../tests/it/encrypted.rs"]
+mod encrypted;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use certificates::Authority;
+use certificates::CertificateAuthority;
 use futures::FutureExt as _;
 use model::{
-    cluster::{ClusterWish, Status},
+    cluster::{ClusterSpec, Status},
     id::OperationId,
     nodegroup::NodeGroup,
-    template::TemplateWish,
+    template::TemplateSpec,
 };
 use openstack::{Credentials, Secret};
 use serde_json::{Map, Value, json};
@@ -19,12 +19,12 @@ use serde_json::{Map, Value, json};
 use super::{
     coe,
     parameters::{self, REMOVED},
-    part::Part,
     rotation::Rotation,
+    server_group::ServerGroup,
     settings::Settings,
     stack::{self, Stack},
 };
-use crate::{authorities::Authorities, error::Error, mark::Mark, spec::ClusterSpec, trust::Trust};
+use crate::{authorities::CertificateAuthorities, desired::DesiredCluster, error::Error, mark::Mark, trust::Trust};
 
 fn settings() -> Settings {
     Settings {
@@ -38,52 +38,52 @@ fn settings() -> Settings {
     }
 }
 
-/// A cluster's authority, sealed as the conductor hands it over, and perhaps one that a rotation brings.
-fn authorities(rotates: bool) -> Authorities {
-    let (safe, keeper) = sealed::turning(ClusterSpec::default().id);
-    let all = Authorities::new(Some(safe), Some(keeper), false);
+/// A cluster's encrypted CA, and optionally a pending one.
+fn authorities(rotates: bool) -> CertificateAuthorities {
+    let (cluster_secrets, keyring) = encrypted::turning(DesiredCluster::default().id);
+    let all = CertificateAuthorities::new(Some(cluster_secrets), Some(keyring), false);
     if rotates { all } else { all.in_use() }
 }
 
-/// A node group beside the two of every cluster, of which nothing is left open.
+/// An additional node group with every field set.
 fn pool(serial: u64) -> NodeGroup {
-    let said = || Some("said".to_owned());
+    let given = || Some("said".to_owned());
     NodeGroup {
         serial,
         name: format!("pool-{serial}"),
         role: "worker".to_owned(),
         node_count: 2,
-        image_id: said(),
-        flavor_id: said(),
+        image_id: given(),
+        flavor_id: given(),
         labels: [("docker_volume_type".to_owned(), "said".to_owned())].into(),
         ..NodeGroup::default()
     }
 }
 
-/// A cluster of whose wishes nothing is left open.
-fn spec(coe: &str) -> ClusterSpec {
-    let said = || Some("said".to_owned());
+/// A cluster with every field set.
+fn desired(coe: &str) -> DesiredCluster {
+    let given = || Some("said".to_owned());
     let labels = ["docker_volume_type", "flannel_network_cidr"].map(|label| (label.to_owned(), "said".to_owned()));
-    ClusterSpec {
+    DesiredCluster {
         coe: coe.to_owned(),
-        wish: ClusterWish {
-            keypair: said(),
-            flavor_id: said(),
-            master_flavor_id: said(),
-            fixed_network: said(),
-            fixed_subnet: said(),
-            discovery_url: said(),
+        spec: ClusterSpec {
+            keypair: given(),
+            flavor_id: given(),
+            master_flavor_id: given(),
+            fixed_network: given(),
+            fixed_subnet: given(),
+            discovery_url: given(),
             docker_volume_size: Some(5),
             labels: BTreeMap::from(labels),
-            ..ClusterWish::default()
+            ..ClusterSpec::default()
         },
-        template: TemplateWish {
+        template: TemplateSpec {
             server_type: "vm".to_owned(),
-            dns_nameserver: said(),
-            http_proxy: said(),
-            https_proxy: said(),
-            no_proxy: said(),
-            ..TemplateWish::default()
+            dns_nameserver: given(),
+            http_proxy: given(),
+            https_proxy: given(),
+            no_proxy: given(),
+            ..TemplateSpec::default()
         },
         groups: vec![pool(17), pool(4)],
         authorities: authorities(false),
@@ -93,25 +93,25 @@ fn spec(coe: &str) -> ClusterSpec {
             trustee_password: "pw".to_owned(),
             trust_id: "t".to_owned(),
         }),
-        ..ClusterSpec::default()
+        ..DesiredCluster::default()
     }
 }
 
-/// The stack of this cluster as Heat shows it when it is made, if its template had these parameters.
-fn shown(spec: &ClusterSpec, has: impl Fn(&str) -> bool) -> Stack {
-    let body = creation(spec).unwrap();
+/// The cluster's new stack as Heat would show it, if its template had these parameters.
+fn shown(desired: &DesiredCluster, has: impl Fn(&str) -> bool) -> Stack {
+    let body = creation(desired).unwrap();
     let mut parameters = body["parameters"].as_object().unwrap().clone();
     parameters.retain(|name, _| has(name));
     let stack = json!({"id": "1", "stack_name": "n", "stack_status": "CREATE_COMPLETE", "parameters": parameters});
     serde_json::from_value(stack).unwrap()
 }
 
-fn creation(spec: &ClusterSpec) -> Result<Value, Error> {
-    parameters::creation("name", "tags", spec, Some("ssh-ed25519 said".to_owned()), &settings()).now_or_never().unwrap()
+fn creation(desired: &DesiredCluster) -> Result<Value, Error> {
+    parameters::creation("name", "tags", desired, Some("ssh-ed25519 said".to_owned()), &settings()).now_or_never().unwrap()
 }
 
-fn rotation_of(spec: &ClusterSpec) -> Result<Option<Rotation>, Error> {
-    Rotation::of(spec).now_or_never().unwrap()
+fn rotation_of(desired: &DesiredCluster) -> Result<Option<Rotation>, Error> {
+    Rotation::of(desired).now_or_never().unwrap()
 }
 
 fn parsed(text: &Value) -> Value {
@@ -122,7 +122,7 @@ fn keys(map: &Value) -> BTreeSet<&str> {
     map.as_object().into_iter().flat_map(Map::keys).map(String::as_str).collect()
 }
 
-/// What a function is given first, wherever it stands.
+/// Collects the first argument of every call of a template function.
 fn uses<'v>(value: &'v Value, function: &str, found: &mut BTreeSet<&'v str>) {
     match value {
         Value::Object(map) => {
@@ -147,7 +147,7 @@ fn used<'v>(template: &'v Value, functions: &[&str]) -> BTreeSet<&'v str> {
 
 #[test]
 fn templates_name_only_what_they_have() {
-    let body = creation(&spec("kubernetes")).unwrap();
+    let body = creation(&desired("kubernetes")).unwrap();
     let files = keys(&body["files"]);
     let texts = files.iter().filter(|name| name.ends_with(".yaml")).map(|name| &body["files"][name]);
     for template in texts.chain([&body["template"]]).map(parsed) {
@@ -163,7 +163,7 @@ fn templates_name_only_what_they_have() {
 
 #[test]
 fn a_machine_is_told_what_it_asks_for() {
-    let body = creation(&spec("kubernetes")).unwrap();
+    let body = creation(&desired("kubernetes")).unwrap();
     let cluster = parsed(&body["template"]);
     for group in ["places", "masters", "minions", "minions_17", "minions_4"] {
         let of = &cluster["resources"][group]["properties"]["resource_def"];
@@ -179,16 +179,19 @@ fn a_machine_is_told_what_it_asks_for() {
 #[test]
 fn the_template_knows_what_it_is_told_and_gives_what_is_read() {
     for coe in coe::NAMES {
-        let body = creation(&spec(coe)).unwrap();
+        let body = creation(&desired(coe)).unwrap();
         let template = parsed(&body["template"]);
         let mut told = keys(&body["parameters"]);
         assert!(told.iter().all(|name| !body["parameters"][name].is_null()));
-        let parts = [Part::Masters, Part::Minions, Part::Further(17), Part::Further(4)];
-        let images = parts.map(|part| part.its("images"));
+        let server_groups = [ServerGroup::Masters, ServerGroup::Minions, ServerGroup::Additional(17), ServerGroup::Additional(4)];
+        let images = server_groups.map(|server_group| server_group.key("images"));
         told.extend(images.iter().map(String::as_str).chain([REMOVED]));
         let known = keys(&template["parameters"]);
         assert!(told.is_subset(&known), "{coe}: {:?}", told.difference(&known));
-        let read = parts.iter().flat_map(|part| [part.its("ids"), part.its("addresses")]).chain(["api_address".to_owned()]);
+        let read = server_groups
+            .iter()
+            .flat_map(|server_group| [server_group.key("ids"), server_group.key("addresses")])
+            .chain(["api_address".to_owned()]);
         let read: Vec<String> = read.collect();
         assert_eq!(keys(&template["outputs"]), read.iter().map(String::as_str).collect::<BTreeSet<_>>());
     }
@@ -196,16 +199,16 @@ fn the_template_knows_what_it_is_told_and_gives_what_is_read() {
 
 #[test]
 fn a_template_has_the_groups_there_are_to_be() {
-    let led = |spec: &ClusterSpec, stack: &Stack| Value::Object(parameters::led(spec, stack).unwrap());
-    let mut spec = spec("kubernetes");
-    let stack = shown(&spec, |_| true);
-    assert_eq!(led(&spec, &stack), json!({}), "nothing is different");
-    spec.groups[0].node_count = 3;
-    assert_eq!(led(&spec, &stack), json!({"parameters": {"number_of_minions_17": 3}}));
+    let reconcile = |desired: &DesiredCluster, stack: &Stack| Value::Object(parameters::group_changes(desired, stack).unwrap());
+    let mut desired = desired("kubernetes");
+    let stack = shown(&desired, |_| true);
+    assert_eq!(reconcile(&desired, &stack), json!({}), "nothing is different");
+    desired.groups[0].node_count = 3;
+    assert_eq!(reconcile(&desired, &stack), json!({"parameters": {"number_of_minions_17": 3}}));
 
-    spec.groups[0].status = Status::DeleteInProgress.into();
-    spec.groups.push(pool(20));
-    let change = led(&spec, &stack);
+    desired.groups[0].status = Status::DeleteInProgress.into();
+    desired.groups.push(pool(20));
+    let change = reconcile(&desired, &stack);
     let template = parsed(&change["template"]);
     let groups = ["minions", "minions_17", "minions_4", "minions_20"].map(|group| template["resources"].get(group).is_some());
     assert_eq!(groups, [true, false, true, true]);
@@ -218,11 +221,11 @@ fn a_template_has_the_groups_there_are_to_be() {
 
 #[test]
 fn a_stack_of_former_times_gets_the_template_of_today_when_it_needs_it() {
-    let spec = spec("kubernetes");
-    let old = shown(&spec, |name| !name.starts_with("trust") && name != "auth_url");
+    let desired = desired("kubernetes");
+    let old = shown(&desired, |name| !name.starts_with("trust") && name != "auth_url");
     let change = |parameters: Value| {
         let parameters = parameters.as_object().unwrap().clone();
-        parameters::change(&spec.coe, &old, &Part::all(&old), parameters).unwrap()
+        parameters::change(&desired.coe, &old, &ServerGroup::all(&old), parameters).unwrap()
     };
     let kept = change(json!({"number_of_minions": 1}));
     assert_eq!(kept.keys().collect::<Vec<_>>(), ["parameters"]);
@@ -234,18 +237,18 @@ fn a_stack_of_former_times_gets_the_template_of_today_when_it_needs_it() {
 
 #[test]
 fn what_changes_of_a_machine_that_is_there_changes_in_place() {
-    let body = creation(&spec("kubernetes")).unwrap();
+    let body = creation(&desired("kubernetes")).unwrap();
     let node = parsed(&body["files"]["node.yaml"]);
     let server = &node["resources"]["server"]["properties"];
     assert!(used(&server["metadata"], &["get_param"]).contains("trust"));
-    // That it is told once more in another way does no harm.
+    // Sending it again in another form is harmless.
     let told = ["trust", "labels", "taints"].map(|name| used(&server["user_data"], &["get_param"]).contains(name));
     assert_eq!((told, &server["user_data_update_policy"]), ([true; 3], &json!("IGNORE")));
     let hidden = |template: &Value, name: &str| template["parameters"][name]["hidden"] == json!(true);
     assert!(hidden(&node, "trust") && hidden(&parsed(&body["template"]), "trustee_password"));
 }
 
-/// A stack of which an operation says how far its rotation is; `None`: it has never heard of any.
+/// A stack in this rotation phase; `None` for one whose template predates rotation.
 fn turning(phase: Option<&str>, mark: &Mark) -> Stack {
     let tags: Vec<_> = stack::tags(mark).split(',').map(str::to_owned).collect();
     let parameters = phase.map_or(json!({}), |phase| json!({"rotation": phase}));
@@ -254,29 +257,30 @@ fn turning(phase: Option<&str>, mark: &Mark) -> Stack {
 }
 
 fn mark(operation: u128) -> Mark {
-    Mark { cluster: ClusterSpec::default().id, epoch: 1, operation: OperationId::new(uuid::Uuid::from_u128(operation)) }
+    Mark { cluster: DesiredCluster::default().id, epoch: 1, operation: OperationId::new(uuid::Uuid::from_u128(operation)) }
 }
 
 #[test]
 fn a_rotation_goes_on_where_its_stack_stands() {
-    let spec = ClusterSpec { authorities: authorities(true), ..spec("swarm") };
-    let rotation = rotation_of(&spec).unwrap().unwrap();
+    let desired = DesiredCluster { authorities: authorities(true), ..desired("swarm") };
+    let rotation = rotation_of(&desired).unwrap().unwrap();
     let next =
         |phase: Option<&str>, operation: u128| Some(rotation.next(&mark(1), &turning(phase, &mark(operation))).ok()?.remove("parameters"));
     let phase = |phase: &str, operation: u128| next(Some(phase), operation).unwrap().map(|parameters| parameters["rotation"].clone());
     assert_eq!(["", "both", "new"].map(|it| phase(it, 1)), [Some(json!("both")), Some(json!("new")), None]);
     assert_eq!(["", "both", "new"].map(|it| phase(it, 2)), ["both", "", "both"].map(|it| Some(json!(it))), "it begins anew");
     assert!(next(None, 2).is_none(), "machines of former times cannot follow");
-    // Whatever is changed after it ends it.
-    let change = parameters::change(&spec.coe, &turning(Some("new"), &mark(1)), &Part::all(&turning(None, &mark(1))), Map::new()).unwrap();
+    // Any later update clears the phase.
+    let change =
+        parameters::change(&desired.coe, &turning(Some("new"), &mark(1)), &ServerGroup::all(&turning(None, &mark(1))), Map::new()).unwrap();
     assert_eq!(Value::Object(change), json!({"parameters": {"rotation": ""}}));
 }
 
 #[test]
 fn machines_are_told_whom_to_trust_in_texts_that_nova_takes() {
-    let spec = ClusterSpec { authorities: authorities(true), ..spec("swarm") };
-    let rotation = rotation_of(&spec).unwrap().unwrap();
-    let known = parsed(&creation(&spec).unwrap()["template"]);
+    let desired = DesiredCluster { authorities: authorities(true), ..desired("swarm") };
+    let rotation = rotation_of(&desired).unwrap().unwrap();
+    let known = parsed(&creation(&desired).unwrap()["template"]);
     for (phase, trusted) in [("", 2), ("both", 1)] {
         let change = rotation.next(&mark(1), &turning(Some(phase), &mark(1))).unwrap();
         let parameters = &change["parameters"];
@@ -286,16 +290,17 @@ fn machines_are_told_whom_to_trust_in_texts_that_nova_takes() {
         let text: String = (0..8).map(|number| told[&format!("jeroboam.ca.{number}")].as_str().unwrap()).collect();
         assert_eq!(text.matches("BEGIN CERTIFICATE").count(), trusted);
         // It signs with the first one.
-        Authority::from_pem(&text, told["jeroboam.ca.key"].as_str().unwrap()).unwrap();
+        CertificateAuthority::from_pem(&text, told["jeroboam.ca.key"].as_str().unwrap()).unwrap();
     }
-    let refused = |coe: &str, rotates: bool| rotation_of(&ClusterSpec { authorities: authorities(rotates), ..self::spec(coe) }).is_err();
+    let refused =
+        |coe: &str, rotates: bool| rotation_of(&DesiredCluster { authorities: authorities(rotates), ..self::desired(coe) }).is_err();
     assert!(!refused("kubernetes", true) && refused("swarm", false));
-    assert!(rotation_of(&ClusterSpec { authorities: authorities(true), ..self::spec("mesos") }).unwrap().is_none());
+    assert!(rotation_of(&DesiredCluster { authorities: authorities(true), ..self::desired("mesos") }).unwrap().is_none());
 }
 
 #[test]
 fn a_volume_of_no_named_type_does_not_speak_of_one() {
-    let body = creation(&spec("kubernetes")).unwrap();
+    let body = creation(&desired("kubernetes")).unwrap();
     let node = parsed(&body["files"]["node.yaml"]);
     let types = ["volume", "usual_volume"].map(|volume| node["resources"][volume]["properties"].get("volume_type"));
     assert_eq!(types, [Some(&json!({"get_param": "volume_type"})), None]);
@@ -305,16 +310,16 @@ fn a_volume_of_no_named_type_does_not_speak_of_one() {
 #[test]
 fn an_engine_without_tls_is_reached_by_the_members_only() {
     let cidr = |coe: &str, tls_disabled: bool| {
-        let mut spec = spec(coe);
-        spec.template.tls_disabled = tls_disabled;
-        let body = creation(&spec).unwrap();
+        let mut desired = desired(coe);
+        desired.template.tls_disabled = tls_disabled;
+        let body = creation(&desired).unwrap();
         let key = body["parameters"].get("ca_key").is_some();
         (body["parameters"]["api_cidr"].as_str().unwrap().to_owned(), key)
     };
     let (members, all) = (("10.9.0.0/24".to_owned(), false), ("0.0.0.0/0".to_owned(), true));
     assert_eq!([cidr("swarm", true), cidr("mesos", false)], [members.clone(), members]);
     assert_eq!([cidr("swarm", false), cidr("kubernetes", false)], [all.clone(), all]);
-    let body = creation(&spec("swarm")).unwrap();
+    let body = creation(&desired("swarm")).unwrap();
     let template = parsed(&body["template"]);
     let rules = &template["resources"]["machine_group"]["properties"]["rules"];
     let engine = rules.as_array().unwrap().iter().find(|rule| rule["port_range_min"]["get_param"] == "api_port").unwrap();
@@ -323,20 +328,20 @@ fn an_engine_without_tls_is_reached_by_the_members_only() {
 
 #[test]
 fn what_no_stack_can_be_is_refused_in_words() {
-    let refused = |coe: &str, change: fn(&mut ClusterSpec)| {
-        let mut spec = spec(coe);
-        change(&mut spec);
-        creation(&spec).unwrap_err().to_string()
+    let refused = |coe: &str, change: fn(&mut DesiredCluster)| {
+        let mut desired = desired(coe);
+        change(&mut desired);
+        creation(&desired).unwrap_err().to_string()
     };
     for (words, with) in [
-        (refused("swarm", |spec| spec.wish.master_lb_enabled = true), "master_lb_enabled"),
-        (refused("swarm-mode", |spec| spec.template.tls_disabled = true), "tls_disabled"),
-        (refused("kubernetes", |spec| spec.template.server_type = "bm".to_owned()), "docker_volume_size"),
-        (refused("kubernetes", |spec| spec.authorities = Authorities::default()), "authority"),
+        (refused("swarm", |desired| desired.spec.master_lb_enabled = true), "master_lb_enabled"),
+        (refused("swarm-mode", |desired| desired.template.tls_disabled = true), "tls_disabled"),
+        (refused("kubernetes", |desired| desired.template.server_type = "bm".to_owned()), "docker_volume_size"),
+        (refused("kubernetes", |desired| desired.authorities = CertificateAuthorities::default()), "has no CA"),
         (
-            refused("kubernetes", |spec| {
-                spec.wish.master_lb_enabled = true;
-                spec.wish.fixed_subnet = None;
+            refused("kubernetes", |desired| {
+                desired.spec.master_lb_enabled = true;
+                desired.spec.fixed_subnet = None;
             }),
             "fixed_subnet",
         ),

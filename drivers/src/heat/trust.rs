@@ -1,15 +1,15 @@
-//! What a stack is told of its cluster's trust: the parameters that Magnum's templates have for it.
+//! The stack parameters for a cluster's Keystone trust, named as in Magnum.
 //!
-//! A machine is told at its birth, and of every later trust by the metadata of its server, which change in place (`template/node.yaml`).
+//! A node gets the trust at boot, and later ones through its server's metadata, which Heat updates in place (`template/node.yaml`).
 
 use serde_json::{Map, Value};
 
 use crate::{heat::stack::Stack, trust::Trust};
 
-/// By this one trust is told from another: passwords are parameters that a stack does not show.
+/// Trusts are compared by this parameter, because Heat hides passwords.
 const TRUST: &str = "trust_id";
 
-/// The parameters that tell of a trust.
+/// Returns the parameters for a trust.
 pub(super) fn parameters(trust: Option<&Trust>) -> Map<String, Value> {
     let Some(trust) = trust else { return Map::new() };
     let all = [
@@ -21,10 +21,10 @@ pub(super) fn parameters(trust: Option<&Trust>) -> Map<String, Value> {
     all.into_iter().map(|(name, text)| (name.to_owned(), text.as_str().into())).collect()
 }
 
-/// Those of them that a stack is still to be told: none, if it has been told of this trust.
-pub(super) fn untold(stack: &Stack, parameters: Map<String, Value>) -> Map<String, Value> {
-    let told = parameters.get(TRUST).and_then(Value::as_str) == stack.parameter(TRUST).as_deref();
-    if told { Map::new() } else { parameters }
+/// Returns `parameters`, or nothing if the stack already has this trust.
+pub(super) fn if_changed(stack: &Stack, parameters: Map<String, Value>) -> Map<String, Value> {
+    let current = parameters.get(TRUST).and_then(Value::as_str) == stack.parameter(TRUST).as_deref();
+    if current { Map::new() } else { parameters }
 }
 
 #[cfg(test)]
@@ -39,18 +39,18 @@ mod tests {
     }
 
     fn stack(parameters: &Value) -> Stack {
-        let shown = json!({"id": "1", "stack_name": "n", "stack_status": "CREATE_COMPLETE", "parameters": parameters});
-        serde_json::from_value(shown).unwrap()
+        let reported = json!({"id": "1", "stack_name": "n", "stack_status": "CREATE_COMPLETE", "parameters": parameters});
+        serde_json::from_value(reported).unwrap()
     }
 
     #[test]
     fn a_stack_is_told_of_each_trust_once() {
-        let told = parameters(Some(&trust("t2")));
+        let current = parameters(Some(&trust("t2")));
         let all = json!({"auth_url": "http://k", "trustee_user_id": "u", "trustee_password": "pw", "trust_id": "t2"});
-        assert_eq!(Value::Object(told.clone()), all);
+        assert_eq!(Value::Object(current.clone()), all);
         let hidden = |id: &str| stack(&json!({"trustee_password": "******", "trust_id": id}));
-        assert_eq!(untold(&hidden("t1"), told.clone()), told);
-        assert!(untold(&hidden("t2"), told).is_empty());
-        assert!(parameters(None).is_empty() && untold(&hidden(""), Map::new()).is_empty(), "of no trust nothing is told");
+        assert_eq!(if_changed(&hidden("t1"), current.clone()), current);
+        assert!(if_changed(&hidden("t2"), current).is_empty());
+        assert!(parameters(None).is_empty() && if_changed(&hidden(""), Map::new()).is_empty(), "of no trust nothing is told");
     }
 }

@@ -1,98 +1,98 @@
-//! Volumes of Cinder for containers: made, attached to the machine that runs their container, and gone after it.
+//! Creates, attaches, detaches and deletes Cinder volumes for containers.
 //!
-//! One that is made for a container is called as its engine calls it, and marked with cluster and container. By these marks it is found, whoever made
-//! it; should a late call have made a second one of a name, the older one counts, and both go with the container. One that is lent belongs to
-//! somebody: it has no mark of ours, and is taken off and left alone in the end.
+//! A volume that we create has its Docker name, and is found by the cluster and container in its metadata. If a late call creates a
+//! duplicate, the older one is used, and both are deleted with the container. An existing volume that the user names by ID is never marked
+//! or deleted, only detached.
 //!
-//! A call begins what can be begun now and answers "working" until nothing is left to do. So whoever comes after somebody who died in between goes on
-//! where things stand, and needs to know nothing of what was done before.
+//! Each call starts whatever it can and returns [`Progress::Working`] until nothing is left, so a new owner resumes without any history.
 //!
-//! These credentials see volumes of the whole project of the stacks, and those of an administrator all there are. So a volume is lent only if it is of
-//! the project that the container belongs to, and not if it has a mark: such as that with the images and containers of a machine.
+//! The driver's credentials see all volumes in the stacks' project, or as an administrator in the whole cloud. So an existing volume is
+//! accepted only if it is in the container's project and has no mark, which excludes the nodes' own volumes.
 
 use std::collections::BTreeMap;
 
 use openstack::{
     Error as Cause, Removal,
-    cinder::{self, Volume, Wish},
+    cinder::{self, Spec, Volume},
     nova,
 };
 
 use super::{
-    cloud::{OVERLOADED, unanswered},
-    part::Part,
+    cloud::{OVERLOAD_BACKOFF, transport_error},
     project::Project,
+    server_group::ServerGroup,
     stack::Stack,
 };
 use crate::{
+    desired::{DesiredCluster, DesiredContainer},
     docker::name,
     error::Error,
     mark::{self, Mark},
+    observed::TaggedResource,
     provision::Progress,
-    seen::Tagged,
-    spec::{ClusterSpec, ContainerSpec},
 };
 
-/// Names of machines by the ids of their servers.
+/// Node names by server ID.
 type Machines = BTreeMap<String, String>;
 
 impl Project {
-    /// Makes the volumes of a container, or finds them, and attaches all to one machine. Gives the container as its engine is told of it.
+    /// Creates or finds a container's volumes and attaches them to one node. Returns the container with the node and the volume IDs filled
+    /// in.
     pub(super) async fn attach(
         &self,
         mark: &Mark,
-        spec: &ClusterSpec,
-        container: &ContainerSpec,
-    ) -> Result<Progress<ContainerSpec>, Error> {
-        let stack = self.there(spec).await?;
+        desired: &DesiredCluster,
+        container: &DesiredContainer,
+    ) -> Result<Progress<DesiredContainer>, Error> {
+        let stack = self.require_stack(desired).await?;
         let machines = machines(&stack);
         let volumes = self.volumes(mark, container).await?;
-        // Where one of them is, the others belong, whichever machine would be chosen by now.
+        // Once one volume is attached, the others follow it, whichever node would be chosen now.
         let server = volumes.iter().find_map(|volume| holder(volume, &machines)).or_else(|| server(&stack, &machines, container));
-        let server = server.ok_or_else(|| self.busy("the machine of the container cannot be seen"))?;
+        let server = server.ok_or_else(|| self.busy("the container's node is not in the stack's outputs"))?;
         let mut done = true;
         for volume in &volumes {
-            done &= self.brought(volume, &server).await?;
+            done &= self.ensure_attached(volume, &server).await?;
         }
         if !done {
             return Ok(self.working());
         }
-        let mut told = ContainerSpec { machine: machines.get(&server).cloned(), ..container.clone() };
-        for (wish, volume) in told.wish.volumes.iter_mut().filter(|wish| wish.is_attached()).zip(volumes) {
-            wish.id = Some(volume.id);
+        let mut attached = DesiredContainer { machine: machines.get(&server).cloned(), ..container.clone() };
+        for (spec, volume) in attached.spec.volumes.iter_mut().filter(|spec| spec.is_attached()).zip(volumes) {
+            spec.id = Some(volume.id);
         }
-        Ok(Progress::Done(told))
+        Ok(Progress::Done(attached))
     }
 
-    /// Takes the volumes of a container off its machine, and removes those that were made for it.
-    pub(super) async fn release(&self, spec: &ClusterSpec, container: &ContainerSpec) -> Result<Progress<()>, Error> {
-        let machines = self.find(spec).await?.as_ref().map(machines).unwrap_or_default();
+    /// Detaches a container's volumes, and deletes those that were created for it.
+    pub(super) async fn release(&self, desired: &DesiredCluster, container: &DesiredContainer) -> Result<Progress<()>, Error> {
+        let machines = self.find(desired).await?.as_ref().map(machines).unwrap_or_default();
         let mut volumes = self.marked(mark::CONTAINER, &container.id.to_string()).await?;
-        for id in container.wish.volumes.iter().filter_map(|wish| wish.id.as_ref()) {
-            volumes.extend(self.lent(container, id).await?);
+        for id in container.spec.volumes.iter().filter_map(|spec| spec.id.as_ref()) {
+            volumes.extend(self.existing_volume(container, id).await?);
         }
         let mut done = true;
         for volume in &volumes {
-            done &= self.let_go(volume, &machines).await?;
+            done &= self.release_volume(volume, &machines).await?;
         }
         Ok(if done { Progress::Done(()) } else { self.working() })
     }
 
-    /// Removes what was made for the containers of a cluster whose machines are gone; whether there is nothing left.
-    pub(super) async fn swept(&self, spec: &ClusterSpec) -> Result<bool, Error> {
+    /// Deletes the container volumes of a cluster whose nodes are gone. Returns whether none is left.
+    pub(super) async fn sweep_volumes(&self, desired: &DesiredCluster) -> Result<bool, Error> {
         let mut done = true;
-        for volume in self.marked(mark::CLUSTER, &spec.id.to_string()).await? {
+        for volume in self.marked(mark::CLUSTER, &desired.id.to_string()).await? {
             done &= self.removed(&volume).await?;
         }
         Ok(done)
     }
 
-    /// All volumes that were made for containers of any cluster.
-    pub(super) async fn kept(&self) -> Result<Vec<Tagged>, Error> {
+    /// Lists the container volumes of all clusters.
+    pub(super) async fn tagged_volumes(&self) -> Result<Vec<TaggedResource>, Error> {
         let row = |volume: Volume| {
             volume.metadata.get(mark::CONTAINER)?;
             let cluster = volume.metadata.get(mark::CLUSTER)?.parse().ok()?;
-            Some(Tagged { cluster, what: "volume", name: volume.name.unwrap_or_default(), id: volume.id })
+            Some(TaggedResource { cluster, what: "volume", name: volume.name.unwrap_or_default(), id: volume.id })
         };
         Ok(listed(cinder::all(&self.cloud.session).await)?.into_iter().filter_map(row).collect())
     }
@@ -101,74 +101,75 @@ impl Project {
         listed(cinder::marked(&self.cloud.session, key, value).await)
     }
 
-    /// The volumes that are to be attached for a container, in the order of its wishes.
-    async fn volumes(&self, mark: &Mark, container: &ContainerSpec) -> Result<Vec<Volume>, Error> {
-        let made = self.marked(mark::CONTAINER, &container.id.to_string()).await?;
+    /// Finds or creates the volumes to attach, in the order of the container's spec.
+    async fn volumes(&self, mark: &Mark, container: &DesiredContainer) -> Result<Vec<Volume>, Error> {
+        let created = self.marked(mark::CONTAINER, &container.id.to_string()).await?;
         let mut volumes = Vec::new();
-        for (place, wish) in container.wish.volumes.iter().enumerate().filter(|(_, wish)| wish.is_attached()) {
-            if let Some(id) = &wish.id {
-                let missing = || Error::Refused(format!("the project of the container has no volume {id} that could be lent to it"));
-                volumes.push(self.lent(container, id).await?.ok_or_else(missing)?);
+        for (place, spec) in container.spec.volumes.iter().enumerate().filter(|(_, spec)| spec.is_attached()) {
+            if let Some(id) = &spec.id {
+                let missing =
+                    || Error::Refused(format!("volume {id} does not exist in the container's project, or is managed by Jeroboam"));
+                volumes.push(self.existing_volume(container, id).await?.ok_or_else(missing)?);
                 continue;
             }
             let name = name::own_volume(container.id, place);
-            let there = made.iter().filter(|volume| volume.name.as_ref() == Some(&name) && !volume.status.ends_with("deleting"));
-            let oldest = there.min_by(|a, b| (&a.created_at, &a.id).cmp(&(&b.created_at, &b.id)));
+            let existing = created.iter().filter(|volume| volume.name.as_ref() == Some(&name) && !volume.status.ends_with("deleting"));
+            let oldest = existing.min_by(|a, b| (&a.created_at, &a.id).cmp(&(&b.created_at, &b.id)));
             volumes.push(match oldest {
                 Some(volume) => volume.clone(),
                 None => {
                     let mut marks: BTreeMap<String, String> =
                         mark.labels().into_iter().map(|(key, value)| (key.to_owned(), value)).collect();
                     marks.insert(mark::CONTAINER.to_owned(), container.id.to_string());
-                    let (size, volume_type) = (wish.size.unwrap_or_default().into(), wish.volume_type.as_deref());
-                    let wish = Wish { name: &name, size, volume_type, zone: None, marks: &marks };
-                    cinder::create(&self.cloud.session, wish).await.map_err(meant)?
+                    let (size, volume_type) = (spec.size.unwrap_or_default().into(), spec.volume_type.as_deref());
+                    let spec = Spec { name: &name, size, volume_type, zone: None, marks: &marks };
+                    cinder::create(&self.cloud.session, spec).await.map_err(volume_error)?
                 }
             });
         }
         Ok(volumes)
     }
 
-    /// A volume by its id, if it may be lent to a container.
-    async fn lent(&self, container: &ContainerSpec, id: &str) -> Result<Option<Volume>, Error> {
-        let shown = listed(cinder::show(&self.cloud.session, id).await.map(Vec::from_iter))?;
+    /// Returns the volume with this ID, if the container may use it.
+    async fn existing_volume(&self, container: &DesiredContainer, id: &str) -> Result<Option<Volume>, Error> {
+        let reported = listed(cinder::show(&self.cloud.session, id).await.map(Vec::from_iter))?;
         let theirs = |volume: &Volume| volume.project_id.as_ref() == Some(&container.project_id);
-        Ok(shown.into_iter().find(|volume| theirs(volume) && !volume.metadata.contains_key(mark::CLUSTER)))
+        Ok(reported.into_iter().find(|volume| theirs(volume) && !volume.metadata.contains_key(mark::CLUSTER)))
     }
 
-    /// Leads a volume to a machine; whether it is there.
-    async fn brought(&self, volume: &Volume, server: &str) -> Result<bool, Error> {
+    /// Starts attaching a volume if necessary. Returns whether it is attached to `server`.
+    async fn ensure_attached(&self, volume: &Volume, server: &str) -> Result<bool, Error> {
         match volume.status.as_str() {
-            "available" => self.bring(volume, server).await.map(|()| false),
+            "available" => self.start_attach(volume, server).await.map(|()| false),
             "in-use" if has(server, volume) => Ok(true),
-            "in-use" => Err(Error::Refused(format!("the volume {} is attached to another machine", volume.id))),
+            "in-use" => Err(Error::Refused(format!("the volume {} is attached to another server", volume.id))),
             status if status.starts_with("error") => {
-                let said = cinder::trouble(&self.cloud.session, &volume.id).await.ok().flatten();
-                // Another attempt is to make another one.
+                let reported = cinder::error_message(&self.cloud.session, &volume.id).await.ok().flatten();
+                // Delete it, so that a retry creates a new one.
                 if volume.metadata.contains_key(mark::CONTAINER) {
                     self.removed(volume).await?;
                 }
-                let why = said.unwrap_or_else(|| format!("its status is {status}"));
+                let why = reported.unwrap_or_else(|| format!("its status is {status}"));
                 Err(Error::Refused(format!("the volume {} cannot be used: {why}", volume.id)))
             }
             _ => Ok(false),
         }
     }
 
-    /// Begins to attach a volume that was free a moment ago.
-    async fn bring(&self, volume: &Volume, server: &str) -> Result<(), Error> {
+    /// Starts attaching a volume that was just observed as available.
+    async fn start_attach(&self, volume: &Volume, server: &str) -> Result<(), Error> {
         let session = &self.cloud.session;
         let Err(error) = nova::attach(session, server, &volume.id).await else { return Ok(()) };
-        // An older call may have been faster.
-        let now = cinder::show(session, &volume.id).await.map_err(meant)?;
-        if now.is_some_and(|now| now.status != volume.status) { Ok(()) } else { Err(meant(error)) }
+        // An earlier call may have attached it meanwhile.
+        let now = cinder::show(session, &volume.id).await.map_err(volume_error)?;
+        if now.is_some_and(|now| now.status != volume.status) { Ok(()) } else { Err(volume_error(error)) }
     }
 
-    /// Takes a volume off a machine of the cluster, and removes it if it was made here; whether nothing is left to do about it.
-    async fn let_go(&self, volume: &Volume, machines: &Machines) -> Result<bool, Error> {
+    /// Detaches a volume from the cluster's nodes, and deletes it if we created it. Returns whether that is finished.
+    async fn release_volume(&self, volume: &Volume, machines: &Machines) -> Result<bool, Error> {
         match (volume.status.as_str(), holder(volume, machines)) {
-            ("in-use", Some(server)) => match nova::detach(&self.cloud.session, &server, &volume.id).await.map_err(meant)? {
-                Removal::Held(words) => Err(self.busy(words)),
+            ("in-use", Some(server)) => match nova::detach(&self.cloud.session, &server, &volume.id).await.map_err(volume_error)? {
+                Removal::Held(message) => Err(self.busy(message)),
                 Removal::Gone | Removal::Going => Ok(false),
             },
             ("creating" | "reserved" | "attaching" | "detaching", _) => Ok(false),
@@ -177,22 +178,24 @@ impl Project {
         }
     }
 
-    /// Removes a volume; whether it has gone.
+    /// Deletes a volume. Returns whether it is gone.
     async fn removed(&self, volume: &Volume) -> Result<bool, Error> {
-        match cinder::remove(&self.cloud.session, &volume.id).await.map_err(meant)? {
+        match cinder::remove(&self.cloud.session, &volume.id).await.map_err(volume_error)? {
             Removal::Gone => Ok(true),
             Removal::Going => Ok(false),
-            Removal::Held(words) => Err(self.busy(words)),
+            Removal::Held(message) => Err(self.busy(message)),
         }
     }
 }
 
 fn machines(stack: &Stack) -> Machines {
-    let of = |part: Part| stack.by_number(&part.its("ids")).into_iter().map(move |(number, id)| (id, part.machine(number)));
-    Part::all(stack).into_iter().flat_map(of).collect()
+    let of = |server_group: ServerGroup| {
+        stack.by_number(&server_group.key("ids")).into_iter().map(move |(number, id)| (id, server_group.machine(number)))
+    };
+    ServerGroup::all(stack).into_iter().flat_map(of).collect()
 }
 
-/// The machine of these that has a volume.
+/// Returns the server that a volume is attached to, if it is one of `machines`.
 fn holder(volume: &Volume, machines: &Machines) -> Option<String> {
     machines.keys().find(|server| has(server, volume)).cloned()
 }
@@ -201,29 +204,29 @@ fn has(server: &str, volume: &Volume) -> bool {
     volume.attachments.iter().any(|attachment| attachment.server_id.as_deref() == Some(server))
 }
 
-/// The machine on which a container is to run; where its engine names none, the one at which the engine itself answers.
-fn server(stack: &Stack, machines: &Machines, container: &ContainerSpec) -> Option<String> {
+/// Returns the server of the container's node, by default the first master.
+fn server(stack: &Stack, machines: &Machines, container: &DesiredContainer) -> Option<String> {
     match &container.machine {
         Some(name) => machines.iter().find(|(_, machine)| *machine == name).map(|(server, _)| server.clone()),
-        None => stack.by_number(&Part::Masters.its("ids")).into_values().next(),
+        None => stack.by_number(&ServerGroup::Masters.key("ids")).into_values().next(),
     }
 }
 
-/// Where there is no Cinder, or none that we may ask, there are no volumes.
+/// Treats a missing or forbidden Cinder as having no volumes.
 fn listed(volumes: Result<Vec<Volume>, Cause>) -> Result<Vec<Volume>, Error> {
     match volumes {
         Err(Cause::NoEndpoint { .. } | Cause::Refused { status: 403 | 404, .. }) => Ok(Vec::new()),
-        volumes => volumes.map_err(meant),
+        volumes => volumes.map_err(volume_error),
     }
 }
 
-/// What it means that Cinder or Nova did not do something, in their own words.
-fn meant(error: Cause) -> Error {
+/// Classifies a Cinder or Nova error.
+fn volume_error(error: Cause) -> Error {
     match error {
-        // A quota is used up: that does not pass by itself.
+        // An exceeded quota is permanent.
         Cause::Refused { status: 413, .. } => Error::Refused(error.to_string()),
-        // The machine is at something else.
-        Cause::Refused { status: 409, .. } => Error::Busy { reason: error.to_string(), retry_after: OVERLOADED },
-        error => unanswered(error),
+        // The server is busy with another task.
+        Cause::Refused { status: 409, .. } => Error::Busy { reason: error.to_string(), retry_after: OVERLOAD_BACKOFF },
+        error => transport_error(error),
     }
 }

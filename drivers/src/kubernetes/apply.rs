@@ -1,11 +1,11 @@
-//! Making, changing and removing one workload.
+//! Creates, updates and deletes one workload with optimistic concurrency.
 //!
-//! Each way begins with a look, and each change names what was seen: a create is refused where something is, an apply carries the
-//! `resourceVersion`, a delete the `uid`. A 409 is another look, [`LOOKS`] of them; then it is left to the worker. So of two calls that meet, one
-//! sees what the other did, and the epoch that it finds there says whether it still has anything to do.
+//! Each call reads first, and each write has a precondition: a create fails if the object exists, an apply carries the `resourceVersion`,
+//! and a delete the `uid`. A 409 causes a re-read, up to [`MAX_ATTEMPTS`] times. So of two concurrent calls one sees the other's write, and
+//! the epoch there tells it whether to proceed.
 //!
-//! What a create makes belongs to its maker as if by an update, and an apply would never take away what it no longer says. So the entry of what
-//! we made is turned into one of an apply ([`own`]), before anything else is changed, by whoever finds that it is not.
+//! A create records its fields as an `Update` in `managedFields`, and a later apply would never prune those. So [`convert_to_apply`]
+//! rewrites that entry before any other change.
 
 use std::time::Duration;
 
@@ -16,151 +16,150 @@ use serde_json::{Value, json};
 use crate::{
     error::Error,
     kubernetes::{
-        client::{Client, Content},
-        fault::{Answer, Fault},
-        object::{self, MANAGER, Marks},
+        client::{Client, Payload},
+        error::{CallError, ErrorResponse},
+        object::{self, MANAGER, Metadata},
     },
     mark::Mark,
     provision::Progress,
-    workload::{WorkloadName, WorkloadSpec},
+    workload::{DesiredWorkload, WorkloadName},
 };
 
-/// How often a call that met another one looks again.
-const LOOKS: u32 = 5;
-/// When to come back to what others are changing, or to what is going.
-const SOON: Duration = Duration::from_secs(1);
+/// Attempts after conflicts.
+const MAX_ATTEMPTS: u32 = 5;
+/// Backoff for a contended or terminating object.
+const RETRY_AFTER: Duration = Duration::from_secs(1);
 
-/// Makes it, adopts it or leads it to its manifest; what it is afterwards.
-pub(crate) async fn apply(client: &Client, mark: &Mark, workload: &WorkloadSpec) -> Result<Value, Fault> {
+/// Creates, adopts or updates the workload, and returns the resulting object.
+pub(crate) async fn apply(client: &Client, mark: &Mark, workload: &DesiredWorkload) -> Result<Value, CallError> {
     let path = object::path(&workload.name);
-    for _ in 0..LOOKS {
+    for _ in 0..MAX_ATTEMPTS {
         let done = match client.get(&path).await? {
-            None => make(client, mark, workload).await,
+            None => create(client, mark, workload).await,
             Some(found) => {
-                changeable(&found, mark, workload)?;
-                lead(client, mark, workload, found).await
+                check_changeable(&found, mark, workload)?;
+                update(client, mark, workload, found).await
             }
         };
         match done {
-            Err(fault) if fault.is(409) => {}
+            Err(failure) if failure.is(409) => {}
             done => return done,
         }
     }
-    Err(disputed(&workload.name).into())
+    Err(conflict(&workload.name).into())
 }
 
-/// Makes what is not there.
-async fn make(client: &Client, mark: &Mark, workload: &WorkloadSpec) -> Result<Value, Fault> {
+async fn create(client: &Client, mark: &Mark, workload: &DesiredWorkload) -> Result<Value, CallError> {
     let WorkloadName { kind, namespace, .. } = &workload.name;
     let path = format!("{}?fieldManager={MANAGER}", object::collection(*kind, namespace));
-    let made = client.object(Method::POST, &path, &Content::Object(object::stamped(mark, workload))).await;
-    match made {
-        Ok(made) => own(client, &object::path(&workload.name), made).await,
-        // The path names the namespace only: there is none.
-        Err(Fault::Answer(answer)) if answer.status == 404 => Err(Error::Refused(answer.words).into()),
-        Err(fault) => Err(fault),
+    let created = client.object(Method::POST, &path, &Payload::Object(object::with_mark(mark, workload))).await;
+    match created {
+        Ok(created) => convert_to_apply(client, &object::path(&workload.name), created).await,
+        // The path names only the namespace, so that is missing.
+        Err(CallError::Response(response)) if response.status == 404 => Err(Error::Refused(response.message).into()),
+        Err(failure) => Err(failure),
     }
 }
 
-/// Leads what is there, and ours, to the manifest.
-async fn lead(client: &Client, mark: &Mark, workload: &WorkloadSpec, found: Value) -> Result<Value, Fault> {
+/// Applies the manifest to an existing object of ours.
+async fn update(client: &Client, mark: &Mark, workload: &DesiredWorkload, found: Value) -> Result<Value, CallError> {
     let path = object::path(&workload.name);
-    let found = Marks::read(&own(client, &path, found).await?);
-    let mut wanted = object::stamped(mark, workload);
+    let found = Metadata::read(&convert_to_apply(client, &path, found).await?);
+    let mut wanted = object::with_mark(mark, workload);
     if let Some(metadata) = wanted.get_mut("metadata").and_then(Value::as_object_mut) {
         metadata.insert("resourceVersion".to_owned(), json!(found.version));
         metadata.insert("uid".to_owned(), json!(found.uid));
     }
-    // Others may have changed fields of the manifest by hand; who asks for the manifest wants what it says.
+    // The manifest wins over manual edits of its fields.
     let path = format!("{path}?fieldManager={MANAGER}&force=true");
-    let applied = client.object(Method::PATCH, &path, &Content::Apply(wanted)).await;
+    let applied = client.object(Method::PATCH, &path, &Payload::Apply(wanted)).await;
     match applied {
-        // It went meanwhile: another look will see that.
-        Err(Fault::Answer(answer)) if answer.status == 404 => Err(Fault::Answer(Answer { status: 409, ..answer })),
+        // The object was deleted meanwhile; treat that as a conflict and read again.
+        Err(CallError::Response(response)) if response.status == 404 => Err(CallError::Response(ErrorResponse { status: 409, ..response })),
         applied => applied,
     }
 }
 
-/// Refuses what is not ours, what a newer owner has led, and what is going.
-fn changeable(found: &Value, mark: &Mark, workload: &WorkloadSpec) -> Result<(), Error> {
-    let marks = Marks::read(found);
+/// Fails if we did not create the object, if it was written under a newer epoch, or if it is being deleted.
+fn check_changeable(found: &Value, mark: &Mark, workload: &DesiredWorkload) -> Result<(), Error> {
+    let meta = Metadata::read(found);
     let name = &workload.name;
-    if !marks.are(mark.cluster, workload.id) {
-        return Err(Error::Refused(format!("there is a {name} already that was not made by this service; it is left alone")));
+    if !meta.belongs_to(mark.cluster, workload.id) {
+        return Err(Error::Refused(format!("{name} already exists and was not created by Jeroboam; it is left alone")));
     }
-    newer(&marks, mark, name)?;
-    if marks.leaving {
-        return Err(Error::Busy { reason: format!("the {name} is still being removed"), retry_after: SOON });
-    }
-    Ok(())
-}
-
-/// Refuses what a newer owner has led.
-fn newer(marks: &Marks, mark: &Mark, name: &WorkloadName) -> Result<(), Error> {
-    if marks.epoch > mark.epoch {
-        let words = format!("the {name} was led by a newer owner, under epoch {}; this call is of epoch {}", marks.epoch, mark.epoch);
-        return Err(Error::Refused(words));
+    check_epoch(&meta, mark, name)?;
+    if meta.deleting {
+        return Err(Error::Busy { reason: format!("the {name} is still being removed"), retry_after: RETRY_AFTER });
     }
     Ok(())
 }
 
-fn disputed(name: &WorkloadName) -> Error {
-    Error::Busy { reason: format!("the {name} is being changed by somebody else at the same time"), retry_after: SOON }
+/// Fails if the object was written under a newer epoch.
+fn check_epoch(meta: &Metadata, mark: &Mark, name: &WorkloadName) -> Result<(), Error> {
+    if meta.epoch > mark.epoch {
+        let message = format!("the {name} was changed by a newer owner under epoch {}; this call has epoch {}", meta.epoch, mark.epoch);
+        return Err(Error::Refused(message));
+    }
+    Ok(())
 }
 
-/// Turns what we own by having made it into what we own by applying; the object afterwards.
-async fn own(client: &Client, path: &str, object: Value) -> Result<Value, Fault> {
+fn conflict(name: &WorkloadName) -> Error {
+    Error::Busy { reason: format!("the {name} is being modified concurrently"), retry_after: RETRY_AFTER }
+}
+
+/// Changes our `managedFields` entry from `Update` to `Apply`, and returns the resulting object.
+async fn convert_to_apply(client: &Client, path: &str, object: Value) -> Result<Value, CallError> {
     let Some(entries) = applied_entries(&object) else { return Ok(object) };
-    let version = Marks::read(&object).version;
+    let version = Metadata::read(&object).version;
     let patch = json!({"metadata": {"resourceVersion": version, "managedFields": entries}});
     let path = format!("{path}?fieldManager={MANAGER}");
-    client.object(Method::PATCH, &path, &Content::Merge(patch)).await
+    client.object(Method::PATCH, &path, &Payload::Merge(patch)).await
 }
 
-/// Who owns which field, with our entry as one of an apply; `None`: it is one, or there is none.
+/// Returns the converted `managedFields`, or `None` if there is nothing to convert.
 fn applied_entries(object: &Value) -> Option<Vec<Value>> {
     let mut entries = object.pointer("/metadata/managedFields")?.as_array()?.clone();
-    let said = |entry: &Value, key: &str| entry.get(key).and_then(Value::as_str).unwrap_or_default().to_owned();
-    let ours = |entry: &Value| said(entry, "manager") == MANAGER && said(entry, "subresource").is_empty();
-    if entries.iter().any(|entry| ours(entry) && said(entry, "operation") == "Apply") {
+    let reported = |entry: &Value, key: &str| entry.get(key).and_then(Value::as_str).unwrap_or_default().to_owned();
+    let ours = |entry: &Value| reported(entry, "manager") == MANAGER && reported(entry, "subresource").is_empty();
+    if entries.iter().any(|entry| ours(entry) && reported(entry, "operation") == "Apply") {
         return None;
     }
-    let made = entries.iter_mut().find(|entry| ours(entry) && said(entry, "operation") == "Update")?;
-    made.as_object_mut()?.insert("operation".to_owned(), json!("Apply"));
+    let created = entries.iter_mut().find(|entry| ours(entry) && reported(entry, "operation") == "Update")?;
+    created.as_object_mut()?.insert("operation".to_owned(), json!("Apply"));
     Some(entries)
 }
 
-/// Asks for it to go; done when it is no longer there.
-pub(crate) async fn withdraw(client: &Client, mark: &Mark, id: WorkloadId, name: &WorkloadName) -> Result<Progress<()>, Fault> {
+/// Deletes the workload. It is done once the object no longer exists.
+pub(crate) async fn withdraw(client: &Client, mark: &Mark, id: WorkloadId, name: &WorkloadName) -> Result<Progress<()>, CallError> {
     let path = object::path(name);
-    let going = Progress::Working { look_again: SOON };
-    for _ in 0..LOOKS {
+    let going = Progress::Working { poll_after: RETRY_AFTER };
+    for _ in 0..MAX_ATTEMPTS {
         let Some(found) = client.get(&path).await? else { return Ok(Progress::Done(())) };
-        let marks = Marks::read(&found);
-        if !marks.are(mark.cluster, id) {
+        let meta = Metadata::read(&found);
+        if !meta.belongs_to(mark.cluster, id) {
             return Ok(Progress::Done(()));
         }
-        if marks.leaving {
+        if meta.deleting {
             return Ok(going);
         }
-        newer(&marks, mark, name)?;
-        // A controller's pods go before it does; by its own default they would stay.
+        check_epoch(&meta, mark, name)?;
+        // By default, deleting a replication controller orphans its pods.
         let policy = if name.kind == WorkloadKind::ReplicationController { "Foreground" } else { "Background" };
         let options = json!({
             "apiVersion": "v1",
             "kind": "DeleteOptions",
             "propagationPolicy": policy,
-            "preconditions": {"uid": marks.uid, "resourceVersion": marks.version},
+            "preconditions": {"uid": meta.uid, "resourceVersion": meta.version},
         });
-        let deleted = client.bytes(Method::DELETE, &path, &Content::Object(options)).await;
+        let deleted = client.bytes(Method::DELETE, &path, &Payload::Object(options)).await;
         match deleted {
-            // It may be gone at once; the next look says so.
+            // The next read tells whether it is already gone.
             Ok(_) => {}
-            Err(fault) if fault.is(404) || fault.is(409) => {}
-            Err(fault) => return Err(fault),
+            Err(failure) if failure.is(404) || failure.is(409) => {}
+            Err(failure) => return Err(failure),
         }
     }
-    Err(disputed(name).into())
+    Err(conflict(name).into())
 }
 
 #[cfg(test)]
@@ -171,8 +170,8 @@ mod tests {
     fn what_was_made_becomes_what_is_applied_once() {
         let entry = |manager: &str, operation: &str| json!({"manager": manager, "operation": operation, "fieldsV1": {}});
         let object = |entries: Vec<Value>| json!({"metadata": {"managedFields": entries}});
-        let made = object(vec![entry("kubelet", "Update"), entry(MANAGER, "Update")]);
-        assert_eq!(applied_entries(&made), Some(vec![entry("kubelet", "Update"), entry(MANAGER, "Apply")]));
+        let created = object(vec![entry("kubelet", "Update"), entry(MANAGER, "Update")]);
+        assert_eq!(applied_entries(&created), Some(vec![entry("kubelet", "Update"), entry(MANAGER, "Apply")]));
         assert_eq!(applied_entries(&object(vec![entry(MANAGER, "Apply"), entry(MANAGER, "Update")])), None);
         assert_eq!(applied_entries(&object(vec![entry("kubectl", "Update")])), None);
         assert_eq!(applied_entries(&json!({})), None);

@@ -1,4 +1,4 @@
-//! One API server: its address, what it is shown, a client made when first needed, and bounds.
+//! A lazily connected client for one API server, with timeouts and size limits.
 
 use std::{
     fmt,
@@ -23,22 +23,22 @@ use crate::{
     access::{Access, Identity},
     caller::Caller,
     error::Error,
-    kubernetes::fault::{Answer, Fault},
+    kubernetes::error::{CallError, ErrorResponse},
 };
 
-/// Until there is a connection.
+/// The connect timeout.
 const CONNECT: Duration = Duration::from_secs(5);
-/// The longest answer that is not a stream, bytes: a portion of a list of large objects.
-const ANSWER_MAX: usize = 32 << 20;
-/// How much of a refusal is read, bytes.
-const REFUSAL_MAX: usize = 64 << 10;
+/// The largest non-streaming response in bytes, enough for a page of large objects.
+const RESPONSE_MAX: usize = 32 << 20;
+/// The most bytes read from an error response.
+const ERROR_BODY_MAX: usize = 64 << 10;
 
-/// An API server. Nothing is opened before the first call.
+/// A client for one API server. It connects on the first call.
 pub struct Client {
     address: String,
     uri: Uri,
     access: Access,
-    made: Mutex<Option<kube::Client>>,
+    cached: Mutex<Option<kube::Client>>,
 }
 
 impl fmt::Debug for Client {
@@ -47,19 +47,19 @@ impl fmt::Debug for Client {
     }
 }
 
-/// What is sent with a request.
-pub(crate) enum Content {
-    /// Nothing.
+/// A request body.
+pub(crate) enum Payload {
+    /// No body.
     Nothing,
-    /// An object.
+    /// A complete object.
     Object(Value),
-    /// What an object should be, for a server-side apply: JSON, which is YAML.
+    /// A server-side apply patch. JSON is valid YAML.
     Apply(Value),
-    /// What of an object is to change.
+    /// A JSON merge patch.
     Merge(Value),
 }
 
-impl Content {
+impl Payload {
     fn parts(&self) -> (Option<&'static str>, Option<&Value>) {
         match self {
             Self::Nothing => (None, None),
@@ -71,141 +71,139 @@ impl Content {
 }
 
 impl Client {
-    /// A client for `https://host:port` or `http://host:port`. Errors are about the address only.
+    /// Creates a client for `https://host:port` or `http://host:port`. Fails if the address is invalid.
     pub fn new(address: &str, access: Access) -> Result<Self, Error> {
-        let refused = || Error::Refused(format!("{address:?} is no address of a Kubernetes API; https://host:port is"));
+        let refused = || Error::Refused(format!("invalid Kubernetes API address {address:?}; expected https://host:port"));
         let uri: Uri = address.trim_end_matches('/').parse().map_err(|_| refused())?;
         if !matches!(uri.scheme_str(), Some("http" | "https")) || uri.host().is_none_or(str::is_empty) || uri.query().is_some() {
             return Err(refused());
         }
-        Ok(Self { address: address.to_owned(), uri, access, made: Mutex::new(None) })
+        Ok(Self { address: address.to_owned(), uri, access, cached: Mutex::new(None) })
     }
 
-    /// Its address, as given.
+    /// Returns the address as configured.
     pub fn address(&self) -> &str {
         &self.address
     }
 
-    /// What it shows.
     pub(crate) fn access(&self) -> &Access {
         &self.access
     }
 
-    /// The library's client.
+    /// Returns the cached kube client.
     fn kube(&self) -> Result<kube::Client, Error> {
-        let mut made = self.made.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(client) = made.as_ref() {
+        let mut cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(client) = cached.as_ref() {
             return Ok(client.clone());
         }
-        let client = kube::Client::try_from(self.config()?).map_err(|failure| Error::from(Fault::from(failure)))?;
-        *made = Some(client.clone());
+        let client = kube::Client::try_from(self.config()?).map_err(|failure| Error::from(CallError::from(failure)))?;
+        *cached = Some(client.clone());
         Ok(client)
     }
 
-    /// A client of its own for one execution, which the library sends: what it sends carries whoever is the [`Caller`] now.
-    pub(crate) fn for_this_call(&self) -> Result<kube::Client, Error> {
+    /// Creates a kube client whose requests carry the current [`Caller`], for exec, where kube builds the request.
+    pub(crate) fn with_current_caller(&self) -> Result<kube::Client, Error> {
         let mut config = self.config()?;
         let headers = Caller::current().map(|caller| caller.headers()).unwrap_or_default();
         config.headers = headers.into_iter().filter_map(|(name, value)| Some((name?, value))).collect();
-        kube::Client::try_from(config).map_err(|failure| Error::from(Fault::from(failure)))
+        kube::Client::try_from(config).map_err(|failure| Error::from(CallError::from(failure)))
     }
 
     fn config(&self) -> Result<Config, Error> {
         let mut config = Config::new(self.uri.clone());
         config.connect_timeout = Some(CONNECT);
         config.default_retry = false;
-        config.auth_info = shown(&self.access.identity)?;
+        config.auth_info = auth_info(&self.access.identity)?;
         if let Some(authority) = &self.access.authority {
             let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(authority.as_bytes()).collect();
-            let certificates =
-                certificates.map_err(|error| Error::Refused(format!("the authority of the cluster cannot be read: {error}")))?;
+            let certificates = certificates.map_err(|error| Error::Refused(format!("invalid cluster CA certificate: {error}")))?;
             if certificates.is_empty() {
-                return Err(Error::Refused("the authority of the cluster holds no certificate".to_owned()));
+                return Err(Error::Refused("the cluster's CA bundle contains no certificate".to_owned()));
             }
             config.root_cert = Some(certificates.into_iter().map(|certificate| certificate.to_vec()).collect());
         }
         Ok(config)
     }
 
-    /// Asks, and gives the answer if it is a success.
-    async fn ask(&self, method: Method, path: &str, content: &Content) -> Result<Response<Body>, Fault> {
+    /// Sends a request. A status other than 2xx is an error.
+    async fn send(&self, method: Method, path: &str, content: &Payload) -> Result<Response<Body>, CallError> {
         let (kind, value) = content.parts();
         let mut request = Request::builder().method(method).uri(path);
         if let Some(kind) = kind {
             request = request.header(header::CONTENT_TYPE, kind);
         }
         let body = value.map(|value| value.to_string().into_bytes()).unwrap_or_default();
-        let unsendable = |error: http::Error| Error::Refused(format!("what is asked for cannot be sent: {error}"));
+        let unsendable = |error: http::Error| Error::Refused(format!("invalid Kubernetes request: {error}"));
         let mut request = request.header(header::ACCEPT, "application/json").body(Body::from(body)).map_err(unsendable)?;
         if let Some(caller) = Caller::current() {
             request.headers_mut().extend(caller.headers());
         }
-        let answer = self.kube()?.send(request).await.map_err(Fault::from)?;
-        if answer.status().is_success() {
-            return Ok(answer);
+        let response = self.kube()?.send(request).await.map_err(CallError::from)?;
+        if response.status().is_success() {
+            return Ok(response);
         }
-        let status = answer.status().as_u16();
-        let retry_after = answer.headers().get(header::RETRY_AFTER).and_then(|value| value.to_str().ok()).map(str::to_owned);
-        let words = Limited::new(answer.into_body(), REFUSAL_MAX).collect().await;
-        let words = words.map(|words| words.to_bytes()).unwrap_or_default();
-        Err(Fault::Answer(Answer::read(status, &words, retry_after.as_deref())))
+        let status = response.status().as_u16();
+        let retry_after = response.headers().get(header::RETRY_AFTER).and_then(|value| value.to_str().ok()).map(str::to_owned);
+        let message = Limited::new(response.into_body(), ERROR_BODY_MAX).collect().await;
+        let message = message.map(|message| message.to_bytes()).unwrap_or_default();
+        Err(CallError::Response(ErrorResponse::read(status, &message, retry_after.as_deref())))
     }
 
-    /// The whole answer.
-    pub(crate) async fn bytes(&self, method: Method, path: &str, content: &Content) -> Result<Bytes, Fault> {
-        let answer = self.ask(method, path, content).await?;
-        let whole = Limited::new(answer.into_body(), ANSWER_MAX).collect().await;
+    /// Sends a request and reads the whole response body.
+    pub(crate) async fn bytes(&self, method: Method, path: &str, content: &Payload) -> Result<Bytes, CallError> {
+        let response = self.send(method, path, content).await?;
+        let body = Limited::new(response.into_body(), RESPONSE_MAX).collect().await;
         let broke = |error: Box<dyn std::error::Error + Send + Sync>| {
-            Error::Timeout(format!("the answer of the Kubernetes API broke off: {error}"))
+            Error::Timeout(format!("failed to read the response of the Kubernetes API: {error}"))
         };
-        Ok(whole.map_err(broke)?.to_bytes())
+        Ok(body.map_err(broke)?.to_bytes())
     }
 
-    /// The whole answer as an object.
-    pub(crate) async fn object(&self, method: Method, path: &str, content: &Content) -> Result<Value, Fault> {
+    /// Sends a request and parses the response as JSON.
+    pub(crate) async fn object(&self, method: Method, path: &str, content: &Payload) -> Result<Value, CallError> {
         let bytes = self.bytes(method, path, content).await?;
-        let unread = |error: serde_json::Error| Error::Broken(format!("the Kubernetes API answered what cannot be read: {error}"));
+        let unread = |error: serde_json::Error| Error::Broken(format!("invalid response from the Kubernetes API: {error}"));
         Ok(serde_json::from_slice(&bytes).map_err(unread)?)
     }
 
-    /// An object, or that it is not there.
-    pub(crate) async fn get(&self, path: &str) -> Result<Option<Value>, Fault> {
-        match self.object(Method::GET, path, &Content::Nothing).await {
+    /// Fetches an object, if it exists.
+    pub(crate) async fn get(&self, path: &str) -> Result<Option<Value>, CallError> {
+        match self.object(Method::GET, path, &Payload::Nothing).await {
             Ok(object) => Ok(Some(object)),
-            Err(fault) if fault.is(404) => Ok(None),
-            Err(fault) => Err(fault),
+            Err(failure) if failure.is(404) => Ok(None),
+            Err(failure) => Err(failure),
         }
     }
 
-    /// An answer that comes piece by piece.
-    pub(crate) async fn stream(&self, path: &str) -> Result<BoxStream<'static, Result<Bytes, Error>>, Fault> {
-        let answer = self.ask(Method::GET, path, &Content::Nothing).await?;
-        Ok(answer.into_body().into_data_stream().map_err(|failure| Error::from(Fault::from(failure))).boxed())
+    /// Sends a GET request and streams the response body.
+    pub(crate) async fn stream(&self, path: &str) -> Result<BoxStream<'static, Result<Bytes, Error>>, CallError> {
+        let response = self.send(Method::GET, path, &Payload::Nothing).await?;
+        Ok(response.into_body().into_data_stream().map_err(|failure| Error::from(CallError::from(failure))).boxed())
     }
 }
 
-/// Ends `call` after `limit`; `what` is for the words of the error.
-pub(crate) async fn within<T>(limit: Duration, what: &str, call: impl Future<Output = Result<T, Fault>>) -> Result<T, Error> {
+/// Runs `call` with a timeout. `what` names the action in the error.
+pub(crate) async fn with_timeout<T>(limit: Duration, what: &str, call: impl Future<Output = Result<T, CallError>>) -> Result<T, Error> {
     match tokio::time::timeout(limit, call).await {
         Ok(result) => result.map_err(Error::from),
-        Err(_) => Err(Error::Timeout(format!("the Kubernetes API did not finish to {what} within {} s", limit.as_secs()))),
+        Err(_) => Err(Error::Timeout(format!("the Kubernetes API did not {what} within {} s", limit.as_secs()))),
     }
 }
 
-/// Who we are, in the library's words.
-fn shown(identity: &Identity) -> Result<AuthInfo, Error> {
-    let said = match identity {
-        Identity::Nobody => json!({}),
+/// Converts credentials to kube's type.
+fn auth_info(identity: &Identity) -> Result<AuthInfo, Error> {
+    let reported = match identity {
+        Identity::Anonymous => json!({}),
         Identity::Certificate { certificate, key } => {
             json!({"client-certificate-data": BASE64.encode(certificate), "client-key-data": BASE64.encode(key)})
         }
         Identity::Token(token) => json!({"token": token}),
         Identity::Password { user, password } => json!({"username": user, "password": password}),
     };
-    serde_json::from_value(said).map_err(|_| Error::Refused("the credentials of the cluster cannot be used".to_owned()))
+    serde_json::from_value(reported).map_err(|_| Error::Refused("invalid cluster credentials".to_owned()))
 }
 
-/// A value as part of a query.
+/// Percent-encodes a query value.
 pub(crate) fn encoded(value: &str) -> String {
     value.bytes().fold(String::with_capacity(value.len()), |mut text, byte| {
         if byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.' | b'_' | b'~') {
@@ -259,7 +257,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_call_that_never_ends_is_ended() {
-        let error = within(Duration::from_secs(3), "look", std::future::pending::<Result<(), Fault>>()).await.unwrap_err();
+        let error = with_timeout(Duration::from_secs(3), "look", std::future::pending::<Result<(), CallError>>()).await.unwrap_err();
         assert_eq!(error.class(), Class::Timeout);
     }
 

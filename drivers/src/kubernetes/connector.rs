@@ -1,65 +1,74 @@
-//! Finding the client for a cluster's server, and keeping it between looks.
+//! Selects and caches the client for a cluster's API server.
 
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, PoisonError},
 };
 
+use model::id::ClusterId;
+
 use crate::{
     access::Access,
-    attach::{self, Attach},
+    desired::DesiredCluster,
     engine::{Connector, Engine},
     error::Error,
     kubernetes::{Client, KubernetesEngine},
-    seen::Provisioned,
-    spec::ClusterSpec,
+    observed::Provisioned,
 };
 
-/// Clients that are kept; where there are more servers, all are forgotten and made again as they are needed.
-const KEPT: usize = 1024;
+/// The client cache is cleared when it reaches this size.
+const MAX_CACHED: usize = 1024;
 
-/// Connects to Kubernetes APIs: the coe `kubernetes`.
+/// The driver whose clusters share a server.
+pub(crate) const ATTACH_DRIVER: &str = "attach";
+
+/// Returns the namespace of a cluster on a shared server.
+pub(crate) fn namespace(cluster: ClusterId) -> String {
+    format!("jeroboam-{cluster}")
+}
+
+/// Connects to Kubernetes APIs, for the COE `kubernetes`.
 ///
 /// Credentials come with the cluster. Only clusters of the driver `attach`, which are confined to a namespace, get the operator's.
 #[derive(Debug, Default)]
 pub struct KubernetesConnector {
-    known: Vec<Arc<Client>>,
+    attached: Vec<Arc<Client>>,
     allow_privileged: bool,
-    made: Mutex<BTreeMap<String, Arc<Client>>>,
+    cached: Mutex<BTreeMap<String, Arc<Client>>>,
 }
 
 impl KubernetesConnector {
-    /// A connector that uses the clients and the pod security setting of `attach` for the clusters of that driver.
-    pub fn new(attach: &Attach) -> Self {
-        Self { known: attach.clients(), allow_privileged: attach.allows_privileged(), made: Mutex::default() }
+    /// Creates a connector with the clients and the pod security setting of the driver `attach`.
+    pub fn new(attached: Vec<Arc<Client>>, allow_privileged: bool) -> Self {
+        Self { attached, allow_privileged, cached: Mutex::default() }
     }
 
     fn client(&self, address: &str, access: Option<&Access>) -> Result<Arc<Client>, Error> {
         let access = access.cloned().unwrap_or_default();
-        let mut made = self.made.lock().unwrap_or_else(PoisonError::into_inner);
-        // Credentials are replaced now and then: a client that shows others is no longer wanted.
-        if let Some(client) = made.get(address).filter(|client| *client.access() == access) {
+        let mut cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
+        // After a credential rotation the cached client is stale.
+        if let Some(client) = cached.get(address).filter(|client| *client.access() == access) {
             return Ok(Arc::clone(client));
         }
         let client = Arc::new(Client::new(address, access)?);
-        if made.len() >= KEPT {
-            made.clear();
+        if cached.len() >= MAX_CACHED {
+            cached.clear();
         }
-        made.insert(address.to_owned(), Arc::clone(&client));
+        cached.insert(address.to_owned(), Arc::clone(&client));
         Ok(client)
     }
 }
 
 impl Connector for KubernetesConnector {
-    fn connect(&self, cluster: &ClusterSpec, provisioned: &Provisioned) -> Result<Arc<dyn Engine>, Error> {
+    fn connect(&self, cluster: &DesiredCluster, provisioned: &Provisioned) -> Result<Arc<dyn Engine>, Error> {
         let address = provisioned.api_address.as_deref();
         let address = address.ok_or_else(|| Error::Broken("the address of the cluster's API is not known yet".to_owned()))?;
-        let home = (cluster.driver == attach::NAME).then(|| attach::namespace(cluster.id));
-        let client = match self.known.iter().find(|client| home.is_some() && client.address() == address) {
-            Some(known) => Arc::clone(known),
+        let confined_to = (cluster.driver == ATTACH_DRIVER).then(|| namespace(cluster.id));
+        let client = match self.attached.iter().find(|client| confined_to.is_some() && client.address() == address) {
+            Some(attached) => Arc::clone(attached),
             None => self.client(address, cluster.access.as_ref())?,
         };
-        let engine = KubernetesEngine::new(client, cluster.id, home);
+        let engine = KubernetesEngine::new(client, cluster.id, confined_to);
         Ok(Arc::new(if self.allow_privileged { engine.allow_privileged() } else { engine }))
     }
 }
@@ -77,9 +86,9 @@ mod tests {
         assert!(Arc::ptr_eq(&connector.client("https://10.0.0.2:6443", Some(&token("a"))).unwrap(), &first));
         assert!(!Arc::ptr_eq(&connector.client("https://10.0.0.2:6443", Some(&token("b"))).unwrap(), &first));
         assert!(connector.client("nonsense", None).is_err());
-        for port in 1..=KEPT {
+        for port in 1..=MAX_CACHED {
             connector.client(&format!("https://10.0.0.3:{port}"), None).unwrap();
         }
-        assert!(connector.made.lock().unwrap().len() <= KEPT);
+        assert!(connector.cached.lock().unwrap().len() <= MAX_CACHED);
     }
 }

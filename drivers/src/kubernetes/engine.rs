@@ -1,4 +1,4 @@
-//! The engine trait over a Kubernetes API: bounds here, the doing in the neighbouring files.
+//! Implements [`Engine`] for Kubernetes. This file sets the timeouts; its siblings do the work.
 
 use std::sync::Arc;
 
@@ -17,38 +17,38 @@ use crate::{
     error::Error,
     kubernetes::{
         apply,
-        client::{Client, Content, encoded, within},
-        fault::{Answer, Fault},
+        client::{Client, Payload, encoded, with_timeout},
+        error::{CallError, ErrorResponse},
         object::{self, DEFAULT, list, text},
-        output, pod_security, sight, watch,
+        observe, output, pod_security, watch,
     },
     limit,
     mark::Mark,
+    observed::ObservedEngine,
     provision::Progress,
-    seen::EngineSeen,
-    workload::{WorkloadName, WorkloadSeen, WorkloadSpec},
+    workload::{DesiredWorkload, ObservedWorkload, WorkloadName},
 };
 
-/// Things in one portion of a list.
-const PORTION: usize = 500;
-/// How often a list is begun anew because the server has forgotten its beginning.
-const LISTS: u32 = 3;
+/// Items per page of a list.
+const PAGE_SIZE: usize = 500;
+/// Attempts at a list whose continue token expires.
+const MAX_RELISTS: u32 = 3;
 
 /// One cluster's Kubernetes API.
 #[derive(Clone, Debug)]
 pub struct KubernetesEngine {
     client: Arc<Client>,
     cluster: ClusterId,
-    /// The one namespace that the cluster has on a server that others use, too.
-    home: Option<String>,
+    /// The cluster's only namespace, if the server is shared.
+    namespace_on_server: Option<String>,
     /// Whether manifests must pass [`pod_security`].
     enforce_pod_security: bool,
 }
 
 impl KubernetesEngine {
-    /// An engine for the cluster's server; `home`: the one namespace that it has there, if it shares it.
-    pub fn new(client: Arc<Client>, cluster: ClusterId, home: Option<String>) -> Self {
-        Self { client, cluster, enforce_pod_security: home.is_some(), home }
+    /// Creates an engine. `namespace_on_server` confines the cluster to one namespace of a shared server.
+    pub fn new(client: Arc<Client>, cluster: ClusterId, namespace_on_server: Option<String>) -> Self {
+        Self { client, cluster, enforce_pod_security: namespace_on_server.is_some(), namespace_on_server }
     }
 
     /// Turns off the pod security check that applies on a shared server.
@@ -57,11 +57,13 @@ impl KubernetesEngine {
         Self { enforce_pod_security: false, ..self }
     }
 
-    /// The name as the server has it.
-    fn outside(&self, name: &WorkloadName) -> Result<WorkloadName, Error> {
-        match &self.home {
+    /// Maps a tenant's workload name to the name on the server.
+    fn server_name(&self, name: &WorkloadName) -> Result<WorkloadName, Error> {
+        match &self.namespace_on_server {
             None => Ok(name.clone()),
-            Some(home) if name.namespace == DEFAULT => Ok(WorkloadName { namespace: home.clone(), ..name.clone() }),
+            Some(namespace_on_server) if name.namespace == DEFAULT => {
+                Ok(WorkloadName { namespace: namespace_on_server.clone(), ..name.clone() })
+            }
             Some(_) => Err(Error::Refused(format!(
                 "this cluster shares its Kubernetes API with others and has only the namespace {DEFAULT}, not {}",
                 name.namespace
@@ -69,72 +71,72 @@ impl KubernetesEngine {
         }
     }
 
-    /// What the users of the cluster call a namespace; `None`: it is not theirs.
-    fn inside<'a>(&self, namespace: &'a str) -> Option<&'a str> {
-        match &self.home {
+    /// Maps a namespace on the server to the tenant's name for it. Returns `None` for a foreign namespace.
+    fn tenant_namespace<'a>(&self, namespace: &'a str) -> Option<&'a str> {
+        match &self.namespace_on_server {
             None => Some(namespace),
-            Some(home) => (home == namespace).then_some(DEFAULT),
+            Some(namespace_on_server) => (namespace_on_server == namespace).then_some(DEFAULT),
         }
     }
 
-    fn seen(&self, kind: WorkloadKind, object: &Value) -> Option<WorkloadSeen> {
-        sight::workload(kind, object, self.inside(text(object, "/metadata/namespace")?)?)
+    fn observed(&self, kind: WorkloadKind, object: &Value) -> Option<ObservedWorkload> {
+        observe::workload(kind, object, self.tenant_namespace(text(object, "/metadata/namespace")?)?)
     }
 
-    async fn describe(&self) -> Result<EngineSeen, Fault> {
-        let version = self.client.object(Method::GET, "/version", &Content::Nothing).await?;
-        let readiness = match self.client.bytes(Method::GET, "/readyz", &Content::Nothing).await {
+    async fn describe(&self) -> Result<ObservedEngine, CallError> {
+        let version = self.client.object(Method::GET, "/version", &Payload::Nothing).await?;
+        let readiness = match self.client.bytes(Method::GET, "/readyz", &Payload::Nothing).await {
             Ok(_) => "ok".to_owned(),
-            // It answers, and says that it is not well.
-            Err(Fault::Answer(Answer { status: 500.., words, .. })) => words,
-            Err(fault) => return Err(fault),
+            // The server responds, but reports that it is not ready.
+            Err(CallError::Response(ErrorResponse { status: 500.., message, .. })) => message,
+            Err(failure) => return Err(failure),
         };
-        let nodes = self.listed("/api/v1/nodes?").await?;
-        Ok(sight::engine(&version, &readiness, &nodes))
+        let nodes = self.list_all("/api/v1/nodes?").await?;
+        Ok(observe::engine(&version, &readiness, &nodes))
     }
 
-    /// A whole list, portion by portion; `path` with a query begun. One that takes so long that the server forgets where it began is begun anew.
-    async fn listed(&self, path: &str) -> Result<Vec<Value>, Fault> {
+    /// Lists all pages, and restarts if the continue token expires. `path` must end in `?` or `&`.
+    async fn list_all(&self, path: &str) -> Result<Vec<Value>, CallError> {
         let mut attempt = 1;
         loop {
-            match self.portions(path).await {
-                Err(fault) if fault.is(410) && attempt < LISTS => attempt += 1,
-                listed => return listed,
+            match self.list_pages(path).await {
+                Err(failure) if failure.is(410) && attempt < MAX_RELISTS => attempt += 1,
+                list_all => return list_all,
             }
         }
     }
 
-    async fn portions(&self, path: &str) -> Result<Vec<Value>, Fault> {
-        let mut things = Vec::new();
+    async fn list_pages(&self, path: &str) -> Result<Vec<Value>, CallError> {
+        let mut items = Vec::new();
         let mut next = String::new();
         loop {
-            let portion = self.client.object(Method::GET, &format!("{path}limit={PORTION}{next}"), &Content::Nothing).await?;
-            things.extend_from_slice(list(&portion, "/items"));
-            if things.len() > limit::WORKLOADS {
-                return Err(Error::Broken(format!("there are more than {} things of one kind", limit::WORKLOADS)).into());
+            let page = self.client.object(Method::GET, &format!("{path}limit={PAGE_SIZE}{next}"), &Payload::Nothing).await?;
+            items.extend_from_slice(list(&page, "/items"));
+            if items.len() > limit::WORKLOADS {
+                return Err(Error::Broken(format!("cannot list more than {} objects of one kind", limit::WORKLOADS)).into());
             }
-            match text(&portion, "/metadata/continue") {
+            match text(&page, "/metadata/continue") {
                 Some(more) => next = format!("&continue={}", encoded(more)),
-                None => return Ok(things),
+                None => return Ok(items),
             }
         }
     }
 
-    async fn all(&self, cluster: ClusterId) -> Result<Vec<WorkloadSeen>, Fault> {
-        let mut seen = Vec::new();
+    async fn all(&self, cluster: ClusterId) -> Result<Vec<ObservedWorkload>, CallError> {
+        let mut observed = Vec::new();
         for kind in WorkloadKind::ALL {
-            let listed = self.listed(&format!("{}&", object::ours(kind, cluster))).await?;
-            seen.extend(listed.iter().filter_map(|object| self.seen(kind, object)));
+            let list_all = self.list_all(&format!("{}&", object::list_path(kind, cluster))).await?;
+            observed.extend(list_all.iter().filter_map(|object| self.observed(kind, object)));
         }
-        seen.sort_by_key(|seen| seen.id);
-        Ok(seen)
+        observed.sort_by_key(|observed| observed.id);
+        Ok(observed)
     }
 }
 
 #[async_trait]
 impl Engine for KubernetesEngine {
-    async fn look(&self) -> Result<EngineSeen, Error> {
-        within(limit::LOOK, "describe itself", self.describe()).await
+    async fn look(&self) -> Result<ObservedEngine, Error> {
+        with_timeout(limit::LOOK, "report its status", self.describe()).await
     }
 
     fn watch(&self) -> Option<Watch> {
@@ -142,31 +144,31 @@ impl Engine for KubernetesEngine {
         Some(Watch { endpoint, hints: watch::hints(&self.client, self.cluster) })
     }
 
-    async fn workloads(&self, cluster: ClusterId) -> Result<Vec<WorkloadSeen>, Error> {
-        within(limit::LOOK, "list what runs", self.all(cluster)).await
+    async fn workloads(&self, cluster: ClusterId) -> Result<Vec<ObservedWorkload>, Error> {
+        with_timeout(limit::LOOK, "list the workloads", self.all(cluster)).await
     }
 
-    async fn workload(&self, id: WorkloadId, name: &WorkloadName) -> Result<Option<WorkloadSeen>, Error> {
-        let outside = self.outside(name)?;
-        let path = object::path(&outside);
-        let found = within(limit::LOOK, "show what runs", self.client.get(&path)).await?;
-        let seen = found.and_then(|object| self.seen(name.kind, &object));
-        Ok(seen.filter(|seen| seen.id == id && seen.cluster == self.cluster))
+    async fn workload(&self, id: WorkloadId, name: &WorkloadName) -> Result<Option<ObservedWorkload>, Error> {
+        let server_name = self.server_name(name)?;
+        let path = object::path(&server_name);
+        let found = with_timeout(limit::LOOK, "return the workload", self.client.get(&path)).await?;
+        let observed = found.and_then(|object| self.observed(name.kind, &object));
+        Ok(observed.filter(|observed| observed.id == id && observed.cluster == self.cluster))
     }
 
-    async fn apply(&self, mark: &Mark, workload: &WorkloadSpec) -> Result<Progress<WorkloadSeen>, Error> {
-        let outside = WorkloadSpec { name: self.outside(&workload.name)?, ..workload.clone() };
+    async fn apply(&self, mark: &Mark, workload: &DesiredWorkload) -> Result<Progress<ObservedWorkload>, Error> {
+        let server_name = DesiredWorkload { name: self.server_name(&workload.name)?, ..workload.clone() };
         if self.enforce_pod_security {
             pod_security::check(workload.name.kind, &workload.manifest)?;
         }
-        let object = within(limit::CHANGE, "apply the manifest", apply::apply(&self.client, mark, &outside)).await?;
-        let unmarked = || Error::Broken("the Kubernetes API shows no marks on what it was told to mark".to_owned());
-        self.seen(workload.name.kind, &object).map(Progress::Done).ok_or_else(unmarked)
+        let object = with_timeout(limit::CHANGE, "apply the manifest", apply::apply(&self.client, mark, &server_name)).await?;
+        let unmarked = || Error::Broken("the Kubernetes API returned the applied object without Jeroboam's labels".to_owned());
+        self.observed(workload.name.kind, &object).map(Progress::Done).ok_or_else(unmarked)
     }
 
     async fn withdraw(&self, mark: &Mark, id: WorkloadId, name: &WorkloadName) -> Result<Progress<()>, Error> {
-        let outside = self.outside(name)?;
-        within(limit::REMOVE, "remove what runs", apply::withdraw(&self.client, mark, id, &outside)).await
+        let server_name = self.server_name(name)?;
+        with_timeout(limit::REMOVE, "delete the workload", apply::withdraw(&self.client, mark, id, &server_name)).await
     }
 
     async fn pod_logs(
@@ -175,12 +177,12 @@ impl Engine for KubernetesEngine {
         container: Option<&str>,
         options: &LogOptions,
     ) -> Result<BoxStream<'static, Result<Bytes, Error>>, Error> {
-        let outside = self.outside(name)?;
-        within(limit::OPEN, "open the logs", output::logs(&self.client, &outside, container, options)).await
+        let server_name = self.server_name(name)?;
+        with_timeout(limit::OPEN, "open the logs", output::logs(&self.client, &server_name, container, options)).await
     }
 
     async fn pod_execute(&self, _mark: &Mark, name: &WorkloadName, container: Option<&str>, command: &str) -> Result<Execution, Error> {
-        let (outside, words) = (self.outside(name)?, docker::words(command)?);
-        within(limit::OPEN, "begin the command", output::execute(&self.client, &outside, container, words)).await
+        let (server_name, words) = (self.server_name(name)?, docker::split_command(command)?);
+        with_timeout(limit::OPEN, "start the command", output::execute(&self.client, &server_name, container, words)).await
     }
 }

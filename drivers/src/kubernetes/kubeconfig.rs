@@ -1,7 +1,7 @@
-//! Reading a kubeconfig: where a server is and what it is shown.
+//! Reads a server's address and credentials from a kubeconfig.
 //!
-//! An operator's file, not a user's: files that it names are read. Programs that it would run to get a token are refused: what a member runs is
-//! not a matter of such a file.
+//! The file comes from the operator, so the files that it refers to are read. Exec and auth-provider plugins are rejected: a kubeconfig
+//! must not make a member run programs.
 
 use std::path::Path;
 
@@ -10,109 +10,151 @@ use input::{
     pem,
     yaml::{self, Node},
 };
+use kube::config::{AuthInfo, Kubeconfig};
+use secrecy::{ExposeSecret as _, SecretString};
 
 use crate::{
     access::{Access, Identity},
     error::Error,
 };
 
-/// A server as a kubeconfig describes it.
+/// The fields for which a type error names the line, with or without the suffix `-data`.
+const STRING_FIELDS: [&str; 9] = [
+    "current-context",
+    "server",
+    "certificate-authority",
+    "client-certificate",
+    "client-key",
+    "token",
+    "tokenFile",
+    "username",
+    "password",
+];
+
+/// The server of a kubeconfig's current context.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Server {
-    /// Its address.
+    /// The URL of the API server.
     pub address: String,
-    /// What it is shown.
+    /// The CA and the credentials.
     pub access: Access,
 }
 
-/// The server of the current context of a kubeconfig in a file.
+/// Reads a kubeconfig file and returns the server of its current context.
 pub fn read(path: &Path) -> Result<Server, Error> {
     let text = input::read(path).map_err(unreadable)?;
     let server = current_server(&text, path.parent().unwrap_or(Path::new(".")));
     server.map_err(|cause| Error::Refused(format!("kubeconfig {}: {cause}", path.display())))
 }
 
-/// The server of the current context; `folder`: where relative names of files begin.
-pub fn parse(text: &str, folder: &Path) -> Result<Server, Error> {
-    current_server(text, folder).map_err(|cause| Error::Refused(format!("kubeconfig: {cause}")))
+/// As [`read`], for the file's text. Relative paths are resolved against `dir`.
+pub fn parse(text: &str, dir: &Path) -> Result<Server, Error> {
+    current_server(text, dir).map_err(|cause| Error::Refused(format!("kubeconfig: {cause}")))
 }
 
 fn unreadable(error: input::Error) -> Error {
     Error::Refused(format!("kubeconfig {error}"))
 }
 
-/// Only the current context is interpreted, so other entries may have any shape.
+/// Resolves the current context. `kube::Config` is bypassed: it reads referenced files without `input`'s decoding, and accepts exec
+/// plugins.
 fn current_server(text: &str, directory: &Path) -> Result<Server, String> {
-    let file = yaml::document(text).map_err(|error| error.to_string())?.ok_or("the file is empty")?;
-    let name = field(&file, "current-context")?.ok_or("there is no current context; set one with `kubectl config use-context`")?;
-    let context = named(&file, "context", name).ok_or_else(|| format!("there is no current context: {name} is not in contexts"))?;
-    let name = field(context, "cluster")?.ok_or("the current context names no cluster")?;
-    let cluster = named(&file, "cluster", name).ok_or_else(|| format!("the cluster {name} is not in clusters"))?;
-    let address = field(cluster, "server")?.ok_or_else(|| format!("the cluster {name} has no server"))?.to_owned();
-    if field(cluster, "insecure-skip-tls-verify")?.is_some_and(|flag| !["false", "no", "n", "off"].contains(&flag.to_lowercase().as_str()))
-    {
+    let file = load(text)?;
+    let name =
+        non_empty(file.current_context.as_deref()).ok_or("there is no current context; set one with `kubectl config use-context`")?;
+    let context = file.contexts.iter().find(|entry| entry.name == name);
+    let context = context.ok_or_else(|| format!("there is no current context: {name} is not in contexts"))?;
+    let context = context.context.as_ref().filter(|context| !context.cluster.is_empty()).ok_or("the current context names no cluster")?;
+
+    let name = &context.cluster;
+    let cluster = file.clusters.iter().find(|entry| entry.name == *name).ok_or_else(|| format!("the cluster {name} is not in clusters"))?;
+    let cluster = cluster.cluster.clone().unwrap_or_default();
+    let address = non_empty(cluster.server.as_deref()).ok_or_else(|| format!("the cluster {name} has no server"))?.to_owned();
+    if cluster.insecure_skip_tls_verify == Some(true) {
         return Err("insecure-skip-tls-verify asks not to check the server's certificate; set certificate-authority instead".to_owned());
     }
-    let authority = pem_field(cluster, "certificate-authority", directory, pem::certificates)?;
-    let identity = match field(context, "user")?.map(|name| (name, named(&file, "user", name))) {
-        Some((_, Some(user))) => identity(user, directory)?,
+    let (data, path) = (cluster.certificate_authority_data.as_deref(), cluster.certificate_authority.as_deref());
+    let authority = read_pem("certificate-authority", (data, path), directory, pem::certificates)?;
+
+    let user = non_empty(context.user.as_deref()).map(|name| (name, file.auth_infos.iter().find(|entry| entry.name == name)));
+    let identity = match user {
+        Some((_, Some(entry))) => identity(&entry.auth_info.clone().unwrap_or_default(), directory)?,
         Some((name, None)) if address.starts_with("https://") => return Err(format!("the user {name} is not in users")),
-        _ => Identity::Nobody,
+        _ => Identity::Anonymous,
     };
     Ok(Server { address, access: Access { authority, identity } })
 }
 
-fn identity(user: &Node, directory: &Path) -> Result<Identity, String> {
-    if let Some(key) = ["exec", "auth-provider"].into_iter().find(|key| user.get(key).is_some()) {
+/// Parses with kube's loader. Its errors quote the file, secrets included, so ours come from `input`, which also bounds the document's
+/// size.
+fn load(text: &str) -> Result<Kubeconfig, String> {
+    let document = yaml::document(text).map_err(|error| error.to_string())?.ok_or("the file is empty")?;
+    Kubeconfig::from_yaml(&input::normalize(text)).map_err(|_| {
+        let fallback = "a field is missing, duplicated or of the wrong type; rewrite the file with `kubectl config view --minify --raw`";
+        find_non_string(&document).unwrap_or_else(|| fallback.to_owned())
+    })
+}
+
+/// Describes the first of the [`STRING_FIELDS`] that holds a list or a mapping.
+fn find_non_string(node: &Node) -> Option<String> {
+    let in_mapping = node.entries().into_iter().find_map(|(key, value)| {
+        if STRING_FIELDS.contains(&key.trim_end_matches("-data")) && !value.is_null() && value.text().is_none() {
+            return Some(format!("line {}: {key} must be a string", value.line));
+        }
+        find_non_string(value)
+    });
+    in_mapping.or_else(|| node.items()?.iter().find_map(find_non_string))
+}
+
+fn identity(user: &AuthInfo, directory: &Path) -> Result<Identity, String> {
+    if user.exec.is_some() || user.auth_provider.is_some() {
+        let key = if user.exec.is_some() { "exec" } else { "auth-provider" };
         return Err(format!("{key} names a program that issues tokens, which is not run; use a token or a client certificate"));
     }
-    let certificate = pem_field(user, "client-certificate", directory, pem::certificates)?;
-    let key = pem_field(user, "client-key", directory, |bytes| pem::private_key(bytes).map(|key| key.to_string()))?;
+    let source = (user.client_certificate_data.as_deref(), user.client_certificate.as_deref());
+    let certificate = read_pem("client-certificate", source, directory, pem::certificates)?;
+    let source = (expose(user.client_key_data.as_ref()), user.client_key.as_deref());
+    let key = read_pem("client-key", source, directory, |bytes| pem::private_key(bytes).map(|key| key.to_string()))?;
     let incomplete = certificate.is_some() != key.is_some();
     if let (Some(certificate), Some(key)) = (certificate, key) {
         return Ok(Identity::Certificate { certificate, key });
     }
-    if let Some(token) = field(user, "token")? {
+    if let Some(token) = expose(user.token.as_ref()) {
         return Ok(Identity::Token(token.trim().to_owned()));
     }
-    if let Some(path) = field(user, "tokenFile")? {
+    if let Some(path) = non_empty(user.token_file.as_deref()) {
         let token = input::read_token(&directory.join(path)).map_err(|error| format!("tokenFile {error}"))?;
         return Ok(Identity::Token(token.to_string()));
     }
-    match (field(user, "username")?, field(user, "password")?) {
+    match (non_empty(user.username.as_deref()), expose(user.password.as_ref())) {
         (Some(user), Some(password)) => Ok(Identity::Password { user: user.to_owned(), password: password.to_owned() }),
         _ if incomplete => Err("the user needs both client-certificate and client-key".to_owned()),
-        _ => Ok(Identity::Nobody),
+        _ => Ok(Identity::Anonymous),
     }
 }
 
-/// The settings of the cluster, context or user with this name. An entry without settings stands for itself.
-fn named<'a>(file: &'a Node, kind: &str, name: &str) -> Option<&'a Node> {
-    let entries = file.get(&format!("{kind}s"))?.items()?;
-    let entry = entries.iter().find(|entry| entry.get("name").and_then(Node::text) == Some(name))?;
-    Some(entry.get(kind).unwrap_or(entry))
+/// As in kubectl, an empty string counts as absent.
+fn non_empty(text: Option<&str>) -> Option<&str> {
+    text.filter(|text| !text.is_empty())
 }
 
-/// A string field. As in kubectl, an empty one counts as absent.
-fn field<'a>(node: &'a Node, key: &str) -> Result<Option<&'a str>, String> {
-    let Some(value) = node.get(key) else { return Ok(None) };
-    let text = value.text().ok_or_else(|| format!("line {}: {key} must be a string", value.line))?;
-    Ok(Some(text).filter(|text| !text.is_empty()))
+fn expose(secret: Option<&SecretString>) -> Option<&str> {
+    non_empty(secret.map(SecretString::expose_secret))
 }
 
-/// PEM from `KEY-data` in base64, or from the file that `KEY` names.
-fn pem_field(
-    node: &Node,
+/// Reads PEM from the base64 in `KEY-data`, or else from the file that `KEY` names.
+fn read_pem(
     key: &str,
+    (data, path): (Option<&str>, Option<&str>),
     directory: &Path,
     convert: fn(&[u8]) -> Result<String, input::Error>,
 ) -> Result<Option<String>, String> {
-    if let Some(data) = field(node, &format!("{key}-data"))? {
+    if let Some(data) = non_empty(data) {
         let bytes = BASE64.decode(data.split_whitespace().collect::<String>());
         let bytes = bytes.map_err(|_| format!("{key}-data is not valid base64; it must be the output of `base64 FILE`"))?;
         return convert(&bytes).map(Some).map_err(|error| format!("{key}-data: {error}"));
     }
-    field(node, key)?.map(|path| input::read_with(&directory.join(path), convert).map_err(|error| format!("{key} {error}"))).transpose()
+    non_empty(path).map(|path| input::read_with(&directory.join(path), convert).map_err(|error| format!("{key} {error}"))).transpose()
 }
 
 #[cfg(test)]
@@ -143,7 +185,7 @@ mod tests {
         assert_eq!((with.address.as_str(), with.access.authority.as_ref()), ("https://10.0.0.5:6443", Some(&certificate)));
         assert_eq!(with.access.identity, Identity::Certificate { certificate, key });
         assert_eq!(server("", "token: t").unwrap().access.identity, Identity::Token("t".to_owned()));
-        assert_eq!(server("", "").unwrap().access.identity, Identity::Nobody);
+        assert_eq!(server("", "").unwrap().access.identity, Identity::Anonymous);
         let password = Identity::Password { user: "a".to_owned(), password: "b".to_owned() };
         assert_eq!(server("", "username: a, password: b").unwrap().access.identity, password);
     }
@@ -156,6 +198,14 @@ mod tests {
         assert_eq!(server.access, Access { authority: None, identity: Identity::Token("0070".to_owned()) });
         let misspelt = parse(&plain.replace("user: u}", "user: v}"), Path::new("/")).unwrap_err().to_string();
         assert!(misspelt.contains("the user v is not in users"), "{misspelt}");
+    }
+
+    #[test]
+    fn errors_quote_no_secret() {
+        for user in ["token: [planted]", "token: planted, as-groups: planted"] {
+            let error = server("", user).unwrap_err().to_string();
+            assert!(!error.contains("planted"), "{error}");
+        }
     }
 
     #[test]

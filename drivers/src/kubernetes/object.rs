@@ -1,4 +1,4 @@
-//! Objects: where they are, what we write into them, what we read out of them.
+//! API paths of objects, and the metadata that we write to and read from them.
 
 use model::{
     id::{ClusterId, OperationId, WorkloadId},
@@ -9,18 +9,19 @@ use serde_json::{Map, Value, json};
 use crate::{
     kubernetes::client::encoded,
     mark::{self, Mark},
-    workload::{WorkloadName, WorkloadSpec},
+    workload::{DesiredWorkload, WorkloadName},
 };
 
-/// Under which name we change things.
+/// Our field manager name.
 pub(crate) const MANAGER: &str = "jeroboam";
-/// The namespace that is meant when nobody says another.
+/// The default namespace.
 pub(crate) const DEFAULT: &str = "default";
 
-/// What the server writes into an object, and nobody else.
-const SERVERS: [&str; 7] = ["creationTimestamp", "deletionTimestamp", "generation", "managedFields", "resourceVersion", "selfLink", "uid"];
+/// Metadata fields that only the server sets.
+const SERVER_FIELDS: [&str; 7] =
+    ["creationTimestamp", "deletionTimestamp", "generation", "managedFields", "resourceVersion", "selfLink", "uid"];
 
-/// The word of a kind in a path.
+/// Returns a kind's resource name in API paths.
 fn plural(kind: WorkloadKind) -> &'static str {
     match kind {
         WorkloadKind::Pod => "pods",
@@ -29,34 +30,34 @@ fn plural(kind: WorkloadKind) -> &'static str {
     }
 }
 
-/// Where things of a kind are made in a namespace.
+/// Returns the path of a kind's collection in a namespace.
 pub(crate) fn collection(kind: WorkloadKind, namespace: &str) -> String {
     format!("/api/v1/namespaces/{namespace}/{}", plural(kind))
 }
 
-/// Where one is.
+/// Returns the path of an object.
 pub(crate) fn path(name: &WorkloadName) -> String {
     format!("{}/{}", collection(name.kind, &name.namespace), name.name)
 }
 
-/// Where all things of a kind are that carry a cluster's label.
-pub(crate) fn ours(kind: WorkloadKind, cluster: ClusterId) -> String {
+/// Returns the path that lists a cluster's objects of one kind in all namespaces.
+pub(crate) fn list_path(kind: WorkloadKind, cluster: ClusterId) -> String {
     let selector = encoded(&format!("{}={cluster},{}", mark::CLUSTER, mark::WORKLOAD));
     format!("/api/v1/{}?labelSelector={selector}", plural(kind))
 }
 
-/// The labels and annotations of what is made under a mark.
+/// Returns the labels that identify a workload.
 pub(crate) fn labels(mark: &Mark, id: WorkloadId) -> Value {
     json!({mark::CLUSTER: mark.cluster.to_string(), mark::WORKLOAD: id.to_string()})
 }
 
-/// See [`labels`].
+/// Returns the annotations with the epoch and the operation.
 pub(crate) fn annotations(mark: &Mark) -> Value {
     json!({mark::EPOCH: mark.epoch.to_string(), mark::OPERATION: mark.operation.to_string()})
 }
 
-/// What a workload should be: its manifest with our marks, and with what old servers do not fill in by themselves.
-pub(crate) fn stamped(mark: &Mark, workload: &WorkloadSpec) -> Value {
+/// Returns the manifest with our labels and annotations, and with the defaults that old servers lack.
+pub(crate) fn with_mark(mark: &Mark, workload: &DesiredWorkload) -> Value {
     let mut object = workload.manifest.clone();
     // The server gives a controller without labels those of its template, but not once it has ours.
     let unlabelled = object.pointer("/metadata/labels").and_then(Value::as_object).is_none_or(Map::is_empty);
@@ -67,7 +68,7 @@ pub(crate) fn stamped(mark: &Mark, workload: &WorkloadSpec) -> Value {
     top.remove("status");
     extend(top, "metadata", json!({"name": workload.name.name, "namespace": workload.name.namespace}));
     if let Some(metadata) = top.get_mut("metadata").and_then(Value::as_object_mut) {
-        for field in SERVERS {
+        for field in SERVER_FIELDS {
             metadata.remove(field);
         }
         extend(metadata, "labels", inherited.unwrap_or_default());
@@ -78,7 +79,7 @@ pub(crate) fn stamped(mark: &Mark, workload: &WorkloadSpec) -> Value {
     object
 }
 
-/// Puts entries into the mapping under a key, which is made when it is not there.
+/// Merges `more` into the object at `key`, which is created if necessary.
 fn extend(map: &mut Map<String, Value>, key: &str, more: Value) {
     let mut entries = match map.remove(key) {
         Some(Value::Object(entries)) => entries,
@@ -90,9 +91,10 @@ fn extend(map: &mut Map<String, Value>, key: &str, more: Value) {
     map.insert(key.to_owned(), Value::Object(entries));
 }
 
-/// Writes out the protocol of every port: it is part of a port's key, and servers before 1.21 have no default for it there.
+/// Sets the default protocol of every port. It is part of the port's merge key, which servers before 1.21 do not default.
 fn protocols(object: &mut Value) {
-    let containers = ["/spec", "/spec/template/spec"].map(|spec| ["containers", "initContainers"].map(|list| format!("{spec}/{list}")));
+    let containers =
+        ["/spec", "/spec/template/spec"].map(|desired| ["containers", "initContainers"].map(|list| format!("{desired}/{list}")));
     for pointer in containers.as_flattened() {
         for container in object.pointer_mut(pointer).and_then(Value::as_array_mut).into_iter().flatten() {
             with_protocol(container.get_mut("ports"));
@@ -109,20 +111,20 @@ fn with_protocol(ports: Option<&mut Value>) {
     }
 }
 
-/// What is read out of the metadata of an object.
+/// The metadata of an object that the driver uses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Marks {
+pub(crate) struct Metadata {
     pub(crate) cluster: Option<ClusterId>,
     pub(crate) workload: Option<WorkloadId>,
     pub(crate) epoch: u64,
     pub(crate) operation: Option<OperationId>,
     pub(crate) uid: String,
     pub(crate) version: String,
-    /// That it is on its way out.
-    pub(crate) leaving: bool,
+    /// Whether it has a `deletionTimestamp`.
+    pub(crate) deleting: bool,
 }
 
-impl Marks {
+impl Metadata {
     pub(crate) fn read(object: &Value) -> Self {
         let text = |pointer: &str| object.pointer(pointer).and_then(Value::as_str);
         let under = |map: &str, key: &str| object.pointer(map).and_then(|map| map.get(key)).and_then(Value::as_str);
@@ -135,22 +137,22 @@ impl Marks {
             operation: annotation(mark::OPERATION).and_then(|id| id.parse().ok()),
             uid: text("/metadata/uid").unwrap_or_default().to_owned(),
             version: text("/metadata/resourceVersion").unwrap_or_default().to_owned(),
-            leaving: object.pointer("/metadata/deletionTimestamp").is_some_and(|at| !at.is_null()),
+            deleting: object.pointer("/metadata/deletionTimestamp").is_some_and(|at| !at.is_null()),
         }
     }
 
-    /// Whether it is this workload of this cluster.
-    pub(crate) fn are(&self, cluster: ClusterId, workload: WorkloadId) -> bool {
+    /// Returns whether the object is this workload of this cluster.
+    pub(crate) fn belongs_to(&self, cluster: ClusterId, workload: WorkloadId) -> bool {
         self.cluster == Some(cluster) && self.workload == Some(workload)
     }
 }
 
-/// The text at a place, if there is one.
+/// Returns the non-empty string at a JSON pointer.
 pub(crate) fn text<'a>(object: &'a Value, pointer: &str) -> Option<&'a str> {
     object.pointer(pointer).and_then(Value::as_str).filter(|text| !text.is_empty())
 }
 
-/// The list at a place; empty if there is none.
+/// Returns the array at a JSON pointer, or an empty slice.
 pub(crate) fn list<'a>(object: &'a Value, pointer: &str) -> &'a [Value] {
     object.pointer(pointer).and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default()
 }
@@ -165,9 +167,9 @@ mod tests {
         Mark { cluster: Uuid::from_u128(1).into(), epoch: 812, operation: Uuid::from_u128(3).into() }
     }
 
-    fn spec(kind: WorkloadKind, manifest: Value) -> WorkloadSpec {
+    fn desired(kind: WorkloadKind, manifest: Value) -> DesiredWorkload {
         let name = WorkloadName { kind, namespace: "bay".to_owned(), name: "web".to_owned() };
-        WorkloadSpec { id: Uuid::from_u128(2).into(), name, manifest }
+        DesiredWorkload { id: Uuid::from_u128(2).into(), name, manifest }
     }
 
     #[test]
@@ -177,13 +179,10 @@ mod tests {
             "spec": {"containers": [{"image": "i", "ports": [{"containerPort": 80}, {"containerPort": 53, "protocol": "UDP"}]}]},
             "status": {"phase": "Running"},
         });
-        let object = stamped(&mark(), &spec(WorkloadKind::Pod, manifest));
-        let marks = Marks::read(&object);
-        assert!(marks.are(Uuid::from_u128(1).into(), Uuid::from_u128(2).into()));
-        assert_eq!(
-            (marks.epoch, marks.operation, marks.uid.as_str(), marks.version.as_str()),
-            (812, Some(Uuid::from_u128(3).into()), "", "")
-        );
+        let object = with_mark(&mark(), &desired(WorkloadKind::Pod, manifest));
+        let meta = Metadata::read(&object);
+        assert!(meta.belongs_to(Uuid::from_u128(1).into(), Uuid::from_u128(2).into()));
+        assert_eq!((meta.epoch, meta.operation, meta.uid.as_str(), meta.version.as_str()), (812, Some(Uuid::from_u128(3).into()), "", ""));
         assert_eq!((text(&object, "/kind"), text(&object, "/apiVersion")), (Some("Pod"), Some("v1")));
         assert_eq!((text(&object, "/metadata/namespace"), text(&object, "/metadata/labels/a")), (Some("bay"), Some("b")));
         let protocols: Vec<_> = list(&object, "/spec/containers/0/ports").iter().map(|port| text(port, "/protocol")).collect();
@@ -193,10 +192,10 @@ mod tests {
 
     #[test]
     fn ports_of_services_and_of_a_controllers_pods_have_protocols() {
-        let service = stamped(&mark(), &spec(WorkloadKind::Service, json!({"spec": {"ports": [{"port": 80}]}})));
+        let service = with_mark(&mark(), &desired(WorkloadKind::Service, json!({"spec": {"ports": [{"port": 80}]}})));
         assert_eq!(text(&service, "/spec/ports/0/protocol"), Some("TCP"));
         let template = json!({"spec": {"initContainers": [{"ports": [{"containerPort": 1}]}], "containers": [{}]}});
-        let controller = stamped(&mark(), &spec(WorkloadKind::ReplicationController, json!({"spec": {"template": template}})));
+        let controller = with_mark(&mark(), &desired(WorkloadKind::ReplicationController, json!({"spec": {"template": template}})));
         assert_eq!(text(&controller, "/spec/template/spec/initContainers/0/ports/0/protocol"), Some("TCP"));
     }
 
@@ -204,14 +203,17 @@ mod tests {
     fn a_controller_without_labels_gets_those_of_its_template() {
         for (own, expected) in [(json!(null), Some("web")), (json!({"a": "b"}), None)] {
             let manifest = json!({"metadata": {"labels": own}, "spec": {"template": {"metadata": {"labels": {"app": "web"}}}}});
-            assert_eq!(text(&stamped(&mark(), &spec(WorkloadKind::ReplicationController, manifest)), "/metadata/labels/app"), expected);
+            assert_eq!(
+                text(&with_mark(&mark(), &desired(WorkloadKind::ReplicationController, manifest)), "/metadata/labels/app"),
+                expected
+            );
         }
     }
 
     #[test]
     fn what_carries_no_marks_is_nobodys() {
-        let marks = Marks::read(&json!({"metadata": {"uid": "u", "deletionTimestamp": "2026-01-01T00:00:00Z"}}));
-        assert_eq!(marks, Marks { uid: "u".to_owned(), leaving: true, ..Marks::default() });
-        assert!(!marks.are(ClusterId::default(), WorkloadId::default()));
+        let meta = Metadata::read(&json!({"metadata": {"uid": "u", "deletionTimestamp": "2026-01-01T00:00:00Z"}}));
+        assert_eq!(meta, Metadata { uid: "u".to_owned(), deleting: true, ..Metadata::default() });
+        assert!(!meta.belongs_to(ClusterId::default(), WorkloadId::default()));
     }
 }

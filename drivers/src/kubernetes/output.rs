@@ -1,4 +1,4 @@
-//! What the containers of pods say: logs and executions, bounded in bytes and in time.
+//! Pod logs and exec output, limited in size and time.
 
 use futures::{
     FutureExt, StreamExt,
@@ -15,121 +15,134 @@ use tokio::{io::AsyncRead, time::Instant};
 use tokio_util::io::ReaderStream;
 
 use crate::{
-    cut::Cut,
+    bounded_output::BoundedOutput,
     engine::{Bytes, Execution, LogOptions},
     error::Error,
     kubernetes::{
         client::{Client, encoded},
-        fault::Fault,
+        error::CallError,
         object::{self, list, text},
     },
     limit,
     workload::WorkloadName,
 };
 
-/// What is read beyond the cut of an execution's output, so that its exit status still comes. Bytes.
-const BEYOND: u64 = 16 * limit::EXECUTE_BYTES;
-/// What the library holds of each stream until it is read, bytes.
-const HELD: usize = 64 << 10;
+/// Bytes of exec output that are discarded after truncation, so that the exit code still arrives.
+const DRAIN_BYTES: u64 = 16 * limit::EXECUTE_BYTES;
+/// kube's buffer size per stream, in bytes.
+const STREAM_BUFFER: usize = 64 << 10;
 
-/// The logs of one of a pod's containers.
+/// Streams the logs of a pod's container.
 pub(crate) async fn logs(
     client: &Client,
     name: &WorkloadName,
     container: Option<&str>,
     options: &LogOptions,
-) -> Result<BoxStream<'static, Result<Bytes, Error>>, Fault> {
+) -> Result<BoxStream<'static, Result<Bytes, Error>>, CallError> {
     if !(options.stdout && options.stderr) {
-        return Err(Error::Refused("Kubernetes keeps one log of both streams; they cannot be had alone".to_owned()).into());
+        return Err(Error::Refused("Kubernetes cannot separate stdout from stderr in logs; request both".to_owned()).into());
     }
     let (container, _) = container_of(client, name, container).await?;
     let mut path = format!("{}/log?container={}", object::path(name), encoded(&container));
-    let mut say = |word: &str| path.push_str(word);
+    let mut append = |word: &str| path.push_str(word);
     if options.timestamps {
-        say("&timestamps=true");
+        append("&timestamps=true");
     }
     if options.follow {
-        say("&follow=true");
+        append("&follow=true");
     }
     if let Some(lines) = options.tail {
-        say(&format!("&tailLines={lines}"));
+        append(&format!("&tailLines={lines}"));
     }
     if let Some(since) = options.since {
         let moment = jiff::Timestamp::from_second(i64::from(since)).map(|moment| moment.to_string()).unwrap_or_default();
-        say(&format!("&sinceTime={}", encoded(&moment)));
+        append(&format!("&sinceTime={}", encoded(&moment)));
     }
     let inner = client.stream(&path).await?;
-    let silence = (!options.follow).then_some(limit::SILENCE);
-    Ok(Cut { left: options.bytes_max, beyond: 0, silence, until: None, noted: false, inner: Some(inner) }.stream())
+    let idle_timeout = (!options.follow).then_some(limit::SILENCE);
+    Ok(BoundedOutput { remaining: options.bytes_max, drain: 0, idle_timeout, deadline: None, truncated: false, inner: Some(inner) }
+        .stream())
 }
 
-/// The container that is meant, the first when none is named, and whether it runs.
-async fn container_of(client: &Client, name: &WorkloadName, container: Option<&str>) -> Result<(String, bool), Fault> {
+/// Returns the name of the selected container, by default the first, and whether it is running.
+async fn container_of(client: &Client, name: &WorkloadName, container: Option<&str>) -> Result<(String, bool), CallError> {
     if name.kind != WorkloadKind::Pod {
         return Err(Error::Refused(format!("a {} has no containers of its own", name.kind.noun())).into());
     }
     let pod = client.get(&object::path(name)).await?;
-    let pod: Value = pod.ok_or_else(|| Error::Gone(format!("there is no {name}")))?;
+    let pod: Value = pod.ok_or_else(|| Error::Gone(format!("the {name} does not exist")))?;
     let mut names = list(&pod, "/spec/containers").iter().filter_map(|container| text(container, "/name"));
-    let meant = match container {
+    let selected = match container {
         None => names.next(),
         Some(container) => names.find(|name| *name == container),
     };
-    let meant = meant.ok_or_else(|| Error::Gone(format!("the {name} has no such container")))?;
+    let selected = selected.ok_or_else(|| Error::Gone(format!("the {name} has no such container")))?;
     let mut states = list(&pod, "/status/containerStatuses").iter();
-    let state = states.find(|state| text(state, "/name") == Some(meant));
+    let state = states.find(|state| text(state, "/name") == Some(selected));
     let runs = state.is_some_and(|state| state.pointer("/state/running").is_some());
-    Ok((meant.to_owned(), runs))
+    Ok((selected.to_owned(), runs))
 }
 
-/// Runs a command in one of a pod's containers. Without standard input: servers of old cannot be told that it has ended.
-pub(crate) async fn execute(client: &Client, name: &WorkloadName, container: Option<&str>, words: Vec<String>) -> Result<Execution, Fault> {
+/// Runs a command in a pod's container. There is no stdin, because old servers cannot be told that it is closed.
+pub(crate) async fn execute(
+    client: &Client,
+    name: &WorkloadName,
+    container: Option<&str>,
+    words: Vec<String>,
+) -> Result<Execution, CallError> {
     if words.is_empty() {
         return Err(Error::Refused("there is no command to execute".to_owned()).into());
     }
     let (container, runs) = container_of(client, name, container).await?;
     if !runs {
-        return Err(Error::State(format!("the container {container} of the {name} does not run")).into());
+        return Err(Error::State(format!("the container {container} of the {name} is not running")).into());
     }
-    let pods: Api<Pod> = Api::namespaced(client.for_this_call()?, &name.namespace);
+    let pods: Api<Pod> = Api::namespaced(client.with_current_caller()?, &name.namespace);
     let options = AttachParams {
         container: Some(container),
         stdin: false,
         stdout: true,
         stderr: true,
         tty: false,
-        max_stdout_buf_size: Some(HELD),
-        max_stderr_buf_size: Some(HELD),
+        max_stdout_buf_size: Some(STREAM_BUFFER),
+        max_stderr_buf_size: Some(STREAM_BUFFER),
         ..AttachParams::default()
     };
     let process = pods.exec(&name.name, words, &options).await?;
-    Ok(shown(process))
+    Ok(into_execution(process))
 }
 
-fn shown(mut process: AttachedProcess) -> Execution {
+fn into_execution(mut process: AttachedProcess) -> Execution {
     let status = process.take_status();
-    let streams = [process.stdout().map(pieces), process.stderr().map(pieces)];
-    // Dropping the process ends it: it is kept for as long as its output is read.
-    let output = stream::select_all(streams.into_iter().flatten()).map(move |piece| {
+    let streams = [process.stdout().map(chunks), process.stderr().map(chunks)];
+    // Dropping the process aborts it, so the output stream owns it.
+    let output = stream::select_all(streams.into_iter().flatten()).map(move |chunk| {
         let _kept = &process;
-        piece
+        chunk
     });
-    let until = Some(Instant::now() + limit::EXECUTE);
-    let cut = Cut { left: limit::EXECUTE_BYTES, beyond: BEYOND, silence: None, until, noted: false, inner: Some(output.boxed()) };
+    let deadline = Some(Instant::now() + limit::EXECUTE);
+    let bounded = BoundedOutput {
+        remaining: limit::EXECUTE_BYTES,
+        drain: DRAIN_BYTES,
+        idle_timeout: None,
+        deadline,
+        truncated: false,
+        inner: Some(output.boxed()),
+    };
     let exit = async move {
         let Some(status) = status else { return Ok(None) };
-        let said = tokio::time::timeout(limit::LOOK, status).await;
-        Ok(said.ok().flatten().and_then(|status| code(&serde_json::to_value(status).unwrap_or_default())))
+        let reported = tokio::time::timeout(limit::LOOK, status).await;
+        Ok(reported.ok().flatten().and_then(|status| code(&serde_json::to_value(status).unwrap_or_default())))
     };
-    Execution { output: cut.stream(), exit: exit.boxed() }
+    Execution { output: bounded.stream(), exit: exit.boxed() }
 }
 
-fn pieces(reader: impl AsyncRead + Send + 'static) -> BoxStream<'static, Result<Bytes, Error>> {
-    let broke = |error: std::io::Error| Error::Timeout(format!("the output broke off: {error}"));
-    ReaderStream::new(reader).map(move |piece| piece.map_err(broke)).boxed()
+fn chunks(reader: impl AsyncRead + Send + 'static) -> BoxStream<'static, Result<Bytes, Error>> {
+    let broke = |error: std::io::Error| Error::Timeout(format!("failed to read the output: {error}"));
+    ReaderStream::new(reader).map(move |chunk| chunk.map_err(broke)).boxed()
 }
 
-/// The exit status that an object of the kind `Status` tells.
+/// Extracts the exit code from a `Status` object.
 fn code(status: &Value) -> Option<i64> {
     if text(status, "/status") == Some("Success") {
         return Some(0);

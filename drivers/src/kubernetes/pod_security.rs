@@ -1,7 +1,7 @@
 //! Admission for clusters that share a Kubernetes server: the baseline Pod Security Standard, plus `nodeName` and `externalIPs`.
 //!
-//! Manifests are sent with the operator's credentials, and servers before 1.23 have no Pod Security admission by default, so the check is made
-//! here. `nodeName` bypasses the scheduler and its taints; `externalIPs` intercepts other tenants' traffic (CVE-2020-8554).
+//! Manifests are sent with the operator's credentials, and servers before 1.23 have no Pod Security admission by default, so the check is
+//! made here. `nodeName` bypasses the scheduler and its taints; `externalIPs` intercepts other tenants' traffic (CVE-2020-8554).
 //!
 //! Each rule lists the allowed values, so a value of an unexpected type is a violation too.
 
@@ -142,7 +142,7 @@ impl Violations {
     fn apply(&mut self, value: &Value, at: &str, path: &str, rules: &[Rule]) {
         for (field, allowed) in rules {
             visit(value, at, &format!("{path}.{field}"), &mut |found, at| {
-                if !allowed.admits(found) {
+                if !allowed.allows(found) {
                     self.add(at);
                 }
             });
@@ -170,7 +170,7 @@ impl Violations {
 }
 
 impl Allowed {
-    fn admits(self, value: &Value) -> bool {
+    fn allows(self, value: &Value) -> bool {
         match self {
             Self::Nothing => false,
             Self::False => value.as_bool() == Some(false),

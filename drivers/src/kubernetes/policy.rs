@@ -1,16 +1,15 @@
-//! Keeping tenants apart on a server that they share.
+//! The network policy that isolates tenants on a shared server.
 //!
-//! Each cluster on such a server has a namespace of its own. Its pods are reached by pods of the same namespace and by what comes from outside
-//! of the cluster, not by the pods of others. Outgoing traffic is left alone: what another one lets in is its own matter, and names have to be
-//! asked for somewhere. The server only keeps the policy; a network of the cluster that knows policies has to enforce it.
+//! It admits ingress from the same namespace and from outside the cluster, but not from other pods. Egress is unrestricted: other tenants
+//! have their own policy, and DNS must work. Enforcement needs a network plugin that supports policies.
 
 use http::Method;
 use serde_json::{Value, json};
 
 use crate::{
     kubernetes::{
-        client::{Client, Content},
-        fault::Fault,
+        client::{Client, Payload},
+        error::CallError,
         object::MANAGER,
     },
     mark::{self, Mark},
@@ -19,7 +18,7 @@ use crate::{
 /// The name of the policy in each namespace.
 pub(crate) const NAME: &str = "jeroboam-tenant";
 
-/// Everything but the addresses of pods, which are inside of the cluster: `pods` are their ranges.
+/// Returns the peers for all addresses except the pod CIDRs `pods`.
 fn outside(pods: &[String]) -> Value {
     let ranges = |all: &str, six: bool| {
         let except: Vec<&String> = pods.iter().filter(|range| range.contains(':') == six).collect();
@@ -28,10 +27,10 @@ fn outside(pods: &[String]) -> Value {
     json!([ranges("0.0.0.0/0", false), ranges("::/0", true)])
 }
 
-/// The policy of a namespace.
+/// Builds the policy for a namespace.
 pub(crate) fn policy(mark: &Mark, namespace: &str, pods: &[String]) -> Value {
     let mut from = vec![json!({"podSelector": {}})];
-    // Whoever does not know which addresses are those of pods lets nothing in from outside.
+    // Without known pod CIDRs, no external traffic is admitted.
     if !pods.is_empty() {
         from.extend(outside(pods).as_array().cloned().unwrap_or_default());
     }
@@ -48,10 +47,10 @@ pub(crate) fn policy(mark: &Mark, namespace: &str, pods: &[String]) -> Value {
     })
 }
 
-/// Brings the policy into a namespace that is ours.
-pub(crate) async fn apply(client: &Client, mark: &Mark, namespace: &str, pods: &[String]) -> Result<(), Fault> {
+/// Applies the policy to one of our namespaces.
+pub(crate) async fn apply(client: &Client, mark: &Mark, namespace: &str, pods: &[String]) -> Result<(), CallError> {
     let path = format!("/apis/networking.k8s.io/v1/namespaces/{namespace}/networkpolicies/{NAME}?fieldManager={MANAGER}&force=true");
-    client.object(Method::PATCH, &path, &Content::Apply(policy(mark, namespace, pods))).await.map(|_| ())
+    client.object(Method::PATCH, &path, &Payload::Apply(policy(mark, namespace, pods))).await.map(|_| ())
 }
 
 #[cfg(test)]

@@ -1,11 +1,13 @@
-//! What a server tells by itself: machines that come, go and change their readiness, and our pods and controllers.
+//! Watches nodes and our pods and replication controllers, and yields hints.
 //!
-//! Each kind is listed once, for where its watch begins, and then watched. When a watch ends, the next one begins where it ended; when the
-//! server says that it no longer knows where that was (410, as an answer or as an event), the kind is listed again, and a hint says that anything
-//! may have happened meanwhile. Any other trouble ends the stream, and whoever reads it opens the next one when he likes.
+//! Each kind is listed once for its `resourceVersion`, then watched; an ended watch is resumed. After 410 Gone, as a response or an event,
+//! the kind is relisted, and a hint stands for any missed changes. Any other error ends the stream, and the reader decides when to reopen
+//! it.
 //!
-//! A machine reports every few seconds that it is as it was: what is told is only that its readiness is another one. Services are not watched:
-//! nothing happens to them.
+//! Nodes send heartbeats every few seconds, so only changes of readiness are hinted. Services do not change by themselves, and are not
+//! watched.
+//!
+//! kube's watch streams are not used, because they limit the size of neither events nor error responses.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -29,23 +31,23 @@ use crate::{
     engine::{About, Hint},
     error::Error,
     kubernetes::{
-        client::{Client, Content},
-        fault::{Answer, Fault},
-        object::{self, Marks, text},
-        sight::readiness_of,
+        client::{Client, Payload},
+        error::{CallError, ErrorResponse},
+        object::{self, Metadata, text},
+        observe::readiness_of,
     },
 };
 
-/// For how long the server keeps a watch open, seconds: less than the longest silence that whoever reads bears.
-const OPEN_S: u64 = 240;
-/// The longest event, bytes.
+/// The server-side timeout of a watch in seconds; shorter than the reader's idle timeout.
+const WATCH_TIMEOUT_S: u64 = 240;
+/// The largest event, in bytes.
 const EVENT_MAX: usize = 4 << 20;
-/// How much of what is there is listed before a watch: the version is that of all of it.
-const LISTED: usize = 500;
-/// How often a kind is listed again before anything is heard of it: a server that forgets at once is left alone.
-const LISTS: u32 = 3;
+/// The size of the initial list. One page suffices, because its version covers the whole collection.
+const LIST_LIMIT: usize = 500;
+/// The most consecutive relists without an event, so that a server which always responds 410 is not hammered.
+const MAX_RELISTS: u32 = 3;
 
-/// What is watched.
+/// A watched resource kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     Machines,
@@ -55,90 +57,100 @@ enum Kind {
 impl Kind {
     const ALL: [Self; 3] = [Self::Machines, Self::Workloads(WorkloadKind::Pod), Self::Workloads(WorkloadKind::ReplicationController)];
 
-    /// Where it is listed and watched, with a query begun.
+    /// Returns the path for lists and watches, ending in `?` or `&`.
     fn path(self, cluster: ClusterId) -> String {
         match self {
             Self::Machines => "/api/v1/nodes?".to_owned(),
-            Self::Workloads(kind) => format!("{}&", object::ours(kind, cluster)),
+            Self::Workloads(kind) => format!("{}&", object::list_path(kind, cluster)),
         }
     }
 }
 
-/// Everything that happens at a cluster's endpoint, from the first poll on.
+/// Returns the merged hints of all kinds. The stream connects when it is first polled.
 pub(crate) fn hints(client: &Arc<Client>, cluster: ClusterId) -> BoxStream<'static, Result<Hint, Error>> {
-    let watched = Kind::ALL.map(|kind| Watched::new(Arc::clone(client), cluster, kind).stream());
-    stream::select_all(watched).boxed()
+    let watcher = Kind::ALL.map(|kind| Watcher::new(Arc::clone(client), cluster, kind).stream());
+    stream::select_all(watcher).boxed()
 }
 
 type Lines = BoxStream<'static, Result<String, LinesCodecError>>;
 
-/// One kind.
-struct Watched {
+/// The list-and-watch state of one kind.
+struct Watcher {
     client: Arc<Client>,
     cluster: ClusterId,
     kind: Kind,
-    /// Where the next watch begins; `None`: it is to be listed.
+    /// The `resourceVersion` to resume from; `None` if a list is needed.
     version: Option<String>,
-    /// How ready each machine was.
+    /// The last known readiness of each node.
     ready: BTreeMap<String, String>,
     lines: Option<Lines>,
-    told: VecDeque<Hint>,
-    broken: bool,
-    /// How often it was begun anew without hearing anything since.
-    anew: u32,
+    pending: VecDeque<Hint>,
+    failed: bool,
+    /// Relists since the last event.
+    relists: u32,
 }
 
-impl Watched {
+impl Watcher {
     fn new(client: Arc<Client>, cluster: ClusterId, kind: Kind) -> Self {
-        Self { client, cluster, kind, version: None, ready: BTreeMap::new(), lines: None, told: VecDeque::new(), broken: false, anew: 0 }
+        Self {
+            client,
+            cluster,
+            kind,
+            version: None,
+            ready: BTreeMap::new(),
+            lines: None,
+            pending: VecDeque::new(),
+            failed: false,
+            relists: 0,
+        }
     }
 
     fn stream(self) -> BoxStream<'static, Result<Hint, Error>> {
-        stream::unfold(self, |mut watched| async move {
-            let hint = watched.next().await?;
-            Some((hint, watched))
+        stream::unfold(self, |mut watcher| async move {
+            let hint = watcher.next().await?;
+            Some((hint, watcher))
         })
         .boxed()
     }
 
-    /// The next hint; `None` after the first trouble.
+    /// Returns the next hint, or `None` after the first error.
     async fn next(&mut self) -> Option<Result<Hint, Error>> {
-        while !self.broken {
-            if let Some(hint) = self.told.pop_front() {
+        while !self.failed {
+            if let Some(hint) = self.pending.pop_front() {
                 return Some(Ok(hint));
             }
-            match self.go_on().await {
+            match self.advance().await {
                 Ok(()) => {}
-                Err(fault) if fault.is(410) && self.anew < LISTS => self.begin_anew(),
-                Err(fault) => {
-                    self.broken = true;
-                    return Some(Err(fault.into()));
+                Err(failure) if failure.is(410) && self.relists < MAX_RELISTS => self.relist(),
+                Err(failure) => {
+                    self.failed = true;
+                    return Some(Err(failure.into()));
                 }
             }
         }
         None
     }
 
-    /// Where the watch was is no longer known.
-    fn begin_anew(&mut self) {
-        self.anew += 1;
+    /// Discards the expired `resourceVersion`.
+    fn relist(&mut self) {
+        self.relists += 1;
         self.version = None;
         self.lines = None;
-        self.told.push_back(Hint { cluster: self.cluster, about: About::Machines });
+        self.pending.push_back(Hint { cluster: self.cluster, about: About::Machines });
     }
 
-    /// Lists, opens or reads on.
-    async fn go_on(&mut self) -> Result<(), Fault> {
+    /// Takes one step: lists, opens the watch, or reads an event.
+    async fn advance(&mut self) -> Result<(), CallError> {
         let Some(version) = self.version.clone() else { return self.list().await };
         let Some(lines) = self.lines.as_mut() else {
             let path = self.kind.path(self.cluster);
-            let path = format!("{path}watch=true&allowWatchBookmarks=true&timeoutSeconds={OPEN_S}&resourceVersion={version}");
+            let path = format!("{path}watch=true&allowWatchBookmarks=true&timeoutSeconds={WATCH_TIMEOUT_S}&resourceVersion={version}");
             self.lines = Some(open(&self.client, &path).await?);
             return Ok(());
         };
         match lines.next().await {
-            Some(Ok(line)) => self.hear(&line),
-            Some(Err(error)) => Err(Error::Timeout(format!("the watch of the Kubernetes API broke off: {error}")).into()),
+            Some(Ok(line)) => self.handle_event(&line),
+            Some(Err(error)) => Err(Error::Timeout(format!("the Kubernetes watch was interrupted: {error}")).into()),
             None => {
                 self.lines = None;
                 Ok(())
@@ -146,40 +158,39 @@ impl Watched {
         }
     }
 
-    async fn list(&mut self) -> Result<(), Fault> {
-        let path = format!("{}limit={LISTED}", self.kind.path(self.cluster));
-        let listed = self.client.object(Method::GET, &path, &Content::Nothing).await?;
+    async fn list(&mut self) -> Result<(), CallError> {
+        let path = format!("{}limit={LIST_LIMIT}", self.kind.path(self.cluster));
+        let listed = self.client.object(Method::GET, &path, &Payload::Nothing).await?;
         self.ready = object::list(&listed, "/items").iter().filter_map(readiness).collect();
-        self.version = Some(Marks::read(&listed).version);
+        self.version = Some(Metadata::read(&listed).version);
         Ok(())
     }
 
-    /// Takes note of one event.
-    fn hear(&mut self, line: &str) -> Result<(), Fault> {
-        let unread = |error: serde_json::Error| Error::Broken(format!("the Kubernetes API told what cannot be read: {error}"));
+    fn handle_event(&mut self, line: &str) -> Result<(), CallError> {
+        let unread = |error: serde_json::Error| Error::Broken(format!("invalid watch event from the Kubernetes API: {error}"));
         let event: Value = serde_json::from_str(line).map_err(unread)?;
         let Some(object) = event.get("object") else { return Ok(()) };
         if text(&event, "/type") == Some("ERROR") {
             let code = object.get("code").and_then(Value::as_u64).and_then(|code| u16::try_from(code).ok()).unwrap_or(500);
-            return Err(Fault::Answer(Answer::read(code, object.to_string().as_bytes(), None)));
+            return Err(CallError::Response(ErrorResponse::read(code, object.to_string().as_bytes(), None)));
         }
-        self.anew = 0;
-        let marks = Marks::read(object);
-        if !marks.version.is_empty() {
-            self.version = Some(marks.version.clone());
+        self.relists = 0;
+        let meta = Metadata::read(object);
+        if !meta.version.is_empty() {
+            self.version = Some(meta.version.clone());
         }
         if text(&event, "/type") == Some("BOOKMARK") {
             return Ok(());
         }
         let about = match self.kind {
             Kind::Machines => self.changed(object, text(&event, "/type") == Some("DELETED")).then_some(About::Machines),
-            Kind::Workloads(_) => marks.workload.filter(|_| marks.cluster == Some(self.cluster)).map(About::Workload),
+            Kind::Workloads(_) => meta.workload.filter(|_| meta.cluster == Some(self.cluster)).map(About::Workload),
         };
-        self.told.extend(about.map(|about| Hint { cluster: self.cluster, about }));
+        self.pending.extend(about.map(|about| Hint { cluster: self.cluster, about }));
         Ok(())
     }
 
-    /// Whether a machine is not as it was.
+    /// Records a node's readiness, and returns whether it changed.
     fn changed(&mut self, node: &Value, gone: bool) -> bool {
         let Some((name, ready)) = readiness(node) else { return false };
         if gone {
@@ -189,7 +200,7 @@ impl Watched {
     }
 }
 
-async fn open(client: &Client, path: &str) -> Result<Lines, Fault> {
+async fn open(client: &Client, path: &str) -> Result<Lines, CallError> {
     let bytes: BoxStream<'static, Result<Bytes, Error>> = client.stream(path).await?;
     let reader = StreamReader::new(bytes.map_err(std::io::Error::other));
     Ok(FramedRead::new(reader, LinesCodec::new_with_max_length(EVENT_MAX)).boxed())

@@ -34,7 +34,7 @@ impl Capabilities for LocalCapabilities {
     }
 
     fn max_group_size(&self, coe: &str) -> Option<u32> {
-        has_nodes(coe).then_some(machines::MOST)
+        has_nodes(coe).then_some(machines::MAX_GROUP_SIZE)
     }
 
     fn honours(&self, subject: Subject<'_>, setting: Setting<'_>) -> bool {

@@ -1,75 +1,75 @@
-//! How machines on this host become one Kubernetes: by the scripts that a cloud's machines boot with ([`boot`]).
+//! Forms a Kubernetes cluster from node containers, with the same [`boot`] scripts as on Heat.
 //!
-//! A machine has its script in its environment, and is asked by running a function of it there. The master comes first and minions get the token to
-//! join from it; what each has answered in a rotation it keeps. So nothing is remembered here, and whoever owns the cluster next goes on.
+//! A node gets its script in an environment variable, and is queried by executing the script's functions. The master comes first, and
+//! workers get its join token. Nodes store their progress in a rotation, so a new owner needs no state from here.
 //!
-//! Absent on purpose: more masters than one, which on one host would survive nothing that one does not.
+//! There is only one master, because more on a single host would add no availability.
 
 use bollard::exec::{CreateExecOptions, StartExecOptions, StartExecResults};
 use certificates::PrivateKey;
 use futures::{StreamExt as _, TryStreamExt as _};
-use model::safe::Purpose;
+use model::cluster_secrets::Purpose;
 use secrets::Secret;
 use serde_json::{Map, Value};
 
 use super::machines::{Group, Machine};
 use crate::{
     boot::{self, rotation},
-    docker::{Client, Fault},
+    desired::DesiredCluster,
+    docker::{CallError, Client},
     error::Error,
     mark::Mark,
-    spec::ClusterSpec,
 };
 
-/// Where the API server answers.
+/// The API server's port.
 const PORT: u16 = 6443;
-/// Where a machine has its script.
+/// The script's path in a node.
 const SCRIPT: &str = "/etc/jeroboam/boot";
-/// Pieces of an answer that are read: it is one line.
-const PIECES: usize = 8;
-/// Settings of the scripts that mean nothing on one host.
-const UNSAID: [&str; 8] = ["BALANCER", "BALANCER_OUTSIDE", "OUTSIDE", "VOLUME", "DISCOVERY_URL", "LABELS", "TAINTS", "SIGNAL_URL"];
+/// The most chunks read from a reply, which is one line.
+const MAX_CHUNKS: usize = 8;
+/// Script settings that do not apply on a single host.
+const UNUSED_SETTINGS: [&str; 8] = ["BALANCER", "BALANCER_OUTSIDE", "OUTSIDE", "VOLUME", "DISCOVERY_URL", "LABELS", "TAINTS", "SIGNAL_URL"];
 
-/// The address of a master's API server.
+/// Returns the URL of a master's API server.
 pub(super) fn endpoint(address: &str) -> String {
     format!("https://{address}:{PORT}")
 }
 
-/// Refuses what no such cluster can be.
-fn sound(spec: &ClusterSpec) -> Result<(), Error> {
-    if spec.template.tls_disabled {
-        return Err(Error::Refused("the machines of Kubernetes speak TLS only: leave tls_disabled out".to_owned()));
+/// Rejects unsupported settings.
+fn validate(desired: &DesiredCluster) -> Result<(), Error> {
+    if desired.template.tls_disabled {
+        return Err(Error::Refused("Kubernetes requires TLS; use a template without tls_disabled".to_owned()));
     }
-    if Group::Master.size(spec)? > 1 {
-        return Err(Error::Refused("a Kubernetes on one host has one master: leave master_count out".to_owned()));
+    if Group::Master.size(desired)? > 1 {
+        return Err(Error::Refused("driver local supports one Kubernetes master; omit master_count".to_owned()));
     }
     Ok(())
 }
 
-/// The script of a new machine; `None`: it has to wait for the master.
-pub(super) async fn script(client: &Client, spec: &ClusterSpec, group: Group, there: &[Machine]) -> Result<Option<String>, Error> {
+/// Returns a new node's boot script, or `None` if the node must wait for the master.
+pub(super) async fn script(client: &Client, desired: &DesiredCluster, group: Group, existing: &[Machine]) -> Result<Option<String>, Error> {
     if group == Group::Master {
-        return master_script(spec).await.map(Some);
+        return master_script(desired).await.map(Some);
     }
-    let Some(master) = master(there) else { return Ok(None) };
-    let Some(token) = ask(client, master, &["join_token"], "").await? else { return Ok(None) };
-    let trusted = spec.authorities.in_use().trusted(Purpose::Cluster);
-    Ok(Some(birth(spec, boot::KUBERNETES.minion, &token, &[("ca.crt", &trusted)])))
+    let Some(master) = master(existing) else { return Ok(None) };
+    let Some(token) = call_script(client, master, &["join_token"], "").await? else { return Ok(None) };
+    let trusted = desired.authorities.in_use().trusted(Purpose::Cluster);
+    Ok(Some(boot_script(desired, boot::KUBERNETES.minion, &token, &[("ca.crt", &trusted)])))
 }
 
-async fn master_script(spec: &ClusterSpec) -> Result<String, Error> {
-    sound(spec)?;
-    let authority = spec.authorities.open(Purpose::Cluster).await?;
+async fn master_script(desired: &DesiredCluster) -> Result<String, Error> {
+    validate(desired)?;
+    let authority = desired.authorities.open(Purpose::Cluster).await?;
     let token = Secret::password().map_err(|error| Error::Broken(error.to_string()))?;
     let (key, accounts) = (authority.key(), PrivateKey::generate().map_err(|error| Error::Broken(error.to_string()))?);
     let files = [("ca.crt", authority.certificate_pem()), ("ca.key", key.pem()), ("accounts.key", accounts.pem())];
-    Ok(birth(spec, boot::KUBERNETES.master, token.text().unwrap_or_default(), &files))
+    Ok(boot_script(desired, boot::KUBERNETES.master, token.text().unwrap_or_default(), &files))
 }
 
-/// The parts of a role with all that a machine is told.
-fn birth(spec: &ClusterSpec, parts: &[&str], token: &str, files: &[(&str, &str)]) -> String {
-    let (cluster, master) = (spec.id, Group::Master.machine(spec.id, 0));
-    let unsaid = UNSAID.map(|name| format!("{name}=\n")).concat();
+/// Assembles a boot script from a role's parts, the settings and the files.
+fn boot_script(desired: &DesiredCluster, parts: &[&str], token: &str, files: &[(&str, &str)]) -> String {
+    let (cluster, master) = (desired.id, Group::Master.machine(desired.id, 0));
+    let unsaid = UNUSED_SETTINGS.map(|name| format!("{name}=\n")).concat();
     let settings = format!(
         "take <<'END'\nCLUSTER={cluster}\nMASTER={master}\nAPI_PORT={PORT}\nJOIN_TOKEN={token}\nNUMBER=0\nNETWORK_DRIVER=flannel\n\
          PODS=10.100.0.0/16\nSIGNAL_TOKEN=boot\n{unsaid}END\n"
@@ -78,36 +78,42 @@ fn birth(spec: &ClusterSpec, parts: &[&str], token: &str, files: &[(&str, &str)]
     [&parts.concat(), boot::CONTAINER, &settings, &files.concat(), "up \"$@\"\n"].concat()
 }
 
-/// Whether all these machines are up, and the cluster has no other nodes. Why one does not come up is the error.
+/// Returns whether all these nodes have booted and all others are removed from the cluster. A boot failure is an error.
 pub(super) async fn join(client: &Client, machines: &[Machine]) -> Result<bool, Error> {
     let mut up = true;
     for machine in machines {
-        up &= ask(client, machine, &["said", "boot"], "").await?.is_some();
+        up &= call_script(client, machine, &["said", "boot"], "").await?.is_some();
     }
     let Some(master) = master(machines).filter(|_| up) else { return Ok(false) };
     let keep: Vec<&str> = ["keep_nodes"].into_iter().chain(machines.iter().map(|machine| machine.name.as_str())).collect();
-    Ok(ask(client, master, &keep, "").await?.is_some())
+    Ok(call_script(client, master, &keep, "").await?.is_some())
 }
 
-/// Leads the machines through the phases of a rotation; whether all have the new authority alone.
-pub(super) async fn rotate(client: &Client, mark: &Mark, spec: &ClusterSpec, machines: &[Machine]) -> Result<bool, Error> {
-    let Some(new) = spec.authorities.coming(Purpose::Cluster).await? else { return Ok(true) };
+/// Advances a CA rotation. Returns whether all nodes have only the new CA.
+pub(super) async fn rotate(client: &Client, mark: &Mark, desired: &DesiredCluster, machines: &[Machine]) -> Result<bool, Error> {
+    let Some(new) = desired.authorities.coming(Purpose::Cluster).await? else { return Ok(true) };
     if let Some(Machine { name, .. }) = machines.iter().find(|machine| machine.address.is_none()) {
-        return Err(Error::Refused(format!("the machine {name} does not run and would miss the new authority: start it, and ask again")));
+        return Err(Error::Refused(format!("node {name} is not running and would miss the new CA; start it and retry")));
     }
-    Ok(follow(client, mark, rotation::BOTH, rotation::both(&spec.authorities).await?, machines).await?
-        && follow(client, mark, rotation::NEW, rotation::alone(&new)?, machines).await?)
+    Ok(run_phase(client, mark, rotation::BOTH, rotation::both(&desired.authorities).await?, machines).await?
+        && run_phase(client, mark, rotation::NEW, rotation::new_only(&new)?, machines).await?)
 }
 
-/// Tells a phase to those that have not followed it; whether all have.
-async fn follow(client: &Client, mark: &Mark, phase: &str, mut told: Map<String, Value>, machines: &[Machine]) -> Result<bool, Error> {
+/// Sends a phase to the nodes. Returns whether all have completed it.
+async fn run_phase(
+    client: &Client,
+    mark: &Mark,
+    phase: &str,
+    mut metadata: Map<String, Value>,
+    machines: &[Machine],
+) -> Result<bool, Error> {
     let token = format!("{}-{phase}", mark.operation);
-    told.extend([("jeroboam.rotation".to_owned(), phase.into()), ("jeroboam.signal_token".to_owned(), token.as_str().into())]);
+    metadata.extend([("jeroboam.rotation".to_owned(), phase.into()), ("jeroboam.signal_token".to_owned(), token.as_str().into())]);
     let mut all = true;
     for machine in machines {
-        let mut told = told.clone();
-        told.retain(|name, _| machine.group == Group::Master || name != rotation::KEY);
-        all &= ask(client, machine, &["said", &token], &Value::Object(told).to_string()).await?.is_some();
+        let mut metadata = metadata.clone();
+        metadata.retain(|name, _| machine.group == Group::Master || name != rotation::KEY);
+        all &= call_script(client, machine, &["said", &token], &Value::Object(metadata).to_string()).await?.is_some();
     }
     Ok(all)
 }
@@ -116,24 +122,25 @@ fn master(machines: &[Machine]) -> Option<&Machine> {
     machines.iter().find(|machine| machine.group == Group::Master)
 }
 
-/// What a function of a machine's script answers; `None`: nothing yet. `told` is no argument, because the engine's events show those.
-async fn ask(client: &Client, machine: &Machine, call: &[&str], told: &str) -> Result<Option<String>, Error> {
-    let (docker, told) = (client.docker()?, format!("TOLD={told}"));
+/// Calls a function of a node's script, and returns its reply if there is one yet. `metadata` goes into the environment, because Docker's
+/// events expose arguments.
+async fn call_script(client: &Client, machine: &Machine, call: &[&str], metadata: &str) -> Result<Option<String>, Error> {
+    let (docker, metadata) = (client.docker()?, format!("TOLD={metadata}"));
     let cmd = Some([&["bash", SCRIPT], call].concat());
-    let options = CreateExecOptions { cmd, env: Some(vec![&told]), attach_stdout: Some(true), ..CreateExecOptions::default() };
-    let id = match docker.create_exec(&machine.id, options).await.map_err(Fault::from) {
-        // It is gone, or does not run.
-        Err(Fault::Answer(404 | 409, _)) => return Ok(None),
-        made => made?.id,
+    let options = CreateExecOptions { cmd, env: Some(vec![&metadata]), attach_stdout: Some(true), ..CreateExecOptions::default() };
+    let id = match docker.create_exec(&machine.id, options).await.map_err(CallError::from) {
+        // The container is missing or not running.
+        Err(CallError::Response(404 | 409, _)) => return Ok(None),
+        created => created?.id,
     };
-    let started = docker.start_exec(&id, Some(StartExecOptions::default())).await.map_err(Fault::from)?;
+    let started = docker.start_exec(&id, Some(StartExecOptions::default())).await.map_err(CallError::from)?;
     let StartExecResults::Attached { output, input: _open } = started else { return Ok(None) };
-    let said: String = output.take(PIECES).map_ok(|piece| piece.to_string()).try_collect().await.map_err(Fault::from)?;
-    heard(&said)
+    let reported: String = output.take(MAX_CHUNKS).map_ok(|piece| piece.to_string()).try_collect().await.map_err(CallError::from)?;
+    parse_reply(&reported)
 }
 
-fn heard(said: &str) -> Result<Option<String>, Error> {
-    let line = said.lines().next().unwrap_or_default();
+fn parse_reply(reported: &str) -> Result<Option<String>, Error> {
+    let line = reported.lines().next().unwrap_or_default();
     match line.strip_prefix("FAILURE ") {
         Some(reason) => Err(Error::Refused(reason.to_owned())),
         None => Ok(line.strip_prefix("SUCCESS").map(|rest| rest.trim().to_owned())),
@@ -146,8 +153,8 @@ mod tests {
 
     #[test]
     fn a_machine_says_one_line_or_nothing_yet() {
-        assert_eq!(heard("SUCCESS token\nEND\nreboot").unwrap().as_deref(), Some("token"));
-        assert_eq!([heard("").unwrap(), heard("no such file").unwrap()], [None, None]);
-        assert!(heard("FAILURE the image lacks the program etcd\n").unwrap_err().to_string().contains("lacks the program etcd"));
+        assert_eq!(parse_reply("SUCCESS token\nEND\nreboot").unwrap().as_deref(), Some("token"));
+        assert_eq!([parse_reply("").unwrap(), parse_reply("no such file").unwrap()], [None, None]);
+        assert!(parse_reply("FAILURE the image lacks the program etcd\n").unwrap_err().to_string().contains("lacks the program etcd"));
     }
 }

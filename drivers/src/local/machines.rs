@@ -1,11 +1,11 @@
-//! The machines of a cluster on this host: containers in which an engine of their own runs.
+//! Node containers, each of which runs its own container engine.
 //!
-//! A machine is called after its cluster, its group and its number; the outer engine holds that name unique, and it is the machine's host name, so
-//! that its cluster knows it by the same one. What its engine keeps lies in a volume without a name, which goes with it.
+//! A node is named after its cluster, group and index. Docker keeps that name unique, and it is also the host name by which the cluster
+//! knows the node. The inner engine's data is in an anonymous volume that is removed with the node.
 //!
-//! A container that runs an engine may do nearly all that the host may: its user is root on this host, so behind Keystone the API reserves
-//! such clusters for administrators (`drivers.docker.tenant_machines`). The container does not use Docker's privileged flag, because
-//! a host that is a container or a small virtual machine itself may lack a capability and can give no more than it has.
+//! A node container's user is effectively root on the host, so with Keystone the API reserves such clusters for administrators
+//! (`drivers.docker.tenant_machines`). Docker's privileged flag is not used, because it fails on a host that lacks a capability itself,
+//! such as a container or a small VM.
 
 use bollard::{
     models::{
@@ -19,24 +19,24 @@ use model::{
 };
 
 use crate::{
-    docker::{Client, Fault, name},
+    desired::DesiredCluster,
+    docker::{CallError, Client, name},
     error::Error,
     mark::Mark,
-    spec::ClusterSpec,
 };
 
-/// Label that says which machine it is: `master/0`.
+/// Label with the node's group and index, such as `master/0`.
 const MACHINE: &str = "jeroboam.machine";
-/// Where engines keep what they have.
+/// The data directory of the inner engines.
 const STORE: &str = "/var/lib";
-/// What a machine runs that is given a script. What it starts does not inherit the text, which has keys in it.
+/// The entrypoint for a boot script. It unsets the variable, so that child processes do not inherit the keys in it.
 const BOOT: &str = r#"(umask 077; printf %s "$BOOT" >/run/boot); unset BOOT; bash /run/boot; exec sleep infinity"#;
-/// How the engine's words on a container begin whose program is not there.
+/// The prefix of Docker's status for a container whose program is missing.
 const NO_PROGRAM: &str = "Exited (127)";
-/// The most machines of a group: what a host can bear at the very most.
-pub(super) const MOST: u32 = 64;
+/// The most nodes in a group; a host cannot run more.
+pub(super) const MAX_GROUP_SIZE: u32 = 64;
 
-/// The two groups of every cluster.
+/// The two default node groups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Group {
     Master,
@@ -44,7 +44,6 @@ pub(super) enum Group {
 }
 
 impl Group {
-    /// Both.
     pub(super) const ALL: [Self; 2] = [Self::Master, Self::Worker];
 
     fn noun(self) -> &'static str {
@@ -54,7 +53,7 @@ impl Group {
         }
     }
 
-    /// The node group's name.
+    /// Returns the node group's name.
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::Master => DEFAULT_MASTER,
@@ -62,102 +61,102 @@ impl Group {
         }
     }
 
-    /// The name of one of its machines; names sort as numbers do.
+    /// Returns a node's name. Names sort numerically.
     pub(super) fn machine(self, cluster: ClusterId, number: u32) -> String {
         format!("jeroboam-{cluster}-{}-{number:02}", self.noun())
     }
 
-    /// How many are wanted; a master at least.
-    pub(super) fn size(self, spec: &ClusterSpec) -> Result<u32, Error> {
-        let wanted = spec.groups.iter().find(|group| group.name == self.name()).map_or(1, |group| group.node_count);
-        if wanted > MOST {
-            return Err(Error::Refused(format!("a cluster on one host has {MOST} machines of a group at most, not {wanted}")));
+    /// Returns the desired size; there is at least one master.
+    pub(super) fn size(self, desired: &DesiredCluster) -> Result<u32, Error> {
+        let wanted = desired.groups.iter().find(|group| group.name == self.name()).map_or(1, |group| group.node_count);
+        if wanted > MAX_GROUP_SIZE {
+            return Err(Error::Refused(format!("driver local supports at most {MAX_GROUP_SIZE} nodes per group, not {wanted}")));
         }
         Ok(if self == Self::Master { wanted.max(1) } else { wanted })
     }
 
-    /// What its machines are made of.
-    pub(super) fn image(self, spec: &ClusterSpec) -> &str {
-        let own = spec.groups.iter().find(|group| group.name == self.name()).and_then(|group| group.image_id.as_deref());
-        own.unwrap_or(&spec.template.image_id)
+    /// Returns the image of the group's nodes.
+    pub(super) fn image(self, desired: &DesiredCluster) -> &str {
+        let own = desired.groups.iter().find(|group| group.name == self.name()).and_then(|group| group.image_id.as_deref());
+        own.unwrap_or(&desired.template.image_id)
     }
 }
 
-/// A machine.
+/// A node container.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Machine {
-    /// The outer engine's id, never used again.
+    /// Docker's ID, which is never reused.
     pub(super) id: String,
-    /// Its name, and its host name.
+    /// The container name and host name.
     pub(super) name: String,
     pub(super) group: Group,
     number: u32,
     pub(super) image: String,
-    /// Its address while it runs.
+    /// The IP address, while it is running.
     pub(super) address: Option<String>,
-    /// Whether it has ended for want of its program.
-    unfit: bool,
+    /// Whether it exited because the image lacks its program.
+    missing_program: bool,
 }
 
-/// All machines of a cluster, in the order of their names.
+/// Lists a cluster's nodes, ordered by name.
 pub(super) async fn list(client: &Client, cluster: ClusterId) -> Result<Vec<Machine>, Error> {
     let options = ListContainersOptionsBuilder::new().all(true).filters(&name::of_cluster(cluster)).build();
-    let shown = client.docker()?.list_containers(Some(options)).await.map_err(|failure| Error::from(Fault::from(failure)))?;
-    let mut machines: Vec<Machine> = shown.into_iter().filter_map(read).collect();
+    let reported = client.docker()?.list_containers(Some(options)).await.map_err(|failure| Error::from(CallError::from(failure)))?;
+    let mut machines: Vec<Machine> = reported.into_iter().filter_map(read).collect();
     machines.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(machines)
 }
 
-fn read(shown: ContainerSummary) -> Option<Machine> {
-    let labels = shown.labels?;
+fn read(reported: ContainerSummary) -> Option<Machine> {
+    let labels = reported.labels?;
     let (noun, number) = labels.get(MACHINE)?.split_once('/')?;
-    let networks = shown.network_settings.and_then(|settings| settings.networks).unwrap_or_default();
+    let networks = reported.network_settings.and_then(|settings| settings.networks).unwrap_or_default();
     let address = networks.into_values().find_map(|endpoint| endpoint.ip_address.filter(|address| !address.is_empty()));
     Some(Machine {
-        id: shown.id?,
-        name: shown.names?.first()?.trim_start_matches('/').to_owned(),
+        id: reported.id?,
+        name: reported.names?.first()?.trim_start_matches('/').to_owned(),
         group: Group::ALL.into_iter().find(|group| group.noun() == noun)?,
         number: number.parse().ok()?,
-        image: shown.image.unwrap_or_default(),
-        address: address.filter(|_| shown.state == Some(State::RUNNING)),
-        unfit: shown.status.is_some_and(|status| status.starts_with(NO_PROGRAM)),
+        image: reported.image.unwrap_or_default(),
+        address: address.filter(|_| reported.state == Some(State::RUNNING)),
+        missing_program: reported.status.is_some_and(|status| status.starts_with(NO_PROGRAM)),
     })
 }
 
-/// What the groups lack, masters first, with the lowest numbers that are free.
-pub(super) fn missing(spec: &ClusterSpec, there: &[Machine]) -> Result<Vec<(Group, u32)>, Error> {
+/// Returns the nodes to create, masters first, with the lowest free indexes.
+pub(super) fn missing(desired: &DesiredCluster, existing: &[Machine]) -> Result<Vec<(Group, u32)>, Error> {
     let mut missing = Vec::new();
     for group in Group::ALL {
-        let taken: Vec<u32> = there.iter().filter(|machine| machine.group == group).map(|machine| machine.number).collect();
-        let lacking = usize::try_from(group.size(spec)?).unwrap_or(0).saturating_sub(taken.len());
-        missing.extend((0..MOST).filter(|number| !taken.contains(number)).take(lacking).map(|number| (group, number)));
+        let taken: Vec<u32> = existing.iter().filter(|machine| machine.group == group).map(|machine| machine.number).collect();
+        let lacking = usize::try_from(group.size(desired)?).unwrap_or(0).saturating_sub(taken.len());
+        missing.extend((0..MAX_GROUP_SIZE).filter(|number| !taken.contains(number)).take(lacking).map(|number| (group, number)));
     }
     Ok(missing)
 }
 
-/// Starts those that stand still.
-pub(super) async fn wake(client: &Client, there: &[Machine]) -> Result<(), Error> {
-    for machine in there.iter().filter(|machine| machine.address.is_none()) {
-        if machine.unfit {
-            return Err(Error::Refused(format!("the image {} is none for machines: it lacks the program that they run", machine.image)));
+/// Starts the nodes that are not running.
+pub(super) async fn start_stopped(client: &Client, existing: &[Machine]) -> Result<(), Error> {
+    for machine in existing.iter().filter(|machine| machine.address.is_none()) {
+        if machine.missing_program {
+            return Err(Error::Refused(format!("the image {} is not a node image: it lacks the program that nodes run", machine.image)));
         }
         start(client, &machine.id).await?;
     }
     Ok(())
 }
 
-/// What a group has too much of: those with the highest numbers.
-pub(super) fn surplus<'a>(spec: &ClusterSpec, there: &'a [Machine]) -> Result<Vec<&'a Machine>, Error> {
+/// Returns the nodes beyond each group's size, which are those with the highest indexes.
+pub(super) fn surplus<'a>(desired: &DesiredCluster, existing: &'a [Machine]) -> Result<Vec<&'a Machine>, Error> {
     let mut surplus = Vec::new();
     for group in Group::ALL {
-        let mut own: Vec<&Machine> = there.iter().filter(|machine| machine.group == group).collect();
+        let mut own: Vec<&Machine> = existing.iter().filter(|machine| machine.group == group).collect();
         own.sort_by_key(|machine| machine.number);
-        surplus.extend(own.into_iter().skip(usize::try_from(group.size(spec)?).unwrap_or(usize::MAX)));
+        surplus.extend(own.into_iter().skip(usize::try_from(group.size(desired)?).unwrap_or(usize::MAX)));
     }
     Ok(surplus)
 }
 
-/// Makes and starts a machine: with a boot script, or with what its image does by itself.
+/// Creates and starts a node, with a boot script or with the image's own entrypoint.
 pub(super) async fn make(
     client: &Client,
     mark: &Mark,
@@ -194,20 +193,20 @@ pub(super) async fn make(
         ..ContainerCreateBody::default()
     };
     let options = CreateContainerOptionsBuilder::new().name(&name).build();
-    match client.docker()?.create_container(Some(options), body).await.map_err(Fault::from) {
-        Ok(made) => start(client, &made.id).await,
-        // Somebody else makes it just now: it is seen at the next look.
-        Err(Fault::Answer(409, _)) => Ok(()),
-        Err(Fault::Answer(404, words)) => Err(Error::Refused(format!("machines are made from the image of the template: {words}"))),
-        Err(fault) => Err(fault.into()),
+    match client.docker()?.create_container(Some(options), body).await.map_err(CallError::from) {
+        Ok(created) => start(client, &created.id).await,
+        // A concurrent call is creating it; the next poll will find it.
+        Err(CallError::Response(409, _)) => Ok(()),
+        Err(CallError::Response(404, message)) => Err(Error::Refused(format!("cannot create a node from the template's image: {message}"))),
+        Err(failure) => Err(failure.into()),
     }
 }
 
 async fn start(client: &Client, id: &str) -> Result<(), Error> {
-    match client.docker()?.start_container(id, None).await.map_err(Fault::from) {
-        // What is gone by now is not missed.
-        Ok(()) | Err(Fault::Answer(404, _)) => Ok(()),
-        Err(fault) => Err(fault.into()),
+    match client.docker()?.start_container(id, None).await.map_err(CallError::from) {
+        // A node that was removed meanwhile is not an error.
+        Ok(()) | Err(CallError::Response(404, _)) => Ok(()),
+        Err(failure) => Err(failure.into()),
     }
 }
 
@@ -219,27 +218,27 @@ mod tests {
     use super::*;
 
     fn machine(noun: &str, number: u32, state: &str) -> Machine {
-        let shown = json!({
+        let reported = json!({
             "Id": format!("{noun}{number}"), "Names": [format!("/jeroboam-x-{noun}-{number:02}")], "Image": "i", "State": state,
             "Labels": {MACHINE: format!("{noun}/{number}")}, "NetworkSettings": {"Networks": {"n": {"IPAddress": "10.0.0.7"}}},
         });
-        read(serde_json::from_value(shown).unwrap()).unwrap()
+        read(serde_json::from_value(reported).unwrap()).unwrap()
     }
 
     #[test]
     fn what_is_too_much_are_the_highest_numbers_and_a_master_stays() {
         let group = |name: &str, node_count| NodeGroup { name: name.to_owned(), node_count, ..NodeGroup::default() };
-        let spec = ClusterSpec { groups: vec![group(DEFAULT_MASTER, 0), group(DEFAULT_WORKER, 1)], ..ClusterSpec::default() };
-        let there = [
+        let desired = DesiredCluster { groups: vec![group(DEFAULT_MASTER, 0), group(DEFAULT_WORKER, 1)], ..DesiredCluster::default() };
+        let existing = [
             machine("master", 0, "running"),
             machine("minion", 2, "running"),
             machine("minion", 0, "exited"),
             machine("minion", 1, "running"),
         ];
-        let names: Vec<&str> = surplus(&spec, &there).unwrap().into_iter().map(|machine| machine.id.as_str()).collect();
+        let names: Vec<&str> = surplus(&desired, &existing).unwrap().into_iter().map(|machine| machine.id.as_str()).collect();
         assert_eq!(names, ["minion1", "minion2"]);
-        let many = ClusterSpec { groups: vec![group(DEFAULT_WORKER, MOST + 1)], ..ClusterSpec::default() };
-        assert!(surplus(&many, &there).is_err());
+        let many = DesiredCluster { groups: vec![group(DEFAULT_WORKER, MAX_GROUP_SIZE + 1)], ..DesiredCluster::default() };
+        assert!(surplus(&many, &existing).is_err());
     }
 
     #[test]

@@ -1,25 +1,18 @@
-//! The provisioner `local`: a cluster on a Docker Engine that is there already.
+//! The `local` provisioner: clusters on an existing Docker Engine.
 //!
-//! How many clusters fit is the engine's address pools' matter: Docker's own default has room for about thirty networks, and then says
-//! so; `default-address-pools` in its configuration gives more.
+//! Each cluster gets a Docker network. Docker's default address pools hold about thirty; `default-address-pools` in its configuration adds
+//! more. Networks and labels separate clusters, which suits development and trials but does not isolate untrusted tenants.
 //!
-//! A cluster is a network of its own on the engine, and the engine's host is its one node, whatever node counts were asked for. Several
-//! clusters share the engine and are kept apart by their networks and labels; this is for machines of one's own and for trials, not a
-//! wall between tenants who distrust each other.
+//! * With the COE `swarm`, the engine's host is the only node, whatever node counts were requested. A resize changes only the recorded
+//!   count, nodes cannot be removed, replaced or upgraded, and the engine does not use the cluster's CA.
+//! * With `swarm-mode`, nodes are containers that each run an engine (`machines`) and form a swarm (`swarm`). The template's image is the
+//!   node image, such as the one that `scripts/swarm-node.sh` builds. Groups can be resized, and workers removed or replaced. Masters are
+//!   not replaced and nothing is upgraded in place, because a swarm loses its state with its only manager. Members must run on the same
+//!   host to reach the network.
+//! * `kubernetes` works likewise (`kubernetes`, `scripts/kubernetes-node.sh`). Its nodes trust the cluster's CA and support rotation.
 //!
-//! So a change of size changes nothing but the number that is asked for; and machines cannot be removed, replaced or upgraded here, nor has the
-//! cluster an authority of its own: whoever runs the host does these things.
-//!
-//! A cluster of the coe `swarm-mode` is more: machines of its own, which are containers on the engine with an engine in each (`machines`), and which
-//! are made one swarm (`swarm`). They are in two groups, come and go as sizes ask for it, single ones are removed and workers replaced; the image of
-//! the template is that of the machines, such as the one which `scripts/swarm-node.sh` makes out of Debian's own packages. The members must
-//! reach the addresses of the network, so they run on the same host. Masters are not replaced, and nothing is upgraded in place: with the only
-//! manager a swarm forgets all it knows.
-//!
-//! So it is with the coe `kubernetes` (`kubernetes`, `scripts/kubernetes-node.sh`), whose machines trust the cluster's own authority and take others.
-//!
-//! Deleting removes every container that carries the cluster's label, then its volumes and its networks, then looks once more: a create that
-//! a former owner had on its way when it lost the cluster may have landed in between.
+//! Deletion removes the cluster's containers, volumes and networks, then lists again, because a former owner's create may have landed
+//! meanwhile.
 
 mod capabilities;
 mod kubernetes;
@@ -29,43 +22,52 @@ mod swarm;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use model::template::TemplateWish;
+use model::template::TemplateSpec;
 
 pub use self::capabilities::LocalCapabilities;
 use self::machines::{Group, Machine};
 use crate::{
-    docker::{Client, DockerConnector, Fault, containers, networks, volumes, within},
+    components::Components,
+    desired::DesiredCluster,
+    docker::{CallError, Client, DockerConnector, containers, networks, volumes, with_timeout},
     error::Error,
     limit,
     mark::Mark,
+    observed::{ObservedNode, Phase, Provisioned, TaggedResource},
     provision::{Progress, Provisioner},
-    seen::{NodeSeen, Phase, Provisioned, Tagged},
-    spec::ClusterSpec,
+    swarm::SwarmConnector,
 };
 
-/// Its name: what clusters and members call it.
-pub const NAME: &str = "local";
+/// The driver name.
+pub const NAME: &str = crate::docker::LOCAL_DRIVER;
 
-/// The coes of clusters with machines of their own.
+/// The COEs with node containers.
 const MODE: &str = "swarm-mode";
 const KUBERNETES: &str = "kubernetes";
 const COES: [&str; 3] = ["swarm", MODE, KUBERNETES];
 
-/// How often deletion looks for what is left before it answers "working".
+/// Sweeps per delete call, before it returns [`Progress::Working`].
 const ROUNDS: u32 = 3;
-/// When to call again for a deletion that is not finished.
-const SOON: std::time::Duration = std::time::Duration::from_secs(1);
+/// Poll interval for unfinished work.
+const RETRY_AFTER: std::time::Duration = std::time::Duration::from_secs(1);
 
-/// Clusters on one Docker Engine.
+/// Builds the driver for the Docker Engine at `endpoint`, and the connectors that must know that engine.
+pub(crate) fn build(endpoint: Option<String>) -> Result<Components, Error> {
+    let client = endpoint.as_deref().map(Client::new).transpose()?.map(Arc::new);
+    let components = Components::new(client.clone().map(Local::new));
+    Ok(components.with_connector(MODE, SwarmConnector::new(client.clone())).with_connector("swarm", DockerConnector::new(client)))
+}
+
+/// Provisions clusters on one Docker Engine.
 #[derive(Debug)]
 pub struct Local {
     client: Arc<Client>,
-    /// Of the engines of machines.
+    /// Clients for the engines inside node containers.
     machines: DockerConnector,
 }
 
 impl Local {
-    /// Clusters on the engine behind this client.
+    /// Creates a provisioner for the engine behind `client`.
     pub fn new(client: Arc<Client>) -> Self {
         Self { client, machines: DockerConnector::default() }
     }
@@ -83,7 +85,7 @@ impl Local {
         }
     }
 
-    async fn find(&self, cluster: &ClusterSpec) -> Result<Option<Provisioned>, Error> {
+    async fn find(&self, cluster: &DesiredCluster) -> Result<Option<Provisioned>, Error> {
         let Some(network) = networks::list(&self.client, cluster.id).await?.into_iter().next() else { return Ok(None) };
         if !has_machines(cluster) {
             return Ok(Some(self.provisioned(network)));
@@ -91,54 +93,59 @@ impl Local {
         Ok(Some(of_machines(cluster, network, &machines::list(&self.client, cluster.id).await?)))
     }
 
-    /// Leads the machines to what the spec says of their number, and makes one cluster of them.
-    async fn lead(&self, mark: &Mark, cluster: &ClusterSpec, network: networks::Found) -> Result<Progress<Provisioned>, Error> {
+    /// Creates and removes nodes to match the group sizes, and joins them into one cluster.
+    async fn reconcile(&self, mark: &Mark, cluster: &DesiredCluster, network: networks::Found) -> Result<Progress<Provisioned>, Error> {
         for machine in machines::surplus(cluster, &machines::list(&self.client, cluster.id).await?)? {
             containers::remove(&self.client, &machine.id).await?;
         }
-        let there = machines::list(&self.client, cluster.id).await?;
-        machines::wake(&self.client, &there).await?;
-        let missing = machines::missing(cluster, &there)?;
+        let existing = machines::list(&self.client, cluster.id).await?;
+        machines::start_stopped(&self.client, &existing).await?;
+        let missing = machines::missing(cluster, &existing)?;
         for place in &missing {
-            self.make(mark, cluster, *place, &network.id, &there).await?;
+            self.make(mark, cluster, *place, &network.id, &existing).await?;
         }
-        let settled = missing.is_empty() && there.iter().all(|machine| machine.address.is_some());
-        if !(settled && self.join(cluster, &there).await?) {
-            return Ok(Progress::Working { look_again: SOON });
+        let settled = missing.is_empty() && existing.iter().all(|machine| machine.address.is_some());
+        if !(settled && self.join(cluster, &existing).await?) {
+            return Ok(Progress::Working { poll_after: RETRY_AFTER });
         }
-        Ok(Progress::Done(of_machines(cluster, network, &there)))
+        Ok(Progress::Done(of_machines(cluster, network, &existing)))
     }
 
-    /// Makes a machine, unless it has to wait for another one.
-    async fn make(&self, mark: &Mark, cluster: &ClusterSpec, place: (Group, u32), network: &str, there: &[Machine]) -> Result<(), Error> {
+    /// Creates a node, unless it must wait for the master.
+    async fn make(
+        &self,
+        mark: &Mark,
+        cluster: &DesiredCluster,
+        place: (Group, u32),
+        network: &str,
+        existing: &[Machine],
+    ) -> Result<(), Error> {
         let image = place.0.image(cluster);
         if cluster.coe != KUBERNETES {
             return machines::make(&self.client, mark, place, (image, None), network).await;
         }
-        let Some(script) = kubernetes::script(&self.client, cluster, place.0, there).await? else { return Ok(()) };
+        let Some(script) = kubernetes::script(&self.client, cluster, place.0, existing).await? else { return Ok(()) };
         machines::make(&self.client, mark, place, (image, Some(&script)), network).await
     }
 
-    /// Whether these machines are one cluster by now.
-    async fn join(&self, cluster: &ClusterSpec, there: &[Machine]) -> Result<bool, Error> {
-        if cluster.coe == KUBERNETES { kubernetes::join(&self.client, there).await } else { swarm::join(&self.machines, there).await }
+    /// Joins the nodes, and returns whether they form one cluster.
+    async fn join(&self, cluster: &DesiredCluster, existing: &[Machine]) -> Result<bool, Error> {
+        if cluster.coe == KUBERNETES { kubernetes::join(&self.client, existing).await } else { swarm::join(&self.machines, existing).await }
     }
 
-    /// The network of a cluster that has machines of its own.
-    async fn network(&self, cluster: &ClusterSpec) -> Result<networks::Found, Error> {
-        let gone = || Error::Gone(format!("the engine has no network of the cluster {}", cluster.id));
+    /// Returns the cluster's network. Fails if it does not exist.
+    async fn network(&self, cluster: &DesiredCluster) -> Result<networks::Found, Error> {
+        let gone = || Error::Gone(format!("the Docker network of cluster {} does not exist", cluster.id));
         networks::list(&self.client, cluster.id).await?.into_iter().next().ok_or_else(gone)
     }
 
-    /// Removes those of these workers that are still there.
-    async fn dismiss(&self, cluster: &ClusterSpec, nodes: &[String]) -> Result<(), Error> {
+    /// Removes the named workers that still exist.
+    async fn remove_workers(&self, cluster: &DesiredCluster, nodes: &[String]) -> Result<(), Error> {
         self.network(cluster).await?;
-        let there = machines::list(&self.client, cluster.id).await?;
-        let named: Vec<&Machine> = there.iter().filter(|machine| nodes.contains(&machine.id)).collect();
+        let existing = machines::list(&self.client, cluster.id).await?;
+        let named: Vec<&Machine> = existing.iter().filter(|machine| nodes.contains(&machine.id)).collect();
         if named.iter().any(|machine| machine.group == Group::Master) {
-            return Err(Error::Refused(
-                "a master is neither removed nor replaced: with the only one a cluster forgets all it knows".to_owned(),
-            ));
+            return Err(Error::Refused("cannot remove or replace a master: the cluster would lose its state".to_owned()));
         }
         for machine in named {
             containers::remove(&self.client, &machine.id).await?;
@@ -146,9 +153,9 @@ impl Local {
         Ok(())
     }
 
-    async fn seen(&self, cluster: &ClusterSpec) -> Result<Vec<NodeSeen>, Error> {
+    async fn observed(&self, cluster: &DesiredCluster) -> Result<Vec<ObservedNode>, Error> {
         self.network(cluster).await?;
-        let node = |machine: Machine| NodeSeen {
+        let node = |machine: Machine| ObservedNode {
             external_id: machine.id,
             name: machine.name,
             ready: machine.address.is_some(),
@@ -156,19 +163,19 @@ impl Local {
             image: Some(machine.image),
             group: Some(machine.group.name().to_owned()),
             master: machine.group == Group::Master,
-            ..NodeSeen::default()
+            ..ObservedNode::default()
         };
         Ok(machines::list(&self.client, cluster.id).await?.into_iter().map(node).collect())
     }
 
-    async fn all(&self) -> Result<Vec<Tagged>, Error> {
-        let mut all = networks::of_all(&self.client).await?;
-        all.extend(containers::of_all(&self.client).await?);
-        all.extend(volumes::of_all(&self.client).await?);
+    async fn all(&self) -> Result<Vec<TaggedResource>, Error> {
+        let mut all = networks::list_tagged(&self.client).await?;
+        all.extend(containers::list_tagged(&self.client).await?);
+        all.extend(volumes::list_tagged(&self.client).await?);
         Ok(all)
     }
 
-    async fn clear(&self, cluster: &ClusterSpec) -> Result<Progress<()>, Error> {
+    async fn delete_all(&self, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
         for _ in 0..ROUNDS {
             let containers = containers::sweep(&self.client, cluster.id).await?;
             let volumes = volumes::sweep(&self.client, cluster.id).await?;
@@ -181,7 +188,7 @@ impl Local {
                 networks::remove(&self.client, &network.id).await?;
             }
         }
-        Ok(Progress::Working { look_again: SOON })
+        Ok(Progress::Working { poll_after: RETRY_AFTER })
     }
 }
 
@@ -192,93 +199,93 @@ impl Provisioner for Local {
     }
 
     async fn engine_id(&self) -> Result<Option<String>, Error> {
-        let info = async { self.client.docker()?.info().await.map_err(|failure| Error::from(Fault::from(failure))) };
-        Ok(within(limit::LOOK, "report its ID", info).await?.id.filter(|id| !id.is_empty()))
+        let info = async { self.client.docker()?.info().await.map_err(|failure| Error::from(CallError::from(failure))) };
+        Ok(with_timeout(limit::LOOK, "report its ID", info).await?.id.filter(|id| !id.is_empty()))
     }
 
-    async fn look(&self, cluster: &ClusterSpec) -> Result<Option<Provisioned>, Error> {
-        within(limit::LOOK, "list the networks", self.find(cluster)).await
+    async fn look(&self, cluster: &DesiredCluster) -> Result<Option<Provisioned>, Error> {
+        with_timeout(limit::LOOK, "list the networks", self.find(cluster)).await
     }
 
-    async fn create(&self, mark: &Mark, cluster: &ClusterSpec) -> Result<Progress<Provisioned>, Error> {
+    async fn create(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<Provisioned>, Error> {
         let create = async {
             let network = networks::create(&self.client, mark).await?;
-            if has_machines(cluster) { self.lead(mark, cluster, network).await } else { Ok(Progress::Done(self.provisioned(network))) }
+            if has_machines(cluster) { self.reconcile(mark, cluster, network).await } else { Ok(Progress::Done(self.provisioned(network))) }
         };
-        within(limit::PROVISION, "create the cluster", create).await
+        with_timeout(limit::PROVISION, "create the cluster", create).await
     }
 
-    async fn update(&self, mark: &Mark, cluster: &ClusterSpec) -> Result<Progress<Provisioned>, Error> {
+    async fn update(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<Provisioned>, Error> {
         if has_machines(cluster) {
-            let update = async { self.lead(mark, cluster, self.network(cluster).await?).await };
-            return within(limit::PROVISION, "lead the machines to their number", update).await;
+            let update = async { self.reconcile(mark, cluster, self.network(cluster).await?).await };
+            return with_timeout(limit::PROVISION, "resize the cluster", update).await;
         }
         let found = self.look(cluster).await?;
-        found.map(Progress::Done).ok_or_else(|| Error::Gone(format!("the engine has no network of the cluster {}", cluster.id)))
+        found.map(Progress::Done).ok_or_else(|| Error::Gone(format!("the Docker network of cluster {} does not exist", cluster.id)))
     }
 
-    async fn delete(&self, _mark: &Mark, cluster: &ClusterSpec) -> Result<Progress<()>, Error> {
-        match within(limit::PROVISION, "remove the cluster", self.clear(cluster)).await {
-            // Removing many containers takes long, and every one removed is progress.
-            Err(Error::Timeout(_) | Error::Busy { .. }) => Ok(Progress::Working { look_again: SOON }),
+    async fn delete(&self, _mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
+        match with_timeout(limit::PROVISION, "remove the cluster", self.delete_all(cluster)).await {
+            // Removing many containers is slow, but each call makes progress.
+            Err(Error::Timeout(_) | Error::Busy { .. }) => Ok(Progress::Working { poll_after: RETRY_AFTER }),
             result => result,
         }
     }
 
-    async fn tagged(&self) -> Result<Vec<Tagged>, Error> {
-        within(limit::LOOK, "list what carries our labels", self.all()).await
+    async fn tagged(&self) -> Result<Vec<TaggedResource>, Error> {
+        with_timeout(limit::LOOK, "list the resources of all clusters", self.all()).await
     }
 
-    async fn nodes(&self, cluster: &ClusterSpec) -> Result<Option<Vec<NodeSeen>>, Error> {
+    async fn nodes(&self, cluster: &DesiredCluster) -> Result<Option<Vec<ObservedNode>>, Error> {
         if !has_machines(cluster) {
             return Ok(None);
         }
-        within(limit::LOOK, "show the machines", self.seen(cluster)).await.map(Some)
+        with_timeout(limit::LOOK, "list the nodes", self.observed(cluster)).await.map(Some)
     }
 
-    async fn remove_nodes(&self, _mark: &Mark, cluster: &ClusterSpec, nodes: &[String]) -> Result<Progress<()>, Error> {
+    async fn remove_nodes(&self, _mark: &Mark, cluster: &DesiredCluster, nodes: &[String]) -> Result<Progress<()>, Error> {
         if has_machines(cluster) {
-            return within(limit::PROVISION, "remove machines", self.dismiss(cluster, nodes)).await.map(Progress::Done);
+            return with_timeout(limit::PROVISION, "remove the nodes", self.remove_workers(cluster, nodes)).await.map(Progress::Done);
         }
-        Err(cannot("its only node is the host of the Docker Engine, which stays as long as the engine does"))
+        Err(unsupported("the engine's host is the only node and cannot be removed"))
     }
 
-    async fn replace_node(&self, mark: &Mark, cluster: &ClusterSpec, node: &str) -> Result<Progress<()>, Error> {
+    async fn replace_node(&self, mark: &Mark, cluster: &DesiredCluster, node: &str) -> Result<Progress<()>, Error> {
         if has_machines(cluster) {
             let replace = async {
-                self.dismiss(cluster, &[node.to_owned()]).await?;
-                self.lead(mark, cluster, self.network(cluster).await?).await
+                self.remove_workers(cluster, &[node.to_owned()]).await?;
+                self.reconcile(mark, cluster, self.network(cluster).await?).await
             };
-            return Ok(match within(limit::PROVISION, "replace a machine", replace).await? {
+            return Ok(match with_timeout(limit::PROVISION, "replace the node", replace).await? {
                 Progress::Done(_) => Progress::Done(()),
-                Progress::Working { look_again } => Progress::Working { look_again },
+                Progress::Working { poll_after } => Progress::Working { poll_after },
             });
         }
-        Err(cannot("its only node is the host of the Docker Engine; repair the host"))
+        Err(unsupported("the engine's host is the only node and cannot be replaced; repair the host"))
     }
 
-    async fn upgrade(&self, _mark: &Mark, _cluster: &ClusterSpec, _to: &TemplateWish, _nodes: &[String]) -> Result<Progress<()>, Error> {
-        Err(cannot("the Docker Engine is upgraded on its host, for all clusters there at once"))
+    async fn upgrade(&self, _mark: &Mark, _cluster: &DesiredCluster, _to: &TemplateSpec, _nodes: &[String]) -> Result<Progress<()>, Error> {
+        Err(unsupported("upgrade the engine on its host, for all its clusters at once"))
     }
 
     fn secures(&self, coe: &str) -> bool {
         coe == KUBERNETES
     }
 
-    /// A Docker Engine has no certificate of a cluster's own authorities: those are replaced in the state, and there is nothing to bring there.
-    async fn rotate(&self, mark: &Mark, cluster: &ClusterSpec, _credentials: u64) -> Result<Progress<()>, Error> {
+    /// Docker Engines do not use the cluster's CAs, so only Kubernetes nodes need to change.
+    async fn rotate(&self, mark: &Mark, cluster: &DesiredCluster, _credentials: u64) -> Result<Progress<()>, Error> {
         let rotate = async { kubernetes::rotate(&self.client, mark, cluster, &machines::list(&self.client, cluster.id).await?).await };
-        let done = cluster.coe != KUBERNETES || within(limit::PROVISION, "replace the authorities", rotate).await?;
-        Ok(if done { Progress::Done(()) } else { Progress::Working { look_again: SOON } })
+        let done = cluster.coe != KUBERNETES || with_timeout(limit::PROVISION, "rotate the CA", rotate).await?;
+        Ok(if done { Progress::Done(()) } else { Progress::Working { poll_after: RETRY_AFTER } })
     }
 }
 
-fn has_machines(cluster: &ClusterSpec) -> bool {
+fn has_machines(cluster: &DesiredCluster) -> bool {
     [MODE, KUBERNETES].contains(&cluster.coe.as_str())
 }
 
-/// What there is of a cluster with machines of its own: ready when all of them run.
-fn of_machines(cluster: &ClusterSpec, network: networks::Found, machines: &[Machine]) -> Provisioned {
+/// Returns the state of a cluster with node containers, which is ready when all of them run.
+fn of_machines(cluster: &DesiredCluster, network: networks::Found, machines: &[Machine]) -> Provisioned {
     let addresses =
         |group: Group| machines.iter().filter(|machine| machine.group == group).filter_map(|machine| machine.address.clone()).collect();
     let master_addresses: Vec<String> = addresses(Group::Master);
@@ -295,7 +302,7 @@ fn of_machines(cluster: &ClusterSpec, network: networks::Found, machines: &[Mach
     }
 }
 
-/// What a single Docker Engine cannot do for one cluster.
-fn cannot(why: &str) -> Error {
-    Error::Refused(format!("a cluster of the driver \"local\" is a part of one Docker Engine: {why}"))
+/// Returns the error for an action that a shared Docker Engine does not support.
+fn unsupported(why: &str) -> Error {
+    Error::Refused(format!("driver local uses a shared Docker Engine: {why}"))
 }

@@ -1,8 +1,7 @@
-//! How engines become one swarm: the first manager begins it, the others join, and what is gone is forgotten.
+//! Forms a swarm from node containers: the first manager initializes it, the others join, and stale nodes are removed.
 //!
-//! Every step looks at what an engine says of itself, so that it can be taken again at any time by whoever owns the cluster. The first manager
-//! is the master with the lowest number that is in a swarm already, or else the one with the lowest number: two owners begin on the same machine, and
-//! an engine that is in a swarm refuses to begin another one.
+//! Each step reads the engines' state first, so any owner can repeat it. The first manager is the lowest-numbered master that is in a
+//! swarm, or else the lowest-numbered master. So two owners pick the same node, and an engine in a swarm refuses to initialize another.
 
 use std::sync::Arc;
 
@@ -13,21 +12,21 @@ use bollard::{
 
 use super::machines::{Group, Machine};
 use crate::{
-    docker::{Client, DockerConnector, Fault},
+    docker::{CallError, Client, DockerConnector},
     error::Error,
 };
 
-/// Where the engine of a machine answers.
+/// The port of a node's Docker API.
 const PORT: u16 = 2375;
-/// Where managers speak with each other.
+/// The swarm management port.
 const CLUSTER_PORT: u16 = 2377;
 
-/// The address of a machine's engine.
+/// Returns the address of a node's Docker API.
 pub(super) fn endpoint(address: &str) -> String {
     format!("tcp://{address}:{PORT}")
 }
 
-/// An engine with what it says of its swarm.
+/// A node with its swarm state.
 struct Member<'a> {
     machine: &'a Machine,
     address: &'a str,
@@ -45,77 +44,76 @@ impl Member<'_> {
     }
 }
 
-/// Makes one swarm of these machines; whether it is one.
+/// Advances the swarm by one step. Returns whether it consists of exactly these nodes.
 pub(super) async fn join(clients: &DockerConnector, machines: &[Machine]) -> Result<bool, Error> {
     let mut members = Vec::with_capacity(machines.len());
     for machine in machines {
         let Some(address) = machine.address.as_deref() else { return Ok(false) };
         let client = clients.client(&endpoint(address), None)?;
-        match client.docker()?.info().await.map_err(Fault::from) {
-            Ok(shown) => members.push(Member { machine, address, client, swarm: shown.swarm.unwrap_or_default() }),
-            // Its engine has not come up yet.
-            Err(Fault::Error(Error::Broken(_) | Error::Timeout(_))) => return Ok(false),
-            Err(fault) => return Err(fault.into()),
+        match client.docker()?.info().await.map_err(CallError::from) {
+            Ok(reported) => members.push(Member { machine, address, client, swarm: reported.swarm.unwrap_or_default() }),
+            // The node's engine has not started yet.
+            Err(CallError::Error(Error::Broken(_) | Error::Timeout(_))) => return Ok(false),
+            Err(failure) => return Err(failure.into()),
         }
     }
     let Some(first) = members.iter().find(|member| member.manages()) else {
         let first = members.iter().find(|member| member.machine.group == Group::Master);
-        return begin(first).await.map(|()| false);
+        return init_swarm(first).await.map(|()| false);
     };
-    let mut whole = true;
+    let mut all_joined = true;
     for member in &members {
-        whole &= enter(first, member).await?;
+        all_joined &= join_member(first, member).await?;
     }
     let known: Vec<&str> = members.iter().filter_map(|member| member.swarm.node_id.as_deref()).collect();
-    Ok(forget(&first.client, &known).await? && whole)
+    Ok(remove_stale_nodes(&first.client, &known).await? && all_joined)
 }
 
-/// Begins a swarm on this machine.
-async fn begin(first: Option<&Member<'_>>) -> Result<(), Error> {
+async fn init_swarm(first: Option<&Member<'_>>) -> Result<(), Error> {
     let Some(first) = first.filter(|first| first.state() != State::PENDING) else { return Ok(()) };
-    let wish = SwarmInitRequest {
+    let spec = SwarmInitRequest {
         listen_addr: Some(format!("0.0.0.0:{CLUSTER_PORT}")),
         advertise_addr: Some(first.address.to_owned()),
         ..SwarmInitRequest::default()
     };
-    match first.client.docker()?.init_swarm(wish).await.map_err(Fault::from) {
-        // It is in one by now: another owner was faster.
-        Ok(_) | Err(Fault::Answer(503, _)) => Ok(()),
-        Err(fault) => Err(fault.into()),
+    match first.client.docker()?.init_swarm(spec).await.map_err(CallError::from) {
+        // The node is already in a swarm: another owner was faster.
+        Ok(_) | Err(CallError::Response(503, _)) => Ok(()),
+        Err(failure) => Err(failure.into()),
     }
 }
 
-/// Brings a machine into the swarm of the first one; whether it is in it.
-async fn enter(first: &Member<'_>, member: &Member<'_>) -> Result<bool, Error> {
+/// Joins a node to the first manager's swarm. Returns whether it is a member.
+async fn join_member(first: &Member<'_>, member: &Member<'_>) -> Result<bool, Error> {
     match member.state() {
         State::ACTIVE => return Ok(true),
         State::PENDING => return Ok(false),
         State::ERROR | State::LOCKED => {
             let why = member.swarm.error.clone().unwrap_or_default();
-            return Err(Error::Broken(format!("the machine {} cannot be in the swarm: {why}", member.machine.name)));
+            return Err(Error::Broken(format!("node {} failed to join the swarm: {why}", member.machine.name)));
         }
         State::EMPTY | State::INACTIVE => {}
     }
-    let tokens = first.client.docker()?.inspect_swarm().await.map_err(|failure| Error::from(Fault::from(failure)))?.join_tokens;
-    let tokens = tokens.ok_or_else(|| Error::Broken("the swarm gives no tokens to join it".to_owned()))?;
-    let wish = SwarmJoinRequest {
+    let tokens = first.client.docker()?.inspect_swarm().await.map_err(|failure| Error::from(CallError::from(failure)))?.join_tokens;
+    let tokens = tokens.ok_or_else(|| Error::Broken("the swarm manager returned no join tokens".to_owned()))?;
+    let spec = SwarmJoinRequest {
         listen_addr: Some(format!("0.0.0.0:{CLUSTER_PORT}")),
         advertise_addr: Some(member.address.to_owned()),
         remote_addrs: Some(vec![format!("{}:{CLUSTER_PORT}", first.address)]),
         join_token: if member.machine.group == Group::Master { tokens.manager } else { tokens.worker },
         ..SwarmJoinRequest::default()
     };
-    match member.client.docker()?.join_swarm(wish).await.map_err(Fault::from) {
-        Ok(()) | Err(Fault::Answer(503, _)) => Ok(false),
-        Err(fault) => Err(fault.into()),
+    match member.client.docker()?.join_swarm(spec).await.map_err(CallError::from) {
+        Ok(()) | Err(CallError::Response(503, _)) => Ok(false),
+        Err(failure) => Err(failure.into()),
     }
 }
 
-/// Takes out of the swarm's memory what is none of these: machines that are gone. One that came in the place of another has its name. The swarm
-/// needs some seconds to see that a machine is down, and keeps it until then; whether nothing of the kind is left.
-async fn forget(manager: &Client, known: &[&str]) -> Result<bool, Error> {
+/// Removes swarm nodes that are not in `known`; names do not help, because a replacement reuses them. The swarm needs some seconds to mark
+/// a node as down. Returns whether no stale node is left.
+async fn remove_stale_nodes(manager: &Client, known: &[&str]) -> Result<bool, Error> {
     let docker = manager.docker()?;
-    let nodes = docker.list_nodes(None).await.map_err(|failure| Error::from(Fault::from(failure)))?;
+    let nodes = docker.list_nodes(None).await.map_err(|failure| Error::from(CallError::from(failure)))?;
     let mut forgotten = true;
     for node in nodes {
         let Some(id) = node.id.filter(|id| !known.contains(&id.as_str())) else { continue };
@@ -124,9 +122,9 @@ async fn forget(manager: &Client, known: &[&str]) -> Result<bool, Error> {
             continue;
         }
         let options = DeleteNodeOptionsBuilder::new().force(true).build();
-        match docker.delete_node(&id, Some(options)).await.map_err(Fault::from) {
-            Ok(()) | Err(Fault::Answer(404, _)) => {}
-            Err(fault) => return Err(fault.into()),
+        match docker.delete_node(&id, Some(options)).await.map_err(CallError::from) {
+            Ok(()) | Err(CallError::Response(404, _)) => {}
+            Err(failure) => return Err(failure.into()),
         }
     }
     Ok(forgotten)

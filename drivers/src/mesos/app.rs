@@ -1,4 +1,4 @@
-//! An app as Marathon shows it, and what it says of what runs.
+//! Marathon's representation of an app, and its conversion to a container.
 
 use std::collections::BTreeMap;
 
@@ -9,20 +9,20 @@ use serde_json::Value;
 use crate::{
     error::Error,
     mark::{self, Mark},
-    seen::ContainerSeen,
+    observed::ObservedContainer,
 };
 
-/// An app with all that is embedded.
+/// An app with its embedded resources.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(super) struct App {
     pub(super) id: String,
-    /// How many are to run.
+    /// The desired number of tasks.
     pub(super) instances: u32,
     pub(super) labels: BTreeMap<String, String>,
     pub(super) tasks_running: u32,
     pub(super) tasks_healthy: u32,
-    /// What locks it.
+    /// The deployments that lock the app.
     pub(super) deployments: Vec<Identified>,
     pub(super) tasks: Vec<Task>,
     pub(super) container: Option<Value>,
@@ -31,20 +31,20 @@ pub(super) struct App {
     last_task_failure: Option<TaskFailure>,
 }
 
-/// Something with an id.
+/// A reference to a deployment.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct Identified {
     pub(super) id: String,
 }
 
-/// Something that runs, or is about to.
+/// A running or staged instance of an app.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(super) struct Task {
-    /// The machine it is on.
+    /// The agent's host name.
     pub(super) host: Option<String>,
-    /// Ports of that machine, in the order of the app's.
+    /// The host ports, in the order of the app's port mappings.
     pub(super) ports: Vec<u16>,
     ip_addresses: Vec<Address>,
 }
@@ -82,72 +82,71 @@ pub(super) struct Many {
 }
 
 impl App {
-    /// A label, read.
+    /// Parses a label.
     pub(super) fn label<T: std::str::FromStr>(&self, key: &str) -> Option<T> {
         self.labels.get(key)?.parse().ok()
     }
 
-    /// The epoch of its last change; what has none was changed by nobody of ours.
+    /// Returns the epoch of the last change, or 0 if the label is missing.
     pub(super) fn epoch(&self) -> u64 {
         self.label(mark::EPOCH).unwrap_or(0)
     }
 
-    /// Whether its last change was made under this mark.
+    /// Returns whether the last change was made under this mark.
     pub(super) fn is_of(&self, mark: &Mark) -> bool {
         self.epoch() == mark.epoch && self.is_by(mark)
     }
 
-    /// Whether its last change was made by this mark's operation, whoever owned the cluster then.
+    /// Returns whether this mark's operation made the last change, under any epoch.
     pub(super) fn is_by(&self, mark: &Mark) -> bool {
         self.label(mark::OPERATION) == Some(mark.operation)
     }
 
-    /// # Errors
-    /// A newer owner has changed it: whoever bears this mark is none any more.
-    pub(super) fn fence(&self, mark: &Mark) -> Result<(), Error> {
+    /// Fails if a newer owner has changed the app.
+    pub(super) fn check_epoch(&self, mark: &Mark) -> Result<(), Error> {
         if self.epoch() <= mark.epoch {
             return Ok(());
         }
         Err(Error::Refused(format!("the app {} was changed under the epoch {}, which is newer than {}", self.id, self.epoch(), mark.epoch)))
     }
 
-    /// Whether this mark may break off what is done to it: what a former owner began, or an operation that is over. One's own goes on.
+    /// Returns whether this mark may override the app's deployment: one of a former owner or of a finished operation, but not its own.
     pub(super) fn yields_to(&self, mark: &Mark) -> bool {
         self.epoch() < mark.epoch || (self.epoch() == mark.epoch && !self.is_of(mark))
     }
 
-    /// Whether deployments lock it.
+    /// Returns whether a deployment locks the app.
     pub(super) fn is_locked(&self) -> bool {
         !self.deployments.is_empty()
     }
 
-    /// Why the last of its tasks broke, if one did since the app was last changed.
+    /// Returns the last task failure since the app was last changed.
     pub(super) fn failure(&self) -> Option<String> {
-        // Versions are times in one and the same form.
+        // Versions are timestamps in one format, so they compare as strings.
         let failure = self.last_task_failure.as_ref().filter(|failure| failure.version >= self.version_info.last_config_change_at)?;
         Some(if failure.message.is_empty() { failure.state.clone() } else { failure.message.clone() })
     }
 
-    /// Where a container stands, and why.
+    /// Returns the container's status and reason.
     ///
-    /// Marathon would start anew what has ended; our containers are told to wait so long with that ([`wish`](super::wish)) that they count
-    /// as ended. What never came to run is an error, and its deployment goes on.
+    /// Marathon restarts exited tasks, but our apps have such a long backoff (see `spec`) that they count as stopped. A task that never
+    /// started is an error, and its deployment continues.
     fn status(&self) -> (ContainerStatus, Option<String>) {
         match (self.tasks_running > 0, self.instances, self.failure()) {
             (true, ..) => (ContainerStatus::Running, None),
             (false, 0, _) => (ContainerStatus::Stopped, None),
             (false, _, Some(failure)) if self.is_locked() => (ContainerStatus::Error, Some(failure)),
             (false, _, Some(failure)) => (ContainerStatus::Stopped, Some(failure)),
-            (false, _, None) if self.is_locked() => (ContainerStatus::Stopped, Some("no machine has taken it yet".to_owned())),
-            (false, _, None) => (ContainerStatus::Stopped, Some("its process has ended".to_owned())),
+            (false, _, None) if self.is_locked() => (ContainerStatus::Stopped, Some("not scheduled on a node yet".to_owned())),
+            (false, _, None) => (ContainerStatus::Stopped, Some("the process has exited".to_owned())),
         }
     }
 
-    /// As a container; `None`: it carries no readable labels of one.
-    pub(super) fn container(&self) -> Option<ContainerSeen> {
+    /// Converts the app to a container, or returns `None` if it lacks a container's labels.
+    pub(super) fn container(&self) -> Option<ObservedContainer> {
         let (status, reason) = self.status();
         let exit_code = reason.as_deref().filter(|_| status == ContainerStatus::Stopped).and_then(exit_code);
-        Some(ContainerSeen {
+        Some(ObservedContainer {
             id: self.label(mark::CONTAINER)?,
             cluster: self.label(mark::CLUSTER)?,
             external_id: self.id.clone(),
@@ -168,15 +167,15 @@ impl App {
 }
 
 impl Task {
-    /// Its own address, or that of its machine.
+    /// Returns the task's IP address, or else its agent's host name.
     pub(super) fn address(&self) -> Option<String> {
         self.ip_addresses.iter().find_map(|address| address.ip_address.clone()).or_else(|| self.host.clone())
     }
 }
 
-/// The number behind "exited with status", which is all that Marathon passes on of it. It is shown to people and nothing is decided by it.
-fn exit_code(words: &str) -> Option<i64> {
-    let (_, code) = words.split_once("exited with status ")?;
+/// Parses the exit code from the message, its only source in Marathon. It is for display only.
+fn exit_code(message: &str) -> Option<i64> {
+    let (_, code) = message.split_once("exited with status ")?;
     code.split(|letter: char| !letter.is_ascii_digit()).next()?.parse().ok()
 }
 
@@ -188,15 +187,15 @@ mod tests {
 
     fn app(instances: u32, running: u32, locked: bool, failure: Option<&str>) -> App {
         let id = "00000000-0000-0000-0000-000000000001";
-        let mut shown = json!({
+        let mut reported = json!({
             "id": "/a", "instances": instances, "tasksRunning": running, "versionInfo": {"lastConfigChangeAt": "2026-01-01T00:00:00.002Z"},
             "labels": {"jeroboam.container": id, "jeroboam.cluster": id, "jeroboam.epoch": "7", "jeroboam.operation": id},
             "deployments": if locked { json!([{"id": "d"}]) } else { json!([]) },
         });
         if let Some(version) = failure {
-            shown["lastTaskFailure"] = json!({"message": "Container exited with status 3", "state": "TASK_FAILED", "version": version});
+            reported["lastTaskFailure"] = json!({"message": "Container exited with status 3", "state": "TASK_FAILED", "version": version});
         }
-        serde_json::from_value(shown).unwrap()
+        serde_json::from_value(reported).unwrap()
     }
 
     #[test]
@@ -213,9 +212,9 @@ mod tests {
             (1, 0, false, new, Stopped, Some(3)),
             (1, 0, false, None, Stopped, None),
         ] {
-            let seen = app(instances, running, locked, failure).container().unwrap();
-            assert_eq!((seen.status, seen.exit_code), (status, exit), "{instances} {running} {locked} {failure:?}");
-            assert_eq!(seen.reason.is_some(), instances == 1 && running == 0);
+            let observed = app(instances, running, locked, failure).container().unwrap();
+            assert_eq!((observed.status, observed.exit_code), (status, exit), "{instances} {running} {locked} {failure:?}");
+            assert_eq!(observed.reason.is_some(), instances == 1 && running == 0);
         }
     }
 
@@ -223,7 +222,7 @@ mod tests {
     fn a_newer_owner_is_not_overruled_and_one_s_own_change_goes_on() {
         let mark = |epoch, operation| Mark { cluster: Default::default(), epoch, operation: uuid::Uuid::from_u128(operation).into() };
         let app = app(0, 0, true, None);
-        assert!(app.fence(&mark(6, 1)).is_err() && app.fence(&mark(7, 1)).is_ok() && app.fence(&mark(8, 1)).is_ok());
+        assert!(app.check_epoch(&mark(6, 1)).is_err() && app.check_epoch(&mark(7, 1)).is_ok() && app.check_epoch(&mark(8, 1)).is_ok());
         assert!(!app.yields_to(&mark(6, 1)) && !app.yields_to(&mark(7, 1)) && app.yields_to(&mark(7, 2)) && app.yields_to(&mark(8, 1)));
     }
 }

@@ -1,4 +1,4 @@
-//! Containers as apps of at most one instance: finding, creating or adopting, leading to a state, removing.
+//! Containers as Marathon apps with zero or one instance.
 
 use std::time::Duration;
 
@@ -8,18 +8,18 @@ use tokio::time::Instant;
 
 use super::{
     app::App,
+    apps::{self, Outcome, POLL_INTERVAL, RETRY_AFTER},
     client::Client,
-    lead::{self, Asked, PAUSE, SOON},
-    name, wish,
+    name, spec,
 };
-use crate::{error::Error, limit, mark::Mark, seen::ContainerSeen, spec::ContainerSpec};
+use crate::{desired::DesiredContainer, error::Error, limit, mark::Mark, observed::ObservedContainer};
 
-/// How often an id that is taken is looked at before the create is given back as busy.
-const LOOKS: u32 = 15;
-/// How much of a call's bound is left for its last request.
-const REST: Duration = Duration::from_secs(9);
+/// Attempts after ID conflicts, before the create fails as busy.
+const MAX_ATTEMPTS: u32 = 15;
+/// The part of a call's timeout that is reserved for its last request.
+const LAST_REQUEST_RESERVE: Duration = Duration::from_secs(9);
 
-/// Where a container is led.
+/// A requested state change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Change {
     Start,
@@ -28,7 +28,7 @@ pub(super) enum Change {
 }
 
 impl Change {
-    /// The bound of the whole call.
+    /// Returns the timeout of the whole call.
     pub(super) fn limit(self) -> Duration {
         if self == Self::Start { limit::CHANGE } else { limit::STOP }
     }
@@ -38,30 +38,30 @@ impl Change {
     }
 }
 
-/// What is to be done about an app just now.
+/// The next action for an app.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Next {
-    /// Nothing any more.
+    /// The target state is reached.
     Done,
-    /// Ask for the change.
-    Ask,
-    /// Look again in a moment.
+    /// Request the change.
+    Request,
+    /// Poll again shortly.
     Wait,
-    /// It cannot be reached, for this reason.
-    Never(String),
+    /// The target state is unreachable, for this reason.
+    Failed(String),
 }
 
-/// What leads an app to where it is wanted. A change that is this mark's own is asked for once: its labels say that it was. A restart is not asked
-/// for again by the next owner either, which goes on with an operation that was "busy".
+/// Decides the next action. The app's labels show whether this mark has already requested the change, so it is requested once. A new owner
+/// that resumes the operation does not repeat a restart either.
 fn next(app: &App, mark: &Mark, change: Change) -> Next {
     let asked = if change == Change::Reboot { app.is_by(mark) } else { app.is_of(mark) };
     let own = asked && app.instances == change.instances();
     let running = app.tasks_running > 0;
     match change {
-        Change::Stop if app.instances > 0 => Next::Ask,
+        Change::Stop if app.instances > 0 => Next::Request,
         Change::Stop if app.is_locked() || running => Next::Wait,
         Change::Stop => Next::Done,
-        Change::Reboot if !own => Next::Ask,
+        Change::Reboot if !own => Next::Request,
         _ if app.instances > 0 && running => {
             if app.is_locked() {
                 Next::Wait
@@ -69,127 +69,136 @@ fn next(app: &App, mark: &Mark, change: Change) -> Next {
                 Next::Done
             }
         }
-        _ if !own => Next::Ask,
+        _ if !own => Next::Request,
         _ if !app.is_locked() => Next::Done,
-        _ => app.failure().map_or(Next::Wait, Next::Never),
+        _ => app.failure().map_or(Next::Wait, Next::Failed),
     }
 }
 
-/// The container, `None` when there is none. An app of that id without our labels is refused.
-pub(super) async fn find(client: &Client, cluster: ClusterId, id: ContainerId) -> Result<Option<ContainerSeen>, Error> {
-    Ok(shown(client, cluster, id).await?.map(|(_, seen)| seen))
+/// Returns the container, if it exists. Fails if an app with its ID lacks our labels.
+pub(super) async fn find(client: &Client, cluster: ClusterId, id: ContainerId) -> Result<Option<ObservedContainer>, Error> {
+    Ok(inspect(client, cluster, id).await?.map(|(_, observed)| observed))
 }
 
-async fn shown(client: &Client, cluster: ClusterId, id: ContainerId) -> Result<Option<(App, ContainerSeen)>, Error> {
+async fn inspect(client: &Client, cluster: ClusterId, id: ContainerId) -> Result<Option<(App, ObservedContainer)>, Error> {
     let app_id = name::container(cluster, id);
-    let Some(app) = lead::find(client, &app_id).await? else { return Ok(None) };
-    match app.container().filter(|seen| seen.id == id) {
-        Some(seen) => Ok(Some((app, seen))),
-        None => Err(Error::Refused(format!("Marathon has an app {app_id} which does not carry its labels: it is not ours"))),
+    let Some(app) = apps::find(client, &app_id).await? else { return Ok(None) };
+    match app.container().filter(|observed| observed.id == id) {
+        Some(observed) => Ok(Some((app, observed))),
+        None => Err(Error::Refused(format!("Marathon app {app_id} already exists and was not created by Jeroboam"))),
     }
 }
 
-/// All containers of a cluster, in the order of their ids.
-pub(super) async fn list(client: &Client, cluster: ClusterId) -> Result<Vec<ContainerSeen>, Error> {
-    let apps = lead::of_cluster(client, cluster).await?;
-    let mut seen: Vec<ContainerSeen> = apps.iter().filter_map(App::container).filter(|seen| seen.cluster == cluster).collect();
-    if seen.len() > limit::CONTAINERS {
-        return Err(Error::Broken(format!("the cluster has {} containers, {} can be looked at", seen.len(), limit::CONTAINERS)));
+/// Lists a cluster's containers, ordered by ID.
+pub(super) async fn list(client: &Client, cluster: ClusterId) -> Result<Vec<ObservedContainer>, Error> {
+    let apps = apps::of_cluster(client, cluster).await?;
+    let mut observed: Vec<ObservedContainer> =
+        apps.iter().filter_map(App::container).filter(|observed| observed.cluster == cluster).collect();
+    if observed.len() > limit::CONTAINERS {
+        return Err(Error::Broken(format!("cannot list the cluster's {} containers: the limit is {}", observed.len(), limit::CONTAINERS)));
     }
-    seen.sort_by_key(|seen| seen.id);
-    Ok(seen)
+    observed.sort_by_key(|observed| observed.id);
+    Ok(observed)
 }
 
-fn own(mark: &Mark, seen: &ContainerSeen) -> Result<(), Error> {
-    if seen.cluster == mark.cluster {
+fn check_owner(mark: &Mark, observed: &ObservedContainer) -> Result<(), Error> {
+    if observed.cluster == mark.cluster {
         return Ok(());
     }
-    Err(Error::Refused(format!("the container {} belongs to the cluster {}", seen.id, seen.cluster)))
+    Err(Error::Refused(format!("the container {} belongs to the cluster {}", observed.id, observed.cluster)))
 }
 
-/// Creates or adopts. The id is what decides: whoever is refused it looks again for what has it.
-pub(super) async fn create(client: &Client, cluster: ClusterId, mark: &Mark, spec: &ContainerSpec) -> Result<ContainerSeen, Error> {
-    let app_id = name::container(cluster, spec.id);
-    let definition = wish::container(&app_id, mark, spec)?;
-    let mut made = None;
-    for _ in 0..LOOKS {
-        if let Some((app, seen)) = shown(client, cluster, spec.id).await? {
-            own(mark, &seen)?;
+/// Creates or adopts a container. The unique app ID decides races: after a conflict, the loser adopts the winner's app.
+pub(super) async fn create(
+    client: &Client,
+    cluster: ClusterId,
+    mark: &Mark,
+    desired: &DesiredContainer,
+) -> Result<ObservedContainer, Error> {
+    let app_id = name::container(cluster, desired.id);
+    let definition = spec::container(&app_id, mark, desired)?;
+    let mut created = None;
+    for _ in 0..MAX_ATTEMPTS {
+        if let Some((app, observed)) = inspect(client, cluster, desired.id).await? {
+            check_owner(mark, &observed)?;
             if !(app.is_of(mark) && app.is_locked()) {
-                return Ok(seen);
+                return Ok(observed);
             }
-            // Its own deployment: what comes next need not break it off.
-            made = Some(seen);
-            tokio::time::sleep(PAUSE).await;
+            // Wait for our own deployment, so that the next call need not override it.
+            created = Some(observed);
+            tokio::time::sleep(POLL_INTERVAL).await;
             continue;
         }
         if mark.cluster != cluster {
-            return Err(Error::Refused(format!("this engine is the cluster {cluster}'s, and no other's")));
+            return Err(Error::Refused(format!("this engine serves only the cluster {cluster}")));
         }
-        if lead::make(client, &definition).await? == Asked::Locked {
-            tokio::time::sleep(PAUSE).await;
+        if apps::create(client, &definition).await? == Outcome::Locked {
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
-    let taken = || Error::Busy { reason: format!("the id of {} is taken by something that cannot be seen", spec.id), retry_after: SOON };
-    made.ok_or_else(taken)
+    let taken = || Error::Busy {
+        reason: format!("the app ID of container {} is in use by an app that is being created or removed", desired.id),
+        retry_after: RETRY_AFTER,
+    };
+    created.ok_or_else(taken)
 }
 
-/// Leads it to a state and answers what is seen then. A deployment that goes on for longer than the call is "busy": the same call again
-/// goes on waiting for it.
+/// Applies a state change and returns the container afterwards. If the deployment outlasts the call, it fails as busy, and a retry keeps
+/// waiting.
 pub(super) async fn change(
     client: &Client,
     cluster: ClusterId,
     mark: &Mark,
     id: ContainerId,
     change: Change,
-) -> Result<ContainerSeen, Error> {
-    let end = Instant::now() + change.limit().saturating_sub(REST);
+) -> Result<ObservedContainer, Error> {
+    let end = Instant::now() + change.limit().saturating_sub(LAST_REQUEST_RESERVE);
     loop {
         let gone = || Error::Gone(format!("Marathon has no app {}", name::container(cluster, id)));
-        let (app, seen) = shown(client, cluster, id).await?.ok_or_else(gone)?;
-        own(mark, &seen)?;
-        app.fence(mark)?;
+        let (app, observed) = inspect(client, cluster, id).await?.ok_or_else(gone)?;
+        check_owner(mark, &observed)?;
+        app.check_epoch(mark)?;
         match next(&app, mark, change) {
-            Next::Done => return Ok(seen),
-            Next::Never(reason) => return Err(Error::Refused(reason)),
+            Next::Done => return Ok(observed),
+            Next::Failed(reason) => return Err(Error::Refused(reason)),
             Next::Wait => {}
-            Next::Ask => {
-                let body = json!({"instances": change.instances(), "labels": wish::marked(&app.labels, mark)});
-                if lead::change(client, &app, mark, &body).await? == Asked::Gone {
+            Next::Request => {
+                let body = json!({"instances": change.instances(), "labels": spec::marked(&app.labels, mark)});
+                if apps::change(client, &app, mark, &body).await? == Outcome::Gone {
                     return Err(gone());
                 }
             }
         }
         if Instant::now() >= end {
-            return Err(lead::goes_on(&app.deployments));
+            return Err(apps::still_deploying(&app.deployments));
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-/// Removes it and waits until nothing of it is left; gone is success.
+/// Removes the app and waits for its deployments to finish. A missing app is not an error.
 pub(super) async fn remove(client: &Client, cluster: ClusterId, mark: &Mark, id: ContainerId) -> Result<(), Error> {
-    let end = Instant::now() + limit::REMOVE.saturating_sub(REST);
+    let end = Instant::now() + limit::REMOVE.saturating_sub(LAST_REQUEST_RESERVE);
     loop {
-        let at_work = match shown(client, cluster, id).await? {
-            Some((app, seen)) => {
-                own(mark, &seen)?;
-                lead::remove(client, &app, mark).await?;
+        let deployments = match inspect(client, cluster, id).await? {
+            Some((app, observed)) => {
+                check_owner(mark, &observed)?;
+                apps::remove(client, &app, mark).await?;
                 app.deployments
             }
-            // The app is out of sight as soon as its removal has begun; what ran of it ends with the deployment.
+            // The app disappears when its removal starts, but its tasks end only with the deployment.
             None => {
-                let at_work = lead::at_work(client, |app| app == name::container(cluster, id)).await?;
-                if at_work.is_empty() {
+                let deployments = apps::deployments(client, |app| app == name::container(cluster, id)).await?;
+                if deployments.is_empty() {
                     return Ok(());
                 }
-                at_work
+                deployments
             }
         };
         if Instant::now() >= end {
-            return Err(lead::goes_on(&at_work));
+            return Err(apps::still_deploying(&deployments));
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -199,11 +208,11 @@ mod tests {
     use crate::mark;
 
     fn app(instances: u32, running: u32, locked: bool, epoch: u64, operation: u128) -> App {
-        let shown = json!({
+        let inspect = json!({
             "instances": instances, "tasksRunning": running, "deployments": if locked { json!([{"id": "d"}]) } else { json!([]) },
             "labels": {mark::EPOCH: epoch.to_string(), mark::OPERATION: uuid::Uuid::from_u128(operation).to_string()},
         });
-        serde_json::from_value(shown).unwrap()
+        serde_json::from_value(inspect).unwrap()
     }
 
     #[test]
@@ -211,23 +220,23 @@ mod tests {
         let mark = Mark { cluster: Default::default(), epoch: 7, operation: uuid::Uuid::from_u128(1).into() };
         let other = 2;
         for (change, app, what) in [
-            (Change::Start, app(0, 0, false, 7, 1), Next::Ask),
+            (Change::Start, app(0, 0, false, 7, 1), Next::Request),
             (Change::Start, app(1, 0, true, 7, 1), Next::Wait),
             (Change::Start, app(1, 1, true, 7, 1), Next::Wait),
             (Change::Start, app(1, 1, false, 7, 1), Next::Done),
             (Change::Start, app(1, 1, false, 3, other), Next::Done),
             (Change::Start, app(1, 0, false, 7, 1), Next::Done),
-            (Change::Start, app(1, 0, false, 3, other), Next::Ask),
-            (Change::Start, app(1, 0, true, 7, other), Next::Ask),
-            (Change::Stop, app(1, 1, false, 7, 1), Next::Ask),
+            (Change::Start, app(1, 0, false, 3, other), Next::Request),
+            (Change::Start, app(1, 0, true, 7, other), Next::Request),
+            (Change::Stop, app(1, 1, false, 7, 1), Next::Request),
             (Change::Stop, app(0, 1, true, 3, other), Next::Wait),
             (Change::Stop, app(0, 0, false, 3, other), Next::Done),
-            (Change::Reboot, app(1, 1, false, 7, other), Next::Ask),
+            (Change::Reboot, app(1, 1, false, 7, other), Next::Request),
             (Change::Reboot, app(1, 1, true, 7, 1), Next::Wait),
             (Change::Reboot, app(1, 1, false, 7, 1), Next::Done),
             (Change::Reboot, app(1, 1, true, 3, 1), Next::Wait),
             (Change::Reboot, app(1, 1, false, 3, 1), Next::Done),
-            (Change::Reboot, app(1, 1, false, 3, other), Next::Ask),
+            (Change::Reboot, app(1, 1, false, 3, other), Next::Request),
         ] {
             assert_eq!(next(&app, &mark, change), what, "{change:?} {app:?}");
         }
@@ -242,6 +251,6 @@ mod tests {
             "lastTaskFailure": {"message": "no such image", "version": "2026"}, "versionInfo": {"lastConfigChangeAt": "2025"},
         });
         let app: App = serde_json::from_value(failure).unwrap();
-        assert_eq!(next(&app, &mark, Change::Start), Next::Never("no such image".to_owned()));
+        assert_eq!(next(&app, &mark, Change::Start), Next::Failed("no such image".to_owned()));
     }
 }

@@ -1,4 +1,4 @@
-//! The engine trait over Marathon: bounds here, the doing in the neighbouring files.
+//! Implements [`Engine`] for Marathon. This file sets the timeouts; its siblings do the work.
 
 use std::{
     collections::BTreeMap,
@@ -9,21 +9,21 @@ use async_trait::async_trait;
 use model::id::{ClusterId, ContainerId, WorkloadId};
 
 use super::{
-    client::{Client, within},
+    client::{Client, with_timeout},
     containers::{self, Change},
     nodes,
     provision::{Marathon, NAME},
     workloads,
 };
 use crate::{
+    desired::{DesiredCluster, DesiredContainer},
     engine::{Connector, Engine},
     error::Error,
     limit,
     mark::Mark,
+    observed::{ObservedContainer, ObservedEngine, Provisioned},
     provision::Progress,
-    seen::{ContainerSeen, EngineSeen, Provisioned},
-    spec::{ClusterSpec, ContainerSpec},
-    workload::{WorkloadName, WorkloadSeen, WorkloadSpec},
+    workload::{DesiredWorkload, ObservedWorkload, WorkloadName},
 };
 
 /// One cluster's Marathon.
@@ -34,84 +34,84 @@ pub struct MesosEngine {
 }
 
 impl MesosEngine {
-    async fn change(&self, mark: &Mark, id: ContainerId, change: Change) -> Result<ContainerSeen, Error> {
+    async fn change(&self, mark: &Mark, id: ContainerId, change: Change) -> Result<ObservedContainer, Error> {
         let what = match change {
             Change::Start => "start the container",
             Change::Stop => "stop the container",
             Change::Reboot => "restart the container",
         };
-        within(change.limit(), what, containers::change(&self.client, self.cluster, mark, id, change)).await
+        with_timeout(change.limit(), what, containers::change(&self.client, self.cluster, mark, id, change)).await
     }
 }
 
 #[async_trait]
 impl Engine for MesosEngine {
-    async fn look(&self) -> Result<EngineSeen, Error> {
-        within(limit::LOOK, "describe itself", nodes::look(&self.client)).await
+    async fn look(&self) -> Result<ObservedEngine, Error> {
+        with_timeout(limit::LOOK, "report its status", nodes::look(&self.client)).await
     }
 
-    async fn containers(&self, cluster: ClusterId) -> Result<Vec<ContainerSeen>, Error> {
-        within(limit::LOOK, "list the apps", containers::list(&self.client, cluster)).await
+    async fn containers(&self, cluster: ClusterId) -> Result<Vec<ObservedContainer>, Error> {
+        with_timeout(limit::LOOK, "list the apps", containers::list(&self.client, cluster)).await
     }
 
-    async fn container(&self, id: ContainerId) -> Result<Option<ContainerSeen>, Error> {
-        within(limit::LOOK, "show the app", containers::find(&self.client, self.cluster, id)).await
+    async fn container(&self, id: ContainerId) -> Result<Option<ObservedContainer>, Error> {
+        with_timeout(limit::LOOK, "return the app", containers::find(&self.client, self.cluster, id)).await
     }
 
-    async fn create(&self, mark: &Mark, container: &ContainerSpec) -> Result<ContainerSeen, Error> {
-        within(limit::CREATE, "create the container", containers::create(&self.client, self.cluster, mark, container)).await
+    async fn create(&self, mark: &Mark, container: &DesiredContainer) -> Result<ObservedContainer, Error> {
+        with_timeout(limit::CREATE, "create the container", containers::create(&self.client, self.cluster, mark, container)).await
     }
 
-    async fn start(&self, mark: &Mark, id: ContainerId) -> Result<ContainerSeen, Error> {
+    async fn start(&self, mark: &Mark, id: ContainerId) -> Result<ObservedContainer, Error> {
         self.change(mark, id, Change::Start).await
     }
 
-    async fn stop(&self, mark: &Mark, id: ContainerId) -> Result<ContainerSeen, Error> {
+    async fn stop(&self, mark: &Mark, id: ContainerId) -> Result<ObservedContainer, Error> {
         self.change(mark, id, Change::Stop).await
     }
 
-    async fn reboot(&self, mark: &Mark, id: ContainerId) -> Result<ContainerSeen, Error> {
+    async fn reboot(&self, mark: &Mark, id: ContainerId) -> Result<ObservedContainer, Error> {
         self.change(mark, id, Change::Reboot).await
     }
 
     async fn remove(&self, mark: &Mark, id: ContainerId) -> Result<(), Error> {
-        within(limit::REMOVE, "remove the container", containers::remove(&self.client, self.cluster, mark, id)).await
+        with_timeout(limit::REMOVE, "remove the container", containers::remove(&self.client, self.cluster, mark, id)).await
     }
 
-    async fn workloads(&self, cluster: ClusterId) -> Result<Vec<WorkloadSeen>, Error> {
-        within(limit::LOOK, "list the apps", workloads::list(&self.client, cluster)).await
+    async fn workloads(&self, cluster: ClusterId) -> Result<Vec<ObservedWorkload>, Error> {
+        with_timeout(limit::LOOK, "list the apps", workloads::list(&self.client, cluster)).await
     }
 
-    async fn workload(&self, id: WorkloadId, name: &WorkloadName) -> Result<Option<WorkloadSeen>, Error> {
-        within(limit::LOOK, "show the app", workloads::find(&self.client, self.cluster, id, name)).await
+    async fn workload(&self, id: WorkloadId, name: &WorkloadName) -> Result<Option<ObservedWorkload>, Error> {
+        with_timeout(limit::LOOK, "return the app", workloads::find(&self.client, self.cluster, id, name)).await
     }
 
-    async fn apply(&self, mark: &Mark, workload: &WorkloadSpec) -> Result<Progress<WorkloadSeen>, Error> {
-        within(limit::CHANGE, "take the manifest", workloads::apply(&self.client, self.cluster, mark, workload)).await
+    async fn apply(&self, mark: &Mark, workload: &DesiredWorkload) -> Result<Progress<ObservedWorkload>, Error> {
+        with_timeout(limit::CHANGE, "apply the manifest", workloads::apply(&self.client, self.cluster, mark, workload)).await
     }
 
     async fn withdraw(&self, mark: &Mark, id: WorkloadId, name: &WorkloadName) -> Result<Progress<()>, Error> {
-        within(limit::REMOVE, "remove the app", workloads::withdraw(&self.client, self.cluster, mark, id, name)).await
+        with_timeout(limit::REMOVE, "remove the app", workloads::withdraw(&self.client, self.cluster, mark, id, name)).await
     }
 }
 
-/// Connects to clusters of the coe `mesos`. Clients are kept, so that looks at the same cluster share connections.
+/// Connects to clusters of the COE `mesos`. Clients are cached, so that polls share connections.
 #[derive(Debug, Default)]
 pub struct MesosConnector {
     known: Vec<Arc<Client>>,
-    made: Mutex<BTreeMap<ClusterId, Arc<Client>>>,
+    cached: Mutex<BTreeMap<ClusterId, Arc<Client>>>,
 }
 
-/// Clients that are kept; where there are more clusters, all are forgotten and made again as they are needed.
-const KEPT: usize = 1024;
+/// The client cache is cleared when it reaches this size.
+const MAX_CACHED: usize = 1024;
 
 impl MesosConnector {
     /// A connector that uses the operator's clients of these Marathons for the clusters of the driver `marathon`, and for no others.
     pub fn new(attached: Option<&Marathon>) -> Self {
-        Self { known: attached.map(Marathon::clients).unwrap_or_default(), made: Mutex::default() }
+        Self { known: attached.map(Marathon::clients).unwrap_or_default(), cached: Mutex::default() }
     }
 
-    fn client(&self, cluster: &ClusterSpec, provisioned: &Provisioned) -> Result<Arc<Client>, Error> {
+    fn client(&self, cluster: &DesiredCluster, provisioned: &Provisioned) -> Result<Arc<Client>, Error> {
         let address = provisioned.api_address.as_deref();
         let address = address.ok_or_else(|| Error::Broken("the address of the cluster's Marathon is not known yet".to_owned()))?;
         let hosts = &provisioned.master_addresses;
@@ -120,21 +120,21 @@ impl MesosConnector {
             return Ok(Arc::clone(client));
         }
         let access = cluster.access.clone().unwrap_or_default();
-        let mut made = self.made.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(client) = made.get(&cluster.id).filter(|client| client.is_for(address, hosts, &access)) {
+        let mut cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(client) = cached.get(&cluster.id).filter(|client| client.is_for(address, hosts, &access)) {
             return Ok(Arc::clone(client));
         }
         let client = Arc::new(Client::new(address, hosts, access)?);
-        if made.len() >= KEPT {
-            made.clear();
+        if cached.len() >= MAX_CACHED {
+            cached.clear();
         }
-        made.insert(cluster.id, Arc::clone(&client));
+        cached.insert(cluster.id, Arc::clone(&client));
         Ok(client)
     }
 }
 
 impl Connector for MesosConnector {
-    fn connect(&self, cluster: &ClusterSpec, provisioned: &Provisioned) -> Result<Arc<dyn Engine>, Error> {
+    fn connect(&self, cluster: &DesiredCluster, provisioned: &Provisioned) -> Result<Arc<dyn Engine>, Error> {
         Ok(Arc::new(MesosEngine { client: self.client(cluster, provisioned)?, cluster: cluster.id }))
     }
 }
@@ -144,7 +144,7 @@ mod tests {
     use super::*;
     use crate::{
         access::{Access, Identity},
-        seen::Phase,
+        observed::Phase,
     };
 
     #[test]
@@ -159,15 +159,15 @@ mod tests {
             node_addresses: Vec::new(),
             epoch: None,
         };
-        let mut spec = ClusterSpec::default();
-        let first = connector.client(&spec, &provisioned).unwrap();
-        assert!(Arc::ptr_eq(&first, &connector.client(&spec, &provisioned).unwrap()));
-        spec.access = Some(Access { authority: None, identity: Identity::Token("t".to_owned()) });
-        let second = connector.client(&spec, &provisioned).unwrap();
+        let mut desired = DesiredCluster::default();
+        let first = connector.client(&desired, &provisioned).unwrap();
+        assert!(Arc::ptr_eq(&first, &connector.client(&desired, &provisioned).unwrap()));
+        desired.access = Some(Access { authority: None, identity: Identity::Token("t".to_owned()) });
+        let second = connector.client(&desired, &provisioned).unwrap();
         assert!(!Arc::ptr_eq(&first, &second));
         provisioned.api_address = Some("http://two:8080".to_owned());
-        assert!(!Arc::ptr_eq(&second, &connector.client(&spec, &provisioned).unwrap()));
+        assert!(!Arc::ptr_eq(&second, &connector.client(&desired, &provisioned).unwrap()));
         provisioned.api_address = None;
-        assert!(connector.connect(&spec, &provisioned).is_err());
+        assert!(connector.connect(&desired, &provisioned).is_err());
     }
 }

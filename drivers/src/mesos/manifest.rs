@@ -1,121 +1,120 @@
-//! From a manifest of Kubernetes to an app's definition.
+//! Converts a Kubernetes manifest to a Marathon app definition.
 //!
-//! What an app cannot be told is refused in plain words, field by field: a pod of several containers, volumes, values from elsewhere, probes but
-//! that whether a container lives, by HTTP or TCP.
-//! Metadata beside names and labels changes nothing of what runs and is left out.
+//! Unsupported fields are rejected by name: multiple containers, volumes, `valueFrom`, and all probes but HTTP and TCP liveness probes.
+//! Metadata other than names and labels does not affect what runs, and is dropped.
 
 use std::collections::BTreeMap;
 
 use model::workload::WorkloadKind;
 use serde_json::{Map, Value, json};
 
-use super::wish;
-use crate::{docker::wish as docker, error::Error, workload::WorkloadSpec};
+use super::spec;
+use crate::{docker::spec as docker, error::Error, workload::DesiredWorkload};
 
-/// What a manifest asks for.
+/// The app that a manifest describes.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Wanted {
-    /// How many.
+    /// The number of replicas.
     pub(super) instances: u64,
-    /// Labels by which services select it.
+    /// The labels by which services select the app.
     pub(super) labels: BTreeMap<String, String>,
-    /// The definition, without id, number and labels.
+    /// The definition without ID, instances and labels.
     pub(super) body: Map<String, Value>,
 }
 
-/// The app of a pod or of a replication controller.
-pub(super) fn read(spec: &WorkloadSpec) -> Result<Wanted, Error> {
-    let whole = Part::of(Some(&spec.manifest), "the manifest")?;
-    if spec.name.kind == WorkloadKind::Pod {
+/// Converts a pod or a replication controller.
+pub(super) fn read(desired: &DesiredWorkload) -> Result<Wanted, Error> {
+    let whole = Object::of(Some(&desired.manifest), "the manifest")?;
+    if desired.name.kind == WorkloadKind::Pod {
         return pod(&whole, 1, json!({"minimumHealthCapacity": 0, "maximumOverCapacity": 0}));
     }
-    let inner = whole.part("spec")?;
+    let inner = whole.object("spec")?;
     inner.only(&["replicas", "selector", "template"])?;
-    let template = inner.part("template")?;
+    let template = inner.object("template")?;
     let wanted = pod(&template, inner.number("replicas")?.unwrap_or(1), json!({"minimumHealthCapacity": 0.5, "maximumOverCapacity": 0.5}))?;
     let selector = inner.map("selector")?;
     if selector.iter().any(|(key, value)| wanted.labels.get(key) != Some(value)) {
-        return Err(inner.wrong("selector", "must select the pods of its own template"));
+        return Err(inner.invalid("selector", "must select the pods of its own template"));
     }
     Ok(wanted)
 }
 
-/// Pods as a service of theirs keeps them: an instance of the template, so often.
-fn pod(part: &Part<'_>, instances: u64, upgrade: Value) -> Result<Wanted, Error> {
-    let spec = part.part("spec")?;
-    spec.only(&["containers", "restartPolicy", "nodeSelector", "terminationGracePeriodSeconds"])?;
-    if spec.text("restartPolicy")?.is_some_and(|policy| policy != "Always") {
-        return Err(spec.wrong("restartPolicy", "must be Always: Marathon starts anew whatever ends"));
+/// Converts a pod or a pod template.
+fn pod(object: &Object<'_>, instances: u64, upgrade: Value) -> Result<Wanted, Error> {
+    let desired = object.object("spec")?;
+    desired.only(&["containers", "restartPolicy", "nodeSelector", "terminationGracePeriodSeconds"])?;
+    if desired.text("restartPolicy")?.is_some_and(|policy| policy != "Always") {
+        return Err(desired.invalid("restartPolicy", "must be Always: Marathon restarts every task that exits"));
     }
-    let containers = spec.parts("containers")?;
+    let containers = desired.objects("containers")?;
     let [container] = containers.as_slice() else {
-        return Err(spec.wrong("containers", "must be one container: an app of Marathon is one"));
+        return Err(desired.invalid("containers", "must have exactly one container on Marathon"));
     };
     let mut body = self::container(container)?;
     let constraint = |(key, value): (String, String)| json!([key, "CLUSTER", value]);
-    let constraints: Vec<Value> = spec.map("nodeSelector")?.into_iter().map(constraint).collect();
+    let constraints: Vec<Value> = desired.map("nodeSelector")?.into_iter().map(constraint).collect();
     if !constraints.is_empty() {
         body.insert("constraints".to_owned(), constraints.into());
     }
     body.insert("networks".to_owned(), json!([{"mode": "container/bridge"}]));
     body.insert("upgradeStrategy".to_owned(), upgrade);
-    let grace = spec.number("terminationGracePeriodSeconds")?.unwrap_or(30);
+    let grace = desired.number("terminationGracePeriodSeconds")?.unwrap_or(30);
     body.insert("taskKillGracePeriodSeconds".to_owned(), grace.into());
-    Ok(Wanted { instances, labels: part.part("metadata")?.map("labels")?, body })
+    Ok(Wanted { instances, labels: object.object("metadata")?.map("labels")?, body })
 }
 
-fn container(part: &Part<'_>) -> Result<Map<String, Value>, Error> {
-    part.only(&["name", "image", "command", "args", "env", "ports", "resources", "imagePullPolicy", "livenessProbe"])?;
-    let image = part.text("image")?.ok_or_else(|| part.wrong("image", "is missing"))?;
-    let always = part.text("imagePullPolicy")? == Some("Always");
+fn container(object: &Object<'_>) -> Result<Map<String, Value>, Error> {
+    object.only(&["name", "image", "command", "args", "env", "ports", "resources", "imagePullPolicy", "livenessProbe"])?;
+    let image = object.text("image")?.ok_or_else(|| object.invalid("image", "is missing"))?;
+    let always = object.text("imagePullPolicy")? == Some("Always");
     let mut image = json!({"image": docker::image(image)?, "forcePullImage": always});
-    let mut args = part.texts("command")?;
+    let mut args = object.texts("command")?;
     if !args.is_empty() {
-        // The program that stands in the image is put aside by it, which the image's own arguments are, too.
+        // Overriding the entrypoint also discards the image's default arguments.
         let program = args.remove(0);
         image["parameters"] = json!([{"key": "entrypoint", "value": program}]);
     }
-    args.extend(part.texts("args")?);
-    let ports = part.parts("ports")?.iter().map(port).collect::<Result<Vec<_>, _>>()?;
+    args.extend(object.texts("args")?);
+    let ports = object.objects("ports")?.iter().map(port).collect::<Result<Vec<_>, _>>()?;
     let mut body = Map::new();
     if !args.is_empty() {
         body.insert("args".to_owned(), args.into());
     }
-    let (processors, memory) = resources(&part.part("resources")?)?;
+    let (processors, memory) = resources(&object.object("resources")?)?;
     body.insert("cpus".to_owned(), processors.into());
     body.insert("mem".to_owned(), memory.into());
-    body.insert("env".to_owned(), environment(&part.parts("env")?)?.into());
+    body.insert("env".to_owned(), environment(&object.objects("env")?)?.into());
     body.insert("container".to_owned(), json!({"type": "DOCKER", "docker": image, "portMappings": ports}));
-    if let Some(probe) = probe(&part.part("livenessProbe")?)? {
+    if let Some(probe) = probe(&object.object("livenessProbe")?)? {
         body.insert("healthChecks".to_owned(), json!([probe]));
     }
     Ok(body)
 }
 
-/// How an agent finds out whether what runs is well.
-fn probe(part: &Part<'_>) -> Result<Option<Value>, Error> {
-    if part.fields.is_none() {
+/// Converts a liveness probe to a Mesos health check.
+fn probe(object: &Object<'_>) -> Result<Option<Value>, Error> {
+    if object.fields.is_none() {
         return Ok(None);
     }
-    part.only(&["httpGet", "tcpSocket", "initialDelaySeconds", "periodSeconds", "timeoutSeconds", "failureThreshold"])?;
-    let (http, tcp) = (part.part("httpGet")?, part.part("tcpSocket")?);
+    object.only(&["httpGet", "tcpSocket", "initialDelaySeconds", "periodSeconds", "timeoutSeconds", "failureThreshold"])?;
+    let (http, tcp) = (object.object("httpGet")?, object.object("tcpSocket")?);
     http.only(&["path", "port", "scheme"])?;
     tcp.only(&["port"])?;
     let protocol = match (http.fields, tcp.fields, http.text("scheme")?.unwrap_or("HTTP")) {
         (Some(_), None, "HTTP") => "MESOS_HTTP",
         (Some(_), None, "HTTPS") => "MESOS_HTTPS",
         (None, Some(_), _) => "MESOS_TCP",
-        _ => return Err(part.wrong("httpGet", "or tcpSocket must say how to look, one of them")),
+        _ => return Err(object.invalid("httpGet", "or tcpSocket is required, but not both")),
     };
     let at = if http.fields.is_some() { &http } else { &tcp };
-    let port = at.port("port")?.ok_or_else(|| at.wrong("port", "is missing"))?;
+    let port = at.port("port")?.ok_or_else(|| at.invalid("port", "is missing"))?;
     let mut probe = json!({
         "protocol": protocol,
         "port": port,
-        "gracePeriodSeconds": part.number("initialDelaySeconds")?.unwrap_or(0),
-        "intervalSeconds": part.number("periodSeconds")?.unwrap_or(10),
-        "timeoutSeconds": part.number("timeoutSeconds")?.unwrap_or(1),
-        "maxConsecutiveFailures": part.number("failureThreshold")?.unwrap_or(3),
+        "gracePeriodSeconds": object.number("initialDelaySeconds")?.unwrap_or(0),
+        "intervalSeconds": object.number("periodSeconds")?.unwrap_or(10),
+        "timeoutSeconds": object.number("timeoutSeconds")?.unwrap_or(1),
+        "maxConsecutiveFailures": object.number("failureThreshold")?.unwrap_or(3),
     });
     if let Some(path) = http.text("path")? {
         probe["path"] = path.into();
@@ -123,34 +122,34 @@ fn probe(part: &Part<'_>) -> Result<Option<Value>, Error> {
     Ok(Some(probe))
 }
 
-fn environment(parts: &[Part<'_>]) -> Result<Map<String, Value>, Error> {
+fn environment(objects: &[Object<'_>]) -> Result<Map<String, Value>, Error> {
     let mut all = Map::new();
-    for part in parts {
-        part.only(&["name", "value"])?;
-        let name = part.text("name")?.unwrap_or_default();
-        let value = part.text("value")?.unwrap_or_default();
+    for object in objects {
+        object.only(&["name", "value"])?;
+        let name = object.text("name")?.unwrap_or_default();
+        let value = object.text("value")?.unwrap_or_default();
         docker::variable(name, value)?;
         all.insert(name.to_owned(), value.into());
     }
     Ok(all)
 }
 
-fn port(part: &Part<'_>) -> Result<Value, Error> {
-    part.only(&["name", "containerPort", "hostPort", "protocol"])?;
-    let number = part.port("containerPort")?.ok_or_else(|| part.wrong("containerPort", "is missing"))?;
-    let mut mapping = json!({"containerPort": number, "hostPort": part.port("hostPort")?.unwrap_or(0), "protocol": part.protocol()?});
-    if let Some(name) = part.text("name")? {
+fn port(object: &Object<'_>) -> Result<Value, Error> {
+    object.only(&["name", "containerPort", "hostPort", "protocol"])?;
+    let number = object.port("containerPort")?.ok_or_else(|| object.invalid("containerPort", "is missing"))?;
+    let mut mapping = json!({"containerPort": number, "hostPort": object.port("hostPort")?.unwrap_or(0), "protocol": object.protocol()?});
+    if let Some(name) = object.text("name")? {
         mapping["name"] = name.into();
     }
     Ok(mapping)
 }
 
-/// Processors and MiB of memory: what is the most is what is asked for, because Mesos gives no more than that.
-fn resources(part: &Part<'_>) -> Result<(f64, u64), Error> {
-    part.only(&["limits", "requests"])?;
-    let (limits, requests) = (part.part("limits")?, part.part("requests")?);
-    for part in [&limits, &requests] {
-        part.only(&["cpu", "memory"])?;
+/// Returns CPUs and MiB of memory. Limits win over requests, because Mesos grants no more than is requested.
+fn resources(object: &Object<'_>) -> Result<(f64, u64), Error> {
+    object.only(&["limits", "requests"])?;
+    let (limits, requests) = (object.object("limits")?, object.object("requests")?);
+    for object in [&limits, &requests] {
+        object.only(&["cpu", "memory"])?;
     }
     let amount = |key: &str| -> Result<Option<f64>, Error> {
         Ok(match limits.amount(key)? {
@@ -159,10 +158,10 @@ fn resources(part: &Part<'_>) -> Result<(f64, u64), Error> {
         })
     };
     let memory = amount("memory")?.map(|bytes| format!("{:.0}", bytes.ceil()).parse().unwrap_or(u64::MAX));
-    Ok((amount("cpu")?.unwrap_or(wish::PROCESSORS), memory.map_or(wish::MEMORY_MIB, wish::mib)))
+    Ok((amount("cpu")?.unwrap_or(spec::PROCESSORS), memory.map_or(spec::MEMORY_MIB, spec::mib)))
 }
 
-/// `500m`, `2`, `64Mi`, `1G` as a number.
+/// Parses a quantity such as `500m`, `2`, `64Mi` or `1G`.
 fn quantity(text: &str) -> Option<f64> {
     let digits = text.trim_end_matches(|letter: char| letter.is_ascii_alphabetic());
     let unit = match text.strip_prefix(digits)? {
@@ -182,15 +181,15 @@ fn quantity(text: &str) -> Option<f64> {
     (number.is_finite() && number > 0.0).then_some(number * unit)
 }
 
-/// An object in a manifest, and where it stands there.
+/// A JSON object in a manifest, with its path for error messages.
 #[derive(Clone, Debug)]
-pub(super) struct Part<'a> {
+pub(super) struct Object<'a> {
     path: String,
     fields: Option<&'a Map<String, Value>>,
 }
 
-impl<'a> Part<'a> {
-    /// What is not there, or null, has no fields.
+impl<'a> Object<'a> {
+    /// Wraps a value. A missing or null value has no fields.
     pub(super) fn of(value: Option<&'a Value>, path: &str) -> Result<Self, Error> {
         match value {
             None | Some(Value::Null) => Ok(Self { path: path.to_owned(), fields: None }),
@@ -199,84 +198,83 @@ impl<'a> Part<'a> {
         }
     }
 
-    /// That it says what it must not.
-    pub(super) fn wrong(&self, key: &str, words: &str) -> Error {
-        Error::Refused(format!("{}.{key} {words}", self.path))
+    /// Returns the error for an invalid field.
+    pub(super) fn invalid(&self, key: &str, message: &str) -> Error {
+        Error::Refused(format!("{}.{key} {message}", self.path))
     }
 
-    /// # Errors
-    /// A field that is not among these.
+    /// Fails if the object has a field that is not in `known`.
     pub(super) fn only(&self, known: &[&str]) -> Result<(), Error> {
         // Kubernetes treats null like an absent field.
         let mut keys = self.fields.iter().flat_map(|fields| fields.keys());
         let unknown = keys.find(|key| !known.contains(&key.as_str()) && self.get(key).is_some());
-        unknown.map_or(Ok(()), |key| Err(self.wrong(key, "is more than an app of Marathon can be told")))
+        unknown.map_or(Ok(()), |key| Err(self.invalid(key, "is not supported on Marathon")))
     }
 
     fn get(&self, key: &str) -> Option<&'a Value> {
         self.fields?.get(key).filter(|value| !value.is_null())
     }
 
-    /// The object in a field.
-    pub(super) fn part(&self, key: &str) -> Result<Part<'a>, Error> {
-        Part::of(self.get(key), &format!("{}.{key}", self.path))
+    /// Reads an object field.
+    pub(super) fn object(&self, key: &str) -> Result<Object<'a>, Error> {
+        Object::of(self.get(key), &format!("{}.{key}", self.path))
     }
 
-    /// The objects in a field.
-    pub(super) fn parts(&self, key: &str) -> Result<Vec<Part<'a>>, Error> {
+    /// Reads a list of objects.
+    pub(super) fn objects(&self, key: &str) -> Result<Vec<Object<'a>>, Error> {
         let rows = self.list(key)?.iter().enumerate();
-        rows.map(|(number, row)| Part::of(Some(row), &format!("{}.{key}[{number}]", self.path))).collect()
+        rows.map(|(number, row)| Object::of(Some(row), &format!("{}.{key}[{number}]", self.path))).collect()
     }
 
     fn list(&self, key: &str) -> Result<&'a [Value], Error> {
         match self.get(key) {
             None => Ok(&[]),
             Some(Value::Array(rows)) => Ok(rows),
-            Some(_) => Err(self.wrong(key, "must be a list")),
+            Some(_) => Err(self.invalid(key, "must be a list")),
         }
     }
 
-    /// The text in a field.
+    /// Reads a string field.
     pub(super) fn text(&self, key: &str) -> Result<Option<&'a str>, Error> {
-        let text = |value: &'a Value| value.as_str().ok_or_else(|| self.wrong(key, "must be a text"));
+        let text = |value: &'a Value| value.as_str().ok_or_else(|| self.invalid(key, "must be a string"));
         self.get(key).map(text).transpose()
     }
 
     fn texts(&self, key: &str) -> Result<Vec<String>, Error> {
-        let text = |value: &Value| value.as_str().map(str::to_owned).ok_or_else(|| self.wrong(key, "must be a list of texts"));
+        let text = |value: &Value| value.as_str().map(str::to_owned).ok_or_else(|| self.invalid(key, "must be a list of strings"));
         self.list(key)?.iter().map(text).collect()
     }
 
     fn number(&self, key: &str) -> Result<Option<u64>, Error> {
         let number = |value: &Value| value.as_u64().filter(|number| i32::try_from(*number).is_ok());
-        let number = |value: &Value| number(value).ok_or_else(|| self.wrong(key, "must be a whole number"));
+        let number = |value: &Value| number(value).ok_or_else(|| self.invalid(key, "must be a whole number"));
         self.get(key).map(number).transpose()
     }
 
-    /// The number of a port in a field.
+    /// Reads a port number.
     pub(super) fn port(&self, key: &str) -> Result<Option<u16>, Error> {
         let port = |number: u64| u16::try_from(number).ok().filter(|port| *port > 0);
-        let port = |number: u64| port(number).ok_or_else(|| self.wrong(key, "must be a port, from 1 to 65535"));
+        let port = |number: u64| port(number).ok_or_else(|| self.invalid(key, "must be a port, from 1 to 65535"));
         self.number(key)?.map(port).transpose()
     }
 
-    /// Marathon's word for the protocol of a port.
+    /// Reads a port's protocol, as Marathon spells it.
     pub(super) fn protocol(&self) -> Result<&'static str, Error> {
         match self.text("protocol")?.unwrap_or("TCP") {
             "TCP" => Ok("tcp"),
             "UDP" => Ok("udp"),
-            _ => Err(self.wrong("protocol", "must be TCP or UDP")),
+            _ => Err(self.invalid("protocol", "must be TCP or UDP")),
         }
     }
 
-    /// Texts by name, in a field.
+    /// Reads a map of strings.
     pub(super) fn map(&self, key: &str) -> Result<BTreeMap<String, String>, Error> {
-        let part = self.part(key)?;
+        let object = self.object(key)?;
         let text = |(name, value): (&String, &Value)| match value.as_str() {
             Some(value) => Ok((name.clone(), value.to_owned())),
-            None => Err(part.wrong(name, "must be a text")),
+            None => Err(object.invalid(name, "must be a string")),
         };
-        part.fields.into_iter().flatten().map(text).collect()
+        object.fields.into_iter().flatten().map(text).collect()
     }
 
     fn amount(&self, key: &str) -> Result<Option<f64>, Error> {
@@ -284,7 +282,7 @@ impl<'a> Part<'a> {
             Value::Number(number) => quantity(&number.to_string()),
             value => quantity(value.as_str()?),
         };
-        let read = |value: &Value| read(value).ok_or_else(|| self.wrong(key, "must be an amount, such as 500m or 64Mi"));
+        let read = |value: &Value| read(value).ok_or_else(|| self.invalid(key, "must be an amount, such as 500m or 64Mi"));
         self.get(key).map(read).transpose()
     }
 }
@@ -294,13 +292,13 @@ mod tests {
     use super::*;
     use crate::workload::WorkloadName;
 
-    fn spec(kind: WorkloadKind, manifest: Value) -> WorkloadSpec {
+    fn desired(kind: WorkloadKind, manifest: Value) -> DesiredWorkload {
         let name = WorkloadName { kind, namespace: "default".to_owned(), name: "web".to_owned() };
-        WorkloadSpec { id: Default::default(), name, manifest }
+        DesiredWorkload { id: Default::default(), name, manifest }
     }
 
     fn pod_of(container: Value) -> Result<Wanted, Error> {
-        read(&spec(WorkloadKind::Pod, json!({"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [container]}})))
+        read(&desired(WorkloadKind::Pod, json!({"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [container]}})))
     }
 
     #[test]
@@ -342,14 +340,17 @@ mod tests {
             assert!(error.contains(place), "{error}");
         }
         let two = json!({"spec": {"containers": [{"image": "a"}, {"image": "b"}]}});
-        assert!(read(&spec(WorkloadKind::Pod, two)).unwrap_err().to_string().contains("one container"));
+        assert!(read(&desired(WorkloadKind::Pod, two)).unwrap_err().to_string().contains("one container"));
     }
 
     #[test]
     fn a_controller_keeps_pods_of_its_own_template() {
         let of = |selector: Value| {
             let template = json!({"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [{"image": "i"}]}});
-            read(&spec(WorkloadKind::ReplicationController, json!({"spec": {"replicas": 20, "selector": selector, "template": template}})))
+            read(&desired(
+                WorkloadKind::ReplicationController,
+                json!({"spec": {"replicas": 20, "selector": selector, "template": template}}),
+            ))
         };
         assert_eq!(of(json!({"app": "web"})).unwrap().instances, 20);
         assert_eq!(of(Value::Null).unwrap().instances, 20);

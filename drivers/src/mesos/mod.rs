@@ -1,40 +1,45 @@
-//! Mesos through Marathon (coe `mesos`): what is to run is told to Marathon as apps, and the machines are the agents that the leading master of
-//! Mesos knows.
+//! The Marathon engine (COE `mesos`) and the `marathon` provisioner. Nodes are the agents of the leading Mesos master.
 //!
-//! A container is an app of at most one instance: made with none, started and stopped by their number. A pod is an app of one instance, a
-//! replication controller one of many; beside it stands an app of none, its record, because a change of labels replaces what runs and the mark
-//! changes more often than the manifest. A service is a record only, which says which ports the apps that it selects have.
-//! Ids of apps are derived from ours and from the names in manifests (`name`); labels carry the mark.
+//! A container is an app that is created with zero instances, and started or stopped by scaling. A pod is an app with one instance, and a
+//! replication controller one with many. Each workload also has a *record*, an app without instances that holds the mark, because changing
+//! an app's labels restarts its tasks. A service is only a record, which lists the ports of the apps that it selects. App IDs are derived
+//! from our IDs and from manifest names (`name`).
 //!
-//! Marathon answers a change with a deployment, which locks the app until it has come to its end. It is polled to its end; what takes longer
-//! than a call is "busy", and the same call again waits on. `lead` says when a lock is broken.
+//! Each change starts a deployment that locks the app, and that is polled to its end. If it outlasts the call, the call fails as busy, and
+//! a retry keeps waiting. `apps` describes when a lock is overridden.
 //!
-//! # Fences
-//! Marathon compares nothing before it changes: the field `version` of an app is for going back to an older one. So the epoch in the labels is
-//! compared by us, right before each change, and a change of an older owner is refused; between the comparison and the change another
-//! may come, as with Docker ([`engine`](crate::engine)).
+//! # Fencing
+//! Marathon has no compare-and-swap; an app's `version` is only for rollbacks. So the epoch label is checked right before each change.
+//! Another change can slip in between, as with Docker (see [`engine`](crate::engine)).
 //!
-//! # Deliberately absent
-//! Pausing, output and executions, which Marathon does not have and whose place is the agent's own API; Marathon's pods of several
-//! containers; its event stream; volumes; client certificates.
+//! # Limitations
+//! Pause, logs and exec (which need the agent's API), multi-container pods, the event stream, volumes and client certificates are not
+//! supported.
 //!
-//! Nothing of it has been tried on a real Mesos, which cannot be had any more where this is tested: what it is tested with is a double that
-//! holds requests against Marathon's published definitions (`jepsen/src/backend/marathon`).
-//!
-//! Read in this order: `name`, `client`, `app`, `wish`, `lead`, `containers`, `manifest`, `services`, `workloads`, `nodes`, `engine`, `provision`.
+//! This code has not run against a real Mesos. It is tested against a mock that validates requests with Marathon's published API
+//! definitions (`jepsen/src/backend/marathon`).
 
 mod app;
+mod apps;
 mod client;
 mod containers;
 mod engine;
-mod lead;
 mod manifest;
 mod name;
 mod nodes;
 mod provision;
 mod services;
-mod wish;
+mod spec;
 mod workloads;
 
 pub use engine::{MesosConnector, MesosEngine};
 pub use provision::{LABEL, Marathon, MarathonCapabilities, NAME, Server, Settings};
+
+use crate::{components::Components, error::Error};
+
+/// Builds the driver, and the Mesos connector that shares its clients.
+pub(crate) fn build(settings: Option<Settings>) -> Result<Components, Error> {
+    let marathon = settings.map(Marathon::new).transpose()?;
+    let connector = MesosConnector::new(marathon.as_ref());
+    Ok(Components::new(marathon).with_connector("mesos", connector))
+}

@@ -1,7 +1,7 @@
-//! Outside names: ids of apps, derived from our ids and from the names in manifests.
+//! App IDs, derived from our IDs and from manifest names.
 //!
-//! Marathon holds ids of apps unique and takes lower case, digits, dashes and dots between slashes: our ids and the names that
-//! Kubernetes allows fit as they are. All apps of a cluster lie in one group, by which people find them.
+//! App IDs are unique, and allow lower case, digits, dashes and dots between slashes, so UUIDs and Kubernetes names fit unchanged. All apps
+//! of a cluster are in one Marathon group.
 
 use model::{
     id::{ClusterId, ContainerId},
@@ -12,43 +12,43 @@ use crate::workload::WorkloadName;
 
 /// The group of all our clusters.
 const ROOT: &str = "jeroboam";
-/// Where what runs for workloads lies in a cluster's group.
+/// The subgroup for the apps that run workloads.
 const WORK: &str = "run";
 
-/// What the record of a cluster is called in its group.
+/// The name of a cluster's record within its group.
 const RECORD: &str = "cluster";
 
-/// The group of a cluster: what the ids of its apps begin with.
+/// Returns the prefix of a cluster's app IDs.
 pub(super) fn group(cluster: ClusterId) -> String {
     format!("/{ROOT}/{cluster}/")
 }
 
-/// The app in which the record of a cluster is kept.
+/// Returns the ID of a cluster's record.
 pub(super) fn cluster(cluster: ClusterId) -> String {
     format!("/{ROOT}/{cluster}/{RECORD}")
 }
 
-/// The app of a container.
+/// Returns the ID of a container's app.
 pub(super) fn container(cluster: ClusterId, id: ContainerId) -> String {
     format!("/{ROOT}/{cluster}/container/{id}")
 }
 
-/// The app in which the record of a workload is kept.
+/// Returns the ID of a workload's record.
 pub(super) fn record(cluster: ClusterId, name: &WorkloadName) -> String {
     format!("/{ROOT}/{cluster}/{}/{}/{}", word(name.kind), name.namespace, name.name)
 }
 
-/// The app of what runs for a workload.
+/// Returns the ID of the app that runs a workload.
 pub(super) fn work(cluster: ClusterId, name: &WorkloadName) -> String {
     format!("/{ROOT}/{cluster}/{WORK}/{}/{}/{}", word(name.kind), name.namespace, name.name)
 }
 
-/// The workload whose record has this id; `None`: it is no record.
+/// The inverse of [`record`].
 pub(super) fn of_record(app: &str) -> Option<WorkloadName> {
     read(app.strip_prefix('/')?.split('/').skip(2), app)
 }
 
-/// The workload for which the app with this id runs; `None`: it runs for none.
+/// The inverse of [`work`].
 pub(super) fn of_work(app: &str) -> Option<WorkloadName> {
     let mut parts = app.strip_prefix('/')?.split('/').skip(2);
     if parts.next()? == WORK { read(parts, app) } else { None }
@@ -62,8 +62,8 @@ fn read<'a>(mut parts: impl Iterator<Item = &'a str>, app: &str) -> Option<Workl
     parts.next().is_none().then_some(name)
 }
 
-/// Whether it may stand in an app's id.
-pub(super) fn fits(part: &str) -> bool {
+/// Returns whether `part` is a valid segment of an app ID.
+pub(super) fn is_valid(part: &str) -> bool {
     let known = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-' || byte == b'.';
     let edge = |byte: Option<&u8>| byte.is_some_and(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit());
     let bytes = part.as_bytes();
@@ -97,9 +97,9 @@ mod tests {
 
     #[test]
     fn what_marathon_would_refuse_or_read_otherwise_is_no_part_of_a_name() {
-        assert!(fits("a") && fits("web-1.v2"));
+        assert!(is_valid("a") && is_valid("web-1.v2"));
         for bad in ["", "..", "a/b", "A", "a_b", "-a", "a-", ".a", "a?b", "ä"] {
-            assert!(!fits(bad), "{bad}");
+            assert!(!is_valid(bad), "{bad}");
         }
     }
 }

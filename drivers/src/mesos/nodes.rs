@@ -1,4 +1,4 @@
-//! What Marathon says of itself, and the machines: agents, as the leading master of Mesos knows them.
+//! Observes Marathon's version, and the agents of the leading Mesos master.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use serde::Deserialize;
 use super::client::Client;
 use crate::{
     error::Error,
-    seen::{EngineSeen, NodeSeen},
+    observed::{ObservedEngine, ObservedNode},
 };
 
 #[derive(Debug, Default, Deserialize)]
@@ -17,17 +17,17 @@ struct Info {
     version: Option<String>,
 }
 
-/// `GET /state` of a master, as far as it is read.
+/// The fields of a master's `GET /state` that we use.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct State {
     version: Option<String>,
-    /// Who it is.
+    /// This master's PID.
     pid: String,
-    /// Whom it takes for the leader.
+    /// The leader's PID, according to this master.
     leader: Option<String>,
     slaves: Vec<Agent>,
-    /// Those that it has not heard of again since it became leader.
+    /// Agents that have not re-registered since this master became leader.
     recovered_slaves: Vec<Agent>,
 }
 
@@ -50,17 +50,17 @@ struct Resources {
     mem: f64,
 }
 
-/// The versions, the health and the machines.
-pub(super) async fn look(client: &Client) -> Result<EngineSeen, Error> {
+/// Returns the versions, the health and the nodes.
+pub(super) async fn look(client: &Client) -> Result<ObservedEngine, Error> {
     let info: Option<Info> = client.show("/v2/info").await?;
-    let info = info.ok_or_else(|| Error::Broken("what answers there is no Marathon: it has no /v2/info".to_owned()))?;
+    let info = info.ok_or_else(|| Error::Broken("the endpoint is not a Marathon server: /v2/info was not found".to_owned()))?;
     let state = leading(client).await?;
-    Ok(seen(info.version, state))
+    Ok(observed(info.version, state))
 }
 
-/// The state of the master that leads: the others know nothing of agents.
+/// Fetches the state of the leading master; the others know no agents.
 async fn leading(client: &Client) -> Result<State, Error> {
-    let mut last = Error::Broken("no master of Mesos leads".to_owned());
+    let mut last = Error::Broken("no Mesos master is the leader".to_owned());
     for master in client.masters() {
         match client.master::<State>(master, "/state").await {
             Ok(state) if state.leader.as_ref() == Some(&state.pid) => return Ok(state),
@@ -71,26 +71,26 @@ async fn leading(client: &Client) -> Result<State, Error> {
     Err(last)
 }
 
-fn seen(version: Option<String>, state: State) -> EngineSeen {
+fn observed(version: Option<String>, state: State) -> ObservedEngine {
     let lost = state.recovered_slaves.into_iter().map(|agent| Agent { active: false, ..agent });
-    let mut nodes: Vec<NodeSeen> = state.slaves.into_iter().chain(lost).map(node).collect();
+    let mut nodes: Vec<ObservedNode> = state.slaves.into_iter().chain(lost).map(node).collect();
     nodes.sort_by(|a, b| (&a.name, &a.external_id).cmp(&(&b.name, &b.external_id)));
     let word = |ready: bool| if ready { "True" } else { "False" }.to_owned();
     let mut health_reason: BTreeMap<String, String> = nodes.iter().map(|node| (format!("{}.Ready", node.name), word(node.ready))).collect();
     health_reason.insert("api".to_owned(), "ok".to_owned());
-    let well = !nodes.is_empty() && nodes.iter().all(|node| node.ready);
-    EngineSeen {
+    let healthy = !nodes.is_empty() && nodes.iter().all(|node| node.ready);
+    ObservedEngine {
         coe_version: version,
         container_version: state.version,
-        health: Some(if well { Health::Healthy } else { Health::Unhealthy }),
+        health: Some(if healthy { Health::Healthy } else { Health::Unhealthy }),
         health_reason,
         nodes,
     }
 }
 
-fn node(agent: Agent) -> NodeSeen {
+fn node(agent: Agent) -> ObservedNode {
     let address = agent.pid.split_once('@').and_then(|(_, at)| at.rsplit_once(':')).map(|(host, _)| host.to_owned());
-    NodeSeen {
+    ObservedNode {
         external_id: agent.id,
         name: agent.hostname,
         address,
@@ -103,7 +103,7 @@ fn node(agent: Agent) -> NodeSeen {
     }
 }
 
-/// The whole part of an amount that is a fraction on the wire.
+/// Truncates a fractional amount.
 fn whole(amount: f64) -> u64 {
     format!("{:.0}", amount.trunc()).parse().unwrap_or(0)
 }
@@ -122,11 +122,14 @@ mod tests {
         };
         let state = json!({"version": "1.11.0", "pid": "master@a:5050", "leader": "master@a:5050",
             "slaves": [agent("2", true), agent("1", true)], "recovered_slaves": [agent("3", true)]});
-        let seen = seen(Some("1.11.24".to_owned()), serde_json::from_value(state).unwrap());
-        let nodes: Vec<_> = seen.nodes.iter().map(|node| (node.name.as_str(), node.ready)).collect();
+        let observed = observed(Some("1.11.24".to_owned()), serde_json::from_value(state).unwrap());
+        let nodes: Vec<_> = observed.nodes.iter().map(|node| (node.name.as_str(), node.ready)).collect();
         assert_eq!(nodes, [("host-1", true), ("host-2", true), ("host-3", false)]);
-        let first = seen.nodes.first().unwrap();
+        let first = observed.nodes.first().unwrap();
         assert_eq!((first.address.as_deref(), first.processors, first.memory_bytes), (Some("10.0.0.1"), 3, 1 << 30));
-        assert_eq!((seen.health, seen.health_reason.get("host-3.Ready").map(String::as_str)), (Some(Health::Unhealthy), Some("False")));
+        assert_eq!(
+            (observed.health, observed.health_reason.get("host-3.Ready").map(String::as_str)),
+            (Some(Health::Unhealthy), Some("False"))
+        );
     }
 }

@@ -1,64 +1,64 @@
-//! The provisioner `marathon`: a cluster on a Marathon that is there already and that somebody else looks after.
+//! The `marathon` provisioner: clusters on an existing, externally managed Marathon.
 //!
-//! A cluster is a group of apps of its own there, named after its id; the agents are its machines, whatever node counts were asked for. An operator
-//! names the Marathons; a template or a cluster says which one by the label `attach_to`, which it may leave out where there is only one.
-//! Clusters on one Marathon are kept apart by their ids and labels, which is no wall between tenants who distrust each other.
+//! A cluster is an app group named after its ID. Its nodes are the Mesos agents, whatever node counts were requested. The label `attach_to`
+//! on a template or cluster selects one of the configured servers, and is optional if there is only one. IDs and labels separate clusters,
+//! but do not isolate untrusted tenants.
 //!
-//! What is made is the cluster's record: an app of no instance, whose labels say whose it is. It is made first, and removed when nothing else of the
-//! cluster is left and no deployment works on anything of it. An app of that id without our labels is somebody else's: it is never
-//! adopted and never removed.
+//! Provisioning creates only the cluster's record, a labelled app without instances. It is deleted last, when no other app or deployment of
+//! the cluster is left. An app with that ID but without our labels is never adopted or deleted.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use model::{id::ClusterId, template::TemplateWish};
+use model::{id::ClusterId, template::TemplateSpec};
 use serde_json::json;
 
 use super::{
     app::App,
-    client::{Client, within},
-    lead, name, wish,
+    apps,
+    client::{Client, with_timeout},
+    name, spec,
 };
 use crate::{
     access::Access,
+    desired::DesiredCluster,
     error::Error,
     limit,
     mark::{self, Mark},
+    observed::{Phase, Provisioned, TaggedResource},
     provision::{Progress, Provisioner},
-    seen::{Phase, Provisioned, Tagged},
-    spec::ClusterSpec,
 };
 
-/// Its name: what clusters and members call it.
+/// The driver name.
 pub const NAME: &str = "marathon";
 
-/// The label by which a cluster or its template names one of the Marathons.
+/// The cluster or template label that selects a server.
 pub const LABEL: &str = "attach_to";
 
-/// How often a create that met another one looks again.
-const LOOKS: u32 = 15;
-/// When to call again for what is going.
-const SOON: Duration = Duration::from_millis(250);
+/// Attempts after conflicts with concurrent creates.
+const MAX_ATTEMPTS: u32 = 15;
+/// Poll interval for unfinished work.
+const RETRY_AFTER: Duration = Duration::from_millis(250);
 
-/// A Marathon, and the masters of Mesos behind it.
+/// A Marathon server and its Mesos masters.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Server {
     /// Marathon's address, such as `http://host:8080`.
     pub address: String,
-    /// Hosts of the masters; where there are none, one beside Marathon.
+    /// The masters' hosts; if empty, Marathon's host.
     pub masters: Vec<String>,
-    /// What it is shown.
+    /// The CA and the credentials.
     pub access: Access,
 }
 
-/// Which Marathons there are, by the names that labels may say.
+/// The configuration of the driver.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Settings {
-    /// Them.
+    /// The servers, by the name that [`LABEL`] refers to.
     pub servers: BTreeMap<String, Server>,
 }
 
-/// Clusters on Marathons that are there already.
+/// Provisions app groups on existing Marathon servers.
 #[derive(Debug)]
 pub struct Marathon {
     servers: BTreeMap<String, Arc<Client>>,
@@ -80,14 +80,10 @@ impl model::driver::Capabilities for MarathonCapabilities {
     fn is_default_for(&self, _coe: &str) -> bool {
         true
     }
-
-    fn honours(&self, _subject: model::driver::Subject<'_>, setting: model::driver::Setting<'_>) -> bool {
-        setting == model::driver::Setting::Field("volume_driver")
-    }
 }
 
 impl Marathon {
-    /// Clusters on these. Errors are about their addresses.
+    /// Creates the provisioner. Fails if a server's address is invalid.
     pub fn new(settings: Settings) -> Result<Self, Error> {
         let mut servers = BTreeMap::new();
         for (name, Server { address, masters, access }) in settings.servers {
@@ -96,75 +92,81 @@ impl Marathon {
         Ok(Self { servers })
     }
 
-    /// The clients of all of them, so that the engine uses the same ones, with the same credentials.
+    /// Returns the clients of all servers, which the engine shares.
     pub(super) fn clients(&self) -> Vec<Arc<Client>> {
         self.servers.values().cloned().collect()
     }
 
-    fn server(&self, cluster: &ClusterSpec) -> Result<&Arc<Client>, Error> {
-        let named = cluster.wish.labels.get(LABEL).or_else(|| cluster.template.labels.get(LABEL));
+    fn server(&self, cluster: &DesiredCluster) -> Result<&Arc<Client>, Error> {
+        let named = cluster.spec.labels.get(LABEL).or_else(|| cluster.template.labels.get(LABEL));
         let mut all = self.servers.values();
         match (named, all.next(), all.next()) {
-            (Some(name), ..) => self.servers.get(name).ok_or_else(|| Error::Refused(format!("there is no Marathon called {name:?}"))),
+            (Some(name), ..) => self.servers.get(name).ok_or_else(|| {
+                Error::Refused(format!("label {LABEL} names the unknown server {name:?}; use one from drivers.marathon.servers"))
+            }),
             (None, Some(only), None) => Ok(only),
-            (None, ..) => Err(Error::Refused(format!("the label {LABEL} must say on which Marathon the cluster is"))),
+            (None, ..) => Err(Error::Refused(format!("set the label {LABEL} to one of the servers in drivers.marathon.servers"))),
         }
     }
 
-    async fn find(&self, cluster: &ClusterSpec) -> Result<Option<Provisioned>, Error> {
+    async fn find(&self, cluster: &DesiredCluster) -> Result<Option<Provisioned>, Error> {
         let client = self.server(cluster)?;
-        let found = lead::find(client, &name::cluster(cluster.id)).await?;
+        let found = apps::find(client, &name::cluster(cluster.id)).await?;
         Ok(found.filter(|app| is_of(app, cluster.id)).map(|app| provisioned(client, &app)))
     }
 
-    async fn make(&self, mark: &Mark, cluster: &ClusterSpec) -> Result<Progress<Provisioned>, Error> {
+    async fn create(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<Provisioned>, Error> {
         let client = self.server(cluster)?;
         let id = name::cluster(cluster.id);
         let record = json!({
-            "id": id, "instances": 0, "cmd": "true", "cpus": wish::PROCESSORS, "mem": wish::LEAST_MIB, "labels": wish::labels(mark),
+            "id": id, "instances": 0, "cmd": "true", "cpus": spec::PROCESSORS, "mem": spec::MIN_MEMORY_MIB, "labels": spec::labels(mark),
         });
-        for _ in 0..LOOKS {
-            match lead::find(client, &id).await? {
+        for _ in 0..MAX_ATTEMPTS {
+            match apps::find(client, &id).await? {
                 Some(app) if is_of(&app, cluster.id) => return Ok(Progress::Done(provisioned(client, &app))),
-                Some(_) => return Err(Error::Refused(format!("Marathon has an app {id} which is not this cluster's; it is left alone"))),
+                Some(_) => {
+                    return Err(Error::Refused(format!(
+                        "Marathon app {id} already exists and does not belong to this cluster; it is left alone"
+                    )));
+                }
                 None => {}
             }
-            if lead::make(client, &record).await? == lead::Asked::Locked {
-                tokio::time::sleep(lead::PAUSE).await;
+            if apps::create(client, &record).await? == apps::Outcome::Locked {
+                tokio::time::sleep(apps::POLL_INTERVAL).await;
             }
         }
-        Ok(Progress::Working { look_again: SOON })
+        Ok(Progress::Working { poll_after: RETRY_AFTER })
     }
 
-    async fn clear(&self, mark: &Mark, cluster: &ClusterSpec) -> Result<Progress<()>, Error> {
+    async fn delete_apps(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
         let client = self.server(cluster)?;
         let record = name::cluster(cluster.id);
-        let apps = lead::of_cluster(client, cluster.id).await?;
+        let apps = apps::of_cluster(client, cluster.id).await?;
         let (own, others): (Vec<App>, Vec<App>) = apps.into_iter().partition(|app| app.id == record);
         let group = name::group(cluster.id);
-        let at_work = lead::at_work(client, |app| app.starts_with(&group)).await?;
-        if own.is_empty() && others.is_empty() && at_work.is_empty() {
+        let deployments = apps::deployments(client, |app| app.starts_with(&group)).await?;
+        if own.is_empty() && others.is_empty() && deployments.is_empty() {
             return Ok(Progress::Done(()));
         }
-        // What goes is of this cluster, which goes as a whole: the marks of its parts are older.
+        // The whole cluster is being deleted, and the marks of its apps are older than this one.
         for app in &others {
-            lead::remove(client, app, mark).await?;
+            apps::remove(client, app, mark).await?;
         }
-        if others.is_empty() && at_work.is_empty() {
+        if others.is_empty() && deployments.is_empty() {
             for app in &own {
-                lead::remove(client, app, mark).await?;
+                apps::remove(client, app, mark).await?;
             }
         }
-        Ok(Progress::Working { look_again: SOON })
+        Ok(Progress::Working { poll_after: RETRY_AFTER })
     }
 
-    async fn all(&self) -> Result<Vec<Tagged>, Error> {
+    async fn all(&self) -> Result<Vec<TaggedResource>, Error> {
         let mut all = Vec::new();
         for client in self.servers.values() {
-            let apps = lead::labelled(client, mark::CLUSTER).await?;
+            let apps = apps::labelled(client, mark::CLUSTER).await?;
             all.extend(apps.into_iter().filter_map(|app| {
                 let cluster = app.label(mark::CLUSTER)?;
-                Some(Tagged { cluster, what: "app", name: app.id.clone(), id: app.id })
+                Some(TaggedResource { cluster, what: "app", name: app.id.clone(), id: app.id })
             }));
         }
         Ok(all)
@@ -193,47 +195,47 @@ impl Provisioner for Marathon {
         &["mesos"]
     }
 
-    async fn look(&self, cluster: &ClusterSpec) -> Result<Option<Provisioned>, Error> {
-        within(limit::LOOK, "show the cluster's record", self.find(cluster)).await
+    async fn look(&self, cluster: &DesiredCluster) -> Result<Option<Provisioned>, Error> {
+        with_timeout(limit::LOOK, "return the cluster's record", self.find(cluster)).await
     }
 
-    async fn create(&self, mark: &Mark, cluster: &ClusterSpec) -> Result<Progress<Provisioned>, Error> {
-        within(limit::PROVISION, "make the cluster's record", self.make(mark, cluster)).await
+    async fn create(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<Provisioned>, Error> {
+        with_timeout(limit::PROVISION, "create the cluster's record", self.create(mark, cluster)).await
     }
 
-    async fn update(&self, _mark: &Mark, cluster: &ClusterSpec) -> Result<Progress<Provisioned>, Error> {
+    async fn update(&self, _mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<Provisioned>, Error> {
         let found = self.look(cluster).await?;
         found.map(Progress::Done).ok_or_else(|| Error::Gone(format!("Marathon has no record of the cluster {}", cluster.id)))
     }
 
-    async fn delete(&self, mark: &Mark, cluster: &ClusterSpec) -> Result<Progress<()>, Error> {
-        within(limit::PROVISION, "remove the cluster's apps", self.clear(mark, cluster)).await
+    async fn delete(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
+        with_timeout(limit::PROVISION, "remove the cluster's apps", self.delete_apps(mark, cluster)).await
     }
 
-    async fn tagged(&self) -> Result<Vec<Tagged>, Error> {
-        within(limit::LOOK, "list what carries our labels", self.all()).await
+    async fn tagged(&self) -> Result<Vec<TaggedResource>, Error> {
+        with_timeout(limit::LOOK, "list the resources of all clusters", self.all()).await
     }
 
-    async fn remove_nodes(&self, _mark: &Mark, _cluster: &ClusterSpec, _nodes: &[String]) -> Result<Progress<()>, Error> {
-        Err(cannot("its machines are the agents of Mesos, which stay as long as their owner likes"))
+    async fn remove_nodes(&self, _mark: &Mark, _cluster: &DesiredCluster, _nodes: &[String]) -> Result<Progress<()>, Error> {
+        Err(unsupported("ask its administrator to remove Mesos agents"))
     }
 
-    async fn replace_node(&self, _mark: &Mark, _cluster: &ClusterSpec, _node: &str) -> Result<Progress<()>, Error> {
-        Err(cannot("its machines are the agents of Mesos; whoever looks after them replaces them"))
+    async fn replace_node(&self, _mark: &Mark, _cluster: &DesiredCluster, _node: &str) -> Result<Progress<()>, Error> {
+        Err(unsupported("ask its administrator to replace Mesos agents"))
     }
 
-    async fn upgrade(&self, _mark: &Mark, _cluster: &ClusterSpec, _to: &TemplateWish, _nodes: &[String]) -> Result<Progress<()>, Error> {
-        Err(cannot("Mesos is upgraded by whoever looks after it, for all clusters there at once"))
+    async fn upgrade(&self, _mark: &Mark, _cluster: &DesiredCluster, _to: &TemplateSpec, _nodes: &[String]) -> Result<Progress<()>, Error> {
+        Err(unsupported("ask its administrator to upgrade Mesos"))
     }
 
-    async fn rotate(&self, _mark: &Mark, _cluster: &ClusterSpec, _credentials: u64) -> Result<Progress<()>, Error> {
-        Err(cannot("its credentials are replaced by whoever looks after it"))
+    async fn rotate(&self, _mark: &Mark, _cluster: &DesiredCluster, _credentials: u64) -> Result<Progress<()>, Error> {
+        Err(unsupported("ask its administrator to rotate its credentials"))
     }
 }
 
-/// What cannot be done for one cluster on somebody's Marathon.
-fn cannot(why: &str) -> Error {
-    Error::Refused(format!("a cluster of the driver {NAME:?} is a part of somebody's Marathon: {why}"))
+/// Returns the error for an action that a shared Marathon does not support.
+fn unsupported(why: &str) -> Error {
+    Error::Refused(format!("driver {NAME} uses an externally managed Marathon; {why}"))
 }
 
 #[cfg(test)]
@@ -248,9 +250,9 @@ mod tests {
     #[test]
     fn a_label_says_which_marathon_where_there_are_several() {
         let named = |name: Option<&str>| {
-            let mut spec = ClusterSpec::default();
-            spec.template.labels.extend(name.map(|name| (LABEL.to_owned(), name.to_owned())));
-            spec
+            let mut desired = DesiredCluster::default();
+            desired.template.labels.extend(name.map(|name| (LABEL.to_owned(), name.to_owned())));
+            desired
         };
         let address = |all: &Marathon, name| all.server(&named(name)).map(|client| client.address().to_owned()).ok();
         assert_eq!(address(&marathons(&["a"]), None).as_deref(), Some("http://a:8080"));

@@ -1,26 +1,26 @@
-//! Services as ports of apps.
+//! Kubernetes services as Marathon service ports.
 //!
-//! Marathon has no services: a port of an app is given a number by which load balancers in front of it find it (`servicePort`). So of a service there
-//! is its record only, whose label says what it selects and which ports it gives; the apps that it selects have these ports among
-//! their mappings, each marked with the service that it is of. A change of ports is a change of the app, which replaces what runs.
+//! Marathon has no services, only a `servicePort` by which load balancers find an app's port. So a service is just a record whose label
+//! holds its selector and ports. Each selected app gets these as port mappings, labelled with the service's name. Changing the mappings
+//! restarts the app's tasks.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use super::{app::App, manifest::Part, name};
+use super::{app::App, manifest::Object, name};
 use crate::{
     error::Error,
-    workload::{WorkloadName, WorkloadSpec},
+    workload::{DesiredWorkload, WorkloadName},
 };
 
-/// Label of what a service gives; of a port: which service it is of.
+/// On a record, the label with the service's definition. On a port mapping, the label with the service's name.
 pub(super) const SERVICE: &str = "jeroboam.service";
-/// Label of the labels by which services select an app.
+/// The label that holds an app's pod labels, for selectors.
 pub(super) const SELECTED: &str = "jeroboam.labels";
 
-/// What a service gives, and to what.
+/// A service's selector and ports.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub(super) struct Service {
     selector: BTreeMap<String, String>,
@@ -35,38 +35,38 @@ struct Port {
     protocol: String,
 }
 
-/// A service of a manifest.
-pub(super) fn read(spec: &WorkloadSpec) -> Result<Service, Error> {
-    let inner = Part::of(Some(&spec.manifest), "the manifest")?.part("spec")?;
+/// Parses a service manifest.
+pub(super) fn read(desired: &DesiredWorkload) -> Result<Service, Error> {
+    let inner = Object::of(Some(&desired.manifest), "the manifest")?.object("spec")?;
     inner.only(&["selector", "ports", "type"])?;
     if inner.text("type")?.is_some_and(|kind| kind != "ClusterIP") {
-        return Err(inner.wrong("type", "must be ClusterIP: what Marathon gives is a port by which a load balancer finds it"));
+        return Err(inner.invalid("type", "must be ClusterIP: Marathon provides only a service port for external load balancers"));
     }
     let selector = inner.map("selector")?;
-    let ports = inner.parts("ports")?.iter().map(port).collect::<Result<Vec<_>, _>>()?;
+    let ports = inner.objects("ports")?.iter().map(port).collect::<Result<Vec<_>, _>>()?;
     if selector.is_empty() || ports.is_empty() {
-        return Err(inner.wrong("selector", "and its ports must say something"));
+        return Err(inner.invalid("selector", "and ports must not be empty"));
     }
     Ok(Service { selector, ports })
 }
 
-fn port(part: &Part<'_>) -> Result<Port, Error> {
-    part.only(&["name", "port", "targetPort", "protocol"])?;
-    let port = part.port("port")?.ok_or_else(|| part.wrong("port", "is missing"))?;
-    // A name, or a number, or the same one.
-    let target: Value = match part.text("targetPort") {
+fn port(object: &Object<'_>) -> Result<Port, Error> {
+    object.only(&["name", "port", "targetPort", "protocol"])?;
+    let port = object.port("port")?.ok_or_else(|| object.invalid("port", "is missing"))?;
+    // `targetPort` is a name or a number, and defaults to `port`.
+    let target: Value = match object.text("targetPort") {
         Ok(Some(name)) => name.into(),
-        _ => part.port("targetPort")?.unwrap_or(port).into(),
+        _ => object.port("targetPort")?.unwrap_or(port).into(),
     };
-    Ok(Port { port, target, protocol: part.protocol()?.to_owned() })
+    Ok(Port { port, target, protocol: object.protocol()?.to_owned() })
 }
 
 fn text(value: &impl Serialize) -> String {
-    // What was made of texts and numbers can be written.
+    // Serializing strings and numbers cannot fail.
     serde_json::to_string(value).unwrap_or_default()
 }
 
-/// The services of a namespace, by their names.
+/// Returns the services of a namespace by name.
 pub(super) fn of<'a>(apps: &'a [App], namespace: &str) -> BTreeMap<String, (&'a App, Service)> {
     let service = |app: &'a App| {
         let name = name::of_record(&app.id).filter(|name| name.namespace == namespace)?;
@@ -76,28 +76,28 @@ pub(super) fn of<'a>(apps: &'a [App], namespace: &str) -> BTreeMap<String, (&'a 
     apps.iter().filter_map(service).collect()
 }
 
-/// The labels by which services select an app; none of what is no pod.
+/// Returns an app's pod labels, or `None` if it runs no pod.
 fn labels(app: &App) -> Option<BTreeMap<String, String>> {
     serde_json::from_str(app.labels.get(SELECTED)?).ok()
 }
 
-/// How an app keeps the labels by which it is selected.
+/// Encodes pod labels for the label [`SELECTED`].
 pub(super) fn selected(labels: &BTreeMap<String, String>) -> Value {
     text(labels).into()
 }
 
 impl Service {
-    /// As its record keeps it.
+    /// Encodes the service for its record's label.
     pub(super) fn kept(&self) -> Value {
         text(self).into()
     }
 
-    /// Whether something with these labels is of it.
+    /// Returns whether the selector matches `labels`.
     pub(super) fn selects(&self, labels: &BTreeMap<String, String>) -> bool {
         self.selector.iter().all(|(key, value)| labels.get(key) == Some(value))
     }
 
-    /// Its ports among those of an app with `own` ports.
+    /// Returns the service's port mappings for an app whose own mappings are `own`.
     fn mappings(&self, name: &str, own: &[Value]) -> Vec<Value> {
         let target = |port: &Port| match &port.target {
             Value::String(name) => own.iter().find(|mapping| mapping["name"] == **name)?.get("containerPort").cloned(),
@@ -114,49 +114,49 @@ impl Service {
     }
 }
 
-/// The mappings of an app as these services want them: its own, and theirs.
+/// Returns an app's own port mappings followed by those of `services`.
 pub(super) fn mappings<'a>(own: &[Value], services: impl Iterator<Item = (&'a String, &'a Service)>) -> Vec<Value> {
     let mut all = own.to_vec();
     all.extend(services.flat_map(|(name, service)| service.mappings(name, own)));
     all
 }
 
-/// Which service a mapping is of; none: it is the app's own.
+/// Returns the service of a mapping, or `None` for the app's own.
 fn service_of(mapping: &Value) -> Option<&str> {
     mapping.get("labels")?.get(SERVICE)?.as_str()
 }
 
-/// What is to be changed of an app, that it has the ports of all services which select it and of no others; `None`: it has them.
+/// Returns the update that gives an app exactly the ports of the services that select it, or `None` if it has them.
 pub(super) fn missing(app: &App, services: &BTreeMap<String, (&App, Service)>) -> Option<Value> {
     let labels = labels(app)?;
     let mut container = app.container.clone()?;
-    let shown = ports(&container);
-    let own: Vec<Value> = shown.iter().filter(|mapping| service_of(mapping).is_none()).cloned().collect();
+    let reported = ports(&container);
+    let own: Vec<Value> = reported.iter().filter(|mapping| service_of(mapping).is_none()).cloned().collect();
     let wanted = services.iter().filter(|(_, (_, service))| service.selects(&labels)).map(|(name, (_, service))| (name, service));
     let wanted = mappings(&own, wanted);
-    if same(&shown, &wanted) {
+    if same(&reported, &wanted) {
         return None;
     }
     container.as_object_mut()?.insert("portMappings".to_owned(), wanted.into());
     Some(json!({ "container": container }))
 }
 
-/// Mappings of a container.
+/// Returns a container's port mappings.
 pub(super) fn ports(container: &Value) -> Vec<Value> {
     container.get("portMappings").and_then(Value::as_array).cloned().unwrap_or_default()
 }
 
-/// Whether mappings say the same of services; Marathon writes more into them than it is told.
-pub(super) fn same(shown: &[Value], wanted: &[Value]) -> bool {
+/// Compares the service ports in two lists of mappings, ignoring the fields that Marathon adds.
+pub(super) fn same(reported: &[Value], wanted: &[Value]) -> bool {
     let key = |mapping: &Value| {
         let of = |key: &str| mapping.get(key).cloned().unwrap_or_default();
         service_of(mapping).map(|service| (service.to_owned(), of("containerPort"), of("servicePort"), of("protocol")))
     };
     let keys = |mappings: &[Value]| mappings.iter().filter_map(key).collect::<Vec<_>>();
-    keys(shown) == keys(wanted)
+    keys(reported) == keys(wanted)
 }
 
-/// Where a service is reached: the machine and the port of the first thing that runs for it.
+/// Returns a service's address: the host and port of its first task.
 pub(super) fn address(name: &WorkloadName, apps: &[App]) -> Option<String> {
     let near = |app: &&App| name::of_work(&app.id).is_some_and(|work| work.namespace == name.namespace);
     apps.iter().filter(near).find_map(|app| {
@@ -167,7 +167,7 @@ pub(super) fn address(name: &WorkloadName, apps: &[App]) -> Option<String> {
     })
 }
 
-/// The definition of an app with these mappings.
+/// Sets the port mappings of an app definition.
 pub(super) fn with_ports(mut body: Map<String, Value>, mappings: Vec<Value>) -> Map<String, Value> {
     if let Some(container) = body.get_mut("container").and_then(Value::as_object_mut) {
         container.insert("portMappings".to_owned(), mappings.into());
@@ -181,9 +181,9 @@ mod tests {
 
     use super::*;
 
-    fn service(spec: Value) -> Result<Service, Error> {
+    fn service(desired: Value) -> Result<Service, Error> {
         let name = WorkloadName { kind: WorkloadKind::Service, namespace: "default".to_owned(), name: "web".to_owned() };
-        read(&WorkloadSpec { id: Default::default(), name, manifest: json!({ "spec": spec }) })
+        read(&DesiredWorkload { id: Default::default(), name, manifest: json!({ "spec": desired }) })
     }
 
     fn pod(mappings: Value) -> App {
@@ -199,8 +199,8 @@ mod tests {
         let services = |service: &Service| BTreeMap::from([("web".to_owned(), (&record, service.clone()))]);
         let change = missing(&app, &services(&web)).unwrap();
         let mappings = ports(&change["container"]);
-        let shown: Vec<_> = mappings.iter().map(|mapping| (mapping["containerPort"].clone(), mapping["servicePort"].clone())).collect();
-        assert_eq!(shown, [(json!(8080), json!(10001)), (json!(8080), json!(80)), (json!(443), json!(443))]);
+        let reported: Vec<_> = mappings.iter().map(|mapping| (mapping["containerPort"].clone(), mapping["servicePort"].clone())).collect();
+        assert_eq!(reported, [(json!(8080), json!(10001)), (json!(8080), json!(80)), (json!(443), json!(443))]);
         let given = pod(mappings.into());
         assert_eq!(missing(&given, &services(&web)), None);
         let back = missing(&given, &BTreeMap::new()).unwrap();

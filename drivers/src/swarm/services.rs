@@ -1,4 +1,4 @@
-//! Containers as services of a swarm: finding, creating or adopting, leading to a state, removing.
+//! Containers as swarm services with zero or one replica.
 
 use std::time::Duration;
 
@@ -12,26 +12,25 @@ use model::{
 };
 use tokio::time::Instant;
 
-use super::{sight::Seen, wish};
+use super::{observe::ObservedService, spec};
 use crate::{
-    docker::{Client, Fault, name},
+    desired::DesiredContainer,
+    docker::{CallError, Client, name},
     error::Error,
     limit,
     mark::Mark,
-    seen::ContainerSeen,
-    spec::ContainerSpec,
+    observed::ObservedContainer,
 };
 
-/// How often a name that is taken is looked at before the create is given back as busy.
-const LOOKS: u32 = 15;
-/// Between two looks.
-const PAUSE: Duration = Duration::from_millis(200);
-/// When to come again for what goes on for longer than one call.
-const SOON: Duration = Duration::from_secs(2);
-/// How much of a call's bound is left for its last request.
-pub(super) const REST: Duration = Duration::from_secs(8);
+/// Attempts after name conflicts, before the create fails as busy.
+const MAX_ATTEMPTS: u32 = 15;
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// Backoff for a change that outlasts a call.
+const RETRY_AFTER: Duration = Duration::from_secs(2);
+/// The part of a call's timeout that is reserved for its last request.
+pub(super) const LAST_REQUEST_RESERVE: Duration = Duration::from_secs(8);
 
-/// Where a container is led.
+/// A requested state change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Change {
     Start,
@@ -40,7 +39,7 @@ pub(super) enum Change {
 }
 
 impl Change {
-    /// The bound of the whole call.
+    /// Returns the timeout of the whole call.
     pub(super) fn limit(self) -> Duration {
         if self == Self::Start { limit::CHANGE } else { limit::STOP }
     }
@@ -50,212 +49,219 @@ impl Change {
     }
 }
 
-/// What is to be done about a service just now.
+/// The next action for a service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Next {
-    /// Nothing any more.
+    /// The target state is reached.
     Done,
-    /// Ask for the change.
-    Ask,
-    /// Look again in a moment.
+    /// Request the change.
+    Request,
+    /// Poll again shortly.
     Wait,
-    /// It cannot be reached, for this reason.
-    Never(String),
+    /// The target state is unreachable, for this reason.
+    Failed(String),
 }
 
-/// What leads a service to where it is wanted. A change that is this mark's own is asked for once: its labels say that it was. A restart is not
-/// asked for again by the next owner either, which goes on with an operation that was "busy".
-fn next(seen: &Seen, container: &ContainerSeen, mark: &Mark, change: Change) -> Next {
+/// Decides the next action. The service's labels show whether this mark has already requested the change, so it is requested once. A new
+/// owner that resumes the operation does not repeat a restart either.
+fn next(observed: &ObservedService, container: &ObservedContainer, mark: &Mark, change: Change) -> Next {
     if change == Change::Stop {
-        return match (seen.replicas(), seen.alive()) {
+        return match (observed.replicas(), observed.alive()) {
             (0, false) => Next::Done,
             (0, true) => Next::Wait,
-            _ => Next::Ask,
+            _ => Next::Request,
         };
     }
-    let asked = if change == Change::Reboot { seen.is_by(mark) } else { seen.is_of(mark) };
-    let own = asked && seen.replicas() > 0;
-    match seen.current() {
-        Some(State::RUNNING) if own || (change == Change::Start && seen.replicas() > 0) => Next::Done,
-        _ if !own => Next::Ask,
+    let asked = if change == Change::Reboot { observed.is_by(mark) } else { observed.is_of(mark) };
+    let own = asked && observed.replicas() > 0;
+    match observed.current() {
+        Some(State::RUNNING) if own || (change == Change::Start && observed.replicas() > 0) => Next::Done,
+        _ if !own => Next::Request,
         Some(State::COMPLETE) => Next::Done,
         Some(State::FAILED | State::REJECTED) if container.status == ContainerStatus::Error => {
-            Next::Never(container.reason.clone().unwrap_or_default())
+            Next::Failed(container.reason.clone().unwrap_or_default())
         }
         Some(State::FAILED) => Next::Done,
         _ => Next::Wait,
     }
 }
 
-/// What the swarm has under a container's name. Anything of that name without our labels is refused.
-pub(super) async fn shown(client: &Client, id: ContainerId) -> Result<Option<(Seen, ContainerSeen)>, Error> {
+/// Returns a container's service, if it exists. Fails if a service of that name lacks our labels.
+pub(super) async fn inspect(client: &Client, id: ContainerId) -> Result<Option<(ObservedService, ObservedContainer)>, Error> {
     let name = name::container(id);
     let docker = client.docker()?;
-    let service = match docker.inspect_service(&name, None).await.map_err(Fault::from) {
+    let service = match docker.inspect_service(&name, None).await.map_err(CallError::from) {
         Ok(service) => service,
-        Err(Fault::Answer(404, _)) => return Ok(None),
-        Err(fault) => return Err(failed(fault)),
+        Err(CallError::Response(404, _)) => return Ok(None),
+        Err(failure) => return Err(manager_error(failure)),
     };
     let tasks = tasks(client, service.id.as_deref()).await?;
-    let seen = Seen::of(service, &tasks);
-    match seen.container().filter(|container| container.id == id) {
-        Some(container) => Ok(Some((seen, container))),
-        None => Err(Error::Refused(format!("the swarm has a service {name} which does not carry its labels: it is not ours"))),
+    let observed = ObservedService::of(service, &tasks);
+    match observed.container().filter(|container| container.id == id) {
+        Some(container) => Ok(Some((observed, container))),
+        None => Err(Error::Refused(format!("swarm service {name} already exists and was not created by Jeroboam"))),
     }
 }
 
-/// What the failure of a call to a manager means: an engine that is no manager answers 503 to everything of a swarm.
-pub(super) fn failed(fault: Fault) -> Error {
-    match fault {
-        Fault::Answer(503, words) => Error::Broken(words),
-        fault => fault.into(),
+/// Classifies a failed call to a manager. An engine that is not a manager responds 503 to all swarm requests.
+pub(super) fn manager_error(failure: CallError) -> Error {
+    match failure {
+        CallError::Response(503, message) => Error::Broken(message),
+        failure => failure.into(),
     }
 }
 
-/// The tasks of one service, or all there are. A manager that does not know the service any more has nothing of it; asked for several, it would
-/// give none of any if one has gone meanwhile.
+/// Lists the tasks of one service, or all tasks. Filtering by several services would fail entirely if one of them was just removed.
 async fn tasks(client: &Client, service: Option<&str>) -> Result<Vec<Task>, Error> {
     let filter = service.map(|service| std::collections::HashMap::from([("service".to_owned(), vec![service.to_owned()])]));
     let options = filter.map(|filter| ListTasksOptionsBuilder::new().filters(&filter).build());
-    match client.docker()?.list_tasks(options).await.map_err(Fault::from) {
+    match client.docker()?.list_tasks(options).await.map_err(CallError::from) {
         Ok(tasks) => Ok(tasks),
-        Err(Fault::Answer(404, _)) => Ok(Vec::new()),
-        Err(fault) => Err(failed(fault)),
+        Err(CallError::Response(404, _)) => Ok(Vec::new()),
+        Err(failure) => Err(manager_error(failure)),
     }
 }
 
 async fn services(client: &Client, filter: &std::collections::HashMap<String, Vec<String>>) -> Result<Vec<Service>, Error> {
     let options = ListServicesOptionsBuilder::new().filters(filter).build();
-    client.docker()?.list_services(Some(options)).await.map_err(|failure| failed(failure.into()))
+    client.docker()?.list_services(Some(options)).await.map_err(|failure| manager_error(failure.into()))
 }
 
-/// All containers of a cluster, in the order of their ids.
-pub(super) async fn list(client: &Client, cluster: ClusterId) -> Result<Vec<ContainerSeen>, Error> {
+/// Lists a cluster's containers, ordered by ID.
+pub(super) async fn list(client: &Client, cluster: ClusterId) -> Result<Vec<ObservedContainer>, Error> {
     let services = services(client, &name::of_cluster(cluster)).await?;
     if services.len() > limit::CONTAINERS {
-        return Err(Error::Broken(format!("the cluster has {} containers, {} can be looked at", services.len(), limit::CONTAINERS)));
+        return Err(Error::Broken(format!("cannot list the cluster's {} containers: the limit is {}", services.len(), limit::CONTAINERS)));
     }
     let tasks = if services.is_empty() { Vec::new() } else { tasks(client, None).await? };
-    let seen = services.into_iter().filter_map(|service| Seen::of(service, &tasks).container());
-    let mut seen: Vec<ContainerSeen> = seen.filter(|seen| seen.cluster == cluster).collect();
-    seen.sort_by_key(|seen| seen.id);
-    Ok(seen)
+    let observed = services.into_iter().filter_map(|service| ObservedService::of(service, &tasks).container());
+    let mut observed: Vec<ObservedContainer> = observed.filter(|observed| observed.cluster == cluster).collect();
+    observed.sort_by_key(|observed| observed.id);
+    Ok(observed)
 }
 
-/// That there is no such container.
+/// Returns the error for a missing container.
 pub(super) fn gone(id: ContainerId) -> Error {
     Error::Gone(format!("the swarm has no service {}", name::container(id)))
 }
 
-/// The container, which must be there and belong to the mark's cluster.
-pub(super) async fn ours(client: &Client, mark: &Mark, id: ContainerId) -> Result<(Seen, ContainerSeen), Error> {
-    let (seen, container) = shown(client, id).await?.ok_or_else(|| gone(id))?;
-    own(mark, &container)?;
-    Ok((seen, container))
+/// Returns the container. Fails unless it exists and belongs to the mark's cluster.
+pub(super) async fn find_owned(client: &Client, mark: &Mark, id: ContainerId) -> Result<(ObservedService, ObservedContainer), Error> {
+    let (observed, container) = inspect(client, id).await?.ok_or_else(|| gone(id))?;
+    check_owner(mark, &container)?;
+    Ok((observed, container))
 }
 
-fn own(mark: &Mark, container: &ContainerSeen) -> Result<(), Error> {
+fn check_owner(mark: &Mark, container: &ObservedContainer) -> Result<(), Error> {
     if container.cluster == mark.cluster {
         return Ok(());
     }
     Err(Error::Refused(format!("the container {} belongs to the cluster {}", container.id, container.cluster)))
 }
 
-/// # Errors
-/// A newer owner has changed it: whoever bears this mark is none any more.
-fn fence(seen: &Seen, container: &ContainerSeen, mark: &Mark) -> Result<(), Error> {
-    if seen.epoch() <= mark.epoch {
+/// Fails if a newer owner has changed the service.
+fn check_epoch(observed: &ObservedService, container: &ObservedContainer, mark: &Mark) -> Result<(), Error> {
+    if observed.epoch() <= mark.epoch {
         return Ok(());
     }
-    let (id, epoch) = (container.id, seen.epoch());
+    let (id, epoch) = (container.id, observed.epoch());
     Err(Error::Refused(format!("the container {id} was changed under the epoch {epoch}, which is newer than {}", mark.epoch)))
 }
 
-/// Creates or adopts, to run on this machine only where one is named. The name is what decides: whoever is refused it looks again for what has it.
-pub(super) async fn create(client: &Client, mark: &Mark, spec: &ContainerSpec, machine: Option<&str>) -> Result<ContainerSeen, Error> {
-    let definition = wish::service(mark, spec, machine)?;
-    for _ in 0..LOOKS {
-        if let Some((_, container)) = shown(client, spec.id).await? {
-            own(mark, &container)?;
+/// Creates or adopts a container, pinned to `machine` if given. The unique name decides races: after a conflict, the loser adopts the
+/// winner's service.
+pub(super) async fn create(
+    client: &Client,
+    mark: &Mark,
+    desired: &DesiredContainer,
+    machine: Option<&str>,
+) -> Result<ObservedContainer, Error> {
+    let definition = spec::service(mark, desired, machine)?;
+    for _ in 0..MAX_ATTEMPTS {
+        if let Some((_, container)) = inspect(client, desired.id).await? {
+            check_owner(mark, &container)?;
             return Ok(container);
         }
-        match client.docker()?.create_service(definition.clone(), None).await.map_err(Fault::from) {
+        match client.docker()?.create_service(definition.clone(), None).await.map_err(CallError::from) {
             Ok(_) => {}
-            // Somebody has the name but cannot be seen yet, or not any more.
-            Err(Fault::Answer(409, _)) => tokio::time::sleep(PAUSE).await,
-            Err(fault) => return Err(failed(fault)),
+            // The name is taken by a service that is not visible yet, or any more.
+            Err(CallError::Response(409, _)) => tokio::time::sleep(POLL_INTERVAL).await,
+            Err(failure) => return Err(manager_error(failure)),
         }
     }
-    Err(Error::Busy { reason: format!("the name of {} is taken by something that cannot be seen", spec.id), retry_after: SOON })
+    Err(Error::Busy {
+        reason: format!("the name of container {} is in use by a container that is being created or removed", desired.id),
+        retry_after: RETRY_AFTER,
+    })
 }
 
-/// Leads it to a state and answers what is seen then. What takes the swarm longer than the call is "busy": the same call again goes on
-/// waiting for it.
-pub(super) async fn change(client: &Client, mark: &Mark, id: ContainerId, change: Change) -> Result<ContainerSeen, Error> {
-    let end = Instant::now() + change.limit().saturating_sub(REST);
+/// Applies a state change and returns the container afterwards. If the swarm needs longer than the call, it fails as busy, and a retry
+/// keeps waiting.
+pub(super) async fn change(client: &Client, mark: &Mark, id: ContainerId, change: Change) -> Result<ObservedContainer, Error> {
+    let end = Instant::now() + change.limit().saturating_sub(LAST_REQUEST_RESERVE);
     loop {
-        let (seen, container) = ours(client, mark, id).await?;
-        fence(&seen, &container, mark)?;
-        let next = next(&seen, &container, mark, change);
+        let (observed, container) = find_owned(client, mark, id).await?;
+        check_epoch(&observed, &container, mark)?;
+        let next = next(&observed, &container, mark, change);
         match next {
             Next::Done => return Ok(container),
-            Next::Never(reason) => return Err(Error::Refused(reason)),
-            Next::Ask => ask(client, &seen, mark, id, change).await?,
+            Next::Failed(reason) => return Err(Error::Refused(reason)),
+            Next::Request => request(client, &observed, mark, id, change).await?,
             Next::Wait => {}
         }
         if Instant::now() >= end {
-            let reason = container.reason.unwrap_or_else(|| "the swarm is still at it".to_owned());
-            return Err(Error::Busy { reason, retry_after: SOON });
+            let reason = container.reason.unwrap_or_else(|| "the swarm is still applying the change".to_owned());
+            return Err(Error::Busy { reason, retry_after: RETRY_AFTER });
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-/// Asks for a change of the service as it was seen. Where it is another one by now, nothing is changed: it is to be looked at again.
-async fn ask(client: &Client, seen: &Seen, mark: &Mark, id: ContainerId, change: Change) -> Result<(), Error> {
+/// Updates the service at the observed version. A version conflict is `Ok`, and the caller reads the service again.
+async fn request(client: &Client, observed: &ObservedService, mark: &Mark, id: ContainerId, change: Change) -> Result<(), Error> {
     let version = |service: &Service| service.version.as_ref().and_then(|version| version.index);
-    let (Some(external_id), Some(spec), Some(read)) = (&seen.service.id, &seen.service.spec, version(&seen.service)) else {
-        return Err(Error::Broken(format!("the swarm shows the service {} without its version", name::container(id))));
+    let (Some(external_id), Some(desired), Some(read)) = (&observed.service.id, &observed.service.spec, version(&observed.service)) else {
+        return Err(Error::Broken(format!("the swarm returned the service {} without a version", name::container(id))));
     };
     let number = i32::try_from(read).map_err(|_| Error::Broken(format!("the version {read} of a service is too high")))?;
     let options = UpdateServiceOptionsBuilder::new().version(number).build();
-    let wanted = wish::changed(spec.clone(), mark, change.replicas(), change != Change::Stop);
+    let wanted = spec::changed(desired.clone(), mark, change.replicas(), change != Change::Stop);
     let docker = client.docker()?;
-    match docker.update_service(external_id, wanted, options, None).await.map_err(Fault::from) {
+    match docker.update_service(external_id, wanted, options, None).await.map_err(CallError::from) {
         Ok(_) => Ok(()),
-        Err(Fault::Answer(404, _)) => Err(gone(id)),
-        Err(fault @ Fault::Answer(..)) => {
-            let again = docker.inspect_service(external_id, None).await.map_err(|failure| failed(failure.into()))?;
-            if version(&again) == Some(read) { Err(failed(fault)) } else { Ok(()) }
+        Err(CallError::Response(404, _)) => Err(gone(id)),
+        Err(failure @ CallError::Response(..)) => {
+            let again = docker.inspect_service(external_id, None).await.map_err(|failure| manager_error(failure.into()))?;
+            if version(&again) == Some(read) { Err(manager_error(failure)) } else { Ok(()) }
         }
-        Err(fault) => Err(failed(fault)),
+        Err(failure) => Err(manager_error(failure)),
     }
 }
 
-/// Removes it and waits until nothing of it runs; gone is success. Answers whether it may have left volumes behind: whoever removed what is gone may
-/// have died before those had gone.
+/// Removes the service and waits for its tasks to end. Returns whether volumes may be left. That includes a missing service, because a
+/// previous attempt may have stopped before removing them.
 pub(super) async fn remove(client: &Client, mark: &Mark, id: ContainerId, end: Instant) -> Result<bool, Error> {
-    let (seen, container) = match ours(client, mark, id).await {
+    let (observed, container) = match find_owned(client, mark, id).await {
         Ok(found) => found,
         Err(Error::Gone(_)) => return Ok(true),
         Err(error) => return Err(error),
     };
-    fence(&seen, &container, mark)?;
-    match client.docker()?.delete_service(&container.external_id).await.map_err(Fault::from) {
-        Ok(()) | Err(Fault::Answer(404, _)) => {}
-        Err(fault) => return Err(failed(fault)),
+    check_epoch(&observed, &container, mark)?;
+    match client.docker()?.delete_service(&container.external_id).await.map_err(CallError::from) {
+        Ok(()) | Err(CallError::Response(404, _)) => {}
+        Err(failure) => return Err(manager_error(failure)),
     }
-    // The name is free at once; what ran ends within its grace.
+    // The name is free at once, but tasks run until their grace period ends.
     while alive(client, &container.external_id).await? {
         if Instant::now() >= end {
-            return Err(Error::Busy { reason: format!("something of {id} still runs"), retry_after: SOON });
+            return Err(Error::Busy { reason: format!("a task of container {id} is still running"), retry_after: RETRY_AFTER });
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
-    Ok(seen.mounts())
+    Ok(observed.mounts())
 }
 
-/// Whether anything still runs of a service that is gone.
+/// Returns whether a removed service still has running tasks.
 async fn alive(client: &Client, service: &str) -> Result<bool, Error> {
     let state = |task: &Task| task.status.as_ref().and_then(|status| status.state);
     let tasks = tasks(client, Some(service)).await?;
@@ -268,42 +274,42 @@ mod tests {
 
     use super::*;
 
-    fn seen(replicas: i64, state: Option<&str>, epoch: u64) -> Seen {
+    fn observed(replicas: i64, state: Option<&str>, epoch: u64) -> ObservedService {
         let id = "00000000-0000-0000-0000-000000000001";
         let labels =
             json!({"jeroboam.container": id, "jeroboam.cluster": id, "jeroboam.epoch": epoch.to_string(), "jeroboam.operation": id});
-        let spec = json!({"Labels": labels, "Mode": {"Replicated": {"Replicas": replicas}}, "TaskTemplate": {"ForceUpdate": 1}});
-        let service = json!({"ID": "s", "Version": {"Index": 7}, "Spec": spec});
+        let desired = json!({"Labels": labels, "Mode": {"Replicated": {"Replicas": replicas}}, "TaskTemplate": {"ForceUpdate": 1}});
+        let service = json!({"ID": "s", "Version": {"Index": 7}, "Spec": desired});
         let status = |state: &str| json!({"State": state, "Err": "no", "ContainerStatus": {"ExitCode": 3}});
         let task = |state: &str| json!({"ID": "t", "ServiceID": "s", "Spec": {"ForceUpdate": 1}, "Status": status(state)});
         let tasks: Vec<Task> = state.map(|state| serde_json::from_value(task(state)).unwrap()).into_iter().collect();
-        Seen::of(serde_json::from_value(service).unwrap(), &tasks)
+        ObservedService::of(serde_json::from_value(service).unwrap(), &tasks)
     }
 
     #[test]
     fn a_change_is_asked_for_once_and_waited_for() {
         let mark = Mark { cluster: Default::default(), epoch: 7, operation: uuid::Uuid::from_u128(1).into() };
-        for (change, seen, what) in [
-            (Change::Start, seen(0, None, 7), Next::Ask),
-            (Change::Start, seen(1, None, 7), Next::Wait),
-            (Change::Start, seen(1, Some("preparing"), 7), Next::Wait),
-            (Change::Start, seen(1, Some("running"), 7), Next::Done),
-            (Change::Start, seen(1, Some("running"), 3), Next::Done),
-            (Change::Start, seen(1, Some("failed"), 7), Next::Done),
-            (Change::Start, seen(1, Some("failed"), 3), Next::Ask),
-            (Change::Start, seen(1, Some("rejected"), 7), Next::Never("no".to_owned())),
-            (Change::Stop, seen(1, Some("running"), 7), Next::Ask),
-            (Change::Stop, seen(0, Some("running"), 7), Next::Wait),
-            (Change::Stop, seen(0, Some("shutdown"), 7), Next::Done),
-            (Change::Reboot, seen(1, None, 3), Next::Wait),
-            (Change::Reboot, seen(1, Some("running"), 3), Next::Done),
-            (Change::Reboot, seen(1, Some("running"), 7), Next::Done),
+        for (change, observed, what) in [
+            (Change::Start, observed(0, None, 7), Next::Request),
+            (Change::Start, observed(1, None, 7), Next::Wait),
+            (Change::Start, observed(1, Some("preparing"), 7), Next::Wait),
+            (Change::Start, observed(1, Some("running"), 7), Next::Done),
+            (Change::Start, observed(1, Some("running"), 3), Next::Done),
+            (Change::Start, observed(1, Some("failed"), 7), Next::Done),
+            (Change::Start, observed(1, Some("failed"), 3), Next::Request),
+            (Change::Start, observed(1, Some("rejected"), 7), Next::Failed("no".to_owned())),
+            (Change::Stop, observed(1, Some("running"), 7), Next::Request),
+            (Change::Stop, observed(0, Some("running"), 7), Next::Wait),
+            (Change::Stop, observed(0, Some("shutdown"), 7), Next::Done),
+            (Change::Reboot, observed(1, None, 3), Next::Wait),
+            (Change::Reboot, observed(1, Some("running"), 3), Next::Done),
+            (Change::Reboot, observed(1, Some("running"), 7), Next::Done),
         ] {
-            let container = seen.container().unwrap();
-            assert_eq!(next(&seen, &container, &mark, change), what, "{change:?} {seen:?}");
-            assert_eq!(fence(&seen, &container, &mark).is_ok(), seen.epoch() <= 7);
+            let container = observed.container().unwrap();
+            assert_eq!(next(&observed, &container, &mark, change), what, "{change:?} {observed:?}");
+            assert_eq!(check_epoch(&observed, &container, &mark).is_ok(), observed.epoch() <= 7);
         }
-        let (other, running) = (Mark { operation: uuid::Uuid::from_u128(2).into(), ..mark }, seen(1, Some("running"), 7));
-        assert_eq!(next(&running, &running.container().unwrap(), &other, Change::Reboot), Next::Ask, "one restart is not the next one");
+        let (other, running) = (Mark { operation: uuid::Uuid::from_u128(2).into(), ..mark }, observed(1, Some("running"), 7));
+        assert_eq!(next(&running, &running.container().unwrap(), &other, Change::Reboot), Next::Request, "one restart is not the next one");
     }
 }

@@ -10,7 +10,7 @@ use axum::{
     http::{HeaderMap, StatusCode, header::AUTHORIZATION},
 };
 use drivers::{
-    Access, ClusterSpec, Error, Identity, Phase, Provisioned, Registry, attach, heat, kubernetes::kubeconfig, mesos, registry::Settings,
+    Access, DesiredCluster, Error, Identity, Phase, Provisioned, Registry, attach, heat, kubernetes::kubeconfig, mesos, registry::Settings,
 };
 use openstack::{Credentials, Secret};
 
@@ -29,8 +29,8 @@ fn settings(api_cidr: &str) -> Settings {
     Settings { heat: Some(heat), ..Settings::default() }
 }
 
-fn spec(driver: &str, coe: &str) -> ClusterSpec {
-    ClusterSpec { driver: driver.to_owned(), coe: coe.to_owned(), ..ClusterSpec::default() }
+fn desired(driver: &str, coe: &str) -> DesiredCluster {
+    DesiredCluster { driver: driver.to_owned(), coe: coe.to_owned(), ..DesiredCluster::default() }
 }
 
 pub(crate) fn at(address: &str) -> Provisioned {
@@ -48,7 +48,7 @@ pub(crate) fn at(address: &str) -> Provisioned {
 /// The message with which the connection to a stack is refused.
 #[track_caller]
 fn refusal(registry: &Registry, coe: &str, provisioned: &Provisioned) -> String {
-    match registry.connect(&spec("heat", coe), provisioned).map(drop) {
+    match registry.connect(&desired("heat", coe), provisioned).map(drop) {
         Err(Error::Refused(message)) => message,
         other => panic!("{coe} at {provisioned:?}: {other:?}"),
     }
@@ -83,7 +83,7 @@ fn an_api_address_must_be_a_remote_ip_address_with_a_port() {
         }
         let valid = ["https://192.0.2.1:6443", "http://10.0.0.5:8080", "tcp://10.9.0.7:2375", "tcp://[2001:db8::1]:2375"];
         for (coe, address) in COES.into_iter().zip(valid) {
-            registry.connect(&spec("heat", coe), &at(address)).unwrap();
+            registry.connect(&desired("heat", coe), &at(address)).unwrap();
         }
     }
 }
@@ -93,7 +93,7 @@ fn node_addresses_are_checked_too() {
     let registry = Registry::standard(&settings("10.9.0.0/24")).unwrap();
     let valid =
         Provisioned { master_addresses: vec!["192.0.2.1".to_owned()], node_addresses: vec![String::new()], ..at("http://192.0.2.1:8080") };
-    registry.connect(&spec("heat", "mesos"), &valid).unwrap();
+    registry.connect(&desired("heat", "mesos"), &valid).unwrap();
     for address in ["127.0.0.1", "localhost", "http://192.0.2.1:22", "169.254.169.254"] {
         let addresses = vec!["192.0.2.1".to_owned(), address.to_owned()];
         let master = Provisioned { master_addresses: addresses.clone(), ..valid.clone() };
@@ -139,8 +139,8 @@ async fn the_operators_credentials_are_sent_only_for_their_own_driver() {
     };
     let registry = Registry::standard(&settings).unwrap();
     for (driver, coe) in [("attach", "kubernetes"), ("heat", "kubernetes"), ("marathon", "mesos"), ("heat", "mesos")] {
-        let spec = spec(driver, coe);
-        registry.connect(&spec, &at(&address)).unwrap().workloads(spec.id).await.unwrap_err();
+        let desired = desired(driver, coe);
+        registry.connect(&desired, &at(&address)).unwrap().workloads(desired.id).await.unwrap_err();
         assert_eq!(std::mem::take(&mut *authorized.lock().unwrap()), [driver != "heat"], "{driver} {coe}");
     }
 }

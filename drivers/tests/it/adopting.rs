@@ -1,70 +1,70 @@
-//! Steps that are taken up again, against a scripted Docker endpoint over real HTTP: what is there is adopted, whoever made it.
+//! Repeated steps adopt existing resources, against a mock Docker endpoint.
 
 use std::{sync::Arc, time::Duration};
 
 use drivers::{
-    ClusterSpec, ContainerSpec, Engine, Error, Mark, Progress, Registry,
+    DesiredCluster, DesiredContainer, Engine, Error, Mark, Progress, Registry,
     docker::{Client, DockerConnector},
     local::Local,
 };
 use jepsen::{
-    Chance, Clock,
-    backend::{Ask, Backend, Journal, Script},
+    Clock, RandomSource,
+    backend::{Backend, BackendRequest, Journal, Script},
 };
 use model::{
-    container::{ContainerWish, Volume},
+    container::{ContainerSpec, Volume},
     id::{ContainerId, OperationId},
 };
 use uuid::Uuid;
 
-/// Every answer is lost after the effect.
+/// Every response is lost after the request has taken effect.
 fn silent() -> Script {
     Script { lost: 100, ..Script::default() }
 }
 
-struct Rig {
+struct Harness {
     backend: Backend,
     registry: Registry,
-    spec: ClusterSpec,
+    desired: DesiredCluster,
 }
 
-impl Rig {
+impl Harness {
     async fn new() -> Self {
         #[cfg(feature = "faults")]
         model::planted::arm().unwrap();
-        let backend = Backend::start(Clock::start(), Chance::seeded(1), Script::default(), Journal::default()).await.unwrap();
+        let backend = Backend::start(Clock::start(), RandomSource::seeded(1), Script::default(), Journal::default()).await.unwrap();
         let client = Arc::new(Client::new(&backend.endpoint()).unwrap());
         let connector = DockerConnector::new(Some(Arc::clone(&client)));
         let registry = Registry::new().with_provisioner("local", Arc::new(Local::new(client))).with_connector("swarm", Arc::new(connector));
         let (coe, driver) = ("swarm".to_owned(), "local".to_owned());
-        Self { backend, registry, spec: ClusterSpec { id: Uuid::from_u128(7).into(), coe, driver, ..ClusterSpec::default() } }
+        Self { backend, registry, desired: DesiredCluster { id: Uuid::from_u128(7).into(), coe, driver, ..DesiredCluster::default() } }
     }
 
     fn mark(&self, epoch: u64) -> Mark {
-        Mark { cluster: self.spec.id, epoch, operation: OperationId::new(Uuid::from_u128(9)) }
+        Mark { cluster: self.desired.id, epoch, operation: OperationId::new(Uuid::from_u128(9)) }
     }
 
     async fn engine(&self, epoch: u64) -> Arc<dyn Engine> {
-        let provisioner = self.registry.provisioner(&self.spec).unwrap();
-        let Progress::Done(made) = provisioner.create(&self.mark(epoch), &self.spec).await.unwrap() else { panic!("made at once") };
-        self.registry.connect(&self.spec, &made).unwrap()
+        let provisioner = self.registry.provisioner(&self.desired).unwrap();
+        let Progress::Done(made) = provisioner.create(&self.mark(epoch), &self.desired).await.unwrap() else { panic!("made at once") };
+        self.registry.connect(&self.desired, &made).unwrap()
     }
 
     /// Containers, and networks, that the backend has of the cluster.
     fn there(&self) -> (usize, usize) {
-        let cluster = self.spec.id.to_string();
+        let cluster = self.desired.id.to_string();
         self.backend.look(|world, _| (world.inventory(&cluster).len(), world.networks().get(&cluster).copied().unwrap_or(0)))
     }
 }
 
-fn container() -> ContainerSpec {
-    let wish = ContainerWish { name: "c".to_owned(), image: "busybox".to_owned(), ..ContainerWish::default() };
-    ContainerSpec { id: ContainerId::new(Uuid::from_u128(8)), wish, ..ContainerSpec::default() }
+fn container() -> DesiredContainer {
+    let spec = ContainerSpec { name: "c".to_owned(), image: "busybox".to_owned(), ..ContainerSpec::default() };
+    DesiredContainer { id: ContainerId::new(Uuid::from_u128(8)), spec, ..DesiredContainer::default() }
 }
 
 #[tokio::test]
 async fn a_create_whose_answer_was_lost_is_adopted_by_the_next_owner_and_not_made_again() {
-    let rig = Rig::new().await;
+    let rig = Harness::new().await;
     let engine = rig.engine(3).await;
     rig.backend.play(silent());
     let lost = tokio::time::timeout(Duration::from_secs(20), engine.create(&rig.mark(3), &container())).await.unwrap();
@@ -79,15 +79,15 @@ async fn a_create_whose_answer_was_lost_is_adopted_by_the_next_owner_and_not_mad
 
 #[tokio::test]
 async fn a_removal_that_was_cut_short_is_completed_with_the_volumes() {
-    let rig = Rig::new().await;
-    let (engine, mut spec) = (rig.engine(3).await, container());
-    spec.wish.volumes = vec![Volume { mount_path: "/data".to_owned(), ..Volume::default() }];
-    engine.create(&rig.mark(3), &spec).await.unwrap();
+    let rig = Harness::new().await;
+    let (engine, mut desired) = (rig.engine(3).await, container());
+    desired.spec.volumes = vec![Volume { mount_path: "/data".to_owned(), ..Volume::default() }];
+    engine.create(&rig.mark(3), &desired).await.unwrap();
     rig.backend.play(silent());
-    assert!(matches!(engine.remove(&rig.mark(3), spec.id).await, Err(Error::Timeout(_))));
-    let volume = Ask::Volume(format!("jeroboam-{}-0", spec.id));
+    assert!(matches!(engine.remove(&rig.mark(3), desired.id).await, Err(Error::Timeout(_))));
+    let volume = BackendRequest::Volume(format!("jeroboam-{}-0", desired.id));
     assert_eq!((rig.there(), rig.backend.happen(&volume)), ((0, 1), 200), "the owner died in between");
     rig.backend.play(Script::default());
-    rig.engine(4).await.remove(&rig.mark(4), spec.id).await.unwrap();
+    rig.engine(4).await.remove(&rig.mark(4), desired.id).await.unwrap();
     assert_eq!(rig.backend.happen(&volume), 404);
 }

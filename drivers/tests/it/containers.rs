@@ -1,6 +1,6 @@
-//! The parts of the contract that every engine of containers is held to, each as a test of its own.
+//! The contract checks that apply to every container engine, each as a separate test.
 
-/// Writes the tests, for a function that gives a part a place and says what came of it.
+/// Generates the tests, given a function that runs a check on a fixture.
 macro_rules! containers {
     ($inhabit:ident) => {
         #[tokio::test]
@@ -15,7 +15,7 @@ macro_rules! containers {
 
         #[tokio::test]
         async fn a_container_lives_and_ends() {
-            $inhabit(|place| async move { contract::life(&place).await }).await;
+            $inhabit(|place| async move { contract::lifecycle(&place).await }).await;
         }
 
         #[tokio::test]

@@ -1,5 +1,5 @@
-//! The contract against a real Docker Engine: the one at `JEROBOAM_TEST_DOCKER`, or at the usual socket, or one that
-//! `scripts/docker.sh` can start. Where none can be had each test says SKIPPED and why.
+//! Runs the contract suite against a real Docker Engine: `JEROBOAM_TEST_DOCKER`, the usual socket, or one that `scripts/docker.sh` starts.
+//! Without one, each test prints SKIPPED and the reason.
 
 use std::{
     io::Write,
@@ -8,8 +8,8 @@ use std::{
 };
 
 use drivers::{
-    About, ClusterSpec, Engine, Hint, Mark, Progress, Registry,
-    contract::{self, Place, Verdict},
+    About, DesiredCluster, Engine, Hint, Mark, Progress, Registry,
+    contract::{self, CheckResult, Fixture},
     registry::Settings,
 };
 use futures::StreamExt;
@@ -21,12 +21,12 @@ use uuid::Uuid;
 const IMAGE: &str = "jeroboam/busybox:1";
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/docker.sh");
 
-/// Why there is no engine, or its registry of drivers; found out once.
+/// The driver registry, or the reason why there is no engine. Computed once.
 static FOUND: OnceCell<Result<Registry, String>> = OnceCell::const_new();
 
 async fn registry() -> Option<Registry> {
     let found = FOUND.get_or_init(|| async { find().await }).await;
-    // Written past the test harness, which keeps what a passing test prints to itself.
+    // Bypasses the test harness, which captures the output of passing tests.
     let say = |why: String| {
         let line = format!("SKIPPED: no Docker Engine to test against: {why}\n");
         std::io::stderr().write_all(line.as_bytes()).unwrap();
@@ -51,49 +51,49 @@ fn text(bytes: &[u8]) -> String {
 }
 
 async fn look(registry: &Registry) -> Result<(), drivers::Error> {
-    let spec = cluster();
-    registry.provisioner(&spec)?.look(&spec).await.map(|_| ())
+    let desired = cluster();
+    registry.provisioner(&desired)?.look(&desired).await.map(|_| ())
 }
 
-/// A number nobody has used yet.
+/// Returns an unused seed.
 fn fresh() -> u128 {
     let text = std::fs::read_to_string("/proc/sys/kernel/random/uuid").unwrap();
     // Room for the numbers that the suite counts up from here.
     text.trim().parse::<Uuid>().unwrap().as_u128() & !0xffff
 }
 
-fn cluster() -> ClusterSpec {
-    ClusterSpec { id: Uuid::from_u128(fresh()).into(), coe: "swarm".to_owned(), driver: "local".to_owned(), ..ClusterSpec::default() }
+fn cluster() -> DesiredCluster {
+    DesiredCluster { id: Uuid::from_u128(fresh()).into(), coe: "swarm".to_owned(), driver: "local".to_owned(), ..DesiredCluster::default() }
 }
 
-/// A cluster to put containers into, removed at the end whatever the verdict.
-async fn inhabit<F: Future<Output = Verdict>>(part: impl FnOnce(Place) -> F) {
+/// Runs a check in a new cluster, which is removed afterwards even if the check fails.
+async fn inhabit<F: Future<Output = CheckResult>>(part: impl FnOnce(Fixture) -> F) {
     let Some(registry) = registry().await else { return };
-    let spec = cluster();
-    let provisioner = registry.provisioner(&spec).unwrap();
-    let mark = Mark { cluster: spec.id, epoch: 1, operation: OperationId::new(Uuid::from_u128(fresh())) };
-    let Progress::Done(made) = provisioner.create(&mark, &spec).await.unwrap() else { panic!("a local cluster is made at once") };
-    let engine = registry.connect(&spec, &made).unwrap();
-    let verdict = part(Place { engine, image: IMAGE.to_owned(), cluster: spec.id, seed: fresh() }).await;
-    clean(&registry, &spec).await;
+    let desired = cluster();
+    let provisioner = registry.provisioner(&desired).unwrap();
+    let mark = Mark { cluster: desired.id, epoch: 1, operation: OperationId::new(Uuid::from_u128(fresh())) };
+    let Progress::Done(made) = provisioner.create(&mark, &desired).await.unwrap() else { panic!("a local cluster is made at once") };
+    let engine = registry.connect(&desired, &made).unwrap();
+    let verdict = part(Fixture { engine, image: IMAGE.to_owned(), cluster: desired.id, seed: fresh() }).await;
+    clean(&registry, &desired).await;
     verdict.unwrap();
 }
 
-async fn clean(registry: &Registry, spec: &ClusterSpec) {
-    let mark = Mark { cluster: spec.id, epoch: 1, operation: OperationId::new(Uuid::from_u128(fresh())) };
-    let provisioner = registry.provisioner(spec).unwrap();
+async fn clean(registry: &Registry, desired: &DesiredCluster) {
+    let mark = Mark { cluster: desired.id, epoch: 1, operation: OperationId::new(Uuid::from_u128(fresh())) };
+    let provisioner = registry.provisioner(desired).unwrap();
     for _ in 0..20 {
-        if provisioner.delete(&mark, spec).await.expect("cleaning up") == Progress::Done(()) {
+        if provisioner.delete(&mark, desired).await.expect("cleaning up") == Progress::Done(()) {
             return;
         }
     }
-    panic!("the cluster {} cannot be removed", spec.id);
+    panic!("the cluster {} cannot be removed", desired.id);
 }
 
 #[tokio::test]
 async fn an_engine_describes_itself() {
     inhabit(|place| async move {
-        contract::looks(&place).await?;
+        contract::observation(&place).await?;
         contract::machines(&place).await.map(drop)
     })
     .await;
@@ -131,16 +131,16 @@ async fn a_cluster_is_made_once() {
     verdict.unwrap();
 }
 
-/// What is done behind our back is told soon, and is told of that container.
+/// An external change soon yields a hint for that container.
 #[tokio::test]
 async fn a_container_that_is_killed_is_told_of() {
     inhabit(|place| async move {
         let mark = Mark { cluster: place.cluster, epoch: 1, operation: OperationId::new(Uuid::from_u128(fresh())) };
         let id = Uuid::from_u128(place.seed);
         let command = Some("sleep 1000".to_owned());
-        let wish = model::container::ContainerWish { image: place.image.clone(), command, ..Default::default() };
+        let spec = model::container::ContainerSpec { image: place.image.clone(), command, ..Default::default() };
         let said = |error: drivers::Error| error.to_string();
-        place.engine.create(&mark, &drivers::ContainerSpec { id: id.into(), wish, ..Default::default() }).await.map_err(said)?;
+        place.engine.create(&mark, &drivers::DesiredContainer { id: id.into(), spec, ..Default::default() }).await.map_err(said)?;
         place.engine.start(&mark, id.into()).await.map_err(said)?;
         let mut hints = place.engine.watch().ok_or("it cannot be watched")?.hints;
         let kill = async {
@@ -148,7 +148,7 @@ async fn a_container_that_is_killed_is_told_of() {
             let killed = tokio::task::spawn_blocking(move || docker(&["kill", &format!("jeroboam-{id}")]));
             killed.await.map(|_| Instant::now())
         };
-        // Containers of other tests on the same engine are told of on the same stream.
+        // The stream also carries the containers of other tests on this engine.
         let ours = Hint { cluster: place.cluster, about: About::Container(id.into()) };
         let told = async {
             while let Some(hint) = hints.next().await {
@@ -166,7 +166,7 @@ async fn a_container_that_is_killed_is_told_of() {
     .await;
 }
 
-/// What a command in a container says.
+/// Returns the output of a command in a container.
 async fn run(engine: &dyn Engine, mark: &Mark, id: Uuid, command: &str) -> String {
     let mut execution = engine.execute(mark, id.into(), command).await.unwrap();
     let mut said: Vec<u8> = Vec::new();
@@ -177,29 +177,28 @@ async fn run(engine: &dyn Engine, mark: &Mark, id: Uuid, command: &str) -> Strin
     text(&said)
 }
 
-/// An owner dies and the container is lost with it; the next one makes it again, and its data is there. When the container is deleted, its own
-/// volume goes, and the cluster's stays until that is deleted.
+/// A lost container is recreated with its data. Its anonymous volume is removed with it, and a named one with the cluster.
 #[tokio::test]
 async fn data_is_read_back_after_a_fail_over() {
     let Some(registry) = registry().await else { return };
-    let spec = cluster();
-    let provisioner = registry.provisioner(&spec).unwrap();
-    let mark = |epoch| Mark { cluster: spec.id, epoch, operation: OperationId::new(Uuid::from_u128(fresh())) };
-    let Progress::Done(made) = provisioner.create(&mark(1), &spec).await.unwrap() else { panic!("a local cluster is made at once") };
-    let engine = registry.connect(&spec, &made).unwrap();
+    let desired = cluster();
+    let provisioner = registry.provisioner(&desired).unwrap();
+    let mark = |epoch| Mark { cluster: desired.id, epoch, operation: OperationId::new(Uuid::from_u128(fresh())) };
+    let Progress::Done(made) = provisioner.create(&mark(1), &desired).await.unwrap() else { panic!("a local cluster is made at once") };
+    let engine = registry.connect(&desired, &made).unwrap();
     let id = Uuid::from_u128(fresh());
     let at = |path: &str, name: Option<&str>| {
         let (mount_path, name) = (path.to_owned(), name.map(str::to_owned));
         model::container::Volume { mount_path, name, ..Default::default() }
     };
-    let wish = model::container::ContainerWish {
+    let spec = model::container::ContainerSpec {
         image: IMAGE.to_owned(),
         command: Some("sleep 1000".to_owned()),
         volumes: vec![at("/own", None), at("/shared", Some("conf"))],
         ..Default::default()
     };
-    let container = drivers::ContainerSpec { id: id.into(), wish, ..Default::default() };
-    let volumes = || docker(&["volume", "ls", "--quiet", "--filter", &format!("label=jeroboam.cluster={}", spec.id)]);
+    let container = drivers::DesiredContainer { id: id.into(), spec, ..Default::default() };
+    let volumes = || docker(&["volume", "ls", "--quiet", "--filter", &format!("label=jeroboam.cluster={}", desired.id)]);
 
     let mut read = Vec::new();
     for epoch in 1..=2 {
@@ -211,45 +210,45 @@ async fn data_is_read_back_after_a_fail_over() {
     }
     engine.remove(&mark(3), id.into()).await.unwrap();
     let kept = volumes();
-    clean(&registry, &spec).await;
+    clean(&registry, &desired).await;
     assert_eq!(read, ["", "own\nshared\n"]);
-    assert_eq!(kept.trim(), format!("jeroboam-{}-conf", spec.id));
+    assert_eq!(kept.trim(), format!("jeroboam-{}-conf", desired.id));
     assert_eq!(volumes(), "");
 }
 
-/// What only Docker has: a foreign thing under our name is neither adopted nor removed, and a second network is not kept.
+/// A foreign container with our name is neither adopted nor removed, and a duplicate network is removed.
 #[tokio::test]
 async fn what_is_foreign_is_left_alone() {
     let Some(registry) = registry().await else { return };
-    let spec = cluster();
-    let provisioner = registry.provisioner(&spec).unwrap();
-    let mark = Mark { cluster: spec.id, epoch: 1, operation: OperationId::new(Uuid::from_u128(fresh())) };
+    let desired = cluster();
+    let provisioner = registry.provisioner(&desired).unwrap();
+    let mark = Mark { cluster: desired.id, epoch: 1, operation: OperationId::new(Uuid::from_u128(fresh())) };
     let id = Uuid::from_u128(fresh());
     docker(&["create", "--name", &format!("jeroboam-{id}"), IMAGE, "true"]);
-    let label = format!("jeroboam.cluster={}", spec.id);
-    let name = format!("jeroboam-{}", spec.id);
+    let label = format!("jeroboam.cluster={}", desired.id);
+    let name = format!("jeroboam-{}", desired.id);
     let oldest = docker(&["network", "create", "--label", &label, &name]);
     docker(&["network", "create", "--label", &label, &format!("{name}-younger")]);
 
-    let Progress::Done(seen) = provisioner.create(&mark, &spec).await.unwrap() else { panic!("a local cluster is made at once") };
+    let Progress::Done(seen) = provisioner.create(&mark, &desired).await.unwrap() else { panic!("a local cluster is made at once") };
     assert_eq!(seen.backend_id, oldest.trim());
     let kept = docker(&["network", "ls", "--no-trunc", "--quiet", "--filter", &format!("label={label}")]);
     assert_eq!(kept, oldest);
-    let engine = registry.connect(&spec, &seen).unwrap();
-    let wish = model::container::ContainerWish { image: IMAGE.to_owned(), ..Default::default() };
+    let engine = registry.connect(&desired, &seen).unwrap();
+    let spec = model::container::ContainerSpec { image: IMAGE.to_owned(), ..Default::default() };
     let answers = [
-        engine.create(&mark, &drivers::ContainerSpec { id: id.into(), wish, ..Default::default() }).await.map(|_| ()),
+        engine.create(&mark, &drivers::DesiredContainer { id: id.into(), spec, ..Default::default() }).await.map(|_| ()),
         engine.start(&mark, id.into()).await.map(|_| ()),
         engine.remove(&mark, id.into()).await,
     ];
-    clean(&registry, &spec).await;
+    clean(&registry, &desired).await;
     docker(&["rm", &format!("jeroboam-{id}")]);
     for answer in answers {
         assert_eq!(answer.unwrap_err().class(), drivers::error::Class::Refused);
     }
 }
 
-/// What one Docker Engine cannot do it says, without asking anybody.
+/// Unsupported actions are rejected without a request.
 #[tokio::test]
 async fn a_single_engine_says_what_it_cannot_do() {
     let registry =
@@ -257,7 +256,7 @@ async fn a_single_engine_says_what_it_cannot_do() {
     contract::without_nodes(&registry, &cluster(), fresh()).await.unwrap();
 }
 
-/// An address where nobody listens is an error that says so, in time, and says that nothing happened.
+/// An unreachable address fails in time, with an error that rules out an effect.
 #[tokio::test]
 async fn an_engine_that_is_not_there_is_said_so() {
     for address in ["unix:///nonexistent/docker.sock", "tcp://127.0.0.1:1"] {

@@ -6,7 +6,7 @@ use std::sync::{
 };
 
 use axum::{Json, Router};
-use drivers::{ClusterSpec, Phase, Provisioned, Registry, registry::Settings};
+use drivers::{DesiredCluster, Phase, Provisioned, Registry, registry::Settings};
 use serde_json::json;
 
 /// A member whose engine reports the ID that `id` returns for the number of the request.
@@ -39,7 +39,7 @@ async fn an_id_that_changes_with_each_request_is_not_announced() {
 #[tokio::test]
 async fn a_member_reaches_a_bay_through_its_own_endpoint() {
     let registry = member(|_| "shared".to_owned()).await;
-    let spec = ClusterSpec { driver: "local".to_owned(), coe: "swarm".to_owned(), ..ClusterSpec::default() };
+    let desired = DesiredCluster { driver: "local".to_owned(), coe: "swarm".to_owned(), ..DesiredCluster::default() };
     let created_by_another_member = Provisioned {
         backend_id: "network".to_owned(),
         phase: Phase::Ready,
@@ -49,6 +49,6 @@ async fn a_member_reaches_a_bay_through_its_own_endpoint() {
         node_addresses: Vec::new(),
         epoch: None,
     };
-    let seen = registry.connect(&spec, &created_by_another_member).unwrap().look().await.unwrap();
+    let seen = registry.connect(&desired, &created_by_another_member).unwrap().look().await.unwrap();
     assert_eq!(seen.nodes[0].external_id, "shared");
 }

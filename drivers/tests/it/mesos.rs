@@ -1,22 +1,21 @@
-//! The contract against a scripted Marathon over real HTTP, and what only Marathon has: deployments that lock, and whose lock is broken only by
-//! whom the labels allow. No real Mesos is asked.
+//! Runs the contract suite against a mock Marathon, and tests when deployment locks are overridden. No real Mesos is used.
 
 use std::{sync::Arc, time::Duration};
 
-use certificates::{Authority, Request};
+use certificates::{CertificateAuthority, Request};
 use drivers::{
-    Access, Class, ClusterSpec, ContainerSpec, Engine, Error, Identity, Mark, Phase, Progress, Provisioned, Registry, WorkloadName,
-    WorkloadSeen, WorkloadSpec,
-    contract::{self, Place, Verdict},
+    Access, Class, DesiredCluster, DesiredContainer, DesiredWorkload, Engine, Error, Identity, Mark, ObservedWorkload, Phase, Progress,
+    Provisioned, Registry, WorkloadName,
+    contract::{self, CheckResult, Fixture},
     mesos,
     registry::Settings,
 };
 use jepsen::{
-    Chance, Clock,
+    Clock, RandomSource,
     backend::{Backend, Journal, Script},
 };
 use model::{
-    container::{ContainerStatus, ContainerWish},
+    container::{ContainerSpec, ContainerStatus},
     id::{ContainerId, OperationId},
     workload::{WorkloadKind, WorkloadStatus},
 };
@@ -27,17 +26,21 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 use uuid::Uuid;
 
-struct Rig {
+struct Harness {
     backend: Backend,
     registry: Registry,
-    spec: ClusterSpec,
+    desired: DesiredCluster,
 }
 
-impl Rig {
+impl Harness {
     async fn with(script: Script) -> Self {
-        let backend = Backend::start(Clock::start(), Chance::seeded(1), script, Journal::default()).await.unwrap();
+        let backend = Backend::start(Clock::start(), RandomSource::seeded(1), script, Journal::default()).await.unwrap();
         let registry = Registry::standard(&Settings::default()).unwrap();
-        Self { backend, registry, spec: ClusterSpec { id: Uuid::from_u128(7).into(), coe: "mesos".to_owned(), ..ClusterSpec::default() } }
+        Self {
+            backend,
+            registry,
+            desired: DesiredCluster { id: Uuid::from_u128(7).into(), coe: "mesos".to_owned(), ..DesiredCluster::default() },
+        }
     }
 
     async fn new() -> Self {
@@ -55,7 +58,7 @@ impl Rig {
             node_addresses: Vec::new(),
             epoch: None,
         };
-        self.registry.connect(&self.spec, &provisioned).unwrap()
+        self.registry.connect(&self.desired, &provisioned).unwrap()
     }
 
     fn engine(&self) -> Arc<dyn Engine> {
@@ -63,12 +66,12 @@ impl Rig {
         self.at(&address, &address)
     }
 
-    fn place(&self) -> Place {
-        Place { engine: self.engine(), image: "busybox".to_owned(), cluster: self.spec.id, seed: 1 << 40 }
+    fn place(&self) -> Fixture {
+        Fixture { engine: self.engine(), image: "busybox".to_owned(), cluster: self.desired.id, seed: 1 << 40 }
     }
 
     fn mark(&self, epoch: u64, operation: u128) -> Mark {
-        Mark { cluster: self.spec.id, epoch, operation: OperationId::new(Uuid::from_u128(operation)) }
+        Mark { cluster: self.desired.id, epoch, operation: OperationId::new(Uuid::from_u128(operation)) }
     }
 
     /// Apps that are there, apps that were ever made, deployments that were broken off, deployments that go on.
@@ -83,31 +86,31 @@ impl Rig {
 /// One cluster is made once on a Marathon that is there already, and all of it goes.
 #[tokio::test]
 async fn a_cluster_is_made_once_on_a_marathon_of_somebody() {
-    let backend = Backend::start(Clock::start(), Chance::seeded(1), Script::default(), Journal::default()).await.unwrap();
+    let backend = Backend::start(Clock::start(), RandomSource::seeded(1), Script::default(), Journal::default()).await.unwrap();
     backend.meddle(|world| world.marathon.authorization = Some("Basic bWU6Z2VoZWlt".to_owned()));
     let identity = Identity::Password { user: "me".to_owned(), password: "geheim".to_owned() };
     let server =
         mesos::Server { address: backend.marathon(), masters: vec![backend.marathon()], access: Access { authority: None, identity } };
     let marathon = Some(mesos::Settings { servers: [("lab".to_owned(), server)].into() });
     let registry = Registry::standard(&Settings { marathon, ..Settings::default() }).unwrap();
-    let spec = |number: u128| {
+    let desired = |number: u128| {
         let (coe, driver) = ("mesos".to_owned(), mesos::NAME.to_owned());
-        ClusterSpec { id: Uuid::from_u128(number).into(), coe, driver, ..ClusterSpec::default() }
+        DesiredCluster { id: Uuid::from_u128(number).into(), coe, driver, ..DesiredCluster::default() }
     };
-    contract::provisioner(&registry, [&spec(7), &spec(8)], "busybox", 1 << 40).await.unwrap();
-    contract::without_nodes(&registry, &spec(9), 1 << 41).await.unwrap();
+    contract::provisioner(&registry, [&desired(7), &desired(8)], "busybox", 1 << 40).await.unwrap();
+    contract::without_nodes(&registry, &desired(9), 1 << 41).await.unwrap();
     backend.look(|world, _| assert_eq!((world.marathon.apps().len(), world.marathon.at_work()), (0, 0)));
 }
 
-async fn holds<F: Future<Output = Verdict>>(part: impl FnOnce(Place) -> F) {
-    let rig = Rig::new().await;
+async fn holds<F: Future<Output = CheckResult>>(part: impl FnOnce(Fixture) -> F) {
+    let rig = Harness::new().await;
     part(rig.place()).await.unwrap();
     assert_eq!(rig.there().0, 0, "something is left");
 }
 
 #[tokio::test]
 async fn an_engine_describes_itself() {
-    holds(|place| async move { contract::looks(&place).await }).await;
+    holds(|place| async move { contract::observation(&place).await }).await;
 }
 
 containers!(holds);
@@ -122,10 +125,10 @@ async fn every_machine_is_said_to_be_well_or_not() {
     holds(|place| async move { contract::machines(&place).await.map(drop) }).await;
 }
 
-/// What Marathon does not have is refused in plain words: pausing, output, executions.
+/// Pause, logs and exec are rejected with an explanation.
 #[tokio::test]
 async fn what_marathon_does_not_have_is_refused() {
-    let rig = Rig::new().await;
+    let rig = Harness::new().await;
     let (engine, mark, id) = (rig.engine(), rig.mark(1, 1), container().id);
     let answers = [
         engine.pause(&mark, id).await.map(drop),
@@ -137,82 +140,82 @@ async fn what_marathon_does_not_have_is_refused() {
     assert!(engine.watch().is_none());
 }
 
-fn container() -> ContainerSpec {
-    let wish = ContainerWish { name: "c".to_owned(), image: "busybox".to_owned(), ..ContainerWish::default() };
-    ContainerSpec { id: ContainerId::new(Uuid::from_u128(8)), wish, ..ContainerSpec::default() }
+fn container() -> DesiredContainer {
+    let spec = ContainerSpec { name: "c".to_owned(), image: "busybox".to_owned(), ..ContainerSpec::default() };
+    DesiredContainer { id: ContainerId::new(Uuid::from_u128(8)), spec, ..DesiredContainer::default() }
 }
 
 #[tokio::test]
 async fn what_was_lost_on_the_way_back_is_adopted_and_not_done_again() {
-    let rig = Rig::new().await;
-    let (engine, spec) = (rig.engine(), container());
+    let rig = Harness::new().await;
+    let (engine, desired) = (rig.engine(), container());
     rig.backend.play(Script { lost: 100, ..Script::default() });
-    let lost = engine.create(&rig.mark(3, 1), &spec).await;
+    let lost = engine.create(&rig.mark(3, 1), &desired).await;
     assert_eq!(lost.unwrap_err().class(), Class::Timeout);
     assert_eq!(rig.there().1, 1);
     rig.backend.play(Script::default());
-    let made = engine.create(&rig.mark(4, 1), &spec).await.unwrap();
+    let made = engine.create(&rig.mark(4, 1), &desired).await.unwrap();
     assert_eq!((made.epoch, rig.there().1), (3, 1));
     settle().await;
     rig.backend.play(Script { lost: 100, ..Script::default() });
-    assert_eq!(engine.start(&rig.mark(4, 2), spec.id).await.unwrap_err().class(), Class::Timeout);
+    assert_eq!(engine.start(&rig.mark(4, 2), desired.id).await.unwrap_err().class(), Class::Timeout);
     rig.backend.play(Script::default());
-    assert_eq!(engine.start(&rig.mark(4, 2), spec.id).await.unwrap().status, ContainerStatus::Running);
+    assert_eq!(engine.start(&rig.mark(4, 2), desired.id).await.unwrap().status, ContainerStatus::Running);
     let changes = rig.backend.look(|_, journal| journal.calls().iter().filter(|call| call.verb == "app.change").count());
     assert_eq!(changes, 1, "the same operation asks once");
     rig.backend.play(Script { lost: 100, ..Script::default() });
-    assert_eq!(engine.remove(&rig.mark(4, 3), spec.id).await.unwrap_err().class(), Class::Timeout);
+    assert_eq!(engine.remove(&rig.mark(4, 3), desired.id).await.unwrap_err().class(), Class::Timeout);
     rig.backend.play(Script::default());
-    engine.remove(&rig.mark(4, 3), spec.id).await.unwrap();
+    engine.remove(&rig.mark(4, 3), desired.id).await.unwrap();
     assert_eq!(rig.there(), (0, 1, 0, 0));
 }
 
 #[tokio::test]
 async fn a_lock_is_waited_for_by_its_own_operation_and_broken_by_the_next_one() {
-    let rig = Rig::new().await;
-    let (engine, spec) = (rig.engine(), container());
-    engine.create(&rig.mark(3, 1), &spec).await.unwrap();
+    let rig = Harness::new().await;
+    let (engine, desired) = (rig.engine(), container());
+    engine.create(&rig.mark(3, 1), &desired).await.unwrap();
     // No machine takes it.
     rig.backend.meddle(|world| world.marathon.agents.values_mut().for_each(|well| *well = false));
-    let stuck = engine.start(&rig.mark(3, 2), spec.id).await.unwrap_err();
+    let stuck = engine.start(&rig.mark(3, 2), desired.id).await.unwrap_err();
     assert!(stuck.class() == Class::Busy && stuck.to_string().contains("deployment-"), "{stuck}");
-    let seen = engine.container(spec.id).await.unwrap().unwrap();
+    let seen = engine.container(desired.id).await.unwrap().unwrap();
     assert!(seen.status == ContainerStatus::Stopped && seen.reason.is_some(), "{seen:?}");
     assert_eq!((rig.there().2, rig.there().3), (0, 1), "nobody breaks one's own off");
-    let stopped = engine.stop(&rig.mark(3, 3), spec.id).await.unwrap();
+    let stopped = engine.stop(&rig.mark(3, 3), desired.id).await.unwrap();
     assert_eq!((stopped.status, stopped.operation), (ContainerStatus::Stopped, Some(rig.mark(3, 3).operation)));
     assert_eq!((rig.there().2, rig.there().3), (1, 0));
 }
 
 #[tokio::test]
 async fn what_a_newer_owner_changed_is_not_touched() {
-    let rig = Rig::new().await;
-    let (engine, spec) = (rig.engine(), container());
-    engine.create(&rig.mark(3, 1), &spec).await.unwrap();
-    engine.start(&rig.mark(5, 2), spec.id).await.unwrap();
+    let rig = Harness::new().await;
+    let (engine, desired) = (rig.engine(), container());
+    engine.create(&rig.mark(3, 1), &desired).await.unwrap();
+    engine.start(&rig.mark(5, 2), desired.id).await.unwrap();
     let late = [
-        engine.stop(&rig.mark(4, 3), spec.id).await.map(drop),
-        engine.start(&rig.mark(4, 3), spec.id).await.map(drop),
-        engine.reboot(&rig.mark(4, 3), spec.id).await.map(drop),
-        engine.remove(&rig.mark(4, 3), spec.id).await,
+        engine.stop(&rig.mark(4, 3), desired.id).await.map(drop),
+        engine.start(&rig.mark(4, 3), desired.id).await.map(drop),
+        engine.reboot(&rig.mark(4, 3), desired.id).await.map(drop),
+        engine.remove(&rig.mark(4, 3), desired.id).await,
     ];
     for answer in late {
         assert_eq!(answer.unwrap_err().class(), Class::Refused);
     }
-    assert_eq!(engine.container(spec.id).await.unwrap().unwrap().status, ContainerStatus::Running);
+    assert_eq!(engine.container(desired.id).await.unwrap().unwrap().status, ContainerStatus::Running);
 }
 
 #[tokio::test]
 async fn a_foreign_app_of_our_id_is_left_alone() {
-    let rig = Rig::new().await;
-    let (engine, spec) = (rig.engine(), container());
-    engine.create(&rig.mark(3, 1), &spec).await.unwrap();
-    let id = format!("/jeroboam/{}/container/{}", rig.spec.id, spec.id);
+    let rig = Harness::new().await;
+    let (engine, desired) = (rig.engine(), container());
+    engine.create(&rig.mark(3, 1), &desired).await.unwrap();
+    let id = format!("/jeroboam/{}/container/{}", rig.desired.id, desired.id);
     put(&rig, &id, &json!({"labels": {}})).await;
     let answers = [
-        engine.create(&rig.mark(3, 1), &spec).await.map(drop),
-        engine.start(&rig.mark(3, 1), spec.id).await.map(drop),
-        engine.remove(&rig.mark(3, 1), spec.id).await,
+        engine.create(&rig.mark(3, 1), &desired).await.map(drop),
+        engine.start(&rig.mark(3, 1), desired.id).await.map(drop),
+        engine.remove(&rig.mark(3, 1), desired.id).await,
     ];
     assert!(answers.into_iter().all(|answer| answer.unwrap_err().class() == Class::Refused));
     assert_eq!(rig.there().0, 1);
@@ -223,20 +226,20 @@ async fn settle() {
     tokio::time::sleep(Duration::from_millis(150)).await;
 }
 
-/// Somebody else changes an app.
-async fn put(rig: &Rig, id: &str, body: &Value) {
+/// Changes an app as another client would.
+async fn put(rig: &Harness, id: &str, body: &Value) {
     use jepsen::backend::{
-        Ask,
-        marathon::{MarathonAsk, What},
+        BackendRequest,
+        marathon::{MarathonAction, MarathonRequest},
     };
     settle().await;
-    let what = What::Change { id: id.to_owned(), body: body.clone(), whole: false, force: true };
-    assert_eq!(rig.backend.happen(&Ask::Marathon(MarathonAsk { what, authorization: String::new() })), 200);
+    let what = MarathonAction::Change { id: id.to_owned(), body: body.clone(), whole: false, force: true };
+    assert_eq!(rig.backend.happen(&BackendRequest::Marathon(MarathonRequest { what, authorization: String::new() })), 200);
 }
 
 #[tokio::test]
 async fn a_lost_agent_is_not_well_and_a_master_that_is_gone_is_said() {
-    let rig = Rig::new().await;
+    let rig = Harness::new().await;
     rig.backend.meddle(|world| world.marathon.agents.insert("agent-2".to_owned(), false));
     let seen = rig.engine().look().await.unwrap();
     let nodes: Vec<_> = seen.nodes.iter().map(|node| (node.name.as_str(), node.ready)).collect();
@@ -247,12 +250,12 @@ async fn a_lost_agent_is_not_well_and_a_master_that_is_gone_is_said() {
 
 #[tokio::test]
 async fn credentials_are_shown_and_wrong_ones_are_said() {
-    let mut rig = Rig::new().await;
+    let mut rig = Harness::new().await;
     rig.backend.meddle(|world| world.marathon.authorization = Some("Basic bWU6Z2VoZWlt".to_owned()));
     let error = rig.engine().look().await.unwrap_err();
     assert!(error.class() == Class::Refused && error.to_string().contains("credentials"), "{error}");
     let identity = Identity::Password { user: "me".to_owned(), password: "geheim".to_owned() };
-    rig.spec.access = Some(Access { authority: None, identity });
+    rig.desired.access = Some(Access { authority: None, identity });
     rig.engine().look().await.unwrap();
 }
 
@@ -262,8 +265,8 @@ fn now_ms() -> u64 {
     u64::try_from(now.as_millis()).unwrap()
 }
 
-/// Puts TLS, with a certificate of this authority, before what answers at a plain address; its address.
-async fn behind_tls(plain: &str, authority: &Authority) -> String {
+/// Starts a TLS proxy for a plain address, with a certificate from this CA, and returns its address.
+async fn behind_tls(plain: &str, authority: &CertificateAuthority) -> String {
     let (names, valid) = (vec!["127.0.0.1".to_owned()], Duration::from_secs(3600));
     let issued = authority.issue(&Request { name: "marathon".to_owned(), names, now_ms: now_ms(), valid }).unwrap();
     let chain = vec![CertificateDer::from_pem_slice(issued.certificate_pem.as_bytes()).unwrap()];
@@ -284,9 +287,9 @@ async fn behind_tls(plain: &str, authority: &Authority) -> String {
 
 #[tokio::test]
 async fn a_marathon_behind_tls_is_asked_only_if_its_authority_is_trusted() {
-    let mut rig = Rig::new().await;
-    let [own, strange] = ["own", "strange"].map(|name| Authority::new(name, now_ms()).unwrap());
-    rig.spec.access = Some(Access { authority: Some(own.certificate_pem().to_owned()), identity: Identity::Nobody });
+    let mut rig = Harness::new().await;
+    let [own, strange] = ["own", "strange"].map(|name| CertificateAuthority::new(name, now_ms()).unwrap());
+    rig.desired.access = Some(Access { authority: Some(own.certificate_pem().to_owned()), identity: Identity::Anonymous });
     let (ours, theirs) = (behind_tls(&rig.backend.marathon(), &own).await, behind_tls(&rig.backend.marathon(), &strange).await);
 
     let error = rig.at(&theirs, &theirs).create(&rig.mark(1, 1), &container()).await.unwrap_err();
@@ -302,7 +305,7 @@ async fn a_marathon_behind_tls_is_asked_only_if_its_authority_is_trusted() {
 
 #[tokio::test]
 async fn a_marathon_that_fails_is_told_from_one_that_is_silent_or_gone() {
-    let rig = Rig::with(Script { failed: 100, ..Script::default() }).await;
+    let rig = Harness::with(Script { failed: 100, ..Script::default() }).await;
     let engine = rig.engine();
     assert_eq!(engine.create(&rig.mark(1, 1), &container()).await.unwrap_err().class(), Class::Broken);
     rig.backend.play(Script { look: Duration::from_secs(60), ..Script::default() });
@@ -314,11 +317,11 @@ fn named(kind: WorkloadKind, name: &str) -> WorkloadName {
     WorkloadName { kind, namespace: "default".to_owned(), name: name.to_owned() }
 }
 
-fn workload(kind: WorkloadKind, number: u128, manifest: Value) -> WorkloadSpec {
-    WorkloadSpec { id: Uuid::from_u128(number).into(), name: named(kind, "web"), manifest }
+fn workload(kind: WorkloadKind, number: u128, manifest: Value) -> DesiredWorkload {
+    DesiredWorkload { id: Uuid::from_u128(number).into(), name: named(kind, "web"), manifest }
 }
 
-fn pods(image: &str, replicas: u32) -> WorkloadSpec {
+fn pods(image: &str, replicas: u32) -> DesiredWorkload {
     let probe = json!({"httpGet": {"path": "/", "port": 8080}});
     let container = json!({"name": "web", "image": image, "ports": [{"name": "http", "containerPort": 8080}], "livenessProbe": probe});
     let template = json!({"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [container]}});
@@ -329,34 +332,34 @@ fn pods(image: &str, replicas: u32) -> WorkloadSpec {
     )
 }
 
-fn service() -> WorkloadSpec {
+fn service() -> DesiredWorkload {
     workload(WorkloadKind::Service, 22, json!({"spec": {"selector": {"app": "web"}, "ports": [{"port": 80, "targetPort": "http"}]}}))
 }
 
-async fn applied(engine: &Arc<dyn Engine>, mark: &Mark, spec: &WorkloadSpec) -> Result<WorkloadSeen, Error> {
+async fn applied(engine: &Arc<dyn Engine>, mark: &Mark, desired: &DesiredWorkload) -> Result<ObservedWorkload, Error> {
     for _ in 0..40 {
-        match engine.apply(mark, spec).await {
+        match engine.apply(mark, desired).await {
             Ok(Progress::Done(seen)) => return Ok(seen),
-            Ok(Progress::Working { look_again: wait }) | Err(Error::Busy { retry_after: wait, .. }) => tokio::time::sleep(wait).await,
+            Ok(Progress::Working { poll_after: wait }) | Err(Error::Busy { retry_after: wait, .. }) => tokio::time::sleep(wait).await,
             Err(error) => return Err(error),
         }
     }
-    panic!("{} is never finished", spec.name)
+    panic!("{} is never finished", desired.name)
 }
 
-async fn withdrawn(engine: &Arc<dyn Engine>, mark: &Mark, spec: &WorkloadSpec) -> Result<(), Error> {
+async fn withdrawn(engine: &Arc<dyn Engine>, mark: &Mark, desired: &DesiredWorkload) -> Result<(), Error> {
     for _ in 0..40 {
-        match engine.withdraw(mark, spec.id, &spec.name).await {
+        match engine.withdraw(mark, desired.id, &desired.name).await {
             Ok(Progress::Done(())) => return Ok(()),
-            Ok(Progress::Working { look_again: wait }) | Err(Error::Busy { retry_after: wait, .. }) => tokio::time::sleep(wait).await,
+            Ok(Progress::Working { poll_after: wait }) | Err(Error::Busy { retry_after: wait, .. }) => tokio::time::sleep(wait).await,
             Err(error) => return Err(error),
         }
     }
-    panic!("{} is never gone", spec.name)
+    panic!("{} is never gone", desired.name)
 }
 
 /// The tasks of an app, by their ids.
-fn tasks(rig: &Rig, seen: &WorkloadSeen) -> Vec<String> {
+fn tasks(rig: &Harness, seen: &ObservedWorkload) -> Vec<String> {
     // What runs lies beside the record.
     let work = seen.external_id.replacen("/rc/", "/run/rc/", 1);
     rig.backend.look(|world, _| world.marathon.tasks(&work))
@@ -364,7 +367,7 @@ fn tasks(rig: &Rig, seen: &WorkloadSeen) -> Vec<String> {
 
 #[tokio::test]
 async fn pods_are_led_to_their_manifest_and_scaled_without_replacing_any() {
-    let rig = Rig::new().await;
+    let rig = Harness::new().await;
     let engine = rig.engine();
     let seen = applied(&engine, &rig.mark(3, 1), &pods("nginx:1", 3)).await.unwrap();
     assert_eq!((seen.status, seen.replicas, seen.ready), (WorkloadStatus::Running, Some(3), Some(3)));
@@ -378,11 +381,11 @@ async fn pods_are_led_to_their_manifest_and_scaled_without_replacing_any() {
     let next = applied(&engine, &rig.mark(4, 3), &pods("nginx:2", 5)).await.unwrap();
     assert!((next.ready, next.epoch) == (Some(5), 4) && tasks(&rig, &next).iter().all(|task| !after.contains(task)), "{next:?}");
     assert_eq!(applied(&engine, &rig.mark(3, 4), &pods("nginx:3", 5)).await.unwrap_err().class(), Class::Refused, "an older owner");
-    let listed = engine.workloads(rig.spec.id).await.unwrap();
+    let listed = engine.workloads(rig.desired.id).await.unwrap();
     assert_eq!(listed, std::slice::from_ref(&next));
     assert_eq!(engine.workload(next.id, &next.name).await.unwrap(), Some(next.clone()));
     assert_eq!(engine.workload(Uuid::from_u128(99).into(), &next.name).await.unwrap(), None);
-    let other = WorkloadSpec { id: Uuid::from_u128(99).into(), ..pods("nginx:1", 1) };
+    let other = DesiredWorkload { id: Uuid::from_u128(99).into(), ..pods("nginx:1", 1) };
     assert_eq!(applied(&engine, &rig.mark(4, 5), &other).await.unwrap_err().class(), Class::Refused, "the name is another one's");
     withdrawn(&engine, &rig.mark(4, 5), &other).await.unwrap();
     assert_eq!(rig.there().0, 2, "the record and what runs");
@@ -394,17 +397,17 @@ async fn pods_are_led_to_their_manifest_and_scaled_without_replacing_any() {
 #[tokio::test]
 async fn a_service_gives_ports_to_what_it_selects_whichever_came_first() {
     for service_first in [true, false] {
-        let rig = Rig::new().await;
+        let rig = Harness::new().await;
         let engine = rig.engine();
         let order = if service_first { [service(), pods("nginx:1", 2)] } else { [pods("nginx:1", 2), service()] };
-        for spec in &order {
-            applied(&engine, &rig.mark(3, 1), spec).await.unwrap();
+        for desired in &order {
+            applied(&engine, &rig.mark(3, 1), desired).await.unwrap();
         }
         let seen = applied(&engine, &rig.mark(3, 1), &service()).await.unwrap();
         assert_eq!(seen.status, WorkloadStatus::Running);
         assert!(seen.address.as_ref().is_some_and(|address| address.starts_with("agent-1:31")), "{seen:?}");
         withdrawn(&engine, &rig.mark(3, 2), &service()).await.unwrap();
-        let listed = engine.workloads(rig.spec.id).await.unwrap();
+        let listed = engine.workloads(rig.desired.id).await.unwrap();
         assert_eq!(listed.iter().map(|seen| seen.name.kind).collect::<Vec<_>>(), [WorkloadKind::ReplicationController]);
         let text = rig.backend.look(|world, _| format!("{:?}", world.marathon.apps()));
         assert!(!text.contains("jeroboam.service"), "{text}");
@@ -413,7 +416,7 @@ async fn a_service_gives_ports_to_what_it_selects_whichever_came_first() {
 
 #[tokio::test]
 async fn a_pod_that_does_not_come_to_run_says_why() {
-    let rig = Rig::new().await;
+    let rig = Harness::new().await;
     let engine = rig.engine();
     let pod = workload(WorkloadKind::Pod, 23, json!({"spec": {"containers": [{"name": "web", "image": "registry.invalid/web"}]}}));
     let seen = applied(&engine, &rig.mark(3, 1), &pod).await.unwrap();

@@ -1,18 +1,18 @@
-//! Engines that trust an authority of the cluster's own and ask their clients for a certificate of it: over real TLS on this machine.
+//! Engines that require a client certificate from the cluster's CA, over real TLS.
 
 use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
 use axum::{Json, Router, http::Uri, serve::Listener};
-use certificates::{Authority, Request};
-use drivers::{Access, Authorities, Class, ClusterSpec, Error, Identity, Registry, registry::Settings};
+use certificates::{CertificateAuthority, Request};
+use drivers::{Access, CertificateAuthorities, Class, DesiredCluster, Error, Identity, Registry, registry::Settings};
 use futures::FutureExt as _;
 use model::{
+    cluster_secrets::{self, ClusterSecrets, Encrypted, Purpose},
     id::ClusterId,
-    safe::{self, Purpose, Safe, Sealed},
 };
 use rustls::{RootCertStore, ServerConfig, crypto::aws_lc_rs, server::WebPkiClientVerifier};
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
-use secrets::{DataKey, Keeper, Secret};
+use secrets::{DataKey, Keyring, Secret};
 use serde_json::{Value, json};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::{TlsAcceptor, server::TlsStream};
@@ -26,54 +26,54 @@ fn now_ms() -> u64 {
     u64::try_from(now.as_millis()).unwrap()
 }
 
-fn authority() -> Authority {
-    Authority::new("cluster", now_ms()).unwrap()
+fn authority() -> CertificateAuthority {
+    CertificateAuthority::new("cluster", now_ms()).unwrap()
 }
 
-/// What a cluster keeps secret, and the key of the members.
+/// A cluster's secrets and the members' keyring.
 struct Vault {
-    keeper: Keeper,
+    keyring: Keyring,
     key: DataKey,
-    safe: Safe,
+    cluster_secrets: ClusterSecrets,
 }
 
 impl Vault {
     fn new() -> Self {
         let cluster = ClusterId::new(Uuid::from_u128(7));
-        let keeper = Keeper::read(Keeper::generate().unwrap().text().unwrap()).unwrap();
-        let (key, wrapped) = keeper.new_data_key("", *cluster.bytes()).unwrap();
-        let data_key = safe::DataKey { wrapped_by: wrapped.by, key: Sealed { bytes: wrapped.bytes } };
-        Self { keeper, key, safe: Safe { cluster, data_key, ..Safe::default() } }
+        let keyring = Keyring::read(Keyring::generate().unwrap().text().unwrap()).unwrap();
+        let (key, wrapped) = keyring.new_data_key("", *cluster.bytes()).unwrap();
+        let data_key = cluster_secrets::DataKey { wrapped_by: wrapped.by, key: Encrypted { bytes: wrapped.bytes } };
+        Self { keyring, key, cluster_secrets: ClusterSecrets { cluster, data_key, ..ClusterSecrets::default() } }
     }
 
-    fn sealed(&self, authority: &Authority) -> Vec<safe::Authority> {
+    fn encrypted(&self, authority: &CertificateAuthority) -> Vec<cluster_secrets::CertificateAuthority> {
         let key = Secret::from(authority.key().pem().to_owned());
-        vec![safe::Authority {
+        vec![cluster_secrets::CertificateAuthority {
             purpose: Purpose::Cluster.into(),
             certificate: authority.certificate_pem().to_owned(),
-            key: Sealed { bytes: self.key.seal(&Purpose::Cluster.field(), &key).unwrap() },
+            key: Encrypted { bytes: self.key.encrypt(&Purpose::Cluster.field(), &key).unwrap() },
         }]
     }
 
-    /// The authority in use and perhaps one to come, as a driver is given them.
-    fn holding(&self, present: &Authority, coming: Option<&Authority>, brought: bool) -> Authorities {
-        let coming = coming.map(|coming| self.sealed(coming)).unwrap_or_default();
-        let safe = Safe { authorities: self.sealed(present), coming, ..self.safe.clone() };
-        Authorities::new(Some(safe), Some(self.keeper.clone()), brought)
+    /// The current CA and optionally a pending one, as a driver gets them.
+    fn holding(&self, present: &CertificateAuthority, coming: Option<&CertificateAuthority>, brought: bool) -> CertificateAuthorities {
+        let coming = coming.map(|coming| self.encrypted(coming)).unwrap_or_default();
+        let cluster_secrets = ClusterSecrets { authorities: self.encrypted(present), coming, ..self.cluster_secrets.clone() };
+        CertificateAuthorities::new(Some(cluster_secrets), Some(self.keyring.clone()), brought)
     }
 }
 
-fn shown(authorities: &Authorities) -> Access {
+fn shown(authorities: &CertificateAuthorities) -> Access {
     authorities.access(now_ms(), HOUR).now_or_never().unwrap().unwrap()
 }
 
-/// Where an engine listens; whoever does not come through the handshake is not heard.
-struct Door {
+/// A TLS listener that drops failed handshakes.
+struct TlsListener {
     listener: TcpListener,
     acceptor: TlsAcceptor,
 }
 
-impl Listener for Door {
+impl Listener for TlsListener {
     type Io = TlsStream<TcpStream>;
     type Addr = SocketAddr;
 
@@ -101,8 +101,8 @@ async fn answer(uri: Uri) -> Json<Value> {
     })
 }
 
-/// Starts an engine with a certificate of `own` that hears the clients of these authorities; its address.
-async fn engine(own: &Authority, clients: &[&Authority]) -> String {
+/// Starts an engine with a certificate from `own` that accepts clients of these CAs, and returns its address.
+async fn engine(own: &CertificateAuthority, clients: &[&CertificateAuthority]) -> String {
     let certificate = |pem: &str| CertificateDer::from_pem_slice(pem.as_bytes()).unwrap();
     let issued =
         own.issue(&Request { name: "engine".to_owned(), names: vec!["127.0.0.1".to_owned()], now_ms: now_ms(), valid: HOUR }).unwrap();
@@ -115,16 +115,16 @@ async fn engine(own: &Authority, clients: &[&Authority]) -> String {
     let config = config.with_client_cert_verifier(verifier).with_single_cert(vec![certificate(&issued.certificate_pem)], key).unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = format!("https://{}", listener.local_addr().unwrap());
-    let door = Door { listener, acceptor: TlsAcceptor::from(Arc::new(config)) };
+    let door = TlsListener { listener, acceptor: TlsAcceptor::from(Arc::new(config)) };
     tokio::spawn(async move { axum::serve(door, Router::new().fallback(answer)).await });
     address
 }
 
-/// The version of the engine at an address that is shown this.
+/// Queries an engine's version with these credentials.
 async fn version(coe: &str, address: &str, access: Access) -> Result<Option<String>, Error> {
-    let spec = ClusterSpec { coe: coe.to_owned(), access: Some(access), ..ClusterSpec::default() };
+    let desired = DesiredCluster { coe: coe.to_owned(), access: Some(access), ..DesiredCluster::default() };
     let provisioned = crate::addresses::at(address);
-    let engine = Registry::standard(&Settings::default())?.connect(&spec, &provisioned)?;
+    let engine = Registry::standard(&Settings::default())?.connect(&desired, &provisioned)?;
     engine.look().await.map(|seen| seen.coe_version)
 }
 
@@ -135,7 +135,7 @@ async fn only_a_certificate_of_the_clusters_own_authority_is_heard() {
     let (ours, theirs) = (engine(&own, &[&own]).await, engine(&strange, &[&own]).await);
     for (coe, version_there) in [("swarm", "27.0"), ("swarm-mode", "27.0"), ("kubernetes", "v1.20.2")] {
         assert_eq!(version(coe, &ours, access.clone()).await.unwrap().as_deref(), Some(version_there), "{coe}");
-        let nobody = Access { identity: Identity::Nobody, ..access.clone() };
+        let nobody = Access { identity: Identity::Anonymous, ..access.clone() };
         let another = Access { identity: stranger.identity.clone(), ..access.clone() };
         for refused in [nobody, another] {
             assert!(version(coe, &ours, refused).await.is_err(), "{coe} heard somebody else");
@@ -149,9 +149,10 @@ async fn only_a_certificate_of_the_clusters_own_authority_is_heard() {
 async fn in_each_phase_of_a_rotation_the_engine_is_reached() {
     let (vault, old, new) = (Vault::new(), authority(), authority());
     let (before, after) = (engine(&old, &[&old]).await, engine(&new, &[&new]).await);
-    // Machine by machine the engine gets a certificate of the new one; clients of both are heard.
+    // Nodes switch to a certificate from the new CA one by one, and accept clients of both.
     let (first, last) = (engine(&old, &[&old, &new]).await, engine(&new, &[&old, &new]).await);
-    let reached = |authorities: Authorities, address: String| async move { version("swarm", &address, shown(&authorities)).await.is_ok() };
+    let reached =
+        |authorities: CertificateAuthorities, address: String| async move { version("swarm", &address, shown(&authorities)).await.is_ok() };
     let works = vault.holding(&old, Some(&new), false);
     for address in [&before, &first, &last] {
         assert!(reached(works.clone(), address.clone()).await);
@@ -169,14 +170,14 @@ async fn in_each_phase_of_a_rotation_the_engine_is_reached() {
 #[tokio::test]
 async fn who_cannot_open_the_authority_says_what_is_missing() {
     let (vault, own) = (Vault::new(), authority());
-    let safe = Safe { authorities: vault.sealed(&own), ..vault.safe.clone() };
-    for (safe, keeper, words) in [
-        (Some(safe.clone()), None, "secrets.key_file"),
-        (Some(safe), Some(Vault::new().keeper), "sealed with the key"),
-        (Some(vault.safe.clone()), Some(vault.keeper.clone()), "rotate its certificates"),
-        (None, Some(vault.keeper.clone()), "rotate its certificates"),
+    let cluster_secrets = ClusterSecrets { authorities: vault.encrypted(&own), ..vault.cluster_secrets.clone() };
+    for (cluster_secrets, keyring, words) in [
+        (Some(cluster_secrets.clone()), None, "secrets.key_file"),
+        (Some(cluster_secrets), Some(Vault::new().keyring), "encrypted with the key"),
+        (Some(vault.cluster_secrets.clone()), Some(vault.keyring.clone()), "rotate its certificates"),
+        (None, Some(vault.keyring.clone()), "rotate its certificates"),
     ] {
-        let error = Authorities::new(safe, keeper, false).access(now_ms(), HOUR).await.unwrap_err();
+        let error = CertificateAuthorities::new(cluster_secrets, keyring, false).access(now_ms(), HOUR).await.unwrap_err();
         assert!(error.class() == Class::Refused && error.to_string().contains(words), "{error}");
     }
     let late = vault.holding(&own, None, false).access(now_ms() + 20 * 365 * 24 * 3_600_000, HOUR).await.unwrap_err();
@@ -187,6 +188,6 @@ async fn who_cannot_open_the_authority_says_what_is_missing() {
 fn nothing_of_it_is_shown() {
     let (vault, own) = (Vault::new(), authority());
     let authorities = vault.holding(&own, None, false);
-    let spec = ClusterSpec { access: Some(shown(&authorities)), authorities, ..ClusterSpec::default() };
-    assert!(!format!("{spec:?}").contains("-----"), "{spec:?}");
+    let desired = DesiredCluster { access: Some(shown(&authorities)), authorities, ..DesiredCluster::default() };
+    assert!(!format!("{desired:?}").contains("-----"), "{desired:?}");
 }

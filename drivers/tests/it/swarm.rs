@@ -1,34 +1,33 @@
-//! The contract of swarm mode against a real swarm: machines that are containers with an engine of their own in each, made by the provisioner
-//! `local` out of the image of `scripts/swarm-node.sh`. They are privileged and take minutes, so they are asked for by `JEROBOAM_TEST_SWARM=1`; without
-//! it, and where they cannot be had, each test says SKIPPED and why.
+//! Runs the contract suite against a real swarm, which the driver `local` builds from the image of `scripts/swarm-node.sh`.
+//! The nodes are privileged and take minutes to start, so the tests print SKIPPED unless `JEROBOAM_TEST_SWARM=1` is set and the nodes can run.
 
 use std::{io::Write, process::Command, time::Duration};
 
 use drivers::{
-    ClusterSpec, Error, Mark, Phase, Progress, Provisioned, Registry,
-    contract::{self, Place, Verdict},
+    DesiredCluster, Error, Mark, Phase, Progress, Provisioned, Registry,
+    contract::{self, CheckResult, Fixture},
     registry::Settings,
 };
 use model::{
     id::OperationId,
     nodegroup::{DEFAULT_MASTER, DEFAULT_WORKER, NodeGroup},
-    template::TemplateWish,
+    template::TemplateSpec,
 };
 use tokio::sync::OnceCell;
 use uuid::Uuid;
 
-/// The image that the machines bring with them.
+/// The image that is preloaded in the nodes.
 const GUEST: &str = "jeroboam/busybox:1";
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/swarm-node.sh");
-/// How long a swarm may take to be there.
+/// Timeout for creating a swarm.
 const PATIENCE: Duration = Duration::from_secs(180);
 
-/// One swarm of two machines for all tests of containers, or why there is none.
+/// The two-node swarm that all container tests share, or the reason why there is none.
 static SWARM: OnceCell<Result<Swarm, String>> = OnceCell::const_new();
 
 struct Swarm {
     registry: Registry,
-    spec: ClusterSpec,
+    desired: DesiredCluster,
     made: Provisioned,
 }
 
@@ -36,26 +35,26 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-/// A number nobody has used yet.
+/// Returns an unused seed.
 fn fresh() -> u128 {
     let text = std::fs::read_to_string("/proc/sys/kernel/random/uuid").unwrap();
     text.trim().parse::<Uuid>().unwrap().as_u128() & !0xffff
 }
 
-fn spec(image: &str, workers: u32) -> ClusterSpec {
+fn desired(image: &str, workers: u32) -> DesiredCluster {
     let group = |name: &str, node_count| NodeGroup { name: name.to_owned(), node_count, ..NodeGroup::default() };
-    ClusterSpec {
+    DesiredCluster {
         id: Uuid::from_u128(fresh()).into(),
         coe: "swarm-mode".to_owned(),
         driver: "local".to_owned(),
-        template: TemplateWish { image_id: image.to_owned(), ..TemplateWish::default() },
+        template: TemplateSpec { image_id: image.to_owned(), ..TemplateSpec::default() },
         groups: vec![group(DEFAULT_MASTER, 1), group(DEFAULT_WORKER, workers)],
-        ..ClusterSpec::default()
+        ..DesiredCluster::default()
     }
 }
 
-fn mark(spec: &ClusterSpec) -> Mark {
-    Mark { cluster: spec.id, epoch: 1, operation: OperationId::new(Uuid::from_u128(fresh())) }
+fn mark(desired: &DesiredCluster) -> Mark {
+    Mark { cluster: desired.id, epoch: 1, operation: OperationId::new(Uuid::from_u128(fresh())) }
 }
 
 fn registry() -> Result<(Registry, String), String> {
@@ -72,14 +71,14 @@ fn registry() -> Result<(Registry, String), String> {
     Ok((registry, text(&image.stdout).trim().to_owned()))
 }
 
-async fn led(registry: &Registry, spec: &ClusterSpec) -> Result<Provisioned, String> {
-    let provisioner = registry.provisioner(spec).map_err(|error| error.to_string())?;
+async fn led(registry: &Registry, desired: &DesiredCluster) -> Result<Provisioned, String> {
+    let provisioner = registry.provisioner(desired).map_err(|error| error.to_string())?;
     let end = tokio::time::Instant::now() + PATIENCE;
-    let mark = mark(spec);
+    let mark = mark(desired);
     while tokio::time::Instant::now() < end {
-        match provisioner.create(&mark, spec).await {
+        match provisioner.create(&mark, desired).await {
             Ok(Progress::Done(made)) => return Ok(made),
-            Ok(Progress::Working { look_again: wait }) | Err(Error::Busy { retry_after: wait, .. }) => tokio::time::sleep(wait).await,
+            Ok(Progress::Working { poll_after: wait }) | Err(Error::Busy { retry_after: wait, .. }) => tokio::time::sleep(wait).await,
             // An engine that is just coming up.
             Err(Error::Timeout(_) | Error::Broken(_)) => tokio::time::sleep(Duration::from_secs(1)).await,
             Err(error) => return Err(error.to_string()),
@@ -88,25 +87,25 @@ async fn led(registry: &Registry, spec: &ClusterSpec) -> Result<Provisioned, Str
     Err("machines cannot become a swarm here within their time".to_owned())
 }
 
-async fn clean(registry: &Registry, spec: &ClusterSpec) {
-    let provisioner = registry.provisioner(spec).unwrap();
+async fn clean(registry: &Registry, desired: &DesiredCluster) {
+    let provisioner = registry.provisioner(desired).unwrap();
     for _ in 0..60 {
-        if provisioner.delete(&mark(spec), spec).await.unwrap() == Progress::Done(()) {
+        if provisioner.delete(&mark(desired), desired).await.unwrap() == Progress::Done(()) {
             return;
         }
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
-    panic!("the cluster {} cannot be removed", spec.id);
+    panic!("the cluster {} cannot be removed", desired.id);
 }
 
 async fn swarm() -> Option<&'static Swarm> {
     let make = || async {
         let (registry, image) = registry()?;
-        let spec = spec(&image, 1);
-        match led(&registry, &spec).await {
-            Ok(made) => Ok(Swarm { registry, spec, made }),
+        let desired = desired(&image, 1);
+        match led(&registry, &desired).await {
+            Ok(made) => Ok(Swarm { registry, desired, made }),
             Err(why) => {
-                clean(&registry, &spec).await;
+                clean(&registry, &desired).await;
                 Err(why)
             }
         }
@@ -114,25 +113,25 @@ async fn swarm() -> Option<&'static Swarm> {
     SWARM.get_or_init(|| async { make().await.inspect_err(|why| skipped(why)) }).await.as_ref().ok()
 }
 
-/// Written past the test harness, which keeps what a passing test prints to itself.
+/// Bypasses the test harness, which captures the output of passing tests.
 fn skipped(why: &str) {
     std::io::stderr().write_all(format!("SKIPPED: no swarm to test against: {why}\n").as_bytes()).unwrap();
 }
 
 /// Containers in the one swarm.
-async fn inhabit<F: Future<Output = Verdict>>(part: impl FnOnce(Place) -> F) -> Verdict {
+async fn inhabit<F: Future<Output = CheckResult>>(part: impl FnOnce(Fixture) -> F) -> CheckResult {
     let Some(swarm) = swarm().await else { return Ok(()) };
-    let engine = swarm.registry.connect(&swarm.spec, &swarm.made).map_err(|error| error.to_string())?;
-    part(Place { engine, image: GUEST.to_owned(), cluster: swarm.spec.id, seed: fresh() }).await
+    let engine = swarm.registry.connect(&swarm.desired, &swarm.made).map_err(|error| error.to_string())?;
+    part(Fixture { engine, image: GUEST.to_owned(), cluster: swarm.desired.id, seed: fresh() }).await
 }
 
-/// All of the contract of containers but pausing, one after the other: they share a swarm, whose lists are compared.
+/// Runs all container checks but pausing. They run in sequence, because they compare the shared swarm's lists.
 #[tokio::test]
 async fn a_swarm_keeps_the_contract_of_containers() {
     let verdict = async {
-        inhabit(|place| async move { contract::looks(&place).await }).await?;
+        inhabit(|place| async move { contract::observation(&place).await }).await?;
         inhabit(|place| async move { contract::adoption(&place).await }).await?;
-        inhabit(|place| async move { contract::life(&place).await }).await?;
+        inhabit(|place| async move { contract::lifecycle(&place).await }).await?;
         inhabit(|place| async move { contract::volumes(&place).await }).await?;
         inhabit(|place| async move { contract::ownership(&place).await }).await?;
         inhabit(|place| async move { contract::refusals(&place).await }).await?;
@@ -142,7 +141,7 @@ async fn a_swarm_keeps_the_contract_of_containers() {
     }
     .await;
     if let Some(swarm) = swarm().await {
-        clean(&swarm.registry, &swarm.spec).await;
+        clean(&swarm.registry, &swarm.desired).await;
     }
     verdict.unwrap();
 }
@@ -154,7 +153,7 @@ async fn a_swarm_is_made_and_resized() {
         Ok(found) => found,
         Err(why) => return skipped(&why),
     };
-    let mut bay = spec(&image, 1);
+    let mut bay = desired(&image, 1);
     let made = led(&registry, &bay).await;
     if let Err(why) = &made {
         clean(&registry, &bay).await;

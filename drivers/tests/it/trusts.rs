@@ -1,4 +1,4 @@
-//! Trusts at a real Keystone (`scripts/keystone.sh`): lent, adopted, of no use without who lent them, and taken back.
+//! Creates, adopts and revokes trusts on a real Keystone (`scripts/keystone.sh`), and checks that they depend on their trustor.
 
 use std::{sync::Arc, time::Duration};
 
@@ -7,16 +7,16 @@ use drivers::{
     trust::{Keystone, Settings},
 };
 use http::Method;
-use model::command::Lent;
-use openstack::{Credentials, Error, Granted, Limits, Realm, Scope, Secret, Session, Target, User, Wire};
+use model::command::DelegatedTrust;
+use openstack::{Credentials, DomainRef, Error, Granted, HttpTransport, Limits, Scope, Secret, Session, Target, User};
 use serde_json::{Value, json};
 
 /// Where Keystone is, and its administrator.
 struct Cloud {
     url: String,
-    wire: Arc<Wire>,
+    wire: Arc<HttpTransport>,
     admin: Session,
-    /// Tells this run's people from those of another.
+    /// Distinguishes this run's users from those of other runs.
     word: String,
 }
 
@@ -25,7 +25,7 @@ fn by_password(user: User, password: &str, scope: Scope) -> Credentials {
 }
 
 impl Cloud {
-    /// `None`, and said so, where there is none.
+    /// Returns `None`, and prints SKIPPED, if there is no Keystone.
     fn find() -> Option<Self> {
         let Ok(url) = std::env::var("JEROBOAM_TEST_KEYSTONE") else {
             println!("SKIPPED: no Keystone (JEROBOAM_TEST_KEYSTONE); `scripts/keystone.sh up` starts one");
@@ -33,17 +33,17 @@ impl Cloud {
         };
         let password = std::env::var("JEROBOAM_TEST_KEYSTONE_PASSWORD").unwrap();
         let limits = Limits { whole: Duration::from_secs(60), ..Limits::default() };
-        let wire = Arc::new(Wire::new(limits, None).unwrap());
-        let domain = Realm::Id("default".to_owned());
+        let wire = Arc::new(HttpTransport::new(limits, None).unwrap());
+        let domain = DomainRef::Id("default".to_owned());
         let user = User::Name { name: "admin".to_owned(), domain: domain.clone() };
         let scope = Scope::ProjectNamed { name: "admin".to_owned(), domain };
         let admin = Session::new(&url, by_password(user, &password, scope), wire.clone());
         Some(Self { url, wire, admin, word: format!("trusts-{}", std::process::id()) })
     }
 
-    async fn make(&self, kind: &str, mut wish: Value) -> String {
-        wish["name"] = json!(format!("{}-{}", wish["name"].as_str().unwrap(), self.word));
-        let answer = self.admin.call(Target::KEYSTONE, Method::POST, &format!("/{kind}s"), Some(&json!({ kind: wish }))).await.unwrap();
+    async fn make(&self, kind: &str, mut spec: Value) -> String {
+        spec["name"] = json!(format!("{}-{}", spec["name"].as_str().unwrap(), self.word));
+        let answer = self.admin.call(Target::KEYSTONE, Method::POST, &format!("/{kind}s"), Some(&json!({ kind: spec }))).await.unwrap();
         let made: Value = serde_json::from_slice(&answer.body).unwrap();
         made[kind]["id"].as_str().unwrap().to_owned()
     }
@@ -62,9 +62,9 @@ impl Cloud {
         Session::new(&self.url, by_password(User::Id(user.to_owned()), password, scope), self.wire.clone())
     }
 
-    /// A token as a machine gets one that was told of this trust.
-    async fn entrusted(&self, lent: &Lent, password: &str) -> Result<Arc<Granted>, Error> {
-        self.session(&lent.trustee_user_id, password, Scope::Trust(lent.trust_id.clone())).granted().await
+    /// Requests a token as a node with this trust would.
+    async fn entrusted(&self, delegated: &DelegatedTrust, password: &str) -> Result<Arc<Granted>, Error> {
+        self.session(&delegated.trustee_user_id, password, Scope::Trust(delegated.trust_id.clone())).granted().await
     }
 }
 
@@ -72,7 +72,7 @@ impl Cloud {
 async fn what_a_user_lent_ends_with_him_and_a_colleague_lends_it_anew() {
     let Some(cloud) = Cloud::find() else { return };
     let trustees = cloud.make("domain", json!({ "name": "trustees" })).await;
-    let keeper = cloud.user("keeper", &trustees, "admin", &format!("domains/{trustees}")).await;
+    let keyring = cloud.user("keeper", &trustees, "admin", &format!("domains/{trustees}")).await;
     let project = cloud.make("project", json!({ "name": "alpha", "domain_id": "default" })).await;
     let place = format!("projects/{project}");
     let alice = cloud.user("alice", "default", "member", &place).await;
@@ -80,7 +80,7 @@ async fn what_a_user_lent_ends_with_him_and_a_colleague_lends_it_anew() {
     let trusts = Keystone::new(Settings {
         auth_url: cloud.url.clone(),
         public_url: "http://public:5000/".to_owned(),
-        administrator: by_password(User::Id(keeper), "pw", Scope::Domain(Realm::Id(trustees))),
+        administrator: by_password(User::Id(keyring), "pw", Scope::Domain(DomainRef::Id(trustees))),
         roles: vec!["member".to_owned()],
         authorities: None,
     });
@@ -88,23 +88,23 @@ async fn what_a_user_lent_ends_with_him_and_a_colleague_lends_it_anew() {
     assert_eq!(trusts.public_url(), "http://public:5000/v3");
 
     let token = cloud.session(&alice, "pw", Scope::Project(project.clone())).granted().await.unwrap();
-    let lent = trusts.lend("cluster-0", "one", token.secret.expose()).await.unwrap();
-    assert_eq!(trusts.lend("cluster-0", "one", token.secret.expose()).await.unwrap(), lent, "the next owner adopts it");
-    let known = cloud.entrusted(&lent, "one").await.unwrap();
+    let delegated = trusts.delegate("cluster-0", "one", token.secret.expose()).await.unwrap();
+    assert_eq!(trusts.delegate("cluster-0", "one", token.secret.expose()).await.unwrap(), delegated, "the next owner adopts it");
+    let known = cloud.entrusted(&delegated, "one").await.unwrap();
     assert_eq!((known.token.user.id.as_str(), known.token.project.as_ref().unwrap().id.as_str()), (alice.as_str(), project.as_str()));
     assert!(known.token.roles.iter().all(|role| role.name != "admin"));
 
     cloud.admin.call(Target::KEYSTONE, Method::DELETE, &format!("/users/{alice}"), None).await.unwrap();
-    assert!(cloud.entrusted(&lent, "one").await.is_err());
-    assert!(trusts.lend("cluster-0", "one", token.secret.expose()).await.unwrap_err().is_final(), "nobody holds her token any more");
+    assert!(cloud.entrusted(&delegated, "one").await.is_err());
+    assert!(trusts.delegate("cluster-0", "one", token.secret.expose()).await.unwrap_err().is_final(), "nobody holds her token any more");
     let session = cloud.session(&bob, "pw", Scope::Project(project));
     let token = session.granted().await.unwrap();
-    let lent = trusts.lend("cluster-1", "two", token.secret.expose()).await.unwrap();
-    assert_eq!(cloud.entrusted(&lent, "two").await.unwrap().token.user.id, bob);
+    let delegated = trusts.delegate("cluster-1", "two", token.secret.expose()).await.unwrap();
+    assert_eq!(cloud.entrusted(&delegated, "two").await.unwrap().token.user.id, bob);
 
     for trustee in ["cluster-0", "cluster-1", "cluster-1"] {
-        trusts.take_back(trustee).await.unwrap();
+        trusts.revoke(trustee).await.unwrap();
     }
-    let trust = session.ask(Target::KEYSTONE, Method::GET, &format!("/OS-TRUST/trusts/{}", lent.trust_id), None, &[]).await.unwrap();
+    let trust = session.ask(Target::KEYSTONE, Method::GET, &format!("/OS-TRUST/trusts/{}", delegated.trust_id), None, &[]).await.unwrap();
     assert_eq!(trust.status.as_u16(), 404, "it goes with its trustee");
 }

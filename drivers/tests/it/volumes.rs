@@ -1,21 +1,20 @@
-//! Volumes of Cinder for containers, against a scripted cloud over real HTTP: made once whoever asks, in the cloud's own words where not, and gone with
-//! what they were made for.
+//! Cinder volumes for containers, against a mock cloud: they are created once, deleted with their container, and errors quote Cinder.
 
 use std::{sync::Arc, time::Duration};
 
-use drivers::{ClusterSpec, ContainerSpec, Error, Mark, Progress, Provisioner, Registry, heat, registry::Settings};
+use drivers::{DesiredCluster, DesiredContainer, Error, Mark, Progress, Provisioner, Registry, heat, registry::Settings};
 use jepsen::{
-    Chance, Clock,
+    Clock, RandomSource,
     backend::{
         Backend, Journal, Script,
         heat::{PROJECT, SECRET},
     },
 };
 use model::{
-    container::{ContainerWish, Volume, volume::CINDER},
+    container::{ContainerSpec, Volume, volume::CINDER},
     id::OperationId,
     nodegroup::{DEFAULT_MASTER, DEFAULT_WORKER, NodeGroup},
-    template::TemplateWish,
+    template::TemplateSpec,
 };
 use openstack::{Credentials, Secret};
 use uuid::Uuid;
@@ -26,10 +25,10 @@ const SOON: Duration = Duration::from_millis(10);
 struct Cloud {
     backend: Backend,
     members: [Arc<dyn Provisioner>; 2],
-    spec: ClusterSpec,
+    desired: DesiredCluster,
 }
 
-/// What a call came to; `None`: it is to be made again.
+/// A call's result; `None` if it must be repeated.
 fn came<T>(answer: Result<Progress<T>, Error>) -> Option<Result<T, Error>> {
     match answer {
         Ok(Progress::Done(done)) => Some(Ok(done)),
@@ -40,15 +39,15 @@ fn came<T>(answer: Result<Progress<T>, Error>) -> Option<Result<T, Error>> {
 
 impl Cloud {
     async fn new() -> Self {
-        let backend = Backend::start(Clock::start(), Chance::seeded(1), Script::default(), Journal::default()).await.unwrap();
+        let backend = Backend::start(Clock::start(), RandomSource::seeded(1), Script::default(), Journal::default()).await.unwrap();
         let group = |name: &str, node_count| NodeGroup { name: name.to_owned(), node_count, ..NodeGroup::default() };
-        let spec = ClusterSpec {
+        let desired = DesiredCluster {
             id: Uuid::from_u128(1).into(),
             coe: "swarm".to_owned(),
             driver: "heat".to_owned(),
-            template: TemplateWish { image_id: "i".to_owned(), tls_disabled: true, ..TemplateWish::default() },
+            template: TemplateSpec { image_id: "i".to_owned(), tls_disabled: true, ..TemplateSpec::default() },
             groups: vec![group(DEFAULT_MASTER, 1), group(DEFAULT_WORKER, 2)],
-            ..ClusterSpec::default()
+            ..DesiredCluster::default()
         };
         let member = || {
             let heat = heat::Settings {
@@ -61,13 +60,13 @@ impl Cloud {
                 api_cidr: "127.0.0.0/8".to_owned(),
             };
             let registry = Registry::standard(&Settings { heat: Some(heat), ..Settings::default() }).unwrap();
-            registry.provisioner(&spec).unwrap()
+            registry.provisioner(&desired).unwrap()
         };
         let members = [member(), member()];
-        let cloud = Self { backend, members, spec };
+        let cloud = Self { backend, members, desired };
         let mut made = false;
         for member in cloud.turns() {
-            made = came(member.create(&cloud.mark(), &cloud.spec).await).is_some();
+            made = came(member.create(&cloud.mark(), &cloud.desired).await).is_some();
             if made {
                 break;
             }
@@ -82,13 +81,13 @@ impl Cloud {
     }
 
     fn mark(&self) -> Mark {
-        Mark { cluster: self.spec.id, epoch: 1, operation: OperationId::new(Uuid::from_u128(9)) }
+        Mark { cluster: self.desired.id, epoch: 1, operation: OperationId::new(Uuid::from_u128(9)) }
     }
 
-    async fn attached(&self, container: &ContainerSpec) -> Result<ContainerSpec, Error> {
+    async fn attached(&self, container: &DesiredContainer) -> Result<DesiredContainer, Error> {
         for (epoch, member) in (1..).zip(self.turns()) {
             let mark = Mark { epoch, ..self.mark() };
-            if let Some(came) = came(member.attach_volumes(&mark, &self.spec, container).await) {
+            if let Some(came) = came(member.attach_volumes(&mark, &self.desired, container).await) {
                 return came;
             }
             tokio::time::sleep(SOON).await;
@@ -96,9 +95,9 @@ impl Cloud {
         panic!("the volumes are never attached")
     }
 
-    async fn removed(&self, container: &ContainerSpec) {
+    async fn removed(&self, container: &DesiredContainer) {
         for member in self.turns() {
-            if let Some(came) = came(member.remove_volumes(&self.mark(), &self.spec, container).await) {
+            if let Some(came) = came(member.remove_volumes(&self.mark(), &self.desired, container).await) {
                 return came.unwrap();
             }
             tokio::time::sleep(SOON).await;
@@ -120,17 +119,17 @@ impl Cloud {
 }
 
 /// A container of the cloud's project with these volumes.
-fn container(number: u128, volumes: Vec<Volume>) -> ContainerSpec {
+fn container(number: u128, volumes: Vec<Volume>) -> DesiredContainer {
     let volumes = volumes.into_iter().map(|volume| Volume { driver: Some(CINDER.to_owned()), ..volume }).collect();
-    let wish = ContainerWish { name: "c".to_owned(), image: "busybox".to_owned(), volumes, ..ContainerWish::default() };
-    ContainerSpec { id: Uuid::from_u128(number).into(), wish, project_id: PROJECT.to_owned(), machine: None }
+    let spec = ContainerSpec { name: "c".to_owned(), image: "busybox".to_owned(), volumes, ..ContainerSpec::default() };
+    DesiredContainer { id: Uuid::from_u128(number).into(), spec, project_id: PROJECT.to_owned(), machine: None }
 }
 
 fn sized(size: u32) -> Volume {
     Volume { mount_path: "/data".to_owned(), size: Some(size), ..Volume::default() }
 }
 
-fn lent(id: &str) -> Volume {
+fn delegated(id: &str) -> Volume {
     Volume { mount_path: "/lent".to_owned(), id: Some(id.to_owned()), ..Volume::default() }
 }
 
@@ -141,11 +140,11 @@ async fn volumes_are_made_once_and_go_with_their_container_whoever_hears_of_it()
     cloud.backend.play(Script { lost: 50, ..Script::default() });
     let told = cloud.attached(&container).await.unwrap();
     let there = cloud.there();
-    let nodes = cloud.members[0].nodes(&cloud.spec).await.unwrap().unwrap();
+    let nodes = cloud.members[0].nodes(&cloud.desired).await.unwrap().unwrap();
     let master = nodes.into_iter().find(|node| node.master).unwrap();
     assert_eq!(told.machine, Some(master.name));
     assert!(there.iter().all(|(_, status, server)| *status == "in-use" && server.as_ref() == Some(&master.external_id)), "{there:?}");
-    let ids: Vec<_> = told.wish.volumes.iter().map(|volume| volume.id.clone().unwrap()).collect();
+    let ids: Vec<_> = told.spec.volumes.iter().map(|volume| volume.id.clone().unwrap()).collect();
     assert_eq!(ids, there.into_iter().map(|(id, ..)| id).collect::<Vec<_>>(), "two were asked for, and no other one was made");
     assert_eq!(cloud.attached(&container).await.unwrap(), told, "to ask again changes nothing");
     cloud.removed(&container).await;
@@ -156,11 +155,11 @@ async fn volumes_are_made_once_and_go_with_their_container_whoever_hears_of_it()
 #[tokio::test]
 async fn a_container_gets_its_volumes_where_its_engine_wants_it_to_run() {
     let cloud = Cloud::new().await;
-    let nodes = cloud.members[0].nodes(&cloud.spec).await.unwrap().unwrap();
+    let nodes = cloud.members[0].nodes(&cloud.desired).await.unwrap().unwrap();
     let (one, other) = (&nodes[1], &nodes[2]);
-    let container = ContainerSpec { machine: Some(one.name.clone()), ..container(7, vec![sized(1)]) };
+    let container = DesiredContainer { machine: Some(one.name.clone()), ..container(7, vec![sized(1)]) };
     assert_eq!(cloud.attached(&container).await.unwrap().machine.as_ref(), Some(&one.name));
-    let later = ContainerSpec { machine: Some(other.name.clone()), ..container };
+    let later = DesiredContainer { machine: Some(other.name.clone()), ..container };
     assert_eq!(cloud.attached(&later).await.unwrap().machine.as_ref(), Some(&one.name), "it runs where its volumes are");
 }
 
@@ -194,11 +193,11 @@ async fn a_volume_that_cinder_cannot_make_says_why_and_another_attempt_makes_ano
 async fn a_volume_is_lent_by_its_owner_and_stays() {
     let cloud = Cloud::new().await;
     let (own, foreign) = (cloud.plant(PROJECT), cloud.plant("somebody's"));
-    let borrower = container(7, vec![lent(&own), sized(1)]);
+    let borrower = container(7, vec![delegated(&own), sized(1)]);
     cloud.attached(&borrower).await.unwrap();
     let made = cloud.there().into_iter().map(|(id, ..)| id).find(|id| *id != own && *id != foreign).unwrap();
-    let stranger = |id: &str| ContainerSpec { project_id: "other".to_owned(), ..container(8, vec![lent(id)]) };
-    for thief in [container(8, vec![lent(&foreign)]), container(8, vec![lent(&made)]), stranger(&own)] {
+    let stranger = |id: &str| DesiredContainer { project_id: "other".to_owned(), ..container(8, vec![delegated(id)]) };
+    for thief in [container(8, vec![delegated(&foreign)]), container(8, vec![delegated(&made)]), stranger(&own)] {
         let error = cloud.attached(&thief).await.unwrap_err();
         assert!(matches!(&error, Error::Refused(_)), "{error:?}");
         cloud.removed(&thief).await;
@@ -212,11 +211,14 @@ async fn a_volume_is_lent_by_its_owner_and_stays() {
 async fn what_containers_had_goes_with_their_cluster() {
     let cloud = Cloud::new().await;
     let own = cloud.plant(PROJECT);
-    cloud.attached(&container(7, vec![sized(1), lent(&own)])).await.unwrap();
+    cloud.attached(&container(7, vec![sized(1), delegated(&own)])).await.unwrap();
     let tagged = cloud.members[0].tagged().await.unwrap();
-    assert_eq!(tagged.iter().map(|one| (one.cluster, one.what)).collect::<Vec<_>>(), [(cloud.spec.id, "stack"), (cloud.spec.id, "volume")]);
+    assert_eq!(
+        tagged.iter().map(|one| (one.cluster, one.what)).collect::<Vec<_>>(),
+        [(cloud.desired.id, "stack"), (cloud.desired.id, "volume")]
+    );
     for member in cloud.turns() {
-        if came(member.delete(&cloud.mark(), &cloud.spec).await).is_some() {
+        if came(member.delete(&cloud.mark(), &cloud.desired).await).is_some() {
             break;
         }
         tokio::time::sleep(SOON).await;

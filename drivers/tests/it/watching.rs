@@ -1,4 +1,4 @@
-//! What a Docker endpoint tells by itself, against scripted ones over real HTTP.
+//! Docker event streams, against mock endpoints.
 
 use std::{sync::Arc, time::Duration};
 
@@ -8,8 +8,8 @@ use drivers::{
 };
 use futures::{StreamExt, stream::BoxStream};
 use jepsen::{
-    Chance, Clock,
-    backend::{Ask, Backend, Journal, Script, ask::Action},
+    Clock, RandomSource,
+    backend::{Backend, BackendRequest, Journal, Script, ask::Action},
 };
 use serde_json::json;
 use tokio::{
@@ -39,16 +39,16 @@ fn container(hint: Hint) -> String {
     id.to_string()
 }
 
-/// Somebody makes a container there.
+/// Creates a container as another client would.
 fn make(backend: &Backend, hint: Hint) {
     let labels = json!({"jeroboam.cluster": hint.cluster.to_string(), "jeroboam.container": container(hint)});
-    let made = Ask::MakeContainer(format!("jeroboam-{}", container(hint)), json!({"Image": "i", "Labels": labels}));
+    let made = BackendRequest::MakeContainer(format!("jeroboam-{}", container(hint)), json!({"Image": "i", "Labels": labels}));
     assert_eq!(backend.happen(&made), 201);
 }
 
 #[tokio::test]
 async fn one_stream_tells_of_the_containers_of_all_clusters_and_of_nothing_else() {
-    let backend = Backend::start(Clock::start(), Chance::seeded(1), Script::default(), Journal::default()).await.unwrap();
+    let backend = Backend::start(Clock::start(), RandomSource::seeded(1), Script::default(), Journal::default()).await.unwrap();
     let engine = engine(&backend.endpoint());
     assert_eq!(engine.watch().unwrap().endpoint, backend.endpoint());
     let mut hints = engine.watch().unwrap().hints;
@@ -58,9 +58,9 @@ async fn one_stream_tells_of_the_containers_of_all_clusters_and_of_nothing_else(
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
         make(&backend, one);
-        backend.happen(&Ask::MakeContainer("foreign".to_owned(), json!({"Image": "i", "Labels": {}})));
+        backend.happen(&BackendRequest::MakeContainer("foreign".to_owned(), json!({"Image": "i", "Labels": {}})));
         make(&backend, other);
-        backend.happen(&Ask::Act(format!("jeroboam-{}", container(one)), Action::Start));
+        backend.happen(&BackendRequest::Act(format!("jeroboam-{}", container(one)), Action::Start));
     };
     let (first, ()) = tokio::join!(next(&mut hints), happens);
     assert_eq!(first, Some(Ok(one)));

@@ -1,12 +1,12 @@
-//! What a request asks for: method, path and query of the Docker API, or of the cloud beside it, read into one word and its object.
+//! Parses the method, path and query of a request to any scripted API into an action and its object.
 
 use serde_json::Value;
 
-use super::{heat::HeatAsk, kubernetes::KubernetesAsk, marathon::MarathonAsk, swarm::SwarmAsk};
+use super::{heat::HeatRequest, kubernetes::KubernetesRequest, marathon::MarathonRequest, swarm::SwarmRequest};
 
 /// A request of the Docker API, as far as it is spoken here.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Ask {
+pub enum BackendRequest {
     /// `GET /_ping`, `/version`, `/info`.
     Engine(&'static str),
     /// `GET /networks`, with the label that is asked for.
@@ -38,18 +38,18 @@ pub enum Ask {
     /// `GET /events`, with the filters.
     Events(Value),
     /// Something of the cloud.
-    Heat(HeatAsk),
+    Heat(HeatRequest),
     /// Something of Marathon, or of a master of Mesos.
-    Marathon(MarathonAsk),
+    Marathon(MarathonRequest),
     /// Something of a swarm.
-    Swarm(SwarmAsk),
+    Swarm(SwarmRequest),
     /// Something of a Kubernetes API.
-    Kubernetes(KubernetesAsk),
+    Kubernetes(KubernetesRequest),
     /// Anything else.
     Unknown,
 }
 
-/// What can be done to a container.
+/// An action on a container.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
     /// `start`.
@@ -64,8 +64,8 @@ pub enum Action {
     Unpause,
 }
 
-impl Ask {
-    /// Reads a request; a leading `/v1.…` is ignored, as everything here answers every version alike.
+impl BackendRequest {
+    /// Parses a request. A leading `/v1.…` is ignored, because all API versions behave alike.
     #[must_use]
     pub fn read(method: &str, path: &str, query: &str, body: &[u8]) -> Self {
         let mut parts: Vec<String> = path.split('/').filter(|part| !part.is_empty()).map(decoded).collect();
@@ -96,7 +96,7 @@ impl Ask {
         }
     }
 
-    /// One word for the journal.
+    /// Returns the verb recorded in the journal.
     #[must_use]
     pub fn verb(&self) -> &'static str {
         match self {
@@ -127,7 +127,7 @@ impl Ask {
         }
     }
 
-    /// Whether it is of a kind that changes things.
+    /// Returns whether the request is mutating.
     #[must_use]
     pub fn changes(&self) -> bool {
         match self {
@@ -141,7 +141,7 @@ impl Ask {
         }
     }
 
-    /// The name or id it is about, as the request says.
+    /// Returns the name or id that the request refers to.
     #[must_use]
     pub fn key(&self) -> &str {
         match self {
@@ -177,7 +177,7 @@ impl Action {
         })
     }
 
-    /// Docker's word for what happened.
+    /// Returns Docker's name for the resulting event.
     pub(super) fn told(self) -> &'static str {
         match self {
             Self::Start | Self::Restart => "start",
@@ -188,11 +188,11 @@ impl Action {
     }
 }
 
-/// The first label in the filters of a list: `filters={"label":["jeroboam.cluster=…"]}`.
+/// Returns the first label in a list's filters: `filters={"label":["jeroboam.cluster=…"]}`.
 fn label(query: &str) -> Option<String> {
     let filters = filters(query)?;
     let labels = filters.get("label")?;
-    // A list, or the older form of an object whose keys are meant.
+    // Filters are a list or, in the older form, the keys of an object.
     let first = labels.as_array().and_then(|list| list.first()).and_then(Value::as_str);
     first.or_else(|| labels.as_object()?.keys().next().map(String::as_str)).map(str::to_owned)
 }
@@ -205,7 +205,7 @@ pub(super) fn parameter(query: &str, name: &str) -> Option<String> {
     query.split('&').filter_map(|pair| pair.split_once('=')).find(|(key, _)| *key == name).map(|(_, value)| decoded(value))
 }
 
-/// Percent and plus signs of a URL undone.
+/// Decodes percent escapes and plus signs.
 pub(super) fn decoded(text: &str) -> String {
     let mut out = Vec::with_capacity(text.len());
     let mut rest = text.bytes();
@@ -229,17 +229,17 @@ mod tests {
 
     #[test]
     fn requests_are_read_with_and_without_a_version() {
-        let read = |method: &str, path: &str, query: &str| Ask::read(method, path, query, b"{}");
-        assert_eq!(read("GET", "/v1.44/info", ""), Ask::Engine("info"));
-        assert_eq!(read("POST", "/containers/abc/stop", "t=10"), Ask::Act("abc".into(), Action::Stop));
+        let read = |method: &str, path: &str, query: &str| BackendRequest::read(method, path, query, b"{}");
+        assert_eq!(read("GET", "/v1.44/info", ""), BackendRequest::Engine("info"));
+        assert_eq!(read("POST", "/containers/abc/stop", "t=10"), BackendRequest::Act("abc".into(), Action::Stop));
         assert_eq!(
             read("POST", "/containers/create", "name=jeroboam-1"),
-            Ask::MakeContainer("jeroboam-1".into(), Value::Object(Default::default()))
+            BackendRequest::MakeContainer("jeroboam-1".into(), Value::Object(Default::default()))
         );
         let filters = "all=true&filters=%7B%22label%22%3A%5B%22jeroboam.cluster%3D7%22%5D%7D";
-        assert_eq!(read("GET", "/containers/json", filters), Ask::Containers(Some("jeroboam.cluster=7".into())));
-        assert_eq!(read("GET", "/images/a/b:1/json", ""), Ask::Image("a/b:1".into()));
-        assert_eq!(read("POST", "/containers/abc/dance", ""), Ask::Unknown);
+        assert_eq!(read("GET", "/containers/json", filters), BackendRequest::Containers(Some("jeroboam.cluster=7".into())));
+        assert_eq!(read("GET", "/images/a/b:1/json", ""), BackendRequest::Image("a/b:1".into()));
+        assert_eq!(read("POST", "/containers/abc/dance", ""), BackendRequest::Unknown);
         assert!(read("DELETE", "/networks/x", "").changes() && !read("GET", "/networks", "").changes());
     }
 }

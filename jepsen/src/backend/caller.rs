@@ -1,4 +1,4 @@
-//! Who calls, as the headers of a call say.
+//! The identity of a caller, parsed from the request headers.
 
 use std::sync::Arc;
 
@@ -7,22 +7,22 @@ use serde::Serialize;
 
 use crate::history::words;
 
-/// The words of one call's headers.
+/// The caller headers of one call.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Caller {
     /// The member's number.
     pub member: u64,
-    /// Which start of the member.
+    /// The member's incarnation.
     pub incarnation: u64,
     /// The cluster acted for.
     #[serde(serialize_with = "words::serialize")]
     pub cluster: Arc<str>,
     /// The epoch of ownership.
     pub epoch: u64,
-    /// The operation; none for looks that belong to none.
+    /// The operation; `None` for polls outside any operation.
     #[serde(serialize_with = "words::maybe::serialize")]
     pub operation: Option<Arc<str>>,
-    /// The step, or what a look is for.
+    /// The step, or the purpose of a poll.
     #[serde(serialize_with = "words::serialize")]
     pub step: Arc<str>,
 }

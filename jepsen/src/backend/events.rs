@@ -1,6 +1,6 @@
-//! What happens to containers, told as Docker does: `GET /events`, a JSON object per line, to whoever listens just then.
+//! Docker's `GET /events`: streams container events, one JSON object per line, to the current subscribers.
 //!
-//! Listening is made for no cluster and changes nothing, so it is no call of the journal, and no script plays with it.
+//! A subscription belongs to no cluster and changes nothing, so it is neither journaled nor affected by the script.
 
 use futures::{Stream, stream};
 use hyper::body::Bytes;
@@ -17,12 +17,13 @@ pub struct Event {
     pub action: &'static str,
     /// The container's id.
     pub id: String,
-    /// Its labels.
+    /// The container's labels.
     pub labels: Map<String, Value>,
 }
 
 impl Event {
-    /// Whether filters of the form `{"type":["container"],"label":["key"],"event":["start"]}` let it through; others do.
+    /// Returns whether the event passes filters such as `{"type":["container"],"label":["key"],"event":["start"]}`. Other filters are
+    /// ignored.
     fn passes(&self, filters: &Value) -> bool {
         let any = |name: &str, fits: &dyn Fn(&str) -> bool| {
             let list = filters.get(name).and_then(Value::as_array);
@@ -43,7 +44,7 @@ impl Event {
     }
 }
 
-/// The lines for one listener, without end.
+/// Returns the endless event stream of one subscriber.
 pub(super) fn lines(events: broadcast::Receiver<Event>, filters: Value) -> impl Stream<Item = Bytes> + Send {
     stream::unfold((events, filters), |(mut events, filters)| async move {
         loop {

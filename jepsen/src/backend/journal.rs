@@ -1,7 +1,7 @@
-//! Every call, in order.
+//! The ordered record of all backend calls.
 //!
-//! One counter gives a place to each arrival, effect and answer, so that all of them are totally ordered. A call that changed nothing
-//! has the place at which it was judged. Looks are many; a long run may ask for them to be counted only.
+//! One counter numbers every arrival, effect and response, which orders them totally. A call without an effect gets the sequence number at
+//! which it was evaluated. Polls are frequent, so a long run can choose to only count them.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,19 +16,19 @@ use serde::Serialize;
 use super::Caller;
 use crate::{Error, history::words};
 
-/// What became of a call.
+/// The outcome of a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Outcome {
-    /// Has arrived and not been judged yet.
+    /// The call has arrived but has not been evaluated.
     Pending,
-    /// A look, or a change that was not needed or not possible.
+    /// A read, or a change that was unnecessary or impossible.
     Nothing,
     /// Something is there that was not.
     Made,
     /// Something that was there is in another state.
     Changed,
-    /// Something is gone.
+    /// A resource was deleted.
     Removed,
     /// A change refused by the fence.
     Fenced,
@@ -37,7 +37,7 @@ pub enum Outcome {
 }
 
 impl Outcome {
-    /// Whether the world was another one after it.
+    /// Returns whether the call changed the backend's state.
     #[must_use]
     pub fn effective(self) -> bool {
         matches!(self, Self::Made | Self::Changed | Self::Removed)
@@ -47,31 +47,31 @@ impl Outcome {
 /// One call.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Call {
-    /// Its place at arrival.
+    /// The sequence number of the arrival.
     pub arrival: u64,
-    /// When it arrived, nanoseconds on the run's clock.
+    /// The arrival time, in nanoseconds on the run's clock.
     pub at: u64,
-    /// The place at which it took effect or was judged.
+    /// The sequence number at which the call was evaluated and took effect.
     pub judged: Option<u64>,
-    /// The place at which its answer was sent; none: it was lost, or the caller had gone.
+    /// The sequence number of the response; `None` if it was lost or the caller had disconnected.
     pub answered: Option<u64>,
-    /// Who; none: the call did not say.
+    /// The caller; `None` if the call had no caller headers.
     pub caller: Option<Caller>,
-    /// What, such as `container.start`.
+    /// The verb, such as `container.start`.
     pub verb: &'static str,
-    /// Whether it is of a kind that changes things.
+    /// Whether the call is mutating.
     pub changes: bool,
-    /// The outside name of what it is about, as far as that is known.
+    /// The backend name of the affected resource, if known.
     #[serde(serialize_with = "words::serialize")]
     pub key: Arc<str>,
     /// The highest epoch that any call for this cluster had shown by then.
     pub fence: u64,
-    /// What became of it.
+    /// The outcome of a call.
     pub outcome: Outcome,
 }
 
 impl Call {
-    /// Whether it came from an owner that had a successor by then.
+    /// Returns whether the caller had already been replaced as owner.
     #[must_use]
     pub fn stale(&self) -> bool {
         self.caller.as_ref().is_some_and(|caller| caller.epoch < self.fence)
@@ -84,37 +84,37 @@ pub struct Journal {
     calls: Vec<Call>,
     places: u64,
     only_changes: bool,
-    looks: BTreeMap<&'static str, u64>,
+    polls: BTreeMap<&'static str, u64>,
     epochs: BTreeMap<Arc<str>, BTreeSet<u64>>,
-    window: BTreeMap<Arc<str>, Looks>,
+    window: BTreeMap<Arc<str>, Polls>,
     nameless: u64,
-    for_nobody: BTreeMap<&'static str, u64>,
+    without_cluster: BTreeMap<&'static str, u64>,
     of_operations: u64,
 }
 
-/// How one cluster was looked at since the window began.
+/// The polls of one cluster since the window began.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Looks {
-    /// The looks, in their order.
-    pub sights: Vec<Sight>,
+pub struct Polls {
+    /// The polls, in order.
+    pub polls: Vec<Poll>,
     /// Members that asked anything.
     pub members: BTreeSet<u64>,
 }
 
-/// One look at a cluster: the engine was asked how it is, for no operation.
+/// One poll of a cluster: a status request that belongs to no operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Sight {
-    /// When, nanoseconds on the run's clock.
+pub struct Poll {
+    /// The time, in nanoseconds on the run's clock.
     pub at: u64,
     /// Under which epoch.
     pub epoch: u64,
 }
 
-/// Where a call stands in the journal; `None`: it is only counted.
+/// The position of a call in the journal; `None` if it is only counted.
 pub type Line = Option<usize>;
 
 impl Journal {
-    /// One that only counts looks.
+    /// Creates a journal that records changes and only counts reads.
     #[must_use]
     pub fn of_changes() -> Self {
         Self { only_changes: true, ..Self::default() }
@@ -125,7 +125,7 @@ impl Journal {
         self.places
     }
 
-    /// A call arrives.
+    /// Records the arrival of a call.
     pub fn arrive(&mut self, at: u64, caller: Option<&Caller>, verb: &'static str, changes: bool, key: &str) -> Line {
         self.of_operations += u64::from(caller.is_some_and(|caller| caller.operation.is_some()));
         if let Some(caller) = caller {
@@ -135,7 +135,7 @@ impl Journal {
             self.listen(verb);
         }
         if !changes {
-            self.note_look(at, caller, verb);
+            self.record_poll(at, caller, verb);
             if self.only_changes {
                 return None;
             }
@@ -148,40 +148,40 @@ impl Journal {
         Some(self.calls.len() - 1)
     }
 
-    /// Somebody listens, or asks for the sake of that: for no cluster in particular, and so without saying who he is.
+    /// Counts a watch or a related request, which has no cluster and no caller.
     pub fn listen(&mut self, verb: &'static str) {
-        *self.for_nobody.entry(verb).or_default() += 1;
+        *self.without_cluster.entry(verb).or_default() += 1;
     }
 
-    fn note_look(&mut self, at: u64, caller: Option<&Caller>, verb: &'static str) {
-        *self.looks.entry(verb).or_default() += 1;
+    fn record_poll(&mut self, at: u64, caller: Option<&Caller>, verb: &'static str) {
+        *self.polls.entry(verb).or_default() += 1;
         if let Some(caller) = caller {
-            let looks = self.window.entry(Arc::clone(&caller.cluster)).or_default();
+            let polls = self.window.entry(Arc::clone(&caller.cluster)).or_default();
             if verb == "info" && caller.operation.is_none() {
-                looks.sights.push(Sight { at, epoch: caller.epoch });
+                polls.polls.push(Poll { at, epoch: caller.epoch });
             }
-            looks.members.insert(caller.member);
+            polls.members.insert(caller.member);
         }
     }
 
-    /// Forgets how clusters were looked at so far, and counts from here on.
+    /// Discards the recorded polls and starts a new window.
     pub fn begin_window(&mut self) {
         self.window.clear();
     }
 
-    /// How each cluster was looked at since [`Self::begin_window`].
+    /// Returns each cluster's polls since [`Self::begin_window`].
     #[must_use]
-    pub fn window(&self) -> &BTreeMap<Arc<str>, Looks> {
+    pub fn window(&self) -> &BTreeMap<Arc<str>, Polls> {
         &self.window
     }
 
-    /// The highest epoch that any call for this cluster has shown.
+    /// Returns the highest epoch of any call for this cluster.
     #[must_use]
     pub fn fence(&self, cluster: &str) -> u64 {
         self.epochs.get(cluster).and_then(|epochs| epochs.last()).copied().unwrap_or(0)
     }
 
-    /// A call is judged, and its effect, if there is one, happens now.
+    /// Records that a call was evaluated, and that its effect, if any, happens now.
     pub fn judge(&mut self, line: Line, outcome: Outcome, key: Option<&str>) {
         let place = self.place();
         let Some(index) = line else { return };
@@ -194,7 +194,7 @@ impl Journal {
         }
     }
 
-    /// The answer of a call is sent.
+    /// Records that the response was sent.
     pub fn answer(&mut self, line: Line) {
         let place = self.place();
         if let Some(call) = line.and_then(|index| self.calls.get_mut(index)) {
@@ -202,19 +202,19 @@ impl Journal {
         }
     }
 
-    /// All calls, in the order of their arrival.
+    /// Returns all calls in order of arrival.
     #[must_use]
     pub fn calls(&self) -> &[Call] {
         &self.calls
     }
 
-    /// How often each kind of look was made.
+    /// Returns the number of reads by verb.
     #[must_use]
-    pub fn looks(&self) -> &BTreeMap<&'static str, u64> {
-        &self.looks
+    pub fn polls(&self) -> &BTreeMap<&'static str, u64> {
+        &self.polls
     }
 
-    /// The epochs under which calls were made, for each cluster.
+    /// Returns the epochs in which calls were made, by cluster.
     #[must_use]
     pub fn epochs(&self) -> &BTreeMap<Arc<str>, BTreeSet<u64>> {
         &self.epochs
@@ -232,19 +232,19 @@ impl Journal {
         self.calls.iter().filter(|call| call.changes && call.judged.is_some() && call.stale()).count() as u64
     }
 
-    /// Calls that were made for an operation, looks included.
+    /// Returns the number of calls that belong to an operation, including reads.
     #[must_use]
     pub fn of_operations(&self) -> u64 {
         self.of_operations
     }
 
-    /// How often each kind of request was made for no cluster: streams that were opened, and [`Self::nameless`] calls.
+    /// Returns the number of requests without a cluster, by verb: opened streams and [`Self::nameless`] calls.
     #[must_use]
-    pub fn for_nobody(&self) -> &BTreeMap<&'static str, u64> {
-        &self.for_nobody
+    pub fn without_cluster(&self) -> &BTreeMap<&'static str, u64> {
+        &self.without_cluster
     }
 
-    /// Calls that did not say who makes them.
+    /// Returns the number of calls without caller headers.
     #[must_use]
     pub fn nameless(&self) -> u64 {
         self.nameless

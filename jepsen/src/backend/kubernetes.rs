@@ -1,10 +1,9 @@
-//! A Kubernetes API on which clusters stand still: the backend's fifth shape, under a path of its own.
+//! A scripted Kubernetes API for idle clusters, served under its own path prefix.
 //!
-//! A cluster that is attached to it gets its namespace and its policy, sees two machines that are well, and has nothing running. Whoever watches hears
-//! nothing until the time is over that he has asked for.
+//! An attached cluster gets its namespace and policy, sees two healthy nodes, and runs nothing. A watch stays silent until its timeout.
 //!
-//! Deliberately absent: everything that runs, and with it removals, versions that are compared and lists in portions. A server that has these is in
-//! `drivers/tests/it/kubernetes`.
+//! Not implemented: workloads, and therefore deletions, resource version checks and paginated lists. The fake server in
+//! `drivers/tests/it/kubernetes` has those.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -19,26 +18,26 @@ use super::{
     world::{Answer, Effect, done, looked},
 };
 
-/// Where it answers on the scripted endpoint.
+/// The path of the Kubernetes API on the scripted endpoint.
 pub(super) const PATH: &str = "/kubernetes";
 
 /// A request, as far as they are spoken here.
 #[derive(Clone, Debug, PartialEq)]
-pub enum KubernetesAsk {
-    /// `GET` of a thing or a list.
+pub enum KubernetesRequest {
+    /// `GET` of an object or a list.
     Get(String),
-    /// `GET` of what happens to a list, for so long.
+    /// A watch on a list, with its timeout.
     Watch(Duration),
-    /// `POST` of a new thing to a list.
+    /// `POST` of a new object.
     Post(String, Value),
-    /// `PATCH` of a thing that need not be there.
+    /// `PATCH` of an object, which need not exist.
     Patch(String, Value),
     /// Anything else.
     Unknown,
 }
 
-impl KubernetesAsk {
-    /// Reads a request; `None`: it is for somebody else.
+impl KubernetesRequest {
+    /// Parses a request. Returns `None` if it is for another API.
     #[must_use]
     pub fn read((method, path, query): (&str, &str, &str), body: &[u8]) -> Option<Self> {
         let path = path.strip_prefix(PATH)?.to_owned();
@@ -55,7 +54,7 @@ impl KubernetesAsk {
         })
     }
 
-    /// One word for the journal.
+    /// Returns the verb recorded in the journal.
     #[must_use]
     pub fn verb(&self) -> &'static str {
         match self {
@@ -72,13 +71,13 @@ impl KubernetesAsk {
         }
     }
 
-    /// Whether it is of a kind that changes things.
+    /// Returns whether the request is mutating.
     #[must_use]
     pub fn changes(&self) -> bool {
         matches!(self, Self::Post(..) | Self::Patch(..))
     }
 
-    /// The path it is about.
+    /// Returns the request's path.
     #[must_use]
     pub fn key(&self) -> &str {
         match self {
@@ -88,7 +87,7 @@ impl KubernetesAsk {
     }
 }
 
-/// All there is: things by their paths.
+/// The state of the scripted Kubernetes: objects by path.
 #[derive(Clone, Debug, Default)]
 pub struct Kubernetes {
     things: BTreeMap<String, Value>,
@@ -96,22 +95,24 @@ pub struct Kubernetes {
 
 impl Kubernetes {
     /// Carries out a request.
-    pub fn carry_out(&mut self, ask: &KubernetesAsk) -> (Answer, Effect) {
+    pub fn execute(&mut self, ask: &KubernetesRequest) -> (Answer, Effect) {
         match ask {
-            KubernetesAsk::Get(path) => match path.as_str() {
+            KubernetesRequest::Get(path) => match path.as_str() {
                 "/version" => looked(json!({"gitVersion": "v1.20.2"})),
                 "/readyz" => looked(json!("ok")),
                 "/api/v1/nodes" => looked(list(&["machine-1", "machine-2"].map(machine))),
                 "/api/v1/pods" | "/api/v1/services" | "/api/v1/replicationcontrollers" => looked(list(&[])),
                 path => self.things.get(path).map_or_else(|| refusal(404, "not found"), |thing| looked(thing.clone())),
             },
-            KubernetesAsk::Post(path, thing) => {
+            KubernetesRequest::Post(path, thing) => {
                 let name = thing.pointer("/metadata/name").and_then(Value::as_str).unwrap_or_default();
                 let path = format!("{path}/{name}");
                 if self.things.contains_key(&path) { refusal(409, "already exists") } else { self.put(&path, thing, Outcome::Made) }
             }
-            KubernetesAsk::Patch(path, thing) => self.put(path, thing, Outcome::Changed),
-            KubernetesAsk::Watch(_) | KubernetesAsk::Unknown => refusal(405, "the scripted backend does not speak this part of the API"),
+            KubernetesRequest::Patch(path, thing) => self.put(path, thing, Outcome::Changed),
+            KubernetesRequest::Watch(_) | KubernetesRequest::Unknown => {
+                refusal(405, "the scripted backend does not speak this part of the API")
+            }
         }
     }
 
@@ -125,7 +126,7 @@ impl Kubernetes {
     }
 }
 
-/// What somebody hears who watches for so long.
+/// Returns a watch stream that ends after `time` without an event.
 pub(super) fn silence(time: Duration) -> impl Stream<Item = Bytes> + Send {
     stream::once(sleep(time)).filter_map(|()| future::ready(None))
 }
@@ -155,8 +156,8 @@ mod tests {
     fn a_namespace_is_made_once_and_shown_from_then_on() {
         let mut server = Kubernetes::default();
         let mut ask = |method: &str, path: &str, body: &Value| {
-            let ask = KubernetesAsk::read((method, &format!("{PATH}{path}"), ""), body.to_string().as_bytes()).unwrap();
-            let (answer, effect) = server.carry_out(&ask);
+            let ask = KubernetesRequest::read((method, &format!("{PATH}{path}"), ""), body.to_string().as_bytes()).unwrap();
+            let (answer, effect) = server.execute(&ask);
             (ask.verb(), answer.status, effect.outcome)
         };
         let (all, one, namespace) = ("/api/v1/namespaces", "/api/v1/namespaces/a", json!({"metadata": {"name": "a"}}));
@@ -165,6 +166,6 @@ mod tests {
         assert_eq!(ask("POST", all, &namespace), ("api.create", 409, Outcome::Nothing));
         assert_eq!(ask("GET", one, &Value::Null), ("api.show", 200, Outcome::Nothing));
         assert_eq!(ask("GET", "/api/v1/nodes", &Value::Null), ("api.list", 200, Outcome::Nothing));
-        assert_eq!(KubernetesAsk::read(("GET", "/version", ""), b""), None, "that is the Docker Engine's");
+        assert_eq!(KubernetesRequest::read(("GET", "/version", ""), b""), None, "that is the Docker Engine's");
     }
 }

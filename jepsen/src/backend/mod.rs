@@ -1,25 +1,24 @@
 //! A scripted Docker endpoint: real HTTP, no containers.
 //!
-//! Members use it through their ordinary driver; all they are told is an address. Behind it is a small world of networks, containers and their
-//! volumes with Docker's rules: a container's name and a bridge's interface are unique, ids are never used again, a list shows what
-//! carries a label. It is what invariants about effects are checked from, because it sees every call and nothing of what members say
-//! of themselves:
+//! Members reach it through their ordinary driver, given only its address. It models networks, containers and volumes with Docker's rules:
+//! container names and bridge interfaces are unique, ids are never reused, and lists filter by label. It sees every call and none of the
+//! members' own claims, so the invariants about effects are checked against it.
 //!
-//! * Every call is written into one **journal** with the places, in one counter, at which it arrived, took effect and was answered,
-//!   and with the words of its caller: member, incarnation, cluster, epoch, operation, step.
-//! * A **script** makes calls slow, late, failing or hanging, loses the answer after the effect, or lets clusters be well and ill in
-//!   turn. What has arrived takes effect even when the caller is gone: that is how calls of a dead owner come to act under its successor.
-//! * The **fence**: the highest epoch seen of each cluster, raised by any call. Switched on, changes of a lower epoch are refused;
-//!   switched off, as real Docker, they act, and are counted.
+//! * The **journal** records each call with the sequence numbers of its arrival, effect and response, and with its caller: member,
+//!   incarnation, cluster, epoch, operation and step.
+//! * The **script** makes calls slow, late, failing or hanging, drops the response after the effect, or makes cluster health flap. A call
+//!   that has arrived takes effect even if its caller is gone, so a dead owner's call can act after its successor has taken over.
+//! * The **fence** is the highest epoch that any call has carried for a cluster. When it is on, changes from a lower epoch are rejected.
+//!   When it is off, as with real Docker, they take effect and are counted.
 //!
-//! Beside the Docker endpoint stand, under paths of their own, further shapes: a tiny cloud of stacks that take their time ([`heat`]), a Marathon
-//! whose deployments lock its apps ([`marathon`]), a manager of a swarm ([`swarm`]), and a Kubernetes API on which nothing runs ([`kubernetes`]). All
-//! are in one journal, and under one script.
+//! The same server, journal and script also provide Heat ([`heat`]), Marathon ([`marathon`]), a Swarm manager ([`swarm`]) and an idle
+//! Kubernetes API ([`kubernetes`]).
 //!
-//! In reading order: [`caller`], [`journal`], [`ask`], [`events`], [`world`], [`heat`], [`marathon`], [`swarm`], [`kubernetes`], [`script`], [`server`].
+//! In reading order: [`caller`], [`journal`], [`ask`], [`events`], [`world`], [`heat`], [`marathon`], [`swarm`], [`kubernetes`],
+//! [`script`], [`server`].
 //!
-//! Deliberately absent: images (every image is there), events of anything but containers, executions, and any type of the
-//! product or of its client library: the paths and shapes are written here a second time, from Docker's own description of its API.
+//! Not implemented: images (every image exists), events other than those of containers, and exec. No type is shared with the product or its
+//! client library: paths and payloads are written from Docker's API description.
 
 pub mod ask;
 pub mod caller;
@@ -36,7 +35,7 @@ pub mod swarm;
 mod tests;
 pub mod world;
 
-pub use ask::Ask;
+pub use ask::BackendRequest;
 pub use caller::Caller;
 pub use events::Event;
 pub use journal::{Call, Journal, Outcome};

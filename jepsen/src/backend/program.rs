@@ -1,23 +1,23 @@
-//! What a program does where nothing runs: read from its image (`invalid`), its path (`/no/such`) and its command line (`exit 3`).
+//! Derives a fake program's behaviour from its image (`invalid`), path (`/no/such`) and command line (`exit 3`).
 
-/// How long something runs that comes to its end by itself, nanoseconds.
+/// The run time of a program that exits by itself, in nanoseconds.
 pub(super) const SHORT: u64 = 50_000_000;
 
-/// What becomes of a program.
+/// The behaviour of a fake program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Program {
-    /// Nobody has its image.
+    /// The image cannot be pulled.
     NotPulled,
-    /// Its image has no such program.
+    /// The image lacks the executable.
     NotFound,
-    /// It runs for a moment and ends with this status.
+    /// Runs briefly and exits with this status.
     Ends(u64),
-    /// It runs.
+    /// Runs until it is stopped.
     Runs,
 }
 
 impl Program {
-    /// What an image does with these arguments.
+    /// Derives the behaviour from an image and its arguments.
     pub(super) fn of(image: &str, args: &[&str]) -> Self {
         match args {
             _ if image.contains("invalid") => Self::NotPulled,

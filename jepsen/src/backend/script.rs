@@ -1,55 +1,55 @@
-//! How the backend behaves: what may happen to a call on its way.
+//! The delays and failures that the backend injects into calls.
 
 use std::time::Duration;
 
-use super::{Ask, Caller};
-use crate::Chance;
+use super::{BackendRequest, Caller};
+use crate::RandomSource;
 
-/// The behaviour. Percentages are of all changes; looks are only slow.
+/// The backend's delays and failures. Percentages refer to mutating calls; reads are only delayed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Script {
     /// Whether changes of a lower epoch than the highest seen are refused.
     pub fence: bool,
-    /// How long a look takes.
+    /// The latency of a read.
     pub look: Duration,
-    /// How long a change takes before it has its effect, from and to.
+    /// The range of the delay before a change takes effect.
     pub change: (Duration, Duration),
-    /// So many of 100 changes have their effect this much later, from and to: longer than a lease, shorter than what the product
-    /// grants a backend to finish what it was told.
+    /// The percentage of late changes, and the range of their delay: longer than a lease, but shorter than the time that the product allows
+    /// a backend to finish a call.
     pub late: (u64, Duration, Duration),
-    /// So many of 100 changes lose their answer after the effect.
+    /// The percentage of changes whose response is lost after the effect.
     pub lost: u64,
-    /// So many of 100 changes fail without an effect.
+    /// The percentage of changes that fail without an effect.
     pub failed: u64,
-    /// So many of 100 clusters get no answer to any call, for this long from each call's arrival; then the connection breaks.
+    /// The percentage of clusters whose calls all hang, and the time from a call's arrival until its connection breaks.
     pub hang: (u64, Duration),
-    /// One look in so many finds its cluster in the other health than the look before, well or ill; 0: none does.
+    /// One poll in this many flips its cluster's health; 0 disables flapping.
     pub flap: u64,
-    /// How long an action on a stack, a deployment of an app, or a change of a service goes on after it was accepted, from and to.
+    /// The range of the duration of a stack action, app deployment or service update after it is accepted.
     pub stack: (Duration, Duration),
-    /// So many of 100 actions on stacks fail in the end; so many of 100 deployments find nothing that runs.
+    /// The percentage of stack actions that fail, and of deployments whose tasks never start.
     pub stack_failed: u64,
 }
 
-/// What happens to one call.
+/// The scripted treatment of one call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Fate {
-    /// How long before it is judged.
+pub struct CallOutcome {
+    /// The delay before the call is evaluated.
     pub before: Duration,
     /// Whether it fails without an effect.
     pub fails: bool,
-    /// Whether the answer is lost.
+    /// Whether the response is lost.
     pub loses: bool,
-    /// Whether it never has an effect or an answer.
+    /// Whether the call hangs without effect or response.
     pub hangs: bool,
-    /// How long an action on a stack, or a deployment, that it begins goes on.
+    /// The duration of the stack action or deployment that the call starts.
     pub takes: Duration,
     /// Whether that fails.
     pub breaks: bool,
 }
 
 impl Default for Script {
-    /// Quick, honest, without a fence: a well Docker Engine.
+    /// Behaves like a healthy Docker Engine: fast, reliable and without fencing.
     fn default() -> Self {
         Self {
             fence: false,
@@ -67,7 +67,7 @@ impl Default for Script {
 }
 
 impl Script {
-    /// Slow, sometimes late, failing, or silent after the effect.
+    /// Returns a script that is slow and sometimes applies calls late, fails them or loses the response.
     #[must_use]
     pub fn troubled(fence: bool) -> Self {
         Self {
@@ -81,31 +81,31 @@ impl Script {
         }
     }
 
-    /// What happens to this call.
-    pub fn fate(&self, ask: &Ask, caller: Option<&Caller>, chance: &mut Chance) -> Fate {
+    /// Draws the treatment of a call.
+    pub fn fate(&self, ask: &BackendRequest, caller: Option<&Caller>, rng: &mut RandomSource) -> CallOutcome {
         let hangs = caller.is_some_and(|caller| self.hangs(&caller.cluster));
         if hangs {
-            return Fate { before: self.hang.1, fails: false, loses: true, hangs, takes: Duration::ZERO, breaks: false };
+            return CallOutcome { before: self.hang.1, fails: false, loses: true, hangs, takes: Duration::ZERO, breaks: false };
         }
         if !ask.changes() {
-            return Fate { before: self.look, fails: false, loses: false, hangs, takes: Duration::ZERO, breaks: false };
+            return CallOutcome { before: self.look, fails: false, loses: false, hangs, takes: Duration::ZERO, breaks: false };
         }
-        let late = chance.percent(self.late.0);
+        let late = rng.percent(self.late.0);
         let (from, to) = if late { (self.late.1, self.late.2) } else { self.change };
         let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
-        let before = Duration::from_micros(chance.between(micros(from), micros(to)));
-        let (fails, loses) = (chance.percent(self.failed), chance.percent(self.lost));
-        if !matches!(ask, Ask::Heat(_) | Ask::Marathon(_) | Ask::Swarm(_)) {
-            return Fate { before, fails, loses, hangs, takes: Duration::ZERO, breaks: false };
+        let before = Duration::from_micros(rng.between(micros(from), micros(to)));
+        let (fails, loses) = (rng.percent(self.failed), rng.percent(self.lost));
+        if !matches!(ask, BackendRequest::Heat(_) | BackendRequest::Marathon(_) | BackendRequest::Swarm(_)) {
+            return CallOutcome { before, fails, loses, hangs, takes: Duration::ZERO, breaks: false };
         }
-        let takes = Duration::from_micros(chance.between(micros(self.stack.0), micros(self.stack.1)));
-        Fate { before, fails, loses, hangs, takes, breaks: chance.percent(self.stack_failed) }
+        let takes = Duration::from_micros(rng.between(micros(self.stack.0), micros(self.stack.1)));
+        CallOutcome { before, fails, loses, hangs, takes, breaks: rng.percent(self.stack_failed) }
     }
 
-    /// Whether the backend is silent for this cluster: the same ones at every call.
+    /// Returns whether calls for this cluster hang. The choice is stable across calls.
     #[must_use]
     pub fn hangs(&self, cluster: &str) -> bool {
-        Chance::seeded(0).fork(cluster).percent(self.hang.0)
+        RandomSource::seeded(0).fork(cluster).percent(self.hang.0)
     }
 }
 
@@ -123,11 +123,11 @@ mod tests {
 
     #[test]
     fn looks_never_fail_and_changes_do_what_the_script_says() {
-        let mut chance = Chance::seeded(1);
+        let mut rng = RandomSource::seeded(1);
         let script = Script { failed: 100, lost: 100, ..Script::default() };
-        let look = script.fate(&Ask::Engine("info"), None, &mut chance);
+        let look = script.fate(&BackendRequest::Engine("info"), None, &mut rng);
         assert!(!look.fails && !look.loses);
-        let change = script.fate(&Ask::RemoveNetwork("x".into()), None, &mut chance);
+        let change = script.fate(&BackendRequest::RemoveNetwork("x".into()), None, &mut rng);
         assert!(change.fails && change.loses && change.before <= script.change.1);
     }
 }

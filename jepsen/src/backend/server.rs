@@ -1,7 +1,7 @@
-//! The endpoint itself: connections, the life of a call, the end.
+//! The backend's HTTP server: connections, call handling and shutdown.
 //!
-//! A call's effect runs in a task of its own: whoever hangs up, or dies, does not take back what it has sent. All tasks are owned by the
-//! backend and end with it.
+//! Each call takes effect in its own task, so a caller that disconnects or dies does not cancel it. The backend owns all tasks and ends
+//! them on shutdown.
 
 use std::{
     collections::BTreeSet,
@@ -31,21 +31,21 @@ use tokio::{
 };
 
 use super::{
-    Ask, Caller, Event, Journal, Outcome, Script, World, events,
-    heat::{HeatAsk, Pace},
+    BackendRequest, Caller, Event, Journal, Outcome, Script, World, events,
+    heat::{HeatRequest, Pace},
     journal::Line,
-    kubernetes::{self, KubernetesAsk},
-    marathon::MarathonAsk,
-    script::Fate,
-    swarm::SwarmAsk,
+    kubernetes::{self, KubernetesRequest},
+    marathon::MarathonRequest,
+    script::CallOutcome,
+    swarm::SwarmRequest,
     world::{Answer, Effect},
 };
-use crate::{Chance, Clock, Error};
+use crate::{Clock, Error, RandomSource};
 
 /// The longest body of a request that is read, in bytes.
 const BODY: usize = 1 << 20;
 
-/// How long a call of a cluster that is held gets no answer.
+/// The time for which a call for a held cluster hangs.
 const HELD: Duration = Duration::from_secs(60);
 
 /// A running backend; it ends when dropped.
@@ -60,12 +60,12 @@ pub struct Backend {
 struct Inner {
     clock: Clock,
     script: RwLock<Script>,
-    /// World and journal change together: an effect and its place are one moment.
+    /// One lock covers state and journal, so that an effect and its sequence number are atomic.
     state: Mutex<State>,
-    chance: Mutex<Chance>,
-    /// To whoever listens.
+    rng: Mutex<RandomSource>,
+    /// Broadcasts container events to subscribers.
     events: broadcast::Sender<Event>,
-    /// Effects under way.
+    /// Effects in flight.
     effects: Mutex<JoinSet<()>>,
 }
 
@@ -73,30 +73,30 @@ struct Inner {
 struct State {
     world: World,
     journal: Journal,
-    /// Clusters that get no answer.
+    /// Clusters whose calls hang.
     held: BTreeSet<String>,
-    /// While it is there, the first look at a cluster that was just made fails; those whose look has failed.
+    /// If set, the first poll of each new cluster fails. Holds the clusters whose poll has already failed.
     blinked: Option<BTreeSet<String>>,
-    /// Clusters that are ill: a look at them fails.
+    /// Unhealthy clusters, whose polls fail.
     ill: BTreeSet<String>,
-    /// Looks at how clusters are, and how many of them found another health than the look before.
-    sights: (u64, u64),
+    /// The number of health polls, and how many of them found a change.
+    polls: (u64, u64),
 }
 
 impl State {
-    /// Whether this look fails.
+    /// Returns whether this is a first poll that must fail.
     fn blinks(&mut self, caller: &Caller) -> bool {
         &*caller.step == "finish" && self.blinked.as_mut().is_some_and(|done| done.insert(caller.cluster.to_string()))
     }
 
-    /// Whether this is a look at an ill cluster; one in `flap` finds it otherwise than the look before.
-    fn finds_ill(&mut self, ask: &Ask, caller: &Caller, flap: u64) -> bool {
-        if *ask != Ask::Engine("info") || caller.operation.is_some() {
+    /// Returns whether this polls an unhealthy cluster. One poll in `flap` flips the health.
+    fn finds_ill(&mut self, ask: &BackendRequest, caller: &Caller, flap: u64) -> bool {
+        if *ask != BackendRequest::Engine("info") || caller.operation.is_some() {
             return false;
         }
-        self.sights.0 += 1;
-        if flap > 0 && self.sights.0.is_multiple_of(flap) {
-            self.sights.1 += 1;
+        self.polls.0 += 1;
+        if flap > 0 && self.polls.0.is_multiple_of(flap) {
+            self.polls.1 += 1;
             if !self.ill.remove(&*caller.cluster) {
                 self.ill.insert(caller.cluster.to_string());
             }
@@ -105,30 +105,30 @@ impl State {
     }
 }
 
-/// The body of an answer.
+/// A response body.
 type Body = UnsyncBoxBody<Bytes, Infallible>;
 
-/// The answer is not sent: the connection breaks.
+/// Breaks the connection instead of responding.
 #[derive(Debug, thiserror::Error)]
 #[error("the answer is lost")]
 struct Lost;
 
 impl Backend {
     /// Listens on a free port of 127.0.0.1.
-    pub async fn start(clock: Clock, chance: Chance, script: Script, journal: Journal) -> Result<Self, Error> {
-        Self::start_on(Ipv4Addr::LOCALHOST, clock, chance, script, journal).await
+    pub async fn start(clock: Clock, rng: RandomSource, script: Script, journal: Journal) -> Result<Self, Error> {
+        Self::start_on(Ipv4Addr::LOCALHOST, clock, rng, script, journal).await
     }
 
     /// Listens on a free port of `host`.
-    pub async fn start_on(host: Ipv4Addr, clock: Clock, chance: Chance, script: Script, journal: Journal) -> Result<Self, Error> {
-        let failed = |error: std::io::Error| Error::Setup(format!("the scripted backend cannot listen: {error}"));
+    pub async fn start_on(host: Ipv4Addr, clock: Clock, rng: RandomSource, script: Script, journal: Journal) -> Result<Self, Error> {
+        let failed = |error: std::io::Error| Error::Setup(format!("the scripted backend failed to listen: {error}"));
         let listener = TcpListener::bind((host, 0)).await.map_err(failed)?;
         let address = listener.local_addr().map_err(failed)?;
         let inner = Inner {
             clock,
             script: RwLock::new(script),
             state: Mutex::new(State { world: World::at(format!("tcp://{address}")), journal, ..State::default() }),
-            chance: Mutex::new(chance),
+            rng: Mutex::new(rng),
             events: broadcast::Sender::new(events::BEHIND),
             effects: Mutex::default(),
         };
@@ -138,31 +138,31 @@ impl Backend {
         Ok(Self { address, inner, _accepts: accepts })
     }
 
-    /// What a member is told: `tcp://host:port`.
+    /// Returns the Docker address for members: `tcp://host:port`.
     #[must_use]
     pub fn endpoint(&self) -> String {
         format!("tcp://{}", self.address)
     }
 
-    /// Where the cloud's Keystone answers: `http://host:port/identity/v3`.
+    /// Returns the Keystone URL: `http://host:port/identity/v3`.
     #[must_use]
     pub fn identity(&self) -> String {
         format!("http://{}/identity/v3", self.address)
     }
 
-    /// Where Marathon and a master of Mesos answer: `http://host:port`.
+    /// Returns the URL of Marathon and the Mesos master: `http://host:port`.
     #[must_use]
     pub fn marathon(&self) -> String {
         format!("http://{}", self.address)
     }
 
-    /// Where a Kubernetes API answers: `http://host:port/kubernetes`.
+    /// Returns the URL of the Kubernetes API: `http://host:port/kubernetes`.
     #[must_use]
     pub fn kubernetes(&self) -> String {
         format!("http://{}{}", self.address, kubernetes::PATH)
     }
 
-    /// Changes the world behind everybody's back.
+    /// Changes the backend's state directly, bypassing the journal.
     pub fn meddle<T>(&self, change: impl FnOnce(&mut World) -> T) -> T {
         let state = &mut *self.inner.state();
         let changed = change(&mut state.world);
@@ -175,7 +175,7 @@ impl Backend {
         *self.inner.script.write().unwrap_or_else(PoisonError::into_inner) = script;
     }
 
-    /// How it behaves now.
+    /// Returns the current script.
     #[must_use]
     pub fn script(&self) -> Script {
         self.inner.script()
@@ -187,47 +187,47 @@ impl Backend {
         look(&state.world, &state.journal)
     }
 
-    /// The moment on the run's clock, nanoseconds.
+    /// Returns the time on the run's clock, in nanoseconds.
     #[must_use]
     pub fn now(&self) -> u64 {
         self.inner.clock.now()
     }
 
-    /// Forgets how clusters were looked at so far, and counts from here on.
+    /// Discards the recorded polls and starts a new window.
     pub fn begin_window(&self) {
         self.inner.state().journal.begin_window();
     }
 
-    /// No call for this cluster is answered or carried out any more: each breaks after a long time.
+    /// Makes all further calls for this cluster hang without effect, and break after a long time.
     pub fn hold(&self, cluster: &str) {
         self.inner.state().held.insert(cluster.to_owned());
     }
 
-    /// From now on, or no longer: the first look at a cluster that was just made fails.
+    /// Sets whether the first poll of each new cluster fails.
     pub fn blink(&self, begin: bool) {
         self.inner.state().blinked = begin.then(BTreeSet::new);
     }
 
-    /// How many looks found another health than the look before.
+    /// Returns the number of polls that found a health change.
     #[must_use]
     pub fn health_changes(&self) -> u64 {
-        self.inner.state().sights.1
+        self.inner.state().polls.1
     }
 
-    /// How many listen to what happens.
+    /// Returns the number of event subscribers.
     #[must_use]
     pub fn listeners(&self) -> usize {
         self.inner.events.receiver_count()
     }
 
-    /// Something happens outside that nobody called for; the HTTP status it would have had.
-    pub fn happen(&self, ask: &Ask) -> u16 {
-        self.meddle(|world| world.carry_out(ask).0.status)
+    /// Applies a request that no member sent, and returns its HTTP status.
+    pub fn happen(&self, ask: &BackendRequest) -> u16 {
+        self.meddle(|world| world.execute(ask).0.status)
     }
 
-    /// Writes the journal into a folder.
-    pub fn write(&self, folder: &Path) -> Result<(), Error> {
-        self.look(|_, journal| journal.write(&folder.join("journal.jsonl")))
+    /// Writes the journal into a directory.
+    pub fn write(&self, directory: &Path) -> Result<(), Error> {
+        self.look(|_, journal| journal.write(&directory.join("journal.jsonl")))
     }
 }
 
@@ -244,10 +244,10 @@ async fn accept(listener: TcpListener, inner: Arc<Inner>) {
 }
 
 async fn connection(stream: TcpStream, inner: Arc<Inner>) {
-    // Small answers to small questions: nothing is gained by waiting for more.
+    // Requests and responses are small, so Nagle's algorithm only adds latency.
     stream.set_nodelay(true).ok();
     let service = service_fn(|request| Inner::serve(Arc::clone(&inner), request));
-    // A lost answer and a client that hangs up both end here, and both are meant.
+    // Lost responses and client disconnects both end here, and both are expected.
     http1::Builder::new().serve_connection(TokioIo::new(stream), service).await.ok();
 }
 
@@ -270,7 +270,7 @@ impl Inner {
         }
         let (caller, line) = match Caller::read(&head.headers) {
             // A member asks for the engine's ID on behalf of no bay, so this is no poll of one.
-            Some(caller) if &*caller.step == "engine-id" && ask == Ask::Engine("info") => {
+            Some(caller) if &*caller.step == "engine-id" && ask == BackendRequest::Engine("info") => {
                 self.state().journal.listen(ask.verb());
                 (None, None)
             }
@@ -284,10 +284,10 @@ impl Inner {
         let own = Arc::clone(&self);
         self.own(async move {
             sleep(fate.before).await;
-            // Held meanwhile: whoever asks for that learns of a cluster only when its first calls are under way.
+            // A test learns a cluster's id only when its first calls are in flight, so the hold may have been set meanwhile.
             let fate = if own.is_held(caller.as_ref()) && !fate.hangs {
                 sleep(HELD).await;
-                Fate { hangs: true, ..fate }
+                CallOutcome { hangs: true, ..fate }
             } else {
                 fate
             };
@@ -303,16 +303,16 @@ impl Inner {
         Ok(response(answer, &ask))
     }
 
-    /// What somebody hears who listens; `None`: that is not what he asks for.
-    fn heard(&self, ask: &Ask) -> Option<BoxStream<'static, Bytes>> {
+    /// Returns the stream for a watch or event request, or `None` for any other request.
+    fn heard(&self, ask: &BackendRequest) -> Option<BoxStream<'static, Bytes>> {
         match ask {
-            Ask::Events(filters) => Some(events::lines(self.events.subscribe(), filters.clone()).boxed()),
-            Ask::Kubernetes(KubernetesAsk::Watch(time)) => Some(kubernetes::silence(*time).boxed()),
+            BackendRequest::Events(filters) => Some(events::lines(self.events.subscribe(), filters.clone()).boxed()),
+            BackendRequest::Kubernetes(KubernetesRequest::Watch(time)) => Some(kubernetes::silence(*time).boxed()),
             _ => None,
         }
     }
 
-    /// Tells what has happened to containers; nobody need listen.
+    /// Broadcasts pending container events, even if there is no subscriber.
     fn tell(&self, world: &mut World) {
         for event in world.told() {
             self.events.send(event).ok();
@@ -323,17 +323,17 @@ impl Inner {
         caller.is_some_and(|caller| self.state().held.contains(&*caller.cluster))
     }
 
-    fn fate(&self, ask: &Ask, caller: Option<&Caller>) -> Fate {
+    fn fate(&self, ask: &BackendRequest, caller: Option<&Caller>) -> CallOutcome {
         if self.is_held(caller) {
-            return Fate { before: HELD, loses: true, hangs: true, takes: Duration::ZERO, breaks: false, fails: false };
+            return CallOutcome { before: HELD, loses: true, hangs: true, takes: Duration::ZERO, breaks: false, fails: false };
         }
         let script = self.script();
         let fails = |state: &mut State, caller| state.blinks(caller) || state.finds_ill(ask, caller, script.flap);
         if caller.is_some_and(|caller| fails(&mut self.state(), caller)) {
-            return Fate { before: Duration::ZERO, loses: false, hangs: false, takes: Duration::ZERO, breaks: false, fails: true };
+            return CallOutcome { before: Duration::ZERO, loses: false, hangs: false, takes: Duration::ZERO, breaks: false, fails: true };
         }
-        let mut chance = self.chance.lock().unwrap_or_else(PoisonError::into_inner);
-        script.fate(ask, caller, &mut chance)
+        let mut rng = self.rng.lock().unwrap_or_else(PoisonError::into_inner);
+        script.fate(ask, caller, &mut rng)
     }
 
     /// Runs an effect on the backend's own account.
@@ -343,8 +343,8 @@ impl Inner {
         effects.spawn(effect);
     }
 
-    /// The moment of the effect. `None`: the call hangs and breaks.
-    fn judge(&self, line: Line, ask: &Ask, caller: Option<&Caller>, fate: Fate) -> Option<Answer> {
+    /// Evaluates the call and applies its effect. Returns `None` if the call hangs.
+    fn judge(&self, line: Line, ask: &BackendRequest, caller: Option<&Caller>, fate: CallOutcome) -> Option<Answer> {
         let fence = self.script.read().unwrap_or_else(PoisonError::into_inner).fence;
         let state = &mut *self.state();
         if fate.hangs || fate.fails {
@@ -359,32 +359,32 @@ impl Inner {
         }
         let takes = u64::try_from(fate.takes.as_nanos()).unwrap_or(u64::MAX);
         state.world.pass(Pace { now: self.clock.now(), takes, fails: fate.breaks });
-        let (answer, Effect { outcome, name }) = state.world.carry_out(ask);
+        let (answer, Effect { outcome, name }) = state.world.execute(ask);
         self.tell(&mut state.world);
         state.journal.judge(line, outcome, name.as_deref());
         Some(answer)
     }
 }
 
-/// What is asked for: of the cloud, of Kubernetes, of Marathon, of a swarm, or of the engine.
-fn asked(head: &Parts, body: &[u8]) -> Ask {
+/// Parses a request to the cloud, Kubernetes, Marathon, Swarm or the engine.
+fn asked(head: &Parts, body: &[u8]) -> BackendRequest {
     let header = |name: &str| head.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let (method, path, query) = (head.method.as_str(), head.uri.path(), head.uri.query().unwrap_or_default());
-    if let Some(ask) = HeatAsk::read((method, path, query), (header("host"), header("x-auth-token")), body) {
-        return Ask::Heat(ask);
+    if let Some(ask) = HeatRequest::read((method, path, query), (header("host"), header("x-auth-token")), body) {
+        return BackendRequest::Heat(ask);
     }
-    if let Some(ask) = KubernetesAsk::read((method, path, query), body) {
-        return Ask::Kubernetes(ask);
+    if let Some(ask) = KubernetesRequest::read((method, path, query), body) {
+        return BackendRequest::Kubernetes(ask);
     }
-    if let Some(ask) = MarathonAsk::read((method, path, query), header("authorization"), body) {
-        return Ask::Marathon(ask);
+    if let Some(ask) = MarathonRequest::read((method, path, query), header("authorization"), body) {
+        return BackendRequest::Marathon(ask);
     }
-    SwarmAsk::read((method, path, query), body).map_or_else(|| Ask::read(method, path, query, body), Ask::Swarm)
+    SwarmRequest::read((method, path, query), body).map_or_else(|| BackendRequest::read(method, path, query, body), BackendRequest::Swarm)
 }
 
-fn response(answer: Answer, ask: &Ask) -> Response<Body> {
+fn response(answer: Answer, ask: &BackendRequest) -> Response<Body> {
     let (kind, body) = match (&answer.body, ask) {
-        (_, Ask::Logs(_)) if answer.status == 200 => ("application/vnd.docker.raw-stream", framed(b"scripted\n")),
+        (_, BackendRequest::Logs(_)) if answer.status == 200 => ("application/vnd.docker.raw-stream", framed(b"scripted\n")),
         (Value::Null, _) => ("text/plain", Bytes::new()),
         (Value::String(words), _) => ("text/plain", words.clone().into()),
         (body, _) => ("application/json", body.to_string().into()),
@@ -398,7 +398,7 @@ fn response(answer: Answer, ask: &Ask) -> Response<Body> {
     response
 }
 
-/// One piece of standard output in the framing of Docker's streams.
+/// Frames a chunk of stdout as in Docker's multiplexed streams.
 fn framed(line: &[u8]) -> Bytes {
     let length = u32::try_from(line.len()).unwrap_or(u32::MAX).to_be_bytes();
     [&[1, 0, 0, 0], &length, line].into_iter().flatten().copied().collect::<Vec<u8>>().into()

@@ -1,4 +1,4 @@
-//! The backend over real HTTP: what is journaled, what acts, what is lost.
+//! Tests of the backend over real HTTP: journaling, effects and lost responses.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use serde_json::json;
 use tokio::time::sleep;
 
 use super::*;
-use crate::{Chance, Clock};
+use crate::{Clock, RandomSource};
 
 struct Rig {
     backend: Backend,
@@ -16,7 +16,7 @@ struct Rig {
 
 impl Rig {
     async fn with(script: Script) -> Self {
-        let backend = Backend::start(Clock::start(), Chance::seeded(1), script, Journal::default()).await.unwrap();
+        let backend = Backend::start(Clock::start(), RandomSource::seeded(1), script, Journal::default()).await.unwrap();
         Self { backend, client: Client::builder().no_proxy().build().unwrap() }
     }
 
@@ -88,7 +88,7 @@ async fn a_hanging_cluster_gets_no_answer() {
 async fn who_listens_makes_no_call_and_is_counted() {
     let rig = Rig::with(Script::default()).await;
     assert_eq!(rig.send(Method::GET, "/kubernetes/api/v1/pods?watch=true&timeoutSeconds=0", 7).await.unwrap(), 200);
-    rig.backend.look(|_, journal| assert_eq!((journal.calls().len(), journal.for_nobody().get("api.watch")), (0, Some(&1))));
+    rig.backend.look(|_, journal| assert_eq!((journal.calls().len(), journal.without_cluster().get("api.watch")), (0, Some(&1))));
 }
 
 #[tokio::test]

@@ -1,11 +1,11 @@
-//! Networks, containers and volumes with Docker's rules; pure: a request in, an answer and an effect out.
+//! A pure model of Docker's networks, containers and volumes: maps a request to a response and an effect.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value, json};
 
 use super::{
-    Ask, Event, Outcome,
+    BackendRequest, Event, Outcome,
     ask::Action,
     heat::{Heat, Pace},
     kubernetes::Kubernetes,
@@ -14,12 +14,12 @@ use super::{
 };
 use crate::check::inventory::Seen;
 
-/// The label that says which cluster a thing belongs to.
+/// The label that assigns a resource to a cluster.
 const CLUSTER: &str = "jeroboam.cluster";
 /// The option that names a network's bridge interface, unique in an engine.
 const INTERFACE: &str = "com.docker.network.bridge.name";
 
-/// What is answered: status, body.
+/// A response: status and body.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Answer {
     /// HTTP status.
@@ -31,17 +31,17 @@ pub struct Answer {
 }
 
 impl Answer {
-    /// An answer without anything special about it.
+    /// Creates a response with only a status and a body.
     #[must_use]
     pub fn plain(status: u16, body: Value) -> Self {
         Self { status, body, token: None }
     }
 }
 
-/// What a request did, and to which outside name.
+/// The effect of a request, and the backend name that it affected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Effect {
-    /// What became of it.
+    /// The outcome of a call.
     pub outcome: Outcome,
     /// The name of the object, when there is one.
     pub name: Option<String>,
@@ -84,7 +84,7 @@ struct Container {
     state: State,
 }
 
-/// All there is.
+/// The state of all scripted backends.
 #[derive(Clone, Debug, Default)]
 pub struct World {
     next: u64,
@@ -94,7 +94,7 @@ pub struct World {
     names: BTreeMap<String, String>,
     /// The labels of volumes, by name, which is their id.
     volumes: BTreeMap<String, Map<String, Value>>,
-    /// Ids of what carries a cluster's label.
+    /// The ids of labelled resources, by cluster.
     tagged: BTreeMap<String, BTreeSet<String>>,
     /// The stacks of the cloud beside it.
     pub heat: Heat,
@@ -102,22 +102,22 @@ pub struct World {
     pub marathon: Marathon,
     /// The services of the swarm beside it.
     pub swarm: Swarm,
-    /// What the Kubernetes API beside it has.
+    /// The state of the scripted Kubernetes.
     pub kubernetes: Kubernetes,
-    /// What has happened to containers and has not been told yet.
+    /// Container events that have not been broadcast yet.
     untold: Vec<Event>,
-    /// Where the engine of every stack answers.
+    /// The engine address that every stack reports.
     docker: String,
 }
 
 impl World {
-    /// One whose engine answers at this address.
+    /// Creates an empty state whose engine has this address.
     #[must_use]
     pub fn at(docker: String) -> Self {
         Self { docker, ..Self::default() }
     }
 
-    /// Lets time pass: what stood on the machines of a stack goes with it.
+    /// Advances time. Deleting a stack also deletes the resources on its machines.
     pub fn pass(&mut self, pace: Pace) {
         self.marathon.pass(pace);
         self.swarm.pass(pace);
@@ -133,40 +133,40 @@ impl World {
     }
 
     /// Carries out a request.
-    pub fn carry_out(&mut self, ask: &Ask) -> (Answer, Effect) {
+    pub fn execute(&mut self, ask: &BackendRequest) -> (Answer, Effect) {
         match ask {
-            Ask::Engine(word) => looked(engine(word)),
-            Ask::Networks(label) => looked(self.list_networks(label.as_deref())),
-            Ask::MakeNetwork(body) => self.make_network(body),
-            Ask::RemoveNetwork(id) => self.remove_network(id),
-            Ask::Containers(label) => looked(self.list_containers(label.as_deref())),
-            Ask::Container(key) => match self.find(key) {
+            BackendRequest::Engine(word) => looked(engine(word)),
+            BackendRequest::Networks(label) => looked(self.list_networks(label.as_deref())),
+            BackendRequest::MakeNetwork(body) => self.make_network(body),
+            BackendRequest::RemoveNetwork(id) => self.remove_network(id),
+            BackendRequest::Containers(label) => looked(self.list_containers(label.as_deref())),
+            BackendRequest::Container(key) => match self.find(key) {
                 Some((id, one)) => looked(shown(id, one)),
                 None => nothing(404, "No such container"),
             },
-            Ask::MakeContainer(name, body) => self.make_container(name, body),
-            Ask::Act(key, action) => self.act(key, *action),
-            Ask::RemoveContainer(key) => self.remove_container(key),
-            Ask::Logs(key) => match self.find(key) {
+            BackendRequest::MakeContainer(name, body) => self.make_container(name, body),
+            BackendRequest::Act(key, action) => self.act(key, *action),
+            BackendRequest::RemoveContainer(key) => self.remove_container(key),
+            BackendRequest::Logs(key) => match self.find(key) {
                 Some(_) => looked(Value::Null),
                 None => nothing(404, "No such container"),
             },
-            Ask::Volumes(label) => looked(self.list_volumes(label.as_deref())),
-            Ask::Volume(name) => match self.volumes.get(name) {
+            BackendRequest::Volumes(label) => looked(self.list_volumes(label.as_deref())),
+            BackendRequest::Volume(name) => match self.volumes.get(name) {
                 Some(labels) => looked(volume(name, labels)),
                 None => nothing(404, "no such volume"),
             },
-            Ask::RemoveVolume(name) => self.remove_volume(name),
-            Ask::Image(name) => looked(json!({"Id": "sha256:0", "RepoTags": [name]})),
-            Ask::Heat(ask) => self.heat.carry_out(ask, &self.docker),
-            Ask::Marathon(ask) => self.marathon.carry_out(ask),
-            Ask::Swarm(ask) => self.swarm.carry_out(ask),
-            Ask::Kubernetes(ask) => self.kubernetes.carry_out(ask),
-            Ask::Events(_) | Ask::Unknown => nothing(501, "the scripted backend does not speak this part of the API"),
+            BackendRequest::RemoveVolume(name) => self.remove_volume(name),
+            BackendRequest::Image(name) => looked(json!({"Id": "sha256:0", "RepoTags": [name]})),
+            BackendRequest::Heat(ask) => self.heat.execute(ask, &self.docker),
+            BackendRequest::Marathon(ask) => self.marathon.execute(ask),
+            BackendRequest::Swarm(ask) => self.swarm.execute(ask),
+            BackendRequest::Kubernetes(ask) => self.kubernetes.execute(ask),
+            BackendRequest::Events(_) | BackendRequest::Unknown => nothing(501, "the scripted backend does not speak this part of the API"),
         }
     }
 
-    /// What has happened to containers since this was last asked.
+    /// Takes the pending container events.
     pub fn told(&mut self) -> Vec<Event> {
         std::mem::take(&mut self.untold)
     }
@@ -175,7 +175,7 @@ impl World {
         self.untold.push(Event { action, id: id.to_owned(), labels: labels.clone() });
     }
 
-    /// Container objects of a cluster, as an inventory.
+    /// Returns the inventory of a cluster's containers.
     #[must_use]
     pub fn inventory(&self, cluster: &str) -> Vec<Seen> {
         let ids = self.tagged.get(cluster).into_iter().flatten();
@@ -189,7 +189,7 @@ impl World {
             .collect()
     }
 
-    /// How many networks each cluster has.
+    /// Returns the number of networks per cluster.
     #[must_use]
     pub fn networks(&self) -> BTreeMap<String, usize> {
         let mut count = BTreeMap::new();
@@ -199,7 +199,7 @@ impl World {
         count
     }
 
-    /// Every cluster that something is left of.
+    /// Returns every cluster that still has a resource.
     #[must_use]
     pub fn clusters(&self) -> BTreeSet<String> {
         self.tagged.iter().filter(|(_, ids)| !ids.is_empty()).map(|(cluster, _)| cluster.clone()).collect()
@@ -233,7 +233,7 @@ impl World {
             let one = self.networks.get(id)?;
             Some(json!({
                 "Name": one.name, "Id": id, "Driver": "bridge", "Scope": "local", "Labels": one.labels,
-                // Younger ones have a later time, which is all that anybody reads in it.
+                // Callers use this time only for ordering.
                 "Created": format!("2026-01-01T00:00:00.{:09}Z", one.made),
             }))
         };
@@ -299,7 +299,7 @@ impl World {
         done(201, json!({"Id": id, "Warnings": []}), Outcome::Made, name.to_owned())
     }
 
-    /// The volumes that a container mounts: made where they are not there yet.
+    /// Returns the volumes that a container mounts, creating missing ones.
     fn make_volumes(&mut self, body: &Value) -> Vec<String> {
         let mounts = body.pointer("/HostConfig/Mounts").and_then(Value::as_array).into_iter().flatten();
         let mut names = Vec::new();
@@ -412,32 +412,34 @@ fn object(body: &Value, key: &str) -> Map<String, Value> {
 mod tests {
     use super::*;
 
-    fn network(cluster: &str) -> Ask {
-        Ask::MakeNetwork(json!({"Name": format!("jeroboam-{cluster}"), "Labels": {CLUSTER: cluster}, "Options": {INTERFACE: cluster}}))
+    fn network(cluster: &str) -> BackendRequest {
+        BackendRequest::MakeNetwork(
+            json!({"Name": format!("jeroboam-{cluster}"), "Labels": {CLUSTER: cluster}, "Options": {INTERFACE: cluster}}),
+        )
     }
 
-    fn container(name: &str, cluster: &str) -> Ask {
-        Ask::MakeContainer(name.to_owned(), json!({"Image": "i", "Labels": {CLUSTER: cluster, "jeroboam.container": name}}))
+    fn container(name: &str, cluster: &str) -> BackendRequest {
+        BackendRequest::MakeContainer(name.to_owned(), json!({"Image": "i", "Labels": {CLUSTER: cluster, "jeroboam.container": name}}))
     }
 
     #[test]
     fn names_and_interfaces_are_unique_and_ids_are_not_used_again() {
         let mut world = World::default();
-        assert_eq!(world.carry_out(&network("a")).0.status, 201);
-        let (answer, effect) = world.carry_out(&network("a"));
+        assert_eq!(world.execute(&network("a")).0.status, 201);
+        let (answer, effect) = world.execute(&network("a"));
         assert_eq!((answer.status, effect.outcome), (403, Outcome::Nothing));
-        let first = world.carry_out(&container("x", "a")).0.body;
-        assert_eq!(world.carry_out(&container("x", "b")).0.status, 409);
-        assert_eq!(world.carry_out(&Ask::RemoveContainer("x".into())).1.outcome, Outcome::Removed);
-        assert_ne!(world.carry_out(&container("x", "a")).0.body, first);
+        let first = world.execute(&container("x", "a")).0.body;
+        assert_eq!(world.execute(&container("x", "b")).0.status, 409);
+        assert_eq!(world.execute(&BackendRequest::RemoveContainer("x".into())).1.outcome, Outcome::Removed);
+        assert_ne!(world.execute(&container("x", "a")).0.body, first);
         assert_eq!(world.networks(), [("a".to_owned(), 1)].into());
     }
 
     #[test]
     fn a_container_goes_through_dockers_states() {
         let mut world = World::default();
-        world.carry_out(&container("x", "a"));
-        let mut act = |action| world.carry_out(&Ask::Act("x".into(), action)).0.status;
+        world.execute(&container("x", "a"));
+        let mut act = |action| world.execute(&BackendRequest::Act("x".into(), action)).0.status;
         assert_eq!([act(Action::Pause), act(Action::Start), act(Action::Start)], [409, 204, 304]);
         assert_eq!([act(Action::Pause), act(Action::Start), act(Action::Unpause)], [204, 409, 204]);
         assert_eq!([act(Action::Stop), act(Action::Stop), act(Action::Restart)], [204, 304, 204]);
@@ -451,26 +453,30 @@ mod tests {
         let mount = json!({"Type": "volume", "Source": "v", "VolumeOptions": {"Labels": {CLUSTER: "a"}}});
         let body = json!({"Image": "i", "Labels": {CLUSTER: "b"}, "HostConfig": {"Mounts": [mount]}});
         for name in ["x", "y"] {
-            assert_eq!(world.carry_out(&Ask::MakeContainer(name.to_owned(), body.clone())).0.status, 201);
+            assert_eq!(world.execute(&BackendRequest::MakeContainer(name.to_owned(), body.clone())).0.status, 201);
         }
-        let list = |world: &mut World, label: &str| world.carry_out(&Ask::Volumes(Some(label.to_owned()))).0.body["Volumes"].clone();
+        let list =
+            |world: &mut World, label: &str| world.execute(&BackendRequest::Volumes(Some(label.to_owned()))).0.body["Volumes"].clone();
         assert_eq!((list(&mut world, "jeroboam.cluster=a")[0]["Name"].clone(), list(&mut world, "k=v")), (json!("v"), json!([])));
-        let status = |world: &mut World, ask: Ask| world.carry_out(&ask).0.status;
-        assert_eq!(status(&mut world, Ask::RemoveContainer("x".into())), 204);
-        assert_eq!(status(&mut world, Ask::RemoveVolume("v".into())), 409);
-        assert_eq!(status(&mut world, Ask::RemoveContainer("y".into())), 204);
-        assert_eq!((status(&mut world, Ask::RemoveVolume("v".into())), status(&mut world, Ask::Volume("v".into()))), (204, 404));
+        let status = |world: &mut World, ask: BackendRequest| world.execute(&ask).0.status;
+        assert_eq!(status(&mut world, BackendRequest::RemoveContainer("x".into())), 204);
+        assert_eq!(status(&mut world, BackendRequest::RemoveVolume("v".into())), 409);
+        assert_eq!(status(&mut world, BackendRequest::RemoveContainer("y".into())), 204);
+        assert_eq!(
+            (status(&mut world, BackendRequest::RemoveVolume("v".into())), status(&mut world, BackendRequest::Volume("v".into()))),
+            (204, 404)
+        );
         assert!(world.clusters().is_empty());
     }
 
     #[test]
     fn what_happens_is_told_once_and_what_does_not_is_not() {
         let mut world = World::default();
-        world.carry_out(&container("x", "a"));
+        world.execute(&container("x", "a"));
         for action in [Action::Start, Action::Start, Action::Stop] {
-            world.carry_out(&Ask::Act("x".into(), action));
+            world.execute(&BackendRequest::Act("x".into(), action));
         }
-        world.carry_out(&Ask::RemoveContainer("x".into()));
+        world.execute(&BackendRequest::RemoveContainer("x".into()));
         let told: Vec<_> = world.told().into_iter().map(|event| event.action).collect();
         assert_eq!(told, ["create", "start", "die", "destroy"]);
         assert!(world.told().is_empty());
@@ -479,13 +485,13 @@ mod tests {
     #[test]
     fn a_list_shows_only_what_carries_the_label() {
         let mut world = World::default();
-        world.carry_out(&network("a"));
-        world.carry_out(&container("x", "a"));
-        world.carry_out(&container("y", "b"));
-        let list = |world: &mut World, ask| world.carry_out(&ask).0.body.as_array().map_or(0, Vec::len);
-        assert_eq!(list(&mut world, Ask::Containers(Some("jeroboam.cluster=b".into()))), 1);
-        assert_eq!(list(&mut world, Ask::Networks(Some("jeroboam.cluster=b".into()))), 0);
-        assert_eq!(list(&mut world, Ask::Containers(None)), 2);
+        world.execute(&network("a"));
+        world.execute(&container("x", "a"));
+        world.execute(&container("y", "b"));
+        let list = |world: &mut World, ask| world.execute(&ask).0.body.as_array().map_or(0, Vec::len);
+        assert_eq!(list(&mut world, BackendRequest::Containers(Some("jeroboam.cluster=b".into()))), 1);
+        assert_eq!(list(&mut world, BackendRequest::Networks(Some("jeroboam.cluster=b".into()))), 0);
+        assert_eq!(list(&mut world, BackendRequest::Containers(None)), 2);
         assert_eq!(world.clusters(), ["a".to_owned(), "b".to_owned()].into());
     }
 }

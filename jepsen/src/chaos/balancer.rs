@@ -1,7 +1,7 @@
-//! Clients that never heard of retries or idempotency keys, behind the load balancer, while members die.
+//! Runs clients without retries or idempotency keys behind the load balancer while members are killed.
 //!
-//! Each request is sent once and must be answered with what a healthy server answers; at the end everything is there exactly once. The
-//! balancer's configuration is the one that is delivered, so this is what an unmodified client of 2015 can count on.
+//! Each request is sent once and must get the response of a healthy server. At the end, every object must exist exactly once. The balancer
+//! uses the shipped configuration, so this is the guarantee that an unmodified 2015 client gets.
 
 use std::{
     collections::BTreeMap,
@@ -17,7 +17,7 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use super::{Options, Stage};
+use super::{Harness, Options};
 use crate::{
     Error,
     check::coverage::Coverage,
@@ -32,31 +32,31 @@ use crate::{
 pub struct Plan {
     /// Members killed.
     pub kills: u64,
-    /// From one kill to the next.
+    /// The interval between kills.
     pub pause: Duration,
     /// Clients.
     pub clients: usize,
 }
 
-/// How long one request may take, as patient as clients of this API are.
+/// Time limit for one request, typical of this API's clients.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// What the clients saw.
+/// The observations of all clients.
 #[derive(Debug, Default)]
-struct Seen {
+struct Observations {
     created: Vec<String>,
     reads: u64,
     failed: Vec<String>,
     longest: Duration,
 }
 
-type Shared = Arc<Mutex<Seen>>;
+type Shared = Arc<Mutex<Observations>>;
 
 /// Runs the campaign.
 pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
-    let mut stage = Stage::set(options, "balancer", 3, &[]).await?;
-    let members: Vec<String> = stage.cluster.members().iter().map(|member| member.address().to_owned()).collect();
-    let balancer = Balancer::start(&stage.folder, &members)?;
+    let mut harness = Harness::set(options, "balancer", 3, &[]).await?;
+    let members: Vec<String> = harness.cluster.members().iter().map(|member| member.address().to_owned()).collect();
+    let balancer = Balancer::start(&harness.directory, &members)?;
     let front = Endpoint::new("haproxy", balancer.url(), crate::cluster::TOKEN)?;
     up(&front).await?;
     let seen = Shared::default();
@@ -65,15 +65,15 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     for number in 0..plan.clients {
         clients.spawn(client(front.clone(), number, seen.clone(), stop.clone()));
     }
-    let killed = kill(&mut stage, plan).await;
+    let killed = kill(&mut harness, plan).await;
     stop.store(true, Ordering::Relaxed);
     clients.join_all().await;
     let kills = killed?;
     let mut summary = Summary::default();
-    stage.last_questions(&mut summary).await?;
-    judge(&mut stage, &seen, kills, plan, &mut summary).await?;
+    harness.final_checks(&mut summary).await?;
+    judge(&mut harness, &seen, kills, plan, &mut summary).await?;
     balancer.stop().await?;
-    stage.cluster.stop().await?;
+    harness.cluster.stop().await?;
     Ok(summary)
 }
 
@@ -82,14 +82,14 @@ pub(super) async fn up(front: &Endpoint) -> Result<(), Error> {
     let began = Instant::now();
     while front.ask(&Request::get("/v1/baymodels?limit=1"), Duration::from_secs(2)).await.is_err() {
         if began.elapsed() > Duration::from_secs(20) {
-            return Err(Error::Setup("haproxy did not serve within 20 s; is it installed?".to_owned()));
+            return Err(Error::Setup("HAProxy was not ready within 20 s; check that it is installed".to_owned()));
         }
         sleep(Duration::from_millis(100)).await;
     }
     Ok(())
 }
 
-/// One client: makes something and reads it back, one request after the other.
+/// Runs one client, which creates objects and reads them back in sequence.
 async fn client(front: Endpoint, number: usize, seen: Shared, stop: Arc<AtomicBool>) {
     let mut count = 0_u64;
     while !stop.load(Ordering::Relaxed) {
@@ -122,24 +122,24 @@ async fn once(front: &Endpoint, request: &Request, status: u16, seen: &Shared) -
     None
 }
 
-async fn kill(stage: &mut Stage, plan: Plan) -> Result<u64, Error> {
+async fn kill(harness: &mut Harness, plan: Plan) -> Result<u64, Error> {
     let progress = Progress::new("balancer", plan.kills);
     for number in 0..plan.kills {
         sleep(plan.pause / 2).await;
         let target = if number % 2 == 0 { Target::Leader } else { Target::Follower };
         progress.at(number, &format!("kill -9 of the {target}"));
-        let victim = target.find(&stage.cluster, &mut stage.chance).await?;
-        Fault::Kill.install(&mut stage.cluster, &victim, &stage.recorder)?;
+        let victim = target.find(&harness.cluster, &mut harness.rng).await?;
+        Fault::Kill.install(&mut harness.cluster, &victim, &harness.recorder)?;
         sleep(plan.pause / 2).await;
-        Fault::Kill.heal(&mut stage.cluster, &victim, &stage.recorder).await?;
-        stage.cluster.settled(Duration::from_secs(60)).await?;
+        Fault::Kill.heal(&mut harness.cluster, &victim, &harness.recorder).await?;
+        harness.cluster.settled(Duration::from_secs(60)).await?;
     }
     sleep(plan.pause / 2).await;
     Ok(plan.kills)
 }
 
-async fn judge(stage: &mut Stage, seen: &Shared, kills: u64, plan: Plan, summary: &mut Summary) -> Result<(), Error> {
-    let lists = stage.lists().await?;
+async fn judge(harness: &mut Harness, seen: &Shared, kills: u64, plan: Plan, summary: &mut Summary) -> Result<(), Error> {
+    let lists = harness.lists().await?;
     let seen = lock(seen);
     let mut there: BTreeMap<&str, u64> = BTreeMap::new();
     for listed in lists.values().next().into_iter().flatten() {
@@ -148,18 +148,18 @@ async fn judge(stage: &mut Stage, seen: &Shared, kills: u64, plan: Plan, summary
     let lost = seen.created.iter().filter(|name| !there.contains_key(name.as_str())).count();
     let twice = there.values().filter(|count| **count > 1).count();
     for failed in seen.failed.iter().take(5) {
-        summary.finding(format!("a request that was sent once failed: {failed}"));
+        summary.finding(format!("a request without retries failed: {failed}"));
     }
-    for (number, what) in [(lost, "were acknowledged and are gone"), (twice, "were made twice")] {
+    for (number, what) in [(lost, "were acknowledged but are missing"), (twice, "were created twice")] {
         if number > 0 {
             summary.finding(format!("{number} baymodels {what}"));
         }
     }
     let created = seen.created.len();
     let coverage = Coverage::default().with("members killed", kills, plan.kills);
-    summary.coverage("balancer", coverage.with("creations acknowledged", created as u64, plan.kills * 100));
-    let title = "Clients without retries and keys behind the load balancer, while members die";
-    let mut table = Table::new(title, &["kills", "created", "read back", "failed", "lost", "twice", "longest request ms"]);
+    summary.coverage("balancer", coverage.with("creates acknowledged", created as u64, plan.kills * 100));
+    let title = "Clients without retries or idempotency keys, behind the load balancer, while members are killed";
+    let mut table = Table::new(title, &["kills", "created", "read back", "failed", "lost", "duplicated", "longest request ms"]);
     let cells = [kills, created as u64, seen.reads, seen.failed.len() as u64, lost as u64, twice as u64];
     let mut row: Vec<String> = cells.iter().map(u64::to_string).collect();
     row.push(seen.longest.as_millis().to_string());
@@ -168,6 +168,6 @@ async fn judge(stage: &mut Stage, seen: &Shared, kills: u64, plan: Plan, summary
     Ok(())
 }
 
-fn lock(seen: &Shared) -> std::sync::MutexGuard<'_, Seen> {
+fn lock(seen: &Shared) -> std::sync::MutexGuard<'_, Observations> {
     seen.lock().unwrap_or_else(PoisonError::into_inner)
 }

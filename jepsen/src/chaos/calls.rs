@@ -1,13 +1,12 @@
-//! What bays that stand still cost their backends: calls per minute and bay, for each backend, and that no two members make them.
+//! Counts the backend calls per idle bay and minute, and checks that only one member makes them.
 //!
-//! Bays of every kind are made on three members, at scripted backends that answer at once, and left alone. When the looks at them have become as rare
-//! as the product's own defaults let them, every call is counted for some minutes, by the bay that it names.
+//! Bays of every kind are created on three members, against scripted backends that respond immediately. Once polling has backed off to its
+//! default maximum interval, calls are counted per bay for some minutes.
 //!
-//! A call also names its member and the epoch under which that owns the bay. So another member may only follow under a higher epoch, which is a change of
-//! owner; two that call under one, or an owner that calls after its successor has, are a violation, whatever they ask for.
+//! Each call carries its member and epoch. A different member may call only in a higher epoch, which is an owner change. Two callers in one
+//! epoch, or a former owner that calls after its successor, are violations even for reads.
 //!
-//! Members listen, too, where a backend tells what happens: Kubernetes for each bay, an engine of Docker's once for all. What that takes is asked for
-//! no bay and names nobody; it is counted beside the rest.
+//! Watches (one per Kubernetes bay, one event stream per Docker Engine) name neither bay nor member, and are counted separately.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,9 +17,9 @@ use reqwest::Method;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-use super::{Options, Stage, failover::made, hang, outside};
+use super::{Harness, Options, failover::made, hang, outside};
 use crate::{
-    Chance, Clock, Error,
+    Clock, Error, RandomSource,
     backend::{Backend, Call, Journal, Script},
     check::{Finding, coverage::Coverage},
     report::{Progress, Summary, Table},
@@ -32,17 +31,17 @@ use crate::{
 pub struct Plan {
     /// Bays of each kind.
     pub bays: usize,
-    /// How long calls are counted.
+    /// The length of the counting window.
     pub minutes: u64,
 }
 
-/// Bays that are looked at alike.
+/// A kind of bay with its own polling pattern.
 struct Kind {
-    /// What is asked.
+    /// The backend that is polled.
     backend: &'static str,
     driver: &'static str,
     coe: &'static str,
-    /// Whether nodes that fail are replaced: only then it matters all the time what the provisioner says of them.
+    /// Whether failed nodes are replaced. Only then is the provisioner polled continuously.
     healed: bool,
 }
 
@@ -54,19 +53,19 @@ static KINDS: [Kind; 5] = [
     Kind { backend: "Docker and Heat", driver: "heat", coe: "swarm", healed: true },
 ];
 
-/// How long it takes until looks are a minute apart: after 10, 20 and 40 s, each up to a fifth more, and the time to make the bays.
+/// The time until polls are a minute apart: intervals of 10, 20 and 40 s, each with up to 20 % jitter, plus the time to create the bays.
 const SETTLES: Duration = Duration::from_secs(120);
-/// How long all bays may take to be complete.
-const REST: Duration = Duration::from_secs(180);
+/// Time limit for all bays to complete.
+const SETTLE_LIMIT: Duration = Duration::from_secs(180);
 
 /// Runs the campaign.
 pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
-    // What is there already, and only attached to, is a backend of its own: members have to be told of it before they start.
-    let chance = Chance::seeded(options.seed).fork("attached");
-    let attached = Backend::start(Clock::start(), chance, Script::default(), Journal::default()).await?;
-    let folder = options.folder.join("attached");
-    std::fs::create_dir_all(&folder).map_err(Error::file("make", &folder))?;
-    let kubeconfig = folder.join("kubeconfig");
+    // Attached clusters use a separate backend, which must be configured before the members start.
+    let rng = RandomSource::seeded(options.seed).fork("attached");
+    let attached = Backend::start(Clock::start(), rng, Script::default(), Journal::default()).await?;
+    let directory = options.directory.join("attached");
+    std::fs::create_dir_all(&directory).map_err(Error::file("create", &directory))?;
+    let kubeconfig = directory.join("kubeconfig");
     std::fs::write(&kubeconfig, described(&attached.kubernetes())).map_err(Error::file("write", &kubeconfig))?;
     let kubeconfig = format!("lab={}", kubeconfig.display());
     let marathon = format!("[\"lab={0},{0}\"]", attached.marathon());
@@ -75,76 +74,77 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
         ("drivers.attach.kubeconfigs", kubeconfig.as_str()),
         ("drivers.marathon.servers", marathon.as_str()),
     ];
-    let (mut stage, backend) = Stage::with_cloud(options, "calls", 3, &tuning, (Script::default(), Journal::default())).await?;
+    let (mut harness, backend) = Harness::with_cloud(options, "calls", 3, &tuning, (Script::default(), Journal::default())).await?;
     let mut kinds = Vec::new();
     for kind in &KINDS {
-        kinds.push((kind, create(&mut stage, kind, plan.bays).await?));
+        kinds.push((kind, create(&mut harness, kind, plan.bays).await?));
     }
-    complete(&stage, KINDS.len() * plan.bays).await?;
+    complete(&harness, KINDS.len() * plan.bays).await?;
     let window = window(&[&backend, &attached], plan.minutes).await;
 
     let mut summary = Summary::default();
     judge(&kinds, &window, plan.minutes, &mut summary);
-    stage.last_questions(&mut summary).await?;
-    backend.write(&stage.folder)?;
-    attached.write(&folder)?;
-    stage.cluster.stop().await?;
+    harness.final_checks(&mut summary).await?;
+    backend.write(&harness.directory)?;
+    attached.write(&directory)?;
+    harness.cluster.stop().await?;
     Ok(summary)
 }
 
-/// A kubeconfig for a server that asks nobody who he is.
+/// Returns a kubeconfig for a server without authentication.
 fn described(address: &str) -> String {
     format!(
         "current-context: c\nclusters: [{{name: k, cluster: {{server: \"{address}\"}}}}]\ncontexts: [{{name: c, context: {{cluster: k}}}}]\n"
     )
 }
 
-/// Makes bays of a kind; their uuids.
-async fn create(stage: &mut Stage, kind: &Kind, bays: usize) -> Result<BTreeSet<String>, Error> {
+/// Creates bays of one kind and returns their uuids.
+async fn create(harness: &mut Harness, kind: &Kind, bays: usize) -> Result<BTreeSet<String>, Error> {
     let labels = if kind.healed { json!({"auto_healing_enabled": "true"}) } else { json!({}) };
     let body = json!({
         "name": format!("{}-{}", kind.driver, kind.coe), "image_id": "none", "keypair_id": "chaos", "coe": kind.coe, "driver": kind.driver,
         "external_network_id": "public", "labels": labels,
     });
-    let request = Request::change(Method::POST, "/v1/clustertemplates", Some(body), stage.chance.key());
-    let model = made(stage, request).await?;
+    let request = Request::change(Method::POST, "/v1/clustertemplates", Some(body), harness.rng.key());
+    let model = made(harness, request).await?;
     let prefix = format!("{}-{}-", kind.driver, kind.coe);
-    Ok(hang::create_all(&stage.hopper, &mut stage.chance, &model, &prefix, bays).await?.into_iter().collect())
+    Ok(hang::create_all(&harness.api_client, &mut harness.rng, &model, &prefix, bays).await?.into_iter().collect())
 }
 
-/// Waits until so many bays are complete.
-async fn complete(stage: &Stage, bays: usize) -> Result<(), Error> {
+/// Waits until this many bays are complete.
+async fn complete(harness: &Harness, bays: usize) -> Result<(), Error> {
     let began = Instant::now();
     loop {
-        let list = outside::list(stage.hopper.roster()).await.unwrap_or_default();
+        let list = outside::list(harness.api_client.roster()).await.unwrap_or_default();
         let complete = list.all.iter().filter(|bay| bay.status == "CREATE_COMPLETE").count();
         if complete == bays {
             return Ok(());
         }
-        if began.elapsed() > REST {
-            return Err(Error::late(format!("{bays} bays being complete ({complete} are)"), REST));
+        if began.elapsed() > SETTLE_LIMIT {
+            return Err(Error::late(format!("{bays} bays to reach CREATE_COMPLETE ({complete} did)"), SETTLE_LIMIT));
         }
         sleep(Duration::from_millis(200)).await;
     }
 }
 
-/// What was asked while nobody did anything.
+/// The calls counted while all bays were idle.
 #[derive(Debug, Default)]
 struct Window {
     /// For bays, by their uuids; in order.
     calls: BTreeMap<String, Vec<Call>>,
-    /// For nobody in particular, by kind.
+    /// Requests without a cluster, by verb.
     others: BTreeMap<&'static str, u64>,
 }
 
-/// Waits until looks are rare, and then for so long.
+/// Waits until polling has backed off, then counts calls for `minutes`.
 async fn window(backends: &[&Backend], minutes: u64) -> Window {
     let progress = Progress::new("calls", minutes + 2);
-    progress.at(0, "looks become rarer");
+    progress.at(0, "waiting for the poll interval to reach its maximum");
     sleep(SETTLES).await;
-    let began: Vec<_> = backends.iter().map(|backend| (backend.now(), backend.look(|_, journal| journal.for_nobody().clone()))).collect();
+    let began: Vec<_> =
+        backends.iter().map(|backend| (backend.now(), backend.look(|_, journal| journal.without_cluster().clone()))).collect();
     for minute in 0..minutes {
-        progress.at(minute + 2, "calls are counted");
+        progress.at(minute + 2, "counting calls");
         sleep(Duration::from_secs(60)).await;
     }
     let mut window = Window::default();
@@ -155,7 +155,7 @@ async fn window(backends: &[&Backend], minutes: u64) -> Window {
                     window.calls.entry(caller.cluster.to_string()).or_default().push(call.clone());
                 }
             }
-            for (verb, count) in journal.for_nobody() {
+            for (verb, count) in journal.without_cluster() {
                 *window.others.entry(*verb).or_default() += count - before.get(verb).copied().unwrap_or(0);
             }
         });
@@ -164,10 +164,10 @@ async fn window(backends: &[&Backend], minutes: u64) -> Window {
     window
 }
 
-/// How often the bay changed its owner between these calls for it.
+/// Counts the owner changes in one bay's calls.
 ///
 /// # Errors
-/// Two members called without that, in words.
+/// Two members called without an owner change.
 fn changes(calls: &[Call]) -> Result<u64, String> {
     let mut callers = calls.iter().filter_map(|call| Some((call.verb, call.caller.as_ref()?)));
     let Some((_, mut last)) = callers.next() else { return Ok(0) };
@@ -178,7 +178,7 @@ fn changes(calls: &[Call]) -> Result<u64, String> {
         } else if caller.member != last.member {
             let (member, epoch) = (caller.member, caller.epoch);
             return Err(format!(
-                "member {member} asked for {verb} under the epoch {epoch} after member {} had called under {}",
+                "member {member} called {verb} in epoch {epoch} after member {} had called in epoch {}",
                 last.member, last.epoch
             ));
         }
@@ -187,10 +187,10 @@ fn changes(calls: &[Call]) -> Result<u64, String> {
     Ok(changes)
 }
 
-/// Shows what was counted, and whether each bay was one member's matter.
+/// Reports the counts and checks that each bay had one caller at a time.
 fn judge(kinds: &[(&Kind, BTreeSet<String>)], window: &Window, minutes: u64, summary: &mut Summary) {
-    let title = format!("bays that stand still, for {minutes} min");
-    let mut table = Table::new(&title, &["backend", "driver", "coe", "bays", "calls per minute and bay", "which", "changes of owner"]);
+    let title = format!("backend calls for idle bays over {minutes} min");
+    let mut table = Table::new(&title, &["backend", "driver", "coe", "bays", "calls per bay per minute", "calls", "owner changes"]);
     let (mut least, mut members) = (u64::MAX, BTreeSet::new());
     for (kind, bays) in kinds {
         let (mut asked, mut moved) = (BTreeMap::<&str, u64>::new(), 0);
@@ -204,7 +204,7 @@ fn judge(kinds: &[(&Kind, BTreeSet<String>)], window: &Window, minutes: u64, sum
             match changes(calls) {
                 Ok(changes) => moved += changes,
                 Err(words) => {
-                    let finding = Finding { invariant: "one member for a bay", words, key: Some(bay.as_str().into()), at: None };
+                    let finding = Finding { invariant: "single caller per bay", words, key: Some(bay.as_str().into()), at: None };
                     summary.findings(&[finding], &[]);
                 }
             }
@@ -216,17 +216,16 @@ fn judge(kinds: &[(&Kind, BTreeSet<String>)], window: &Window, minutes: u64, sum
         table.row(&[names.as_slice(), figures.as_slice()].concat());
     }
     summary.table(table);
-    let mut table = Table::new("what members ask to hear what happens, for all of these bays together", &["request", "per minute"]);
+    let mut table = Table::new("watch and event stream requests, for all bays together", &["request", "per minute"]);
     for (verb, count) in &window.others {
         table.row(&[(*verb).to_owned(), format!("{:.2}", number(*count) / number(minutes))]);
     }
     summary.table(table);
-    let coverage =
-        Coverage::default().with("calls for the bay that had fewest", least, 1).with("members that called", members.len() as u64, 3);
+    let coverage = Coverage::default().with("fewest calls for one bay", least, 1).with("calling members", members.len() as u64, 3);
     summary.coverage("calls", coverage);
 }
 
-/// A count as a number to reckon with.
+/// Converts a count to a float.
 fn number(count: u64) -> f64 {
     u32::try_from(count).map_or(f64::INFINITY, f64::from)
 }
@@ -264,7 +263,7 @@ mod tests {
     fn another_member_calls_only_after_a_change_of_owner() {
         let changes = |by: &[(u64, u64)]| changes(&calls(by)).ok();
         assert_eq!([changes(&[]), changes(&[(1, 5), (1, 5)]), changes(&[(1, 5), (2, 9), (2, 9)])], [Some(0), Some(0), Some(1)]);
-        assert_eq!(changes(&[(1, 5), (2, 5)]), None, "two at once");
+        assert_eq!(changes(&[(1, 5), (2, 5)]), None, "concurrent callers");
         assert_eq!(changes(&[(1, 5), (2, 9), (1, 5)]), None, "one that has a successor");
     }
 

@@ -1,10 +1,9 @@
-//! Owners change all the time, by death, sleep, draining and balancing, while bays and containers live and die.
+//! Changes owners continuously, by kills, pauses, drains and rebalancing, while bays and containers are created and deleted.
 //!
-//! Behind the members stands the scripted backend in its troubled mood: slow, sometimes so late that the call acts under the caller's
-//! successor, sometimes failing, sometimes silent after the effect. Once it is like Docker, which acts on what stale owners sent; once
-//! it has a fence. In the end everything must be as the clients were told, and the journal must show that nothing was done twice, that
-//! nothing removed came back, and, behind the fence, that no stale call had an effect. A run in which too few stale calls were even
-//! tried says that it proved nothing.
+//! The scripted backend is slow, sometimes applies a call only after its caller was replaced, sometimes fails, and sometimes drops the
+//! response. The campaign runs once without fencing, like Docker, and once with it. The final state must match the acknowledgements, and
+//! the journal must show no duplicate, no resurrected resource and, with fencing, no effect of a stale call. A run with too few stale calls
+//! is inconclusive.
 
 use std::{
     sync::{
@@ -17,13 +16,13 @@ use std::{
 use tokio::time::{Instant, sleep};
 
 use super::{
-    Options, Stage,
-    containers::as_told,
+    Harness, Options,
+    containers::check_acknowledged,
     failover::made,
     outside::{self, Ended},
 };
 use crate::{
-    Chance, Error,
+    Error, RandomSource,
     backend::{Backend, Journal, Script},
     check::{Finding, Outcome, coverage::Coverage, effects, inventory, operation, statuses::Statuses},
     nemesis::{Fault, Target},
@@ -47,21 +46,21 @@ pub struct Plan {
     pub short: bool,
 }
 
-/// How long a client goes on with one action: faults keep coming, and each costs a lease, a margin and what is still in flight.
-const PATIENCE: Duration = Duration::from_secs(240);
-/// How long a member may take over one action.
+/// Time limit for one action, including retries. Faults keep coming, and each costs a lease, a margin and the wait for calls in flight.
+const RETRY_LIMIT: Duration = Duration::from_secs(240);
+/// Time limit for one attempt at an action.
 const ATTEMPT: Duration = Duration::from_secs(20);
-/// How long everything may take to come to rest.
-const REST: Duration = Duration::from_secs(120);
-/// How long a drained member may keep bays.
+/// Time limit for all operations to finish.
+const SETTLE_LIMIT: Duration = Duration::from_secs(120);
+/// Time limit for a drained member to hand over its bays.
 const DRAINED: Duration = Duration::from_secs(60);
-/// One of so many faults is a rebalance, which moves bays between members that are all well.
+/// One fault in this many is a rebalance, which moves bays between healthy members.
 const EVEN: u64 = 4;
-/// So many changes of owner for each rebalance that there must at least have been: the other faults change some twenty each.
+/// At least one rebalance is required per this many owner changes. Each other fault causes about twenty changes.
 const MOST_CHANGES: u64 = 200;
-/// Whether a stale call is tried depends on luck: a run goes on for it, up to so many times its changes of owner.
+/// Stale calls occur by chance, so a run may be extended to this multiple of its planned owner changes.
 const LONGEST: u64 = 5;
-/// How long all changes together may make no progress.
+/// Time limit for the next owner change.
 const STUCK: Duration = Duration::from_secs(180);
 
 /// Runs the campaign.
@@ -79,38 +78,38 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
 
 async fn part(options: &Options, name: &str, plan: Plan, fence: bool) -> Result<Summary, Error> {
     let script = (Script { fence, ..Script::default() }, Journal::default());
-    let (mut stage, backend) = Stage::with_backend(options, name, 3, &[("api.default_quota", "1000000")], script).await?;
-    let mut work = Work::begin(&stage, &backend, &plan).await?;
+    let (mut harness, backend) = Harness::with_backend(options, name, 3, &[("api.default_quota", "1000000")], script).await?;
+    let mut work = Work::begin(&harness, &backend, &plan).await?;
     backend.play(Script::troubled(fence));
     let mut counts = Counts::default();
-    let trouble = work.disturb(options, &mut stage, &backend, &plan, &mut counts).await;
+    let trouble = work.disturb(options, &mut harness, &backend, &plan, &mut counts).await;
     work.stop_clients().await;
     backend.play(Script { fence, ..Script::default() });
     trouble?;
     let mut summary = Summary::default();
-    let report = work.judge(&mut stage, &backend, &mut summary).await?;
+    let report = work.judge(&mut harness, &backend, &mut summary).await?;
     if report.stale_attempted < plan.stale {
-        summary.note(format!("{name}: only {} stale calls were tried: this run proved nothing of them", report.stale_attempted));
+        summary.note(format!("{name}: only {} stale calls were attempted, too few to test fencing", report.stale_attempted));
     }
     summary.table(counts.table(name));
     if options.targets && counts.late > 0 {
-        summary.missed(format!("{name}: {} drains were not done within {} s", counts.late, DRAINED.as_secs()));
+        summary.missed(format!("{name}: {} drains did not finish within {} s", counts.late, DRAINED.as_secs()));
     }
     let owners = backend.look(|_, journal| journal.changes_of_owner());
     summary.coverage(
         name,
         Coverage::default()
-            .with("changes of owner", owners, plan.changes)
-            .with("stale calls tried", report.stale_attempted, plan.stale)
+            .with("owner changes", owners, plan.changes)
+            .with("stale calls attempted", report.stale_attempted, plan.stale)
             .with("rebalances", counts.rebalances, plan.changes.div_ceil(MOST_CHANGES))
-            .with("lists of statuses", work.seen.statuses().seen(), counts.all() * 5)
-            .with("bays and containers worked on", work.objects, plan.changes / 10),
+            .with("status samples", work.seen.statuses().seen(), counts.all() * 5)
+            .with("bays and containers exercised", work.objects, plan.changes / 10),
     );
-    stage.cluster.stop().await?;
+    harness.cluster.stop().await?;
     Ok(summary)
 }
 
-/// What was done to members.
+/// The number of injected faults, by kind.
 #[derive(Clone, Copy, Debug, Default)]
 struct Counts {
     kills: u64,
@@ -130,8 +129,8 @@ impl Counts {
 
     fn table(self, name: &str) -> Table {
         let mut table = Table::new(
-            &format!("{name}: what was done to members"),
-            &["kill -9", "SIGSTOP beyond the lease", "drain and undrain", "rebalance", "drains not done", "longest drain, s"],
+            &format!("{name}: injected faults"),
+            &["kill -9", "SIGSTOP beyond the lease", "drain and undrain", "rebalance", "unfinished drains", "longest drain, s"],
         );
         let mut row = [self.kills, self.pauses, self.drains, self.rebalances, self.late].map(|count| count.to_string()).to_vec();
         row.push(format!("{:.1}", self.longest.as_secs_f64()));
@@ -149,7 +148,7 @@ pub(super) struct Sampler {
 
 impl Sampler {
     pub(super) async fn run(self, roster: Roster, stop: Stop) {
-        while !stop.is_told() {
+        while !stop.is_requested() {
             let turn = usize::try_from(self.turn.fetch_add(1, Ordering::Relaxed)).unwrap_or(0);
             if let Some(member) = roster.at(turn)
                 && let Ok(bays) = bay::list(&member).await
@@ -162,7 +161,7 @@ impl Sampler {
         }
     }
 
-    /// By which operations bays are being updated.
+    /// Fetches the update operations of the bays that are updating.
     async fn ask_for_updates(&self, member: &Endpoint) {
         let updating = self.lock().updating();
         for bay in updating {
@@ -182,7 +181,7 @@ impl Sampler {
     }
 }
 
-/// Everything that goes on beside the faults.
+/// The workloads that run during the faults.
 pub(super) struct Work {
     load: Load,
     watch: Load,
@@ -190,36 +189,36 @@ pub(super) struct Work {
     bays: Bays,
     containers: Vec<(String, Containers)>,
     refusals: Vec<Finding>,
-    /// Bays and containers that clients worked on; set by [`Work::judge`].
+    /// The number of bays and containers that clients used; set by [`Work::judge`].
     pub(super) objects: u64,
 }
 
 impl Work {
-    pub(super) async fn begin(stage: &Stage, backend: &Backend, plan: &Plan) -> Result<Self, Error> {
-        let mut chance = stage.chance.fork("work");
-        let model = made(stage, baymodel::create("churn", 0, chance.key())).await?;
+    pub(super) async fn begin(harness: &Harness, backend: &Backend, plan: &Plan) -> Result<Self, Error> {
+        let mut rng = harness.rng.fork("work");
+        let model = made(harness, baymodel::create("churn", 0, rng.key())).await?;
         let mut kept = Vec::new();
         for number in 0..plan.bays {
-            kept.push(made(stage, bay::create(&format!("kept-{number}"), &model, chance.key())).await?);
+            kept.push(made(harness, bay::create(&format!("kept-{number}"), &model, rng.key())).await?);
         }
         let started = Instant::now();
         while backend.look(|world, _| world.networks().len()) < plan.bays {
-            if started.elapsed() > REST {
-                return Err(Error::late("the first bays being made", REST));
+            if started.elapsed() > SETTLE_LIMIT {
+                return Err(Error::late("the initial bays to be created", SETTLE_LIMIT));
             }
             sleep(Duration::from_millis(100)).await;
         }
-        let hopper = stage.hopper.with_attempt(ATTEMPT).with_patience(PATIENCE);
+        let api_client = harness.api_client.with_attempt(ATTEMPT).with_retry_limit(RETRY_LIMIT);
         let (mut load, mut watch, seen) = (Load::default(), Load::default(), Sampler::default());
-        let bays = Bays::new(hopper.clone(), &model);
-        bays.run(&mut load, plan.clients, &chance);
+        let bays = Bays::new(api_client.clone(), &model);
+        bays.run(&mut load, plan.clients, &rng);
         let mut containers = Vec::new();
         for bay in kept {
-            let clients = Containers::new(hopper.clone(), Arc::clone(&stage.recorder), &bay, "scripted:1");
-            clients.run(&mut load, 1, &chance.fork(&bay));
+            let clients = Containers::new(api_client.clone(), Arc::clone(&harness.recorder), &bay, "scripted:1");
+            clients.run(&mut load, 1, &rng.fork(&bay));
             containers.push((bay, clients));
         }
-        watch.add(seen.clone().run(stage.hopper.roster().clone(), watch.stop_signal()));
+        watch.add(seen.clone().run(harness.api_client.roster().clone(), watch.stop_signal()));
         Ok(Self { load, watch, seen, bays, containers, refusals: Vec::new(), objects: 0 })
     }
 
@@ -229,23 +228,28 @@ impl Work {
     }
 
     /// Waits for open operations to end, then checks the API's lists and the backend's journal against the responses to the clients.
-    pub(super) async fn judge(&mut self, stage: &mut Stage, backend: &Backend, summary: &mut Summary) -> Result<effects::Report, Error> {
-        let wrong = self.rest(stage, backend).await?;
+    pub(super) async fn judge(
+        &mut self,
+        harness: &mut Harness,
+        backend: &Backend,
+        summary: &mut Summary,
+    ) -> Result<effects::Report, Error> {
+        let wrong = self.rest(harness, backend).await?;
         std::mem::take(&mut self.watch).stop().await;
-        stage.last_questions(summary).await?;
+        harness.final_checks(summary).await?;
         summary.findings(&wrong, &[]);
-        let operations = operation::pair(&stage.recorder.finish()?);
+        let operations = operation::pair(&harness.recorder.finish()?);
         let count = |outcome| operations.iter().filter(|one| one.outcome == outcome).count() as u64;
         let ended = Ended {
             statuses: self.seen.statuses(),
-            accepted: count(Outcome::Ok) + self.bays.fates().len() as u64,
+            accepted: count(Outcome::Ok) + self.bays.expected_states().len() as u64,
             unknown: count(Outcome::Unknown) + self.bays.unknown(),
             refusals: std::mem::take(&mut self.refusals),
             wrong,
         };
-        let report = outside::judge(backend, &stage.folder, summary)?;
+        let report = outside::judge(backend, &harness.directory, summary)?;
         if ended.unknown > 0 {
-            summary.finding(format!("{} requests had no outcome within {} s", ended.unknown, PATIENCE.as_secs()));
+            summary.finding(format!("{} requests had no outcome within {} s", ended.unknown, RETRY_LIMIT.as_secs()));
         }
         summary.findings(&ended.refusals, &[]);
         summary.findings(ended.statuses.findings(), &[]);
@@ -257,7 +261,7 @@ impl Work {
     async fn disturb(
         &self,
         options: &Options,
-        stage: &mut Stage,
+        harness: &mut Harness,
         backend: &Backend,
         plan: &Plan,
         counts: &mut Counts,
@@ -272,12 +276,12 @@ impl Work {
             if owners > last {
                 (last, since) = (owners, Instant::now());
             } else if since.elapsed() > STUCK {
-                return Err(Error::late("another change of owner", STUCK));
+                return Err(Error::late("the next owner change", STUCK));
             }
-            let words = format!("changes of owner, {} actions on containers", self.done());
+            let words = format!("owner changes, {} container actions", self.done());
             progress.at(owners, &words);
-            one_fault(options, stage, counts).await?;
-            sleep(Duration::from_millis(stage.chance.between(500, 2000))).await;
+            one_fault(options, harness, counts).await?;
+            sleep(Duration::from_millis(harness.rng.between(500, 2000))).await;
         }
     }
 
@@ -285,65 +289,65 @@ impl Work {
         self.containers.iter().map(|(_, clients)| clients.done()).sum()
     }
 
-    /// What is still wrong when everything has come to rest, or when the time for that is over.
-    async fn rest(&mut self, stage: &Stage, backend: &Backend) -> Result<Vec<Finding>, Error> {
-        stage.cluster.settled(REST).await?;
+    /// Waits for the state to converge, and returns the findings that remain at the time limit.
+    async fn rest(&mut self, harness: &Harness, backend: &Backend) -> Result<Vec<Finding>, Error> {
+        harness.cluster.settled(SETTLE_LIMIT).await?;
         let started = Instant::now();
         let wrong = loop {
-            let wrong = self.wrong(stage, backend).await?;
-            if wrong.is_empty() || started.elapsed() > REST {
+            let wrong = self.wrong(harness, backend).await?;
+            if wrong.is_empty() || started.elapsed() > SETTLE_LIMIT {
                 break wrong;
             }
             sleep(Duration::from_millis(500)).await;
         };
         self.refusals = self.bays.refusals();
-        self.objects = self.bays.fates().len() as u64;
+        self.objects = self.bays.expected_states().len() as u64;
         for (_, clients) in &self.containers {
             self.refusals.extend(clients.refusals());
-            self.objects += clients.fates().len() as u64;
+            self.objects += clients.expected_states().len() as u64;
         }
         Ok(wrong)
     }
 
-    async fn wrong(&self, stage: &Stage, backend: &Backend) -> Result<Vec<Finding>, Error> {
-        let roster = stage.hopper.roster();
-        let bays = outside::list(roster).await.ok_or_else(|| Error::Setup("no member lists the bays".to_owned()))?;
+    async fn wrong(&self, harness: &Harness, backend: &Backend) -> Result<Vec<Finding>, Error> {
+        let roster = harness.api_client.roster();
+        let bays = outside::list(roster).await.ok_or_else(|| Error::Setup("failed to list the bays on any member".to_owned()))?;
         let mut findings = self.bays.wrong(&bays.all);
         findings.extend(outside::left_of(&bays, backend));
         for (bay, clients) in &self.containers {
-            let member = roster.at(0).ok_or_else(|| Error::Setup("no member".to_owned()))?;
+            let member = roster.at(0).ok_or_else(|| Error::Setup("no member is available".to_owned()))?;
             let wanted = container::list(&member, bay).await?;
             let seen = backend.look(|world, _| world.inventory(bay));
             findings.extend(inventory::check_end(&seen, &wanted));
-            findings.extend(as_told(&clients.fates(), &wanted));
+            findings.extend(check_acknowledged(&clients.expected_states(), &wanted));
         }
         Ok(findings)
     }
 }
 
-/// A rebalance when it is its turn; else a kill, a sleep beyond the lease, or a drain that is taken back.
-async fn one_fault(options: &Options, stage: &mut Stage, counts: &mut Counts) -> Result<(), Error> {
-    // The second, so that a short run has one, and what the first has made uneven is moved.
+/// Injects a rebalance if one is due, otherwise a kill, a pause longer than the lease, or a drain and undrain.
+async fn one_fault(options: &Options, harness: &mut Harness, counts: &mut Counts) -> Result<(), Error> {
+    // The second fault is a rebalance, so that a short run has one and the first fault's imbalance gets corrected.
     if counts.all() % EVEN == 1 {
         counts.rebalances += 1;
-        return stage.cluster.rebalance().await;
+        return harness.cluster.rebalance().await;
     }
-    let target = if stage.chance.percent(30) { Target::Leader } else { Target::Follower };
-    let victim = target.find(&stage.cluster, &mut stage.chance).await?;
-    match stage.chance.between(0, 100) {
+    let target = if harness.rng.percent(30) { Target::Leader } else { Target::Follower };
+    let victim = target.find(&harness.cluster, &mut harness.rng).await?;
+    match harness.rng.between(0, 100) {
         0..45 => {
             counts.kills += 1;
-            let down = away(&mut stage.chance, options.lease());
-            Fault::Kill.run(&mut stage.cluster, &victim, &stage.recorder, down).await?;
+            let down = away(&mut harness.rng, options.lease());
+            Fault::Kill.run(&mut harness.cluster, &victim, &harness.recorder, down).await?;
         }
         45..75 => {
             counts.pauses += 1;
-            let asleep = options.lease() + Duration::from_millis(stage.chance.between(1000, 5000));
-            Fault::Pause(asleep).run(&mut stage.cluster, &victim, &stage.recorder, Duration::ZERO).await?;
+            let asleep = options.lease() + Duration::from_millis(harness.rng.between(1000, 5000));
+            Fault::Pause(asleep).run(&mut harness.cluster, &victim, &harness.recorder, Duration::ZERO).await?;
         }
         _ => {
             counts.drains += 1;
-            let (done, took) = drain(stage, &victim).await?;
+            let (done, took) = drain(harness, &victim).await?;
             counts.late += u64::from(!done);
             counts.longest = counts.longest.max(took);
         }
@@ -351,24 +355,24 @@ async fn one_fault(options: &Options, stage: &mut Stage, counts: &mut Counts) ->
     Ok(())
 }
 
-/// Back before the lease is over, or after others have taken over.
-fn away(chance: &mut Chance, lease: Duration) -> Duration {
-    let back_soon = chance.percent(50);
-    let millis = chance.between(0, 1500);
+/// Chooses a downtime that ends either within the lease or after the takeover.
+fn away(rng: &mut RandomSource, lease: Duration) -> Duration {
+    let back_soon = rng.percent(50);
+    let millis = rng.between(0, 1500);
     Duration::from_millis(millis) + if back_soon { Duration::ZERO } else { lease + Duration::from_millis(1500) }
 }
 
-/// The member hands its bays over, and takes new ones again; whether it had none left, and after how long.
-async fn drain(stage: &mut Stage, victim: &str) -> Result<(bool, Duration), Error> {
-    stage.cluster.drain(victim, true).await?;
-    let number = stage.cluster.member(victim)?.number;
+/// Drains and undrains a member. Returns whether it handed over all its bays, and how long that took.
+async fn drain(harness: &mut Harness, victim: &str) -> Result<(bool, Duration), Error> {
+    harness.cluster.drain(victim, true).await?;
+    let number = harness.cluster.member(victim)?.number;
     let started = Instant::now();
     let mut left = usize::MAX;
     while started.elapsed() < DRAINED && left > 0 {
-        left = stage.cluster.ownership().await.iter().filter(|row| row.member == number).count();
+        left = harness.cluster.ownership().await.iter().filter(|row| row.member == number).count();
         sleep(Duration::from_millis(100)).await;
     }
     let took = started.elapsed();
-    stage.cluster.drain(victim, false).await?;
+    harness.cluster.drain(victim, false).await?;
     Ok((left == 0, took))
 }

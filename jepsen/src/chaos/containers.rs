@@ -1,7 +1,7 @@
-//! Real containers while their bay's owner is killed at random moments.
+//! Runs real containers while their bay's owner is killed at random moments.
 //!
-//! Docker's own listing is the judge: sampled all the time (never two containers for one object), and compared with the API
-//! when everything has come to rest (no orphan, none stuck, and each as its client was told).
+//! Docker's listing is sampled throughout (never two containers for one object) and compared with the API at the end: no container may be
+//! orphaned, stuck, or in a state other than the acknowledged one.
 
 use std::{
     collections::BTreeMap,
@@ -14,7 +14,7 @@ use std::{
 
 use tokio::time::{Instant, sleep};
 
-use super::{Options, Stage, failover::made};
+use super::{Harness, Options, failover::made};
 use crate::{
     Error,
     check::{
@@ -30,7 +30,7 @@ use crate::{
     rest::{bay, baymodel, container},
     workload::{
         Load,
-        containers::{Containers, Fate},
+        containers::{Containers, ExpectedState},
         load::Stop,
     },
 };
@@ -38,23 +38,23 @@ use crate::{
 /// The size of the campaign.
 #[derive(Clone, Copy, Debug)]
 pub struct Plan {
-    /// How often the owner is killed.
+    /// The number of owner kills.
     pub kills: u64,
     /// Clients, each with one container at a time.
     pub clients: usize,
 }
 
-/// How long a bay may take to be made.
+/// Time limit for creating a bay.
 const BAY: Duration = Duration::from_secs(60);
-/// How long everything may take to come to rest after the last kill.
-const REST: Duration = Duration::from_secs(60);
-/// How long a client goes on with one action: kills keep coming, and each costs a lease, a margin and what is still in flight.
-const PATIENCE: Duration = Duration::from_secs(180);
-/// How long all clients together may be without an acknowledged action.
+/// Time limit for all operations to finish after the last kill.
+const SETTLE_LIMIT: Duration = Duration::from_secs(60);
+/// Time limit for one action, including retries. Faults keep coming, and each costs a lease, a margin and the wait for calls in flight.
+const RETRY_LIMIT: Duration = Duration::from_secs(180);
+/// Time limit for the next acknowledged action of any client.
 const PROGRESS: Duration = Duration::from_secs(120);
-/// So many kills hit an action of each kind at least once, however short it is.
+/// This many kills hit each kind of action at least once, however short it is.
 const ENOUGH: u64 = 50;
-/// How long a member may take over one action.
+/// Time limit for one attempt at an action.
 const ATTEMPT: Duration = Duration::from_secs(20);
 
 /// Docker's listing, sampled.
@@ -66,7 +66,7 @@ struct Sampler {
 
 impl Sampler {
     async fn run(self, bay: String, stop: Stop) {
-        while !stop.is_told() {
+        while !stop.is_requested() {
             if let Ok(seen) = docker::containers(&bay).await {
                 self.samples.fetch_add(1, Ordering::Relaxed);
                 let mut findings = self.findings.lock().unwrap_or_else(PoisonError::into_inner);
@@ -84,58 +84,57 @@ impl Sampler {
 /// Runs the campaign.
 pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     docker::fit(&options.image).await?;
-    let mut stage = Stage::set(options, "containers", 3, &[]).await?;
-    let bay = make_bay(&mut stage).await?;
-    let outcome = kill_owners(options, &mut stage, &bay, plan).await;
+    let mut harness = Harness::set(options, "containers", 3, &[]).await?;
+    let bay = make_bay(&mut harness).await?;
+    let outcome = kill_owners(options, &mut harness, &bay, plan).await;
     docker::sweep(&bay).await?;
     let summary = outcome?;
-    stage.cluster.stop().await?;
+    harness.cluster.stop().await?;
     Ok(summary)
 }
 
-/// Makes a bay on the Docker Engine and waits until it is there; its uuid.
-pub(super) async fn make_bay(stage: &mut Stage) -> Result<String, Error> {
-    let key = stage.chance.key();
-    let model = made(stage, baymodel::create("chaos-bay", 0, key)).await?;
-    let key = stage.chance.key();
-    let bay = made(stage, bay::create("chaos", &model, key)).await?;
+/// Creates a bay on the Docker Engine, waits for it and returns its uuid.
+pub(super) async fn make_bay(harness: &mut Harness) -> Result<String, Error> {
+    let key = harness.rng.key();
+    let model = made(harness, baymodel::create("chaos-bay", 0, key)).await?;
+    let key = harness.rng.key();
+    let bay = made(harness, bay::create("chaos", &model, key)).await?;
     let started = Instant::now();
     loop {
-        let member = stage.hopper.roster().at(0).ok_or_else(|| Error::Setup("no member".to_owned()))?;
+        let member = harness.api_client.roster().at(0).ok_or_else(|| Error::Setup("no member is available".to_owned()))?;
         match bay::status(&member, &bay).await?.as_str() {
             "CREATE_COMPLETE" => return Ok(bay),
-            "CREATE_FAILED" => return Err(Error::Setup("the bay could not be made".to_owned())),
-            _ if started.elapsed() > BAY => return Err(Error::late("the bay being made", BAY)),
+            "CREATE_FAILED" => return Err(Error::Setup("failed to create the bay".to_owned())),
+            _ if started.elapsed() > BAY => return Err(Error::late("the bay to be created", BAY)),
             _ => sleep(Duration::from_millis(100)).await,
         }
     }
 }
 
-async fn kill_owners(options: &Options, stage: &mut Stage, bay: &str, plan: Plan) -> Result<Summary, Error> {
-    let hopper = stage.hopper.with_attempt(ATTEMPT).with_patience(PATIENCE);
-    let containers = Containers::new(hopper, stage.recorder.clone(), bay, &options.image);
+async fn kill_owners(options: &Options, harness: &mut Harness, bay: &str, plan: Plan) -> Result<Summary, Error> {
+    let api_client = harness.api_client.with_attempt(ATTEMPT).with_retry_limit(RETRY_LIMIT);
+    let containers = Containers::new(api_client, harness.recorder.clone(), bay, &options.image);
     let sampler = Sampler::default();
     let mut load = Load::default();
     let mut watch = Load::default();
-    containers.run(&mut load, plan.clients, &stage.chance.fork("containers"));
+    containers.run(&mut load, plan.clients, &harness.rng.fork("containers"));
     watch.add(sampler.clone().run(bay.to_owned(), watch.stop_signal()));
     let progress = Progress::new("containers", plan.kills);
     let mut moments = Vec::new();
     for number in 0..plan.kills {
         progress.at(number, "kill -9 of the bay's owner");
-        moments.push(kill(stage, &containers).await?);
+        moments.push(kill(harness, &containers).await?);
     }
     load.stop().await;
-    progress.at(plan.kills, "waiting for rest, then judging");
-    let end = rest(stage, bay, &containers).await?;
+    progress.at(plan.kills, "waiting for operations to finish, then checking");
+    let end = rest(harness, bay, &containers).await?;
     watch.stop().await;
-    judge(stage, &Run { containers, sampler, moments, end, plan }).await
+    judge(harness, &Run { containers, sampler, moments, end, plan }).await
 }
 
-/// At a random moment of the clients' work the owner dies, and comes back: half of the time before its lease is over, half of
-/// the time after another has taken over. The next one dies only when something was done again: a cluster that never gets
-/// anything done would pass otherwise.
-async fn kill(stage: &mut Stage, containers: &Containers) -> Result<u64, Error> {
+/// Kills the owner at a random moment and restarts it, within its lease half of the time and after the takeover otherwise. The next kill
+/// waits for progress; otherwise members that never complete anything would pass.
+async fn kill(harness: &mut Harness, containers: &Containers) -> Result<u64, Error> {
     let (before, started) = (containers.done(), Instant::now());
     while containers.done() <= before {
         if started.elapsed() > PROGRESS {
@@ -143,40 +142,40 @@ async fn kill(stage: &mut Stage, containers: &Containers) -> Result<u64, Error> 
         }
         sleep(Duration::from_millis(20)).await;
     }
-    sleep(Duration::from_millis(stage.chance.between(0, 1500))).await;
-    let victim = Target::Owner.find(&stage.cluster, &mut stage.chance).await?;
-    let (from, to) = if stage.chance.percent(50) { (0, 1500) } else { (6000, 7500) };
-    let down = Duration::from_millis(stage.chance.between(from, to));
-    Fault::Kill.run(&mut stage.cluster, &victim, &stage.recorder, down).await
+    sleep(Duration::from_millis(harness.rng.between(0, 1500))).await;
+    let victim = Target::Owner.find(&harness.cluster, &mut harness.rng).await?;
+    let (from, to) = if harness.rng.percent(50) { (0, 1500) } else { (6000, 7500) };
+    let down = Duration::from_millis(harness.rng.between(from, to));
+    Fault::Kill.run(&mut harness.cluster, &victim, &harness.recorder, down).await
 }
 
-/// Both listings, once they agree or the time is over.
-async fn rest(stage: &Stage, bay: &str, containers: &Containers) -> Result<Vec<Finding>, Error> {
+/// Compares Docker's listing with the API's until they agree or time runs out.
+async fn rest(harness: &Harness, bay: &str, containers: &Containers) -> Result<Vec<Finding>, Error> {
     let started = Instant::now();
-    stage.cluster.settled(REST).await?;
+    harness.cluster.settled(SETTLE_LIMIT).await?;
     loop {
         let mut findings = Vec::new();
-        for member in stage.hopper.roster().all() {
+        for member in harness.api_client.roster().all() {
             let wanted = container::list(&member, bay).await?;
             let seen = docker::containers(bay).await?;
             findings.extend(inventory::check_end(&seen, &wanted));
-            findings.extend(as_told(&containers.fates(), &wanted));
+            findings.extend(check_acknowledged(&containers.expected_states(), &wanted));
         }
-        if findings.is_empty() || started.elapsed() > REST {
+        if findings.is_empty() || started.elapsed() > SETTLE_LIMIT {
             return Ok(findings);
         }
         sleep(Duration::from_millis(500)).await;
     }
 }
 
-/// Each container is as the last acknowledged action of its client left it.
-pub(super) fn as_told(fates: &BTreeMap<String, Fate>, wanted: &[Wanted]) -> Vec<Finding> {
+/// Checks that each container is in the state that its last acknowledged action implies.
+pub(super) fn check_acknowledged(expected_states: &BTreeMap<String, ExpectedState>, wanted: &[Wanted]) -> Vec<Finding> {
     let status = |uuid: &str| wanted.iter().find(|one| one.uuid == uuid).map(|one| one.status.as_str());
-    let broken = fates.iter().filter(|(uuid, fate)| !fate.allows(status(uuid)));
+    let broken = expected_states.iter().filter(|(uuid, fate)| !fate.allows(status(uuid)));
     broken
         .map(|(uuid, fate)| Finding {
             invariant: "as acknowledged",
-            words: format!("the client was told {fate:?}, the API says {:?}", status(uuid)),
+            words: format!("the client's last acknowledgement implies {fate:?}, but the API reports {:?}", status(uuid)),
             key: Some(uuid.as_str().into()),
             at: None,
         })
@@ -191,10 +190,10 @@ struct Run {
     plan: Plan,
 }
 
-async fn judge(stage: &mut Stage, run: &Run) -> Result<Summary, Error> {
+async fn judge(harness: &mut Harness, run: &Run) -> Result<Summary, Error> {
     let mut summary = Summary::default();
-    stage.last_questions(&mut summary).await?;
-    let events = stage.recorder.finish()?;
+    harness.final_checks(&mut summary).await?;
+    let events = harness.recorder.finish()?;
     let operations = operation::pair(&events);
     let twice = run.sampler.findings.lock().unwrap_or_else(PoisonError::into_inner).clone();
     let refusals = run.containers.refusals();
@@ -203,13 +202,13 @@ async fn judge(stage: &mut Stage, run: &Run) -> Result<Summary, Error> {
     }
     let unknown = operations.iter().filter(|one| one.outcome == Outcome::Unknown).count();
     if unknown > 0 {
-        summary.finding(format!("{unknown} actions had no outcome within {} s", PATIENCE.as_secs()));
+        summary.finding(format!("{unknown} actions had no outcome within {} s", RETRY_LIMIT.as_secs()));
     }
     let done = |verb| operations.iter().filter(|one| one.f == verb && one.outcome == Outcome::Ok).count();
-    let kept = run.containers.fates().values().filter(|fate| **fate != Fate::Gone).count();
+    let kept = run.containers.expected_states().values().filter(|fate| **fate != ExpectedState::Gone).count();
     let mut table = Table::new(
-        "containers while the owner of their bay is killed",
-        &["kills", "created", "started", "stopped", "deleted", "kept", "two at once", "wrong at the end", "unknown"],
+        "containers under kill -9 of the bay's owner",
+        &["kills", "created", "started", "stopped", "deleted", "kept", "duplicates", "wrong final state", "unknown"],
     );
     table.row(&[
         run.moments.len().to_string(),
@@ -239,7 +238,7 @@ async fn judge(stage: &mut Stage, run: &Run) -> Result<Summary, Error> {
             .with("kills with a stop in flight", struck(Verb::Stop), each)
             .with("kills with a delete in flight", struck(Verb::Delete), each)
             .with("containers created", done(Verb::Create) as u64, run.plan.kills / 2)
-            .with("listings by Docker", run.sampler.samples.load(Ordering::Relaxed), run.plan.kills * 5),
+            .with("Docker samples", run.sampler.samples.load(Ordering::Relaxed), run.plan.kills * 5),
     );
     Ok(summary)
 }
@@ -251,8 +250,8 @@ mod tests {
     #[test]
     fn a_container_that_is_not_as_its_client_was_told_is_found() {
         let wanted = [Wanted { uuid: "a".into(), status: "Running".into() }];
-        let told = |fate| as_told(&BTreeMap::from([("a".to_owned(), fate)]), &wanted).len();
-        assert_eq!((told(Fate::Runs), told(Fate::Open)), (0, 0));
-        assert_eq!((told(Fate::Stopped), told(Fate::Gone)), (1, 1));
+        let told = |fate| check_acknowledged(&BTreeMap::from([("a".to_owned(), fate)]), &wanted).len();
+        assert_eq!((told(ExpectedState::Runs), told(ExpectedState::Open)), (0, 0));
+        assert_eq!((told(ExpectedState::Stopped), told(ExpectedState::Gone)), (1, 1));
     }
 }

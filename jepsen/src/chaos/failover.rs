@@ -1,15 +1,14 @@
-//! So many writes per second through all members, and one member is broken again and again.
+//! Repeatedly injects a fault into one member under a constant write load through all members.
 //!
-//! Five kinds of faults, each on a cluster of its own: the load runs through all runs of a kind. What is shown per
-//! kind: how long nobody got an acknowledgement, how long until bays had a new owner, and what was lost, made twice or
-//! failed for clients that retry.
+//! Each of the five kinds of fault gets its own Raft group, and the load continues across its runs. Reported per kind: the longest time
+//! without an acknowledgement, the time until bays have a new owner, and the writes that were lost, duplicated or failed despite retries.
 
 use std::{collections::BTreeMap, time::Duration};
 
 use reqwest::Method;
 use tokio::time::{Instant, sleep};
 
-use super::{Options, Stage, outage};
+use super::{Harness, Options, outage};
 use crate::{
     Error,
     check::{Operation, coverage, coverage::Coverage, operation, sets},
@@ -31,11 +30,11 @@ pub struct Plan {
     pub rate: u64,
     /// Only these kinds, by name; all when empty.
     pub only: Vec<String>,
-    /// How long the load runs undisturbed before each fault.
+    /// The time of undisturbed load before each fault.
     pub calm: Duration,
 }
 
-/// A fault, its target, and what is asked of the gap.
+/// A fault, the member that it hits, and the targets for the gap.
 #[derive(Clone, Copy, Debug)]
 struct Kind {
     name: &'static str,
@@ -45,9 +44,9 @@ struct Kind {
     goal: Option<(u64, u64)>,
 }
 
-/// One fault and what came of it.
+/// One fault and its measurements.
 #[derive(Clone, Copy, Debug)]
-struct Shot {
+struct Trial {
     at: u64,
     healing: u64,
     healed: u64,
@@ -58,7 +57,7 @@ struct Shot {
 
 /// Bays of the owner kind: enough that each member is likely to own one.
 const BAYS: usize = 3;
-/// How long a bay may be without an owner.
+/// Time limit for a bay to get an owner.
 const OWNERLESS: Duration = Duration::from_secs(20);
 
 fn kinds(lease: Duration) -> [Kind; 5] {
@@ -89,11 +88,11 @@ pub async fn run(options: &Options, plan: &Plan) -> Result<Summary, Error> {
             "new terms",
             "gap median",
             "gap worst",
-            "gap at return",
+            "gap at restart",
             "new owner worst",
             "acknowledged",
             "lost",
-            "twice",
+            "duplicated",
             "failed",
         ],
     );
@@ -119,14 +118,14 @@ struct Campaign<'a> {
     options: &'a Options,
     plan: &'a Plan,
     kind: Kind,
-    stage: Stage,
+    harness: Harness,
     bays: Vec<String>,
 }
 
 impl<'a> Campaign<'a> {
     async fn start(options: &'a Options, plan: &'a Plan, kind: Kind) -> Result<Self, Error> {
-        let stage = Stage::set(options, kind.name, 3, &[]).await?;
-        Ok(Self { options, plan, kind, stage, bays: Vec::new() })
+        let harness = Harness::set(options, kind.name, 3, &[]).await?;
+        Ok(Self { options, plan, kind, harness, bays: Vec::new() })
     }
 
     async fn run(mut self, table: &mut Table) -> Result<Summary, Error> {
@@ -140,54 +139,54 @@ impl<'a> Campaign<'a> {
             }
         }
         let summary = outcome?;
-        self.stage.cluster.stop().await?;
+        self.harness.cluster.stop().await?;
         Ok(summary)
     }
 
     async fn shoot_all(&mut self, table: &mut Table) -> Result<Summary, Error> {
         let progress = Progress::new(self.kind.name, self.plan.runs);
-        let creates = Creates::new(self.stage.hopper.clone(), self.stage.recorder.clone());
+        let creates = Creates::new(self.harness.api_client.clone(), self.harness.recorder.clone());
         let mut load = Load::default();
-        creates.run(&mut load, self.kind.name, self.plan.rate, self.stage.chance.fork("creates"));
-        let mut shots = Vec::new();
+        creates.run(&mut load, self.kind.name, self.plan.rate, self.harness.rng.fork("creates"));
+        let mut trials = Vec::new();
         for number in 0..self.plan.runs {
             progress.at(number, &format!("{} on the {}", self.kind.fault, self.kind.target));
-            shots.push(self.shoot(&creates).await?);
+            trials.push(self.shoot(&creates).await?);
         }
         sleep(self.plan.calm).await;
         let well = load.stop().await;
-        let mut summary = self.judge(&shots, table).await?;
+        let mut summary = self.judge(&trials, table).await?;
         if !well || creates.skipped() > 0 {
-            summary.coverage("harness", Coverage::default().with("arrivals not held up by the harness", 0, creates.skipped().max(1)));
+            summary.coverage("harness", Coverage::default().with("load generator kept its schedule", 0, creates.skipped().max(1)));
         }
         Ok(summary)
     }
 
-    async fn shoot(&mut self, creates: &Creates) -> Result<Shot, Error> {
+    async fn shoot(&mut self, creates: &Creates) -> Result<Trial, Error> {
         sleep(self.plan.calm).await;
-        let stage = &mut self.stage;
-        let victim = self.kind.target.find(&stage.cluster, &mut stage.chance).await?;
-        let term = highest_term(stage).await;
-        let owned = owned_by(stage, &victim).await;
+        let harness = &mut self.harness;
+        let victim = self.kind.target.find(&harness.cluster, &mut harness.rng).await?;
+        let term = highest_term(harness).await;
+        let owned = owned_by(harness, &victim).await;
         creates.until_busy().await;
-        let at = self.kind.fault.install(&mut stage.cluster, &victim, &stage.recorder)?;
+        let at = self.kind.fault.install(&mut harness.cluster, &victim, &harness.recorder)?;
         let (owned_again, ()) =
-            tokio::join!(owned_again(stage, owned, at), sleep(self.kind.fault.lasts().max(Duration::from_millis(2500))));
-        let healing = stage.recorder.clock().now();
-        self.kind.fault.heal(&mut stage.cluster, &victim, &stage.recorder).await?;
+            tokio::join!(owned_again(harness, owned, at), sleep(self.kind.fault.lasts().max(Duration::from_millis(2500))));
+        let healing = harness.recorder.clock().now();
+        self.kind.fault.heal(&mut harness.cluster, &victim, &harness.recorder).await?;
         sleep(Duration::from_millis(500)).await;
-        let healed = stage.recorder.clock().now();
-        let new_term = highest_term(stage).await > term;
-        stage.cluster.settled(Duration::from_secs(60)).await?;
-        Ok(Shot { at, healing, healed, new_term, owned_again })
+        let healed = harness.recorder.clock().now();
+        let new_term = highest_term(harness).await > term;
+        harness.cluster.settled(Duration::from_secs(60)).await?;
+        Ok(Trial { at, healing, healed, new_term, owned_again })
     }
 
-    async fn judge(&mut self, shots: &[Shot], table: &mut Table) -> Result<Summary, Error> {
+    async fn judge(&mut self, trials: &[Trial], table: &mut Table) -> Result<Summary, Error> {
         let mut summary = Summary::default();
-        self.stage.last_questions(&mut summary).await?;
-        let events = self.stage.recorder.finish()?;
+        self.harness.final_checks(&mut summary).await?;
+        let events = self.harness.recorder.finish()?;
         let operations = operation::pair(&events);
-        let mut lists = self.stage.lists().await?;
+        let mut lists = self.harness.lists().await?;
         self.without_ours(&mut lists);
         let report = sets::check(&operations, &lists);
         summary.findings(&report.findings, &events);
@@ -195,14 +194,14 @@ impl<'a> Campaign<'a> {
         if failed > 0 {
             summary.finding(format!("{}: {failed} requests failed: {}", self.kind.name, first_failure(&events)));
         }
-        let gaps = Gaps::of(shots, &operations);
+        let gaps = Gaps::of(trials, &operations);
         self.goals(&gaps, &mut summary);
-        summary.coverage(self.kind.name, self.coverage(shots, &operations));
+        summary.coverage(self.kind.name, self.coverage(trials, &operations));
         let cell = |value: u64| format!("{:.0}", millis(value));
         table.row(&[
             self.kind.name.to_owned(),
-            shots.len().to_string(),
-            shots.iter().filter(|one| one.new_term).count().to_string(),
+            trials.len().to_string(),
+            trials.iter().filter(|one| one.new_term).count().to_string(),
             cell(quantile(&gaps.fault, 50)),
             cell(quantile(&gaps.fault, 100)),
             cell(quantile(&gaps.back, 100)),
@@ -220,20 +219,20 @@ impl<'a> Campaign<'a> {
         for (what, percent, goal) in [("median", 50, median), ("worst", 100, worst)] {
             let gap = millis(quantile(&gaps.fault, percent));
             if gap > Duration::from_millis(goal).as_secs_f64() * 1e3 {
-                summary.missed(format!("{}: {what} gap {gap:.0} ms, goal {goal} ms", self.kind.name));
+                summary.missed(format!("{}: {what} gap {gap:.0} ms, target {goal} ms", self.kind.name));
             }
         }
     }
 
-    fn coverage(&self, shots: &[Shot], operations: &[Operation]) -> Coverage {
+    fn coverage(&self, trials: &[Trial], operations: &[Operation]) -> Coverage {
         let moments = outage::acknowledged(operations);
-        let count = |test: &dyn Fn(&Shot) -> bool| shots.iter().filter(|one| test(one)).count() as u64;
+        let count = |test: &dyn Fn(&Trial) -> bool| trials.iter().filter(|one| test(one)).count() as u64;
         let busy = count(&|one| coverage::in_flight(operations, one.at) > 0);
         let alive = count(&|one| outage::count(&moments, one.at, one.healing) > 0);
-        let last = shots.last().map_or(u64::MAX, |one| one.healed);
+        let last = trials.last().map_or(u64::MAX, |one| one.healed);
         let terms = if self.kind.target == Target::Leader { self.plan.runs } else { 0 };
         let mut coverage = Coverage::default()
-            .with("faults installed", shots.len() as u64, self.plan.runs)
+            .with("faults installed", trials.len() as u64, self.plan.runs)
             .with("new terms", count(&|one| one.new_term), terms)
             .with("faults that hit requests in flight", busy, self.plan.runs.div_ceil(2))
             .with("faults with writes acknowledged meanwhile", alive, self.plan.runs)
@@ -245,7 +244,7 @@ impl<'a> Campaign<'a> {
         coverage
     }
 
-    /// The bays' own baymodel is not one of the creates.
+    /// Removes the bays' own baymodel, which the workload did not create.
     fn without_ours(&self, lists: &mut BTreeMap<String, Vec<sets::Listed>>) {
         for list in lists.values_mut() {
             list.retain(|one| one.name != OURS);
@@ -253,18 +252,18 @@ impl<'a> Campaign<'a> {
     }
 
     async fn make_bays(&mut self) -> Result<(), Error> {
-        let stage = &mut self.stage;
-        let key = stage.chance.key();
-        let model = made(stage, baymodel::create(OURS, 0, key)).await?;
+        let harness = &mut self.harness;
+        let key = harness.rng.key();
+        let model = made(harness, baymodel::create(OURS, 0, key)).await?;
         for number in 0..BAYS {
-            let key = stage.chance.key();
+            let key = harness.rng.key();
             let request = bay::create(&format!("bay-{number}"), &model, key);
-            self.bays.push(made(stage, request).await?);
+            self.bays.push(made(harness, request).await?);
         }
         let started = Instant::now();
-        while stage.cluster.ownership().await.len() < BAYS {
+        while harness.cluster.ownership().await.len() < BAYS {
             if started.elapsed() > OWNERLESS {
-                return Err(Error::late("bays having an owner", OWNERLESS));
+                return Err(Error::late("every bay to have an owner", OWNERLESS));
             }
             sleep(Duration::from_millis(100)).await;
         }
@@ -276,9 +275,9 @@ impl<'a> Campaign<'a> {
 const OURS: &str = "chaos-bays";
 
 /// Creates something the campaign needs, and gives its uuid.
-pub(super) async fn made(stage: &Stage, request: Request) -> Result<String, Error> {
+pub(super) async fn made(harness: &Harness, request: Request) -> Result<String, Error> {
     let what = format!("{} {}", Method::POST, request.path);
-    match stage.hopper.send(&request).await {
+    match harness.api_client.send(&request).await {
         Answer::Done(reply) => baymodel::uuid(&reply).map(str::to_owned).ok_or_else(|| Error::Answer {
             member: reply.member.to_string(),
             request: what,
@@ -290,7 +289,7 @@ pub(super) async fn made(stage: &Stage, request: Request) -> Result<String, Erro
 
 /// Gaps in nanoseconds, sorted.
 struct Gaps {
-    /// From the fault to its healing.
+    /// The times from each fault to its healing.
     fault: Vec<u64>,
     /// While the member comes back.
     back: Vec<u64>,
@@ -299,7 +298,7 @@ struct Gaps {
 }
 
 impl Gaps {
-    fn of(shots: &[Shot], operations: &[Operation]) -> Self {
+    fn of(trials: &[Trial], operations: &[Operation]) -> Self {
         let moments = outage::acknowledged(operations);
         let sorted = |values: &mut dyn Iterator<Item = u64>| {
             let mut values: Vec<u64> = values.collect();
@@ -307,40 +306,40 @@ impl Gaps {
             values
         };
         Self {
-            fault: sorted(&mut shots.iter().map(|one| outage::longest(&moments, one.at, one.healing))),
-            back: sorted(&mut shots.iter().map(|one| outage::longest(&moments, one.healing, one.healed))),
-            owner: sorted(&mut shots.iter().filter_map(|one| one.owned_again)),
+            fault: sorted(&mut trials.iter().map(|one| outage::longest(&moments, one.at, one.healing))),
+            back: sorted(&mut trials.iter().map(|one| outage::longest(&moments, one.healing, one.healed))),
+            owner: sorted(&mut trials.iter().filter_map(|one| one.owned_again)),
         }
     }
 }
 
-async fn highest_term(stage: &Stage) -> u64 {
-    stage.cluster.statuses().await.iter().map(|one| one.term).max().unwrap_or(0)
+async fn highest_term(harness: &Harness) -> u64 {
+    harness.cluster.statuses().await.iter().map(|one| one.term).max().unwrap_or(0)
 }
 
-/// Cluster → epoch of what the member owns.
-async fn owned_by(stage: &Stage, name: &str) -> BTreeMap<String, u64> {
-    let statuses = stage.cluster.statuses().await;
+/// Returns the epochs of the member's clusters, by cluster.
+async fn owned_by(harness: &Harness, name: &str) -> BTreeMap<String, u64> {
+    let statuses = harness.cluster.statuses().await;
     let number = statuses.iter().find(|one| one.name == name).map(|one| one.member);
-    let owned = stage.cluster.ownership().await.into_iter();
+    let owned = harness.cluster.ownership().await.into_iter();
     owned.filter(|one| Some(one.member) == number).map(|one| (one.cluster, one.epoch)).collect()
 }
 
 /// Waits until everything the victim owned has a later epoch. `None` when it owned nothing or it took too long.
-async fn owned_again(stage: &Stage, owned: BTreeMap<String, u64>, at: u64) -> Option<u64> {
+async fn owned_again(harness: &Harness, owned: BTreeMap<String, u64>, at: u64) -> Option<u64> {
     let started = Instant::now();
     while !owned.is_empty() && started.elapsed() < OWNERLESS {
-        let now = stage.cluster.ownership().await;
+        let now = harness.cluster.ownership().await;
         let moved = |cluster: &String, epoch: &u64| now.iter().any(|one| one.cluster == *cluster && one.epoch > *epoch);
         if owned.iter().all(|(cluster, epoch)| moved(cluster, epoch)) {
-            return Some(stage.recorder.clock().now().saturating_sub(at));
+            return Some(harness.recorder.clock().now().saturating_sub(at));
         }
         sleep(Duration::from_millis(50)).await;
     }
     None
 }
 
-/// Why the first failed create failed.
+/// Returns the error of the first failed create.
 pub(super) fn first_failure(events: &[Event]) -> String {
     let failed = events.iter().find_map(|event| event.line.error.as_deref().map(|error| (event.index, error)));
     failed.map_or_else(String::new, |(line, error)| format!("line {line}: {error}"))

@@ -1,12 +1,11 @@
-//! A backend that is silent for some bays must not slow the others.
+//! Checks that backend calls that hang for some bays do not slow down the others.
 //!
-//! The same wave of creations again and again: with a backend that answers, and with one that gives no answer for one bay in twenty. What
-//! is compared is the rate at which the other nineteen become complete, so the same share of all waves is counted.
+//! The same wave of creates runs repeatedly, either with a healthy backend or with calls hanging for one bay in twenty. The measure is the
+//! completion rate of the other nineteen, so the same share of every wave is counted.
 //!
-//! A machine with other things to do is quicker at one time and slower at another, so a difference of two waves says little. Waves come in
-//! rounds of four, calm, silent, silent, calm: what drifts evenly hits both kinds alike, and each silent wave is held against the calm one
-//! beside it. Rounds go on until the mean of these shares is known well enough to tell on which side of the goal it lies, or until there
-//! were as many as were allowed: then nothing is claimed.
+//! Timing on a shared machine drifts, so waves run in rounds of four (baseline, hanging, hanging, baseline) and each hanging wave is
+//! compared with the adjacent baseline. Rounds continue until the mean ratio is clearly above or below the target. If the round limit comes
+//! first, the result is inconclusive.
 
 use std::{
     collections::BTreeSet,
@@ -19,13 +18,13 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use super::{Options, Stage, failover::made, outside};
+use super::{Harness, Options, failover::made, outside};
 use crate::{
-    Chance, Error,
+    Error, RandomSource,
     backend::{Backend, Journal, Script},
     check::coverage::Coverage,
     report::{Progress, Summary, Table},
-    rest::{Answer, Hopper, bay, baymodel},
+    rest::{Answer, ApiClient, bay, baymodel},
 };
 
 /// The size of the campaign.
@@ -37,42 +36,42 @@ pub struct Plan {
     pub rounds: u64,
 }
 
-/// So many of 100 bays get no answer.
+/// The percentage of bays whose calls hang.
 const HANGING: u64 = 5;
 /// For so long.
 const SILENCE: Duration = Duration::from_secs(60);
 /// The share of the undisturbed rate that the others must reach.
 const SHARE: f64 = 0.9;
-/// Rounds at least: the spread of two shares says nothing.
+/// The minimum number of rounds. Two ratios are too few to estimate the spread.
 const ROUNDS: u64 = 2;
-/// A mean is known well enough when its error is no more than this, or when it is two errors away from the goal.
+/// The mean is conclusive if its relative error is at most this, or if it is two errors away from the target.
 const ERROR: f64 = 0.03;
 /// Clients.
 const CLIENTS: usize = 16;
-/// How long a client goes on with one creation.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// How long a wave may take, and its removal.
+/// Time limit for one create, including retries.
+const RETRY_LIMIT: Duration = Duration::from_secs(60);
+/// Time limit for a wave, and for its deletion.
 const WAVE: Duration = Duration::from_secs(300);
 
 /// Runs the campaign.
 pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     let script = (script(0), Journal::of_changes());
-    let (mut stage, backend) = Stage::with_backend(options, "hang", 3, &[("api.default_quota", "1000000")], script).await?;
-    let key = stage.chance.key();
-    let model = made(&stage, baymodel::create("hang", 0, key)).await?;
-    let title = format!("{} bays; {HANGING} % of them without an answer for {} s", plan.bays, SILENCE.as_secs());
-    let columns = ["round", "undisturbed bays/s", "hanging bays", "the others bays/s", "share", "members' CPU ms per bay: calm", "silent"];
+    let (mut harness, backend) = Harness::with_backend(options, "hang", 3, &[("api.default_quota", "1000000")], script).await?;
+    let key = harness.rng.key();
+    let model = made(&harness, baymodel::create("hang", 0, key)).await?;
+    let title = format!("{} bays; backend calls for {HANGING} % of them hang for {} s", plan.bays, SILENCE.as_secs());
+    let columns = ["round", "baseline bays/s", "hanging bays", "unaffected bays/s", "ratio", "CPU ms per bay: baseline", "hanging"];
     let mut table = Table::new(&title, &columns);
     let progress = Progress::new("hang", plan.rounds);
-    // The first wave meets cold members, and would make any other look quick.
-    progress.at(0, "a wave that is not counted");
-    wave(&mut stage, &backend, (&model, 0), "warm-", plan.bays.div_ceil(5)).await?;
+    // The first wave hits cold members and would skew the comparison.
+    progress.at(0, "warm-up wave");
+    wave(&mut harness, &backend, (&model, 0), "warm-", plan.bays.div_ceil(5)).await?;
     let (mut shares, mut hung) = (Shares::default(), 0);
     for round in 0..plan.rounds {
         let mut waves = Vec::new();
         for (number, hanging) in [0, HANGING, HANGING, 0].into_iter().enumerate() {
-            progress.at(round, if hanging == 0 { "a wave of creations with answers" } else { "one with some without an answer" });
-            waves.push(wave(&mut stage, &backend, (&model, hanging), &format!("w{round}-{number}-"), plan.bays).await?);
+            progress.at(round, if hanging == 0 { "baseline wave" } else { "wave with hanging calls" });
+            waves.push(wave(&mut harness, &backend, (&model, hanging), &format!("w{round}-{number}-"), plan.bays).await?);
         }
         if let [first, second, third, fourth] = waves.as_slice() {
             for (calm, silent) in [(first, second), (fourth, third)] {
@@ -87,15 +86,15 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     }
     let mut summary = Summary::default();
     summary.table(table);
-    summary.note(format!("the others: {} of the undisturbed rate, goal {:.0} %", shares.words(), SHARE * 100.0));
+    summary.note(format!("unaffected bays: {} of the baseline rate, target {:.0} %", shares.words(), SHARE * 100.0));
     if options.targets && shares.decided() && shares.mean() < SHARE {
-        summary.missed(format!("the others: {} of the undisturbed rate, goal {:.0} %", shares.words(), SHARE * 100.0));
+        summary.missed(format!("unaffected bays: {} of the baseline rate, target {:.0} %", shares.words(), SHARE * 100.0));
     }
     let known = u64::from(!options.targets || shares.decided());
-    summary.coverage("hang", Coverage::default().with("bays without an answer", hung, 2).with("shares that agree well enough", known, 1));
-    stage.last_questions(&mut summary).await?;
-    outside::judge(&backend, &stage.folder, &mut summary)?;
-    stage.cluster.stop().await?;
+    summary.coverage("hang", Coverage::default().with("bays with hanging calls", hung, 2).with("conclusive ratio", known, 1));
+    harness.final_checks(&mut summary).await?;
+    outside::judge(&backend, &harness.directory, &mut summary)?;
+    harness.cluster.stop().await?;
     Ok(summary)
 }
 
@@ -128,7 +127,7 @@ impl Shares {
         (self.0.iter().sum::<f64>() / self.count()).exp()
     }
 
-    /// The standard error of the mean, as a part of it.
+    /// Returns the relative standard error of the mean.
     fn error(&self) -> f64 {
         if self.0.len() < 2 {
             return f64::INFINITY;
@@ -144,7 +143,7 @@ impl Shares {
     }
 
     fn words(&self) -> String {
-        format!("{:.1} % (give or take {:.1})", self.mean() * 100.0, self.error() * self.mean() * 100.0)
+        format!("{:.1} % (± {:.1})", self.mean() * 100.0, self.error() * self.mean() * 100.0)
     }
 }
 
@@ -155,7 +154,7 @@ fn script(hanging: u64) -> Script {
 
 #[derive(Debug, Default)]
 struct Wave {
-    /// Complete bays per second, among those that get an answer in either wave.
+    /// Completed bays per second, among those that hang in neither wave.
     rate: f64,
     /// The other bays: those that get none in a silent wave.
     hanging: usize,
@@ -163,59 +162,65 @@ struct Wave {
     cpu_ms: f64,
 }
 
-async fn wave(stage: &mut Stage, backend: &Backend, (model, hanging): (&str, u64), prefix: &str, bays: usize) -> Result<Wave, Error> {
+async fn wave(harness: &mut Harness, backend: &Backend, (model, hanging): (&str, u64), prefix: &str, bays: usize) -> Result<Wave, Error> {
     backend.play(script(hanging));
-    let (before, started) = (stage.cluster.cpu()?, Instant::now());
-    let uuids = create_all(&stage.hopper, &mut stage.chance, model, prefix, bays).await?;
+    let (before, started) = (harness.cluster.cpu()?, Instant::now());
+    let uuids = create_all(&harness.api_client, &mut harness.rng, model, prefix, bays).await?;
     let silent = script(HANGING);
     let hangs = |uuid: &&String| silent.hangs(uuid);
     let hung = uuids.iter().filter(hangs).count();
     let answered: BTreeSet<&String> = uuids.iter().filter(|uuid| !hangs(uuid)).collect();
-    all_complete(stage, backend, &answered).await?;
+    all_complete(harness, backend, &answered).await?;
     let count = u32::try_from(answered.len()).map_or(f64::INFINITY, f64::from);
-    let (took, spent) = (started.elapsed(), stage.cluster.cpu()?.saturating_sub(before));
+    let (took, spent) = (started.elapsed(), harness.cluster.cpu()?.saturating_sub(before));
     backend.play(script(0));
-    remove_all(stage, backend, &uuids).await?;
+    remove_all(harness, backend, &uuids).await?;
     Ok(Wave { rate: count / took.as_secs_f64(), hanging: hung, cpu_ms: spent.as_secs_f64() * 1e3 / count })
 }
 
 /// Waits until all these bays are complete.
-pub(super) async fn all_complete(stage: &Stage, backend: &Backend, bays: &BTreeSet<&String>) -> Result<(), Error> {
+pub(super) async fn all_complete(harness: &Harness, backend: &Backend, bays: &BTreeSet<&String>) -> Result<(), Error> {
     let started = Instant::now();
     loop {
-        let complete = complete(stage, backend, bays).await;
+        let complete = complete(harness, backend, bays).await;
         if complete == bays.len() {
             return Ok(());
         }
         if started.elapsed() > WAVE {
-            return Err(Error::late(format!("{} bays being complete ({complete} are)", bays.len()), WAVE));
+            return Err(Error::late(format!("{} bays to reach CREATE_COMPLETE ({complete} did)", bays.len()), WAVE));
         }
         sleep(Duration::from_millis(20)).await;
     }
 }
 
-/// How many of these bays are complete. The backend is asked first: to list them all the time would be a load of its own.
-async fn complete(stage: &Stage, backend: &Backend, bays: &BTreeSet<&String>) -> usize {
+/// Counts the complete bays. Checks the backend first, because frequent lists would add load.
+async fn complete(harness: &Harness, backend: &Backend, bays: &BTreeSet<&String>) -> usize {
     let made = backend.look(|world, _| world.networks().keys().filter(|bay| bays.contains(bay)).count());
     if made < bays.len() {
         return made.min(bays.len().saturating_sub(1));
     }
-    let list = outside::list(stage.hopper.roster()).await.unwrap_or_default();
+    let list = outside::list(harness.api_client.roster()).await.unwrap_or_default();
     list.all.iter().filter(|bay| bay.status == "CREATE_COMPLETE" && bays.contains(&bay.uuid)).count()
 }
 
 /// Creates bays by several clients at once; their uuids.
-pub(super) async fn create_all(hopper: &Hopper, chance: &mut Chance, model: &str, prefix: &str, bays: usize) -> Result<Vec<String>, Error> {
-    let requests: Vec<_> = (0..bays).map(|number| bay::create(&format!("{prefix}{number}"), model, chance.key())).collect();
+pub(super) async fn create_all(
+    api_client: &ApiClient,
+    rng: &mut RandomSource,
+    model: &str,
+    prefix: &str,
+    bays: usize,
+) -> Result<Vec<String>, Error> {
+    let requests: Vec<_> = (0..bays).map(|number| bay::create(&format!("{prefix}{number}"), model, rng.key())).collect();
     let left = Arc::new(Mutex::new(requests));
     let mut clients = JoinSet::new();
     for _ in 0..CLIENTS {
-        let (hopper, left) = (hopper.with_patience(PATIENCE), Arc::clone(&left));
+        let (api_client, left) = (api_client.with_retry_limit(RETRY_LIMIT), Arc::clone(&left));
         clients.spawn(async move {
             let (mut uuids, mut other) = (Vec::new(), None);
             let next = || left.lock().unwrap_or_else(PoisonError::into_inner).pop();
             while let Some(request) = next() {
-                match hopper.send(&request).await {
+                match api_client.send(&request).await {
                     Answer::Done(reply) => uuids.extend(baymodel::uuid(&reply).map(str::to_owned)),
                     answer => other = Some(answer),
                 }
@@ -230,17 +235,17 @@ pub(super) async fn create_all(hopper: &Hopper, chance: &mut Chance, model: &str
     }
     match other {
         None => Ok(uuids),
-        Some(Answer::Unknown(why)) => Err(Error::late(format!("{bays} acceptances ({} came; {why})", uuids.len()), PATIENCE)),
-        Some(answer) => Err(Error::Setup(format!("not all of {bays} bays were accepted: {answer:?}"))),
+        Some(Answer::Unknown(why)) => Err(Error::late(format!("{bays} creates to be accepted ({} were; {why})", uuids.len()), RETRY_LIMIT)),
+        Some(answer) => Err(Error::Setup(format!("not all {bays} creates were accepted: {answer:?}"))),
     }
 }
 
-async fn remove_all(stage: &mut Stage, backend: &Backend, uuids: &[String]) -> Result<(), Error> {
+async fn remove_all(harness: &mut Harness, backend: &Backend, uuids: &[String]) -> Result<(), Error> {
     for some in uuids.chunks(CLIENTS) {
-        let requests: Vec<_> = some.iter().map(|uuid| bay::delete(uuid, stage.chance.key())).collect();
-        futures::future::join_all(requests.iter().map(|request| stage.hopper.send(request))).await;
+        let requests: Vec<_> = some.iter().map(|uuid| bay::delete(uuid, harness.rng.key())).collect();
+        futures::future::join_all(requests.iter().map(|request| harness.api_client.send(request))).await;
     }
-    outside::gone(stage.hopper.roster(), backend, WAVE).await
+    outside::gone(harness.api_client.roster(), backend, WAVE).await
 }
 
 #[cfg(test)]

@@ -1,8 +1,7 @@
-//! Pods, services and replication controllers on a real Kubernetes while the owner of their bay is killed, a node of it is lost, and its API server
-//! dies.
+//! Runs pods, services and replication controllers on a real Kubernetes while the bay's owner, a node and the API server fail.
 //!
-//! The server's own lists are the judge: in the end there is what the members list and what clients were told, once each, and nothing else of the bay.
-//! It is the server that `scripts/kubernetes.sh up` starts, which also ends the node and the API server.
+//! At the end, the API server must hold exactly the objects that the members list and that were acknowledged to clients.
+//! `scripts/kubernetes.sh` starts the server, and also stops the node and the API server.
 
 use std::{
     collections::BTreeMap,
@@ -17,13 +16,13 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use super::{Options, Stage, stage::sound};
+use super::{Harness, Options, harness::expect_success};
 use crate::{
     Error,
     check::coverage::Coverage,
     nemesis::{Fault, Target},
     report::{Summary, Table},
-    rest::{Answer, Endpoint, Hopper, Request, baymodel},
+    rest::{Answer, ApiClient, Endpoint, Request, baymodel},
 };
 
 /// The size of the campaign.
@@ -31,9 +30,9 @@ use crate::{
 pub struct Plan {
     /// Times that the owner is killed in each phase.
     pub kills: u64,
-    /// The kubeconfig of the server; its certificates stand beside it.
+    /// The server's kubeconfig, with its certificates in the same directory.
     pub kubeconfig: PathBuf,
-    /// What ends and starts parts of the server.
+    /// The script that stops and starts Kubernetes components.
     pub script: PathBuf,
 }
 
@@ -43,17 +42,17 @@ const REPLICAS: (u64, u64, u64) = (20, 5, 8);
 const PORT: u64 = 8000;
 /// Pods on their own, and services.
 const EACH: usize = 4;
-/// How long a member may take over one request: pods take their time to end.
+/// Time limit for one attempt. Pods are slow to terminate.
 const ATTEMPT: Duration = Duration::from_secs(60);
-/// How long a client goes on with one request.
-const PATIENCE: Duration = Duration::from_secs(240);
-/// How long everything may take to come to rest.
-const REST: Duration = Duration::from_secs(180);
-/// How long a lost node may stay unseen, from its death on.
+/// Time limit for one request, including retries.
+const RETRY_LIMIT: Duration = Duration::from_secs(240);
+/// Time limit for all operations to finish.
+const SETTLE_LIMIT: Duration = Duration::from_secs(180);
+/// Time limit from a node's failure to its detection.
 const SEEN: Duration = Duration::from_secs(30);
-/// How long the API server stays dead after something was asked of it.
+/// The API server stays down for this long after a request that needs it.
 const DEAD: Duration = Duration::from_secs(5);
-/// How long one question to the server may take.
+/// Time limit for one request to the API server.
 const ASKED: Duration = Duration::from_secs(10);
 
 /// The server itself, asked without any of the product's code.
@@ -63,7 +62,7 @@ struct Server {
 }
 
 impl Server {
-    /// By a kubeconfig with its certificates beside it, as the script leaves them.
+    /// Opens a kubeconfig with its certificates in the same directory, as the script writes them.
     fn open(kubeconfig: &Path) -> Result<Self, Error> {
         let beside = |name: &str| {
             let path = kubeconfig.with_file_name(name);
@@ -71,9 +70,9 @@ impl Server {
         };
         let text = std::fs::read_to_string(kubeconfig).map_err(Error::file("read", kubeconfig))?;
         let address = text.split("server: \"").nth(1).and_then(|rest| rest.split('"').next()).map(str::to_owned);
-        let address = address.ok_or_else(|| Error::Setup(format!("{} names no server", kubeconfig.display())))?;
+        let address = address.ok_or_else(|| Error::Setup(format!("the kubeconfig {} has no server", kubeconfig.display())))?;
         let unusable =
-            |error: reqwest::Error| Error::Setup(format!("the certificates beside {} cannot be used: {error}", kubeconfig.display()));
+            |error: reqwest::Error| Error::Setup(format!("failed to load the certificates next to {}: {error}", kubeconfig.display()));
         let identity = [beside("admin.crt")?, beside("admin.key")?].concat();
         let client = reqwest::Client::builder()
             .no_proxy()
@@ -85,10 +84,10 @@ impl Server {
         Ok(Self { client, address })
     }
 
-    /// The things of one kind of a bay, by name; of controllers with how many pods are ready.
+    /// Returns a bay's objects of one kind by name, with the number of ready pods for controllers.
     async fn things(&self, bay: &str, kind: &str) -> Result<BTreeMap<String, u64>, Error> {
         let path = format!("/api/v1/namespaces/jeroboam-{bay}/{kind}?labelSelector=jeroboam.workload");
-        let lost = |error: reqwest::Error| Error::Setup(format!("the server does not list {kind}: {error}"));
+        let lost = |error: reqwest::Error| Error::Setup(format!("failed to list {kind} on the API server: {error}"));
         let answer = self.client.get(format!("{}{path}", self.address)).send().await.map_err(lost)?;
         let listed: Value = answer.json().await.map_err(lost)?;
         let rows = listed.get("items").and_then(Value::as_array).cloned().unwrap_or_default();
@@ -99,28 +98,28 @@ impl Server {
         Ok(rows.iter().filter_map(row).collect())
     }
 
-    /// A field of one thing of a bay, `kind/name`; null where there is none.
+    /// Returns a field of the object `kind/name`, or null if it is missing.
     async fn field(&self, bay: &str, thing: &str, pointer: &str) -> Result<Value, Error> {
-        let lost = |error: reqwest::Error| Error::Setup(format!("the server does not show {thing}: {error}"));
+        let lost = |error: reqwest::Error| Error::Setup(format!("failed to get {thing} from the API server: {error}"));
         let answer = self.client.get(format!("{}/api/v1/namespaces/jeroboam-{bay}/{thing}", self.address)).send().await.map_err(lost)?;
         let shown: Value = answer.json().await.map_err(lost)?;
         Ok(shown.pointer(pointer).cloned().unwrap_or_default())
     }
 
-    /// Whether the bay has a namespace.
+    /// Returns whether the bay has a namespace.
     async fn has_namespace(&self, bay: &str) -> Result<bool, Error> {
         let answer = self.client.get(format!("{}/api/v1/namespaces/jeroboam-{bay}", self.address)).send().await;
-        answer.map(|answer| answer.status().is_success()).map_err(|error| Error::Setup(format!("the server does not answer: {error}")))
+        answer.map(|answer| answer.status().is_success()).map_err(|error| Error::Setup(format!("API server request failed: {error}")))
     }
 }
 
-/// What clients have been told is there: names by collection.
-type Told = BTreeMap<&'static str, Vec<String>>;
+/// The names of acknowledged objects, by collection.
+type Acknowledged = BTreeMap<&'static str, Vec<String>>;
 
 struct Run<'a> {
-    stage: &'a mut Stage,
+    harness: &'a mut Harness,
     server: Server,
-    hopper: Hopper,
+    api_client: ApiClient,
     bay: String,
     plan: &'a Plan,
     kills: u64,
@@ -137,23 +136,23 @@ pub async fn run(options: &Options, plan: &Plan) -> Result<Summary, Error> {
         ("conductor.look_min", "1s"),
         ("conductor.look_max", "4s"),
     ];
-    let mut stage = Stage::set(options, "kubernetes", 3, &tuning).await?;
-    let hopper = stage.hopper.with_attempt(ATTEMPT).with_patience(PATIENCE);
-    let title = format!("a bay on a real Kubernetes; its owner is killed -9 {} times in each phase", plan.kills);
-    let table = Table::new(&title, &["phase", "accepted", "as it should be", "took, ms"]);
-    let mut run = Run { stage: &mut stage, server, hopper, bay: String::new(), plan, kills: 0, table };
+    let mut harness = Harness::set(options, "kubernetes", 3, &tuning).await?;
+    let api_client = harness.api_client.with_attempt(ATTEMPT).with_retry_limit(RETRY_LIMIT);
+    let title = format!("a bay on a real Kubernetes, with {} kills of its owner in each phase", plan.kills);
+    let table = Table::new(&title, &["phase", "accepted", "correct", "took, ms"]);
+    let mut run = Run { harness: &mut harness, server, api_client, bay: String::new(), plan, kills: 0, table };
     let mut summary = Summary::default();
     let outcome = run.phases(&mut summary).await;
     let (kills, table) = (run.kills, run.table);
     outcome?;
     summary.table(table);
-    summary.coverage("kubernetes", Coverage::default().with("kills of owners", kills, 3 * plan.kills));
-    stage.last_questions(&mut summary).await?;
-    stage.cluster.stop().await?;
+    summary.coverage("kubernetes", Coverage::default().with("owners killed", kills, 3 * plan.kills));
+    harness.final_checks(&mut summary).await?;
+    harness.cluster.stop().await?;
     Ok(summary)
 }
 
-/// What is asked for of one name.
+/// Builds the manifest of an object.
 fn manifest(collection: &str, name: &str, replicas: u64) -> Value {
     let labels = json!({"app": name});
     let pod = json!({"terminationGracePeriodSeconds": 1, "containers": [{"name": "c", "image": "jeroboam-test:1"}]});
@@ -165,7 +164,7 @@ fn manifest(collection: &str, name: &str, replicas: u64) -> Value {
     json!({"metadata": {"name": name, "labels": {"app": name, "size": replicas.to_string()}}, "spec": spec})
 }
 
-/// The word of a collection in the server's paths.
+/// Returns the collection's name in Kubernetes paths.
 fn kind(collection: &str) -> &str {
     if collection == "rcs" { "replicationcontrollers" } else { collection }
 }
@@ -183,17 +182,17 @@ impl Run<'_> {
 
     async fn make_bay(&mut self) -> Result<(), Error> {
         let body = json!({"name": "real", "image_id": "none", "keypair_id": "chaos", "coe": "kubernetes", "driver": "attach"});
-        let key = self.stage.chance.key();
+        let key = self.harness.rng.key();
         let model = self.one(Request::change(Method::POST, "/v1/clustertemplates", Some(body), key)).await?;
         let body = json!({"name": "real", "cluster_template_id": model, "node_count": 3});
-        let key = self.stage.chance.key();
+        let key = self.harness.rng.key();
         self.bay = self.one(Request::change(Method::POST, "/v1/clusters", Some(body), key)).await?;
-        self.until("the bay being made", REST, async |run| Ok(run.shown("status").await? == "CREATE_COMPLETE")).await.map(|_| ())
+        self.until("the bay to be created", SETTLE_LIMIT, async |run| Ok(run.shown("status").await? == "CREATE_COMPLETE")).await.map(|_| ())
     }
 
-    /// The uuid in the answer of a request that must be accepted.
+    /// Sends a request that must be accepted, and returns the uuid in the response.
     async fn one(&self, request: Request) -> Result<String, Error> {
-        match self.hopper.send(&request).await {
+        match self.api_client.send(&request).await {
             Answer::Done(reply) => Ok(baymodel::uuid(&reply).unwrap_or_default().to_owned()),
             other => Err(Error::Setup(format!("{}: {other:?}", request.path))),
         }
@@ -212,10 +211,10 @@ impl Run<'_> {
     }
 
     fn member(&self) -> Result<Endpoint, Error> {
-        self.hopper.roster().at(0).ok_or_else(|| Error::Setup("no member".to_owned()))
+        self.api_client.roster().at(0).ok_or_else(|| Error::Setup("no member is available".to_owned()))
     }
 
-    /// A field of the bay as a member shows it.
+    /// Returns a field of the bay from the API.
     async fn shown(&self, field: &str) -> Result<String, Error> {
         let request = Request::get(format!("/v1/clusters/{}", self.bay)).newest();
         let reply = self.member()?.ask(&request, ASKED).await?;
@@ -224,9 +223,9 @@ impl Run<'_> {
 
     /// Sends all of them at once, while the owner is killed again and again; how many were accepted.
     async fn struck(&mut self, requests: Vec<Request>, summary: &mut Summary) -> Result<usize, Error> {
-        let hopper = self.hopper.clone();
+        let api_client = self.api_client.clone();
         let asked = async move {
-            let answers = futures::future::join_all(requests.iter().map(|request| hopper.send(request))).await;
+            let answers = futures::future::join_all(requests.iter().map(|request| api_client.send(request))).await;
             requests.into_iter().map(|request| request.path).zip(answers).collect::<Vec<_>>()
         };
         let (answers, killed) = tokio::join!(asked, self.kill());
@@ -235,7 +234,7 @@ impl Run<'_> {
         for (path, answer) in answers {
             match answer {
                 Answer::Done(_) => accepted += 1,
-                other => summary.finding(format!("a sound request to {path} was not carried out: {other:?}")),
+                other => summary.finding(format!("a valid request to {path} failed: {other:?}")),
             }
         }
         Ok(accepted)
@@ -243,24 +242,24 @@ impl Run<'_> {
 
     async fn kill(&mut self) -> Result<(), Error> {
         for _ in 0..self.plan.kills {
-            sleep(Duration::from_millis(self.stage.chance.between(0, 1500))).await;
-            let victim = Target::Owner.find(&self.stage.cluster, &mut self.stage.chance).await?;
-            let (from, to) = if self.stage.chance.percent(50) { (0, 1500) } else { (6000, 7500) };
-            let down = Duration::from_millis(self.stage.chance.between(from, to));
-            Fault::Kill.run(&mut self.stage.cluster, &victim, &self.stage.recorder, down).await?;
+            sleep(Duration::from_millis(self.harness.rng.between(0, 1500))).await;
+            let victim = Target::Owner.find(&self.harness.cluster, &mut self.harness.rng).await?;
+            let (from, to) = if self.harness.rng.percent(50) { (0, 1500) } else { (6000, 7500) };
+            let down = Duration::from_millis(self.harness.rng.between(from, to));
+            Fault::Kill.run(&mut self.harness.cluster, &victim, &self.harness.recorder, down).await?;
             self.kills += 1;
         }
         Ok(())
     }
 
-    async fn make(&mut self, summary: &mut Summary) -> Result<Told, Error> {
+    async fn make(&mut self, summary: &mut Summary) -> Result<Acknowledged, Error> {
         let names = |word: &str| (0..EACH).map(|number| format!("{word}-{number}")).collect::<Vec<_>>();
-        let told: Told = BTreeMap::from([("pods", names("pod")), ("services", names("service")), ("rcs", vec!["many".to_owned()])]);
+        let told: Acknowledged = BTreeMap::from([("pods", names("pod")), ("services", names("service")), ("rcs", vec!["many".to_owned()])]);
         let mut requests = Vec::new();
         for (collection, names) in &told {
             for name in names {
                 let body = json!({"bay_uuid": self.bay, "manifest": manifest(collection, name, REPLICAS.0).to_string()});
-                requests.push(Request::change(Method::POST, format!("/v1/{collection}"), Some(body), self.stage.chance.key()));
+                requests.push(Request::change(Method::POST, format!("/v1/{collection}"), Some(body), self.harness.rng.key()));
             }
         }
         let began = Instant::now();
@@ -270,11 +269,11 @@ impl Run<'_> {
         Ok(told)
     }
 
-    /// The request that gives one of them the manifest of this size.
+    /// Builds a request that replaces an object's manifest with one of this size.
     fn patch(&mut self, collection: &str, name: &str, replicas: u64) -> Request {
         let patch = json!([{"op": "replace", "path": "/manifest", "value": manifest(collection, name, replicas).to_string()}]);
         let path = format!("/v1/{collection}/{name}?bay_ident={}", self.bay);
-        Request::change(Method::PATCH, path, Some(patch), self.stage.chance.key())
+        Request::change(Method::PATCH, path, Some(patch), self.harness.rng.key())
     }
 
     /// Gives the controller another size, a pod another label, and a service another port.
@@ -285,7 +284,7 @@ impl Run<'_> {
         let accepted = self.struck(requests, summary).await?;
         let told = BTreeMap::from([("rcs", vec!["many".to_owned()])]);
         let sized = self.rests(&told, REPLICAS.1, summary).await?;
-        let taken = self.until("a pod and a service being as they were changed", REST, async |run| run.is_changed().await).await;
+        let taken = self.until("the updates of a pod and a service to take effect", SETTLE_LIMIT, async |run| run.is_changed().await).await;
         if let Err(error) = &taken {
             summary.finding(error.to_string());
         }
@@ -293,7 +292,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Whether the server has the pod's new label, and the service's new port in the place of the old one.
+    /// Returns whether the server has the pod's new label, and the service's new port instead of the old one.
     async fn is_changed(&self) -> Result<bool, Error> {
         let label = self.server.field(&self.bay, "pods/pod-0", "/metadata/labels/size").await?;
         let port = self.server.field(&self.bay, "services/service-0", "/spec/ports/0/port").await?;
@@ -302,43 +301,44 @@ impl Run<'_> {
         Ok(label.as_str() == Some(size.as_str()) && port.as_u64() == Some(PORT + REPLICAS.1) && second.is_null())
     }
 
-    async fn withdraw(&mut self, told: &Told, summary: &mut Summary) -> Result<(), Error> {
+    async fn withdraw(&mut self, told: &Acknowledged, summary: &mut Summary) -> Result<(), Error> {
         let mut requests = Vec::new();
         for (collection, names) in told {
             for name in names {
                 let path = format!("/v1/{collection}/{name}/{}", self.bay);
-                requests.push(Request::change(Method::DELETE, path, None, self.stage.chance.key()));
+                requests.push(Request::change(Method::DELETE, path, None, self.harness.rng.key()));
             }
         }
         let began = Instant::now();
         let accepted = self.struck(requests, summary).await?;
-        let nothing: Told = told.keys().map(|collection| (*collection, Vec::new())).collect();
+        let nothing: Acknowledged = told.keys().map(|collection| (*collection, Vec::new())).collect();
         let right = self.rests(&nothing, 0, summary).await?;
         self.row("withdrawn", accepted, right, began);
         Ok(())
     }
 
-    /// Whether server and members come to list exactly this.
-    async fn rests(&mut self, told: &Told, ready: u64, summary: &mut Summary) -> Result<bool, Error> {
-        self.stage.cluster.settled(REST).await?;
-        let rests = self.until("the lists being as clients were told", REST, async |run| run.agree(told, ready).await).await;
+    /// Returns whether the API server and the members converge on exactly these objects.
+    async fn rests(&mut self, told: &Acknowledged, ready: u64, summary: &mut Summary) -> Result<bool, Error> {
+        self.harness.cluster.settled(SETTLE_LIMIT).await?;
+        let rests =
+            self.until("the lists to match the acknowledged requests", SETTLE_LIMIT, async |run| run.agree(told, ready).await).await;
         if rests.is_err() {
             for collection in told.keys() {
                 let there = self.server.things(&self.bay, kind(collection)).await?;
-                summary.finding(format!("{collection} should be {:?}, the server has {there:?}", told.get(collection)));
+                summary.finding(format!("{collection} should be {:?}, but the API server has {there:?}", told.get(collection)));
             }
         }
         Ok(rests.is_ok())
     }
 
-    async fn agree(&self, told: &Told, ready: u64) -> Result<bool, Error> {
+    async fn agree(&self, told: &Acknowledged, ready: u64) -> Result<bool, Error> {
         for (collection, names) in told {
             let there = self.server.things(&self.bay, kind(collection)).await?;
             let sized = *collection != "rcs" || there.values().all(|pods| *pods == ready);
             if there.keys().ne(names.iter()) || !sized {
                 return Ok(false);
             }
-            for member in self.hopper.roster().all() {
+            for member in self.api_client.roster().all() {
                 let request = Request::get(format!("/v1/{collection}?bay_ident={}", self.bay));
                 let reply = member.ask(&request, ASKED).await?;
                 let rows = reply.body.get(*collection).and_then(Value::as_array).cloned().unwrap_or_default();
@@ -365,55 +365,60 @@ impl Run<'_> {
     }
 
     async fn lose_a_node(&mut self, summary: &mut Summary) -> Result<(), Error> {
-        self.until("a healthy bay", REST, async |run| Ok(run.shown("health_status").await? == "HEALTHY")).await?;
+        self.until("the bay to be healthy", SETTLE_LIMIT, async |run| Ok(run.shown("health_status").await? == "HEALTHY")).await?;
         let began = Instant::now();
         self.part("stop", "node-1").await?;
-        let seen = self.until("a lost node being seen", SEEN, async |run| Ok(run.shown("health_status").await? == "UNHEALTHY")).await;
+        let seen =
+            self.until("the node failure to be detected", SEEN, async |run| Ok(run.shown("health_status").await? == "UNHEALTHY")).await;
         if let Err(error) = &seen {
             summary.finding(error.to_string());
         }
-        self.row("a node is lost: seen", 1, seen.is_ok(), began);
+        self.row("node failure detected", 1, seen.is_ok(), began);
         self.part("start", "node-1").await?;
-        self.until("a healthy bay again", REST, async |run| Ok(run.shown("health_status").await? == "HEALTHY")).await.map(|_| ())
+        self.until("the bay to be healthy again", SETTLE_LIMIT, async |run| Ok(run.shown("health_status").await? == "HEALTHY"))
+            .await
+            .map(|_| ())
     }
 
-    /// The controller is given another size while the API server is dead, and has it when that is back.
+    /// Resizes the controller while the API server is down, and checks the size after its restart.
     async fn lose_the_server(&mut self, summary: &mut Summary) -> Result<(), Error> {
         let began = Instant::now();
         self.part("stop", "api").await?;
-        let unseen = self.until("a dead API server being seen", SEEN, async |run| Ok(run.shown("health_status").await? != "HEALTHY")).await;
+        let unseen =
+            self.until("the API server failure to be detected", SEEN, async |run| Ok(run.shown("health_status").await? != "HEALTHY")).await;
         if let Err(error) = &unseen {
             summary.finding(error.to_string());
         }
         let request = self.patch("rcs", "many", REPLICAS.2);
-        let (answer, back) = tokio::join!(self.hopper.send(&request), async {
+        let (answer, back) = tokio::join!(self.api_client.send(&request), async {
             sleep(DEAD).await;
             self.part("start", "api").await
         });
         back?;
-        self.until("a healthy bay again", REST, async |run| Ok(run.shown("health_status").await? == "HEALTHY")).await?;
-        // What was accepted has to come about by itself; only what was not is asked for again.
+        self.until("the bay to be healthy again", SETTLE_LIMIT, async |run| Ok(run.shown("health_status").await? == "HEALTHY")).await?;
+        // An accepted request must complete by itself, so only an unaccepted one is repeated.
         let mut accepted = matches!(answer, Answer::Done(_));
         if !accepted {
-            summary.note(format!("what was asked of a dead API server came to {answer:?}, and is asked for again"));
+            summary.note(format!("a request during the API server outage resulted in {answer:?}; retrying"));
             let again = self.patch("rcs", "many", REPLICAS.2);
-            accepted = sound(&self.hopper, &again, summary).await.is_some();
+            accepted = expect_success(&self.api_client, &again, summary).await.is_some();
         }
         let told = BTreeMap::from([("rcs", vec!["many".to_owned()])]);
         let sized = self.rests(&told, REPLICAS.2, summary).await?;
-        self.row("another size while the API server is dead", usize::from(accepted), unseen.is_ok() && sized, began);
+        self.row("resize during an API server outage", usize::from(accepted), unseen.is_ok() && sized, began);
         Ok(())
     }
 
     async fn remove_bay(&mut self, summary: &mut Summary) -> Result<(), Error> {
         let began = Instant::now();
-        let request = Request::change(Method::DELETE, format!("/v1/clusters/{}", self.bay), None, self.stage.chance.key());
+        let request = Request::change(Method::DELETE, format!("/v1/clusters/{}", self.bay), None, self.harness.rng.key());
         let accepted = self.struck(vec![request], summary).await?;
-        let gone = self.until("the namespace going", REST, async |run| Ok(!run.server.has_namespace(&run.bay).await?)).await;
+        let gone =
+            self.until("the namespace to be deleted", SETTLE_LIMIT, async |run| Ok(!run.server.has_namespace(&run.bay).await?)).await;
         if let Err(error) = &gone {
             summary.finding(error.to_string());
         }
-        self.row("the bay is removed", accepted, gone.is_ok(), began);
+        self.row("delete the bay", accepted, gone.is_ok(), began);
         Ok(())
     }
 

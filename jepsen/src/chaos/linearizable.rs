@@ -1,13 +1,13 @@
-//! Registers under kills: is the history linearizable?
+//! Checks that a history of register operations under kills is linearizable.
 //!
-//! Judged twice: by the index witness, which believes no revision without checking it, and by a search that ignores
-//! them. Both read the same history; neither knows the other's result.
+//! Two independent checkers read the same history: the index checker verifies the order claimed by revisions, and the search checker
+//! ignores revisions.
 
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::{Options, Stage};
+use super::{Harness, Options};
 use crate::{
     Error,
     check::{coverage, coverage::Coverage, index, operation, search},
@@ -33,51 +33,51 @@ pub struct Plan {
 
 /// Runs the campaign.
 pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
-    let mut stage = Stage::set(options, "linearizable", 3, &super::durability::SHORT_LOG).await?;
+    let mut harness = Harness::set(options, "linearizable", 3, &super::durability::SHORT_LOG).await?;
     let shape = Shape { clients: plan.clients, operations: u64::MAX, pause: Duration::from_millis(2) };
-    let registers = Registers::new(stage.hopper.clone(), stage.recorder.clone(), shape);
+    let registers = Registers::new(harness.api_client.clone(), harness.recorder.clone(), shape);
     let mut load = Load::default();
-    registers.run(&mut load, &stage.chance.fork("registers"));
+    registers.run(&mut load, &harness.rng.fork("registers"));
     let progress = Progress::new("linearizable", plan.operations);
-    let mut chance = stage.chance.fork("nemesis");
+    let mut rng = harness.rng.fork("nemesis");
     let begun = registers.clone();
     let finished = |faults| {
         progress.at(begun.begun(), &format!("{faults} faults"));
         begun.begun() >= plan.operations && faults >= plan.faults
     };
-    let recorder = stage.recorder.clone();
-    let done = chaos::until(&mut stage.cluster, &recorder, &mut chance, options.lease(), finished).await?;
+    let recorder = harness.recorder.clone();
+    let done = chaos::until(&mut harness.cluster, &recorder, &mut rng, options.lease(), finished).await?;
     sleep(Duration::from_secs(1)).await;
     load.stop().await;
-    progress.at(registers.begun(), "reading every register from every member, then judging");
-    let answered = registers.read_all(&stage.chance).await;
+    progress.at(registers.begun(), "reading every register from every member, then checking");
+    let answered = registers.read_all(&harness.rng).await;
     let mut summary = Summary::default();
-    stage.last_questions(&mut summary).await?;
+    harness.final_checks(&mut summary).await?;
     let events = recorder.finish()?;
-    let members = stage.cluster.names().len() as u64;
+    let members = harness.cluster.names().len() as u64;
     judge(&events, &mut summary);
-    summary.coverage("linearizable", covered(&events, &done, plan).with("final reads answered", answered, registers.made() * members));
-    stage.cluster.stop().await?;
+    summary.coverage("linearizable", covered(&events, &done, plan).with("final reads completed", answered, registers.made() * members));
+    harness.cluster.stop().await?;
     Ok(summary)
 }
 
-/// Judges a history with both checkers; also used for a history from a file.
+/// Checks a history, live or from a file, with both checkers.
 pub fn judge(events: &[Event], summary: &mut Summary) {
     let mut table =
         Table::new("linearizability of registers", &["checker", "operations", "registers", "unknown outcomes", "violations", "seconds"]);
     let started = Instant::now();
-    let witness = index::check(events);
-    summary.findings(&witness.findings, events);
+    let by_index = index::check(events);
+    summary.findings(&by_index.findings, events);
     table.row(&[
-        "index witness".to_owned(),
-        witness.operations.to_string(),
-        witness.objects.to_string(),
-        format!("{} placed, {} replayed", witness.unknown_seen, witness.replayed),
-        witness.findings.len().to_string(),
+        "index checker".to_owned(),
+        by_index.operations.to_string(),
+        by_index.objects.to_string(),
+        format!("{} placed, {} replayed", by_index.unknown_seen, by_index.replayed),
+        by_index.findings.len().to_string(),
         format!("{:.2}", started.elapsed().as_secs_f64()),
     ]);
-    if witness.without_revision > 0 {
-        summary.finding(format!("{} reads without a revision", witness.without_revision));
+    if by_index.without_revision > 0 {
+        summary.finding(format!("{} reads without a revision", by_index.without_revision));
     }
     let started = Instant::now();
     let searched = search::check(events);
@@ -86,7 +86,7 @@ pub fn judge(events: &[Event], summary: &mut Summary) {
         format!("search (at most {} states)", searched.configurations),
         searched.operations.to_string(),
         searched.objects.to_string(),
-        format!("{} seen, {} not, {} refusals relaxed", searched.unknown_seen, searched.unknown_unseen, searched.relaxed),
+        format!("{} observed, {} unobserved, {} refusals relaxed", searched.unknown_seen, searched.unknown_unseen, searched.relaxed),
         searched.findings.len().to_string(),
         format!("{:.2}", started.elapsed().as_secs_f64()),
     ]);
@@ -108,9 +108,9 @@ fn covered(events: &[Event], done: &[chaos::Done], plan: Plan) -> Coverage {
     Coverage::default()
         .with("operations", judged, plan.operations)
         .with("faults", done.len() as u64, plan.faults)
-        .with("leaders ended", leaders, plan.faults.div_ceil(4))
+        .with("leaders stopped", leaders, plan.faults.div_ceil(4))
         .with("faults that hit operations in flight", busy, plan.faults.div_ceil(2))
         // A handful of faults may all hit members that have missed nothing when they come back.
-        .with("logs shortened while a member was down", compacted, u64::from(plan.faults >= 8))
+        .with("log purges while a member was down", compacted, u64::from(plan.faults >= 8))
         .with("operations after the last fault", after as u64, 100)
 }

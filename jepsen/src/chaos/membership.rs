@@ -1,13 +1,13 @@
-//! Members come and go under load.
+//! Changes the Raft group's membership under load.
 //!
-//! 3 → 5 → 3 voters, two learners, the leader removed, a lagging member caught up by snapshot, a wiped one rejoined under
-//! a new number. At the end all members, learners too, have the same state.
+//! The steps are 3 → 5 → 3 voters, two learners, removal of the leader, a lagging member that catches up by snapshot, and a wiped member
+//! that rejoins under a new ID. At the end all members, including learners, must have the same state.
 
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::{Options, Stage, durability::SHORT_LOG, failover::first_failure, outage};
+use super::{Harness, Options, durability::SHORT_LOG, failover::first_failure, outage};
 use crate::{
     Error,
     check::{coverage::Coverage, operation, sets},
@@ -29,10 +29,10 @@ pub struct Plan {
 
 /// A write may wait this long while members change, and no longer.
 const BOUNDED_WAIT: Duration = Duration::from_secs(3);
-/// How long a lagging member may take to fall behind the purge, or to catch up.
+/// Time limit for a lagging member to fall behind the purge, or to catch up.
 const LAG: Duration = Duration::from_secs(60);
 
-/// How long a member's log may take to say what it has done.
+/// Time limit for an event to appear in a member's log file.
 const SAID: Duration = Duration::from_secs(5);
 
 /// One change of the membership.
@@ -48,7 +48,7 @@ enum Step {
 }
 
 impl Step {
-    /// Whether a member can only come back by snapshot.
+    /// Returns whether the step forces a member to catch up by snapshot.
     fn by_snapshot(self) -> bool {
         matches!(self, Self::Lag | Self::Wipe)
     }
@@ -68,122 +68,122 @@ const LONG: [Step; 9] = [
 const SHORT: [Step; 4] = [Step::AddVoter, Step::AddLearner, Step::Lag, Step::RemoveLeader];
 
 /// A step that was done.
-struct Took {
+struct StepResult {
     step: Step,
     words: String,
     from: u64,
     to: u64,
-    /// A member came by snapshot, as it says itself.
+    /// Whether a member logged that it installed a snapshot.
     snapshot: bool,
 }
 
 /// Runs the campaign.
 pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
-    let mut stage = Stage::set(options, "membership", 3, &SHORT_LOG).await?;
-    let creates = Creates::new(stage.hopper.clone(), stage.recorder.clone());
+    let mut harness = Harness::set(options, "membership", 3, &SHORT_LOG).await?;
+    let creates = Creates::new(harness.api_client.clone(), harness.recorder.clone());
     let mut load = Load::default();
-    creates.run(&mut load, "member", plan.rate, stage.chance.fork("creates"));
+    creates.run(&mut load, "member", plan.rate, harness.rng.fork("creates"));
     let steps = if plan.short { SHORT.as_slice() } else { LONG.as_slice() };
     let progress = Progress::new("membership", steps.len() as u64);
     let mut done = Vec::new();
     for (number, step) in steps.iter().enumerate() {
         progress.at(number as u64, &format!("{step:?}"));
         sleep(Duration::from_millis(500)).await;
-        done.push(take(&mut stage, *step).await?);
+        done.push(take(&mut harness, *step).await?);
     }
     sleep(Duration::from_secs(1)).await;
     load.stop().await;
-    let summary = judge(&mut stage, &done, steps.len()).await?;
-    stage.cluster.stop().await?;
+    let summary = judge(&mut harness, &done, steps.len()).await?;
+    harness.cluster.stop().await?;
     Ok(summary)
 }
 
-async fn take(stage: &mut Stage, step: Step) -> Result<Took, Error> {
-    let from = stage.recorder.nemesis(Verb::Break, &format!("{step:?}"));
+async fn take(harness: &mut Harness, step: Step) -> Result<StepResult, Error> {
+    let from = harness.recorder.nemesis(Verb::Break, &format!("{step:?}"));
     let (words, snapshot) = match step {
-        Step::AddVoter => (format!("{} joined and votes", stage.cluster.add(Joins::AsVoter).await?), false),
-        Step::AddLearner => (format!("{} joined as a learner", stage.cluster.add(Joins::AsLearner).await?), false),
-        Step::PromoteLearner => promote(stage).await?,
-        Step::Lag => lag(stage).await?,
+        Step::AddVoter => (format!("{} joined as a voter", harness.cluster.add(Joins::AsVoter).await?), false),
+        Step::AddLearner => (format!("{} joined as a learner", harness.cluster.add(Joins::AsLearner).await?), false),
+        Step::PromoteLearner => promote(harness).await?,
+        Step::Lag => lag(harness).await?,
         Step::RemoveLeader => {
-            let leader = stage.cluster.leader(LAG).await?;
-            stage.cluster.remove(&leader).await?;
+            let leader = harness.cluster.leader(LAG).await?;
+            harness.cluster.remove(&leader).await?;
             (format!("{leader}, the leader, was removed"), false)
         }
         Step::RemoveFollower => {
-            let name = follower(stage).await?;
-            stage.cluster.remove(&name).await?;
+            let name = follower(harness).await?;
+            harness.cluster.remove(&name).await?;
             (format!("{name} was removed"), false)
         }
         Step::Wipe => {
-            let name = follower(stage).await?;
-            let new = stage.cluster.wipe(&name).await?;
-            let came = installed(stage, &new, 0).await?;
-            (format!("{name} lost its disk and came back as {new}{}", how(came)), came)
+            let name = follower(harness).await?;
+            let new = harness.cluster.wipe(&name).await?;
+            let came = installed(harness, &new, 0).await?;
+            (format!("{name} lost its disk and rejoined as {new}{}", how(came)), came)
         }
     };
-    let to = stage.recorder.nemesis(Verb::Heal, &words);
-    Ok(Took { step, words, from, to, snapshot })
+    let to = harness.recorder.nemesis(Verb::Heal, &words);
+    Ok(StepResult { step, words, from, to, snapshot })
 }
 
-/// A voter that does not lead.
-async fn follower(stage: &mut Stage) -> Result<String, Error> {
-    let leader = stage.cluster.leader(LAG).await?;
-    let statuses = stage.cluster.statuses().await;
+/// Returns a voter that is not the leader.
+async fn follower(harness: &mut Harness) -> Result<String, Error> {
+    let leader = harness.cluster.leader(LAG).await?;
+    let statuses = harness.cluster.statuses().await;
     let voters = statuses.iter().find(|one| one.name == leader).map(|one| one.voters.clone()).unwrap_or_default();
     let others: Vec<String> =
         statuses.into_iter().filter(|one| one.name != leader && voters.contains(&one.member)).map(|one| one.name).collect();
-    stage.chance.pick(&others).cloned().ok_or_else(|| Error::Setup("there is no follower".to_owned()))
+    harness.rng.pick(&others).cloned().ok_or_else(|| Error::Setup("there is no follower".to_owned()))
 }
 
-async fn promote(stage: &mut Stage) -> Result<(String, bool), Error> {
-    let statuses = stage.cluster.statuses().await;
+async fn promote(harness: &mut Harness) -> Result<(String, bool), Error> {
+    let statuses = harness.cluster.statuses().await;
     let learners = statuses.iter().max_by_key(|one| one.applied).map(|one| one.learners.clone()).unwrap_or_default();
     let learner = statuses.iter().find(|one| learners.contains(&one.member)).map(|one| one.name.clone());
     let name = learner.ok_or_else(|| Error::Setup("there is no learner".to_owned()))?;
-    stage.cluster.promote(&name).await?;
-    Ok((format!("{name}, a learner, votes now"), false))
+    harness.cluster.promote(&name).await?;
+    Ok((format!("learner {name} was promoted to voter"), false))
 }
 
-/// A follower is down until the others have purged what it would need; then it can only come back by snapshot.
-async fn lag(stage: &mut Stage) -> Result<(String, bool), Error> {
-    let name = follower(stage).await?;
+/// Keeps a follower down until the others have purged the entries it needs, so that it must catch up by snapshot.
+async fn lag(harness: &mut Harness) -> Result<(String, bool), Error> {
+    let name = follower(harness).await?;
     let applied = |statuses: &[crate::rest::admin::Status]| statuses.iter().find(|one| one.name == name).map_or(0, |one| one.applied);
-    let stood = applied(&stage.cluster.statuses().await);
-    stage.cluster.member(&name)?.program.kill().await?;
+    let stood = applied(&harness.cluster.statuses().await);
+    harness.cluster.member(&name)?.program.kill().await?;
     let started = Instant::now();
-    // Entries written between the last look and the kill: far fewer than are written in a second.
+    // Allow for entries written between the last poll and the kill, far fewer than a second's worth.
     let beyond = stood + 400;
-    while stage.cluster.statuses().await.iter().any(|one| one.purged <= beyond) {
+    while harness.cluster.statuses().await.iter().any(|one| one.purged <= beyond) {
         if started.elapsed() > LAG {
-            return Err(Error::late(format!("the others purging beyond {beyond}"), LAG));
+            return Err(Error::late(format!("the other members to purge their logs beyond index {beyond}"), LAG));
         }
         sleep(Duration::from_millis(500)).await;
-        stage.cluster.compact().await;
+        harness.cluster.compact().await;
     }
-    let before = installs(stage, &name)?;
-    stage.cluster.restart(&name).await?;
-    let target = stage.cluster.statuses().await.iter().map(|one| one.applied).max().unwrap_or(0);
+    let before = installs(harness, &name)?;
+    harness.cluster.restart(&name).await?;
+    let target = harness.cluster.statuses().await.iter().map(|one| one.applied).max().unwrap_or(0);
     let started = Instant::now();
-    while applied(&stage.cluster.statuses().await) < target {
+    while applied(&harness.cluster.statuses().await) < target {
         if started.elapsed() > LAG {
-            return Err(Error::late(format!("{name} catching up by snapshot"), LAG));
+            return Err(Error::late(format!("{name} to catch up by snapshot"), LAG));
         }
         sleep(Duration::from_millis(50)).await;
     }
-    let came = installed(stage, &name, before).await?;
-    Ok((format!("{name} stood at {stood}, the others had purged more; it caught up{}", how(came)), came))
+    let came = installed(harness, &name, before).await?;
+    Ok((format!("{name} was at index {stood}, behind the purged logs; it caught up{}", how(came)), came))
 }
 
 fn how(by_snapshot: bool) -> &'static str {
     if by_snapshot { " by snapshot" } else { ", not by snapshot" }
 }
 
-/// Whether a member has installed one snapshot more than so many; its log may say so a moment after it has caught up.
-async fn installed(stage: &mut Stage, name: &str, before: usize) -> Result<bool, Error> {
+/// Returns whether a member has installed more than `before` snapshots. Its log may show that a moment after it has caught up.
+async fn installed(harness: &mut Harness, name: &str, before: usize) -> Result<bool, Error> {
     let started = Instant::now();
     while started.elapsed() < SAID {
-        if installs(stage, name)? > before {
+        if installs(harness, name)? > before {
             return Ok(true);
         }
         sleep(Duration::from_millis(100)).await;
@@ -191,30 +191,30 @@ async fn installed(stage: &mut Stage, name: &str, before: usize) -> Result<bool,
     Ok(false)
 }
 
-/// How many snapshots of others a member has installed, as its log says.
-fn installs(stage: &mut Stage, name: &str) -> Result<usize, Error> {
-    let path = stage.cluster.member(name)?.program.log();
+/// Counts the snapshot installs in a member's log file.
+fn installs(harness: &mut Harness, name: &str) -> Result<usize, Error> {
+    let path = harness.cluster.member(name)?.program.log();
     let log = std::fs::read(path).map_err(Error::file("read", path))?;
     Ok(String::from_utf8_lossy(&log).matches("the snapshot is installed").count())
 }
 
-async fn judge(stage: &mut Stage, done: &[Took], steps: usize) -> Result<Summary, Error> {
+async fn judge(harness: &mut Harness, done: &[StepResult], steps: usize) -> Result<Summary, Error> {
     let mut summary = Summary::default();
-    stage.last_questions(&mut summary).await?;
-    let events = stage.recorder.finish()?;
+    harness.final_checks(&mut summary).await?;
+    let events = harness.recorder.finish()?;
     let operations = operation::pair(&events);
-    let report = sets::check(&operations, &stage.lists().await?);
+    let report = sets::check(&operations, &harness.lists().await?);
     summary.findings(&report.findings, &events);
     let failed = report.unknown + report.refused;
     if failed > 0 {
         summary.finding(format!("{failed} requests failed: {}", first_failure(&events)));
     }
     let moments = outage::acknowledged(&operations);
-    let mut table = Table::new("membership under load", &["step", "what", "took ms", "longest gap ms"]);
+    let mut table = Table::new("membership under load", &["step", "result", "took ms", "longest gap ms"]);
     for one in done {
         let gap = outage::longest(&moments, one.from, one.to);
         if gap > crate::clock::nanos(BOUNDED_WAIT) {
-            summary.finding(format!("{:?}: nobody got an answer for {:.0} ms", one.step, millis(gap)));
+            summary.finding(format!("{:?}: no write was acknowledged for {:.0} ms", one.step, millis(gap)));
         }
         table.row(&[
             format!("{:?}", one.step),
@@ -225,21 +225,20 @@ async fn judge(stage: &mut Stage, done: &[Took], steps: usize) -> Result<Summary
     }
     summary.table(table);
     summary.note(format!(
-        "acknowledged {}, lost {}, twice {}, failed {failed}; states equal on {} members",
+        "acknowledged {}, lost {}, duplicated {}, failed {failed}; digests equal on {} members",
         report.acknowledged,
         report.lost,
         report.twice,
-        stage.cluster.names().len()
+        harness.cluster.names().len()
     ));
     let snapshots = done.iter().filter(|one| one.step.by_snapshot() && one.snapshot).count() as u64;
     let needed = done.iter().filter(|one| one.step.by_snapshot()).count() as u64;
     summary.coverage(
         "membership",
-        Coverage::default().with("steps", done.len() as u64, steps as u64).with("members that came by snapshot", snapshots, needed).with(
-            "writes acknowledged",
-            report.acknowledged as u64,
-            100,
-        ),
+        Coverage::default()
+            .with("steps", done.len() as u64, steps as u64)
+            .with("members that installed a snapshot", snapshots, needed)
+            .with("writes acknowledged", report.acknowledged as u64, 100),
     );
     Ok(summary)
 }

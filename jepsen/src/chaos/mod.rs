@@ -1,16 +1,14 @@
 //! The campaigns behind the subcommands of `chaos`.
 //!
-//! * [`stage`]: what every campaign needs: folder, seed, recorder, cluster, client; and the last questions every
-//!   campaign asks.
-//! * [`outage`]: how long nobody got an acknowledgement.
-//! * `outside`: the scripted backend's world and journal against what the API lists.
-//! * [`failover`], [`durability`], [`linearizable`], [`membership`], [`containers`], [`race`],
-//!   [`churn`], [`rolling`], [`hang`], [`storm`], [`scale`], [`balancer`], [`pairs`], [`clients`], [`stacks`],
-//!   [`calls`], [`fuzz`], [`kubernetes`], [`volumes`], [`swarm`], [`secrets`], [`authorities`],
-//!   [`local`], [`cloud`], [`upgrade`]: one campaign each.
+//! * [`harness`]: the setup that all campaigns share (directory, seed, recorder, members, client), and their final checks.
+//! * [`outage`]: measures the time without acknowledgements.
+//! * `outside`: compares the scripted backend's state and journal with the API's lists.
+//! * [`failover`], [`durability`], [`linearizable`], [`membership`], [`containers`], [`race`], [`churn`], [`rolling`], [`hang`], [`storm`],
+//!   [`scale`], [`balancer`], [`pairs`], [`clients`], [`stacks`], [`calls`], [`fuzz`], [`kubernetes`], [`volumes`], [`swarm`], [`secrets`],
+//!   [`authorities`], [`local`], [`cloud`], [`upgrade`]: one campaign each.
 //! * [`matrix`]: every fault point with every fault.
 //! * [`faults`]: seeded and scripted network, disk and clock faults on the testbed.
-//! * [`quick`]: a short sample of some.
+//! * [`quick`]: short samples of some campaigns.
 
 pub mod authorities;
 pub mod balancer;
@@ -24,6 +22,7 @@ pub mod failover;
 pub mod faults;
 pub mod fuzz;
 pub mod hang;
+pub mod harness;
 pub mod kubernetes;
 pub mod linearizable;
 pub mod local;
@@ -38,10 +37,9 @@ pub mod rolling;
 pub mod scale;
 pub mod secrets;
 pub mod stacks;
-pub mod stage;
 pub mod storm;
 pub mod swarm;
 pub mod upgrade;
 pub mod volumes;
 
-pub use stage::{Options, Stage};
+pub use harness::{Harness, Options};

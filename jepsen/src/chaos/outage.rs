@@ -1,15 +1,14 @@
-//! How long nobody got an acknowledgement.
+//! Measures an outage: the longest time without an acknowledged write, counted from the fault.
 //!
-//! One definition for every fault: the longest time without an acknowledged write, counted from the fault on. For a
-//! leader's kill -9 that is the time from the kill to the first write of the new leader; for a graceful stop, whose
-//! gap comes a little after the signal, it is that gap. "The first acknowledgement after the fault" would flatter both.
+//! After kill -9 of the leader, that is the time until the new leader's first write. After a graceful stop, the gap starts a little after
+//! the signal. Measuring to the first acknowledgement after the fault would understate both.
 
 use crate::{
     check::{Operation, Outcome},
     history::Verb,
 };
 
-/// The moments of all acknowledged creates, in order.
+/// Returns the sorted times of all acknowledged creates.
 #[must_use]
 pub fn acknowledged(operations: &[Operation]) -> Vec<u64> {
     let mut moments: Vec<u64> =
@@ -18,7 +17,7 @@ pub fn acknowledged(operations: &[Operation]) -> Vec<u64> {
     moments
 }
 
-/// The longest time without one of the (sorted) moments between `from` and `to`, both of which count as moments.
+/// Returns the longest gap between the sorted `moments` within `from..=to`, counting both bounds as moments.
 #[must_use]
 pub fn longest(moments: &[u64], from: u64, to: u64) -> u64 {
     let first = moments.partition_point(|moment| *moment < from);
@@ -31,7 +30,7 @@ pub fn longest(moments: &[u64], from: u64, to: u64) -> u64 {
     longest
 }
 
-/// How many of the moments lie between `from` and `to`.
+/// Counts the moments between `from` and `to`.
 #[must_use]
 pub fn count(moments: &[u64], from: u64, to: u64) -> u64 {
     let first = moments.partition_point(|moment| *moment < from);

@@ -1,4 +1,4 @@
-//! The outside at the end of a run: the backend's world and journal against what the API lists.
+//! Compares the scripted backend's final state and journal with the API's lists.
 
 use std::{collections::BTreeSet, path::Path, time::Duration};
 
@@ -12,7 +12,7 @@ use crate::{
     rest::{Roster, bay, bay::Bays},
 };
 
-/// The bays as the first member that answers lists them.
+/// Lists the bays on the first member that responds.
 pub(super) async fn list(roster: &Roster) -> Option<Bays> {
     for member in roster.all() {
         if let Ok(bays) = bay::list(&member).await {
@@ -22,13 +22,13 @@ pub(super) async fn list(roster: &Roster) -> Option<Bays> {
     None
 }
 
-/// Changes of a member that have arrived and have not been judged yet.
+/// Counts a member's changes that have arrived but have not been evaluated.
 pub(super) fn open_calls(journal: &Journal, member: u64) -> usize {
     let by = |call: &&crate::backend::Call| call.caller.as_ref().is_some_and(|caller| caller.member == member);
     journal.calls().iter().filter(|call| call.changes && call.judged.is_none()).filter(by).count()
 }
 
-/// Of all bays that are listed: the complete ones have exactly one network, and nothing is left of others.
+/// Checks that complete bays have exactly one network, and that unlisted bays have no resources.
 pub(super) fn left_of(bays: &Bays, backend: &Backend) -> Vec<Finding> {
     let known: BTreeSet<String> = bays.all.iter().map(|bay| bay.uuid.clone()).collect();
     let live = bays.all.iter().filter(|bay| bay.status == "CREATE_COMPLETE").map(|bay| bay.uuid.clone()).collect();
@@ -36,50 +36,50 @@ pub(super) fn left_of(bays: &Bays, backend: &Backend) -> Vec<Finding> {
     effects::check_left(&networks, &clusters, &live, &known)
 }
 
-/// What else there is to say in the table of invariants.
+/// Further inputs of the table of invariants.
 pub(super) struct Ended {
     /// Statuses that were seen.
     pub(super) statuses: Statuses,
-    /// Sound requests that were refused.
+    /// Valid requests that were refused.
     pub(super) refusals: Vec<Finding>,
     /// Requests that were accepted.
     pub(super) accepted: u64,
     /// Requests without an outcome.
     pub(super) unknown: u64,
-    /// Things that were not as they should be at the end.
+    /// Objects with a wrong final state.
     pub(super) wrong: Vec<Finding>,
 }
 
-/// Each invariant, how often it could have been broken, and how often it was.
+/// Tabulates the checks and violations of each invariant.
 pub(super) fn invariants(report: &effects::Report, ended: &Ended, fence: bool) -> Table {
     let title = format!("invariants, fence {}", if fence { "on" } else { "off" });
-    let mut table = Table::new(&title, &["invariant", "looked at", "broken"]);
+    let mut table = Table::new(&title, &["invariant", "checked", "violations"]);
     let mut row = |words: &str, looked: u64, broken: u64| table.row(&[words.to_owned(), looked.to_string(), broken.to_string()]);
     let orphans = ended.wrong.iter().filter(|one| one.invariant.contains("orphan")).count() as u64;
     let unlike = ended.wrong.len() as u64 - orphans + ended.refusals.len() as u64 + ended.unknown;
-    row("I4 what was accepted ends as its client was told", ended.accepted, unlike);
-    row("I5 nothing is made twice", report.effective, report.doubled);
-    row("I6 no effect of a stale epoch (without a fence: counted)", report.stale_attempted, report.stale_effective);
-    row("I7 nothing is left that the API does not know", report.effective, orphans);
+    row("I4 accepted requests end as acknowledged", ended.accepted, unlike);
+    row("I5 no resource is created twice", report.effective, report.doubled);
+    row("I6 stale epochs have no effect (only counted without fencing)", report.stale_attempted, report.stale_effective);
+    row("I7 no orphans", report.effective, orphans);
     row("I8 no status goes backwards", ended.statuses.seen(), ended.statuses.findings().len() as u64);
-    row("I9 what is removed stays removed", report.effective, report.risen);
+    row("I9 deleted resources stay deleted", report.effective, report.resurrected);
     table
 }
 
-/// Every complete bay with this prefix has exactly one network, and nothing is left of bays that are not listed.
+/// Checks that every complete bay with this prefix has exactly one network, and that unlisted bays have no resources.
 pub(super) async fn left(roster: &Roster, backend: &Backend, prefix: &str, summary: &mut Summary) -> Result<(), Error> {
-    let bays = list(roster).await.ok_or_else(|| Error::Setup("no member lists the bays".to_owned()))?;
+    let bays = list(roster).await.ok_or_else(|| Error::Setup("failed to list the bays on any member".to_owned()))?;
     let known: BTreeSet<String> = bays.all.iter().map(|bay| bay.uuid.clone()).collect();
     let live = |bay: &&bay::Bay| bay.name.starts_with(prefix) && bay.status == "CREATE_COMPLETE";
     let live = bays.all.iter().filter(live).map(|bay| bay.uuid.clone()).collect();
-    // Other runs' bays are being removed meanwhile: what is left of them is looked at in the end.
+    // Bays of other runs are being deleted meanwhile; they are checked at the end.
     let (networks, clusters) = backend.look(|world, _| (world.networks(), world.clusters()));
     let clusters = clusters.intersection(&known).cloned().collect();
     summary.findings(&effects::check_left(&networks, &clusters, &live, &known), &[]);
     Ok(())
 }
 
-/// Waits until no bay is listed and nothing is left outside.
+/// Waits until no bay is listed and the backend is empty.
 pub(super) async fn gone(roster: &Roster, backend: &Backend, limit: Duration) -> Result<(), Error> {
     let started = Instant::now();
     while started.elapsed() < limit {
@@ -89,19 +89,27 @@ pub(super) async fn gone(roster: &Roster, backend: &Backend, limit: Duration) ->
         }
         sleep(Duration::from_millis(200)).await;
     }
-    Err(Error::late("the removal of all bays, outside too,", limit))
+    Err(Error::late("all bays and their backend resources to be deleted", limit))
 }
 
-/// Judges the journal, shows what it counted, and keeps it in the folder.
-pub(super) fn judge(backend: &Backend, folder: &Path, summary: &mut Summary) -> Result<effects::Report, Error> {
-    backend.write(folder)?;
+/// Checks the journal, reports its counts and writes it to the directory.
+pub(super) fn judge(backend: &Backend, directory: &Path, summary: &mut Summary) -> Result<effects::Report, Error> {
+    backend.write(directory)?;
     let fence = backend.script().fence;
     let (report, owners, nameless) =
         backend.look(|_, journal| (effects::check(journal.calls(), fence), journal.changes_of_owner(), journal.nameless()));
     summary.findings(&report.findings, &[]);
-    let title = format!("what the backend saw, fence {}", if fence { "on" } else { "off" });
-    let columns =
-        ["changes of owner", "changes", "effective", "unanswered", "made twice", "made after removal", "stale tried", "stale effective"];
+    let title = format!("backend journal, fence {}", if fence { "on" } else { "off" });
+    let columns = [
+        "owner changes",
+        "changes",
+        "effective",
+        "unanswered",
+        "created twice",
+        "created after deletion",
+        "stale attempted",
+        "stale applied",
+    ];
     let mut table = Table::new(&title, &columns);
     let counts = [
         owners,
@@ -109,15 +117,15 @@ pub(super) fn judge(backend: &Backend, folder: &Path, summary: &mut Summary) -> 
         report.effective,
         report.unanswered,
         report.doubled,
-        report.risen,
+        report.resurrected,
         report.stale_attempted,
         report.stale_effective,
     ];
     table.row(&counts.map(|count| count.to_string()));
     summary.table(table);
     if nameless > 0 {
-        summary.finding(format!("{nameless} calls did not say who makes them"));
+        summary.finding(format!("{nameless} calls had no caller headers"));
     }
-    summary.coverage("backend", Coverage::default().with("effective calls", report.effective, 1));
+    summary.coverage("backend", Coverage::default().with("calls with an effect", report.effective, 1));
     Ok(report)
 }

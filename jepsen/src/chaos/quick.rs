@@ -1,7 +1,7 @@
 //! Short samples of some campaigns, for `make test` and `make test-full`.
 //!
-//! The same code with small numbers. Figures are shown but not held against their targets: on a busy machine a sample of
-//! three says nothing about a median. What must not happen must not happen here either.
+//! The samples run the same code with small counts and enforce all invariants. Measurements are shown but not compared with their targets,
+//! because three runs on a busy machine give no reliable median.
 
 use std::time::Duration;
 
@@ -62,14 +62,16 @@ async fn sample(options: &Options, name: &str) -> Result<Summary, Error> {
         "rolling" => rolling::run(options, rolling::Plan { rounds: 1, bays: 6, clients: 2, short: true }).await,
         "containers" => containers::run(options, containers::Plan { kills: 2, clients: 3 }).await,
         "volumes" => volumes::run(options, volumes::Plan { kills: 1 }).await,
-        _ => Err(Error::Setup(format!("there is no sample {name}"))),
+        _ => Err(Error::Setup(format!("unknown sample {name}"))),
     }
 }
 
 async fn published_clients(options: &Options) -> Result<Summary, Error> {
     let only = vec!["magnum-2.17.0".to_owned(), "openstack-5.0.0".to_owned()];
-    match clients::Ground::find() {
-        Ok(ground) => clients::run(options, &ground, &clients::Plan { only, pause: Duration::from_secs(10), together: 2 }).await,
+    match clients::Prerequisites::find() {
+        Ok(prerequisites) => {
+            clients::run(options, &prerequisites, &clients::Plan { only, pause: Duration::from_secs(10), together: 2 }).await
+        }
         Err(missing) => Ok(skipped("clients", &missing)),
     }
 }

@@ -1,8 +1,7 @@
-//! Many creations at once while the one who carries them out dies, and many more than a quota allows.
+//! Races concurrent creates against kills and against a quota.
 //!
-//! Every accepted bay is one promise: its owner may be killed a moment after it was accepted, and so may the leader, and still the bay
-//! is made, once. Behind the members stands the scripted backend, slow enough that creations are under way when the victim dies; its
-//! journal says what was made how often.
+//! Every accepted bay must be created exactly once, even if its owner or the leader is killed a moment later. The scripted backend is slow
+//! enough that creates are in flight at the kill, and its journal shows how often each resource was created.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -17,15 +16,15 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use super::{Options, Stage, failover::made, outside};
+use super::{Harness, Options, failover::made, outside};
 use crate::{
-    Chance, Error,
+    Error, RandomSource,
     backend::{Backend, Journal, Script},
     check::coverage::Coverage,
     clock::{millis, nanos},
     nemesis::Fault,
     report::{Progress, Summary, Table, quantile},
-    rest::{Answer, Hopper, Roster, bay, bay::Bay, baymodel},
+    rest::{Answer, ApiClient, Roster, bay, bay::Bay, baymodel},
 };
 
 /// The size of the campaign.
@@ -47,12 +46,12 @@ const AFTER: usize = 15;
 const QUOTA: usize = 20;
 /// Creations at once against it.
 const CROWD: usize = 200;
-/// How long a client goes on with one creation.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// How long bays may take to be complete, or gone.
-const REST: Duration = Duration::from_secs(120);
+/// Time limit for one create, including retries.
+const RETRY_LIMIT: Duration = Duration::from_secs(60);
+/// Time limit for bays to complete or be deleted.
+const SETTLE_LIMIT: Duration = Duration::from_secs(120);
 
-/// Who dies.
+/// The member to kill.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Victim {
     Owner,
@@ -67,7 +66,7 @@ impl fmt::Display for Victim {
 
 /// One run.
 #[derive(Clone, Copy, Debug, Default)]
-struct Shot {
+struct Trial {
     accepted: usize,
     complete: usize,
     twice: usize,
@@ -75,100 +74,100 @@ struct Shot {
     after: usize,
     /// Calls of the victim that the backend had received and not carried out when it died.
     open: usize,
-    /// From the death to the last completion.
+    /// The time from the kill to the last completion.
     took: u64,
 }
 
 /// Runs both parts.
 pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     let mut summary = Summary::default();
-    summary.add("creations under kills", deaths(options, plan).await);
-    summary.add("creations against a quota", crowds(options, plan).await);
+    summary.add("creates under kills", deaths(options, plan).await);
+    summary.add("creates against a quota", crowds(options, plan).await);
     Ok(summary)
 }
 
-/// Creations take some time, so that they are under way when somebody dies.
+/// Returns a script that delays creates, so that some are in flight at the kill.
 fn slow() -> Script {
     Script { change: (Duration::from_millis(100), Duration::from_millis(600)), ..Script::default() }
 }
 
 async fn deaths(options: &Options, plan: Plan) -> Result<Summary, Error> {
     let tuning = [("api.default_quota", "1000000")];
-    let (mut stage, backend) = Stage::with_backend(options, "race", 3, &tuning, (slow(), Journal::default())).await?;
-    let key = stage.chance.key();
-    let model = made(&stage, baymodel::create("race", 0, key)).await?;
-    let title = format!("{BAYS} bays from {CLIENTS} clients; kill -9 after the {AFTER}th acceptance");
-    let columns = ["victim", "runs", "accepted", "complete", "twice", "accepted after the kill", "last complete median", "worst"];
+    let (mut harness, backend) = Harness::with_backend(options, "race", 3, &tuning, (slow(), Journal::default())).await?;
+    let key = harness.rng.key();
+    let model = made(&harness, baymodel::create("race", 0, key)).await?;
+    let title = format!("{BAYS} bays from {CLIENTS} clients; kill -9 after {AFTER} accepted creates");
+    let columns = ["victim", "runs", "accepted", "complete", "duplicated", "accepted after the kill", "last complete median", "worst"];
     let mut table = Table::new(&title, &columns);
     let mut summary = Summary::default();
     for victim in [Victim::Owner, Victim::Leader] {
-        let shots = shoot(&mut stage, &backend, (&model, victim), plan.runs, &mut summary).await?;
-        row(&mut table, victim, &shots);
-        let busy = shots.iter().filter(|shot| shot.open > 0 || victim == Victim::Leader).count() as u64;
-        let after = shots.iter().filter(|shot| shot.after > 0).count() as u64;
+        let trials = shoot(&mut harness, &backend, (&model, victim), plan.runs, &mut summary).await?;
+        row(&mut table, victim, &trials);
+        let busy = trials.iter().filter(|trial| trial.open > 0 || victim == Victim::Leader).count() as u64;
+        let after = trials.iter().filter(|trial| trial.after > 0).count() as u64;
         let coverage = Coverage::default()
-            .with("kills", shots.len() as u64, plan.runs)
-            // A single kill may come when what was accepted is done.
-            .with("kills with creations under way", busy, plan.runs / 2)
-            .with("kills with acceptances after them", after, plan.runs.div_ceil(2));
+            .with("kills", trials.len() as u64, plan.runs)
+            // A single kill may come after all accepted creates have finished.
+            .with("kills with creates in flight", busy, plan.runs / 2)
+            .with("kills followed by accepted creates", after, plan.runs.div_ceil(2));
         summary.coverage(&victim.to_string(), coverage);
     }
     summary.table(table);
-    summary.note("last complete: from the kill to the completion of the last of the bays; in ms");
-    outside::gone(stage.hopper.roster(), &backend, REST).await?;
-    stage.last_questions(&mut summary).await?;
-    outside::judge(&backend, &stage.folder, &mut summary)?;
-    stage.cluster.stop().await?;
+    summary.note("last complete: time from the kill until the last bay is complete, in ms");
+    outside::gone(harness.api_client.roster(), &backend, SETTLE_LIMIT).await?;
+    harness.final_checks(&mut summary).await?;
+    outside::judge(&backend, &harness.directory, &mut summary)?;
+    harness.cluster.stop().await?;
     Ok(summary)
 }
 
 async fn shoot(
-    stage: &mut Stage,
+    harness: &mut Harness,
     backend: &Backend,
     (model, victim): (&str, Victim),
     runs: u64,
     summary: &mut Summary,
-) -> Result<Vec<Shot>, Error> {
+) -> Result<Vec<Trial>, Error> {
     let progress = Progress::new("race", runs);
-    let mut shots = Vec::new();
+    let mut trials = Vec::new();
     for number in 0..runs {
         progress.at(number, &format!("{BAYS} bays, kill -9 of the {victim}"));
         let prefix = format!("{victim}-{number}-");
-        let shot = one(stage, backend, (model, victim), &prefix, summary).await?;
-        for (what, count) in [("accepted", shot.accepted), ("complete", shot.complete)] {
+        let trial = one(harness, backend, (model, victim), &prefix, summary).await?;
+        for (what, count) in [("accepted", trial.accepted), ("complete", trial.complete)] {
             if count != BAYS {
                 summary.finding(format!("run {number}, kill of the {victim}: {count} of {BAYS} bays {what}"));
             }
         }
-        shots.push(shot);
+        trials.push(trial);
     }
-    Ok(shots)
+    Ok(trials)
 }
 
-fn row(table: &mut Table, victim: Victim, shots: &[Shot]) {
-    let sum = |of: fn(&Shot) -> usize| shots.iter().map(of).sum::<usize>().to_string();
-    let mut took: Vec<u64> = shots.iter().map(|shot| shot.took).collect();
+fn row(table: &mut Table, victim: Victim, trials: &[Trial]) {
+    let sum = |of: fn(&Trial) -> usize| trials.iter().map(of).sum::<usize>().to_string();
+    let mut took: Vec<u64> = trials.iter().map(|trial| trial.took).collect();
     took.sort_unstable();
     table.row(&[
         victim.to_string(),
-        shots.len().to_string(),
-        sum(|shot| shot.accepted),
-        sum(|shot| shot.complete),
-        sum(|shot| shot.twice),
-        sum(|shot| shot.after),
+        trials.len().to_string(),
+        sum(|trial| trial.accepted),
+        sum(|trial| trial.complete),
+        sum(|trial| trial.twice),
+        sum(|trial| trial.after),
         format!("{:.0}", millis(quantile(&took, 50))),
         format!("{:.0}", millis(quantile(&took, 100))),
     ]);
 }
 
-/// What the clients of one run have been told.
+/// The acknowledgements of one run.
 #[derive(Clone, Debug)]
-struct Told {
+struct Acknowledged {
     count: watch::Sender<usize>,
     uuids: Arc<Mutex<BTreeSet<String>>>,
 }
 
-impl Told {
+impl Acknowledged {
     fn new() -> Self {
         Self { count: watch::Sender::new(0), uuids: Arc::default() }
     }
@@ -183,47 +182,47 @@ impl Told {
     }
 }
 
-async fn create(hopper: Hopper, told: Told, model: String, names: Vec<String>, mut chance: Chance) {
+async fn create(api_client: ApiClient, told: Acknowledged, model: String, names: Vec<String>, mut rng: RandomSource) {
     for name in names {
-        let request = bay::create(&name, &model, chance.key());
-        if let Answer::Done(reply) = hopper.send(&request).await {
+        let request = bay::create(&name, &model, rng.key());
+        if let Answer::Done(reply) = api_client.send(&request).await {
             told.accept(baymodel::uuid(&reply).unwrap_or_default());
         }
-        sleep(Duration::from_millis(chance.between(0, 100))).await;
+        sleep(Duration::from_millis(rng.between(0, 100))).await;
     }
 }
 
 async fn one(
-    stage: &mut Stage,
+    harness: &mut Harness,
     backend: &Backend,
     (model, victim): (&str, Victim),
     prefix: &str,
     summary: &mut Summary,
-) -> Result<Shot, Error> {
-    let told = Told::new();
+) -> Result<Trial, Error> {
+    let told = Acknowledged::new();
     let mut clients = JoinSet::new();
     for client in 0..CLIENTS {
         let names = (0..BAYS / CLIENTS).map(|number| format!("{prefix}{client}-{number}")).collect();
-        let (hopper, chance) = (stage.hopper.with_patience(PATIENCE), stage.chance.fork(&format!("{prefix}{client}")));
-        clients.spawn(create(hopper, told.clone(), model.to_owned(), names, chance));
+        let (api_client, rng) = (harness.api_client.with_retry_limit(RETRY_LIMIT), harness.rng.fork(&format!("{prefix}{client}")));
+        clients.spawn(create(api_client, told.clone(), model.to_owned(), names, rng));
     }
     let mut count = told.count.subscribe();
-    let reached = tokio::time::timeout(PATIENCE, count.wait_for(|count| *count >= AFTER)).await.map(|reached| reached.is_ok());
+    let reached = tokio::time::timeout(RETRY_LIMIT, count.wait_for(|count| *count >= AFTER)).await.map(|reached| reached.is_ok());
     if reached != Ok(true) {
-        return Err(Error::late(format!("{AFTER} acceptances"), PATIENCE));
+        return Err(Error::late(format!("{AFTER} accepted creates"), RETRY_LIMIT));
     }
-    let name = find(stage, victim, &told.uuids()).await?;
-    let number = stage.cluster.member(&name)?.number;
-    let at = Fault::Kill.install(&mut stage.cluster, &name, &stage.recorder)?;
+    let name = find(harness, victim, &told.uuids()).await?;
+    let number = harness.cluster.member(&name)?.number;
+    let at = Fault::Kill.install(&mut harness.cluster, &name, &harness.recorder)?;
     let before = *count.borrow();
     let open = backend.look(|_, journal| outside::open_calls(journal, number));
-    // Back before the lease is over, or after somebody else has taken over.
-    let (from, to) = if stage.chance.percent(50) { (0, 1500) } else { (7000, 8000) };
-    let down = Duration::from_millis(stage.chance.between(from, to));
-    let roster = stage.hopper.roster().clone();
+    // Restart within the lease, or after the takeover.
+    let (from, to) = if harness.rng.percent(50) { (0, 1500) } else { (7000, 8000) };
+    let down = Duration::from_millis(harness.rng.between(from, to));
+    let roster = harness.api_client.roster().clone();
     let healing = async {
         sleep(down).await;
-        Fault::Kill.heal(&mut stage.cluster, &name, &stage.recorder).await
+        Fault::Kill.heal(&mut harness.cluster, &name, &harness.recorder).await
     };
     let ending = async {
         while clients.join_next().await.is_some() {}
@@ -231,33 +230,33 @@ async fn one(
     };
     let (healed, bays) = tokio::join!(healing, ending);
     healed?;
-    let took = stage.recorder.clock().now().saturating_sub(at);
-    let shot = judge(&bays, told.count.borrow().to_owned(), summary);
+    let took = harness.recorder.clock().now().saturating_sub(at);
+    let trial = judge(&bays, told.count.borrow().to_owned(), summary);
     outside::left(&roster, backend, prefix, summary).await?;
-    remove(stage, &bays).await;
-    Ok(Shot { after: shot.accepted.saturating_sub(before), open, took: took.max(nanos(down)), ..shot })
+    remove(harness, &bays).await;
+    Ok(Trial { after: trial.accepted.saturating_sub(before), open, took: took.max(nanos(down)), ..trial })
 }
 
-/// The owner of most of these bays, or the leader. A bay that was accepted just now is given to somebody a moment later.
-async fn find(stage: &Stage, victim: Victim, bays: &BTreeSet<String>) -> Result<String, Error> {
+/// Finds the leader, or the owner of most of these bays. A newly accepted bay gets its owner a moment later.
+async fn find(harness: &Harness, victim: Victim, bays: &BTreeSet<String>) -> Result<String, Error> {
     if victim == Victim::Leader {
-        return stage.cluster.leader(PATIENCE).await;
+        return harness.cluster.leader(RETRY_LIMIT).await;
     }
     let started = Instant::now();
-    while started.elapsed() < PATIENCE {
-        if let Some(most) = stage.cluster.owner_of_most(|bay| bays.contains(bay)).await {
+    while started.elapsed() < RETRY_LIMIT {
+        if let Some(most) = harness.cluster.busiest_owner(|bay| bays.contains(bay)).await {
             return Ok(most);
         }
         sleep(Duration::from_millis(5)).await;
     }
-    Err(Error::late("an owner of a bay", PATIENCE))
+    Err(Error::late("a bay to have an owner", RETRY_LIMIT))
 }
 
-/// All bays of a run, once as many as were accepted are complete, or when the time is over.
+/// Returns a run's bays once all accepted ones are complete, or at the time limit.
 async fn complete(roster: &Roster, prefix: &str, accepted: usize) -> Vec<Bay> {
     let started = Instant::now();
     let mut bays = Vec::new();
-    while started.elapsed() < REST {
+    while started.elapsed() < SETTLE_LIMIT {
         if let Some(list) = outside::list(roster).await {
             bays = list.all.into_iter().filter(|bay| bay.name.starts_with(prefix)).collect();
             if bays.iter().filter(|bay| bay.status == "CREATE_COMPLETE").count() >= accepted {
@@ -269,12 +268,12 @@ async fn complete(roster: &Roster, prefix: &str, accepted: usize) -> Vec<Bay> {
     bays
 }
 
-fn judge(bays: &[Bay], accepted: usize, summary: &mut Summary) -> Shot {
+fn judge(bays: &[Bay], accepted: usize, summary: &mut Summary) -> Trial {
     let mut names: BTreeMap<&str, usize> = BTreeMap::new();
     for bay in bays {
         *names.entry(&bay.name).or_default() += 1;
         if bay.status != "CREATE_COMPLETE" {
-            summary.finding(format!("{} ({}) is {} in the end", bay.name, bay.uuid, bay.status));
+            summary.finding(format!("{} ({}) ended as {}", bay.name, bay.uuid, bay.status));
         }
     }
     let twice: Vec<_> = names.into_iter().filter(|(_, count)| *count > 1).collect();
@@ -282,46 +281,46 @@ fn judge(bays: &[Bay], accepted: usize, summary: &mut Summary) -> Shot {
         summary.finding(format!("accepted twice: {twice:?}"));
     }
     let complete = bays.iter().filter(|bay| bay.status == "CREATE_COMPLETE").count();
-    Shot { accepted, complete, twice: twice.len(), ..Shot::default() }
+    Trial { accepted, complete, twice: twice.len(), ..Trial::default() }
 }
 
-async fn remove(stage: &mut Stage, bays: &[Bay]) {
-    let hopper = stage.hopper.with_patience(PATIENCE);
-    let requests: Vec<_> = bays.iter().map(|bay| bay::delete(&bay.uuid, stage.chance.key())).collect();
-    // Whether each has gone is asked at the end, of the lists and of the backend.
-    futures::future::join_all(requests.iter().map(|request| hopper.send(request))).await;
+async fn remove(harness: &mut Harness, bays: &[Bay]) {
+    let api_client = harness.api_client.with_retry_limit(RETRY_LIMIT);
+    let requests: Vec<_> = bays.iter().map(|bay| bay::delete(&bay.uuid, harness.rng.key())).collect();
+    // The final checks verify the deletions against the lists and the backend.
+    futures::future::join_all(requests.iter().map(|request| api_client.send(request))).await;
 }
 
-/// A crowd at the edge of the quota, again and again.
+/// Repeatedly races concurrent creates against the quota.
 async fn crowds(options: &Options, plan: Plan) -> Result<Summary, Error> {
     let script = (Script::default(), Journal::default());
-    let (mut stage, backend) = Stage::with_backend(options, "quota", 3, &[], script).await?;
-    let key = stage.chance.key();
-    let model = made(&stage, baymodel::create("quota", 0, key)).await?;
+    let (mut harness, backend) = Harness::with_backend(options, "quota", 3, &[], script).await?;
+    let key = harness.rng.key();
+    let model = made(&harness, baymodel::create("quota", 0, key)).await?;
     let mut summary = Summary::default();
     let mut table = Table::new(
-        &format!("{CROWD} creations at once over all members, quota {QUOTA}"),
+        &format!("{CROWD} concurrent creates across all members, quota {QUOTA}"),
         &["round", "accepted", "refused", "failed", "complete"],
     );
     let progress = Progress::new("quota", plan.rounds);
     for round in 0..plan.rounds {
-        progress.at(round, &format!("{CROWD} creations at once"));
-        let counts = crowd(&mut stage, &backend, &model, round, &mut summary).await?;
+        progress.at(round, &format!("{CROWD} concurrent creates"));
+        let counts = crowd(&mut harness, &backend, &model, round, &mut summary).await?;
         let cells: Vec<String> = std::iter::once(round.to_string()).chain(counts.map(|count| count.to_string())).collect();
         table.row(&cells);
     }
     summary.table(table);
     summary.coverage("quota", Coverage::default().with("rounds", plan.rounds, 1));
-    stage.last_questions(&mut summary).await?;
-    outside::judge(&backend, &stage.folder, &mut summary)?;
-    stage.cluster.stop().await?;
+    harness.final_checks(&mut summary).await?;
+    outside::judge(&backend, &harness.directory, &mut summary)?;
+    harness.cluster.stop().await?;
     Ok(summary)
 }
 
-async fn crowd(stage: &mut Stage, backend: &Backend, model: &str, round: u64, summary: &mut Summary) -> Result<[usize; 4], Error> {
-    let hopper = stage.hopper.with_patience(PATIENCE);
-    let requests: Vec<_> = (0..CROWD).map(|number| bay::create(&format!("q{round}-{number}"), model, stage.chance.key())).collect();
-    let answers = futures::future::join_all(requests.iter().map(|request| hopper.send(request))).await;
+async fn crowd(harness: &mut Harness, backend: &Backend, model: &str, round: u64, summary: &mut Summary) -> Result<[usize; 4], Error> {
+    let api_client = harness.api_client.with_retry_limit(RETRY_LIMIT);
+    let requests: Vec<_> = (0..CROWD).map(|number| bay::create(&format!("q{round}-{number}"), model, harness.rng.key())).collect();
+    let answers = futures::future::join_all(requests.iter().map(|request| api_client.send(request))).await;
     let accepted = answers.iter().filter(|answer| matches!(answer, Answer::Done(_))).count();
     let refused = answers.iter().filter(|answer| matches!(answer, Answer::Refused(reply) if reply.status == 403)).count();
     let failed = CROWD - accepted - refused;
@@ -331,11 +330,11 @@ async fn crowd(stage: &mut Stage, backend: &Backend, model: &str, round: u64, su
             .find(|answer| !matches!(answer, Answer::Done(_)) && !matches!(answer, Answer::Refused(one) if one.status == 403));
         summary.finding(format!("round {round}: {accepted} accepted, {refused} refused, {failed} failed; quota {QUOTA}; {other:?}"));
     }
-    let roster = stage.hopper.roster().clone();
+    let roster = harness.api_client.roster().clone();
     let bays = complete(&roster, &format!("q{round}-"), accepted).await;
-    let shot = judge(&bays, accepted, summary);
+    let trial = judge(&bays, accepted, summary);
     outside::left(&roster, backend, &format!("q{round}-"), summary).await?;
-    remove(stage, &bays).await;
-    outside::gone(&roster, backend, REST).await?;
-    Ok([accepted, refused, failed, shot.complete])
+    remove(harness, &bays).await;
+    outside::gone(&roster, backend, SETTLE_LIMIT).await?;
+    Ok([accepted, refused, failed, trial.complete])
 }

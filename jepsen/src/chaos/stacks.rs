@@ -1,8 +1,8 @@
-//! Clusters as stacks of a scripted cloud, and the nodes in them: whoever carries out the work dies again and again.
+//! Runs clusters and their nodes on the scripted Heat while their owners are killed repeatedly.
 //!
-//! Unlike an engine, a cloud takes its time: what an owner began goes on when it is dead, and its successor has to find it, to wait for it, and to
-//! go on from there. The cloud is asked what came of it: one stack for each cluster, ever; exactly the nodes that were named are gone; never more
-//! nodes out of service at a time than was allowed; a node that failed replaced once.
+//! Stack actions are asynchronous: one that a dead owner started continues, and the successor must find it, wait for it and resume. The
+//! cloud's state must show one stack per cluster over the whole run, exactly the named nodes removed, never more nodes unavailable than
+//! allowed, and each failed node replaced once.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,7 +13,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::{Options, Stage, churn::Sampler, outside};
+use super::{Harness, Options, churn::Sampler, outside};
 use crate::{
     Error,
     backend::{Backend, Journal, Script, heat},
@@ -21,7 +21,7 @@ use crate::{
     clock::millis,
     nemesis::Fault,
     report::{Summary, Table},
-    rest::{Answer, Hopper, Request, baymodel},
+    rest::{Answer, ApiClient, Request, baymodel},
     workload::Load,
 };
 
@@ -38,20 +38,20 @@ pub struct Plan {
 const WORKERS: usize = 5;
 /// Workers that are removed by name.
 const NAMED: usize = 3;
-/// How many may be out of service at a time.
+/// The maximum number of unavailable nodes.
 const BATCH: usize = 1;
-/// How long a client goes on with one request.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// How long one phase may take.
-const REST: Duration = Duration::from_secs(240);
+/// Time limit for one request, including retries.
+const RETRY_LIMIT: Duration = Duration::from_secs(60);
+/// Time limit for one phase.
+const SETTLE_LIMIT: Duration = Duration::from_secs(240);
 
 /// A cluster, and its workers before a phase, by the ids of their servers.
 type Before = BTreeMap<String, BTreeSet<String>>;
 
 struct Run<'a> {
-    stage: &'a mut Stage,
+    harness: &'a mut Harness,
     backend: &'a Backend,
-    hopper: Hopper,
+    api_client: ApiClient,
     clusters: Vec<String>,
     plan: Plan,
     kills: u64,
@@ -67,14 +67,13 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
         ..Script::default()
     };
     let tuning = [("api.default_quota", "1000000"), ("conductor.look_min", "1s"), ("conductor.look_max", "4s")];
-    let (mut stage, backend) = Stage::with_cloud(options, "stacks", 3, &tuning, (script, Journal::default())).await?;
-    let title =
-        format!("{} clusters of {WORKERS} workers; the owner of most is killed -9 {} times in each phase", plan.clusters, plan.kills);
-    let table = Table::new(&title, &["phase", "complete", "as it should be", "most out of service", "took, ms"]);
-    let hopper = stage.hopper.with_patience(PATIENCE);
+    let (mut harness, backend) = Harness::with_cloud(options, "stacks", 3, &tuning, (script, Journal::default())).await?;
+    let title = format!("{} clusters of {WORKERS} workers; the busiest owner is killed {} times in each phase", plan.clusters, plan.kills);
+    let table = Table::new(&title, &["phase", "complete", "correct", "max unavailable", "took, ms"]);
+    let api_client = harness.api_client.with_retry_limit(RETRY_LIMIT);
     let (mut watch, seen) = (Load::default(), Sampler::default());
-    watch.add(seen.clone().run(hopper.roster().clone(), watch.stop_signal()));
-    let mut run = Run { stage: &mut stage, backend: &backend, hopper, clusters: Vec::new(), plan, kills: 0, table };
+    watch.add(seen.clone().run(api_client.roster().clone(), watch.stop_signal()));
+    let mut run = Run { harness: &mut harness, backend: &backend, api_client, clusters: Vec::new(), plan, kills: 0, table };
     let mut summary = Summary::default();
     run.create(&mut summary).await?;
     run.resize(&mut summary).await?;
@@ -88,15 +87,15 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     summary.findings(statuses.findings(), &[]);
     summary.coverage(
         "stacks",
-        Coverage::default().with("kills of owners", kills, 4 * plan.kills).with("lists of statuses", statuses.seen(), 5 * kills).with(
+        Coverage::default().with("owners killed", kills, 4 * plan.kills).with("status samples", statuses.seen(), 5 * kills).with(
             "updates seen in progress",
             statuses.updates(),
             2 * plan.clusters as u64,
         ),
     );
-    stage.last_questions(&mut summary).await?;
-    outside::judge(&backend, &stage.folder, &mut summary)?;
-    stage.cluster.stop().await?;
+    harness.final_checks(&mut summary).await?;
+    outside::judge(&backend, &harness.directory, &mut summary)?;
+    harness.cluster.stop().await?;
     Ok(summary)
 }
 
@@ -108,13 +107,13 @@ impl Run<'_> {
                 let labels = json!({"auto_healing_enabled": "true", "auto_healing_after": "5"});
                 let body =
                     json!({"name": format!("stack-{number}"), "cluster_template_id": model, "node_count": WORKERS, "labels": labels});
-                Request::change(Method::POST, "/v1/clusters", Some(body), self.stage.chance.key())
+                Request::change(Method::POST, "/v1/clusters", Some(body), self.harness.rng.key())
             })
             .collect();
         let (began, accepted) = self.ask(&requests, summary).await;
         self.clusters = accepted;
         let complete = self.kill_until("CREATE_COMPLETE").await?;
-        let right = self.right(summary, "made once", |cluster, _| {
+        let right = self.right(summary, "created exactly once", |cluster, _| {
             self.backend.look(|world, _| world.heat.ever(cluster) == 1 && workers(&world.heat, cluster).len() == WORKERS)
         });
         self.row("create", (complete, right), began, summary);
@@ -146,15 +145,16 @@ impl Run<'_> {
         let requests = self.for_each_cluster("upgrade", |_| json!({"cluster_template": next, "max_batch_size": BATCH}));
         let (began, _) = self.ask(&requests, summary).await;
         let complete = self.kill_until("UPDATE_COMPLETE").await?;
-        let right = self.right(summary, "the same nodes, and all machines, masters too, with the new image", |cluster, now| {
-            let images = self.backend.look(|world, _| images(&world.heat, cluster));
-            before.get(cluster) == Some(now) && images == BTreeSet::from(["second".to_owned()])
-        });
+        let right =
+            self.right(summary, "the nodes are unchanged, and all machines, including masters, have the new image", |cluster, now| {
+                let images = self.backend.look(|world, _| images(&world.heat, cluster));
+                before.get(cluster) == Some(now) && images == BTreeSet::from(["second".to_owned()])
+            });
         self.row("upgrade", (complete, right), began, summary);
         Ok(())
     }
 
-    /// One worker of each cluster fails.
+    /// Fails one worker of each cluster and checks its replacement.
     async fn heal(&mut self, summary: &mut Summary) -> Result<(), Error> {
         let before = self.before();
         let failing: BTreeMap<String, String> =
@@ -168,9 +168,9 @@ impl Run<'_> {
         })
         .await?;
         let complete = self.kill_until("UPDATE_COMPLETE").await?;
-        // Time enough for somebody to replace what has been replaced.
+        // Leave time for an erroneous second replacement.
         sleep(Duration::from_secs(15)).await;
-        let right = self.right(summary, "the node that failed is replaced, once", |cluster, now| {
+        let right = self.right(summary, "the failed node is replaced exactly once", |cluster, now| {
             let (Some(before), Some(failed)) = (before.get(cluster), failing.get(cluster)) else { return false };
             let kept: BTreeSet<String> = before.iter().filter(|server| *server != failed).cloned().collect();
             now.len() == before.len() && kept.is_subset(now) && !now.contains(failed)
@@ -178,19 +178,19 @@ impl Run<'_> {
         for (cluster, now) in self.made() {
             let more = now.saturating_sub(made.get(&cluster).copied().unwrap_or(0));
             if more != 1 {
-                summary.finding(format!("{more} machines of {cluster} were made in the place of one that failed"));
+                summary.finding(format!("{more} machines of {cluster} were created to replace one failed machine"));
             }
         }
         self.row("healing", (complete, right), began, summary);
         Ok(())
     }
 
-    /// A node group of one worker beside the others comes, and goes again.
+    /// Adds a node group with one worker, then deletes it.
     async fn groups(&mut self, summary: &mut Summary) -> Result<(), Error> {
         let before = self.before();
-        for (phase, more) in [("a further node group", 1), ("the same without it", 0)] {
+        for (phase, more) in [("add a node group", 1), ("delete the node group", 0)] {
             let request = |cluster: &String| {
-                let (path, key) = (format!("/v1/clusters/{cluster}/nodegroups"), self.stage.chance.key());
+                let (path, key) = (format!("/v1/clusters/{cluster}/nodegroups"), self.harness.rng.key());
                 let pool = json!({"name": "pool", "node_count": 1});
                 let request = match more {
                     0 => Request::change(Method::DELETE, format!("{path}/pool"), None, key),
@@ -213,45 +213,45 @@ impl Run<'_> {
         let requests: Vec<Request> = self
             .clusters
             .iter()
-            .map(|cluster| Request::change(Method::DELETE, format!("/v1/clusters/{cluster}"), None, self.stage.chance.key()))
+            .map(|cluster| Request::change(Method::DELETE, format!("/v1/clusters/{cluster}"), None, self.harness.rng.key()))
             .collect();
         let (began, _) = self.ask(&requests, summary).await;
         self.kills_during(async |run| run.backend.look(|world, _| world.heat.stacks().is_empty())).await?;
         let left = self.backend.look(|world, _| world.heat.stacks().len());
         if left > 0 {
-            summary.finding(format!("{left} clusters have left a stack"));
+            summary.finding(format!("{left} clusters leaked a stack"));
         }
         self.row("delete", (self.clusters.len(), self.clusters.len() - left), began, summary);
         Ok(())
     }
 
-    /// Makes a template of the driver; its uuid.
+    /// Creates a Heat template and returns its uuid.
     async fn template(&mut self, name: &str, image: &str) -> Result<String, Error> {
         let body = json!({"name": name, "image_id": image, "keypair_id": "chaos", "coe": "swarm", "driver": "heat", "external_network_id": "public"});
-        let request = Request::change(Method::POST, "/v1/clustertemplates", Some(body), self.stage.chance.key());
-        match self.hopper.send(&request).await {
+        let request = Request::change(Method::POST, "/v1/clustertemplates", Some(body), self.harness.rng.key());
+        match self.api_client.send(&request).await {
             Answer::Done(reply) => Ok(baymodel::uuid(&reply).unwrap_or_default().to_owned()),
-            other => Err(Error::Setup(format!("no template was made: {other:?}"))),
+            other => Err(Error::Setup(format!("failed to create the template: {other:?}"))),
         }
     }
 
     fn for_each_cluster(&mut self, action: &str, body: impl Fn(&str) -> Value) -> Vec<Request> {
         let request = |cluster: &String| {
             let path = format!("/v1/clusters/{cluster}/actions/{action}");
-            Request::change(Method::POST, path, Some(body(cluster)), self.stage.chance.key()).newest()
+            Request::change(Method::POST, path, Some(body(cluster)), self.harness.rng.key()).newest()
         };
         self.clusters.iter().map(request).collect()
     }
 
-    /// Sends them all; the uuids in the answers.
+    /// Sends all requests and returns the uuids in the responses.
     async fn ask(&mut self, requests: &[Request], summary: &mut Summary) -> (Instant, Vec<String>) {
         let began = Instant::now();
-        let answers = futures::future::join_all(requests.iter().map(|request| self.hopper.send(request))).await;
+        let answers = futures::future::join_all(requests.iter().map(|request| self.api_client.send(request))).await;
         let mut uuids = Vec::new();
         for answer in answers {
             match answer {
                 Answer::Done(reply) => uuids.extend(baymodel::uuid(&reply).map(str::to_owned)),
-                other => summary.finding(format!("a sound request was not accepted: {other:?}")),
+                other => summary.finding(format!("a valid request was not accepted: {other:?}")),
             }
         }
         (began, uuids)
@@ -262,19 +262,19 @@ impl Run<'_> {
         self.backend.look(|world, _| self.clusters.iter().map(|cluster| (cluster.clone(), workers(&world.heat, cluster))).collect())
     }
 
-    /// Machines that were ever made for each cluster.
+    /// Returns the number of machines ever created, by cluster.
     fn made(&self) -> BTreeMap<String, u64> {
         let made =
             |heat: &heat::Heat, cluster: &str| heat.stacks().get(cluster).into_iter().flatten().map(|stack| stack.made()).sum::<u64>();
         self.backend.look(|world, _| self.clusters.iter().map(|cluster| (cluster.clone(), made(&world.heat, cluster))).collect())
     }
 
-    /// How many clusters are as they should be.
+    /// Counts the clusters that satisfy `right`.
     fn right(&self, summary: &mut Summary, words: &str, right: impl Fn(&str, &BTreeSet<String>) -> bool) -> usize {
         let now = self.before();
         let wrong: Vec<_> = now.iter().filter(|(cluster, all)| !right(cluster, all)).collect();
         for (cluster, all) in &wrong {
-            summary.finding(format!("does not hold of {cluster}: {words}; it has {all:?}"));
+            summary.finding(format!("cluster {cluster}: expected: {words}; found {all:?}"));
         }
         now.len() - wrong.len()
     }
@@ -289,7 +289,7 @@ impl Run<'_> {
     async fn kills_during(&mut self, done: impl AsyncFn(&Self) -> bool) -> Result<(), Error> {
         let started = Instant::now();
         let mut killed = 0;
-        while !done(self).await && started.elapsed() < REST {
+        while !done(self).await && started.elapsed() < SETTLE_LIMIT {
             if killed < self.plan.kills {
                 self.kill().await?;
                 killed += 1;
@@ -299,21 +299,21 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Kills the owner of most clusters, and starts it again before or after somebody else has taken over.
+    /// Kills the owner of the most clusters, and restarts it before or after the takeover.
     async fn kill(&mut self) -> Result<(), Error> {
-        sleep(Duration::from_millis(self.stage.chance.between(200, 2500))).await;
-        let most = self.stage.cluster.owner_of_most(|cluster| self.clusters.iter().any(|one| one == cluster)).await;
+        sleep(Duration::from_millis(self.harness.rng.between(200, 2500))).await;
+        let most = self.harness.cluster.busiest_owner(|cluster| self.clusters.iter().any(|one| one == cluster)).await;
         let Some(name) = most else { return Ok(()) };
-        Fault::Kill.install(&mut self.stage.cluster, &name, &self.stage.recorder)?;
-        let (from, to) = if self.stage.chance.percent(50) { (0, 1500) } else { (7000, 8000) };
-        sleep(Duration::from_millis(self.stage.chance.between(from, to))).await;
-        Fault::Kill.heal(&mut self.stage.cluster, &name, &self.stage.recorder).await?;
+        Fault::Kill.install(&mut self.harness.cluster, &name, &self.harness.recorder)?;
+        let (from, to) = if self.harness.rng.percent(50) { (0, 1500) } else { (7000, 8000) };
+        sleep(Duration::from_millis(self.harness.rng.between(from, to))).await;
+        Fault::Kill.heal(&mut self.harness.cluster, &name, &self.harness.recorder).await?;
         self.kills += 1;
         Ok(())
     }
 
     async fn complete(&self, status: &str) -> usize {
-        let list = outside::list(self.hopper.roster()).await.unwrap_or_default();
+        let list = outside::list(self.api_client.roster()).await.unwrap_or_default();
         list.all.iter().filter(|bay| self.clusters.contains(&bay.uuid) && bay.status == status).count()
     }
 
@@ -323,7 +323,7 @@ impl Run<'_> {
             summary.finding(format!("{phase}: {complete} of {} clusters are complete", self.clusters.len()));
         }
         if most > BATCH {
-            summary.finding(format!("{phase}: {most} nodes of a cluster were out of service at a time, {BATCH} may be"));
+            summary.finding(format!("{phase}: {most} nodes of a cluster were unavailable at once; the limit is {BATCH}"));
         }
         let took = u64::try_from(began.elapsed().as_nanos()).unwrap_or(u64::MAX);
         let cells = [phase.to_owned(), complete.to_string(), right.to_string(), most.to_string(), format!("{:.0}", millis(took))];

@@ -12,7 +12,7 @@ use std::{
 
 use tokio::time::{Instant, sleep};
 
-use super::{Options, Stage, failover::made, outside};
+use super::{Harness, Options, failover::made, outside};
 use crate::{
     Error,
     backend::{Backend, Journal, Script},
@@ -35,7 +35,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 const TEMPLATE: &str = "bays";
 
 struct Run {
-    stage: Stage,
+    harness: Harness,
     previous: PathBuf,
     current: PathBuf,
     bays: Bays,
@@ -50,12 +50,12 @@ pub async fn run(options: &Options, previous: &Path) -> Result<Summary, Error> {
     // A short log, so that a new member needs a snapshot.
     let tuning = [("api.default_quota", "1000000"), ("raft.keep_entries", "100"), ("raft.purge_interval", "1s")];
     let script = Script { change: (Duration::from_millis(50), Duration::from_millis(450)), ..Script::default() };
-    let (mut stage, backend) = Stage::with_backend(&old, "upgrade", 3, &tuning, (script, Journal::of_changes())).await?;
-    let key = stage.chance.key();
-    let template = made(&stage, baymodel::create(TEMPLATE, 0, key)).await?;
+    let (mut harness, backend) = Harness::with_backend(&old, "upgrade", 3, &tuning, (script, Journal::of_changes())).await?;
+    let key = harness.rng.key();
+    let template = made(&harness, baymodel::create(TEMPLATE, 0, key)).await?;
     let mut run = Run {
-        bays: Bays::new(stage.hopper.clone(), &template),
-        stage,
+        bays: Bays::new(harness.api_client.clone(), &template),
+        harness,
         previous: previous.to_owned(),
         current: options.binary.clone(),
         steps: 0,
@@ -69,7 +69,7 @@ pub async fn run(options: &Options, previous: &Path) -> Result<Summary, Error> {
 impl Run {
     async fn scenario(&mut self) -> Result<(), Error> {
         let (previous, current) = (self.previous.clone(), self.current.clone());
-        let token = self.stage.cluster.invite().await?;
+        let token = self.harness.cluster.invite().await?;
         let held = self.step("previous release", async |_| Ok(())).await?;
 
         for name in ["n1", "n2", "n3"] {
@@ -84,7 +84,7 @@ impl Run {
             self.held_step(&format!("roll back {name}"), held, async |cluster| switch(cluster, name, &previous).await).await?;
         }
 
-        let remaining: Vec<String> = self.stage.cluster.names().into_iter().filter(|name| name != "n2").collect();
+        let remaining: Vec<String> = self.harness.cluster.names().into_iter().filter(|name| name != "n2").collect();
         self.held_step("upgrade n2 by replacing it", held, async |cluster| replace(cluster, "n2", &current).await).await?;
         for name in &remaining {
             self.held_step(&format!("upgrade {name}"), held, async |cluster| switch(cluster, name, &current).await).await?;
@@ -102,21 +102,25 @@ impl Run {
     async fn step(&mut self, name: &str, action: impl AsyncFnOnce(&mut Cluster) -> Result<(), Error>) -> Result<u64, Error> {
         self.steps += 1;
         let prefix = format!("step{}", self.steps);
-        let chance = self.stage.chance.fork(&prefix);
-        let creates = Creates::new(self.stage.hopper.clone(), Arc::clone(&self.stage.recorder));
+        let rng = self.harness.rng.fork(&prefix);
+        let creates = Creates::new(self.harness.api_client.clone(), Arc::clone(&self.harness.recorder));
         let mut load = Load::default();
-        creates.run(&mut load, &prefix, RATE, chance.fork("creates"));
-        self.bays.run(&mut load, BAY_CLIENTS, &chance);
+        creates.run(&mut load, &prefix, RATE, rng.fork("creates"));
+        self.bays.run(&mut load, BAY_CLIENTS, &rng);
         sleep(MARGIN).await;
-        action(&mut self.stage.cluster).await?;
+        action(&mut self.harness.cluster).await?;
         sleep(MARGIN).await;
         if !load.stop().await || creates.skipped() > 0 {
             return Err(Error::Setup(format!("the clients did not keep up the load in the step \"{name}\"")));
         }
 
-        let differences = self.stage.replicas().await.ok_or_else(|| Error::late(format!("one log index after \"{name}\""), LIMIT))?;
+        let differences = self
+            .harness
+            .replicas()
+            .await
+            .ok_or_else(|| Error::late(format!("the members to converge on one log index after \"{name}\""), LIMIT))?;
         self.summary.findings(&differences, &[]);
-        let status = self.stage.cluster.member("n1")?.endpoint.ask(&Request::get("/v1/jeroboam/status"), LIMIT).await?;
+        let status = self.harness.cluster.member("n1")?.endpoint.ask(&Request::get("/v1/jeroboam/status"), LIMIT).await?;
         let version =
             status.body["cluster_version"].as_u64().ok_or_else(|| Error::Setup("the status has no cluster version".to_owned()))?;
         self.table.row(&[name.to_owned(), version.to_string(), if differences.is_empty() { "equal" } else { "DIFFER" }.to_owned()]);
@@ -134,19 +138,21 @@ impl Run {
 
     /// Member n1 must run the current program.
     async fn expect_refused_finalize(&mut self) {
-        self.stage.cluster.use_binary(&self.current);
-        match self.stage.cluster.tell("n1", &["upgrade", "finalize"]).await {
+        self.harness.cluster.use_binary(&self.current);
+        match self.harness.cluster.tell("n1", &["upgrade", "finalize"]).await {
             Err(error) if error.to_string().contains("upgrade or remove these members first") => {}
-            other => self.summary.finding(format!("finalizing beside a member of the previous release gave {other:?}")),
+            other => self.summary.finding(format!("finalizing with a member of the previous release resulted in {other:?}")),
         }
     }
 
     async fn judge(self, backend: &Backend) -> Result<Summary, Error> {
-        let Self { mut stage, bays, table, mut summary, .. } = self;
+        let Self { mut harness, bays, table, mut summary, .. } = self;
         summary.table(table);
         let deadline = Instant::now() + LIMIT;
         let wrong = loop {
-            let listed = outside::list(stage.hopper.roster()).await.ok_or_else(|| Error::Setup("no member lists the bays".to_owned()))?;
+            let listed = outside::list(harness.api_client.roster())
+                .await
+                .ok_or_else(|| Error::Setup("failed to list the bays on any member".to_owned()))?;
             let wrong = [bays.wrong(&listed.all), outside::left_of(&listed, backend)].concat();
             if wrong.is_empty() || Instant::now() > deadline {
                 break wrong;
@@ -155,8 +161,8 @@ impl Run {
         };
         summary.findings(&[wrong, bays.refusals()].concat(), &[]);
 
-        let events = stage.recorder.finish()?;
-        let mut lists = stage.lists().await?;
+        let events = harness.recorder.finish()?;
+        let mut lists = harness.lists().await?;
         lists.values_mut().for_each(|list| list.retain(|listed| listed.name != TEMPLATE));
         let report = sets::check(&operation::pair(&events), &lists);
         summary.findings(&report.findings, &events);
@@ -164,15 +170,15 @@ impl Run {
         if failed > 0 {
             summary.finding(format!("{failed} writes failed"));
         }
-        let (templates, created) = (report.acknowledged as u64, bays.fates().len() as u64);
-        let mut writes = Table::new("writes", &["templates", "bays", "failed", "lost", "twice"]);
+        let (templates, created) = (report.acknowledged as u64, bays.expected_states().len() as u64);
+        let mut writes = Table::new("writes", &["templates", "bays", "failed", "lost", "duplicated"]);
         writes.row(&[templates, created, failed, report.lost as u64, report.twice as u64].map(|count| count.to_string()));
         summary.table(writes);
         summary.coverage("upgrade", Coverage::default().with("templates", templates, 1000).with("bays", created, 100));
 
-        stage.last_questions(&mut summary).await?;
-        outside::judge(backend, &stage.folder, &mut summary)?;
-        stage.cluster.stop().await?;
+        harness.final_checks(&mut summary).await?;
+        outside::judge(backend, &harness.directory, &mut summary)?;
+        harness.cluster.stop().await?;
         Ok(summary)
     }
 }
@@ -200,7 +206,7 @@ async fn switch(cluster: &mut Cluster, name: &str, binary: &Path) -> Result<(), 
 /// Replaces a member by a new one that runs `binary` and receives a snapshot from the other program.
 async fn replace(cluster: &mut Cluster, name: &str, binary: &Path) -> Result<(), Error> {
     if cluster.statuses().await.iter().any(|status| status.purged == 0) {
-        return Err(Error::Setup("a log is still whole, so a new member would need no snapshot".to_owned()));
+        return Err(Error::Setup("a log has not been purged, so a new member would need no snapshot".to_owned()));
     }
     cluster.use_binary(binary);
     cluster.add(Joins::AsVoter).await?;
@@ -216,7 +222,7 @@ async fn late_rollback(cluster: &mut Cluster, name: &str, (previous, current): (
     let (status, message) = (program.wait(LIMIT).await?, program.last_line());
     program.set_binary(current);
     if status.success() || !message.contains("cluster version") {
-        cluster.complain(format!("the previous release ended on finalized data with {status}: {message}"));
+        cluster.complain(format!("the previous release exited on finalized data with {status}: {message}"));
     }
     cluster.restart(name).await
 }

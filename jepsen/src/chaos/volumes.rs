@@ -1,8 +1,8 @@
-//! What containers have written is there for their next start, whoever owns their bay by then.
+//! Checks that data in container volumes survives a change of the bay's owner.
 //!
-//! In each round a container writes a word to two volumes: one that was made for it, and one that is its bay's. Then the bay's owner is killed, and whoever
-//! owns the bay next stops the container and starts it again: it says what it finds. So does another container, which knows the bay's volume only. What
-//! was made for a container goes with it, and all of them go with the bay: by Docker's own listing.
+//! In each round a container writes a word to its own volume and to the bay's shared volume. The owner is killed; its successor restarts
+//! the container, which prints both words, and a second container reads the shared volume. Docker's listing must show that a container's
+//! volume is deleted with the container, and all volumes with the bay.
 
 use std::time::Duration;
 
@@ -10,32 +10,32 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::{Options, Stage, containers::make_bay, outside, stage::sound};
+use super::{Harness, Options, containers::make_bay, harness::expect_success, outside};
 use crate::{
-    Chance, Error,
+    Error, RandomSource,
     check::coverage::Coverage,
     docker,
     report::{Progress, Summary, Table},
-    rest::{Hopper, Request, bay, baymodel, container},
+    rest::{ApiClient, Request, bay, baymodel, container},
 };
 
 /// The size of the campaign.
 #[derive(Clone, Copy, Debug)]
 pub struct Plan {
-    /// How often the owner is killed.
+    /// The number of owner kills.
     pub kills: u64,
 }
 
-/// How long a member may take over one action.
+/// Time limit for one attempt at an action.
 const ATTEMPT: Duration = Duration::from_secs(20);
-/// How long a client goes on with one action.
-const PATIENCE: Duration = Duration::from_secs(120);
-/// How long a container may take to say something.
+/// Time limit for one action, including retries.
+const RETRY_LIMIT: Duration = Duration::from_secs(120);
+/// Time limit for a container's output.
 const SAID: Duration = Duration::from_secs(30);
-/// How long a removed bay may take to be gone.
+/// Time limit for deleting the bay.
 const GONE: Duration = Duration::from_secs(90);
 
-/// What was read back.
+/// The counts of successful read-backs.
 #[derive(Clone, Copy, Debug, Default)]
 struct Found {
     /// Rounds after which the bay had another owner.
@@ -49,43 +49,43 @@ struct Found {
 /// Runs the campaign.
 pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     docker::fit(&options.image).await?;
-    let mut stage = Stage::set(options, "volumes", 3, &[]).await?;
-    let bay = make_bay(&mut stage).await?;
+    let mut harness = Harness::set(options, "volumes", 3, &[]).await?;
+    let bay = make_bay(&mut harness).await?;
     let mut summary = Summary::default();
-    let outcome = rounds(options, &mut stage, &bay, plan, &mut summary).await;
-    let removed = remove(&mut stage, &bay, &mut summary).await;
+    let outcome = rounds(options, &mut harness, &bay, plan, &mut summary).await;
+    let removed = remove(&mut harness, &bay, &mut summary).await;
     docker::sweep(&bay).await?;
     outcome.and(removed)?;
-    stage.last_questions(&mut summary).await?;
-    stage.cluster.stop().await?;
+    harness.final_checks(&mut summary).await?;
+    harness.cluster.stop().await?;
     Ok(summary)
 }
 
-async fn rounds(options: &Options, stage: &mut Stage, bay: &str, plan: Plan, summary: &mut Summary) -> Result<(), Error> {
-    let hopper = stage.hopper.with_attempt(ATTEMPT).with_patience(PATIENCE);
-    let client = Client { hopper, bay, image: &options.image };
+async fn rounds(options: &Options, harness: &mut Harness, bay: &str, plan: Plan, summary: &mut Summary) -> Result<(), Error> {
+    let api_client = harness.api_client.with_attempt(ATTEMPT).with_retry_limit(RETRY_LIMIT);
+    let client = Client { api_client, bay, image: &options.image };
     let progress = Progress::new("volumes", plan.kills);
     let mut found = Found::default();
     for number in 0..plan.kills {
         progress.at(number, "kill -9 of the bay's owner");
-        round(stage, &client, number, &mut found, summary).await?;
+        round(harness, &client, number, &mut found, summary).await?;
     }
-    let title = "what was written before the owner of a bay was killed, read after another one has taken over";
-    let mut table = Table::new(title, &["kills", "another owner", "read by the container itself", "read by another container"]);
+    let title = "volume data written before the bay's owner was killed, read after the takeover";
+    let mut table = Table::new(title, &["kills", "owner changed", "read by the container itself", "read by another container"]);
     table.row(&[plan.kills, found.moved, found.own, found.shared].map(|count| count.to_string()));
     summary.table(table);
-    summary.coverage("volumes", Coverage::default().with("changes of owner", found.moved, plan.kills.div_ceil(2)));
+    summary.coverage("volumes", Coverage::default().with("owner changes", found.moved, plan.kills.div_ceil(2)));
     Ok(())
 }
 
-/// Somebody with containers in the bay.
+/// A client with containers in the bay.
 struct Client<'a> {
-    hopper: Hopper,
+    api_client: ApiClient,
     bay: &'a str,
     image: &'a str,
 }
 
-/// Says what it finds, writes a word where it will look for it, and lives until it is stopped.
+/// Returns a command that prints the previous words, writes a new one, and runs until it is stopped.
 fn writes(number: u64, word: &str) -> String {
     let shared = format!("/shared/{number}");
     format!(
@@ -94,73 +94,73 @@ fn writes(number: u64, word: &str) -> String {
     )
 }
 
-async fn round(stage: &mut Stage, client: &Client<'_>, number: u64, found: &mut Found, summary: &mut Summary) -> Result<(), Error> {
-    let (word, shared) = (stage.chance.key(), json!({"mount_path": "/shared", "name": "shared"}));
+async fn round(harness: &mut Harness, client: &Client<'_>, number: u64, found: &mut Found, summary: &mut Summary) -> Result<(), Error> {
+    let (word, shared) = (harness.rng.key(), json!({"mount_path": "/shared", "name": "shared"}));
     let wish = (writes(number, &word), json!([{"mount_path": "/own"}, shared]));
-    let Some(writer) = client.begin(&format!("writer-{number}"), wish, &mut stage.chance, summary).await else { return Ok(()) };
+    let Some(writer) = client.begin(&format!("writer-{number}"), wish, &mut harness.rng, summary).await else { return Ok(()) };
     client.says(&writer, "written", summary).await;
-    found.moved += u64::from(stage.fail_over(client.bay).await?);
+    found.moved += u64::from(harness.fail_over(client.bay).await?);
     for action in ["stop", "start"] {
-        sound(&client.hopper, &container::act(&writer, action, stage.chance.key()), summary).await;
+        expect_success(&client.api_client, &container::act(&writer, action, harness.rng.key()), summary).await;
     }
     found.own += u64::from(client.says(&writer, &format!("own:{word} shared:{word}"), summary).await);
     let wish = (format!("sh -c 'echo \"read:$(cat /shared/{number})\"'"), json!([shared]));
-    let reader = client.begin(&format!("reader-{number}"), wish, &mut stage.chance, summary).await;
+    let reader = client.begin(&format!("reader-{number}"), wish, &mut harness.rng, summary).await;
     if let Some(reader) = &reader {
         found.shared += u64::from(client.says(reader, &format!("read:{word}"), summary).await);
     }
     for uuid in [Some(writer), reader].into_iter().flatten() {
-        sound(&client.hopper, &container::delete(&uuid, stage.chance.key()), summary).await;
+        expect_success(&client.api_client, &container::delete(&uuid, harness.rng.key()), summary).await;
     }
     let left = docker::volumes(client.bay).await?;
     if left.len() != 1 {
-        summary.finding(format!("the bay's one volume should be left when its containers are gone; Docker lists {left:?}"));
+        summary.finding(format!("only the bay's volume should remain after its containers are deleted; Docker lists {left:?}"));
     }
     Ok(())
 }
 
 impl Client<'_> {
-    /// Makes a container of this command and these volumes, and starts it; its uuid.
-    async fn begin(&self, name: &str, wish: (String, Value), chance: &mut Chance, summary: &mut Summary) -> Option<String> {
+    /// Creates and starts a container with this command and these volumes, and returns its uuid.
+    async fn begin(&self, name: &str, wish: (String, Value), rng: &mut RandomSource, summary: &mut Summary) -> Option<String> {
         let (command, volumes) = wish;
         let body = json!({"name": name, "image": self.image, "bay_uuid": self.bay, "command": command, "volumes": volumes});
-        let create = Request::change(Method::POST, "/v1/containers", Some(body), chance.key());
-        let uuid = baymodel::uuid(&sound(&self.hopper, &create, summary).await?)?.to_owned();
-        sound(&self.hopper, &container::act(&uuid, "start", chance.key()), summary).await?;
+        let create = Request::change(Method::POST, "/v1/containers", Some(body), rng.key());
+        let uuid = baymodel::uuid(&expect_success(&self.api_client, &create, summary).await?)?.to_owned();
+        expect_success(&self.api_client, &container::act(&uuid, "start", rng.key()), summary).await?;
         Some(uuid)
     }
 
-    /// Whether a container comes to say this; that it does not is a violation.
+    /// Waits for a container to print `words`. A timeout is a violation.
     async fn says(&self, uuid: &str, words: &str, summary: &mut Summary) -> bool {
         let request = Request::get(format!("/v1/containers/{uuid}/logs"));
         let (began, mut last) = (Instant::now(), String::new());
         while began.elapsed() < SAID {
-            let Some(reply) = sound(&self.hopper, &request, summary).await else { return false };
+            let Some(reply) = expect_success(&self.api_client, &request, summary).await else { return false };
             last = reply.body.get("output").and_then(Value::as_str).unwrap_or_default().to_owned();
             if last.contains(words) {
                 return true;
             }
             sleep(Duration::from_millis(200)).await;
         }
-        summary.finding(format!("the container {uuid} should say {words:?} and says {last:?}"));
+        summary.finding(format!("container {uuid} should print {words:?}, but printed {last:?}"));
         false
     }
 }
 
 /// Removes the bay; nothing of it may be left.
-async fn remove(stage: &mut Stage, bay: &str, summary: &mut Summary) -> Result<(), Error> {
-    let request = bay::delete(bay, stage.chance.key());
-    sound(&stage.hopper, &request, summary).await;
+async fn remove(harness: &mut Harness, bay: &str, summary: &mut Summary) -> Result<(), Error> {
+    let request = bay::delete(bay, harness.rng.key());
+    expect_success(&harness.api_client, &request, summary).await;
     let began = Instant::now();
-    while outside::list(stage.hopper.roster()).await.is_none_or(|bays| !bays.all.is_empty()) {
+    while outside::list(harness.api_client.roster()).await.is_none_or(|bays| !bays.all.is_empty()) {
         if began.elapsed() > GONE {
-            return Err(Error::late("the removal of the bay", GONE));
+            return Err(Error::late("the bay to be deleted", GONE));
         }
         sleep(Duration::from_millis(200)).await;
     }
     let (volumes, networks) = (docker::volumes(bay).await?, docker::networks(bay).await?);
     if !(volumes.is_empty() && networks.is_empty()) {
-        summary.finding(format!("the removed bay has left the volumes {volumes:?} and the networks {networks:?}"));
+        summary.finding(format!("the deleted bay leaked volumes {volumes:?} and networks {networks:?}"));
     }
     Ok(())
 }

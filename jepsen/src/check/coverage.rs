@@ -1,7 +1,6 @@
-//! Was the run worth anything?
+//! Checks that a run injected enough faults under enough load to be meaningful.
 //!
-//! A run in which the faults did not happen, or nobody was writing when they did, proves nothing. Each counter
-//! has a minimum; one that is not reached makes the verdict *unknown*, never true.
+//! Each counter has a minimum. Missing one makes the verdict *unknown*, never true.
 
 use super::Operation;
 use crate::Verdict;
@@ -9,11 +8,11 @@ use crate::Verdict;
 /// A counter with the least it must reach.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Counter {
-    /// What is counted.
+    /// The counter's name.
     pub name: &'static str,
-    /// How often it happened.
+    /// The observed count.
     pub count: u64,
-    /// How often it must happen.
+    /// The required minimum.
     pub least: u64,
 }
 
@@ -31,20 +30,20 @@ impl Coverage {
         self
     }
 
-    /// The counters in the order they were added.
+    /// Returns the counters in the order in which they were added.
     #[must_use]
     pub fn counters(&self) -> &[Counter] {
         &self.counters
     }
 
-    /// True when every counter has reached its minimum, otherwise unknown.
+    /// Returns true if every counter has reached its minimum, otherwise unknown.
     #[must_use]
     pub fn verdict(&self) -> Verdict {
         Verdict::enough(self.counters.iter().all(|one| one.count >= one.least))
     }
 }
 
-/// How many operations were in flight at a moment: a fault that hits nobody tests nothing.
+/// Counts the operations in flight at a time. A fault that hits none tests nothing.
 #[must_use]
 pub fn in_flight(operations: &[Operation], time: u64) -> u64 {
     operations.iter().filter(|one| one.in_flight(time)).count() as u64

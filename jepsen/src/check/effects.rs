@@ -1,12 +1,12 @@
-//! What calls did to the outside, from the backend's journal alone.
+//! Checks the effects of backend calls, using only the backend's journal.
 //!
-//! * **No double**: one operation makes a thing once, and nothing is made while a thing of that name is there.
-//! * **Removed stays removed**: outside names come from ids that are never used again, so nothing is made of a name that was removed:
-//!   that would be a late call of an operation that the deletion had ended.
-//! * **One actor**: for each cluster the epochs of effective calls never fall. A call of an owner that had a successor by then is
-//!   *stale*; behind a fence none may have an effect, without one they are counted.
+//! * **No duplicate**: an operation creates a resource once, and never while one of that name exists.
+//! * **Deleted stays deleted**: resource names derive from ids that are never reused, so creating a deleted name is a late call from an
+//!   operation that the deletion superseded.
+//! * **Single actor**: per cluster, the epochs of effective calls never decrease. A call from an owner that already has a successor is
+//!   *stale*. With fencing it must have no effect; without, it is counted.
 //!
-//! Ordered by the places at which calls were judged, whenever they were sent or answered.
+//! Calls are ordered by when the backend evaluated them, not by when they were sent or answered.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,10 +16,10 @@ use std::{
 use super::Finding;
 use crate::backend::{Call, Outcome};
 
-/// What the journal says.
+/// The result of checking a journal.
 #[derive(Clone, Debug, Default)]
 pub struct Report {
-    /// Calls of kinds that change things.
+    /// Mutating calls.
     pub changes: u64,
     /// Those that did.
     pub effective: u64,
@@ -29,30 +29,30 @@ pub struct Report {
     pub stale_effective: u64,
     /// Those of them that a fence refused.
     pub fenced: u64,
-    /// Effects whose answer nobody got.
+    /// Effects whose response was lost.
     pub unanswered: u64,
-    /// Things made twice.
+    /// Resources created twice.
     pub doubled: u64,
-    /// Things made after their removal.
-    pub risen: u64,
-    /// Violations in words.
+    /// Resources created after their deletion.
+    pub resurrected: u64,
+    /// The violations.
     pub findings: Vec<Finding>,
 }
 
 #[derive(Default)]
-struct Past {
+struct ResourceHistory {
     there: BTreeSet<Arc<str>>,
     removed: BTreeSet<Arc<str>>,
     made: BTreeSet<(Arc<str>, Arc<str>)>,
     highest: BTreeMap<Arc<str>, u64>,
 }
 
-/// Judges the calls; `fence`: whether the backend refused stale ones.
+/// Checks the calls. `fence` is whether the backend rejected stale ones.
 #[must_use]
 pub fn check(calls: &[Call], fence: bool) -> Report {
     let mut changes: Vec<&Call> = calls.iter().filter(|call| call.changes && call.judged.is_some()).collect();
     changes.sort_by_key(|call| call.judged);
-    let (mut report, mut past) = (Report::default(), Past::default());
+    let (mut report, mut past) = (Report::default(), ResourceHistory::default());
     for call in changes {
         report.changes += 1;
         report.stale_attempted += u64::from(call.stale());
@@ -68,34 +68,34 @@ pub fn check(calls: &[Call], fence: bool) -> Report {
 }
 
 impl Report {
-    fn of_epochs(&mut self, call: &Call, past: &mut Past, fence: bool) {
+    fn of_epochs(&mut self, call: &Call, past: &mut ResourceHistory, fence: bool) {
         let Some(caller) = &call.caller else {
-            self.found("every call says who makes it", call, "no caller".to_owned());
+            self.found("every call identifies its caller", call, "no caller".to_owned());
             return;
         };
         let highest = past.highest.entry(Arc::clone(&caller.cluster)).or_default();
         if call.stale() || caller.epoch < *highest {
             self.stale_effective += 1;
             if fence {
-                let words = format!("of epoch {} under epoch {}, behind a fence", caller.epoch, call.fence.max(*highest));
-                self.found("one actor", call, words);
+                let words = format!("sent in epoch {} and applied in epoch {}, despite fencing", caller.epoch, call.fence.max(*highest));
+                self.found("single actor", call, words);
             }
         }
         *highest = caller.epoch.max(*highest);
     }
 
-    fn of_names(&mut self, call: &Call, past: &mut Past) {
+    fn of_names(&mut self, call: &Call, past: &mut ResourceHistory) {
         match call.outcome {
             Outcome::Made => {
                 let operation = call.caller.as_ref().and_then(|caller| caller.operation.clone()).unwrap_or_default();
                 let again = !past.made.insert((operation, Arc::clone(&call.key)));
                 if past.removed.contains(&call.key) {
-                    self.risen += 1;
-                    self.found("removed stays removed", call, "made after its removal".to_owned());
+                    self.resurrected += 1;
+                    self.found("deleted stays deleted", call, "created after its deletion".to_owned());
                 }
                 if !past.there.insert(Arc::clone(&call.key)) || again {
                     self.doubled += 1;
-                    self.found("no double", call, "made a second time".to_owned());
+                    self.found("no duplicate", call, "created twice".to_owned());
                 }
             }
             Outcome::Removed => {
@@ -109,15 +109,15 @@ impl Report {
     fn found(&mut self, invariant: &'static str, call: &Call, words: String) {
         let who = call.caller.as_ref().map_or_else(String::new, |caller| {
             let operation = caller.operation.as_deref().unwrap_or("-");
-            format!(" by member {} under epoch {}, operation {operation}, step {}", caller.member, caller.epoch, caller.step)
+            format!(" by member {} in epoch {}, operation {operation}, step {}", caller.member, caller.epoch, caller.step)
         });
         let words = format!("{}{who}: {words} (call {} of the journal)", call.verb, call.arrival);
         self.findings.push(Finding { invariant, words, key: Some(Arc::clone(&call.key)), at: None });
     }
 }
 
-/// What is left outside against what the API lists: `networks` by cluster, `clusters` that anything is left of, `live` bays that are
-/// there and complete, `known` ones that are there at all.
+/// Compares the backend's resources with the API's list. `networks` counts networks by cluster, and `clusters` are those with any resource.
+/// `live` are the complete bays, and `known` all listed bays.
 #[must_use]
 pub fn check_left(
     networks: &BTreeMap<String, usize>,
@@ -128,7 +128,7 @@ pub fn check_left(
     let finding = |invariant, cluster: &str, words: String| Finding { invariant, words, key: Some(cluster.into()), at: None };
     let orphans = clusters.difference(known).map(|cluster| {
         let count = networks.get(cluster).copied().unwrap_or(0);
-        finding("no orphan", cluster, format!("{count} networks, and perhaps containers, of a bay that the API does not know"))
+        finding("no orphan", cluster, format!("{count} networks, and possibly containers, of a bay unknown to the API"))
     });
     let wrong = live.iter().filter(|cluster| networks.get(*cluster) != Some(&1)).map(|cluster| {
         let count = networks.get(cluster).copied().unwrap_or(0);
@@ -172,17 +172,17 @@ mod tests {
     #[test]
     fn what_is_made_twice_or_after_its_removal_is_found() {
         let made = call(1, "a", 4, 4, Outcome::Made);
-        assert_eq!(found(&[made.clone(), call(2, "a", 5, 5, Outcome::Made)], false), ["no double"]);
-        let risen = [made.clone(), call(2, "a", 5, 5, Outcome::Removed), call(3, "a", 6, 6, Outcome::Made)];
-        assert_eq!(found(&risen, false), ["removed stays removed"]);
+        assert_eq!(found(&[made.clone(), call(2, "a", 5, 5, Outcome::Made)], false), ["no duplicate"]);
+        let resurrected = [made.clone(), call(2, "a", 5, 5, Outcome::Removed), call(3, "a", 6, 6, Outcome::Made)];
+        assert_eq!(found(&resurrected, false), ["deleted stays deleted"]);
         let again = [made, call(2, "a", 5, 5, Outcome::Removed), call(3, "a", 4, 5, Outcome::Made)];
-        assert_eq!(found(&again, false), ["removed stays removed", "no double"]);
+        assert_eq!(found(&again, false), ["deleted stays deleted", "no duplicate"]);
     }
 
     #[test]
     fn a_stale_effect_is_a_violation_behind_a_fence_and_counted_without_one() {
         let calls = [call(1, "a", 7, 7, Outcome::Made), call(2, "a", 5, 7, Outcome::Changed), call(3, "a", 5, 7, Outcome::Fenced)];
-        assert_eq!(found(&calls, true), ["one actor"]);
+        assert_eq!(found(&calls, true), ["single actor"]);
         let report = check(&calls, false);
         assert!(report.findings.is_empty());
         assert_eq!((report.stale_attempted, report.stale_effective, report.fenced), (2, 1, 1));
@@ -192,10 +192,10 @@ mod tests {
     fn the_order_is_that_of_the_effects() {
         // Sent first, acted last: the journal's own order of arrival would hide it.
         let late = Call { arrival: 1, ..call(9, "a", 5, 7, Outcome::Changed) };
-        assert_eq!(found(&[late, call(2, "a", 7, 7, Outcome::Made)], true), ["one actor"]);
+        assert_eq!(found(&[late, call(2, "a", 7, 7, Outcome::Made)], true), ["single actor"]);
         let mut nameless = call(1, "a", 1, 1, Outcome::Made);
         nameless.caller = None;
-        assert_eq!(found(&[nameless], false), ["every call says who makes it"]);
+        assert_eq!(found(&[nameless], false), ["every call identifies its caller"]);
     }
 
     #[test]

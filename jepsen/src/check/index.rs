@@ -1,19 +1,19 @@
-//! The index witness: the product's own revisions are the proof that it is linearizable.
+//! The index checker: verifies linearizability using the product's own revisions as the witness.
 //!
-//! Every answer carries the object's revision, so nobody has to search for an order of the writes: the
-//! product claims one. What is left is to check the claim, in time linear in the history:
+//! Every response carries the object's revision, so the product claims an order of the writes and no search is needed. The claim is checked
+//! in time linear in the history:
 //!
-//! 1. no two writes have the same revision;
-//! 2. a read with revision *r* shows the value of the write with revision *r*, and no value has two;
-//! 3. real time: what begins after another has ended has at least its revision (a write: more);
-//! 4. a conditional update follows *directly* upon the revision it demanded;
-//! 5. a refused conditional update had a reason: another write after the revision it demanded;
-//! 6. a patch of two fields is seen whole or not at all;
-//! 7. the log index of linearizable answers never falls in real time, over all objects.
+//! 1. No two writes have the same revision.
+//! 2. A read at revision *r* returns the value of the write at *r*, and no value has two revisions.
+//! 3. An operation that starts after another has ended has at least its revision (a write, a higher one).
+//! 4. A conditional update *directly* follows the revision that it required.
+//! 5. A refused conditional update is explained by another write after the required revision.
+//! 6. A patch of two fields is atomic.
+//! 7. The log index of linearizable responses never decreases in real time, across all objects.
 //!
-//! If 1 to 5 hold, ordering the operations by revision *is* a linearization, so a product that lies about
-//! its revisions cannot pass. Writes with unknown outcome get their revision from the first read that
-//! shows their value; so do acknowledged ones whose answer was a replay, which shows the object as it is by then.
+//! If 1 to 5 hold, revision order *is* a linearization, so a product that reports false revisions cannot pass. A write with an unknown
+//! outcome takes its revision from the first read of its value. So does a write whose response was an idempotent replay, because a replay
+//! returns the object's current state.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -23,16 +23,16 @@ use std::{
 use super::{Finding, Operation, Outcome, operation};
 use crate::history::{Event, Value, Verb};
 
-/// What the witness found.
+/// The result of the index checker.
 #[derive(Debug, Default)]
 pub struct Report {
-    /// Operations judged.
+    /// Operations checked.
     pub operations: usize,
-    /// Objects judged.
+    /// Objects checked.
     pub objects: usize,
-    /// Operations with unknown outcome whose effect was seen.
+    /// Operations with an unknown outcome whose effect was observed.
     pub unknown_seen: usize,
-    /// Acknowledged writes whose own revision was not in the answer (replayed after a lost one), placed by who saw them.
+    /// Acknowledged writes whose response was a replay without their revision, and that were ordered by a read instead.
     pub replayed: usize,
     /// Reads without a revision: nothing can be proved about them.
     pub without_revision: usize,
@@ -40,7 +40,7 @@ pub struct Report {
     pub findings: Vec<Finding>,
 }
 
-/// Judges a whole history of registers.
+/// Checks a register history.
 #[must_use]
 pub fn check(events: &[Event]) -> Report {
     let operations: Vec<_> = operation::pair(events).into_iter().filter(|one| is_register(one.f)).collect();
@@ -57,7 +57,7 @@ fn is_register(verb: Verb) -> bool {
     matches!(verb, Verb::Read | Verb::Write | Verb::Cas)
 }
 
-/// A write whose place in the order is known.
+/// A write whose position in the order is known.
 #[derive(Clone, Copy, Debug)]
 struct Placed {
     value: u64,
@@ -98,16 +98,16 @@ impl<'a> Object<'a> {
         self.report.findings.push(Finding { invariant, words, key, at: Some(at) });
     }
 
-    /// Registers are never deleted and requests are well formed: only `If-Match` may refuse.
+    /// Checks that only `If-Match` causes refusals, since registers are never deleted and requests are valid.
     fn nothing_is_refused_for_nothing(&mut self) {
         for one in self.operations.iter().filter(|one| one.outcome == Outcome::Fail) {
             if let Some(error) = &one.error {
-                self.found("a register stays and answers", one.complete, error.to_string());
+                self.found("registers stay available", one.complete, error.to_string());
             }
         }
     }
 
-    /// Acknowledged writes: their revision is in the answer.
+    /// Orders acknowledged writes by the revision in their response.
     fn place_writes(&mut self) {
         for one in self.operations {
             let Some(value) = written(one) else { continue };
@@ -126,7 +126,7 @@ impl<'a> Object<'a> {
         if let Some(other) = self.order.get(&revision)
             && other.value != value
         {
-            let words = format!("revision {revision} was given to the writes of {} and {value}", other.value);
+            let words = format!("revision {revision} was assigned to the writes of both {} and {value}", other.value);
             self.found("revisions are unique", at, words);
             return;
         }
@@ -134,13 +134,13 @@ impl<'a> Object<'a> {
             && other != revision
         {
             let words = format!("value {value} has the revisions {other} and {revision}");
-            self.found("a write happens once", at, words);
+            self.found("a write is applied once", at, words);
             return;
         }
         self.order.insert(revision, Placed { value, invoke, expect, at });
     }
 
-    /// Writes with unknown outcome: a read that shows their value tells their revision.
+    /// Orders writes with an unknown outcome by the revision of a read of their value.
     fn place_what_reads_show(&mut self) {
         for one in self.operations {
             let Some((revision, value)) = shown(one) else { continue };
@@ -156,22 +156,19 @@ impl<'a> Object<'a> {
                     self.place(revision, value, invoke, expect, one.complete);
                 }
                 Some((_, _, Outcome::Fail)) => self.found(
-                    "a refused write leaves no trace",
+                    "a refused write has no effect",
                     one.complete,
-                    format!("value {value} is shown at revision {revision} but was refused"),
+                    format!("value {value} was read at revision {revision}, but its write was refused"),
                 ),
                 Some((_, _, Outcome::Ok)) => self.found(
-                    "a write happens once",
+                    "a write is applied once",
                     one.complete,
                     format!(
-                        "value {value} is shown at revision {revision}, its write was acknowledged \
-                         at {:?}",
+                        "value {value} was read at revision {revision}, but its write was acknowledged at {:?}",
                         self.places.get(&value)
                     ),
                 ),
-                None => {
-                    self.found("no value from nowhere", one.complete, format!("value {value} at revision {revision} was never written"))
-                }
+                None => self.found("no phantom value", one.complete, format!("value {value} at revision {revision} was never written")),
             }
         }
     }
@@ -182,7 +179,7 @@ impl<'a> Object<'a> {
                 continue;
             }
             if let Value::Swap(name, label) = one.output {
-                let words = format!("the name is {name} and the label is {label}: half of a patch");
+                let words = format!("partial patch: the name is {name} and the label is {label}");
                 self.found("a patch is atomic", one.complete, words);
                 continue;
             }
@@ -194,7 +191,7 @@ impl<'a> Object<'a> {
             let Some(write) = self.order.get(&revision).copied() else { continue };
             if write.value != value {
                 let words = format!("revision {revision} is {}, but {value} was read", write.value);
-                self.found("reads show what was written", one.complete, words);
+                self.found("reads return the written value", one.complete, words);
             } else if write.invoke > one.complete {
                 let words = format!("value {value} was read before its write began");
                 self.found("no value from the future", one.complete, words);
@@ -202,7 +199,7 @@ impl<'a> Object<'a> {
         }
     }
 
-    /// A sweep over both ends of every operation, in the order of the lines.
+    /// Checks real-time order by sweeping over the start and end of every operation.
     fn real_time(&mut self) {
         let mut begins: Vec<&Operation> = self.operations.iter().collect();
         begins.sort_by_key(|one| one.invoke);
@@ -224,12 +221,12 @@ impl<'a> Object<'a> {
                     one.invoke, floor.0, floor.1
                 );
                 let at = if one.complete == u64::MAX { one.invoke } else { one.complete };
-                self.found("real time", at, words);
+                self.found("real-time order", at, words);
             }
         }
     }
 
-    /// The revision an operation stands for, from its answer or from who saw its value.
+    /// Returns an operation's revision, from its response or from a read of its value.
     fn witnessed(&self, one: &Operation) -> Option<u64> {
         match (one.outcome, written(one)) {
             (Outcome::Fail, _) | (Outcome::Unknown, None) => None,
@@ -249,14 +246,14 @@ impl<'a> Object<'a> {
             }
         }
         for (at, revision, expect, below) in skipped {
-            let words = format!("the update to revision {revision} demanded {expect} but follows upon {below:?}");
+            let words = format!("the update to revision {revision} required revision {expect}, but follows {below:?}");
             self.found("If-Match is exact", at, words);
         }
         self.refusals_had_a_reason();
     }
 
     fn refusals_had_a_reason(&mut self) {
-        // A write nobody has seen may be the reason of anything after it.
+        // An unobserved write may explain any later refusal.
         let unseen = (self.tried.iter())
             .filter(|(value, (_, _, outcome))| *outcome != Outcome::Fail && !self.places.contains_key(value))
             .map(|(_, (invoke, _, _))| *invoke)
@@ -268,14 +265,14 @@ impl<'a> Object<'a> {
             };
             let later = self.order.range(expect + 1..).any(|(_, write)| write.invoke < one.complete);
             if !later && unseen > one.complete {
-                let words = format!("refused although revision {expect} was the last");
-                self.found("a refusal has a reason", one.complete, words);
+                let words = format!("refused although revision {expect} was the latest");
+                self.found("no spurious conflict", one.complete, words);
             }
         }
     }
 }
 
-/// The value an operation tries to write.
+/// Returns the value that an operation tries to write.
 pub(super) fn written(one: &Operation) -> Option<u64> {
     match (one.f, &one.input) {
         (Verb::Write, Value::Number(value)) | (Verb::Cas, Value::Swap(_, value)) => Some(*value),
@@ -283,7 +280,7 @@ pub(super) fn written(one: &Operation) -> Option<u64> {
     }
 }
 
-/// Revision and value of a successful read.
+/// Returns the revision and value of a successful read.
 fn shown(one: &Operation) -> Option<(u64, u64)> {
     match (one.f, one.outcome, one.revision, &one.output) {
         (Verb::Read, Outcome::Ok, Some(revision), Value::Number(value)) => Some((revision, *value)),
@@ -291,7 +288,7 @@ fn shown(one: &Operation) -> Option<(u64, u64)> {
     }
 }
 
-/// Invariant 7, over all objects together.
+/// Checks invariant 7 across all objects.
 fn served_never_falls(operations: &[Operation], report: &mut Report) {
     let mut ends: Vec<&Operation> = operations.iter().filter(|one| one.complete != u64::MAX).collect();
     ends.sort_by_key(|one| one.complete);
@@ -306,7 +303,7 @@ fn served_never_falls(operations: &[Operation], report: &mut Report) {
         {
             let words = format!("served at log index {served} although index {} had been seen at line {}", floor.0, floor.1);
             let at = Some(one.complete);
-            report.findings.push(Finding { invariant: "the log index never falls", words, key: one.key.clone(), at });
+            report.findings.push(Finding { invariant: "the log index never decreases", words, key: one.key.clone(), at });
         }
     }
 }
@@ -336,11 +333,11 @@ mod tests {
     fn planted_bugs_are_caught() {
         use super::super::synthetic::Bug;
         for (bug, invariant) in [
-            (Bug::StaleRead, "real time"),
-            (Bug::LostWrite, "real time"),
-            (Bug::WrittenTwice, "a write happens once"),
+            (Bug::StaleRead, "real-time order"),
+            (Bug::LostWrite, "real-time order"),
+            (Bug::WrittenTwice, "a write is applied once"),
             (Bug::SkippedCas, "If-Match is exact"),
-            (Bug::RefusedWithoutReason, "a refusal has a reason"),
+            (Bug::RefusedWithoutReason, "no spurious conflict"),
         ] {
             let events = Register { bug: Some(bug), ..Register::default() }.generate(20_000);
             let found = check(&events).findings;
@@ -356,6 +353,6 @@ mod tests {
             event.line.served = Some(1);
         }
         let found = check(&events).findings;
-        assert!(found.iter().any(|one| one.invariant == "the log index never falls"), "{found:?}");
+        assert!(found.iter().any(|one| one.invariant == "the log index never decreases"), "{found:?}");
     }
 }

@@ -1,8 +1,7 @@
-//! Docker's own listing against the API's.
+//! Compares Docker's container listing with the API's.
 //!
-//! For each container object: never two Docker containers, at any sample of the run. At the end, when nothing
-//! moves any more: none in Docker that the API does not know (an orphan), none in the API that Docker does not
-//! have, none that is stuck (its status is not a final one, or is not what Docker says).
+//! No sample may show two Docker containers for one object. In the final state, no container may be unknown to the API (an orphan), missing
+//! from Docker, or stuck (in a transitional status, or in a status that differs from Docker's).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,9 +12,9 @@ use super::Finding;
 pub struct Seen {
     /// Docker's id.
     pub id: String,
-    /// The container object it says to be.
+    /// The uuid of the container object, from the label.
     pub container: String,
-    /// The epoch under which it was made.
+    /// The epoch in which the container was created.
     pub epoch: u64,
     /// Docker's state: `created`, `running`, `exited`, …
     pub state: String,
@@ -24,13 +23,13 @@ pub struct Seen {
 /// A container object of the API.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Wanted {
-    /// Its uuid.
+    /// The container's uuid.
     pub uuid: String,
-    /// Its status: `Running`, `Stopped`, …
+    /// The status: `Running`, `Stopped`, …
     pub status: String,
 }
 
-/// One sample during the run: no object may have two Docker containers.
+/// Checks one sample: no object may have two Docker containers.
 #[must_use]
 pub fn check_sample(seen: &[Seen]) -> Vec<Finding> {
     let mut by_container: BTreeMap<&str, Vec<&Seen>> = BTreeMap::new();
@@ -42,31 +41,31 @@ pub fn check_sample(seen: &[Seen]) -> Vec<Finding> {
         .filter(|(_, list)| list.len() > 1)
         .map(|(container, list)| {
             let ids: Vec<_> = list.iter().map(|one| (one.id.as_str(), one.epoch)).collect();
-            finding("never two", container, format!("Docker has it as (id, epoch) {ids:?}"))
+            finding("no duplicate container", container, format!("Docker lists it as (id, epoch) {ids:?}"))
         })
         .collect()
 }
 
-/// The end of the run: both listings must tell the same story.
+/// Checks that the final listings of Docker and the API agree.
 #[must_use]
 pub fn check_end(seen: &[Seen], wanted: &[Wanted]) -> Vec<Finding> {
     let mut findings = check_sample(seen);
     let known: BTreeSet<&str> = wanted.iter().map(|one| one.uuid.as_str()).collect();
     for one in seen.iter().filter(|one| !known.contains(one.container.as_str())) {
-        let words = format!("Docker's {} ({}) is unknown to the API", one.id, one.state);
-        findings.push(finding("never an orphan", &one.container, words));
+        let words = format!("Docker container {} ({}) is unknown to the API", one.id, one.state);
+        findings.push(finding("no orphan container", &one.container, words));
     }
     for one in wanted {
         let state = seen.iter().find(|seen| seen.container == one.uuid).map(|seen| seen.state.as_str());
         if !agree(&one.status, state) {
-            let words = format!("the API says {}, Docker says {state:?}", one.status);
-            findings.push(finding("never stuck", &one.uuid, words));
+            let words = format!("the API reports {}, Docker reports {state:?}", one.status);
+            findings.push(finding("no stuck container", &one.uuid, words));
         }
     }
     findings
 }
 
-/// Whether a final status of the API and Docker's state are the same.
+/// Returns whether a final API status matches Docker's state.
 fn agree(status: &str, state: Option<&str>) -> bool {
     matches!((status, state), ("Running", Some("running")) | ("Stopped", Some("created" | "exited")) | ("Paused", Some("paused")))
 }
@@ -104,11 +103,11 @@ mod tests {
         let one = seen("1", "a", "running");
         let two = [one.clone(), seen("2", "a", "created")];
         assert_eq!(check_sample(&two).len(), 1);
-        assert_eq!(found(&two, std::slice::from_ref(&a)), ["never two"]);
+        assert_eq!(found(&two, std::slice::from_ref(&a)), ["no duplicate container"]);
         let orphan = [one.clone(), seen("2", "b", "exited")];
-        assert_eq!(found(&orphan, std::slice::from_ref(&a)), ["never an orphan"]);
-        assert_eq!(found(&[], &[a]), ["never stuck"]);
-        assert_eq!(found(std::slice::from_ref(&one), &[wanted("a", "Stopped")]), ["never stuck"]);
-        assert_eq!(found(&[one], &[wanted("a", "Unknown")]), ["never stuck"]);
+        assert_eq!(found(&orphan, std::slice::from_ref(&a)), ["no orphan container"]);
+        assert_eq!(found(&[], &[a]), ["no stuck container"]);
+        assert_eq!(found(std::slice::from_ref(&one), &[wanted("a", "Stopped")]), ["no stuck container"]);
+        assert_eq!(found(&[one], &[wanted("a", "Unknown")]), ["no stuck container"]);
     }
 }

@@ -1,18 +1,18 @@
-//! The judges: one file per invariant, pure functions over what was recorded.
+//! The checkers: pure functions over recorded data, one module per invariant.
 //!
-//! * [`operation`]: pairs the lines of a history into operations; every other checker starts there.
-//! * [`index`]: the order given by revisions *is* a linearization (reads, writes and conditional updates).
-//! * [`search`]: there *exists* a linearization; ignores revisions and indexes altogether.
-//! * [`sets`]: nothing acknowledged is lost, nothing is there twice, nothing refused is there.
-//! * [`inventory`]: Docker's own listing against the API's.
-//! * [`effects`]: what calls did to the outside, from the backend's journal: no double, no stale effect, no orphan.
+//! * [`operation`]: pairs history events into operations, the input of the other checkers.
+//! * [`index`]: revision order *is* a linearization of reads, writes and conditional updates.
+//! * [`search`]: a linearization *exists*, regardless of revisions and indexes.
+//! * [`sets`]: no acknowledged create is lost or duplicated, and no refused one exists.
+//! * [`inventory`]: Docker's listing matches the API's.
+//! * [`effects`]: the backend's journal shows no duplicate, stale effect or orphan.
 //! * [`statuses`]: no status goes backwards.
-//! * [`undisturbed`]: orderly changes of owner fail nothing, repeat nothing and keep nobody waiting.
+//! * [`undisturbed`]: graceful owner changes do not fail, repeat or stall operations.
 //! * [`replicas`]: state digests are equal at equal applied indexes.
-//! * [`coverage`]: the run was broken enough, and busy enough, to prove anything.
-//! * [`timeline`]: cuts a history down to the lines around a violation.
+//! * [`coverage`]: the run had enough faults and load to be meaningful.
+//! * [`timeline`]: extracts the events around a violation.
 //!
-//! A checker returns its findings; it never prints and never panics on a strange history.
+//! A checker returns its findings. It never prints, and never panics on a malformed history.
 
 pub mod coverage;
 pub mod effects;
@@ -30,12 +30,12 @@ pub mod undisturbed;
 
 pub use operation::{Operation, Outcome};
 
-/// One thing that must not be, in words, with the place in the history where it shows.
+/// A violation of an invariant, with its position in the history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// The invariant, in one or two words.
+    /// The short name of the invariant.
     pub invariant: &'static str,
-    /// What was seen.
+    /// A description of the violation.
     pub words: String,
     /// The object, when it concerns one.
     pub key: Option<std::sync::Arc<str>>,

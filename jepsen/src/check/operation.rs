@@ -1,35 +1,35 @@
-//! Lines become operations.
+//! Pairs history events into operations.
 //!
-//! An operation whose completion is `info`, or missing because the harness ended, has an unknown outcome:
-//! it may take effect at any time after its invocation, even after the end of the history.
+//! An operation whose completion is `info`, or is missing because the harness exited, has an unknown outcome: it may take effect at any
+//! time after its invocation, even after the history ends.
 
 use std::{collections::HashMap, sync::Arc};
 
 use crate::history::{Event, Kind, Process, Value, Verb};
 
-/// How an operation ended.
+/// The outcome of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It happened between `invoke` and `complete`.
+    /// Took effect between `invoke` and `complete`.
     Ok,
-    /// It certainly did not happen.
+    /// Certainly had no effect.
     Fail,
-    /// It may have happened at any time after `invoke`.
+    /// May have taken effect at any time after `invoke`.
     Unknown,
 }
 
 /// One operation of one client.
 #[derive(Clone, Debug)]
 pub struct Operation {
-    /// What.
+    /// The operation's verb.
     pub f: Verb,
     /// On which object.
     pub key: Option<Arc<str>>,
-    /// What was asked for.
+    /// The value in the request.
     pub input: Value,
-    /// What was answered.
+    /// The value in the response.
     pub output: Value,
-    /// How it ended.
+    /// The outcome of an operation.
     pub outcome: Outcome,
     /// Line of the invocation.
     pub invoke: u64,
@@ -39,15 +39,15 @@ pub struct Operation {
     pub began: u64,
     /// Nanoseconds of the completion; `u64::MAX` when the outcome is unknown.
     pub ended: u64,
-    /// The revision in the answer.
+    /// The revision in the response.
     pub revision: Option<u64>,
     /// The revision demanded.
     pub expect: Option<u64>,
-    /// The log index of the answer.
+    /// The log index of the response.
     pub served: Option<u64>,
-    /// The member of the last answer.
+    /// The member that sent the last response.
     pub member: Option<Arc<str>>,
-    /// Why it failed, when that was not expected.
+    /// The error, if the failure was unexpected.
     pub error: Option<Arc<str>>,
 }
 
@@ -88,14 +88,14 @@ impl Operation {
         self.ended = event.time;
     }
 
-    /// Whether the operation was in flight at this time.
+    /// Returns whether the operation was in flight at this time.
     #[must_use]
     pub fn in_flight(&self, time: u64) -> bool {
         self.began <= time && time < self.ended
     }
 }
 
-/// The operations of a history in the order of their invocations.
+/// Returns the operations of a history in order of invocation.
 #[must_use]
 pub fn pair(events: &[Event]) -> Vec<Operation> {
     let mut operations: Vec<Operation> = Vec::with_capacity(events.len() / 2);
@@ -113,7 +113,7 @@ pub fn pair(events: &[Event]) -> Vec<Operation> {
     operations
 }
 
-/// The operations by object, in the order of the objects' first use; operations without one are left out.
+/// Groups operations by object, in order of first use. Operations without an object are dropped.
 #[must_use]
 pub fn by_key(operations: Vec<Operation>) -> Vec<(Arc<str>, Vec<Operation>)> {
     let mut places: HashMap<Arc<str>, usize> = HashMap::new();

@@ -1,11 +1,11 @@
-//! Replicas are equal: at the same applied index every member has the same state digest.
+//! Checks that all members have the same state digest at the same applied index.
 //!
-//! Digests at different indexes say nothing about each other, so the caller samples until all members have
-//! come to rest at one index, and gives up as *unknown* when they do not.
+//! Digests at different indexes are not comparable, so the caller samples until all members converge on one index, and reports *unknown* if
+//! they do not.
 
 use super::Finding;
 
-/// What one member says about its state.
+/// A member's applied index and state digest.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Replica {
     /// The member.
@@ -16,7 +16,7 @@ pub struct Replica {
     pub digest: String,
 }
 
-/// `None` when the members do not stand at one index; otherwise what differs there.
+/// Compares the digests. Returns `None` if the members are at different indexes.
 #[must_use]
 pub fn check(replicas: &[Replica]) -> Option<Vec<Finding>> {
     let first = replicas.first()?;

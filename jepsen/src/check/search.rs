@@ -1,19 +1,16 @@
-//! The search checker: is there *any* order that explains what the clients saw?
+//! The search checker: looks for *any* linearization that explains the history.
 //!
-//! It ignores revisions and log indexes, so it also judges answers without them, and it cross-checks the
-//! index witness. Just-in-time linearization: walk over the lines; keep every configuration (value of the
-//! register, set of pending operations already linearized) that explains the walk so far; when an operation
-//! ends, each configuration must be brought to one where it is linearized, by linearizing pending ones
-//! before it in all possible orders. A configuration that cannot is dropped; no configuration left is a
-//! violation at exactly that line. Operations that change nothing are linearized greedily, as soon as they
-//! fit: waiting can never help them.
+//! It ignores revisions and log indexes, so it also covers responses without them and cross-checks the index checker. The algorithm is
+//! just-in-time linearization. It walks the events and keeps every configuration (register value, set of pending operations already
+//! linearized) that explains them so far. When an operation completes, each configuration must linearize it, possibly after other pending
+//! operations in any order. Configurations that cannot are dropped, and if none remains, that event is a violation. Operations without an
+//! effect are linearized as soon as they fit, since waiting never helps them.
 //!
-//! **Unknown outcomes** stay pending for ever and would double the work each. So, as etcd's suite does: a
-//! write whose unique value somebody saw certainly happened before that sighting ended, and gets that as its
-//! end. One that nobody saw is left out; the only thing it could still explain is a refused conditional
-//! update while it was pending, so those refusals are left out too, and counted.
+//! **Unknown outcomes** would stay pending forever, each doubling the work. As in etcd's robustness tests, a write whose unique value was
+//! read must have happened before that read completed, which becomes its end. An unobserved write is dropped. It could only explain
+//! conditional updates refused while it was pending, so those are dropped too, and counted.
 //!
-//! The cost is exponential in the number of operations in flight on one object: workloads keep that to 12.
+//! The cost is exponential in the concurrent operations on one object, which workloads limit to 12.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -29,18 +26,18 @@ const MOST_CONFIGURATIONS: usize = 200_000;
 /// Bits of the set of pending operations.
 const SLOTS: usize = 64;
 
-/// What the search found.
+/// The result of the search checker.
 #[derive(Debug, Default)]
 pub struct Report {
-    /// Operations judged.
+    /// Operations checked.
     pub operations: usize,
-    /// Objects judged.
+    /// Objects checked.
     pub objects: usize,
     /// The most configurations held at once: the price of concurrency.
     pub configurations: usize,
-    /// Operations with unknown outcome that somebody saw.
+    /// Operations with an unknown outcome whose effect was observed.
     pub unknown_seen: usize,
-    /// Operations with unknown outcome that nobody saw, left out.
+    /// Operations with an unknown outcome that were never observed, and were dropped.
     pub unknown_unseen: usize,
     /// Refused conditional updates that such an operation might explain, left out.
     pub relaxed: usize,
@@ -50,7 +47,7 @@ pub struct Report {
     pub findings: Vec<Finding>,
 }
 
-/// Judges a whole history of registers, each object for itself.
+/// Checks a register history, one object at a time.
 #[must_use]
 pub fn check(events: &[Event]) -> Report {
     let mut report = Report::default();
@@ -65,7 +62,7 @@ pub fn check(events: &[Event]) -> Report {
             Walked::GivenUp => report.given_up += 1,
             Walked::Impossible { at, possible } => report.findings.push(Finding {
                 invariant: "a linearization exists",
-                words: format!("no order explains this answer; the value could be {possible:?}"),
+                words: format!("no order explains this response; possible values: {possible:?}"),
                 key: Some(Arc::clone(&key)),
                 at: Some(at),
             }),
@@ -74,7 +71,7 @@ pub fn check(events: &[Event]) -> Report {
     report
 }
 
-/// What an operation does to a register.
+/// The effect of an operation on a register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Action {
     Read(u64),
@@ -94,7 +91,7 @@ impl Action {
         }
     }
 
-    /// The value after it, when it changes something and can happen here.
+    /// Returns the new value, if the action is a change and is possible on `value`.
     fn change(self, value: u64) -> Option<u64> {
         match self {
             Self::Write(new) => Some(new),
@@ -107,7 +104,7 @@ impl Action {
 #[derive(Clone, Copy, Debug)]
 struct Step {
     action: Action,
-    /// Twice the line, plus one; a patched end lies just before the end of the sighting.
+    /// Twice the event index, plus one. A patched end comes just before the end of the observing read.
     begin: u64,
     end: u64,
 }
@@ -137,7 +134,7 @@ fn steps(operations: &[Operation], report: &mut Report) -> Vec<Step> {
     steps
 }
 
-/// Value → the earliest line at which somebody had certainly seen it.
+/// Maps each value to the earliest event by which it had certainly been read.
 fn sightings(operations: &[Operation]) -> HashMap<u64, u64> {
     let mut first = HashMap::new();
     for one in operations.iter().filter(|one| one.outcome == Outcome::Ok) {
@@ -270,7 +267,7 @@ impl Pending {
         self.used &= !(1 << slot);
     }
 
-    /// Every configuration in which the operation of this slot is linearized, with its bit cleared.
+    /// Returns every configuration in which this slot's operation is linearized, with its bit cleared.
     fn end(&self, slot: usize, current: &Set) -> Set {
         let bit = 1 << slot;
         let mut after = Set::default();
@@ -296,7 +293,7 @@ impl Pending {
         after
     }
 
-    /// The configurations one change further, with everything greedy linearized.
+    /// Returns the configurations after one more change, with all greedy operations linearized.
     fn changes(&self, from: Configuration) -> impl Iterator<Item = Configuration> {
         let mut left = self.used & !from.done;
         std::iter::from_fn(move || {

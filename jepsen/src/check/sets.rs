@@ -1,9 +1,8 @@
-//! Nothing acknowledged is lost, nothing is there twice, nothing refused is there.
+//! Checks that no acknowledged create is lost or duplicated, and that no refused one exists.
 //!
-//! Every create uses a name nobody else uses and one idempotency key for all its attempts. At the end every
-//! member is asked for the whole list. An acknowledged name must be in each of them exactly once, under the
-//! uuid that was acknowledged; a refused one in none; a name nobody asked for is from nowhere. Names with an
-//! unknown outcome may be there or not, but not twice, and all members must agree.
+//! Each create has a unique name and one idempotency key for all attempts. At the end, every member is asked for the full list. An
+//! acknowledged name must appear in each list exactly once, with the acknowledged uuid. Refused and never requested names must not appear.
+//! A name with an unknown outcome may appear at most once, and all members must agree.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -22,7 +21,7 @@ pub struct Listed {
     pub uuid: String,
 }
 
-/// What the comparison found.
+/// The result of the set checker.
 #[derive(Debug, Default)]
 pub struct Report {
     /// Creates asked for.
@@ -37,7 +36,7 @@ pub struct Report {
     pub lost: usize,
     /// In a list more than once.
     pub twice: usize,
-    /// Violations in words.
+    /// The violations.
     pub findings: Vec<Finding>,
 }
 
@@ -61,21 +60,21 @@ pub fn check(operations: &[Operation], lists: &BTreeMap<String, Vec<Listed>>) ->
             match (one.outcome, listed.get(&**name)) {
                 (Outcome::Ok, None) => {
                     lost.insert(name, one.complete);
-                    report.found("lost", one, format!("{name} is not in the list of {member}"));
+                    report.found("lost", one, format!("{name} is missing from the list of {member}"));
                 }
                 (Outcome::Ok, Some(uuids)) if !uuids.contains(&acknowledged_uuid(one)) => {
                     lost.insert(name, one.complete);
-                    let words = format!("{name} is {uuids:?} on {member}, not as acknowledged");
+                    let words = format!("{name} has the uuids {uuids:?} on {member}, not the acknowledged one");
                     report.found("lost", one, words);
                 }
                 (Outcome::Fail, Some(_)) => {
-                    report.found("refused but there", one, format!("{name} is on {member}"));
+                    report.found("refused but present", one, format!("{name} exists on {member}"));
                 }
                 _ => {}
             }
             if listed.get(&**name).is_some_and(|uuids| uuids.len() > 1) {
                 twice.insert(name, one.invoke);
-                report.found("twice", one, format!("{name} is there twice on {member}"));
+                report.found("duplicated", one, format!("{name} exists twice on {member}"));
             }
         }
         report.never_asked_for(member, &asked, &listed);
@@ -86,7 +85,7 @@ pub fn check(operations: &[Operation], lists: &BTreeMap<String, Vec<Listed>>) ->
     report
 }
 
-/// The creates of a history by name.
+/// Returns the creates of a history by name.
 fn asked(operations: &[Operation]) -> BTreeMap<Arc<str>, &Operation> {
     operations
         .iter()
@@ -121,8 +120,8 @@ impl Report {
 
     fn never_asked_for(&mut self, member: &str, asked: &BTreeMap<Arc<str>, &Operation>, listed: &HashMap<&str, Vec<&str>>) {
         for name in listed.keys().filter(|name| !asked.contains_key(**name)) {
-            let words = format!("{name} on {member} was never asked for");
-            self.findings.push(Finding { invariant: "from nowhere", words, key: None, at: None });
+            let words = format!("{name} on {member} was never requested");
+            self.findings.push(Finding { invariant: "phantom", words, key: None, at: None });
         }
     }
 
@@ -134,8 +133,7 @@ impl Report {
             let mut other: Vec<&str> = list.iter().map(|one| one.uuid.as_str()).collect();
             other.sort_unstable();
             if other != reference {
-                let words =
-                    format!("{first} lists {} objects and {member} lists {}, and they are not the same", reference.len(), other.len());
+                let words = format!("the lists differ: {first} has {} objects and {member} has {}", reference.len(), other.len());
                 self.findings.push(Finding { invariant: "members agree", words, key: None, at: None });
             }
         }
@@ -192,10 +190,10 @@ mod tests {
     fn planted_bugs_are_caught() {
         assert_eq!(found(&[("n1", &[])]), ["lost"]);
         assert_eq!(found(&[("n1", &[("a", "B")])]), ["lost"]);
-        assert_eq!(found(&[("n1", &[("a", "A"), ("a", "B")])]), ["twice"]);
-        assert_eq!(found(&[("n1", &[("a", "A"), ("c", "C"), ("c", "D")])]), ["twice"]);
-        assert_eq!(found(&[("n1", &[("a", "A"), ("b", "B")])]), ["refused but there"]);
-        assert_eq!(found(&[("n1", &[("a", "A"), ("z", "Z")])]), ["from nowhere"]);
+        assert_eq!(found(&[("n1", &[("a", "A"), ("a", "B")])]), ["duplicated"]);
+        assert_eq!(found(&[("n1", &[("a", "A"), ("c", "C"), ("c", "D")])]), ["duplicated"]);
+        assert_eq!(found(&[("n1", &[("a", "A"), ("b", "B")])]), ["refused but present"]);
+        assert_eq!(found(&[("n1", &[("a", "A"), ("z", "Z")])]), ["phantom"]);
         let disagree: [(&str, &[(&str, &str)]); 2] = [("n1", &[("a", "A"), ("c", "C")]), ("n2", &[("a", "A")])];
         assert_eq!(found(&disagree), ["members agree"]);
     }

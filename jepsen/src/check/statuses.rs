@@ -1,10 +1,10 @@
-//! Statuses never go backwards.
+//! Checks that statuses never go backwards.
 //!
-//! Linearizable lists, read one after the other, show each bay in states that follow each other: made, perhaps changed, removed, gone.
-//! An outcome stands: nothing that is complete or failed is in progress again by the same operation, and what is gone stays gone.
+//! Consecutive linearizable lists must show each bay moving forward: created, possibly updated, deleted, gone. A finished operation never
+//! returns to in progress, and a deleted bay never reappears.
 //!
-//! A list of bays does not say by which operation one is being updated, so whoever reads it asks for the updates of those that are. A bay that
-//! was at rest in one list and is being updated in the next must have an update by then that it did not have when it was asked for before.
+//! A bay list does not identify the running update, so the sampler also fetches the update operations of updating bays. A bay that goes
+//! from a final status to updating must have an update operation that it did not have before.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,7 +18,7 @@ const GONE: &str = "gone";
 /// The word for a bay that is being updated.
 const UPDATING: &str = "UPDATE_IN_PROGRESS";
 
-/// What has been seen of each bay so far.
+/// The statuses observed so far, per bay.
 #[derive(Clone, Debug, Default)]
 pub struct Statuses {
     last: BTreeMap<String, String>,
@@ -26,17 +26,17 @@ pub struct Statuses {
     seen: u64,
     /// Updates that were listed, by bay.
     updates: BTreeMap<String, BTreeSet<String>>,
-    /// Bays that are being updated again, by an operation that is still to be told.
+    /// Bays that are updating again, and whose new operation has not been observed yet.
     again: BTreeSet<String>,
     findings: Vec<Finding>,
 }
 
 impl Statuses {
-    /// One whole list, uuid and status, served at a log index.
+    /// Records a complete list of uuids and statuses, served at a log index.
     pub fn see<'a>(&mut self, served: u64, list: impl IntoIterator<Item = (&'a str, &'a str)>) {
         if served < self.served {
             let words = format!("a list was served at index {served} after one at {}", self.served);
-            self.findings.push(Finding { invariant: "reads never go back", words, key: None, at: None });
+            self.findings.push(Finding { invariant: "monotonic reads", words, key: None, at: None });
         }
         self.served = self.served.max(served);
         let now: BTreeMap<&str, &str> = list.into_iter().collect();
@@ -59,35 +59,35 @@ impl Statuses {
         }
         if let Some(before) = before.filter(|before| before != status && !follows(before, status)) {
             let words = format!("{before}, then {status}, at index {}", self.served);
-            self.findings.push(Finding { invariant: "statuses never go back", words, key: Some(Arc::from(uuid)), at: None });
+            self.findings.push(Finding { invariant: "monotonic statuses", words, key: Some(Arc::from(uuid)), at: None });
         }
     }
 
-    /// Bays that are being updated as the last list says; [`Self::see_updates`] is to be told of each before the next list is asked for.
+    /// Returns the bays that were updating in the last list. Call [`Self::see_updates`] for each before fetching the next list.
     #[must_use]
     pub fn updating(&self) -> Vec<String> {
         self.last.iter().filter(|(_, status)| *status == UPDATING).map(|(uuid, _)| uuid.clone()).collect()
     }
 
-    /// The updates of a bay, ended ones, too, asked for after the last list.
+    /// Records a bay's update operations, including finished ones, fetched after the last list.
     pub fn see_updates(&mut self, uuid: &str, updates: impl IntoIterator<Item = String>) {
         let known = self.updates.entry(uuid.to_owned()).or_default();
         let before = known.len();
         known.extend(updates);
         if known.len() == before && self.again.contains(uuid) {
-            let words = format!("{UPDATING} again, and by no new operation, at index {}", self.served);
-            self.findings.push(Finding { invariant: "statuses never go back", words, key: Some(Arc::from(uuid)), at: None });
+            let words = format!("{UPDATING} again without a new operation, at index {}", self.served);
+            self.findings.push(Finding { invariant: "monotonic statuses", words, key: Some(Arc::from(uuid)), at: None });
         }
         self.again.remove(uuid);
     }
 
-    /// How many updates were told of.
+    /// Returns the number of recorded updates.
     #[must_use]
     pub fn updates(&self) -> u64 {
         self.updates.values().map(|updates| updates.len() as u64).sum()
     }
 
-    /// How many lists were looked at.
+    /// Returns the number of recorded lists.
     #[must_use]
     pub fn seen(&self) -> u64 {
         self.seen
@@ -100,7 +100,7 @@ impl Statuses {
     }
 }
 
-/// How far a bay is in its life.
+/// Returns a status's position in the lifecycle.
 fn rank(status: &str) -> u8 {
     match status {
         "CREATE_IN_PROGRESS" => 0,
@@ -154,9 +154,9 @@ mod tests {
         let first: (&str, &[&str]) = (UPDATING, &["u1"]);
         assert_eq!(told(&[made, first, first, done, (UPDATING, &["u1", "u2"]), done]), (0, 2));
         assert_eq!(told(&[made, first, done, first]), (1, 1));
-        // Nobody answered while it was new, and then it was listed.
+        // No list succeeded while the update was new; it was listed later.
         assert_eq!(told(&[made, first, done, (UPDATING, &[]), (UPDATING, &["u1", "u2"])]), (0, 2));
-        // It goes on with what it was at when it was seen first.
+        // The bay continues the update in which it was first observed.
         assert_eq!(told(&[first, first]), (0, 1));
     }
 
@@ -169,7 +169,7 @@ mod tests {
             [GONE, "DELETE_IN_PROGRESS"],
             ["UPDATE_COMPLETE", "CREATE_COMPLETE"],
         ] {
-            // What was never there cannot be gone.
+            // A bay that never existed cannot have been deleted.
             let seen = if back[0] == GONE { walk(&["CREATE_COMPLETE", back[0], back[1]]) } else { walk(&back) };
             assert_eq!(seen, 1, "{back:?}");
         }

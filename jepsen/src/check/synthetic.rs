@@ -1,13 +1,12 @@
-//! Histories made up for the tests of the checkers: valid ones of any length, and ones with a planted bug.
+//! Generates histories for testing the checkers: valid ones of any length, and ones with a planted bug.
 //!
-//! A small simulation: every client is idle, has invoked, or has taken effect and waits to complete; at each
-//! step one of them moves on by chance. Effects happen at one instant, so the history is linearizable by
-//! construction unless a bug is planted. Bugs begin at 90 % of the history.
+//! Each simulated client is idle, has invoked an operation, or has applied it and awaits completion; each step advances a random client.
+//! Effects are atomic, so the history is linearizable unless a bug is planted. Bugs start at 90 % of the history.
 
 use std::sync::Arc;
 
 use crate::{
-    Chance,
+    RandomSource,
     history::{Draft, Event, Kind, Process, Value, Verb},
 };
 
@@ -20,7 +19,7 @@ pub(super) enum Bug {
     LostWrite,
     /// Some writes are applied a second time, later.
     WrittenTwice,
-    /// Conditional updates succeed whatever the revision is.
+    /// Conditional updates ignore the revision.
     SkippedCas,
     /// Conditional updates are refused although the revision matches.
     RefusedWithoutReason,
@@ -30,7 +29,7 @@ pub(super) enum Bug {
 #[derive(Debug)]
 pub(super) struct Register {
     pub(super) clients: usize,
-    /// Percent of operations whose answer is lost; half as many writes are lost on their way.
+    /// The percentage of operations whose response is lost. Half as many write requests are lost.
     pub(super) unknown: u64,
     pub(super) bug: Option<Bug>,
     /// The line at which the planted stale read completes.
@@ -58,11 +57,11 @@ struct Client {
 }
 
 struct World {
-    chance: Chance,
+    rng: RandomSource,
     key: Arc<str>,
     events: Vec<Event>,
     log: u64,
-    /// All states ever: revision and value.
+    /// The revision and value of every past state.
     past: Vec<(u64, u64)>,
     next_value: u64,
     next_process: u64,
@@ -71,7 +70,7 @@ struct World {
 }
 
 impl Register {
-    /// A history of this many operations (the creation is one of them).
+    /// Generates a history of this many operations, including the creation.
     pub(super) fn generate(&mut self, operations: usize) -> Vec<Event> {
         let mut world = World::new();
         world.create();
@@ -79,7 +78,7 @@ impl Register {
             (0..self.clients).map(|_| Client { process: world.take_process(), state: State::Idle, read: None }).collect();
         let mut begun = 1;
         while begun < operations || clients.iter().any(|one| !matches!(one.state, State::Idle)) {
-            let place = usize::try_from(world.chance.between(0, self.clients as u64)).unwrap_or(0);
+            let place = usize::try_from(world.rng.between(0, self.clients as u64)).unwrap_or(0);
             let Some(client) = clients.get_mut(place) else { continue };
             world.broken = begun * 10 >= operations * 9;
             client.state = match std::mem::replace(&mut client.state, State::Idle) {
@@ -102,8 +101,8 @@ impl Register {
     fn effect(&self, world: &mut World, mut draft: Draft) -> State {
         let bug = self.bug.filter(|_| world.broken);
         let mut planted = false;
-        if draft.f != Verb::Read && world.chance.percent(self.unknown / 2) {
-            // The request was lost on its way: it never happens, and nobody knows.
+        if draft.f != Verb::Read && world.rng.percent(self.unknown / 2) {
+            // The request was lost: it has no effect, and its outcome is unknown.
             draft.kind = Kind::Info;
             return State::Done(draft, false);
         }
@@ -111,7 +110,7 @@ impl Register {
         match draft.value.clone() {
             Value::Nil => planted = world.read(&mut draft, bug == Some(Bug::StaleRead)),
             Value::Number(value) => {
-                let lost = bug == Some(Bug::LostWrite) && world.chance.percent(20);
+                let lost = bug == Some(Bug::LostWrite) && world.rng.percent(20);
                 draft.revision = Some(world.write(value, lost));
             }
             Value::Swap(_, value) => {
@@ -129,7 +128,7 @@ impl Register {
             }
             Value::Text(_) => {}
         }
-        if bug == Some(Bug::WrittenTwice) && world.chance.percent(5) {
+        if bug == Some(Bug::WrittenTwice) && world.rng.percent(5) {
             world.write_again();
         }
         draft.served = Some(world.log);
@@ -137,12 +136,12 @@ impl Register {
     }
 
     fn complete(&self, world: &mut World, client: &mut Client, mut draft: Draft, planted: bool) {
-        if draft.kind == Kind::Info || world.chance.percent(self.unknown) {
+        if draft.kind == Kind::Info || world.rng.percent(self.unknown) {
             draft = Draft { revision: None, served: None, kind: Kind::Info, ..draft };
             client.process = world.take_process();
         }
-        if draft.f != Verb::Read && draft.kind == Kind::Ok && world.chance.percent(self.unknown) {
-            // A replayed answer: acknowledged, but its own revision is not told.
+        if draft.f != Verb::Read && draft.kind == Kind::Ok && world.rng.percent(self.unknown) {
+            // A replayed response acknowledges the write without its revision.
             draft.revision = None;
         }
         if let (Verb::Read, Kind::Ok, Some(revision), Value::Number(value)) = (draft.f, draft.kind, draft.revision, &draft.value) {
@@ -158,7 +157,7 @@ impl Register {
 impl World {
     fn new() -> Self {
         Self {
-            chance: Chance::seeded(7),
+            rng: RandomSource::seeded(7),
             key: "k".into(),
             events: Vec::new(),
             log: 10,
@@ -200,7 +199,7 @@ impl World {
     }
 
     fn invoke(&mut self, client: &Client) -> Draft {
-        let (verb, value, expect) = match (self.chance.between(0, 10), client.read) {
+        let (verb, value, expect) = match (self.rng.between(0, 10), client.read) {
             (0..5, _) | (8.., None) => (Verb::Read, Value::Nil, None),
             (5..8, _) => (Verb::Write, Value::Number(self.take_value()), None),
             (_, Some((revision, old))) => (Verb::Cas, Value::Swap(old, self.take_value()), Some(revision)),
@@ -224,7 +223,7 @@ impl World {
     }
 
     fn write(&mut self, value: u64, lost: bool) -> u64 {
-        self.log += 1 + self.chance.between(0, 3);
+        self.log += 1 + self.rng.between(0, 3);
         if !lost {
             self.past.push((self.log, value));
         }

@@ -1,7 +1,4 @@
-//! The lines around a violation, for a person to read.
-//!
-//! A history of a hundred thousand lines is no explanation. What explains is the one object, shortly before the
-//! line at which the violation shows.
+//! Formats the events around a violation: those of the affected object, shortly before the violating event.
 
 use super::Finding;
 use crate::history::{Event, Process};
@@ -9,7 +6,7 @@ use crate::history::{Event, Process};
 /// Lines of the same object (and of the nemesis) before the violation.
 const LINES: usize = 24;
 
-/// The last lines that concern the finding, oldest first, one per row.
+/// Formats the last events that concern the finding, oldest first.
 #[must_use]
 pub fn around(finding: &Finding, events: &[Event]) -> String {
     let at = finding.at.unwrap_or(u64::MAX);

@@ -1,31 +1,31 @@
-//! What an orderly change of owner must not do to operations: none fails, no step is repeated, none waits long.
+//! Checks that graceful owner changes do not fail an operation, repeat a step or cause a long wait.
 //!
-//! An operation could be begun when it was accepted and the one before it on the same thing had ended; from then until its first call it
-//! waits, for an owner that has the time. All times are log time, which goes on without a member that stops.
+//! An operation is runnable once it is accepted and its predecessor on the same object has ended. Its wait lasts from then until its first
+//! call. All times are log time, which keeps advancing while a member is stopped.
 
 use std::collections::BTreeMap;
 
 use super::Finding;
 use crate::rest::operation::Operation;
 
-/// What operations went through.
+/// The failures, repetitions and waits of operations.
 #[derive(Clone, Debug, Default)]
 pub struct Report {
     /// Operations that have ended.
     pub ended: u64,
-    /// Those that ended otherwise than well.
+    /// Operations that did not succeed.
     pub failed: u64,
     /// Steps that were begun more than once.
     pub repeated: u64,
-    /// How long each waited for its first call, milliseconds, sorted.
+    /// The sorted waits for the first call, in milliseconds.
     pub waits_ms: Vec<u64>,
     /// The one that waited longest.
     pub longest: Option<Operation>,
-    /// Violations in words.
+    /// The violations.
     pub findings: Vec<Finding>,
 }
 
-/// Judges operations, in any order.
+/// Checks operations, given in any order.
 #[must_use]
 pub fn check(operations: &[Operation]) -> Report {
     let mut sorted: Vec<&Operation> = operations.iter().collect();
@@ -62,7 +62,7 @@ impl Report {
         }
         for step in operation.steps.iter().filter(|step| step.attempts > 1) {
             self.repeated += 1;
-            self.found("no step is repeated", operation, format!("{} was begun {} times", step.name, step.attempts));
+            self.found("no step is repeated", operation, format!("{} was started {} times", step.name, step.attempts));
         }
     }
 

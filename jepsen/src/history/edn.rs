@@ -1,13 +1,12 @@
-//! Jepsen's EDN: one map per line.
+//! Formats events as Jepsen's EDN, one map per line.
 //!
-//! Keys with independent objects are written as tuples `[key value]`, which is what Knossos' independent
-//! checker expects. There are no floats. Strings are escaped as EDN wants them.
+//! Values of independent objects are `[key value]` tuples, as Knossos' independent checker expects. There are no floats.
 
 use std::fmt::{Display, Write};
 
 use super::{Event, Kind, Process, Value, Verb};
 
-/// The line of one event, without the line end.
+/// Formats an event, without a newline.
 pub(super) fn line(event: &Event) -> String {
     let mut out = String::with_capacity(160);
     write(&mut out, event);

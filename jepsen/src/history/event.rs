@@ -1,4 +1,4 @@
-//! One line of a history.
+//! One event of a history.
 
 use std::sync::Arc;
 
@@ -14,21 +14,21 @@ pub enum Kind {
     Ok,
     /// Certainly did not happen.
     Fail,
-    /// Nobody knows; also every line of the nemesis.
+    /// The outcome is unknown. Also used for all nemesis events.
     Info,
 }
 
-/// Who did it.
+/// The source of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Process {
     /// A client; one operation at a time.
     Client(u64),
-    /// The one that breaks things.
+    /// The fault injector.
     Nemesis,
 }
 
-/// What was asked for.
+/// The kind of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Verb {
@@ -38,7 +38,7 @@ pub enum Verb {
     Write,
     /// Set a register if it still has the revision that was read before.
     Cas,
-    /// Create an object with a name nobody else uses.
+    /// Create an object with a unique name.
     Create,
     /// Start a container.
     Start,
@@ -62,57 +62,57 @@ pub enum Value {
     Number(u64),
     /// From, to.
     Swap(u64, u64),
-    /// A name, or words of the nemesis.
+    /// A name, or the description of a fault.
     Text(#[serde(with = "words")] Arc<str>),
 }
 
-/// A line before the recorder has given it its place and time.
+/// An event that has no index or timestamp yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Draft {
     /// Begin or end.
     #[serde(rename = "type")]
     pub kind: Kind,
-    /// Who.
+    /// The source of an event.
     pub process: Process,
-    /// What.
+    /// The operation's verb.
     pub f: Verb,
     /// The independent object it concerns, when there is one.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "words::maybe")]
     pub key: Option<Arc<str>>,
     /// With which value.
     pub value: Value,
-    /// The member that gave the last answer.
+    /// The member that sent the last response.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "words::maybe")]
     pub member: Option<Arc<str>>,
-    /// The object's revision in the answer (`ETag`).
+    /// The object's revision in the response (`ETag`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<u64>,
     /// The revision demanded by `If-Match`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expect: Option<u64>,
-    /// The log index the answer was served at (`Jeroboam-Index`).
+    /// The log index at which the response was served (`Jeroboam-Index`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub served: Option<u64>,
-    /// Why it failed or is not known.
+    /// The reason for a failure or an unknown outcome.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "words::maybe")]
     pub error: Option<Arc<str>>,
 }
 
 impl Draft {
-    /// A line with nothing but the necessary.
+    /// Creates an event with only the required fields.
     #[must_use]
     pub fn new(kind: Kind, process: Process, f: Verb, value: Value) -> Self {
         Self { kind, process, f, key: None, value, member: None, revision: None, expect: None, served: None, error: None }
     }
 
-    /// The same line about one object.
+    /// Sets the object.
     #[must_use]
     pub fn on(mut self, key: &Arc<str>) -> Self {
         self.key = Some(Arc::clone(key));
         self
     }
 
-    /// The same line, demanding a revision.
+    /// Sets the required revision.
     #[must_use]
     pub fn expecting(mut self, revision: Option<u64>) -> Self {
         self.expect = revision;
@@ -123,7 +123,7 @@ impl Draft {
 /// A line of a history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Event {
-    /// Place in the history, from 0 without holes; never contradicts `time`.
+    /// The position in the history, from 0 without gaps. Never contradicts `time`.
     pub index: u64,
     /// Nanoseconds since the start of the run.
     pub time: u64,

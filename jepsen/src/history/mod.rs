@@ -1,13 +1,11 @@
-//! What happened, as the clients and the nemesis saw it.
+//! The history of a run, as observed by the clients and the nemesis.
 //!
-//! One line per event, in the order of one monotonic clock. An operation is two events of the same
-//! process: `invoke`, written *before* the first byte is sent, and `ok`, `fail` or `info`, written
-//! *after* the last byte arrived. `fail` is written only when the operation certainly did not happen;
-//! whatever might have happened is `info`, and its process number is never used again.
+//! Each event is one line, ordered by one monotonic clock. An operation is two events of one process: `invoke`, written *before* the first
+//! byte is sent, and `ok`, `fail` or `info`, written *after* the last byte arrives. `fail` means that the operation certainly had no
+//! effect. Any uncertain outcome is `info`, and its process number is never reused.
 //!
-//! Two files are written side by side: `history.edn` in Jepsen's format, so that others can run Knossos
-//! or Elle over it, and `history.jsonl` for our own tools. Each line is flushed when it is written, so a
-//! killed harness still leaves evidence.
+//! `history.edn` has Jepsen's format, for Knossos or Elle; `history.jsonl` is for this crate's tools. Every line is flushed, so the history
+//! survives a kill of the harness.
 
 mod edn;
 mod event;

@@ -1,8 +1,7 @@
-//! Writes events down as they happen.
+//! Records events as they happen.
 //!
-//! The time is taken under the lock that also gives the index, so the order of the lines never
-//! contradicts the clock. A line is in the kernel's hands before [`Recorder::record`] returns: killing
-//! the harness loses nothing that had been recorded.
+//! The timestamp and the index are assigned under one lock, so line order never contradicts the clock. Each line reaches the kernel before
+//! [`Recorder::record`] returns, so killing the harness loses no recorded event.
 
 use std::{
     fs::File,
@@ -31,34 +30,39 @@ struct Inner {
     jsonl: File,
     events: Vec<Event>,
     broken: Option<std::io::Error>,
-    folder: PathBuf,
+    directory: PathBuf,
 }
 
 impl Recorder {
-    /// Opens `history.edn` and `history.jsonl` in the folder; fails when they are there already.
-    pub fn create(folder: &Path, clock: Clock) -> Result<Self, Error> {
+    /// Creates `history.edn` and `history.jsonl` in the directory. Fails if they exist.
+    pub fn create(directory: &Path, clock: Clock) -> Result<Self, Error> {
         let open = |name: &str| {
-            let path = folder.join(name);
+            let path = directory.join(name);
             File::create_new(&path).map_err(Error::file("create", path))
         };
-        let inner =
-            Inner { edn: open("history.edn")?, jsonl: open("history.jsonl")?, events: Vec::new(), broken: None, folder: folder.to_owned() };
+        let inner = Inner {
+            edn: open("history.edn")?,
+            jsonl: open("history.jsonl")?,
+            events: Vec::new(),
+            broken: None,
+            directory: directory.to_owned(),
+        };
         Ok(Self { clock, processes: AtomicU64::new(0), inner: Mutex::new(inner) })
     }
 
-    /// The clock of this history.
+    /// Returns the history's clock.
     #[must_use]
     pub fn clock(&self) -> Clock {
         self.clock
     }
 
-    /// A process number nobody has used yet.
+    /// Allocates an unused process number.
     #[must_use]
     pub fn process(&self) -> Process {
         Process::Client(self.processes.fetch_add(1, Ordering::Relaxed))
     }
 
-    /// Writes a line and returns its place and time. A disk error is kept for [`Recorder::finish`].
+    /// Writes an event and returns its index and time. An I/O error is deferred to [`Recorder::finish`].
     pub fn record(&self, line: Draft) -> (u64, u64) {
         let mut inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
         let index = inner.events.len() as u64;
@@ -71,13 +75,13 @@ impl Recorder {
         (index, time)
     }
 
-    /// A line of the nemesis, in words.
+    /// Records a nemesis event.
     pub fn nemesis(&self, verb: Verb, words: &str) -> u64 {
         let line = Draft::new(Kind::Info, Process::Nemesis, verb, Value::Text(words.into()));
         self.record(line).1
     }
 
-    /// What has been recorded since the given place.
+    /// Returns the events from this index on.
     #[must_use]
     pub fn since(&self, index: u64) -> Vec<Event> {
         let inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
@@ -85,23 +89,23 @@ impl Recorder {
         inner.events.get(from..).unwrap_or_default().to_vec()
     }
 
-    /// How many lines there are.
+    /// Returns the number of events.
     #[must_use]
     pub fn len(&self) -> u64 {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner).events.len() as u64
     }
 
-    /// Nothing recorded yet.
+    /// Returns whether no event has been recorded.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// The whole history, or the first disk error: an incomplete file is no evidence.
+    /// Returns the whole history, or the first I/O error, because an incomplete file is not evidence.
     pub fn finish(&self) -> Result<Vec<Event>, Error> {
         let mut inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
         match inner.broken.take() {
-            Some(source) => Err(Error::File { what: "write a history in", path: inner.folder.clone(), source }),
+            Some(source) => Err(Error::File { what: "write a history in", path: inner.directory.clone(), source }),
             None => Ok(inner.events.clone()),
         }
     }
@@ -145,13 +149,13 @@ mod tests {
 
     #[test]
     fn what_is_recorded_is_read_back_and_a_torn_line_is_left_out() {
-        let folder = tempfile::tempdir().unwrap();
-        let recorder = Recorder::create(folder.path(), Clock::start()).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let recorder = Recorder::create(directory.path(), Clock::start()).unwrap();
         let process = recorder.process();
         recorder.record(Draft::new(Kind::Invoke, process, Verb::Write, Value::Number(7)));
         recorder.nemesis(Verb::Break, "kill -9 n1");
         recorder.record(Draft::new(Kind::Ok, process, Verb::Write, Value::Number(7)));
-        let path = folder.path().join("history.jsonl");
+        let path = directory.path().join("history.jsonl");
         assert_eq!(load(&path).unwrap(), recorder.finish().unwrap());
 
         let mut file = File::options().append(true).open(&path).unwrap();
@@ -163,8 +167,8 @@ mod tests {
 
     #[test]
     fn a_second_run_does_not_overwrite_the_evidence_of_the_first() {
-        let folder = tempfile::tempdir().unwrap();
-        Recorder::create(folder.path(), Clock::start()).unwrap();
-        assert!(Recorder::create(folder.path(), Clock::start()).is_err());
+        let directory = tempfile::tempdir().unwrap();
+        Recorder::create(directory.path(), Clock::start()).unwrap();
+        assert!(Recorder::create(directory.path(), Clock::start()).is_err());
     }
 }

@@ -1,13 +1,13 @@
-//! Faults at random moments beside a workload, one after the other.
+//! Injects faults one at a time, at random moments, while a workload runs.
 
 use std::time::Duration;
 
 use tokio::time::sleep;
 
 use super::{Fault, Target};
-use crate::{Chance, Error, cluster::Cluster, history::Recorder};
+use crate::{Error, RandomSource, cluster::Cluster, history::Recorder};
 
-/// What was done, for coverage.
+/// An injected fault, recorded for coverage.
 #[derive(Clone, Debug)]
 pub struct Done {
     /// The fault.
@@ -16,15 +16,15 @@ pub struct Done {
     pub target: Target,
     /// The member.
     pub member: String,
-    /// When, on the history's clock.
+    /// The time on the history's clock.
     pub at: u64,
     /// Whether the others shortened their logs meanwhile.
     pub compacted: bool,
 }
 
-/// The mixture of faults of a long run: kills of leaders most of all, pauses beyond the lease now and then.
-fn mixture(chance: &mut Chance, lease: Duration) -> (Fault, Target) {
-    match chance.between(0, 100) {
+/// Draws a fault for a long run: mostly leader kills, sometimes a pause longer than the lease.
+fn mixture(rng: &mut RandomSource, lease: Duration) -> (Fault, Target) {
+    match rng.between(0, 100) {
         0..40 => (Fault::Kill, Target::Leader),
         40..60 => (Fault::Kill, Target::Follower),
         60..72 => (Fault::Terminate, Target::Leader),
@@ -35,24 +35,24 @@ fn mixture(chance: &mut Chance, lease: Duration) -> (Fault, Target) {
     }
 }
 
-/// Breaks and heals until `finished`, which is told how many faults there were, says so.
+/// Injects and heals faults until `finished`, given their number so far, returns true.
 pub async fn until(
     cluster: &mut Cluster,
     recorder: &Recorder,
-    chance: &mut Chance,
+    rng: &mut RandomSource,
     lease: Duration,
     finished: impl Fn(u64) -> bool,
 ) -> Result<Vec<Done>, Error> {
     let mut done = Vec::new();
     while !finished(done.len() as u64) {
-        sleep(Duration::from_millis(chance.between(300, 2500))).await;
-        let (fault, target) = mixture(chance, lease);
-        let member = target.find(cluster, chance).await?;
-        let rest = Duration::from_millis(chance.between(300, 2500));
+        sleep(Duration::from_millis(rng.between(300, 2500))).await;
+        let (fault, target) = mixture(rng, lease);
+        let member = target.find(cluster, rng).await?;
+        let rest = Duration::from_millis(rng.between(300, 2500));
         let at = fault.install(cluster, &member, recorder)?;
         sleep(fault.lasts() + rest).await;
         // Half of the members that were down come back to find their log purged, and need a snapshot.
-        let compacted = !matches!(fault, Fault::Pause(_)) && chance.percent(50) && cluster.compact().await > 0;
+        let compacted = !matches!(fault, Fault::Pause(_)) && rng.percent(50) && cluster.compact().await > 0;
         fault.heal(cluster, &member, recorder).await?;
         done.push(Done { fault, target, member, at, compacted });
     }

@@ -1,4 +1,4 @@
-//! What is done to a member, and how it is undone.
+//! Process faults, and how each is healed.
 
 use std::{fmt, time::Duration};
 
@@ -13,7 +13,7 @@ use crate::{
 /// A fault of one member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// `kill -9`: nothing is said, nothing is flushed by the process.
+    /// `kill -9`: the process cannot flush or notify its peers.
     Kill,
     /// SIGTERM: a graceful stop.
     Terminate,
@@ -37,14 +37,14 @@ impl Fault {
         let member = cluster.member(name)?;
         let moment = recorder.nemesis(Verb::Break, &format!("{self} {name}"));
         match self {
-            Self::Kill => member.program.strike()?,
+            Self::Kill => member.program.send_kill()?,
             Self::Terminate => member.program.ask_to_stop()?,
             Self::Pause(_) => member.program.pause()?,
         }
         Ok(moment)
     }
 
-    /// How long the fault itself lasts.
+    /// Returns the duration of the fault.
     #[must_use]
     pub fn lasts(self) -> Duration {
         match self {
@@ -60,7 +60,7 @@ impl Fault {
             Self::Terminate => {
                 let status = cluster.member(name)?.program.wait(Duration::from_secs(40)).await?;
                 if !status.success() {
-                    cluster.complain(format!("{name} ended with {status} on SIGTERM"));
+                    cluster.complain(format!("{name} exited with {status} on SIGTERM"));
                 }
             }
             Self::Pause(_) => cluster.member(name)?.program.resume()?,
@@ -72,7 +72,7 @@ impl Fault {
         cluster.serving(name, Duration::from_secs(60)).await
     }
 
-    /// The whole of it: break, wait, heal.
+    /// Injects the fault, waits and heals it.
     pub async fn run(self, cluster: &mut Cluster, name: &str, recorder: &Recorder, rest: Duration) -> Result<u64, Error> {
         let moment = self.install(cluster, name, recorder)?;
         sleep(self.lasts() + rest).await;

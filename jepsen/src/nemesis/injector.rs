@@ -120,7 +120,7 @@ impl Injector {
     /// Records the members that have exited since the last call, and leaves them stopped.
     pub async fn collect_exits(&mut self, cluster: &mut Cluster) -> Result<(), Error> {
         for member in cluster.members() {
-            let Some(status) = member.program.ended_by_itself() else { continue };
+            let Some(status) = member.program.unexpected_exit() else { continue };
             let name = member.endpoint.name.to_string();
             let disk_was_full = self.faults.iter().any(|fault| fault.spec.kind() == FaultKind::FullDisk && fault.hits(&name));
             self.exits.push(MemberExit {
@@ -143,7 +143,7 @@ impl Injector {
             sleep(SUSPEND).await;
         }
         copy(member.data(), &self.testbed.host_of(member)?.backup()).await?;
-        member.program.let_go_on()
+        member.program.resume_if_running()
     }
 
     /// Installs a fault.
@@ -242,7 +242,7 @@ impl Injector {
             FaultSpec::HungDisk => (ShimField::SyncBlocked, ShimField::AffectedSyncs, "fsyncs"),
             FaultSpec::ClockJump(_) => (ShimField::ClockOffset, ShimField::ShiftedClockReads, "clock reads"),
             FaultSpec::FullDisk { .. } => return host.release_disk(id).map(|()| None),
-            FaultSpec::Pause => return member.program.let_go_on().map(|()| None),
+            FaultSpec::Pause => return member.program.resume_if_running().map(|()| None),
             _ => return member.program.start().map(|()| None),
         };
         host.shim.set(setting, 0)?;

@@ -1,8 +1,8 @@
-//! The one that breaks things.
+//! Fault injection.
 //!
-//! * [`fault`]: what is done to a member: kill -9, SIGTERM, SIGSTOP and SIGCONT, and how it is undone.
-//! * [`target`]: to which member: the leader, a follower, the owner of a bay.
-//! * [`chaos`]: faults at random moments beside a workload.
+//! * [`fault`]: process faults (kill -9, SIGTERM, SIGSTOP) and their healing.
+//! * [`target`]: selects the member: the leader, a follower or a bay's owner.
+//! * [`chaos`]: injects faults at random moments while a workload runs.
 //!
 //! On the [testbed](crate::testbed):
 //!
@@ -11,8 +11,7 @@
 //! * [`injector`]: installs and heals faults, and records their effect.
 //! * [`damage`], [`wal`]: corruption of the files in a data directory.
 //!
-//! Every fault has one of three outcomes: installed, skipped for a reason, or a harness error. A skipped fault is
-//! counted and never taken for a survived one.
+//! A fault is either installed, skipped for a reason, or a harness error. A skipped fault is counted as skipped, never as survived.
 
 pub mod chaos;
 pub mod damage;

@@ -10,7 +10,7 @@ use super::{
     damage::{Damage, FileKind, Method},
     spec::{FaultKind, FaultSpec},
 };
-use crate::Chance;
+use crate::RandomSource;
 
 const BURSTS: u64 = 3;
 const BURST_INTERVAL_MS: u64 = 4000;
@@ -62,7 +62,7 @@ impl Schedule {
     /// Generates the schedule of a seed from the permitted kinds.
     #[must_use]
     pub fn generate(seed: u64, members: usize, kinds: &[FaultKind]) -> Self {
-        let mut chance = Chance::seeded(seed).fork("schedule");
+        let mut rng = RandomSource::seeded(seed).fork("schedule");
         let (mut lossy, transient): (Vec<_>, Vec<_>) = kinds.iter().copied().partition(|kind| kind.loses_data());
         if lossy.contains(&FaultKind::Damage) {
             // Damage has far more variants than the other two.
@@ -70,11 +70,11 @@ impl Schedule {
         }
         let mut faults = Vec::new();
         for burst in 0..BURSTS {
-            for _ in 0..chance.between(2, 4) {
-                let Some(&kind) = chance.pick(&transient) else { break };
-                let start = burst * BURST_INTERVAL_MS + chance.between(1, BURST_SPREAD_MS);
+            for _ in 0..rng.between(2, 4) {
+                let Some(&kind) = rng.pick(&transient) else { break };
+                let start = burst * BURST_INTERVAL_MS + rng.between(1, BURST_SPREAD_MS);
                 let duration = if faults.is_empty() { LONG_DURATION_MS } else { DURATION_MS };
-                let mut fault = plan(kind, start, duration, members, &mut chance);
+                let mut fault = plan(kind, start, duration, members, &mut rng);
                 if kind == FaultKind::Kill && fault.victims == members {
                     // No other fault finds a victim meanwhile, so this one comes last in its burst and ends before the next.
                     fault.start = Duration::from_millis(burst * BURST_INTERVAL_MS + BURST_SPREAD_MS);
@@ -84,17 +84,17 @@ impl Schedule {
             }
         }
         for _ in 0..minority(members) {
-            if let Some(&kind) = chance.pick(&lossy)
-                && (transient.is_empty() || chance.percent(85))
+            if let Some(&kind) = rng.pick(&lossy)
+                && (transient.is_empty() || rng.percent(85))
             {
                 // First in its burst, while a victim is still free; not in the first burst, so that there is data to lose.
-                let start = chance.between(1, BURSTS) * BURST_INTERVAL_MS;
-                faults.push(plan(kind, start, DURATION_MS, members, &mut chance));
+                let start = rng.between(1, BURSTS) * BURST_INTERVAL_MS;
+                faults.push(plan(kind, start, DURATION_MS, members, &mut rng));
             }
         }
         faults.sort_by_key(|fault| fault.start);
         let needs_tables = faults.iter().any(|fault| matches!(fault.spec, FaultSpec::Damage(damage) if damage.file == FileKind::LogTable));
-        Self { faults, restart_first: needs_tables || chance.percent(30) }
+        Self { faults, restart_first: needs_tables || rng.percent(30) }
     }
 
     /// Whether a fault of this kind is planned.
@@ -124,60 +124,60 @@ fn minority(members: usize) -> usize {
     members.saturating_sub(1) / 2
 }
 
-fn plan(kind: FaultKind, start_ms: u64, (shortest, longest): (u64, u64), members: usize, chance: &mut Chance) -> ScheduledFault {
-    let some = 1 + usize::try_from(chance.between(0, minority(members) as u64)).unwrap_or(0);
+fn plan(kind: FaultKind, start_ms: u64, (shortest, longest): (u64, u64), members: usize, rng: &mut RandomSource) -> ScheduledFault {
+    let some = 1 + usize::try_from(rng.between(0, minority(members) as u64)).unwrap_or(0);
     let victims = match kind {
         FaultKind::Damage | FaultKind::Rollback | FaultKind::Wipe => 1,
         FaultKind::Bridge => minority(members),
-        FaultKind::Loss | FaultKind::Delay | FaultKind::SlowDisk if chance.percent(40) => members,
-        FaultKind::Kill | FaultKind::HungDisk | FaultKind::FullDisk if chance.percent(15) => members,
+        FaultKind::Loss | FaultKind::Delay | FaultKind::SlowDisk if rng.percent(40) => members,
+        FaultKind::Kill | FaultKind::HungDisk | FaultKind::FullDisk if rng.percent(15) => members,
         _ => some,
     };
     let mut order: Vec<usize> = (0..members).collect();
-    chance.shuffle(&mut order);
+    rng.shuffle(&mut order);
     ScheduledFault {
-        spec: parameters(kind, chance),
+        spec: parameters(kind, rng),
         start: Duration::from_millis(start_ms),
-        duration: Duration::from_millis(chance.between(shortest, longest)),
+        duration: Duration::from_millis(rng.between(shortest, longest)),
         victims,
-        leader_first: chance.percent(50),
+        leader_first: rng.percent(50),
         order,
     }
 }
 
-fn parameters(kind: FaultKind, chance: &mut Chance) -> FaultSpec {
+fn parameters(kind: FaultKind, rng: &mut RandomSource) -> FaultSpec {
     match kind {
         FaultKind::Partition => FaultSpec::Partition,
-        FaultKind::OneWay => FaultSpec::OneWay { inbound: chance.percent(50) },
+        FaultKind::OneWay => FaultSpec::OneWay { inbound: rng.percent(50) },
         FaultKind::Bridge => FaultSpec::Bridge,
-        FaultKind::Flapping => FaultSpec::Flapping(Duration::from_millis(chance.between(150, 600))),
-        FaultKind::Loss => FaultSpec::Loss(one_of([10, 20, 30, 50], chance)),
-        FaultKind::Delay => FaultSpec::Delay(Duration::from_millis(one_of([10, 40, 100, 250], chance))),
-        FaultKind::SlowDisk => FaultSpec::SlowDisk(Duration::from_millis(one_of([20, 80, 200, 500], chance))),
+        FaultKind::Flapping => FaultSpec::Flapping(Duration::from_millis(rng.between(150, 600))),
+        FaultKind::Loss => FaultSpec::Loss(one_of([10, 20, 30, 50], rng)),
+        FaultKind::Delay => FaultSpec::Delay(Duration::from_millis(one_of([10, 40, 100, 250], rng))),
+        FaultKind::SlowDisk => FaultSpec::SlowDisk(Duration::from_millis(one_of([20, 80, 200, 500], rng))),
         FaultKind::HungDisk => FaultSpec::HungDisk,
         FaultKind::FullDisk => FaultSpec::FullDisk { leave: 0 },
-        FaultKind::ClockJump => FaultSpec::ClockJump(one_of([-86_400, -3600, -10, 10, 3600, 86_400], chance)),
+        FaultKind::ClockJump => FaultSpec::ClockJump(one_of([-86_400, -3600, -10, 10, 3600, 86_400], rng)),
         FaultKind::Kill => FaultSpec::Kill,
         FaultKind::Pause => FaultSpec::Pause,
-        FaultKind::Damage => FaultSpec::Damage(damage(chance)),
+        FaultKind::Damage => FaultSpec::Damage(damage(rng)),
         FaultKind::Rollback => FaultSpec::Rollback,
         FaultKind::Wipe => FaultSpec::Wipe,
     }
 }
 
-fn damage(chance: &mut Chance) -> Damage {
+fn damage(rng: &mut RandomSource) -> Damage {
     // The write-ahead log holds the newest acknowledged writes and the vote, so it gets a larger share.
-    let file = if chance.percent(20) { FileKind::LogWal } else { one_of(FileKind::ALL, chance) };
-    let method = if file == FileKind::LogWal && chance.percent(30) {
+    let file = if rng.percent(20) { FileKind::LogWal } else { one_of(FileKind::ALL, rng) };
+    let method = if file == FileKind::LogWal && rng.percent(30) {
         Method::RecordLength
     } else {
-        one_of([Method::FlipBit, Method::FlipBit, Method::ZeroSector, Method::Truncate, Method::Delete], chance)
+        one_of([Method::FlipBit, Method::FlipBit, Method::ZeroSector, Method::Truncate, Method::Delete], rng)
     };
-    Damage { file, method, position: usize::try_from(chance.between(0, 1 << 31)).unwrap_or(0) }
+    Damage { file, method, position: usize::try_from(rng.between(0, 1 << 31)).unwrap_or(0) }
 }
 
-fn one_of<T: Copy, const N: usize>(choices: [T; N], chance: &mut Chance) -> T {
-    chance.pick(&choices).copied().unwrap_or(choices[0])
+fn one_of<T: Copy, const N: usize>(choices: [T; N], rng: &mut RandomSource) -> T {
+    rng.pick(&choices).copied().unwrap_or(choices[0])
 }
 
 #[cfg(test)]

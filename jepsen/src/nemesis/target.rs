@@ -1,8 +1,8 @@
-//! To which member it is done.
+//! Selects the member that a fault hits.
 
 use std::{fmt, time::Duration};
 
-use crate::{Chance, Error, cluster::Cluster};
+use crate::{Error, RandomSource, cluster::Cluster};
 
 /// A role at the moment of the fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -11,7 +11,7 @@ pub enum Target {
     Leader,
     /// Any voter that is not the leader.
     Follower,
-    /// The owner of a bay; preferably not the leader, so that the two losses can be told apart.
+    /// The owner of a bay, preferably not the leader, so that the two failures can be distinguished.
     Owner,
 }
 
@@ -26,14 +26,14 @@ impl fmt::Display for Target {
 }
 
 impl Target {
-    /// The name of a member that has this role now.
-    pub async fn find(self, cluster: &Cluster, chance: &mut Chance) -> Result<String, Error> {
+    /// Returns the name of a member that currently has this role.
+    pub async fn find(self, cluster: &Cluster, rng: &mut RandomSource) -> Result<String, Error> {
         let leader = cluster.leader(Duration::from_secs(20)).await?;
         match self {
             Self::Leader => Ok(leader),
             Self::Follower => {
                 let others: Vec<_> = cluster.names().into_iter().filter(|one| *one != leader).collect();
-                chance.pick(&others).cloned().ok_or_else(|| none("follower"))
+                rng.pick(&others).cloned().ok_or_else(|| none("follower"))
             }
             Self::Owner => owner(cluster, &leader).await,
         }
@@ -50,5 +50,5 @@ async fn owner(cluster: &Cluster, leader: &str) -> Result<String, Error> {
 }
 
 fn none(role: &str) -> Error {
-    Error::Setup(format!("there is no {role} to break"))
+    Error::Setup(format!("no {role} to inject the fault into"))
 }

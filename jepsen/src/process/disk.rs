@@ -1,8 +1,7 @@
-//! A filesystem of its own, in an image file, whose power can be taken.
+//! A filesystem in an image file that can simulate a power loss.
 //!
-//! A killed process leaves its unflushed writes to the operating system, which writes them later: kill -9 finds no missing
-//! fsync. Here the filesystem itself is shut down without writing anything back (ext4's shutdown ioctl), as a power cut
-//! does: what was not flushed is gone after the next mount. Needs root and loop devices.
+//! The kernel still writes back a killed process's unflushed data, so kill -9 cannot reveal a missing fsync. Ext4's shutdown ioctl stops
+//! the filesystem without writeback, so unflushed data is gone after the next mount. Needs root and loop devices.
 
 use std::{
     fs,
@@ -15,10 +14,10 @@ use tokio::time::{Instant, sleep};
 use super::{run, tool};
 use crate::Error;
 
-/// How long a command may take.
+/// Time limit for a command.
 const COMMAND: Duration = Duration::from_secs(60);
-/// `EXT4_IOC_SHUTDOWN` with `EXT4_GOING_FLAGS_NOLOGFLUSH`: neither data nor journal is written back. Perl belongs to every
-/// Debian, and it may call what this crate, which forbids unsafe code, may not.
+/// `EXT4_IOC_SHUTDOWN` with `EXT4_GOING_FLAGS_NOLOGFLUSH`, which writes back neither data nor journal. This crate forbids unsafe code, so
+/// Perl, which every Debian has, makes the ioctl.
 const SHUTDOWN: &str =
     r#"open(my $f, "<", $ARGV[0]) or die "open: $!"; my $mode = pack("L", 2); ioctl($f, 0x8004587D, $mode) or die "ioctl: $!";"#;
 
@@ -30,51 +29,51 @@ pub struct Disk {
 }
 
 impl Disk {
-    /// Makes one of `megabytes` in `folder` and mounts it there.
+    /// Creates and mounts an image of `megabytes` in `directory`.
     ///
     /// # Errors
-    /// [`Error::Setup`] when this machine does not allow it.
-    pub async fn create(folder: &Path, megabytes: u64) -> Result<Self, Error> {
-        Self::create_with(folder, megabytes, &[]).await
+    /// [`Error::Setup`] if this machine does not allow it.
+    pub async fn create(directory: &Path, megabytes: u64) -> Result<Self, Error> {
+        Self::create_with(directory, megabytes, &[]).await
     }
 
-    /// The same, with additional options for `mkfs.ext4`.
-    pub async fn create_with(folder: &Path, megabytes: u64, options: &[&str]) -> Result<Self, Error> {
-        let disk = Self { image: folder.join("disk.img"), mounted: folder.join("disk") };
-        fs::create_dir_all(&disk.mounted).map_err(Error::file("make", &disk.mounted))?;
-        let file = fs::File::create(&disk.image).map_err(Error::file("make", &disk.image))?;
-        file.set_len(megabytes << 20).map_err(Error::file("size", &disk.image))?;
+    /// Like [`Self::create`], with additional options for `mkfs.ext4`.
+    pub async fn create_with(directory: &Path, megabytes: u64, options: &[&str]) -> Result<Self, Error> {
+        let disk = Self { image: directory.join("disk.img"), mounted: directory.join("disk") };
+        fs::create_dir_all(&disk.mounted).map_err(Error::file("create", &disk.mounted))?;
+        let file = fs::File::create(&disk.image).map_err(Error::file("create", &disk.image))?;
+        file.set_len(megabytes << 20).map_err(Error::file("resize", &disk.image))?;
         let missing = |error: Error| Error::Setup(format!("a disk image needs root, loop devices and ext4: {error}"));
         command("mkfs.ext4", &[options, &["-q", "-F", &text(&disk.image)]].concat()).await.map_err(missing)?;
         disk.mount().await.map_err(missing)?;
         Ok(disk)
     }
 
-    /// Where it is mounted.
+    /// Returns the mount point.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.mounted
     }
 
-    /// Takes its power: from now on nothing is written any more. Who still has a file open gets errors.
+    /// Cuts the power. Nothing more is written, and open files return errors.
     pub async fn cut(&self) -> Result<(), Error> {
         command("perl", &["-e", SHUTDOWN, &text(&self.mounted)]).await
     }
 
-    /// Gives it power again, after everybody who had a file open has ended: only what was flushed is there.
+    /// Remounts the filesystem with only the flushed data. All processes with open files must have exited.
     pub async fn restore(&self) -> Result<(), Error> {
         command("umount", &[&text(&self.mounted)]).await?;
         self.let_go().await?;
         self.mount().await
     }
 
-    /// A container that was just begun elsewhere on this machine may hold the filesystem for a moment, as it holds all that were mounted then:
-    /// until it lets go, another mount would be of the one without power.
+    /// Waits until the filesystem is released. A container that is starting elsewhere on this machine briefly holds all mounts, and
+    /// mounting again meanwhile would return the shut-down filesystem.
     async fn let_go(&self) -> Result<(), Error> {
         let started = Instant::now();
         while !run(&tool("losetup"), &["-j", &text(&self.image)], COMMAND).await?.trim().is_empty() {
             if started.elapsed() > COMMAND {
-                return Err(Error::late(format!("everybody letting go of {}", self.mounted.display()), COMMAND));
+                return Err(Error::late(format!("all processes to release {}", self.mounted.display()), COMMAND));
             }
             sleep(Duration::from_millis(50)).await;
         }
@@ -91,7 +90,7 @@ impl Drop for Disk {
         // Lazily: members that are still being ended may have files open.
         let unmounted = std::process::Command::new("umount").arg("-l").arg(&self.mounted).output();
         if let Err(error) = unmounted {
-            eprintln!("chaos: {} stays mounted: {error}", self.mounted.display());
+            eprintln!("chaos: failed to unmount {}: {error}", self.mounted.display());
         }
     }
 }

@@ -1,8 +1,7 @@
-//! Operating system processes that this harness started, and nothing else.
+//! Child processes of the harness.
 //!
-//! A signal goes to a process id only while the harness still holds the unreaped child, so it can never hit a
-//! process that got the same number later, nor one of somebody else. When the harness ends, however it ends
-//! short of its own kill -9, the children end with it.
+//! A process is signalled only while the harness holds it as an unreaped child, so a signal cannot hit a reused PID or a foreign process.
+//! Children exit with the harness, unless the harness itself gets SIGKILL.
 
 mod balancer;
 mod disk;

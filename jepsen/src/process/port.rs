@@ -1,7 +1,6 @@
-//! Ports for members.
+//! Allocates ports for members.
 //!
-//! They are taken from below the range of outgoing connections: a member that is down must find its port free
-//! when it comes back.
+//! Ports come from below the ephemeral range, so that a restarting member finds its port free.
 
 use std::{
     net::TcpListener,
@@ -13,7 +12,7 @@ use crate::Error;
 const FIRST: u16 = 20_000;
 const COUNT: u16 = 10_000;
 
-/// A port of 127.0.0.1 nobody listens on now, and that this process has not given away before.
+/// Returns a free port on 127.0.0.1 that this process has not returned before.
 pub fn free_port() -> Result<u16, Error> {
     static NEXT: AtomicU16 = AtomicU16::new(0);
     // Two harnesses that start together, with neighbouring process ids, begin far from each other.

@@ -1,4 +1,4 @@
-//! One program: start, signals, restart, its log.
+//! One child process: start, signals, restart and log.
 
 use std::{
     fs::{File, OpenOptions},
@@ -37,7 +37,7 @@ pub struct Program {
 }
 
 impl Program {
-    /// Not started yet. Everything it prints is appended to `log`.
+    /// Prepares a process without starting it. Its output is appended to `log`.
     #[must_use]
     pub fn new(name: &str, binary: &Path, arguments: Vec<String>, log: PathBuf) -> Self {
         let (launcher, environment) = (Vec::new(), Vec::new());
@@ -68,13 +68,13 @@ impl Program {
         binary.clone_into(&mut self.binary);
     }
 
-    /// The name in messages.
+    /// Returns the name used in messages.
     #[must_use]
     pub fn name(&self) -> &Arc<str> {
         &self.name
     }
 
-    /// Where its output goes.
+    /// Returns the path of the log file.
     #[must_use]
     pub fn log(&self) -> &Path {
         &self.log
@@ -114,63 +114,63 @@ impl Program {
         Error::Program { program: format!("{} ({})", self.name, self.binary.display()), reason }
     }
 
-    /// Whether it has been started and has not ended. A stopped one (SIGSTOP) is running.
+    /// Returns whether the process has started and not exited. A process stopped by SIGSTOP counts as running.
     pub fn is_running(&mut self) -> bool {
         self.child.as_mut().is_some_and(|child| matches!(child.try_wait(), Ok(None)))
     }
 
-    /// It was started, nobody ended it, and it is gone: `Some(status)`.
-    pub fn ended_by_itself(&mut self) -> Option<ExitStatus> {
+    /// Returns the exit status if the process exited without a signal from the harness.
+    pub fn unexpected_exit(&mut self) -> Option<ExitStatus> {
         self.child.as_mut().and_then(|child| child.try_wait().ok().flatten())
     }
 
-    /// Whether it was stopped by a signal and has not been told to go on.
+    /// Returns whether the process is stopped by a signal.
     #[must_use]
-    pub fn stands_still(&self) -> bool {
+    pub fn is_paused(&self) -> bool {
         self.proc("stat").is_ok_and(|stat| fields(&stat).next() == Some("T"))
     }
 
-    /// Processor time that it has used since it was started.
+    /// Returns the CPU time since the process started.
     pub fn cpu(&self) -> Result<Duration, Error> {
         Ok(spent(&self.proc("stat")?))
     }
 
-    /// The part of it that its present threads of this name have used.
+    /// Returns the CPU time of the current threads with this name.
     pub fn cpu_of_threads(&self, name: &str) -> Result<Duration, Error> {
-        let folder = self.folder("task")?;
-        let threads = std::fs::read_dir(&folder).map_err(Error::file("read", folder))?.flatten();
-        // One that ends while it is looked at has no file any more.
+        let directory = self.directory("task")?;
+        let threads = std::fs::read_dir(&directory).map_err(Error::file("read", directory))?.flatten();
+        // A thread that exits meanwhile has no file any more.
         let stats = threads.filter_map(|thread| std::fs::read_to_string(thread.path().join("stat")).ok());
         Ok(stats.filter(|stat| stat.contains(&format!("({name})"))).map(|stat| spent(&stat)).sum())
     }
 
-    /// Memory that it occupies now, in bytes.
+    /// Returns the resident memory in bytes.
     pub fn resident_bytes(&self) -> Result<u64, Error> {
         let text = self.proc("status")?;
         let line = text.lines().find_map(|line| line.strip_prefix("VmRSS:"));
         let kib = line.and_then(|line| line.split_whitespace().next()).and_then(|number| number.parse::<u64>().ok());
-        kib.map(|kib| kib << 10).ok_or_else(|| self.failed("says nothing of its memory".to_owned()))
+        kib.map(|kib| kib << 10).ok_or_else(|| self.failed("has no memory figure in /proc".to_owned()))
     }
 
     fn proc(&self, file: &str) -> Result<String, Error> {
-        let path = self.folder(file)?;
+        let path = self.directory(file)?;
         std::fs::read_to_string(&path).map_err(Error::file("read", path))
     }
 
-    /// What the system says of it under this name.
-    fn folder(&self, name: &str) -> Result<PathBuf, Error> {
-        let id = self.child.as_ref().and_then(Child::id).ok_or_else(|| self.failed("does not run".to_owned()))?;
+    /// Returns the path of the process's `/proc` entry with this name.
+    fn directory(&self, name: &str) -> Result<PathBuf, Error> {
+        let id = self.child.as_ref().and_then(Child::id).ok_or_else(|| self.failed("is not running".to_owned()))?;
         Ok(PathBuf::from(format!("/proc/{id}/{name}")))
     }
 
-    /// The last line it printed, empty when there is none.
+    /// Returns the last line of the log, or an empty string.
     #[must_use]
     pub fn last_line(&self) -> String {
         let log = std::fs::read(&self.log).unwrap_or_default();
         String::from_utf8_lossy(&log).lines().next_back().unwrap_or_default().to_owned()
     }
 
-    /// `kill -9`, and waits until the operating system has buried it.
+    /// Sends SIGKILL and reaps the process.
     pub async fn kill(&mut self) -> Result<(), Error> {
         let Some(child) = self.child.as_mut() else { return Ok(()) };
         let killed = child.kill().await;
@@ -178,17 +178,17 @@ impl Program {
         killed.map_err(|error| self.failed(error.to_string()))
     }
 
-    /// `kill -9` without waiting: to hit several at the same moment. Follow with [`Program::kill`].
-    pub fn strike(&mut self) -> Result<(), Error> {
+    /// Sends SIGKILL without waiting, so that several processes can be killed at once. Follow with [`Program::kill`].
+    pub fn send_kill(&mut self) -> Result<(), Error> {
         self.signal(Signal::SIGKILL)
     }
 
-    /// SIGTERM without waiting.
+    /// Sends SIGTERM without waiting.
     pub fn ask_to_stop(&mut self) -> Result<(), Error> {
         self.signal(Signal::SIGTERM)
     }
 
-    /// Waits for the end after [`Program::ask_to_stop`]; kills it when the limit is over and says so.
+    /// Waits for the exit after [`Program::ask_to_stop`]. At the time limit, kills the process and fails.
     pub async fn wait(&mut self, limit: Duration) -> Result<ExitStatus, Error> {
         let Some(child) = self.child.as_mut() else {
             return Err(self.failed("is not running".to_owned()));
@@ -200,23 +200,23 @@ impl Program {
             }
             Err(_) => {
                 self.kill().await?;
-                Err(Error::late(format!("{} ending after SIGTERM", self.name), limit))
+                Err(Error::late(format!("{} to exit after SIGTERM", self.name), limit))
             }
         }
     }
 
-    /// SIGSTOP.
+    /// Sends SIGSTOP.
     pub fn pause(&mut self) -> Result<(), Error> {
         self.signal(Signal::SIGSTOP)
     }
 
-    /// SIGCONT.
+    /// Sends SIGCONT.
     pub fn resume(&mut self) -> Result<(), Error> {
         self.signal(Signal::SIGCONT)
     }
 
-    /// SIGCONT, if it runs: one that has ended meanwhile needs none.
-    pub fn let_go_on(&mut self) -> Result<(), Error> {
+    /// Sends SIGCONT unless the process has exited.
+    pub fn resume_if_running(&mut self) -> Result<(), Error> {
         if self.is_running() { self.resume() } else { Ok(()) }
     }
 
@@ -227,14 +227,14 @@ impl Program {
     }
 }
 
-/// Runs a command to its end and gives what it printed; an exit status other than 0 is an error.
+/// Runs a command and returns its output. Fails on a non-zero exit status.
 pub async fn run(binary: &Path, arguments: &[&str], limit: Duration) -> Result<String, Error> {
     let program = format!("{} {}", binary.display(), arguments.join(" "));
     let mut command = Command::new(binary);
     command.args(arguments).stdin(Stdio::null()).kill_on_drop(true);
     let output = timeout(limit, command.output())
         .await
-        .map_err(|_| Error::Program { program: program.clone(), reason: format!("did not end within {} s", limit.as_secs()) })?
+        .map_err(|_| Error::Program { program: program.clone(), reason: format!("timed out after {} s", limit.as_secs()) })?
         .map_err(|error| Error::Program { program: program.clone(), reason: error.to_string() })?;
     let out = String::from_utf8_lossy(&output.stdout).into_owned();
     if output.status.success() {
@@ -245,12 +245,12 @@ pub async fn run(binary: &Path, arguments: &[&str], limit: Duration) -> Result<S
     Err(Error::Program { program, reason })
 }
 
-/// The fields in the text of a `stat` from the third on, the state: they follow the name in parentheses, which may hold anything.
+/// Returns the fields of a `stat` file from the third on. They follow the parenthesized name, which may contain anything.
 fn fields(stat: &str) -> impl Iterator<Item = &str> {
     stat.rsplit_once(')').map(|(_, rest)| rest.split_whitespace()).into_iter().flatten()
 }
 
-/// The processor time in the text of a `stat`: fields 14 and 15, in ticks.
+/// Returns the CPU time in a `stat` file: fields 14 and 15, in ticks.
 fn spent(stat: &str) -> Duration {
     let ticks: u64 = fields(stat).skip(11).take(2).filter_map(|field| field.parse::<u64>().ok()).sum();
     Duration::from_millis(ticks.saturating_mul(TICK_MS))
@@ -263,7 +263,7 @@ mod tests {
     /// A signal takes its time.
     async fn comes(program: &Program, still: bool) -> bool {
         for _ in 0..1000 {
-            if program.stands_still() == still {
+            if program.is_paused() == still {
                 return true;
             }
             tokio::time::sleep(Duration::from_millis(5)).await;
@@ -273,20 +273,20 @@ mod tests {
 
     #[tokio::test]
     async fn a_program_is_killed_paused_and_started_again() {
-        let folder = tempfile::tempdir().unwrap();
-        let log = folder.path().join("log");
+        let directory = tempfile::tempdir().unwrap();
+        let log = directory.path().join("log");
         let mut sleeper = Program::new("s", Path::new("sleep"), vec!["60".into()], log.clone());
         sleeper.start().unwrap();
         assert!(sleeper.is_running());
         assert!(sleeper.resident_bytes().unwrap() > 0 && sleeper.cpu().unwrap() < Duration::from_secs(5));
-        assert!(!sleeper.stands_still());
+        assert!(!sleeper.is_paused());
         sleeper.pause().unwrap();
         assert!(sleeper.is_running() && comes(&sleeper, true).await);
-        sleeper.let_go_on().unwrap();
+        sleeper.resume_if_running().unwrap();
         assert!(comes(&sleeper, false).await);
         sleeper.kill().await.unwrap();
-        assert!(!sleeper.is_running() && !sleeper.stands_still());
-        assert!(sleeper.pause().is_err() && sleeper.let_go_on().is_ok());
+        assert!(!sleeper.is_running() && !sleeper.is_paused());
+        assert!(sleeper.pause().is_err() && sleeper.resume_if_running().is_ok());
         sleeper.start().unwrap();
         sleeper.ask_to_stop().unwrap();
         assert!(!sleeper.wait(Duration::from_secs(10)).await.unwrap().success());

@@ -1,4 +1,4 @@
-//! What a person reads: tables, progress, the verdict.
+//! Human-readable output: tables, progress and the verdict.
 
 pub mod html;
 mod progress;

@@ -1,7 +1,4 @@
-//! Something moves on the screen while a campaign runs.
-//!
-//! On a terminal a bar; elsewhere a line every few seconds, so that a log shows life too. Progress goes to stderr,
-//! results to stdout.
+//! Shows a campaign's progress on stderr: a bar on a terminal, otherwise a line every few seconds. Results go to stdout.
 
 use std::{
     io::IsTerminal,
@@ -26,7 +23,7 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// `total` steps are to be done.
+    /// Starts reporting progress over `total` steps.
     #[must_use]
     pub fn new(title: &str, total: u64) -> Self {
         let bar = std::io::stderr().is_terminal().then(|| {
@@ -43,7 +40,7 @@ impl Progress {
         Self { title: title.to_owned(), total, started, bar, printed: Mutex::default() }
     }
 
-    /// `done` steps are done, and this is what goes on.
+    /// Sets the number of finished steps and the current activity.
     pub fn at(&self, done: u64, words: &str) {
         if let Some(bar) = &self.bar {
             bar.set_position(done);
@@ -58,7 +55,7 @@ impl Progress {
         }
     }
 
-    /// A line that stays.
+    /// Prints a permanent line.
     pub fn say(&self, words: &str) {
         match &self.bar {
             Some(bar) => bar.println(words),

@@ -1,4 +1,4 @@
-//! The end of a campaign: tables, findings, coverage, verdict.
+//! The result of a campaign: tables, findings, coverage and verdict.
 
 use std::fmt;
 
@@ -12,7 +12,7 @@ use crate::{
 /// More findings than this are only counted.
 const MOST_FINDINGS: usize = 12;
 
-/// What a campaign has to say.
+/// The results of a campaign.
 #[derive(Debug, Default)]
 pub struct Summary {
     tables: Vec<Table>,
@@ -46,7 +46,7 @@ impl Summary {
         }
     }
 
-    /// Adds a finding that no checker of a history has made.
+    /// Adds a finding that does not come from a history checker.
     pub fn finding(&mut self, words: impl Into<String>) {
         self.findings.push(words.into());
     }
@@ -66,7 +66,7 @@ impl Summary {
         self.missed.push(words.into());
     }
 
-    /// Adds an error that ended a part: what was late or ended by itself is a violation, anything else makes the verdict unknown.
+    /// Adds the error that ended a part. A timeout or an unexpected exit is a violation; any other error makes the verdict unknown.
     pub fn error(&mut self, part: &str, error: &Error) {
         let words = format!("{part}: {error}");
         match error {
@@ -94,7 +94,7 @@ impl Summary {
         self.harness.extend(other.harness);
     }
 
-    /// One line for each reason why the verdict is not true, violations first.
+    /// Returns one line per reason why the verdict is not true, violations first.
     #[must_use]
     pub fn problems(&self) -> Vec<String> {
         let reported = self.findings.iter().chain(&self.missed).chain(&self.harness);
@@ -103,7 +103,7 @@ impl Summary {
         reported.chain(counters.map(|one| format!("too few {}: {} of {}", one.name, one.count, one.least))).collect()
     }
 
-    /// False when something was found or a target missed; unknown when coverage was not reached.
+    /// Returns false after a violation or a missed target, and unknown if coverage was insufficient.
     #[must_use]
     pub fn verdict(&self) -> Verdict {
         let safe = Verdict::of(self.findings.is_empty() && self.missed.is_empty());
@@ -144,7 +144,7 @@ impl fmt::Display for Summary {
     }
 }
 
-/// A quantile of durations in nanoseconds by nearest rank; 0 of an empty list.
+/// Returns a nearest-rank quantile of sorted durations, or 0 if there are none.
 #[must_use]
 pub fn quantile(sorted: &[u64], percent: usize) -> u64 {
     let rank = (sorted.len() * percent).div_ceil(100).saturating_sub(1);

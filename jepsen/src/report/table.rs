@@ -10,7 +10,7 @@ pub struct Table {
 }
 
 impl Table {
-    /// An empty table.
+    /// Creates an empty table.
     #[must_use]
     pub fn new(title: &str, columns: &[&str]) -> Self {
         let mut grid = Grid::new();

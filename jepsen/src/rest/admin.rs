@@ -1,6 +1,6 @@
-//! What a member says about itself.
+//! A member's status, ownership and metrics endpoints.
 //!
-//! Used to aim (who leads, who owns) and to compare digests, never to judge what clients were promised.
+//! Used to select fault targets and to compare digests, never to check guarantees to clients.
 
 use std::time::Duration;
 
@@ -38,7 +38,7 @@ pub struct Status {
     pub learners: Vec<u64>,
 }
 
-/// Who acts for a cluster.
+/// The owner of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ownership {
     /// The cluster's uuid.
@@ -67,7 +67,7 @@ pub async fn status(member: &Endpoint) -> Result<Status, Error> {
     })
 }
 
-/// Whether a member responds to `/readyz` with 200.
+/// Returns whether a member responds to `/readyz` with 200.
 pub async fn is_ready(member: &Endpoint) -> bool {
     matches!(member.send(&Request::get("/readyz"), LIMIT).await, Attempt::Answered(reply) if reply.status == 200)
 }
@@ -82,14 +82,14 @@ pub async fn replica(member: &Endpoint) -> Result<Replica, Error> {
     })
 }
 
-/// Tells a member to take a snapshot now and to drop what it makes superfluous from its log.
+/// Asks a member to take a snapshot and purge the log entries that it covers.
 pub async fn compact(member: &Endpoint) -> Result<(), Error> {
     let mut request = Request::get("/v1/jeroboam/snapshot");
     request.method = Method::POST;
     member.ask(&request, Duration::from_secs(15)).await.map(drop)
 }
 
-/// Asks a member who owns what.
+/// Fetches a member's ownership map.
 pub async fn ownership(member: &Endpoint) -> Result<Vec<Ownership>, Error> {
     let reply = member.ask(&Request::get("/v1/jeroboam/ownership"), LIMIT).await?;
     let rows = reply.body.as_array().or_else(|| reply.body.get("ownership")?.as_array());
@@ -119,7 +119,7 @@ pub async fn counters<const N: usize>(member: &Endpoint, names: [&str; N]) -> Re
     Ok(values)
 }
 
-/// A number, or a string that is one.
+/// Reads a number or a numeric string.
 fn loose_number(value: &Value) -> Option<u64> {
     value.as_u64().or_else(|| value.as_str()?.parse().ok())
 }

@@ -1,4 +1,4 @@
-//! Bays: made, listed, removed.
+//! Requests that create, list and delete bays.
 
 use std::time::Duration;
 
@@ -10,17 +10,17 @@ use crate::Error;
 
 /// The most bays the product puts on one page.
 const PAGE: usize = 1000;
-/// How long one page may take.
+/// Time limit for one page.
 const LIMIT: Duration = Duration::from_secs(15);
 
 /// A bay in a list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Bay {
-    /// Its uuid.
+    /// The bay's uuid.
     pub uuid: String,
-    /// Its name.
+    /// The bay's name.
     pub name: String,
-    /// Its status: `CREATE_COMPLETE`, …
+    /// The status: `CREATE_COMPLETE`, …
     pub status: String,
 }
 
@@ -33,33 +33,33 @@ pub struct Bays {
     pub all: Vec<Bay>,
 }
 
-/// `POST /v1/bays`.
+/// Builds `POST /v1/bays`.
 #[must_use]
 pub fn create(name: &str, baymodel: &str, key: String) -> Request {
     let body = json!({"name": name, "baymodel_id": baymodel, "node_count": 1});
     Request::change(Method::POST, "/v1/bays", Some(body), key)
 }
 
-/// `POST /v1/bays` of one that must be made within so many minutes.
+/// Builds `POST /v1/bays` with a creation timeout in minutes.
 #[must_use]
 pub fn create_within(name: &str, baymodel: &str, minutes: u64, key: String) -> Request {
     let body = json!({"name": name, "baymodel_id": baymodel, "node_count": 1, "bay_create_timeout": minutes});
     Request::change(Method::POST, "/v1/bays", Some(body), key)
 }
 
-/// `DELETE /v1/bays/{uuid}`.
+/// Builds `DELETE /v1/bays/{uuid}`.
 #[must_use]
 pub fn delete(uuid: &str, key: String) -> Request {
     Request::change(Method::DELETE, format!("/v1/bays/{uuid}"), None, key)
 }
 
-/// The status of a bay.
+/// Fetches the status of a bay.
 pub async fn status(member: &Endpoint, bay: &str) -> Result<String, Error> {
     let reply = member.ask(&Request::get(format!("/v1/bays/{bay}")), LIMIT).await?;
     Ok(reply.body.get("status").and_then(Value::as_str).unwrap_or_default().to_owned())
 }
 
-/// All bays as one member sees them, page by page.
+/// Fetches all pages of one member's bay list.
 pub async fn list(member: &Endpoint) -> Result<Bays, Error> {
     let mut bays = Bays::default();
     loop {

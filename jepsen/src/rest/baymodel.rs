@@ -1,7 +1,7 @@
-//! Baymodels: the smallest durable object, used as a set element and as a register.
+//! Baymodels: the smallest durable object, used as set elements and as registers.
 //!
-//! A register's value is written twice, by one patch: as the name (`r-<value>`) and as the label `v`. A read that
-//! shows two different values has seen half of a patch.
+//! One patch writes a register's value twice, as the name (`r-<value>`) and as the label `v`. A read with two different values has seen a
+//! partial patch.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use crate::{Error, check::sets::Listed};
 /// The most objects the product puts on one page.
 const PAGE: usize = 1000;
 
-/// `POST /v1/baymodels` with a name of the caller's choice.
+/// Builds `POST /v1/baymodels`.
 #[must_use]
 pub fn create(name: &str, value: u64, key: String) -> Request {
     let body = json!({
@@ -27,13 +27,13 @@ pub fn create(name: &str, value: u64, key: String) -> Request {
     Request::change(Method::POST, "/v1/baymodels", Some(body), key)
 }
 
-/// `GET /v1/baymodels/{uuid}`.
+/// Builds `GET /v1/baymodels/{uuid}`.
 #[must_use]
 pub fn read(uuid: &str) -> Request {
     Request::get(format!("/v1/baymodels/{uuid}"))
 }
 
-/// One patch that sets the register's two fields, if the revision is still the expected one.
+/// Builds a patch that sets both fields of the register, conditional on `expect` if given.
 #[must_use]
 pub fn write(uuid: &str, value: u64, expect: Option<u64>, key: String) -> Request {
     let body = json!([
@@ -45,19 +45,19 @@ pub fn write(uuid: &str, value: u64, expect: Option<u64>, key: String) -> Reques
     request
 }
 
-/// The name of a register with this value.
+/// Returns the name of a register with this value.
 #[must_use]
 pub fn register_name(value: u64) -> String {
     format!("r-{value}")
 }
 
-/// The uuid in an answer.
+/// Returns the uuid in a response.
 #[must_use]
 pub fn uuid(reply: &Reply) -> Option<&str> {
     reply.body.get("uuid")?.as_str()
 }
 
-/// The register's value as the name says and as the label says.
+/// Returns the register's value from the name and from the label.
 #[must_use]
 pub fn values(reply: &Reply) -> Option<(u64, u64)> {
     let name = reply.body.get("name")?.as_str()?.strip_prefix("r-")?.parse().ok()?;
@@ -65,7 +65,7 @@ pub fn values(reply: &Reply) -> Option<(u64, u64)> {
     Some((name, label))
 }
 
-/// The whole list as one member sees it, page by page, from after `marker` on.
+/// Fetches all pages of one member's baymodel list, starting after `marker`.
 pub async fn list(member: &Endpoint, marker: Option<&str>) -> Result<Vec<Listed>, Error> {
     let mut all: Vec<Listed> = Vec::new();
     loop {

@@ -1,4 +1,4 @@
-//! Containers in a bay.
+//! Requests for the containers of a bay.
 
 use std::time::Duration;
 
@@ -8,41 +8,41 @@ use serde_json::{Value, json};
 use super::{Endpoint, Reply, Request};
 use crate::{Error, check::inventory::Wanted};
 
-/// Lives until it is stopped, and then ends at once: the first process of a container gets no SIGTERM it has no handler for.
+/// Runs until it is stopped, then exits at once. The trap is needed because PID 1 ignores a SIGTERM without a handler.
 const COMMAND: &str = "sh -c 'trap \"exit 0\" TERM; while :; do sleep 0.2; done'";
 
-/// `POST /v1/containers`: a container that lives until it is stopped.
+/// Builds `POST /v1/containers` for a container that runs until it is stopped.
 #[must_use]
 pub fn create(name: &str, bay: &str, image: &str, key: String) -> Request {
     let body = json!({"name": name, "image": image, "bay_uuid": bay, "command": COMMAND});
     Request::change(Method::POST, "/v1/containers", Some(body), key)
 }
 
-/// `PUT /v1/containers/{uuid}/{action}`.
+/// Builds `PUT /v1/containers/{uuid}/{action}`.
 #[must_use]
 pub fn act(uuid: &str, action: &str, key: String) -> Request {
     Request::change(Method::PUT, format!("/v1/containers/{uuid}/{action}"), None, key)
 }
 
-/// `DELETE /v1/containers/{uuid}`.
+/// Builds `DELETE /v1/containers/{uuid}`.
 #[must_use]
 pub fn delete(uuid: &str, key: String) -> Request {
     Request::change(Method::DELETE, format!("/v1/containers/{uuid}"), None, key)
 }
 
-/// `GET /v1/containers/{uuid}`.
+/// Builds `GET /v1/containers/{uuid}`.
 #[must_use]
 pub fn read(uuid: &str) -> Request {
     Request::get(format!("/v1/containers/{uuid}"))
 }
 
-/// The status in an answer, empty when there is none.
+/// Returns the status in a response, or an empty string.
 #[must_use]
 pub fn status(reply: &Reply) -> String {
     text(&reply.body, "status")
 }
 
-/// The containers of a bay as one member lists them.
+/// Fetches one member's list of a bay's containers.
 pub async fn list(member: &Endpoint, bay: &str) -> Result<Vec<Wanted>, Error> {
     let request = Request::get(format!("/v1/containers?bay_ident={bay}"));
     let reply = member.ask(&request, Duration::from_secs(15)).await?;

@@ -25,26 +25,26 @@ pub struct Request {
 }
 
 impl Request {
-    /// A read.
+    /// Builds a GET request.
     #[must_use]
     pub fn get(path: impl Into<String>) -> Self {
         Self { method: Method::GET, path: path.into(), body: None, if_match: None, key: None, newest: false }
     }
 
-    /// A change, under an idempotency key.
+    /// Builds a mutating request with an idempotency key.
     #[must_use]
     pub fn change(method: Method, path: impl Into<String>, body: Option<Value>, key: String) -> Self {
         Self { method, path: path.into(), body, if_match: None, key: Some(key), newest: false }
     }
 
-    /// The same, of the newest version of the API.
+    /// Selects the newest API version.
     #[must_use]
     pub fn newest(self) -> Self {
         Self { newest: true, ..self }
     }
 }
 
-/// What a member answered.
+/// A member's response.
 #[derive(Clone, Debug)]
 pub struct Reply {
     /// HTTP status.
@@ -59,14 +59,14 @@ pub struct Reply {
     pub retry_after: Option<Duration>,
     /// JSON, or a string when it is not.
     pub body: Value,
-    /// Who answered.
+    /// The member that responded.
     pub member: Arc<str>,
 }
 
-/// How one attempt ended.
+/// The result of one attempt.
 #[derive(Clone, Debug)]
 pub enum Attempt {
-    /// An answer arrived completely.
+    /// A complete response.
     Answered(Reply),
     /// There was no connection: the request was certainly not received.
     Unreachable(String),
@@ -85,7 +85,7 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
-    /// `base` is scheme, host and port.
+    /// Creates an endpoint. `base` is scheme, host and port.
     pub fn new(name: &str, base: &str, token: &str) -> Result<Self, Error> {
         let client = Client::builder()
             .no_proxy()
@@ -93,11 +93,11 @@ impl Endpoint {
             // A pooled connection to a member that died is found out at the next use anyway.
             .pool_idle_timeout(Duration::from_secs(5))
             .build()
-            .map_err(|error| Error::Setup(format!("HTTP client: {error}")))?;
+            .map_err(|error| Error::Setup(format!("failed to build the HTTP client: {error}")))?;
         Ok(Self { name: name.into(), base: base.into(), token: token.into(), client })
     }
 
-    /// One attempt, bounded by `limit` from the first byte to the last.
+    /// Makes one attempt, with `limit` covering the first byte to the last.
     pub async fn send(&self, request: &Request, limit: Duration) -> Attempt {
         let url = format!("{}{}", self.base, request.path);
         let mut sending = (self.client).request(request.method.clone(), url).header("X-Auth-Token", &*self.token).timeout(limit);
@@ -137,7 +137,7 @@ impl Endpoint {
         }
     }
 
-    /// One attempt that must succeed with 2xx; for questions of the harness, not for workloads.
+    /// Makes one attempt and fails unless it returns 2xx. For the harness's own queries, not for workloads.
     pub async fn ask(&self, request: &Request, limit: Duration) -> Result<Reply, Error> {
         let unreadable = |reason: String| Error::Answer {
             member: self.name.to_string(),
@@ -152,13 +152,13 @@ impl Endpoint {
     }
 }
 
-/// A number in a header, with or without quotes (`"812"`, `W/"812"`).
+/// Parses a number in a header, with or without quotes (`"812"`, `W/"812"`).
 fn number(headers: &HeaderMap, name: &str) -> Option<u64> {
     let text = headers.get(name)?.to_str().ok()?;
     text.trim_start_matches("W/").trim_matches('"').parse().ok()
 }
 
-/// The innermost cause: what the operating system said.
+/// Returns the root cause of an error.
 fn reason(error: &reqwest::Error) -> String {
     if error.is_timeout() {
         return "timeout".to_owned();

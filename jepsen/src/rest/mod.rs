@@ -1,21 +1,21 @@
-//! The public API, as any client sees it.
+//! Clients of the public API.
 //!
-//! * [`endpoint`]: one member; one attempt; what was answered, or whether it may have arrived.
-//! * [`hopper`]: the client that does not give up: same request, same idempotency key, next member.
-//! * [`baymodel`], [`bay`], [`cluster`], [`container`]: request and answer shapes of the objects the workloads use.
-//! * [`operation`]: accepted changes with their steps.
-//! * [`admin`]: what a member says about itself.
+//! * [`endpoint`]: one attempt against one member; yields the response, or whether the request may have arrived.
+//! * [`api_client`]: retries across members with one idempotency key.
+//! * [`baymodel`], [`bay`], [`cluster`], [`container`]: requests and responses of the objects that workloads use.
+//! * [`operation`]: accepted changes and their steps.
+//! * [`admin`]: a member's status, ownership and metrics.
 //!
-//! Shapes are written here a second time on purpose, as plain JSON: see the crate's chapter.
+//! Payloads are deliberately written as plain JSON, so that no type is shared with the product.
 
 pub mod admin;
+pub mod api_client;
 pub mod bay;
 pub mod baymodel;
 pub mod cluster;
 pub mod container;
 pub mod endpoint;
-pub mod hopper;
 pub mod operation;
 
+pub use api_client::{Answer, ApiClient, Roster, Tally};
 pub use endpoint::{Attempt, Endpoint, Reply, Request};
-pub use hopper::{Answer, Hopper, Roster, Tally};

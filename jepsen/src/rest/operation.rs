@@ -7,13 +7,13 @@ use serde_json::Value;
 use super::{Endpoint, Request};
 use crate::Error;
 
-/// How long one list may take.
+/// Time limit for one list.
 const LIMIT: Duration = Duration::from_secs(5);
 
 /// One accepted change of a bay or a container. Times are the product's log time in milliseconds.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Operation {
-    /// Its uuid.
+    /// The operation's uuid.
     pub id: String,
     /// The bay.
     pub bay: String,
@@ -23,34 +23,34 @@ pub struct Operation {
     pub kind: String,
     /// `OPEN`, `SUCCEEDED`, …
     pub state: String,
-    /// When it was accepted.
+    /// The time of acceptance.
     pub accepted_ms: u64,
-    /// When it ended.
+    /// The time of completion.
     pub ended_ms: Option<u64>,
-    /// Its steps.
+    /// The steps.
     pub steps: Vec<Step>,
 }
 
 /// A step.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Step {
-    /// Its name.
+    /// The step's name.
     pub name: String,
-    /// How often it was begun.
+    /// The number of attempts.
     pub attempts: u64,
-    /// When it was begun last.
+    /// The start time of the last attempt.
     pub begun_ms: u64,
 }
 
 impl Operation {
-    /// Whether its bay is being updated while it is open.
+    /// Returns whether the bay's status is updating while this operation is open.
     #[must_use]
     pub fn updates(&self) -> bool {
         self.container.is_none() && !["cluster.create", "cluster.delete"].contains(&self.kind.as_str())
     }
 }
 
-/// What is kept of a bay's operations, as one member lists them.
+/// Fetches the retained operations of a bay from one member.
 pub async fn of_bay(member: &Endpoint, bay: &str) -> Result<Vec<Operation>, Error> {
     let reply = member.ask(&Request::get(format!("/v1/jeroboam/operations?cluster={bay}")), LIMIT).await?;
     let rows = reply.body.get("operations").and_then(Value::as_array);

@@ -1,7 +1,7 @@
-//! Lives of bays: created, and mostly deleted a moment later, finished or not.
+//! Creates bays and deletes most of them a moment later, whether or not they are complete.
 //!
-//! A deletion that overtakes the creation is the point: whatever the creation had under way must leave nothing behind. What the last
-//! acknowledged request means for the end of the run is remembered by uuid.
+//! A delete that overtakes its create must leak nothing. The expected final state, derived from the last acknowledged request, is kept by
+//! uuid.
 
 use std::{
     collections::BTreeMap,
@@ -16,24 +16,24 @@ use tokio::time::sleep;
 
 use super::load::{Load, Stop};
 use crate::{
-    Chance,
+    RandomSource,
     check::Finding,
-    rest::{Answer, Hopper, Request, bay, bay::Bay, baymodel},
+    rest::{Answer, ApiClient, Request, bay, bay::Bay, baymodel},
 };
 
-/// What must be true of a bay at the end.
+/// The expected final state of a bay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fate {
-    /// It was accepted: there and complete.
+pub enum ExpectedState {
+    /// The create was accepted, so the bay must be complete.
     There,
-    /// Its deletion was accepted: gone.
+    /// The delete was accepted, so the bay must not exist.
     Gone,
-    /// The last request has an unknown outcome: at rest, either way.
+    /// The last request has an unknown outcome, so either final state is valid.
     Open,
 }
 
-impl Fate {
-    /// Whether the API's final word on the bay (`None`: it is not listed) is allowed.
+impl ExpectedState {
+    /// Returns whether this final status is valid. `None` means that the object is not listed.
     #[must_use]
     pub fn allows(self, status: Option<&str>) -> bool {
         match self {
@@ -47,24 +47,24 @@ impl Fate {
 /// The clients.
 #[derive(Clone, Debug)]
 pub struct Bays {
-    hopper: Hopper,
+    api_client: ApiClient,
     model: Arc<str>,
-    fates: Arc<Mutex<BTreeMap<String, Fate>>>,
+    expected_states: Arc<Mutex<BTreeMap<String, ExpectedState>>>,
     refusals: Arc<Mutex<Vec<Finding>>>,
     unknown: Arc<AtomicU64>,
 }
 
 impl Bays {
-    /// Nothing runs yet; the bays are made from this baymodel.
+    /// Creates the workload without starting it. Bays use this baymodel.
     #[must_use]
-    pub fn new(hopper: Hopper, model: &str) -> Self {
-        Self { hopper, model: model.into(), fates: Arc::default(), refusals: Arc::default(), unknown: Arc::default() }
+    pub fn new(api_client: ApiClient, model: &str) -> Self {
+        Self { api_client, model: model.into(), expected_states: Arc::default(), refusals: Arc::default(), unknown: Arc::default() }
     }
 
-    /// What must be true of each acknowledged bay, by uuid.
+    /// Returns the expected state of each acknowledged bay, by uuid.
     #[must_use]
-    pub fn fates(&self) -> BTreeMap<String, Fate> {
-        self.fates.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    pub fn expected_states(&self) -> BTreeMap<String, ExpectedState> {
+        self.expected_states.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Requests that were refused although nothing was wrong with them.
@@ -79,15 +79,18 @@ impl Bays {
         self.unknown.load(Ordering::Relaxed)
     }
 
-    /// Bays that are not as their client was told.
+    /// Returns the bays that are not in their expected state.
     #[must_use]
     pub fn wrong(&self, listed: &[Bay]) -> Vec<Finding> {
         let statuses: BTreeMap<&str, &str> = listed.iter().map(|bay| (bay.uuid.as_str(), bay.status.as_str())).collect();
-        let broken = self.fates().into_iter().filter(|(uuid, fate)| !fate.allows(statuses.get(uuid.as_str()).copied()));
+        let broken = self.expected_states().into_iter().filter(|(uuid, fate)| !fate.allows(statuses.get(uuid.as_str()).copied()));
         broken
             .map(|(uuid, fate)| Finding {
                 invariant: "as acknowledged",
-                words: format!("the client was told {fate:?} of a bay, the API says {:?}", statuses.get(uuid.as_str())),
+                words: format!(
+                    "the client's last acknowledgement for a bay implies {fate:?}, but the API reports {:?}",
+                    statuses.get(uuid.as_str())
+                ),
                 key: Some(uuid.as_str().into()),
                 at: None,
             })
@@ -95,33 +98,33 @@ impl Bays {
     }
 
     /// Adds clients to a load.
-    pub fn run(&self, load: &mut Load, clients: usize, chance: &Chance) {
+    pub fn run(&self, load: &mut Load, clients: usize, rng: &RandomSource) {
         for number in 0..clients {
-            let chance = chance.fork(&format!("bays {number}"));
-            load.add(self.clone().live(number, chance, load.stop_signal()));
+            let rng = rng.fork(&format!("bays {number}"));
+            load.add(self.clone().live(number, rng, load.stop_signal()));
         }
     }
 
-    async fn live(self, number: usize, mut chance: Chance, stop: Stop) {
+    async fn live(self, number: usize, mut rng: RandomSource, stop: Stop) {
         let mut life = 0_u64;
-        while !stop.is_told() {
+        while !stop.is_requested() {
             life += 1;
-            let request = bay::create(&format!("b{number}-{life}"), &self.model, chance.key());
-            if let Some(uuid) = self.ask(None, request, Fate::There).await {
-                sleep(Duration::from_millis(chance.between(0, 3000))).await;
-                if chance.percent(90) {
-                    self.ask(Some(&uuid), bay::delete(&uuid, chance.key()), Fate::Gone).await;
+            let request = bay::create(&format!("b{number}-{life}"), &self.model, rng.key());
+            if let Some(uuid) = self.ask(None, request, ExpectedState::There).await {
+                sleep(Duration::from_millis(rng.between(0, 3000))).await;
+                if rng.percent(90) {
+                    self.ask(Some(&uuid), bay::delete(&uuid, rng.key()), ExpectedState::Gone).await;
                 }
             }
-            sleep(Duration::from_millis(chance.between(0, 500))).await;
+            sleep(Duration::from_millis(rng.between(0, 500))).await;
         }
     }
 
-    /// One request; the uuid when it was acknowledged.
-    async fn ask(&self, uuid: Option<&str>, request: Request, fate: Fate) -> Option<String> {
-        let mark = |uuid: &str, fate| self.fates.lock().unwrap_or_else(PoisonError::into_inner).insert(uuid.to_owned(), fate);
-        uuid.map(|uuid| mark(uuid, Fate::Open));
-        match self.hopper.send(&request).await {
+    /// Sends one request and returns the uuid if it was acknowledged.
+    async fn ask(&self, uuid: Option<&str>, request: Request, fate: ExpectedState) -> Option<String> {
+        let mark = |uuid: &str, fate| self.expected_states.lock().unwrap_or_else(PoisonError::into_inner).insert(uuid.to_owned(), fate);
+        uuid.map(|uuid| mark(uuid, ExpectedState::Open));
+        match self.api_client.send(&request).await {
             Answer::Done(reply) => {
                 let uuid = uuid.or(baymodel::uuid(&reply))?.to_owned();
                 mark(&uuid, fate);
@@ -129,7 +132,7 @@ impl Bays {
             }
             Answer::Refused(reply) => {
                 let words = format!("{} {} was refused: {} {}", request.method, request.path, reply.status, reply.body);
-                let finding = Finding { invariant: "a sound request is served", words, key: uuid.map(Arc::from), at: None };
+                let finding = Finding { invariant: "valid requests succeed", words, key: uuid.map(Arc::from), at: None };
                 self.refusals.lock().unwrap_or_else(PoisonError::into_inner).push(finding);
                 None
             }
@@ -147,10 +150,11 @@ mod tests {
 
     #[test]
     fn the_end_must_be_as_the_client_was_told() {
-        let allowed =
-            |fate: Fate| [None, Some("CREATE_COMPLETE"), Some("CREATE_IN_PROGRESS"), Some("CREATE_FAILED")].map(|word| fate.allows(word));
-        assert_eq!(allowed(Fate::There), [false, true, false, false]);
-        assert_eq!(allowed(Fate::Gone), [true, false, false, false]);
-        assert_eq!(allowed(Fate::Open), [true, true, false, false]);
+        let allowed = |fate: ExpectedState| {
+            [None, Some("CREATE_COMPLETE"), Some("CREATE_IN_PROGRESS"), Some("CREATE_FAILED")].map(|word| fate.allows(word))
+        };
+        assert_eq!(allowed(ExpectedState::There), [false, true, false, false]);
+        assert_eq!(allowed(ExpectedState::Gone), [true, false, false, false]);
+        assert_eq!(allowed(ExpectedState::Open), [true, true, false, false]);
     }
 }

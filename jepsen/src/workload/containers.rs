@@ -1,7 +1,7 @@
-//! Lives of containers: created, started, perhaps stopped, perhaps deleted.
+//! Creates and starts containers, then possibly stops and deletes them.
 //!
-//! Each client leads one container after the other through its life, waits for each answer, and remembers what the last
-//! acknowledged action means for the end of the run. The key of the history is the container's name, the value its uuid.
+//! Each client handles one container at a time, waits for each response, and derives the expected final state from the last acknowledged
+//! action. In the history, the key is the container's name and the value its uuid.
 
 use std::{
     collections::BTreeMap,
@@ -13,29 +13,29 @@ use std::{
 
 use super::load::{Load, Stop};
 use crate::{
-    Chance,
+    RandomSource,
     check::Finding,
     history::{Draft, Kind, Process, Recorder, Value, Verb},
-    rest::{Answer, Hopper, Request, baymodel, container},
+    rest::{Answer, ApiClient, Request, baymodel, container},
 };
 
-/// What must be true of a container at the end.
+/// The expected final state of a container.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fate {
-    /// It was made and not started.
+pub enum ExpectedState {
+    /// Created and never started.
     Made,
-    /// It runs.
+    /// Running.
     Runs,
-    /// It was stopped.
+    /// Stopped.
     Stopped,
-    /// It is gone.
+    /// Deleted.
     Gone,
     /// The last action has an unknown outcome: anything consistent.
     Open,
 }
 
-impl Fate {
-    /// Whether the API's final word on the container (`None`: it is not listed) is allowed.
+impl ExpectedState {
+    /// Returns whether this final status is valid. `None` means that the object is not listed.
     #[must_use]
     pub fn allows(self, status: Option<&str>) -> bool {
         match self {
@@ -50,40 +50,40 @@ impl Fate {
 /// The clients.
 #[derive(Clone, Debug)]
 pub struct Containers {
-    hopper: Hopper,
+    api_client: ApiClient,
     recorder: Arc<Recorder>,
     bay: Arc<str>,
     image: Arc<str>,
-    fates: Arc<Mutex<BTreeMap<String, Fate>>>,
+    expected_states: Arc<Mutex<BTreeMap<String, ExpectedState>>>,
     refusals: Arc<Mutex<Vec<Finding>>>,
     done: Arc<AtomicU64>,
 }
 
 struct Client {
     process: Process,
-    chance: Chance,
+    rng: RandomSource,
     name: Arc<str>,
 }
 
 impl Containers {
-    /// Nothing runs yet.
+    /// Creates the workload without starting it.
     #[must_use]
-    pub fn new(hopper: Hopper, recorder: Arc<Recorder>, bay: &str, image: &str) -> Self {
+    pub fn new(api_client: ApiClient, recorder: Arc<Recorder>, bay: &str, image: &str) -> Self {
         Self {
-            hopper,
+            api_client,
             recorder,
             bay: bay.into(),
             image: image.into(),
-            fates: Arc::default(),
+            expected_states: Arc::default(),
             refusals: Arc::default(),
             done: Arc::default(),
         }
     }
 
-    /// What must be true of each acknowledged container, by uuid.
+    /// Returns the expected state of each acknowledged container, by uuid.
     #[must_use]
-    pub fn fates(&self) -> BTreeMap<String, Fate> {
-        self.fates.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    pub fn expected_states(&self) -> BTreeMap<String, ExpectedState> {
+        self.expected_states.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Actions acknowledged so far.
@@ -99,17 +99,17 @@ impl Containers {
     }
 
     /// Adds clients to a load.
-    pub fn run(&self, load: &mut Load, clients: usize, chance: &Chance) {
+    pub fn run(&self, load: &mut Load, clients: usize, rng: &RandomSource) {
         for number in 0..clients {
-            let chance = chance.fork(&format!("client {number}"));
-            load.add(self.clone().live(number, chance, load.stop_signal()));
+            let rng = rng.fork(&format!("client {number}"));
+            load.add(self.clone().live(number, rng, load.stop_signal()));
         }
     }
 
-    async fn live(self, number: usize, chance: Chance, stop: Stop) {
-        let mut client = Client { process: self.recorder.process(), chance, name: "".into() };
+    async fn live(self, number: usize, rng: RandomSource, stop: Stop) {
+        let mut client = Client { process: self.recorder.process(), rng, name: "".into() };
         let mut life = 0_u64;
-        while !stop.is_told() {
+        while !stop.is_requested() {
             life += 1;
             client.name = format!("c{number}-{life}").into();
             self.one_life(&mut client).await;
@@ -117,41 +117,41 @@ impl Containers {
     }
 
     async fn one_life(&self, client: &mut Client) {
-        let request = container::create(&client.name, &self.bay, &self.image, client.chance.key());
+        let request = container::create(&client.name, &self.bay, &self.image, client.rng.key());
         let Some(uuid) = self.act(client, Verb::Create, None, request).await else { return };
-        self.fate(&uuid, Fate::Made);
-        let plan = [(Verb::Start, "start", Fate::Runs, 90), (Verb::Stop, "stop", Fate::Stopped, 50)];
+        self.fate(&uuid, ExpectedState::Made);
+        let plan = [(Verb::Start, "start", ExpectedState::Runs, 90), (Verb::Stop, "stop", ExpectedState::Stopped, 50)];
         for (verb, action, fate, likely) in plan {
-            if !client.chance.percent(likely) {
+            if !client.rng.percent(likely) {
                 continue;
             }
-            self.fate(&uuid, Fate::Open);
-            let request = container::act(&uuid, action, client.chance.key());
+            self.fate(&uuid, ExpectedState::Open);
+            let request = container::act(&uuid, action, client.rng.key());
             if self.act(client, verb, Some(&uuid), request).await.is_none() {
                 return;
             }
             self.fate(&uuid, fate);
         }
         // Some stay: the end of the run must find them too.
-        if client.chance.percent(85) {
-            self.fate(&uuid, Fate::Open);
-            let request = container::delete(&uuid, client.chance.key());
+        if client.rng.percent(85) {
+            self.fate(&uuid, ExpectedState::Open);
+            let request = container::delete(&uuid, client.rng.key());
             if self.act(client, Verb::Delete, Some(&uuid), request).await.is_some() {
-                self.fate(&uuid, Fate::Gone);
+                self.fate(&uuid, ExpectedState::Gone);
             }
         }
     }
 
-    fn fate(&self, uuid: &str, fate: Fate) {
-        self.fates.lock().unwrap_or_else(PoisonError::into_inner).insert(uuid.to_owned(), fate);
+    fn fate(&self, uuid: &str, fate: ExpectedState) {
+        self.expected_states.lock().unwrap_or_else(PoisonError::into_inner).insert(uuid.to_owned(), fate);
     }
 
-    /// One action; the uuid when it was acknowledged.
+    /// Sends one request and returns the uuid if it was acknowledged.
     async fn act(&self, client: &mut Client, verb: Verb, uuid: Option<&str>, request: Request) -> Option<String> {
         let input = uuid.map_or(Value::Nil, |uuid| Value::Text(uuid.into()));
         let begin = Draft::new(Kind::Invoke, client.process, verb, input).on(&client.name);
         self.recorder.record(begin.clone());
-        let (line, uuid) = match self.hopper.send(&request).await {
+        let (line, uuid) = match self.api_client.send(&request).await {
             Answer::Done(reply) => {
                 self.done.fetch_add(1, Ordering::Relaxed);
                 let uuid = uuid.or(baymodel::uuid(&reply)).unwrap_or_default().to_owned();
@@ -172,7 +172,7 @@ impl Containers {
             (Kind::Fail, Some(error)) => {
                 let words = format!("{verb:?} was refused: {error}");
                 let key = Some(Arc::clone(&client.name));
-                let finding = Finding { invariant: "a sound request is served", words, key, at: Some(at) };
+                let finding = Finding { invariant: "valid requests succeed", words, key, at: Some(at) };
                 self.refusals.lock().unwrap_or_else(PoisonError::into_inner).push(finding);
             }
             _ => {}

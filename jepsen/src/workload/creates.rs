@@ -1,7 +1,7 @@
-//! So many creates per second, whatever happens.
+//! Sends creates at a fixed rate.
 //!
-//! Open loop: a slow or dead cluster does not slow the arrivals down, so a gap is seen as every arriving user
-//! would see it. Each create has a name of its own and one idempotency key for all its attempts.
+//! The load is open-loop: slow or dead members do not slow the arrivals, so an outage is measured as users would see it. Each create has a
+//! unique name and one idempotency key for all attempts.
 
 use std::{
     sync::{
@@ -18,9 +18,9 @@ use tokio::{
 
 use super::load::{Load, Stop};
 use crate::{
-    Chance,
+    RandomSource,
     history::{Draft, Kind, Recorder, Value, Verb},
-    rest::{Answer, Hopper, baymodel},
+    rest::{Answer, ApiClient, baymodel},
 };
 
 /// More than this in flight and the harness is the bottleneck.
@@ -29,17 +29,17 @@ const MOST_IN_FLIGHT: usize = 4096;
 /// The stream of creates.
 #[derive(Clone, Debug)]
 pub struct Creates {
-    hopper: Hopper,
+    api_client: ApiClient,
     recorder: Arc<Recorder>,
     skipped: Arc<AtomicU64>,
     in_flight: Arc<AtomicU64>,
 }
 
 impl Creates {
-    /// Nothing runs yet.
+    /// Creates the workload without starting it.
     #[must_use]
-    pub fn new(hopper: Hopper, recorder: Arc<Recorder>) -> Self {
-        Self { hopper, recorder, skipped: Arc::default(), in_flight: Arc::default() }
+    pub fn new(api_client: ApiClient, recorder: Arc<Recorder>) -> Self {
+        Self { api_client, recorder, skipped: Arc::default(), in_flight: Arc::default() }
     }
 
     /// Waits, a second at most, until a request is in flight: a fault between two requests tests little.
@@ -52,10 +52,10 @@ impl Creates {
         }
     }
 
-    /// What happened on the way.
+    /// Returns the attempt counters.
     #[must_use]
     pub fn tally(&self) -> &crate::rest::Tally {
-        self.hopper.tally()
+        self.api_client.tally()
     }
 
     /// Arrivals that were left out because too many were in flight: a harness fault.
@@ -64,13 +64,12 @@ impl Creates {
         self.skipped.load(Ordering::Relaxed)
     }
 
-    /// Adds the stream to a load: `rate` creates per second named `<prefix>-<n>`, every second one of them by a
-    /// client that loses patience with a member early.
-    pub fn run(&self, load: &mut Load, prefix: &str, rate: u64, chance: Chance) {
-        load.add(self.clone().arrive(prefix.to_owned(), rate, chance, load.stop_signal()));
+    /// Adds `rate` creates per second, named `<prefix>-<n>`, to a load. Every second create uses a short time limit per attempt.
+    pub fn run(&self, load: &mut Load, prefix: &str, rate: u64, rng: RandomSource) {
+        load.add(self.clone().arrive(prefix.to_owned(), rate, rng, load.stop_signal()));
     }
 
-    async fn arrive(self, prefix: String, rate: u64, mut chance: Chance, mut stop: Stop) {
+    async fn arrive(self, prefix: String, rate: u64, mut rng: RandomSource, mut stop: Stop) {
         let mut tick = interval(Duration::from_nanos(1_000_000_000 / rate.max(1)));
         tick.set_missed_tick_behavior(MissedTickBehavior::Burst);
         let mut running = JoinSet::new();
@@ -88,24 +87,24 @@ impl Creates {
             }
             let name = format!("{prefix}-{number}");
             let hasty = number.is_multiple_of(2);
-            running.spawn(self.clone().one(name, number, chance.key(), hasty));
+            running.spawn(self.clone().one(name, number, rng.key(), hasty));
         }
         while running.join_next().await.is_some() {}
     }
 
     async fn one(self, name: String, number: u64, key: String, hasty: bool) {
-        let hopper = if hasty { self.hopper.with_attempt(self.hopper.attempt / 4) } else { self.hopper.clone() };
+        let api_client = if hasty { self.api_client.with_attempt(self.api_client.attempt / 4) } else { self.api_client.clone() };
         let begin = Draft::new(Kind::Invoke, self.recorder.process(), Verb::Create, Value::Text(name.as_str().into()));
         let request = baymodel::create(&name, number, key);
         self.recorder.record(begin.clone());
         self.in_flight.fetch_add(1, Ordering::Relaxed);
-        let answer = hopper.send(&request).await;
+        let answer = api_client.send(&request).await;
         self.in_flight.fetch_sub(1, Ordering::Relaxed);
         self.recorder.record(completed(begin, answer));
     }
 }
 
-/// The second line of a create: acknowledged under a uuid, refused, or unknown.
+/// Builds the completion event of a create: acknowledged with a uuid, refused, or unknown.
 #[must_use]
 pub fn completed(begin: Draft, answer: Answer) -> Draft {
     match answer {

@@ -1,7 +1,7 @@
-//! A tiny product over real HTTP, honest or broken on purpose: it tests the recorder, the clients and the checkers together.
+//! A fake server, correct or deliberately buggy, that tests the recorder, the clients and the checkers together over real HTTP.
 //!
-//! Now and then it keeps an answer back until the client has gone on to the next address, which is the same state under
-//! another name: exactly what a retry under the same idempotency key meets.
+//! It sometimes withholds a response until the client retries on the next address. All addresses share one state, so this exercises retries
+//! with the same idempotency key.
 
 use std::{
     collections::HashMap,
@@ -21,17 +21,17 @@ use tokio::{net::TcpListener, task::JoinSet, time::sleep};
 
 use crate::rest::{Endpoint, Roster};
 
-/// What is wrong with it.
+/// The bug, if any, that the fake has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Manner {
+pub(super) enum Behavior {
     Honest,
-    /// Does again what comes again.
+    /// Ignores idempotency keys.
     ForgetsKeys,
     /// Some reads show the state before the last three.
     ReadsStale,
     /// Some writes are acknowledged and not kept.
     LosesWrites,
-    /// `If-Match` is not looked at.
+    /// Ignores `If-Match`.
     IgnoresIfMatch,
     /// Name and label of a patch become visible one after the other.
     TearsPatches,
@@ -49,7 +49,7 @@ struct Object {
 }
 
 struct World {
-    manner: Manner,
+    behavior: Behavior,
     objects: Vec<Object>,
     index: u64,
     requests: u64,
@@ -66,8 +66,8 @@ pub(super) struct Fake {
 }
 
 impl Fake {
-    pub(super) async fn start(manner: Manner) -> std::io::Result<Self> {
-        let world = World { manner, objects: Vec::new(), index: 10, requests: 0, answers: HashMap::new() };
+    pub(super) async fn start(behavior: Behavior) -> std::io::Result<Self> {
+        let world = World { behavior, objects: Vec::new(), index: 10, requests: 0, answers: HashMap::new() };
         let world = Arc::new(Mutex::new(world));
         let router = Router::new()
             .route("/v1/baymodels", post(create))
@@ -87,7 +87,7 @@ impl Fake {
         Ok(Self { roster, world, _servers: servers })
     }
 
-    /// All objects, as name and uuid.
+    /// Returns the name and uuid of all objects.
     pub(super) fn list(&self) -> Vec<crate::check::sets::Listed> {
         let world = self.world.lock().unwrap_or_else(PoisonError::into_inner);
         let listed = |one: &Object| crate::check::sets::Listed { name: one.name.clone(), uuid: one.uuid.clone() };
@@ -100,7 +100,7 @@ async fn create(State(world): State<Shared>, headers: HeaderMap, Json(body): Jso
 }
 
 async fn write(State(world): State<Shared>, Path(uuid): Path<String>, headers: HeaderMap, Json(body): Json<Value>) -> Response {
-    let torn = world.lock().unwrap_or_else(PoisonError::into_inner).manner == Manner::TearsPatches;
+    let torn = world.lock().unwrap_or_else(PoisonError::into_inner).behavior == Behavior::TearsPatches;
     if torn {
         world.lock().unwrap_or_else(PoisonError::into_inner).tear(&uuid, &body);
         sleep(Duration::from_millis(3)).await;
@@ -116,13 +116,13 @@ async fn read(State(world): State<Shared>, Path(uuid): Path<String>) -> Response
     answer(status, index, revision, body)
 }
 
-/// A change under its key; every 40th answer is kept back too long.
+/// Applies a change under its idempotency key, delaying every 40th response past the client's limit.
 async fn change(world: &Shared, headers: &HeaderMap, act: impl FnOnce(&mut World) -> (StatusCode, u64, u64, Value)) -> Response {
     let (outcome, late) = {
         let mut world = world.lock().unwrap_or_else(PoisonError::into_inner);
         world.requests += 1;
         let key = header(headers, "idempotency-key").unwrap_or_default().to_owned();
-        let known = world.answers.get(&key).cloned().filter(|_| world.manner != Manner::ForgetsKeys);
+        let known = world.answers.get(&key).cloned().filter(|_| world.behavior != Behavior::ForgetsKeys);
         let outcome = known.unwrap_or_else(|| act(&mut world));
         world.answers.insert(key, outcome.clone());
         (outcome, world.requests.is_multiple_of(40))
@@ -145,7 +145,7 @@ impl World {
     fn create(&mut self, body: &Value) -> (StatusCode, u64, u64, Value) {
         self.index += 1;
         let text = |value: Option<&Value>| value.and_then(Value::as_str).unwrap_or_default().to_owned();
-        if self.manner != Manner::LosesWrites || !self.index.is_multiple_of(10) {
+        if self.behavior != Behavior::LosesWrites || !self.index.is_multiple_of(10) {
             self.objects.push(Object {
                 uuid: format!("u{}", self.index),
                 name: text(body.get("name")),
@@ -159,14 +159,14 @@ impl World {
 
     fn write(&mut self, uuid: &str, body: &Value, expect: Option<u64>) -> (StatusCode, u64, u64, Value) {
         self.index += 1;
-        let (index, manner) = (self.index, self.manner);
+        let (index, behavior) = (self.index, self.behavior);
         let Some(object) = self.objects.iter_mut().find(|one| one.uuid == uuid) else {
             return (StatusCode::NOT_FOUND, index, 0, Value::Null);
         };
-        if manner != Manner::IgnoresIfMatch && expect.is_some_and(|expect| expect != object.revision) {
+        if behavior != Behavior::IgnoresIfMatch && expect.is_some_and(|expect| expect != object.revision) {
             return (StatusCode::PRECONDITION_FAILED, index, object.revision, Value::Null);
         }
-        if manner == Manner::LosesWrites && index.is_multiple_of(10) {
+        if behavior == Behavior::LosesWrites && index.is_multiple_of(10) {
             return (StatusCode::OK, index, index, Value::Null);
         }
         let [name, label] = fields(body);
@@ -184,7 +184,7 @@ impl World {
 
     fn read(&mut self, uuid: &str) -> (StatusCode, u64, u64, Value) {
         self.requests += 1;
-        let stale = self.manner == Manner::ReadsStale && self.requests.is_multiple_of(50);
+        let stale = self.behavior == Behavior::ReadsStale && self.requests.is_multiple_of(50);
         let Some(object) = self.objects.iter().find(|one| one.uuid == uuid) else {
             return (StatusCode::NOT_FOUND, self.index, 0, Value::Null);
         };
@@ -210,10 +210,10 @@ mod tests {
 
     use super::*;
     use crate::{
-        Chance, Clock,
+        Clock, RandomSource,
         check::{Finding, index, operation, search, sets},
         history::{Event, Recorder, load},
-        rest::Hopper,
+        rest::ApiClient,
         workload::{
             Load,
             creates::Creates,
@@ -221,18 +221,18 @@ mod tests {
         },
     };
 
-    fn hopper(fake: &Fake) -> Hopper {
-        Hopper::new(fake.roster.clone(), ATTEMPT, Duration::from_secs(10))
+    fn api_client(fake: &Fake) -> ApiClient {
+        ApiClient::new(fake.roster.clone(), ATTEMPT, Duration::from_secs(10))
     }
 
-    /// A second of creates against a fake; the report, and how many answers were lost on the way.
-    async fn creates(manner: Manner) -> (sets::Report, u64) {
-        let folder = tempfile::tempdir().unwrap();
-        let fake = Fake::start(manner).await.unwrap();
-        let recorder = Arc::new(Recorder::create(folder.path(), Clock::start()).unwrap());
-        let creates = Creates::new(hopper(&fake), recorder.clone());
+    /// Runs creates against a fake for a second. Returns the report and the number of lost responses.
+    async fn creates(behavior: Behavior) -> (sets::Report, u64) {
+        let directory = tempfile::tempdir().unwrap();
+        let fake = Fake::start(behavior).await.unwrap();
+        let recorder = Arc::new(Recorder::create(directory.path(), Clock::start()).unwrap());
+        let creates = Creates::new(api_client(&fake), recorder.clone());
         let mut load = Load::default();
-        creates.run(&mut load, "x", 200, Chance::seeded(1));
+        creates.run(&mut load, "x", 200, RandomSource::seeded(1));
         sleep(Duration::from_secs(1)).await;
         assert!(load.stop().await);
         let lists = BTreeMap::from([("n1".to_owned(), fake.list())]);
@@ -241,22 +241,22 @@ mod tests {
         (report, lost)
     }
 
-    /// Some thousand operations on registers of a fake, read back from the file.
-    async fn registers(manner: Manner) -> Vec<Event> {
-        let folder = tempfile::tempdir().unwrap();
-        let fake = Fake::start(manner).await.unwrap();
-        let recorder = Arc::new(Recorder::create(folder.path(), Clock::start()).unwrap());
+    /// Runs a few thousand register operations against a fake, and reads the history back from its file.
+    async fn registers(behavior: Behavior) -> Vec<Event> {
+        let directory = tempfile::tempdir().unwrap();
+        let fake = Fake::start(behavior).await.unwrap();
+        let recorder = Arc::new(Recorder::create(directory.path(), Clock::start()).unwrap());
         let shape = Shape { clients: 16, operations: 3000, pause: Duration::ZERO };
-        let registers = Registers::new(hopper(&fake), recorder.clone(), shape);
+        let registers = Registers::new(api_client(&fake), recorder.clone(), shape);
         let mut load = Load::default();
-        registers.run(&mut load, &Chance::seeded(1));
+        registers.run(&mut load, &RandomSource::seeded(1));
         assert!(load.wait().await);
         recorder.finish().unwrap();
-        load_file(folder.path())
+        load_file(directory.path())
     }
 
-    fn load_file(folder: &std::path::Path) -> Vec<Event> {
-        load(&folder.join("history.jsonl")).unwrap()
+    fn load_file(directory: &std::path::Path) -> Vec<Event> {
+        load(&directory.join("history.jsonl")).unwrap()
     }
 
     fn names(findings: &[Finding]) -> Vec<&'static str> {
@@ -265,7 +265,7 @@ mod tests {
 
     #[tokio::test]
     async fn creates_of_an_honest_product_pass_although_answers_are_lost() {
-        let (report, lost) = creates(Manner::Honest).await;
+        let (report, lost) = creates(Behavior::Honest).await;
         assert_eq!(report.findings, []);
         assert!(lost > 1 && report.acknowledged > 100, "{lost} {report:?}");
         assert_eq!((report.unknown, report.refused), (0, 0));
@@ -273,30 +273,30 @@ mod tests {
 
     #[tokio::test]
     async fn forgotten_keys_and_lost_writes_are_caught() {
-        assert!(creates(Manner::ForgetsKeys).await.0.twice > 0);
-        assert!(creates(Manner::LosesWrites).await.0.lost > 0);
+        assert!(creates(Behavior::ForgetsKeys).await.0.twice > 0);
+        assert!(creates(Behavior::LosesWrites).await.0.lost > 0);
     }
 
     #[tokio::test]
     async fn registers_of_an_honest_product_pass_both_judges() {
-        let events = registers(Manner::Honest).await;
-        let (witness, searched) = (index::check(&events), search::check(&events));
-        assert_eq!((witness.findings, searched.findings), (vec![], vec![]));
-        assert!(witness.operations >= 3000 && searched.given_up == 0);
+        let events = registers(Behavior::Honest).await;
+        let (by_index, searched) = (index::check(&events), search::check(&events));
+        assert_eq!((by_index.findings, searched.findings), (vec![], vec![]));
+        assert!(by_index.operations >= 3000 && searched.given_up == 0);
     }
 
     #[tokio::test]
     async fn registers_of_broken_products_are_caught_by_both_judges() {
-        for manner in [Manner::ReadsStale, Manner::LosesWrites, Manner::IgnoresIfMatch] {
-            let events = registers(manner).await;
-            assert!(!index::check(&events).findings.is_empty(), "{manner:?} by the witness");
-            assert!(!search::check(&events).findings.is_empty(), "{manner:?} by the search");
+        for behavior in [Behavior::ReadsStale, Behavior::LosesWrites, Behavior::IgnoresIfMatch] {
+            let events = registers(behavior).await;
+            assert!(!index::check(&events).findings.is_empty(), "{behavior:?} by the index checker");
+            assert!(!search::check(&events).findings.is_empty(), "{behavior:?} by the search");
         }
     }
 
     #[tokio::test]
     async fn half_a_patch_is_caught() {
-        let events = registers(Manner::TearsPatches).await;
+        let events = registers(Behavior::TearsPatches).await;
         assert!(names(&index::check(&events).findings).contains(&"a patch is atomic"));
     }
 }

@@ -1,4 +1,4 @@
-//! Tasks with an end: told to stop, then waited for.
+//! A set of tasks that can be asked to stop and then joined.
 
 use std::future::Future;
 
@@ -11,16 +11,16 @@ pub struct Load {
     stop: watch::Sender<bool>,
 }
 
-/// What a task asks before its next operation.
+/// The stop flag that a task checks before each operation.
 #[derive(Clone, Debug)]
 pub struct Stop {
     told: watch::Receiver<bool>,
 }
 
 impl Stop {
-    /// Whether it is time to end.
+    /// Returns whether the task should stop.
     #[must_use]
-    pub fn is_told(&self) -> bool {
+    pub fn is_requested(&self) -> bool {
         *self.told.borrow()
     }
 
@@ -38,7 +38,7 @@ impl Default for Load {
 }
 
 impl Load {
-    /// What a task needs to know when to stop.
+    /// Returns the stop flag for a task.
     #[must_use]
     pub fn stop_signal(&self) -> Stop {
         Stop { told: self.stop.subscribe() }
@@ -49,7 +49,7 @@ impl Load {
         self.tasks.spawn(task);
     }
 
-    /// Tells all tasks to stop and waits for them. False when one of them has panicked.
+    /// Stops and joins all tasks. Returns false if one panicked.
     pub async fn stop(mut self) -> bool {
         self.stop.send_replace(true);
         self.wait().await

@@ -1,9 +1,9 @@
-//! What clients do while things break.
+//! The client workloads that run during faults.
 //!
-//! * [`load`]: tasks that run until they are told to stop, and are waited for.
-//! * [`creates`]: open loop, so many creates per second whatever happens; for gaps and lost writes.
-//! * [`registers`]: closed loop, reads, writes and conditional updates; for linearizability.
-//! * [`containers`]: create, start, stop, delete of real containers; for the inventory.
+//! * [`load`]: tasks that run until they are asked to stop.
+//! * [`creates`]: open-loop creates at a fixed rate, for measuring outages and lost writes.
+//! * [`registers`]: closed-loop reads, writes and conditional updates, for linearizability.
+//! * [`containers`]: lifecycles of real containers, for the inventory check.
 
 pub mod bays;
 pub mod containers;

@@ -1,8 +1,8 @@
 //! Reads, writes and conditional updates of registers.
 //!
-//! Closed loop: each client waits for its answer. Clients come in groups that share a few registers, so that no
-//! register has more operations in flight than the search checker can take. Every value is written once. A register
-//! is retired after some thousand operations and a new one takes its place: creation is its first write.
+//! The load is closed-loop: each client waits for its response. Groups of clients share a few registers, which bounds the concurrency per
+//! register for the search checker. Every value is written once. After a few thousand operations a register is replaced by a new one, whose
+//! creation is its first write.
 
 use std::{
     collections::HashMap,
@@ -17,9 +17,9 @@ use tokio::time::sleep;
 
 use super::load::{Load, Stop};
 use crate::{
-    Chance,
+    RandomSource,
     history::{Draft, Kind, Process, Recorder, Value, Verb},
-    rest::{Answer, Hopper, Reply, Roster, baymodel},
+    rest::{Answer, ApiClient, Reply, Roster, baymodel},
 };
 
 /// Clients that share registers: more than 5, less than the 12 that can be searched.
@@ -27,23 +27,23 @@ const GROUP: usize = 8;
 /// Registers of a group.
 const SHARED: usize = 2;
 /// Operations on one register before it is retired.
-const LIFE: u64 = 4000;
+const LIFETIME: u64 = 4000;
 
 /// The shape of the workload.
 #[derive(Clone, Copy, Debug)]
 pub struct Shape {
     /// Clients in all, in groups of eight.
     pub clients: usize,
-    /// Operations in all; the workload ends by itself when they are done.
+    /// The total number of operations, after which the workload ends.
     pub operations: u64,
     /// The longest pause between two operations of a client.
     pub pause: Duration,
 }
 
-/// The clients and what they share.
+/// The register workload: its clients and their shared state.
 #[derive(Clone, Debug)]
 pub struct Registers {
-    hopper: Hopper,
+    api_client: ApiClient,
     recorder: Arc<Recorder>,
     shape: Shape,
     begun: Arc<AtomicU64>,
@@ -59,22 +59,22 @@ struct Register {
     used: Arc<AtomicU64>,
 }
 
-/// The registers of a group; an empty place is filled by the next client that comes along.
-type Shelf = Arc<[Mutex<Option<Register>>; SHARED]>;
+/// The registers of a group. The next client fills an empty slot.
+type RegisterSlots = Arc<[Mutex<Option<Register>>; SHARED]>;
 
-/// One client: its process number, and per register what it last saw.
+/// One client: its process number and its last observation of each register.
 struct Client {
     process: Process,
-    chance: Chance,
-    hopper: Hopper,
+    rng: RandomSource,
+    api_client: ApiClient,
     seen: HashMap<Arc<str>, (u64, u64)>,
 }
 
 impl Registers {
-    /// Nothing runs yet.
+    /// Creates the workload without starting it.
     #[must_use]
-    pub fn new(hopper: Hopper, recorder: Arc<Recorder>, shape: Shape) -> Self {
-        Self { hopper, recorder, shape, begun: Arc::default(), values: Arc::default(), keys: Arc::default(), all: Arc::default() }
+    pub fn new(api_client: ApiClient, recorder: Arc<Recorder>, shape: Shape) -> Self {
+        Self { api_client, recorder, shape, begun: Arc::default(), values: Arc::default(), keys: Arc::default(), all: Arc::default() }
     }
 
     /// Operations begun so far.
@@ -84,43 +84,43 @@ impl Registers {
     }
 
     /// Adds the clients to a load.
-    pub fn run(&self, load: &mut Load, chance: &Chance) {
-        let mut shelf = Shelf::default();
+    pub fn run(&self, load: &mut Load, rng: &RandomSource) {
+        let mut slots = RegisterSlots::default();
         for number in 0..self.shape.clients {
             if number.is_multiple_of(GROUP) {
-                shelf = Shelf::default();
+                slots = RegisterSlots::default();
             }
-            // Half of the clients have less patience with a member than an election takes.
+            // Half of the clients give up on a member sooner than an election takes.
             let hasty = number.is_multiple_of(2);
             let client = Client {
                 process: self.recorder.process(),
-                chance: chance.fork(&format!("client {number}")),
-                hopper: if hasty { self.hopper.with_attempt(self.hopper.attempt / 8) } else { self.hopper.clone() },
+                rng: rng.fork(&format!("client {number}")),
+                api_client: if hasty { self.api_client.with_attempt(self.api_client.attempt / 8) } else { self.api_client.clone() },
                 seen: HashMap::new(),
             };
-            load.add(self.clone().live(client, Arc::clone(&shelf), load.stop_signal()));
+            load.add(self.clone().live(client, Arc::clone(&slots), load.stop_signal()));
         }
     }
 
-    async fn live(self, mut client: Client, shelf: Shelf, stop: Stop) {
-        while !stop.is_told() && self.begun.fetch_add(1, Ordering::Relaxed) < self.shape.operations {
-            let place = usize::try_from(client.chance.between(0, SHARED as u64)).unwrap_or(0);
-            if let Some(register) = self.take(&mut client, &shelf, place).await {
+    async fn live(self, mut client: Client, slots: RegisterSlots, stop: Stop) {
+        while !stop.is_requested() && self.begun.fetch_add(1, Ordering::Relaxed) < self.shape.operations {
+            let place = usize::try_from(client.rng.between(0, SHARED as u64)).unwrap_or(0);
+            if let Some(register) = self.take(&mut client, &slots, place).await {
                 self.operate(&mut client, &register).await;
             }
             let longest = u64::try_from(self.shape.pause.as_micros()).unwrap_or(0);
             if longest > 0 {
-                sleep(Duration::from_micros(client.chance.between(0, longest))).await;
+                sleep(Duration::from_micros(client.rng.between(0, longest))).await;
             }
         }
     }
 
-    /// The register at a place of the shelf, a new one when it is worn out.
-    async fn take(&self, client: &mut Client, shelf: &Shelf, place: usize) -> Option<Register> {
-        let lock = |place: usize| shelf.get(place).map(|slot| slot.lock().unwrap_or_else(PoisonError::into_inner));
+    /// Returns the register in a slot, replacing it if it has reached its operation limit.
+    async fn take(&self, client: &mut Client, slots: &RegisterSlots, place: usize) -> Option<Register> {
+        let lock = |place: usize| slots.get(place).map(|slot| slot.lock().unwrap_or_else(PoisonError::into_inner));
         let held = lock(place)?.clone();
         if let Some(register) = held
-            && register.used.fetch_add(1, Ordering::Relaxed) < LIFE
+            && register.used.fetch_add(1, Ordering::Relaxed) < LIFETIME
         {
             return Some(register);
         }
@@ -133,9 +133,9 @@ impl Registers {
     async fn create(&self, client: &mut Client) -> Option<Register> {
         let key: Arc<str> = format!("k{}", self.keys.fetch_add(1, Ordering::Relaxed)).into();
         let begin = Draft::new(Kind::Invoke, client.process, Verb::Write, Value::Number(0)).on(&key);
-        let request = baymodel::create(&baymodel::register_name(0), 0, client.chance.key());
+        let request = baymodel::create(&baymodel::register_name(0), 0, client.rng.key());
         self.recorder.record(begin.clone());
-        let answer = client.hopper.send(&request).await;
+        let answer = client.api_client.send(&request).await;
         let uuid = match &answer {
             Answer::Done(reply) => baymodel::uuid(reply).map(Arc::from),
             _ => None,
@@ -146,25 +146,24 @@ impl Registers {
         Some(register)
     }
 
-    /// Reads every register once more, from each member: what was acknowledged must still be there. Returns how many
-    /// reads were answered.
-    pub async fn read_all(&self, chance: &Chance) -> u64 {
+    /// Reads every register once more from each member, to expose lost writes. Returns the number of completed reads.
+    pub async fn read_all(&self, rng: &RandomSource) -> u64 {
         let all = self.all.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let mut answered = 0;
-        for member in self.hopper.roster().all() {
+        for member in self.api_client.roster().all() {
             let roster = Roster::default();
             roster.set(vec![member.clone()]);
             let mut client = Client {
                 process: self.recorder.process(),
-                chance: chance.fork(&member.name),
-                hopper: Hopper::new(roster, self.hopper.attempt, self.hopper.patience),
+                rng: rng.fork(&member.name),
+                api_client: ApiClient::new(roster, self.api_client.attempt, self.api_client.retry_limit),
                 seen: HashMap::new(),
             };
             for register in &all {
                 let request = baymodel::read(&register.uuid);
                 let begin = Draft::new(Kind::Invoke, client.process, Verb::Read, Value::Nil).on(&register.key);
                 self.recorder.record(begin.clone());
-                let answer = client.hopper.send(&request).await;
+                let answer = client.api_client.send(&request).await;
                 answered += u64::from(matches!(answer, Answer::Done(_)));
                 self.complete(&mut client, begin, answer);
             }
@@ -172,7 +171,7 @@ impl Registers {
         answered
     }
 
-    /// Registers made so far.
+    /// Returns the number of registers created so far.
     #[must_use]
     pub fn made(&self) -> u64 {
         self.all.lock().unwrap_or_else(PoisonError::into_inner).len() as u64
@@ -180,18 +179,18 @@ impl Registers {
 
     async fn operate(&self, client: &mut Client, register: &Register) {
         let seen = client.seen.get(&register.key).copied();
-        let (verb, input, expect) = match (client.chance.between(0, 10), seen) {
+        let (verb, input, expect) = match (client.rng.between(0, 10), seen) {
             (0..5, _) | (8.., None) => (Verb::Read, Value::Nil, None),
             (5..8, _) => (Verb::Write, Value::Number(self.value()), None),
             (_, Some((revision, old))) => (Verb::Cas, Value::Swap(old, self.value()), Some(revision)),
         };
         let request = match &input {
-            Value::Number(new) | Value::Swap(_, new) => baymodel::write(&register.uuid, *new, expect, client.chance.key()),
+            Value::Number(new) | Value::Swap(_, new) => baymodel::write(&register.uuid, *new, expect, client.rng.key()),
             Value::Nil | Value::Text(_) => baymodel::read(&register.uuid),
         };
         let begin = Draft::new(Kind::Invoke, client.process, verb, input).on(&register.key).expecting(expect);
         self.recorder.record(begin.clone());
-        let answer = client.hopper.send(&request).await;
+        let answer = client.api_client.send(&request).await;
         self.complete(client, begin, answer);
     }
 
@@ -223,7 +222,7 @@ impl Registers {
     }
 }
 
-/// The line of a success. A read that shows half of a patch becomes a swap, which the index witness reports.
+/// Builds the event of a success. A read of a partial patch is recorded as a swap, which the index checker reports.
 fn done(begin: Draft, reply: Reply) -> Draft {
     let shown = baymodel::values(&reply);
     let (value, error) = match (begin.f, shown) {
@@ -232,12 +231,12 @@ fn done(begin: Draft, reply: Reply) -> Draft {
         (Verb::Read, None) => (Value::Nil, Some(reply.body.to_string().into())),
         _ => (begin.value.clone(), None),
     };
-    // A replay shows the object as it is now, which may be a later write's doing: its revision says nothing about this one.
+    // A replay returns the object's current state, so its revision may belong to a later write.
     let revision = reply.revision.filter(|_| begin.f == Verb::Read || !reply.replayed);
     Draft { kind: Kind::Ok, value, error, member: Some(reply.member), revision, served: reply.index, ..begin }
 }
 
-/// The line of a refusal. Only `If-Match` may refuse; anything else keeps its words, and the witness reports it.
+/// Builds the event of a refusal. Any cause other than `If-Match` keeps its message, which the index checker reports.
 fn refused(begin: Draft, reply: Reply) -> Draft {
     let expected = begin.f == Verb::Cas && reply.status == 412;
     Draft {

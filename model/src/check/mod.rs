@@ -1,23 +1,23 @@
-//! What holds of every state, whatever was applied: the invariants, in one place and executable.
+//! The invariants of the state, as executable checks.
 //!
-//! Reads the whole state, so it is for tests, simulations and a stopped member, never for a request. Quotas are not checked: a limit may
-//! have been lowered after what it now forbids was accepted.
+//! They read the whole state, so use them in tests, in simulations and on a stopped member, never in a request. Quota limits are not
+//! checked, because a limit may be lowered below the current usage.
 
-mod books;
 mod clusters;
+mod counters;
 mod indexes;
 mod operations;
 mod secrets;
 
 use crate::tables::{Fault, View};
 
-/// Everything that does not hold, as sentences; empty is good.
+/// Returns a description of each violated invariant.
 pub fn check(view: &(impl View + ?Sized)) -> Result<Vec<String>, Fault> {
-    let mut wrong = Vec::new();
-    indexes::check(view, &mut wrong)?;
-    clusters::check(view, &mut wrong)?;
-    operations::check(view, &mut wrong)?;
-    books::check(view, &mut wrong)?;
-    secrets::check(view, &mut wrong)?;
-    Ok(wrong)
+    let mut violations = Vec::new();
+    indexes::check(view, &mut violations)?;
+    clusters::check(view, &mut violations)?;
+    operations::check(view, &mut violations)?;
+    counters::check(view, &mut violations)?;
+    secrets::check(view, &mut violations)?;
+    Ok(violations)
 }

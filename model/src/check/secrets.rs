@@ -1,57 +1,58 @@
-//! Secrets belong to a cluster that is there, their data keys are wrapped, and authorities are complete.
+//! Invariants of secrets: their cluster exists, their data key is wrapped, and their CAs are complete.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::indexes::serials;
 use crate::{
     cluster::Cluster,
+    cluster_secrets::{ClusterSecrets, Purpose, apply::covers_purposes},
     id::ClusterId,
     keypair::{KeyPair, PER_CLUSTER},
     meta::Meta,
     record,
-    safe::{Purpose, Safe, apply::cover},
     tables::{Fault, View},
 };
 
-pub(super) fn check(view: &(impl View + ?Sized), wrong: &mut Vec<String>) -> Result<(), Fault> {
+pub(super) fn check(view: &(impl View + ?Sized), violations: &mut Vec<String>) -> Result<(), Fault> {
     let meta = Meta::read(view)?;
     let clusters: BTreeMap<ClusterId, String> =
         record::all::<Cluster>(view)?.into_iter().map(|cluster| (cluster.id, cluster.coe)).collect();
-    let safes: BTreeMap<ClusterId, Safe> = record::all::<Safe>(view)?.into_iter().map(|safe| (safe.cluster, safe)).collect();
-    for safe in safes.values() {
-        let Some(coe) = clusters.get(&safe.cluster) else {
-            wrong.push(format!("secrets of cluster {} are left, and it is gone", safe.cluster));
+    let all_secrets: BTreeMap<ClusterId, ClusterSecrets> =
+        record::all::<ClusterSecrets>(view)?.into_iter().map(|stored| (stored.cluster, stored)).collect();
+    for stored in all_secrets.values() {
+        let Some(coe) = clusters.get(&stored.cluster) else {
+            violations.push(format!("deleted cluster {} still has secrets", stored.cluster));
             continue;
         };
-        // By which key is another matter: until all are gone through after a change of the members' key, there are several.
-        if safe.data_key.wrapped_by.is_empty() || meta.wrapped_by.is_empty() {
-            wrong.push(format!("the data key of cluster {} is wrapped by a key that nobody knows", safe.cluster));
+        // The key may differ from the active one while a key rotation is in progress.
+        if stored.data_key.wrapped_by.is_empty() || meta.wrapped_by.is_empty() {
+            violations.push(format!("the data key of cluster {} is wrapped by an unknown key", stored.cluster));
         }
-        let turns: BTreeSet<u32> = safe.trust.iter().chain(&safe.coming_trust).map(|trust| trust.turn).collect();
-        let trusts = usize::from(safe.trust.is_some()) + usize::from(safe.coming_trust.is_some());
-        if safe.trustees > 2 || turns.len() != trusts || turns.iter().any(|turn| *turn >= safe.trustees) {
-            wrong.push(format!("cluster {} does not know its trustees", safe.cluster));
+        let turns: BTreeSet<u32> = stored.trust.iter().chain(&stored.pending_trust).map(|trust| trust.turn).collect();
+        let trusts = usize::from(stored.trust.is_some()) + usize::from(stored.pending_trust.is_some());
+        if stored.trustees > 2 || turns.len() != trusts || turns.iter().any(|turn| *turn >= stored.trustees) {
+            violations.push(format!("cluster {} has an inconsistent trustee count", stored.cluster));
         }
-        for authorities in [&safe.authorities, &safe.coming] {
-            if !authorities.is_empty() && !cover(authorities, Purpose::of(coe)) {
-                wrong.push(format!("cluster {} has not one authority for each purpose of its engine", safe.cluster));
+        for authorities in [&stored.authorities, &stored.coming] {
+            if !authorities.is_empty() && !covers_purposes(authorities, Purpose::of(coe)) {
+                violations.push(format!("cluster {} does not have one CA for each purpose of its COE", stored.cluster));
             }
         }
     }
     let pairs: Vec<KeyPair> = record::all(view)?;
-    serials("key pair", meta.key_pairs, pairs.iter().map(|pair| pair.serial), wrong);
+    serials("key pair", meta.key_pairs, pairs.iter().map(|pair| pair.serial), violations);
     let mut counts: BTreeMap<ClusterId, usize> = BTreeMap::new();
     for pair in &pairs {
         *counts.entry(pair.cluster).or_default() += 1;
         if !clusters.contains_key(&pair.cluster) {
-            wrong.push(format!("key pair {} belongs to a cluster that is gone", pair.id));
+            violations.push(format!("key pair {} belongs to a cluster that is gone", pair.id));
         }
-        if pair.wish.private_key.is_some() && !safes.contains_key(&pair.cluster) {
-            wrong.push(format!("the private key of key pair {} cannot be opened: its cluster has no data key", pair.id));
+        if pair.spec.private_key.is_some() && !all_secrets.contains_key(&pair.cluster) {
+            violations.push(format!("the private key of key pair {} cannot be decrypted: its cluster has no data key", pair.id));
         }
     }
     for (cluster, _) in counts.into_iter().filter(|(_, count)| *count > PER_CLUSTER) {
-        wrong.push(format!("cluster {cluster} has more than {PER_CLUSTER} key pairs"));
+        violations.push(format!("cluster {cluster} has more than {PER_CLUSTER} key pairs"));
     }
     Ok(())
 }

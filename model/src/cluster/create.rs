@@ -1,50 +1,51 @@
-//! A cluster is accepted: the record, its two default node groups, its place among the unowned and its create operation are one entry.
+//! Cluster creation. One entry writes the cluster, its two default node groups, its ownership row and its create operation.
 
 use crate::{
     Change,
-    cluster::{Cluster, ClusterWish, Status, query, update::visible},
+    cluster::{Cluster, ClusterSpec, Status, query, update::visible},
+    cluster_secrets::{
+        Purpose, Secrets,
+        apply::{self as cluster_secrets, ExpectedCas},
+    },
     command::ClusterCreate,
-    context::{Answer, Context, Stop, refuse, still_at},
-    event::Note,
+    context::{Abort, CommandResult, Context, check_revision, refuse},
+    event::EventDraft,
     id::{NodeGroupId, OperationId},
+    message::Message,
     nodegroup::{DEFAULT_MASTER, DEFAULT_WORKER, NodeGroup, ROLE_MASTER, ROLE_WORKER},
     operation::{self, Kind, Operation, Request},
     outcome::{Class, Done},
     ownership::Ownership,
     quota::{self, CLUSTER},
     record,
-    safe::{
-        Purpose, Secrets,
-        apply::{self as safe, Brings},
-    },
     tables::Fault,
     template::{self, Template},
 };
 
-/// Minutes an operation of a cluster may take when the cluster does not say.
+/// The default timeout of a cluster's operations, in minutes.
 pub const DEFAULT_TIMEOUT_MIN: u32 = 60;
 
-/// How long an operation on a cluster may take, milliseconds; 0: as long as any.
-pub(crate) fn timeout_ms(wish: &ClusterWish) -> u64 {
-    u64::from(wish.create_timeout.unwrap_or(DEFAULT_TIMEOUT_MIN)).saturating_mul(60_000)
+/// Returns the timeout of the cluster's operations in milliseconds; 0 means the maximum.
+pub(crate) fn timeout_ms(spec: &ClusterSpec) -> u64 {
+    u64::from(spec.create_timeout.unwrap_or(DEFAULT_TIMEOUT_MIN)).saturating_mul(60_000)
 }
 
-/// Makes again what could not be made: whatever the first attempt left is adopted.
-pub(crate) fn again(context: &mut Context<'_>, old: &Operation, id: OperationId, secrets: Option<&Secrets>) -> Answer {
+/// Retries a failed creation. The new operation adopts the resources of the first attempt.
+pub(crate) fn retry(context: &mut Context<'_>, old: &Operation, id: OperationId, secrets: Option<&Secrets>) -> CommandResult {
     let previous = visible(context, old.cluster)?;
     if previous.status() != Status::CreateFailed {
-        let message = format!("cluster {} is not to be made again: its status is {}", previous.id, previous.status().word());
+        let message = Message::ClusterAlreadyCreated { cluster: previous.id, status: previous.status().word() };
         return refuse(Class::Conflict, "cluster-made", message);
     }
     let cluster = begin(context, &previous, Status::CreateInProgress, id);
     set_group_status(context, &cluster, Status::CreateInProgress, None, |_| true)?;
-    let lender = safe::lend(context, cluster.id, secrets)?;
+    let trustor = cluster_secrets::delegate(context, cluster.id, secrets)?;
     let request = Request::new(id, &cluster, Kind::ClusterCreate, timeout_ms(&cluster.wanted));
-    operation::accept(context, Request { retry_of: Some(old.id), lender, ..request })?;
+    operation::accept(context, Request { retry_of: Some(old.id), trustor, ..request })?;
     Ok(accepted(&cluster, id))
 }
 
-/// Puts a cluster into progress under an operation that the caller accepts in the same entry.
+/// Sets an in-progress status for an operation that the caller accepts in the same entry.
 pub(crate) fn begin(context: &mut Context<'_>, previous: &Cluster, status: Status, operation: OperationId) -> Cluster {
     let cluster = Cluster {
         revision: context.index,
@@ -59,18 +60,18 @@ pub(crate) fn begin(context: &mut Context<'_>, previous: &Cluster, status: Statu
     record::replace(context.tables, Some(previous), &cluster);
     context.changes.push(Change::Cluster(cluster.id));
     let action = if status == Status::DeleteInProgress { "deleting" } else { "updated" };
-    context.event(Note::cluster(&cluster, action));
+    context.event(EventDraft::cluster(&cluster, action));
     cluster
 }
 
-/// Accepted: an operation on a cluster itself.
+/// Returns the outcome for an accepted cluster operation.
 pub(crate) fn accepted(cluster: &Cluster, operation: OperationId) -> Done {
     Done { object: cluster.id.bytes().to_vec(), revision: cluster.revision, operation: operation.bytes().to_vec(), number: 0 }
 }
 
-/// Makes a cluster.
-pub(crate) fn create(context: &mut Context<'_>, command: &ClusterCreate) -> Answer {
-    let template = allowed(context, command)?;
+/// Creates a cluster.
+pub(crate) fn create(context: &mut Context<'_>, command: &ClusterCreate) -> CommandResult {
+    let template = validate(context, command)?;
     let cluster = Cluster {
         id: command.id,
         serial: context.serial(|meta| &mut meta.clusters),
@@ -78,9 +79,9 @@ pub(crate) fn create(context: &mut Context<'_>, command: &ClusterCreate) -> Answ
         project_id: context.actor.project_id.clone(),
         user_id: context.actor.user_id.clone(),
         template_id: template.id,
-        coe: template.wish.coe.clone(),
+        coe: template.spec.coe.clone(),
         driver: command.driver.clone(),
-        wanted: command.wish.clone(),
+        wanted: command.spec.clone(),
         observed: None,
         status: Status::CreateInProgress.into(),
         status_reason: None,
@@ -89,61 +90,58 @@ pub(crate) fn create(context: &mut Context<'_>, command: &ClusterCreate) -> Answ
         ..Cluster::default()
     };
     record::replace(context.tables, None, &cluster);
-    quota::Usage::more(context.tables, &cluster.project_id)?;
+    quota::Usage::increment(context.tables, &cluster.project_id)?;
     context.changes.push(Change::Cluster(cluster.id));
-    context.event(Note::cluster(&cluster, "created"));
+    context.event(EventDraft::cluster(&cluster, "created"));
     for group in [master(context, command, &cluster, &template), worker(context, command, &cluster, &template)] {
         record::replace(context.tables, None, &group);
     }
     if let Some(secrets) = &command.secrets {
-        safe::begin(context, cluster.id, secrets)?;
+        cluster_secrets::begin(context, cluster.id, secrets)?;
     }
     let ownership = Ownership { cluster: cluster.id, since_ms: context.at_ms, ..Ownership::default() };
     record::replace(context.tables, None, &ownership);
-    let lender = safe::lend(context, cluster.id, command.secrets.as_ref())?;
+    let trustor = cluster_secrets::delegate(context, cluster.id, command.secrets.as_ref())?;
     let request = Request::new(command.operation, &cluster, Kind::ClusterCreate, timeout_ms(&cluster.wanted));
-    operation::accept(context, Request { lender, ..request })?;
+    operation::accept(context, Request { trustor, ..request })?;
     context.warn(&cluster, command.warning.as_deref());
     Ok(Done { number: cluster.serial, ..accepted(&cluster, command.operation) })
 }
 
-/// The template, if the cluster may be made from it.
-fn allowed(context: &Context<'_>, command: &ClusterCreate) -> Result<Template, Stop> {
-    // An id is taken, too, while operations of a cluster that had it are kept.
+/// Validates the request and returns its template.
+fn validate(context: &Context<'_>, command: &ClusterCreate) -> Result<Template, Abort> {
+    // The ID of a deleted cluster stays taken while its operations are retained.
     let known = !operation::query::of_cluster(context.tables, command.id, 1)?.is_empty();
     if known || record::exists::<Cluster>(context.tables, command.id.bytes())? {
-        return refuse(Class::Conflict, "cluster-exists", format!("there is a cluster {} already", command.id));
+        return refuse(Class::Conflict, "cluster-exists", Message::Exists { noun: "cluster", id: command.id.uuid() });
     }
     for group in [command.master_group, command.worker_group] {
         if command.master_group == command.worker_group || record::exists::<NodeGroup>(context.tables, group.bytes())? {
-            return refuse(Class::Conflict, "nodegroup-exists", format!("there is a node group {group} already"));
+            return refuse(Class::Conflict, "nodegroup-exists", Message::Exists { noun: "node group", id: group.uuid() });
         }
     }
-    operation::free(context, command.operation)?;
+    operation::ensure_unused_id(context, command.operation)?;
     let template = template::query::by_id(context.tables, command.template_id)?;
-    // Before all that is said of it: whoever asked under an idempotency key would hear it for a day.
-    still_at(command.template_revision, template.as_ref().map_or(0, |template| template.revision))?;
+    // Check the revision first: any other refusal would be cached under the idempotency key for a day.
+    check_revision(command.template_revision, template.as_ref().map_or(0, |template| template.revision))?;
     let Some(template) = template.filter(|template| template::query::visible(template, context.scope())) else {
         return refuse(Class::Missing, "template-missing", format!("template {} could not be found", command.template_id));
     };
     if let Some(secrets) = &command.secrets {
-        safe::acceptable(context, command.id, secrets, Brings::Authorities(Purpose::of(&template.wish.coe)))?;
+        cluster_secrets::validate_secrets(context, command.id, secrets, ExpectedCas::Purposes(Purpose::of(&template.spec.coe)))?;
     }
-    within_quota(context, command)?;
-    if template.wish.hidden && !context.actor.all_projects {
-        return refuse(Class::Forbidden, "template-hidden", format!("template {} is hidden; no cluster can be made from it", template.id));
+    ensure_within_quota(context, command)?;
+    if template.spec.hidden && !context.actor.all_projects {
+        return refuse(Class::Forbidden, "template-hidden", Message::TemplateHidden { template: template.id });
     }
     Ok(template)
 }
 
-fn within_quota(context: &Context<'_>, command: &ClusterCreate) -> Result<(), Stop> {
-    if crate::planted!("m16") {
-        return Ok(());
-    }
+fn ensure_within_quota(context: &Context<'_>, command: &ClusterCreate) -> Result<(), Abort> {
     let project = &context.actor.project_id;
     let limit = quota::query::limit(context.tables, project, CLUSTER)?.unwrap_or(command.default_quota);
     if query::count_of_project(context.tables, project)? >= u64::from(limit) {
-        return refuse(Class::OverQuota, "quota-exceeded", format!("the project may have {limit} clusters and has them"));
+        return refuse(Class::OverQuota, "quota-exceeded", Message::ClusterQuotaExceeded { limit });
     }
     Ok(())
 }
@@ -155,7 +153,7 @@ fn group(context: &mut Context<'_>, id: NodeGroupId, cluster: &Cluster, template
         revision: context.index,
         cluster: cluster.id,
         is_default: true,
-        image_id: Some(template.wish.image_id.clone()),
+        image_id: Some(template.spec.image_id.clone()),
         docker_volume_size: cluster.wanted.docker_volume_size,
         labels: cluster.wanted.labels.clone(),
         status: Status::CreateInProgress.into(),
@@ -187,7 +185,7 @@ fn worker(context: &mut Context<'_>, command: &ClusterCreate, cluster: &Cluster,
     }
 }
 
-/// Sets the status of the node groups that `which` picks; addresses and counts stay.
+/// Sets the status of the node groups that match `which`.
 pub(crate) fn set_group_status(
     context: &mut Context<'_>,
     cluster: &Cluster,

@@ -1,59 +1,65 @@
-//! A cluster gets new credentials under the authority it has. They have a number, so that a call that comes again brings no further ones: what is
-//! done again has the number it had, and everything else one that nobody had before.
+//! Credential rotation, which keeps the cluster's CAs.
 //!
-//! Where trusts are lent, a new one comes with them, of who asks now: so a cluster goes on when the user is gone who made it.
+//! Credentials are numbered to make the driver call idempotent: a retry reuses its number, and any other rotation gets a new one.
+//!
+//! If trusts are enabled, the rotation also creates a trust from the requesting user, so a cluster can outlive the user who created it.
 
 use crate::{
     cluster::{
         Cluster, Status,
         create::{accepted, begin, set_group_status, timeout_ms},
         update::visible,
-        upgrade::idle,
+        upgrade::ensure_idle,
+    },
+    cluster_secrets::{
+        self, Secrets,
+        apply::{ExpectedCas, validate_secrets},
     },
     command::ClusterCredentials,
-    context::{Answer, Context, still_at},
+    context::{CommandResult, Context, check_revision},
     id::{ClusterId, OperationId},
     operation::{self, Kind, Operation, Request},
-    safe::{
-        self, Secrets,
-        apply::{Brings, acceptable},
-    },
 };
 
-/// Gives a cluster new credentials.
-pub(crate) fn rotate(context: &mut Context<'_>, command: &ClusterCredentials) -> Answer {
-    still_at(command.expected_revision, visible(context, command.id)?.revision)?;
-    operation::free(context, command.operation)?;
+/// Starts a credential rotation.
+pub(crate) fn rotate(context: &mut Context<'_>, command: &ClusterCredentials) -> CommandResult {
+    check_revision(command.expected_revision, visible(context, command.id)?.revision)?;
+    operation::ensure_unused_id(context, command.operation)?;
     if let Some(secrets) = &command.secrets {
-        acceptable(context, command.id, secrets, Brings::Nothing)?;
+        validate_secrets(context, command.id, secrets, ExpectedCas::None)?;
     }
     start(context, command.id, (command.operation, None), command.secrets.as_ref())
 }
 
-/// The cluster with its credentials counted, and the number of those that an operation brings; `old`: what it does again.
-pub(super) fn numbered(cluster: Cluster, old: Option<&Operation>) -> (Cluster, u64) {
+/// Returns the updated cluster and the number of the new credentials. `old` is the operation being retried.
+pub(super) fn assign_credentials_number(cluster: Cluster, old: Option<&Operation>) -> (Cluster, u64) {
     let last = cluster.credentials.max(cluster.credentials_last);
     let number = old.map_or(last.saturating_add(1), |old| old.credentials);
     (Cluster { credentials_last: last.max(number), ..cluster }, number)
 }
 
-/// Brings the same credentials again.
-pub(crate) fn again(context: &mut Context<'_>, old: &Operation, id: OperationId, secrets: Option<&Secrets>) -> Answer {
+/// Retries a rotation with the same credentials number.
+pub(crate) fn retry(context: &mut Context<'_>, old: &Operation, id: OperationId, secrets: Option<&Secrets>) -> CommandResult {
     start(context, old.cluster, (id, Some(old)), secrets)
 }
 
-fn start(context: &mut Context<'_>, cluster: ClusterId, (id, old): (OperationId, Option<&Operation>), secrets: Option<&Secrets>) -> Answer {
+fn start(
+    context: &mut Context<'_>,
+    cluster: ClusterId,
+    (id, old): (OperationId, Option<&Operation>),
+    secrets: Option<&Secrets>,
+) -> CommandResult {
     let previous = visible(context, cluster)?;
-    idle(&previous)?;
-    operation::room(context, &previous)?;
-    let (counted, credentials) = numbered(previous, old);
+    ensure_idle(&previous)?;
+    operation::ensure_capacity(context, &previous)?;
+    let (counted, credentials) = assign_credentials_number(previous, old);
     let cluster = begin(context, &counted, Status::UpdateInProgress, id);
     set_group_status(context, &cluster, Status::UpdateInProgress, None, |group| group.is_default)?;
     let request = Request {
         retry_of: old.map(|old| old.id),
         credentials,
-        lender: safe::apply::lend(context, cluster.id, secrets)?,
-        returns: safe::query::trustees(context.tables, cluster.id)? > 1,
+        trustor: cluster_secrets::apply::delegate(context, cluster.id, secrets)?,
+        returns: cluster_secrets::query::trustees(context.tables, cluster.id)? > 1,
         ..Request::new(id, &cluster, Kind::ClusterCredentials, timeout_ms(&cluster.wanted))
     };
     operation::accept(context, request)?;

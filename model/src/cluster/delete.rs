@@ -1,6 +1,6 @@
-//! A cluster is to go: whatever its status, everything else that is under way gives way to its deletion.
+//! Cluster deletion. It is accepted in any status and supersedes all open operations.
 //!
-//! A deletion that is *forced* ends within [`FORCED_MS`] in any case. What could not be removed by then is left, and said.
+//! A *forced* deletion always ends within [`FORCE_TIMEOUT_MS`], and reports the resources that it could not delete.
 
 use crate::{
     Change,
@@ -9,73 +9,72 @@ use crate::{
         create::{accepted, begin, set_group_status, timeout_ms},
         update::visible,
     },
+    cluster_secrets,
     command::{ClusterDelete, ClustersDelete},
     container::{self, Container, Wanted},
-    context::{Answer, Context, Stop, still_at},
-    event::Note,
+    context::{Abort, CommandResult, Context, check_revision},
+    event::EventDraft,
     id::OperationId,
-    operation::{self, FORCED_MS, Kind, Operation, Request, end::supersede},
+    operation::{self, FORCE_TIMEOUT_MS, Kind, Operation, Request, end::supersede},
     outcome::Done,
-    record, safe,
+    record,
     tables::Fault,
     workload,
 };
 
-/// Deletes a cluster. Asked again while the deletion runs, it answers with the same operation.
-pub(crate) fn delete(context: &mut Context<'_>, command: &ClusterDelete) -> Answer {
-    again(context, command, None)
+/// Deletes a cluster. If a deletion is already open, returns that operation.
+pub(crate) fn delete(context: &mut Context<'_>, command: &ClusterDelete) -> CommandResult {
+    delete_as(context, command, None)
 }
 
-/// Deletes several; the number says how many are being deleted then. One that may not be refuses without a change, as always, and does not
-/// keep the others.
-pub(crate) fn several(context: &mut Context<'_>, command: &ClustersDelete) -> Answer {
+/// Deletes several clusters and returns how many are now being deleted. A refused deletion changes nothing and does not block the others.
+pub(crate) fn delete_many(context: &mut Context<'_>, command: &ClustersDelete) -> CommandResult {
     let mut number = 0;
     for one in &command.deletes {
         match delete(context, one) {
             Ok(_) => number += 1,
-            Err(Stop::Refused(_)) => {}
-            Err(fault @ Stop::Fault(_)) => return Err(fault),
+            Err(Abort::Refused(_)) => {}
+            Err(fault @ Abort::Fault(_)) => return Err(fault),
         }
     }
     Ok(Done { revision: context.index, number, ..Done::default() })
 }
 
-/// Deletes a cluster, perhaps once more.
-pub(crate) fn again(context: &mut Context<'_>, command: &ClusterDelete, retry_of: Option<OperationId>) -> Answer {
+/// Deletes a cluster, optionally as the retry of an earlier deletion.
+pub(crate) fn delete_as(context: &mut Context<'_>, command: &ClusterDelete, retry_of: Option<OperationId>) -> CommandResult {
     let previous = visible(context, command.id)?;
     if let Some(running) = operation::query::open_deletion(context.tables, command.id)? {
         if command.force && !running.force {
-            hasten(context, &running);
+            force_running(context, &running);
         }
         return Ok(accepted(&previous, running.id));
     }
-    still_at(command.expected_revision, previous.revision)?;
-    operation::free(context, command.operation)?;
+    check_revision(command.expected_revision, previous.revision)?;
+    operation::ensure_unused_id(context, command.operation)?;
     supersede(context, &previous, "the cluster is being deleted", |_| true)?;
     let cluster = begin(context, &previous, Status::DeleteInProgress, command.operation);
     set_group_status(context, &cluster, Status::DeleteInProgress, None, |_| true)?;
-    condemn_containers(context, &cluster)?;
+    mark_containers_deleting(context, &cluster)?;
     for workload in workload::query::all_of(context.tables, cluster.id)? {
-        workload::apply::condemn(context, &workload);
+        workload::apply::mark_deleting(context, &workload);
     }
-    let timeout_ms = if command.force { FORCED_MS } else { timeout_ms(&cluster.wanted) };
-    let returns = safe::query::trustees(context.tables, cluster.id)? > 0;
+    let timeout_ms = if command.force { FORCE_TIMEOUT_MS } else { timeout_ms(&cluster.wanted) };
+    let returns = cluster_secrets::query::trustees(context.tables, cluster.id)? > 0;
     let request = Request::new(command.operation, &cluster, Kind::ClusterDelete, timeout_ms);
     operation::accept(context, Request { retry_of, force: command.force, returns, ..request })?;
     Ok(accepted(&cluster, command.operation))
 }
 
-/// Forces a deletion that runs already.
-fn hasten(context: &mut Context<'_>, running: &Operation) {
-    let soon = operation::deadline_ms(context, FORCED_MS);
+/// Turns an open deletion into a forced one.
+fn force_running(context: &mut Context<'_>, running: &Operation) {
+    let soon = operation::deadline_ms(context, FORCE_TIMEOUT_MS);
     let operation = Operation { force: true, deadline_ms: running.deadline_ms.min(soon), ..running.clone() };
     record::replace(context.tables, Some(running), &operation);
     context.changes.push(Change::Operation(operation.id, operation.cluster));
-    context.event(Note::operation(&operation, "forced"));
+    context.event(EventDraft::operation(&operation, "forced"));
 }
 
-/// The containers go with their cluster.
-fn condemn_containers(context: &mut Context<'_>, cluster: &Cluster) -> Result<(), Fault> {
+fn mark_containers_deleting(context: &mut Context<'_>, cluster: &Cluster) -> Result<(), Fault> {
     for previous in container::query::of_cluster(context.tables, cluster.id, &crate::Page::ALL)? {
         if previous.wanted() != Wanted::Deleted {
             let container = Container {

@@ -1,14 +1,12 @@
-//! A machine that has failed is replaced, if that is the cluster's policy: once for each failure, whoever owns the cluster meanwhile.
+//! Auto-healing: replaces a failed node once per failure, even if the cluster's owner changes.
 //!
-//! The policy is Magnum's label `auto_healing_enabled`; `auto_healing_after` says for how many seconds of log time a machine is not ready before
-//! it is replaced ([`AFTER_S`] where it does not say). Where `auto_healing_controller` names Magnum's auto-healer, an agent in the cluster does it,
-//! and we do not.
+//! Magnum's label `auto_healing_enabled` turns it on, and `auto_healing_after` sets how many seconds of log time a node must be unready
+//! (default [`DEFAULT_DELAY_S`]). If `auto_healing_controller` names Magnum's auto-healer, that in-cluster agent heals instead.
 //!
-//! A failure begins when a machine is seen not to be ready and ends when it is seen ready, or gone. Its record keeps since when, by log time, and
-//! which operation replaces it; so the owner may ask as often as it likes, and any owner may ask. An operation that fails is not begun again by
-//! itself: it can be asked for again like any other.
+//! A failure lasts from when a node is observed unready until it is ready or gone. The node's record holds the start time and the replacing
+//! operation, so any owner may repeat the request. A failed healing is not retried automatically, but can be retried like any operation.
 //!
-//! Deliberately absent: masters. To replace one takes more than a new machine. And machines of a node group that is to go: nobody misses them.
+//! Masters are not healed, because replacing one takes more than a new server. Nor are the nodes of a group marked for deletion.
 
 use crate::{
     Change,
@@ -16,34 +14,35 @@ use crate::{
         Cluster, Status,
         create::{accepted, begin, set_group_status, timeout_ms},
         query,
-        resize::stays,
+        resize::ensure_not_deleting,
         update::visible,
-        upgrade::idle,
+        upgrade::ensure_idle,
     },
     command::ClusterHeal,
-    context::{Answer, Context, Stop, refuse},
-    event::Note,
+    context::{Abort, CommandResult, Context, refuse},
+    event::EventDraft,
     id::{NodeGroupId, OperationId},
+    message::Message,
     node::{self, Node},
     nodegroup::{self, NodeGroup},
-    operation::{self, Kind, Machine, Operation, Request, Roll},
+    operation::{self, Kind, Machine, Operation, Request, Rollout},
     outcome::Class,
     ownership, record,
 };
 
-/// How long a machine is not ready before it is replaced, where the cluster does not say: seconds of log time.
-pub const AFTER_S: u64 = 300;
+/// The default time that a node must be unready before it is replaced, in seconds of log time.
+pub const DEFAULT_DELAY_S: u64 = 300;
 
-/// Whether a cluster replaces machines that have failed, and after which time of log time, milliseconds.
+/// Returns the delay before a failed node is replaced, in milliseconds of log time, or `None` if Jeroboam does not heal the cluster.
 pub fn policy(cluster: &Cluster) -> Option<u64> {
     if !enabled(cluster) || has_agent(cluster) {
         return None;
     }
-    let seconds = label(cluster, "auto_healing_after").and_then(|text| text.parse().ok()).unwrap_or(AFTER_S);
+    let seconds = label(cluster, "auto_healing_after").and_then(|text| text.parse().ok()).unwrap_or(DEFAULT_DELAY_S);
     Some(seconds.saturating_mul(1000))
 }
 
-/// Whether an agent in the cluster says how it is, and heals it: then nobody else does. The labels are Magnum's.
+/// Returns whether an in-cluster agent reports the health and heals the cluster, according to Magnum's labels.
 pub fn pushed(cluster: &Cluster) -> bool {
     enabled(cluster) && has_agent(cluster)
 }
@@ -60,48 +59,48 @@ fn label(cluster: &Cluster, name: &str) -> Option<String> {
     cluster.wanted.labels.get(name).map(|value| value.trim().to_ascii_lowercase())
 }
 
-/// Log time at which a machine of a cluster with this policy and these node groups is to be replaced; `None`: it is well, is being replaced, is a
-/// master, or has no group that stays.
+/// Returns the log time at which a node is due for replacement. `None` if it is ready, already being replaced, a master, or in a group that
+/// is missing or marked for deletion.
 pub fn due_ms(node: &Node, groups: &[NodeGroup], after_ms: u64) -> Option<u64> {
     let missed = groups.iter().any(|group| node.group.as_ref() == Some(&group.name) && !group.leaves());
     let ours = missed && node.not_ready && node.healed_by.is_none() && !node.master && Machine::of(node).is_some();
     ours.then(|| node.not_ready_ms.saturating_add(after_ms))
 }
 
-/// Replaces a machine, if it is time.
-pub(crate) fn heal(context: &mut Context<'_>, command: &ClusterHeal) -> Answer {
-    ownership::apply::current(context.tables, command.id, command.epoch)?;
+/// Starts replacing a node, if it is due.
+pub(crate) fn heal(context: &mut Context<'_>, command: &ClusterHeal) -> CommandResult {
+    ownership::apply::ensure_current(context.tables, command.id, command.epoch)?;
     let Some(cluster) = query::by_id(context.tables, command.id)? else {
         return refuse(Class::Missing, "cluster-missing", format!("cluster {} could not be found", command.id));
     };
     let found = node::query::by_id(context.tables, command.node)?.filter(|node| node.cluster == Some(cluster.id));
     let Some(node) = found else {
-        return refuse(Class::Missing, "node-missing", format!("cluster {} has no machine {}", cluster.id, command.node));
+        return refuse(Class::Missing, "node-missing", Message::NodeNotInCluster { cluster: cluster.id, node: command.node });
     };
     let groups = nodegroup::query::of_cluster(context.tables, cluster.id)?;
     let due = policy(&cluster).and_then(|after_ms| due_ms(&node, &groups, after_ms)).is_some_and(|due_ms| due_ms <= context.at_ms);
     let Some(machine) = Machine::of(&node).filter(|_| due) else {
-        return refuse(Class::Conflict, "node-not-due", format!("machine {} is not to be replaced now", node.id));
+        return refuse(Class::Conflict, "node-not-due", Message::NodeNotDue { node: node.id });
     };
-    idle(&cluster)?;
-    operation::free(context, command.operation)?;
-    operation::room(context, &cluster)?;
+    ensure_idle(&cluster)?;
+    operation::ensure_unused_id(context, command.operation)?;
+    operation::ensure_capacity(context, &cluster)?;
     let group = group_of(context, &cluster, &machine)?;
     let marked = Node { revision: context.index, healed_by: Some(command.operation), ..node.clone() };
     record::replace(context.tables, Some(&node), &marked);
     context.changes.push(Change::Node(node.id));
-    context.event(Note::node(&marked, "replacing").epoch(command.epoch));
+    context.event(EventDraft::node(&marked, "replacing").epoch(command.epoch));
     start(context, &cluster, (machine, group), (command.operation, None))
 }
 
-/// Tries again to replace a machine.
-pub(crate) fn again(context: &mut Context<'_>, old: &Operation, id: OperationId) -> Answer {
+/// Retries the replacement of a node.
+pub(crate) fn retry(context: &mut Context<'_>, old: &Operation, id: OperationId) -> CommandResult {
     let cluster = visible(context, old.cluster)?;
-    idle(&cluster)?;
-    operation::room(context, &cluster)?;
+    ensure_idle(&cluster)?;
+    operation::ensure_capacity(context, &cluster)?;
     let machine = old.roll.clone().unwrap_or_default().resume().into_iter().next();
     let Some(machine) = machine else {
-        return refuse(Class::Conflict, "operation-unrepeatable", format!("operation {} has no machine left to replace", old.id));
+        return refuse(Class::Conflict, "operation-unrepeatable", Message::NoNodeToReplace { operation: old.id });
     };
     let group = group_of(context, &cluster, &machine)?;
     for node in node::query::of_cluster(context.tables, cluster.id)?.iter().filter(|node| machine.is(node) && node.not_ready) {
@@ -112,12 +111,11 @@ pub(crate) fn again(context: &mut Context<'_>, old: &Operation, id: OperationId)
     start(context, &cluster, (machine, group), (id, Some(old.id)))
 }
 
-/// The node group of a machine.
-fn group_of(context: &Context<'_>, cluster: &Cluster, machine: &Machine) -> Result<NodeGroupId, Stop> {
+fn group_of(context: &Context<'_>, cluster: &Cluster, machine: &Machine) -> Result<NodeGroupId, Abort> {
     let groups = nodegroup::query::of_cluster(context.tables, cluster.id)?;
     match groups.into_iter().find(|group| group.name == machine.group) {
-        Some(group) => stays(&group).map(|()| group.id),
-        None => refuse(Class::Missing, "nodegroup-missing", format!("node group {} of the machine is not there", machine.group)),
+        Some(group) => ensure_not_deleting(&group).map(|()| group.id),
+        None => refuse(Class::Missing, "nodegroup-missing", Message::HealGroupMissing { group: machine.group.clone() }),
     }
 }
 
@@ -126,13 +124,13 @@ fn start(
     previous: &Cluster,
     (machine, group): (Machine, NodeGroupId),
     (id, retry_of): (OperationId, Option<OperationId>),
-) -> Answer {
+) -> CommandResult {
     let cluster = begin(context, previous, Status::UpdateInProgress, id);
     set_group_status(context, &cluster, Status::UpdateInProgress, None, |other| other.id == group)?;
     let request = Request {
         retry_of,
         group: Some(group),
-        roll: Some(Roll::new(1, vec![machine])),
+        roll: Some(Rollout::new(1, vec![machine])),
         ..Request::new(id, &cluster, Kind::ClusterHeal, timeout_ms(&cluster.wanted))
     };
     operation::accept(context, request)?;

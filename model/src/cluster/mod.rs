@@ -1,8 +1,8 @@
-//! A cluster (the classic API's bay): what was asked for, what was last seen, where it stands.
+//! Clusters (bays in the classic API): their spec, observed state and status.
 //!
-//! *Wanted*, *observed* and *status* are three separate things. Wanted changes when a client asks; observed changes when the owner
-//! looks; status follows the operations. "Accepted" and `*_IN_PROGRESS` are one log entry, so no member ever shows the state before
-//! an accepted change. Deletion is a status; the record goes last.
+//! The three change independently: the spec on a client's request, the observed state when the owner polls, and the status with the
+//! operations. One log entry both accepts a change and sets `*_IN_PROGRESS`, so no member shows the old status after acceptance. Deletion
+//! is a status; the record is removed last.
 
 use std::collections::BTreeMap;
 
@@ -14,17 +14,17 @@ use crate::{
     tables::table,
 };
 
+pub(crate) mod completion;
 pub(crate) mod create;
 pub(crate) mod credentials;
 pub(crate) mod delete;
-pub(crate) mod ending;
 pub mod heal;
+pub(crate) mod observation;
 pub mod query;
 pub mod reset;
 pub(crate) mod resize;
 mod rollback;
 pub(crate) mod rotate;
-pub(crate) mod sighting;
 pub mod status;
 pub(crate) mod update;
 pub(crate) mod upgrade;
@@ -34,58 +34,58 @@ pub use status::Status;
 /// A cluster as stored. Node counts live in its node groups.
 #[derive(Clone, PartialEq, Message)]
 pub struct Cluster {
-    /// Its id.
+    /// The cluster's ID.
     #[prost(message, required, tag = "1")]
     pub id: ClusterId,
     /// Order of creation among all clusters.
     #[prost(uint64, tag = "2")]
     pub serial: u64,
-    /// Log index of its last change.
+    /// Log index of the last change.
     #[prost(uint64, tag = "3")]
     pub revision: u64,
-    /// Keystone project that owns it.
+    /// Keystone project that owns the cluster.
     #[prost(string, tag = "4")]
     pub project_id: String,
-    /// Keystone user that made it.
+    /// Keystone user that created the cluster.
     #[prost(string, tag = "5")]
     pub user_id: String,
-    /// The template it was made from.
+    /// The cluster's template.
     #[prost(message, required, tag = "6")]
     pub template_id: TemplateId,
-    /// Engine, copied from the template at creation.
+    /// The COE, copied from the template at creation.
     #[prost(string, tag = "7")]
     pub coe: String,
     /// Name of the driver that provisions it (`local`, `attach`, `heat`).
     #[prost(string, tag = "8")]
     pub driver: String,
-    /// What was asked for.
+    /// The requested spec.
     #[prost(message, required, tag = "9")]
-    pub wanted: ClusterWish,
-    /// What its owner last saw; absent until it looked.
+    pub wanted: ClusterSpec,
+    /// The owner's last observation; absent until the first poll.
     #[prost(message, optional, tag = "10")]
     pub observed: Option<Observed>,
-    /// Magnum's status word.
+    /// The Magnum status.
     #[prost(enumeration = "Status", tag = "11")]
     pub status: i32,
-    /// Why, in words; null while in progress.
+    /// The reason for the status; null while in progress.
     #[prost(string, optional, tag = "12")]
     pub status_reason: Option<String>,
     /// The operation in progress on the cluster itself, if any.
     #[prost(message, optional, tag = "13")]
     pub operation: Option<OperationId>,
-    /// Wall clock, milliseconds since 1970.
+    /// Creation time, in Unix milliseconds.
     #[prost(uint64, tag = "14")]
     pub created_ms: u64,
-    /// Wall clock, milliseconds since 1970; absent until the first update.
+    /// Time of the last update, if any, in Unix milliseconds.
     #[prost(uint64, optional, tag = "15")]
     pub updated_ms: Option<u64>,
-    /// The template that an upgrade in progress leads to: it is used, too, as long as that goes on.
+    /// The target of a running upgrade. It also counts as in use, so it cannot be deleted.
     #[prost(message, optional, tag = "80")]
     pub next_template_id: Option<TemplateId>,
-    /// The number of its credentials; its first ones are number 0.
+    /// The number of the current credentials, starting at 0.
     #[prost(uint64, tag = "81")]
     pub credentials: u64,
-    /// The greatest number that any were given: those of an operation that failed may be half there, and no others get theirs.
+    /// The highest credentials number allocated. A failed rotation may be partly applied, so its number is never reused.
     #[prost(uint64, tag = "160")]
     pub credentials_last: u64,
     /// The node group change that starts when `operation` ends.
@@ -93,19 +93,19 @@ pub struct Cluster {
     pub queued_operation: Option<OperationId>,
 }
 
-/// The fields of a cluster that its user decides. Absent means "null" on the wire (or the template's value, copied at creation).
+/// The user-defined fields of a cluster, with the template's values copied at creation. Absent fields are null in the API.
 #[derive(Clone, PartialEq, Message)]
-pub struct ClusterWish {
-    /// Its name.
+pub struct ClusterSpec {
+    /// The cluster's name.
     #[prost(string, tag = "1")]
     pub name: String,
     /// Nova keypair.
     #[prost(string, optional, tag = "2")]
     pub keypair: Option<String>,
-    /// Gigabytes.
+    /// Size of the Docker volume, in gigabytes.
     #[prost(uint32, optional, tag = "3")]
     pub docker_volume_size: Option<u32>,
-    /// Free key-value settings.
+    /// Free-form key-value settings.
     #[prost(btree_map = "string, string", tag = "4")]
     pub labels: BTreeMap<String, String>,
     /// Flavor of workers.
@@ -114,7 +114,7 @@ pub struct ClusterWish {
     /// Flavor of masters.
     #[prost(string, optional, tag = "6")]
     pub master_flavor_id: Option<String>,
-    /// Minutes; 0 is unlimited, absent stays null.
+    /// Timeout of operations, in minutes; 0 is unlimited.
     #[prost(uint32, optional, tag = "7")]
     pub create_timeout: Option<u32>,
     /// Discovery URL given by the client.
@@ -123,27 +123,27 @@ pub struct ClusterWish {
     /// Tenant network.
     #[prost(string, optional, tag = "9")]
     pub fixed_network: Option<String>,
-    /// Its subnet.
+    /// Subnet of the tenant network.
     #[prost(string, optional, tag = "10")]
     pub fixed_subnet: Option<String>,
-    /// Whether nodes get floating addresses.
+    /// Whether nodes get floating IPs.
     #[prost(bool, tag = "11")]
     pub floating_ip_enabled: bool,
-    /// Whether masters stand behind a load balancer.
+    /// Whether masters are behind a load balancer.
     #[prost(bool, tag = "12")]
     pub master_lb_enabled: bool,
-    /// Whether the given labels were laid over the template's.
+    /// Whether the given labels were merged with the template's.
     #[prost(bool, tag = "13")]
     pub merge_labels: bool,
 }
 
-/// What the owner last saw of a cluster.
+/// The observed state of a cluster.
 #[derive(Clone, PartialEq, Message)]
 pub struct Observed {
-    /// The provisioner's own id (Magnum's `stack_id`).
+    /// The provisioner's ID (Magnum's `stack_id`).
     #[prost(string, optional, tag = "1")]
     pub backend_id: Option<String>,
-    /// Where the engine's API answers.
+    /// The address of the COE's API.
     #[prost(string, optional, tag = "2")]
     pub api_address: Option<String>,
     /// Version of the engine.
@@ -161,31 +161,31 @@ pub struct Observed {
     /// Health; absent is null on the wire.
     #[prost(enumeration = "Health", optional, tag = "7")]
     pub health: Option<i32>,
-    /// Why, per part.
+    /// The reason for the health, per component.
     #[prost(btree_map = "string, string", tag = "8")]
     pub health_reason: BTreeMap<String, String>,
-    /// Log time of the look, milliseconds.
+    /// Log time of the observation, in milliseconds.
     #[prost(uint64, tag = "9")]
     pub at_ms: u64,
-    /// The provisioner's network, if it made one.
+    /// The network that the provisioner created, if any.
     #[prost(string, optional, tag = "10")]
     pub network: Option<String>,
 }
 
-/// Health as Magnum words it.
+/// Magnum's health status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum Health {
-    /// Cannot be told.
+    /// The health is not known.
     Unknown = 0,
-    /// API and nodes answer.
+    /// The API and all nodes respond.
     Healthy = 1,
-    /// Something does not.
+    /// The API or a node does not respond.
     Unhealthy = 2,
 }
 
 impl Health {
-    /// The word on the wire.
+    /// Returns the name used in the API.
     pub fn word(self) -> &'static str {
         match self {
             Self::Unknown => "UNKNOWN",

@@ -1,21 +1,21 @@
-//! Reading clusters.
+//! Queries for clusters.
 
 use crate::{
     cluster::Cluster,
-    found::{Found, Ident, NamePage, Page, Place},
     id::ClusterId,
+    lookup::{Found, Ident, NamePage, Page, SortKey},
     quota::Usage,
     record::{self, Index, text_key},
     scope::Scope,
     tables::{Fault, View},
 };
 
-/// A cluster by id, whoever's it is.
+/// Returns a cluster by ID, in any project.
 pub fn by_id(view: &(impl View + ?Sized), id: ClusterId) -> Result<Option<Cluster>, Fault> {
     record::get(view, id.bytes())
 }
 
-/// A visible cluster by id or name.
+/// Finds a visible cluster by ID or name.
 pub fn find(view: &(impl View + ?Sized), ident: Ident<'_>, scope: Scope<'_>) -> Result<Found<Cluster>, Fault> {
     match ident {
         Ident::Id(uuid) => Ok(by_id(view, ClusterId::new(uuid))?.filter(|cluster| scope.sees(&cluster.project_id)).into()),
@@ -26,7 +26,7 @@ pub fn find(view: &(impl View + ?Sized), ident: Ident<'_>, scope: Scope<'_>) -> 
     }
 }
 
-/// One page of the visible clusters.
+/// Returns one page of the visible clusters.
 pub fn list(view: &(impl View + ?Sized), scope: Scope<'_>, page: &Page) -> Result<Vec<Cluster>, Fault> {
     match scope {
         Scope::All => record::page(view, Index::ClusterBySerial, &[], page),
@@ -34,7 +34,7 @@ pub fn list(view: &(impl View + ?Sized), scope: Scope<'_>, page: &Page) -> Resul
     }
 }
 
-/// One page of the visible clusters, in order of names.
+/// Returns one page of the visible clusters, ordered by name.
 pub fn list_by_name(view: &(impl View + ?Sized), scope: Scope<'_>, page: &NamePage<'_>) -> Result<Vec<Cluster>, Fault> {
     match scope {
         Scope::All => record::page(view, Index::ClusterByName, &[], page),
@@ -42,13 +42,13 @@ pub fn list_by_name(view: &(impl View + ?Sized), scope: Scope<'_>, page: &NamePa
     }
 }
 
-/// How many clusters a project has, whatever their status.
+/// Returns the number of a project's clusters, in any status.
 pub fn count_of_project(view: &(impl View + ?Sized), project: &str) -> Result<u64, Fault> {
     Ok(Usage::read(view, project)?.clusters)
 }
 
-/// Ids of all clusters in order of creation.
+/// Returns the IDs of all clusters in order of creation.
 pub fn ids(view: &(impl View + ?Sized)) -> Result<Vec<ClusterId>, Fault> {
     let rows = record::rows(view, Index::ClusterBySerial, &[], &Page::ALL)?;
-    Ok(rows.iter().filter_map(|row| uuid::Uuid::from_slice(u64::behind(row)?).ok()).map(ClusterId::new).collect())
+    Ok(rows.iter().filter_map(|row| uuid::Uuid::from_slice(u64::record_key(row)?).ok()).map(ClusterId::new).collect())
 }

@@ -1,14 +1,15 @@
-//! A stuck status is set by hand: for administrators, after they have put the world right by other means.
+//! Lets an administrator set the status of a stuck cluster after repairing it by other means.
 //!
-//! Nothing outside is touched. The cluster's own open operation is cancelled, so nobody goes on leading it elsewhere; who did it, from what
-//! to what, and why, stands in the event. A node group that was to go is still to go: it wants no machines any more, and would be none otherwise.
+//! No external resource is touched. The cluster's open operation is cancelled, so its owner stops acting on it, and an event records the
+//! user, both statuses and the reason. A node group marked for deletion stays marked, because its size is already zero.
 
 use crate::{
     Change,
     cluster::{Cluster, Status, create::set_group_status, update::visible},
     command::ClusterReset,
-    context::{Answer, Context, Stop, done_to, refuse},
-    event::Note,
+    context::{Abort, CommandResult, Context, done_to, refuse},
+    event::EventDraft,
+    message::Message,
     nodegroup::NodeGroup,
     operation::{
         self, State,
@@ -18,13 +19,13 @@ use crate::{
     record,
 };
 
-/// The status words that can be set: every end that this program gives by itself.
+/// The statuses that can be set: the final ones that Jeroboam itself produces.
 pub const ENDS: [Status; 5] =
     [Status::CreateComplete, Status::CreateFailed, Status::UpdateComplete, Status::UpdateFailed, Status::DeleteFailed];
 
 /// Sets the status of a cluster.
-pub(crate) fn reset(context: &mut Context<'_>, command: &ClusterReset) -> Answer {
-    let status = allowed(context, command)?;
+pub(crate) fn reset(context: &mut Context<'_>, command: &ClusterReset) -> CommandResult {
+    let status = validate(context, command)?;
     let previous = visible(context, command.id)?;
     if previous.status() == status {
         return done_to(previous.id.bytes(), previous.revision);
@@ -48,7 +49,7 @@ pub(crate) fn reset(context: &mut Context<'_>, command: &ClusterReset) -> Answer
     record::replace(context.tables, Some(&previous), &cluster);
     context.changes.push(Change::Cluster(cluster.id));
     let words = format!("{} to {}: {}", previous.status().word(), status.word(), command.reason);
-    context.event(Note::cluster(&cluster, "reset").detail(words));
+    context.event(EventDraft::cluster(&cluster, "reset").detail(words));
     let whole = matches!(previous.status(), Status::DeleteInProgress | Status::DeleteFailed);
     let going = |group: &NodeGroup| group.leaves() && !whole;
     set_group_status(context, &cluster, Status::DeleteFailed, reason.as_deref(), going)?;
@@ -56,15 +57,15 @@ pub(crate) fn reset(context: &mut Context<'_>, command: &ClusterReset) -> Answer
     done_to(cluster.id.bytes(), cluster.revision)
 }
 
-fn allowed(context: &Context<'_>, command: &ClusterReset) -> Result<Status, Stop> {
+fn validate(context: &Context<'_>, command: &ClusterReset) -> Result<Status, Abort> {
     if !context.actor.all_projects {
-        return refuse(Class::Forbidden, "reset-forbidden", "only an administrator sets a status by hand");
+        return refuse(Class::Forbidden, "reset-forbidden", Message::ResetForbidden);
     }
     match Status::try_from(command.status) {
         Ok(status) if ENDS.contains(&status) => Ok(status),
         _ => {
             let words: Vec<_> = ENDS.iter().map(|status| status.word()).collect();
-            refuse(Class::Invalid, "status-invalid", format!("a status is set to one of {}", words.join(", ")))
+            refuse(Class::Invalid, "status-invalid", Message::ResetStatusInvalid { allowed: words.join(", ") })
         }
     }
 }

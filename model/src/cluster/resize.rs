@@ -6,12 +6,14 @@ use crate::{
     cluster::{
         Cluster,
         create::accepted,
-        update::{changeable, visible},
+        update::{ensure_changeable, visible},
     },
     command::ClusterResize,
-    context::{Answer, Context, Stop, refuse, still_at},
+    context::{Abort, CommandResult, Context, check_revision, refuse},
     id::{NodeGroupId, OperationId},
-    legacy, node,
+    legacy,
+    message::Message,
+    node,
     nodegroup::{
         self, DEFAULT_WORKER, NodeGroup, ROLE_MASTER,
         change::{self, Edit, Slot, Submission},
@@ -23,12 +25,12 @@ use crate::{
     version::Gate,
 };
 
-/// A change of size that may be accepted.
+/// A resize that has passed the initial checks.
 pub(crate) struct Target<'a> {
     pub(crate) kind: Kind,
     pub(crate) group: Option<NodeGroupId>,
     pub(crate) node_count: u32,
-    /// What the machines are called that go first.
+    /// The nodes to remove first.
     pub(crate) named: &'a [String],
     pub(crate) batch_max: u32,
     pub(crate) operation: OperationId,
@@ -36,15 +38,15 @@ pub(crate) struct Target<'a> {
     pub(crate) rollback: Option<OperationId>,
 }
 
-/// Leads a node group to a size.
-pub(crate) fn resize(context: &mut Context<'_>, command: &ClusterResize) -> Answer {
+/// Resizes a node group.
+pub(crate) fn resize(context: &mut Context<'_>, command: &ClusterResize) -> CommandResult {
     let cluster = visible(context, command.id)?;
-    still_at(command.expected_revision, cluster.revision)?;
-    operation::free(context, command.operation)?;
+    check_revision(command.expected_revision, cluster.revision)?;
+    operation::ensure_unused_id(context, command.operation)?;
     let group = group(context, &cluster, command.group)?;
-    bounded(&group, command.node_count)?;
-    changeable(&cluster, true)?;
-    operation::room(context, &cluster)?;
+    validate_size(&group, command.node_count)?;
+    ensure_changeable(&cluster, true)?;
+    operation::ensure_capacity(context, &cluster)?;
     let target = Target {
         kind: Kind::ClusterResize,
         group: Some(group.id),
@@ -58,51 +60,50 @@ pub(crate) fn resize(context: &mut Context<'_>, command: &ClusterResize) -> Answ
     submit(context, (&cluster, cluster.clone()), &target)
 }
 
-/// Whether a node group is the one that a change of size is about.
-pub(crate) fn about(target: Option<NodeGroupId>, group: &NodeGroup) -> bool {
+/// Returns whether `group` is the target of a resize; `None` means `default-worker`.
+pub(crate) fn is_target(target: Option<NodeGroupId>, group: &NodeGroup) -> bool {
     target.map_or(group.name == DEFAULT_WORKER, |id| group.id == id)
 }
 
-/// The node group that is meant.
-pub(crate) fn group(context: &Context<'_>, cluster: &Cluster, target: Option<NodeGroupId>) -> Result<NodeGroup, Stop> {
+/// Returns the target node group.
+pub(crate) fn group(context: &Context<'_>, cluster: &Cluster, target: Option<NodeGroupId>) -> Result<NodeGroup, Abort> {
     let groups = nodegroup::query::of_cluster(context.tables, cluster.id)?;
-    match groups.into_iter().find(|group| about(target, group)) {
+    match groups.into_iter().find(|group| is_target(target, group)) {
         Some(group) => Ok(group),
         None => refuse(Class::Missing, "nodegroup-missing", "the cluster has no such node group"),
     }
 }
 
-/// Refuses a group that is to go.
-pub(crate) fn stays(group: &NodeGroup) -> Result<(), Stop> {
+/// Refuses a group that is marked for deletion.
+pub(crate) fn ensure_not_deleting(group: &NodeGroup) -> Result<(), Abort> {
     if group.leaves() {
-        let message = format!("node group {} is to go; delete it again, or make another one", group.name);
+        let message = Message::GroupDeleting { group: group.name.clone() };
         return refuse(Class::Invalid, "nodegroup-going", message);
     }
     Ok(())
 }
 
 /// Refuses a size that the group may not have.
-fn bounded(group: &NodeGroup, node_count: u32) -> Result<(), Stop> {
+fn validate_size(group: &NodeGroup, node_count: u32) -> Result<(), Abort> {
     if group.role == ROLE_MASTER {
-        return refuse(Class::Invalid, "masters-fixed", "the number of masters is fixed when a cluster is made");
+        return refuse(Class::Invalid, "masters-fixed", Message::MastersFixed);
     }
-    stays(group)?;
+    ensure_not_deleting(group)?;
     let max = group.max_node_count.filter(|max| *max != 0);
     if node_count < group.min_node_count || max.is_some_and(|max| node_count > max) {
-        let most = max.map_or_else(|| "any number of".to_owned(), |max| format!("at most {max}"));
-        let message = format!("node group {} has at least {} and {most} nodes, not {node_count}", group.name, group.min_node_count);
+        let message = Message::ResizeOutOfBounds { group: group.name.clone(), count: node_count, min: group.min_node_count, max };
         return refuse(Class::Invalid, "node-count-out-of-bounds", message);
     }
     Ok(())
 }
 
 /// Accepts a resize. `cluster` is `previous` with the other changes of the same request.
-pub(crate) fn submit(context: &mut Context<'_>, (previous, cluster): (&Cluster, Cluster), target: &Target<'_>) -> Answer {
+pub(crate) fn submit(context: &mut Context<'_>, (previous, cluster): (&Cluster, Cluster), target: &Target<'_>) -> CommandResult {
     if !context.is_open(Gate::MergedGroupChanges) {
         return legacy::resize::lead(context, (previous, cluster), target);
     }
     let before = group(context, previous, target.group)?;
-    bounded(&before, target.node_count)?;
+    validate_size(&before, target.node_count)?;
     let slot = Slot::find(context, previous, Some(&before))?;
     let remove = node::reference::resolve(context.tables, &before, target.named)?;
     record::replace(context.tables, Some(previous), &cluster);
@@ -118,7 +119,7 @@ pub(crate) fn submit(context: &mut Context<'_>, (previous, cluster): (&Cluster, 
     Ok(accepted(&cluster, target.operation))
 }
 
-/// Sets the size of a node group; the one before.
+/// Sets the size of a node group and returns the previous one.
 pub(crate) fn set_node_count(
     context: &mut Context<'_>,
     cluster: &Cluster,
@@ -126,7 +127,7 @@ pub(crate) fn set_node_count(
     node_count: u32,
 ) -> Result<Option<u32>, Fault> {
     let groups = nodegroup::query::of_cluster(context.tables, cluster.id)?;
-    let Some(previous) = groups.into_iter().find(|group| about(target, group)) else {
+    let Some(previous) = groups.into_iter().find(|group| is_target(target, group)) else {
         return Ok(None);
     };
     let group = NodeGroup { node_count, revision: context.index, ..previous.clone() };

@@ -1,20 +1,20 @@
-//! A change of size that has failed is taken back, where that was asked for (Magnum's `PATCH /v1/clusters/{cluster}?rollback=True`).
+//! Rolls back a failed resize on request (Magnum's `PATCH /v1/clusters/{cluster}?rollback=True`).
 //!
-//! The entry that ends the change accepts an operation that leads to the size from before, so only events tell of `UPDATE_FAILED`. It is a change
-//! of size like any other, under the words `ROLLBACK_*`: machines that had gone do not come back, new ones take their places. What was called off has
-//! not failed, and is not taken back; nor is a rollback.
+//! The entry that fails the resize also accepts an operation that restores the previous size, so `UPDATE_FAILED` appears only in events.
+//! The rollback is an ordinary resize with `ROLLBACK_*` statuses: removed nodes are replaced by new ones. Cancelled operations and
+//! rollbacks are not rolled back.
 
 use crate::{
     cluster::{
         Cluster, Status,
         create::{begin, set_group_status, timeout_ms},
         query,
-        resize::about,
+        resize::is_target,
     },
     context::Context,
     legacy,
     nodegroup::{self, change::GroupChange, removal},
-    operation::{self, Kind, Operation, Request, Roll, State},
+    operation::{self, Kind, Operation, Request, Rollout, State},
     record,
     tables::Fault,
 };
@@ -29,7 +29,7 @@ pub(super) fn follow(context: &mut Context<'_>, ended: &Operation) -> Result<(),
     let group_changes: Vec<GroupChange> = ended.group_changes.iter().filter(resized).map(back).collect();
     let mut groups = nodegroup::query::of_cluster(context.tables, cluster.id)?;
     groups.retain(|group| match ended.group_changes.is_empty() {
-        true => ended.previous_node_count.is_some() && about(ended.group, group),
+        true => ended.previous_node_count.is_some() && is_target(ended.group, group),
         false => group_changes.iter().any(|change| change.group == group.id),
     });
     let taken = record::exists::<Operation>(context.tables, id.bytes())?;
@@ -45,12 +45,12 @@ pub(super) fn follow(context: &mut Context<'_>, ended: &Operation) -> Result<(),
     record::replace(context.tables, Some(&begun), &cluster);
     let rolled_back = |other: &nodegroup::NodeGroup| groups.iter().any(|group| group.id == other.id);
     set_group_status(context, &cluster, Status::RollbackInProgress, ended.reason.as_deref(), rolled_back)?;
-    let same_group = ended.kind().resizes() && about(ended.group, first);
+    let same_group = ended.kind().resizes() && is_target(ended.group, first);
     let request = Request {
         node_count: Some(first.node_count),
         rollback_of: Some(ended.id),
         group: if same_group { ended.group } else { Some(first.id) },
-        roll: (!waiting.is_empty()).then(|| Roll::new(0, waiting)),
+        roll: (!waiting.is_empty()).then(|| Rollout::new(0, waiting)),
         group_changes,
         ..Request::new(id, &cluster, if same_group { ended.kind() } else { Kind::ClusterResize }, timeout_ms(&cluster.wanted))
     };

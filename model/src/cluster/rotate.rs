@@ -1,64 +1,65 @@
-//! A cluster gets new authorities and new credentials. Each rotation has a number (`credentials`), so that a call that comes again brings no
-//! further ones.
+//! CA rotation, which also replaces the cluster's credentials. Each rotation has a number (`credentials`) that makes the driver call
+//! idempotent.
 //!
-//! The authorities were made and sealed before the rotation was proposed, and wait beside those in use: until it has succeeded, certificates
-//! are signed by the old ones. One that failed is done again with the same.
+//! The new CAs are generated and encrypted before the rotation is proposed, and staged beside the active ones, which keep signing until it
+//! succeeds. A retry uses the same staged CAs.
 
 use crate::{
     cluster::{
         Cluster, Status,
         create::{accepted, begin, set_group_status, timeout_ms},
-        credentials::numbered,
+        credentials::assign_credentials_number,
         update::visible,
-        upgrade::idle,
+        upgrade::ensure_idle,
+    },
+    cluster_secrets::{
+        self, Purpose, Secrets,
+        apply::{ExpectedCas, validate_secrets},
     },
     command::ClusterRotate,
-    context::{Answer, Context, Stop, refuse, still_at},
+    context::{Abort, CommandResult, Context, check_revision, refuse},
     id::{ClusterId, OperationId},
+    message::Message,
     operation::{self, Kind, Operation, Request},
     outcome::Class,
-    safe::{
-        self, Purpose, Secrets,
-        apply::{Brings, acceptable},
-    },
     template,
 };
 
-/// Gives a cluster new credentials.
-pub(crate) fn rotate(context: &mut Context<'_>, command: &ClusterRotate) -> Answer {
+/// Starts a CA rotation.
+pub(crate) fn rotate(context: &mut Context<'_>, command: &ClusterRotate) -> CommandResult {
     let cluster = visible(context, command.id)?;
-    still_at(command.expected_revision, cluster.revision)?;
-    operation::free(context, command.operation)?;
-    brought(context, &cluster, command.secrets.as_ref())?;
+    check_revision(command.expected_revision, cluster.revision)?;
+    operation::ensure_unused_id(context, command.operation)?;
+    validate_cas(context, &cluster, command.secrets.as_ref())?;
     let done = start(context, command.id, (command.operation, None))?;
     if let Some(secrets) = &command.secrets {
-        safe::apply::announce(context, command.id, secrets)?;
+        cluster_secrets::apply::stage_cas(context, command.id, secrets)?;
     }
     Ok(done)
 }
 
-/// Refuses a rotation that would bring a cluster no authorities, though it has some.
-fn brought(context: &Context<'_>, cluster: &Cluster, secrets: Option<&Secrets>) -> Result<(), Stop> {
+/// Refuses a rotation without new CAs, unless the cluster has no secrets.
+fn validate_cas(context: &Context<'_>, cluster: &Cluster, secrets: Option<&Secrets>) -> Result<(), Abort> {
     match secrets {
-        Some(secrets) => acceptable(context, cluster.id, secrets, Brings::Authorities(Purpose::of(&cluster.coe))),
-        None if safe::query::of(context.tables, cluster.id)?.is_some() => {
-            refuse(Class::Invalid, "authorities-incomplete", "a rotation brings one authority for each purpose of the engine, with its key")
+        Some(secrets) => validate_secrets(context, cluster.id, secrets, ExpectedCas::Purposes(Purpose::of(&cluster.coe))),
+        None if cluster_secrets::query::of(context.tables, cluster.id)?.is_some() => {
+            refuse(Class::Invalid, "authorities-incomplete", Message::RotationCasMissing)
         }
         None => Ok(()),
     }
 }
 
-/// Brings the same credentials again.
-pub(crate) fn again(context: &mut Context<'_>, old: &Operation, id: OperationId) -> Answer {
+/// Retries a rotation with the same CAs and credentials number.
+pub(crate) fn retry(context: &mut Context<'_>, old: &Operation, id: OperationId) -> CommandResult {
     start(context, old.cluster, (id, Some(old)))
 }
 
-fn start(context: &mut Context<'_>, cluster: ClusterId, (id, old): (OperationId, Option<&Operation>)) -> Answer {
+fn start(context: &mut Context<'_>, cluster: ClusterId, (id, old): (OperationId, Option<&Operation>)) -> CommandResult {
     let previous = visible(context, cluster)?;
-    idle(&previous)?;
-    operation::room(context, &previous)?;
-    secured(context, &previous.template_id)?;
-    let (counted, credentials) = numbered(previous, old);
+    ensure_idle(&previous)?;
+    operation::ensure_capacity(context, &previous)?;
+    ensure_tls(context, &previous.template_id)?;
+    let (counted, credentials) = assign_credentials_number(previous, old);
     let cluster = begin(context, &counted, Status::UpdateInProgress, id);
     set_group_status(context, &cluster, Status::UpdateInProgress, None, |group| group.is_default)?;
     let request = Request {
@@ -70,15 +71,11 @@ fn start(context: &mut Context<'_>, cluster: ClusterId, (id, old): (OperationId,
     Ok(accepted(&cluster, id))
 }
 
-/// Refuses a cluster without an authority.
-fn secured(context: &Context<'_>, id: &crate::id::TemplateId) -> Result<(), Stop> {
+/// Refuses a cluster that has TLS disabled, and therefore no CA.
+fn ensure_tls(context: &Context<'_>, id: &crate::id::TemplateId) -> Result<(), Abort> {
     let template = template::query::by_id(context.tables, *id)?;
-    if template.is_some_and(|template| template.wish.tls_disabled) {
-        return refuse(
-            Class::Invalid,
-            "tls-disabled",
-            "the cluster works without TLS: it has no authority whose certificate could be replaced",
-        );
+    if template.is_some_and(|template| template.spec.tls_disabled) {
+        return refuse(Class::Invalid, "tls-disabled", Message::TlsDisabled);
     }
     Ok(())
 }

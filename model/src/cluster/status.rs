@@ -1,9 +1,9 @@
-//! Magnum's 18 status words and which steps between them are allowed.
+//! Magnum's 18 cluster statuses.
 
-/// Magnum's `ClusterStatus`; node groups use the same words.
+/// Magnum's `ClusterStatus`, which node groups use too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
-#[allow(missing_docs, reason = "the words are Magnum's own and say what they say")]
+#[allow(missing_docs, reason = "Magnum's status names are self-explanatory")]
 pub enum Status {
     CreateInProgress = 0,
     CreateFailed = 1,
@@ -26,7 +26,7 @@ pub enum Status {
 }
 
 impl Status {
-    /// The word on the wire, such as `CREATE_IN_PROGRESS`.
+    /// Returns the name used in the API, such as `CREATE_IN_PROGRESS`.
     pub fn word(self) -> &'static str {
         match self {
             Self::CreateInProgress => "CREATE_IN_PROGRESS",
@@ -50,12 +50,12 @@ impl Status {
         }
     }
 
-    /// Whether an operation is running.
+    /// Returns whether an operation is running.
     pub fn in_progress(self) -> bool {
         matches!(self, Self::CreateInProgress | Self::UpdateInProgress | Self::DeleteInProgress | Self::RollbackInProgress)
     }
 
-    /// Whether nothing runs and the last change went well: all of Magnum's `*_COMPLETE` but a deletion's.
+    /// Returns whether the last operation succeeded: any `*_COMPLETE` status except `DELETE_COMPLETE`.
     pub fn idle(self) -> bool {
         matches!(
             self,
@@ -70,12 +70,12 @@ impl Status {
         )
     }
 
-    /// Whether an ordinary change (update, upgrade, rotation, replacement of a machine) may begin: also where the last one failed.
+    /// Returns whether an update, upgrade, rotation or healing may start. It may also after a failed one.
     pub fn changeable(self) -> bool {
         self.idle() || matches!(self, Self::UpdateFailed | Self::RollbackFailed)
     }
 
-    /// Whether it ended badly.
+    /// Returns whether this is a `*_FAILED` status.
     pub fn failed(self) -> bool {
         matches!(self, Self::CreateFailed | Self::UpdateFailed | Self::DeleteFailed | Self::RollbackFailed | Self::ResumeFailed)
     }

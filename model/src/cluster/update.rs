@@ -1,4 +1,4 @@
-//! A cluster is changed: its size begins an operation (`resize`), its health does not.
+//! Cluster updates. A new size starts an operation (`resize`); a health report does not.
 
 use crate::{
     Change,
@@ -7,34 +7,34 @@ use crate::{
         resize::{Target, submit},
     },
     command::{ClusterUpdate, HealthReport},
-    context::{Answer, Context, Stop, refuse, still_at},
-    event::Note,
+    context::{Abort, CommandResult, Context, check_revision, refuse},
+    event::EventDraft,
     id::ClusterId,
     operation::{self, Kind},
     outcome::{Class, Done},
     record,
 };
 
-/// The cluster if the asking one sees it.
-pub(crate) fn visible(context: &Context<'_>, id: ClusterId) -> Result<Cluster, Stop> {
+/// Returns the cluster if it is visible to the actor.
+pub(crate) fn visible(context: &Context<'_>, id: ClusterId) -> Result<Cluster, Abort> {
     match query::by_id(context.tables, id)?.filter(|cluster| context.scope().sees(&cluster.project_id)) {
         Some(cluster) => Ok(cluster),
         None => refuse(Class::Missing, "cluster-missing", format!("cluster {id} could not be found")),
     }
 }
 
-/// Changes a cluster. A size that is the present one runs through the same states, so that a client sees them.
-pub(crate) fn update(context: &mut Context<'_>, command: &ClusterUpdate) -> Answer {
+/// Updates a cluster. A resize to the current size still passes through the usual statuses, so that clients see them.
+pub(crate) fn update(context: &mut Context<'_>, command: &ClusterUpdate) -> CommandResult {
     let previous = visible(context, command.id)?;
-    still_at(command.expected_revision, previous.revision)?;
+    check_revision(command.expected_revision, previous.revision)?;
     let mut done = Done { object: previous.id.bytes().to_vec(), revision: previous.revision, ..Done::default() };
     if command.node_count.is_none() && command.health.is_none() {
         return Ok(done);
     }
-    changeable(&previous, command.node_count.is_some())?;
+    ensure_changeable(&previous, command.node_count.is_some())?;
     if command.node_count.is_some() {
-        operation::free(context, command.operation)?;
-        operation::room(context, &previous)?;
+        operation::ensure_unused_id(context, command.operation)?;
+        operation::ensure_capacity(context, &previous)?;
     }
     let mut cluster = previous.clone();
     if let Some(report) = &command.health {
@@ -58,24 +58,24 @@ pub(crate) fn update(context: &mut Context<'_>, command: &ClusterUpdate) -> Answ
         cluster.updated_ms = Some(context.wall_ms);
         record::replace(context.tables, Some(&previous), &cluster);
         context.changes.push(Change::Cluster(cluster.id));
-        context.event(Note::cluster(&cluster, "updated"));
+        context.event(EventDraft::cluster(&cluster, "updated"));
         done.revision = cluster.revision;
     }
     Ok(done)
 }
 
-/// Refuses a change in a status that does not take it.
-pub(crate) fn changeable(cluster: &Cluster, resize: bool) -> Result<(), Stop> {
+/// Refuses a change that the cluster's status does not allow.
+pub(crate) fn ensure_changeable(cluster: &Cluster, resize: bool) -> Result<(), Abort> {
     let status = cluster.status();
     if status.changeable() || (resize && status == Status::UpdateInProgress) {
         return Ok(());
     }
-    let way_on = match status {
+    let hint = match status {
         Status::CreateFailed => "; retry its operation or delete it",
         Status::DeleteFailed => "; delete it again",
         _ => "",
     };
-    let message = format!("cluster {} cannot be changed while its status is {}{way_on}", cluster.id, status.word());
+    let message = format!("cluster {} cannot be changed while its status is {}{hint}", cluster.id, status.word());
     refuse(Class::Invalid, "cluster-not-idle", message)
 }
 

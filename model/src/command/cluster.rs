@@ -1,53 +1,53 @@
-//! Clusters: what clients and administrators ask for, and the one thing that an owner asks for, a healing. What goes on afterwards is an
-//! operation, whose id was chosen with the command.
+//! Commands for clusters. All come from clients or administrators, except healing, which the owner requests. A command carries the ID of
+//! the operation that it starts.
 
 use std::collections::BTreeMap;
 
 use prost::Message;
 
 use crate::{
-    cluster::ClusterWish,
+    cluster::ClusterSpec,
+    cluster_secrets::Secrets,
     id::{ClusterId, NodeGroupId, NodeId, OperationId, TemplateId},
-    safe::Secrets,
 };
 
-/// Make a cluster.
+/// Create a cluster.
 #[derive(Clone, PartialEq, Message)]
 pub struct ClusterCreate {
-    /// Its id.
+    /// The cluster's ID.
     #[prost(message, required, tag = "1")]
     pub id: ClusterId,
-    /// Its template.
+    /// The template.
     #[prost(message, required, tag = "2")]
     pub template_id: TemplateId,
-    /// What is asked for, complete, template's values laid in.
+    /// The complete spec, with the template's values filled in.
     #[prost(message, required, tag = "3")]
-    pub wish: ClusterWish,
-    /// Machines of `default-worker`.
+    pub spec: ClusterSpec,
+    /// The size of `default-worker`.
     #[prost(uint32, tag = "4")]
     pub node_count: u32,
-    /// Machines of `default-master`.
+    /// The size of `default-master`.
     #[prost(uint32, tag = "5")]
     pub master_count: u32,
-    /// Id of `default-worker`.
+    /// ID of `default-worker`.
     #[prost(message, required, tag = "6")]
     pub worker_group: NodeGroupId,
-    /// Id of `default-master`.
+    /// ID of `default-master`.
     #[prost(message, required, tag = "7")]
     pub master_group: NodeGroupId,
-    /// Id of the create operation.
+    /// ID of the create operation.
     #[prost(message, required, tag = "8")]
     pub operation: OperationId,
     /// Name of the provisioning driver.
     #[prost(string, tag = "9")]
     pub driver: String,
-    /// Clusters the project may have when it has no quota of its own.
+    /// The cluster limit that applies if the project has no quota.
     #[prost(uint32, tag = "10")]
     pub default_quota: u32,
-    /// Its first authorities, sealed; none from a member that has no key to seal with.
+    /// The encrypted initial CAs; `None` from a member without an encryption key.
     #[prost(message, optional, tag = "70")]
     pub secrets: Option<Secrets>,
-    /// Only if the template has this revision, from which the wish was made; 0: any.
+    /// The template revision that the spec is based on, or 0 for any.
     #[prost(uint64, tag = "130")]
     pub template_revision: u64,
     /// Settings of the request that have no effect, for the cluster's events. Ignored below cluster version 7.
@@ -55,13 +55,13 @@ pub struct ClusterCreate {
     pub warning: Option<String>,
 }
 
-/// Change a cluster.
+/// Update a cluster.
 #[derive(Clone, PartialEq, Message)]
 pub struct ClusterUpdate {
-    /// Which.
+    /// The cluster.
     #[prost(message, required, tag = "1")]
     pub id: ClusterId,
-    /// Only if it has this revision; 0: any.
+    /// The required revision, or 0 for any.
     #[prost(uint64, tag = "2")]
     pub expected_revision: u64,
     /// New size of `default-worker`, if it changes.
@@ -70,10 +70,10 @@ pub struct ClusterUpdate {
     /// New health, if an agent pushes one.
     #[prost(message, optional, tag = "4")]
     pub health: Option<HealthReport>,
-    /// Id of the update operation (used when there is something to do).
+    /// ID of the update operation (used if there is work to do).
     #[prost(message, required, tag = "5")]
     pub operation: OperationId,
-    /// Id of the operation that leads back to the present size, should that one fail; absent: the machines stay as the failure leaves them.
+    /// ID of the operation that restores the current size if the update fails. If absent, there is no rollback.
     #[prost(message, optional, tag = "6")]
     pub rollback: Option<OperationId>,
 }
@@ -87,7 +87,7 @@ pub struct HealthReport {
     /// Whether `reason` replaces the old one.
     #[prost(bool, tag = "2")]
     pub has_reason: bool,
-    /// Why, per part.
+    /// The reason for the health, per component.
     #[prost(btree_map = "string, string", tag = "3")]
     pub reason: BTreeMap<String, String>,
 }
@@ -95,38 +95,38 @@ pub struct HealthReport {
 /// Delete a cluster: any status; its open operations are superseded.
 #[derive(Clone, PartialEq, Message)]
 pub struct ClusterDelete {
-    /// Which.
+    /// The cluster.
     #[prost(message, required, tag = "1")]
     pub id: ClusterId,
-    /// Only if it has this revision; 0: any.
+    /// The required revision, or 0 for any.
     #[prost(uint64, tag = "2")]
     pub expected_revision: u64,
-    /// Id of the delete operation; ignored when a deletion is already open.
+    /// ID of the delete operation; ignored when a deletion is already open.
     #[prost(message, required, tag = "3")]
     pub operation: OperationId,
-    /// Whether it ends soon in any case and leaves behind what cannot be removed; an open deletion becomes such a one.
+    /// Whether to end soon in any case, leaving behind resources that cannot be deleted. Also applies to an open deletion.
     #[prost(bool, tag = "50")]
     pub force: bool,
 }
 
-/// Delete several clusters, each as if alone. Those that are gone or have changed meanwhile are passed over.
+/// Delete several clusters independently, skipping those that are gone or have changed.
 #[derive(Clone, PartialEq, Message)]
 pub struct ClustersDelete {
-    /// Which.
+    /// The deletions.
     #[prost(message, repeated, tag = "1")]
     pub deletes: Vec<ClusterDelete>,
 }
 
-/// Lead a node group to a size; machines that are named go first.
+/// Resize a node group. Named nodes are removed first.
 #[derive(Clone, PartialEq, Message)]
 pub struct ClusterResize {
-    /// Which cluster.
+    /// The cluster.
     #[prost(message, required, tag = "1")]
     pub id: ClusterId,
-    /// Only if it has this revision; 0: any.
+    /// The required revision, or 0 for any.
     #[prost(uint64, tag = "2")]
     pub expected_revision: u64,
-    /// Which of its node groups; none: `default-worker`.
+    /// The node group; `default-worker` if absent.
     #[prost(message, optional, tag = "3")]
     pub group: Option<NodeGroupId>,
     /// The new size.
@@ -135,33 +135,33 @@ pub struct ClusterResize {
     /// Nodes to remove, in any form that `node::reference` resolves.
     #[prost(string, repeated, tag = "5")]
     pub remove: Vec<String>,
-    /// At most so many are removed at a time; 0: all at once.
+    /// The maximum number of nodes removed at a time; 0 for no limit.
     #[prost(uint32, tag = "6")]
     pub max_batch_size: u32,
-    /// Id of the operation.
+    /// ID of the operation.
     #[prost(message, required, tag = "7")]
     pub operation: OperationId,
 }
 
-/// Lead a cluster to another template.
+/// Upgrade a cluster to another template.
 #[derive(Clone, PartialEq, Message)]
 pub struct ClusterUpgrade {
-    /// Which cluster.
+    /// The cluster.
     #[prost(message, required, tag = "1")]
     pub id: ClusterId,
-    /// Only if it has this revision; 0: any.
+    /// The required revision, or 0 for any.
     #[prost(uint64, tag = "2")]
     pub expected_revision: u64,
-    /// The template; of the same coe.
+    /// The target template, which must have the same COE.
     #[prost(message, required, tag = "3")]
     pub template: TemplateId,
-    /// One further node group, to the cluster's own template; none, or a default one: masters and workers that came with the cluster.
+    /// An additional node group to upgrade to the cluster's template. If absent or a default group, both default groups are upgraded.
     #[prost(message, optional, tag = "4")]
     pub group: Option<NodeGroupId>,
-    /// At most so many machines are out of service at a time; at least 1. Of masters it is always one.
+    /// The maximum number of unavailable nodes, at least 1. Masters are always upgraded one at a time.
     #[prost(uint32, tag = "5")]
     pub max_batch_size: u32,
-    /// Id of the operation.
+    /// ID of the operation.
     #[prost(message, required, tag = "6")]
     pub operation: OperationId,
     /// Settings of the request that have no effect, for the cluster's events. Ignored below cluster version 7.
@@ -169,68 +169,67 @@ pub struct ClusterUpgrade {
     pub warning: Option<String>,
 }
 
-/// Give a cluster a new authority and new credentials.
+/// Rotate a cluster's CAs and credentials.
 #[derive(Clone, PartialEq, Message)]
 pub struct ClusterRotate {
-    /// Which cluster.
+    /// The cluster.
     #[prost(message, required, tag = "1")]
     pub id: ClusterId,
-    /// Only if it has this revision; 0: any.
+    /// The required revision, or 0 for any.
     #[prost(uint64, tag = "2")]
     pub expected_revision: u64,
-    /// Id of the operation.
+    /// ID of the operation.
     #[prost(message, required, tag = "3")]
     pub operation: OperationId,
-    /// The authorities it brings, sealed; none from a member that has no key to seal with.
+    /// The encrypted new CAs; `None` from a member without an encryption key.
     #[prost(message, optional, tag = "70")]
     pub secrets: Option<Secrets>,
 }
 
-/// Give a cluster new credentials; its authority stays.
+/// Rotate a cluster's credentials, keeping its CAs.
 #[derive(Clone, PartialEq, Message)]
 pub struct ClusterCredentials {
-    /// Which cluster.
+    /// The cluster.
     #[prost(message, required, tag = "1")]
     pub id: ClusterId,
-    /// Only if it has this revision; 0: any.
+    /// The required revision, or 0 for any.
     #[prost(uint64, tag = "2")]
     pub expected_revision: u64,
-    /// Id of the operation.
+    /// ID of the operation.
     #[prost(message, required, tag = "3")]
     pub operation: OperationId,
-    /// With what a trust is lent to it, sealed; none where no trusts are configured.
+    /// The encrypted credentials for a new trust; `None` if trusts are disabled.
     #[prost(message, optional, tag = "120")]
     pub secrets: Option<Secrets>,
 }
 
-/// An owner wants a machine replaced that has not been ready for as long as the cluster's policy says.
+/// Replace a node that has been unready for the cluster's auto-healing delay. Proposed by the owner.
 #[derive(Clone, PartialEq, Message)]
 pub struct ClusterHeal {
-    /// Which cluster.
+    /// The cluster.
     #[prost(message, required, tag = "1")]
     pub id: ClusterId,
     /// The owner's epoch; an old one is refused as stale.
     #[prost(uint64, tag = "2")]
     pub epoch: u64,
-    /// The machine.
+    /// The node.
     #[prost(message, required, tag = "3")]
     pub node: NodeId,
-    /// Id of the operation.
+    /// ID of the operation.
     #[prost(message, required, tag = "4")]
     pub operation: OperationId,
 }
 
-/// Set the status of a cluster by hand: for administrators, when the world has been put right by other means. Its own open operation is
-/// cancelled.
+/// Set a cluster's status and cancel its open operation. For administrators who have repaired the cluster by other means.
 #[derive(Clone, PartialEq, Message)]
 pub struct ClusterReset {
-    /// Which.
+    /// The cluster.
     #[prost(message, required, tag = "1")]
     pub id: ClusterId,
-    /// The new status; one that is not in progress.
+    /// The new status, which must not be in progress.
     #[prost(enumeration = "crate::cluster::Status", tag = "2")]
     pub status: i32,
-    /// Why, in words; kept in the event and shown as the status reason.
+    /// The reason, recorded in the event and shown as the status reason.
     #[prost(string, tag = "3")]
     pub reason: String,
 }

@@ -1,60 +1,60 @@
-//! Containers: making one and acting on one are operations; a change touches the record only.
+//! Commands for containers. Creation and actions start operations; an update changes only the record.
 
 use prost::Message;
 
 use crate::{
-    container::ContainerWish,
+    container::ContainerSpec,
     id::{ClusterId, ContainerId, OperationId},
     operation::Kind,
 };
 
-/// Make a container and its create operation.
+/// Create a container and its create operation.
 #[derive(Clone, PartialEq, Message)]
 pub struct ContainerCreate {
-    /// Its id.
+    /// The container's ID.
     #[prost(message, required, tag = "1")]
     pub id: ContainerId,
-    /// Its cluster, which must be there, visible, and not being deleted.
+    /// The cluster, which must be visible and not being deleted.
     #[prost(message, required, tag = "2")]
     pub cluster: ClusterId,
-    /// What is asked for, complete.
+    /// The complete spec.
     #[prost(message, required, tag = "3")]
-    pub wish: ContainerWish,
-    /// Id of the create operation.
+    pub spec: ContainerSpec,
+    /// ID of the create operation.
     #[prost(message, required, tag = "4")]
     pub operation: OperationId,
-    /// How long the operation may take, milliseconds of log time.
+    /// The operation's timeout, in milliseconds of log time.
     #[prost(uint64, tag = "5")]
     pub timeout_ms: u64,
 }
 
-/// Change a container's record only (classic PATCH has no effect on the engine).
+/// Update a container's record only (classic PATCH has no effect on the engine).
 #[derive(Clone, PartialEq, Message)]
 pub struct ContainerUpdate {
-    /// Which.
+    /// The container.
     #[prost(message, required, tag = "1")]
     pub id: ContainerId,
-    /// The revision the new wish was made from.
+    /// The revision that the new spec is based on.
     #[prost(uint64, tag = "2")]
     pub expected_revision: u64,
-    /// The complete new wish.
+    /// The complete new spec.
     #[prost(message, required, tag = "3")]
-    pub wish: ContainerWish,
+    pub spec: ContainerSpec,
 }
 
 /// Start, stop, pause, unpause, reboot, delete or execute: accepted as an operation.
 #[derive(Clone, PartialEq, Message)]
 pub struct ContainerAct {
-    /// Which.
+    /// The container.
     #[prost(message, required, tag = "1")]
     pub id: ContainerId,
-    /// What.
+    /// The action.
     #[prost(enumeration = "Kind", tag = "2")]
     pub kind: i32,
-    /// Id of the operation.
+    /// ID of the operation.
     #[prost(message, required, tag = "3")]
     pub operation: OperationId,
-    /// How long it may take, milliseconds of log time.
+    /// The operation's timeout, in milliseconds of log time.
     #[prost(uint64, tag = "4")]
     pub timeout_ms: u64,
     /// The command line of an execute.

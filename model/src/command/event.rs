@@ -1,14 +1,14 @@
-//! The event log: how much of it is kept. Events themselves have no command, they come of the entries that they tell of.
+//! The command for event retention. Events have no command of their own: the entry that causes one writes it.
 
 use prost::Message;
 
-/// How many events are kept.
+/// Set the event retention.
 #[derive(Clone, PartialEq, Message)]
 pub struct EventsKeep {
-    /// At least.
+    /// The minimum number of events to keep.
     #[prost(uint64, tag = "1")]
     pub keep: u64,
-    /// Besides, while a sink has not been given them.
+    /// The number of additional events to keep for sinks that lag.
     #[prost(uint64, tag = "2")]
     pub backlog: u64,
 }

@@ -1,31 +1,31 @@
-//! Federations are made, changed and removed: one message, for a change shows what is asked for whole, as the two others do.
+//! The command for federations. Create, update and delete share one message.
 
 use prost::Message;
 
 use crate::federation::Federation;
 
-/// Make, change or remove a federation.
+/// Create, update or delete a federation.
 #[derive(Clone, PartialEq, Message)]
 pub struct FederationSet {
-    /// What is asked for, complete; of one that is to go, its id only.
+    /// The complete federation; for a deletion, only its ID.
     #[prost(message, required, tag = "1")]
     pub federation: Federation,
-    /// Of a change: the revision it was made from. Of a removal: only if it has this revision; 0: any.
+    /// For an update, the revision that it is based on. For a deletion, the required revision, or 0 for any.
     #[prost(uint64, tag = "2")]
     pub expected_revision: u64,
-    /// Which of the three.
+    /// The action.
     #[prost(enumeration = "FederationChange", tag = "3")]
     pub change: i32,
 }
 
-/// What is done to a federation.
+/// The action of a [`FederationSet`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum FederationChange {
-    /// It is made.
+    /// Create the federation.
     Create = 0,
-    /// It is changed.
+    /// Update the federation.
     Update = 1,
-    /// It goes.
+    /// Delete the federation.
     Delete = 2,
 }

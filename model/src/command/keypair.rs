@@ -1,26 +1,26 @@
-//! Key pairs are made and removed.
+//! Commands for key pairs.
 
 use prost::Message;
 
 use crate::{
+    cluster_secrets::Secrets,
     id::{ClusterId, KeyPairId},
-    keypair::KeyPairWish,
-    safe::Secrets,
+    keypair::KeyPairSpec,
 };
 
-/// Make a key pair for the actor's project.
+/// Create a key pair for the actor's project.
 #[derive(Clone, PartialEq, Message)]
 pub struct KeyPairCreate {
-    /// Its id; a second one with the same id is refused.
+    /// The key pair's ID; a second one with the same ID is refused.
     #[prost(message, required, tag = "1")]
     pub id: KeyPairId,
-    /// Its cluster.
+    /// The cluster.
     #[prost(message, required, tag = "2")]
     pub cluster: ClusterId,
-    /// What is asked for.
+    /// The requested spec.
     #[prost(message, required, tag = "3")]
-    pub wish: KeyPairWish,
-    /// The data key under which the private key is sealed, if there is one.
+    pub spec: KeyPairSpec,
+    /// The data key that encrypts the private key, if there is one.
     #[prost(message, optional, tag = "4")]
     pub secrets: Option<Secrets>,
 }
@@ -28,10 +28,10 @@ pub struct KeyPairCreate {
 /// Remove a key pair.
 #[derive(Clone, PartialEq, Message)]
 pub struct KeyPairDelete {
-    /// Which.
+    /// The key pair.
     #[prost(message, required, tag = "1")]
     pub id: KeyPairId,
-    /// Only if it has this revision; 0: any.
+    /// The required revision, or 0 for any.
     #[prost(uint64, tag = "2")]
     pub expected_revision: u64,
 }

@@ -1,21 +1,21 @@
-//! Members join, start, drain and go; and the version of the whole, which no member may be behind.
+//! Commands for the members of the Raft group, and for the cluster version.
 
 use prost::Message;
 
 use crate::member::Member;
 
-/// A member joins. Its number is the outcome's `number`.
+/// Add a member. Its number is the outcome's `number`.
 #[derive(Clone, PartialEq, Message)]
 pub struct MemberJoin {
-    /// All but `number`, which the counter gives.
+    /// The member's record, except `number`, which apply assigns.
     #[prost(message, required, tag = "1")]
     pub member: Member,
 }
 
-/// A member has started.
+/// Record that a member has started.
 #[derive(Clone, PartialEq, Message)]
 pub struct MemberStarted {
-    /// All of it as it is now; `number` says which. An older incarnation than the stored one is refused.
+    /// The member's current record, identified by `number`. Refused if its incarnation is older than the stored one.
     #[prost(message, required, tag = "1")]
     pub member: Member,
 }
@@ -31,7 +31,7 @@ pub struct MemberDrain {
     pub draining: bool,
 }
 
-/// A member is gone for good: its clusters lose their owner, its remembered proposals go.
+/// Remove a member permanently. Its clusters lose their owner, and its stored outcomes are dropped.
 #[derive(Clone, PartialEq, Message)]
 pub struct MemberRemove {
     /// The member.

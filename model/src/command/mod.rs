@@ -1,14 +1,13 @@
-//! Commands: every way in which the state may change, one message each.
+//! Commands: one message for each way in which the state can change.
 //!
-//! A [`Proposal`] is what stands in a log entry: who asks, under which keys, which command. Everything random or timed was chosen before
-//! it was proposed. Messages are prost by hand, so the numbers here and in the files beside are the format on disk and between members: a
-//! number is never reused, and a new command is written only after the cluster version that knows it has been raised (`version`).
-//!
-//! Here stand the proposal and the list of all commands; the messages lie in a file per object, and are named without it.
+//! A log entry holds a [`Proposal`]: the actor, the deduplication keys and a command. Random values and times are chosen before it is
+//! proposed. The prost tags in these modules are the format on disk and between members: a tag is never reused, and a new command is
+//! written only after the cluster version that introduces it is reached (`version`).
 
 use prost::Message;
 
 mod cluster;
+mod cluster_secrets;
 mod container;
 mod event;
 mod federation;
@@ -16,11 +15,10 @@ mod keypair;
 mod member;
 mod node;
 mod nodegroup;
+mod observation;
 mod operation;
 mod ownership;
 mod quota;
-mod safe;
-mod sighting;
 mod sink;
 mod step;
 mod template;
@@ -31,6 +29,7 @@ pub use cluster::{
     ClusterCreate, ClusterCredentials, ClusterDelete, ClusterHeal, ClusterReset, ClusterResize, ClusterRotate, ClusterUpdate,
     ClusterUpgrade, ClustersDelete, HealthReport,
 };
+pub use cluster_secrets::{CaExpiryWarning, Reencrypted, Rewrapped, SecretsReseal, SecretsRotate};
 pub use container::{ContainerAct, ContainerCreate, ContainerUpdate};
 pub use event::EventsKeep;
 pub use federation::{FederationChange, FederationSet};
@@ -38,29 +37,28 @@ pub use keypair::{KeyPairCreate, KeyPairDelete};
 pub use member::{MemberDrain, MemberJoin, MemberRemove, MemberStarted, RaiseVersion};
 pub use node::{NodeCreate, NodeDelete, NodeUpdate};
 pub use nodegroup::{NodeGroupCreate, NodeGroupDelete, NodeGroupUpdate};
+pub use observation::{ContainerObservation, HealthLapse, Lapsed, Observation, Observe, WorkloadObservation};
 pub use operation::{Expire, OperationCancel, OperationEnd, OperationPause, OperationRetry};
 pub use ownership::{Assign, Assignment, Balance, Pin, Release};
 pub use quota::{QuotaDelete, QuotaSet};
-pub use safe::{AuthorityWarn, Resealed, Rewrapped, SecretsReseal, SecretsRotate};
-pub use sighting::{ContainerSighting, HealthLapse, Lapsed, Observe, Sighting, WorkloadSighting};
 pub use sink::{SinkAdvance, SinkClose, SinkOpen};
-pub use step::{Lent, StepBegin, StepEnd};
+pub use step::{DelegatedTrust, StepBegin, StepEnd};
 pub use template::{TemplateCreate, TemplateDelete, TemplateUpdate};
 pub use workload::{WorkloadCreate, WorkloadDelete, WorkloadExecute, WorkloadUpdate};
 
-/// What stands in a log entry.
+/// The payload of a log entry.
 #[derive(Clone, PartialEq, Message)]
 pub struct Proposal {
-    /// Which member proposed it and which of its proposals this is; makes an internal retry harmless.
+    /// Identifies the proposal, to deduplicate the member's own retries.
     #[prost(message, optional, tag = "1")]
     pub origin: Option<Origin>,
-    /// Who asks.
+    /// The caller.
     #[prost(message, optional, tag = "2")]
     pub actor: Option<Actor>,
     /// The client's idempotency key, if it sent one.
     #[prost(message, optional, tag = "3")]
     pub key: Option<IdempotencyKey>,
-    /// The proposing member's wall clock, milliseconds since 1970: for timestamps that people read, never for order or deadlines.
+    /// The proposer's wall clock, in Unix milliseconds. For display only, never for ordering or deadlines.
     #[prost(uint64, tag = "4")]
     pub wall_ms: u64,
     /// The cluster version a member must know to apply this.
@@ -74,21 +72,21 @@ pub struct Proposal {
     pub command: Option<Command>,
 }
 
-/// Identifies one proposal of one start of one member.
+/// Identifies one proposal of one incarnation of a member.
 #[derive(Clone, PartialEq, Message)]
 pub struct Origin {
     /// The member.
     #[prost(uint64, tag = "1")]
     pub member: u64,
-    /// Its start.
+    /// The member's incarnation.
     #[prost(uint64, tag = "2")]
     pub incarnation: u64,
-    /// Counts this start's proposals from 1.
+    /// The proposal's number within the incarnation, from 1.
     #[prost(uint64, tag = "3")]
     pub sequence: u64,
 }
 
-/// Who asks.
+/// The caller on whose behalf a command runs.
 #[derive(Clone, PartialEq, Message)]
 pub struct Actor {
     /// Keystone project.
@@ -97,13 +95,13 @@ pub struct Actor {
     /// Keystone user.
     #[prost(string, tag = "2")]
     pub user_id: String,
-    /// The request's id, `req-<uuid>`.
+    /// The request's ID, `req-<uuid>`.
     #[prost(string, tag = "3")]
     pub request_id: String,
-    /// Whether the policy lets it see and change other projects' objects by this command.
+    /// Whether the policy lets this command see and change other projects' objects.
     #[prost(bool, tag = "4")]
     pub all_projects: bool,
-    /// The id under which the client itself, or who asked it, knows the request; empty where it named none.
+    /// The client's global request ID; empty if it sent none.
     #[prost(string, tag = "90")]
     pub global_request_id: String,
     /// The limit for the resource that the command creates, if the project has no quota for it. `None`: unlimited. Ignored by all members
@@ -112,7 +110,7 @@ pub struct Actor {
     pub default_quota: Option<u32>,
 }
 
-/// A client's idempotency key with the digest of what it asked for.
+/// A client's idempotency key, with the digest of its request.
 #[derive(Clone, PartialEq, Message)]
 pub struct IdempotencyKey {
     /// The key as sent, at most 255 bytes; scoped to (project, user).
@@ -123,49 +121,49 @@ pub struct IdempotencyKey {
     pub digest: Vec<u8>,
 }
 
-/// Every way in which the state may change.
+/// A change to the state.
 #[derive(Clone, PartialEq, prost::Oneof)]
 pub enum Command {
-    /// A member joins and gets its number.
+    /// Add a member and assign its number.
     #[prost(message, tag = "16")]
     MemberJoin(MemberJoin),
-    /// A member has started: new incarnation, addresses, drivers.
+    /// Record a member's new incarnation, addresses and drivers.
     #[prost(message, tag = "17")]
     MemberStarted(MemberStarted),
     /// Begin or end draining a member.
     #[prost(message, tag = "18")]
     MemberDrain(MemberDrain),
-    /// A member is gone for good.
+    /// Remove a member permanently.
     #[prost(message, tag = "19")]
     MemberRemove(MemberRemove),
     /// Raise the cluster version.
     #[prost(message, tag = "20")]
     RaiseVersion(RaiseVersion),
-    /// Give clusters to members.
+    /// Assign clusters to members.
     #[prost(message, tag = "24")]
     Assign(Assign),
-    /// An owner gives a cluster back.
+    /// Release a cluster from its owner.
     #[prost(message, tag = "25")]
     Release(Release),
-    /// Bind a cluster to one member, or end that.
+    /// Pin a cluster to a member, or unpin it.
     #[prost(message, tag = "26")]
     Pin(Pin),
-    /// An operator wants the work spread evenly, or the leader finds that it is.
+    /// Request a rebalance, or mark it as finished.
     #[prost(message, tag = "70")]
     Balance(Balance),
-    /// Make a template.
+    /// Create a template.
     #[prost(message, tag = "32")]
     TemplateCreate(TemplateCreate),
-    /// Change a template.
+    /// Update a template.
     #[prost(message, tag = "33")]
     TemplateUpdate(TemplateUpdate),
     /// Remove a template.
     #[prost(message, tag = "34")]
     TemplateDelete(TemplateDelete),
-    /// Make a cluster with its two default node groups and its create operation.
+    /// Create a cluster with its two default node groups and its create operation.
     #[prost(message, tag = "40")]
     ClusterCreate(ClusterCreate),
-    /// Change a cluster.
+    /// Update a cluster.
     #[prost(message, tag = "41")]
     ClusterUpdate(ClusterUpdate),
     /// Delete a cluster: supersedes everything.
@@ -174,61 +172,61 @@ pub enum Command {
     /// Delete several clusters at once.
     #[prost(message, tag = "90")]
     ClustersDelete(ClustersDelete),
-    /// Make a classic node row.
+    /// Create a classic node row.
     #[prost(message, tag = "48")]
     NodeCreate(NodeCreate),
-    /// Change a classic node row.
+    /// Update a classic node row.
     #[prost(message, tag = "49")]
     NodeUpdate(NodeUpdate),
     /// Remove a classic node row.
     #[prost(message, tag = "50")]
     NodeDelete(NodeDelete),
-    /// Call an operation off.
+    /// Cancel an operation.
     #[prost(message, tag = "51")]
     OperationCancel(OperationCancel),
-    /// Do a failed operation again.
+    /// Retry a failed operation.
     #[prost(message, tag = "52")]
     OperationRetry(OperationRetry),
-    /// Set the status of a stuck cluster by hand.
+    /// Reset the status of a stuck cluster.
     #[prost(message, tag = "53")]
     ClusterReset(ClusterReset),
-    /// Make a container.
+    /// Create a container.
     #[prost(message, tag = "56")]
     ContainerCreate(ContainerCreate),
-    /// Change a container's record only.
+    /// Update a container's record only.
     #[prost(message, tag = "57")]
     ContainerUpdate(ContainerUpdate),
     /// Start, stop, pause, unpause, reboot, delete or execute.
     #[prost(message, tag = "58")]
     ContainerAct(ContainerAct),
-    /// Begin to keep events for a sink.
+    /// Start retaining events for a sink.
     #[prost(message, tag = "60")]
     SinkOpen(SinkOpen),
-    /// The leader has given events to a sink.
+    /// Record that events were delivered to a sink.
     #[prost(message, tag = "61")]
     SinkAdvance(SinkAdvance),
-    /// A sink is gone.
+    /// Remove a sink.
     #[prost(message, tag = "62")]
     SinkClose(SinkClose),
-    /// How many events are kept.
+    /// Set the event retention.
     #[prost(message, tag = "63")]
     EventsKeep(EventsKeep),
-    /// An owner is about to make an outside call.
+    /// Record that an owner is about to call a backend.
     #[prost(message, tag = "64")]
     StepBegin(StepBegin),
-    /// An owner says what became of it.
+    /// Record the result of that call.
     #[prost(message, tag = "65")]
     StepEnd(StepEnd),
-    /// An owner ends an operation.
+    /// End an operation.
     #[prost(message, tag = "66")]
     OperationEnd(OperationEnd),
-    /// Owners report what they saw; batched.
+    /// Record a batch of observations.
     #[prost(message, tag = "67")]
     Observe(Observe),
-    /// The leader lets what is past its time expire: deadlines, idempotency keys.
+    /// Expire overdue operations and old idempotency keys.
     #[prost(message, tag = "68")]
     Expire(Expire),
-    /// The leader says that nobody looks at some clusters.
+    /// Mark the health of clusters that are no longer polled as unknown.
     #[prost(message, tag = "69")]
     HealthLapse(HealthLapse),
     /// Set a project's quota.
@@ -237,61 +235,61 @@ pub enum Command {
     /// Remove a project's quota.
     #[prost(message, tag = "73")]
     QuotaDelete(QuotaDelete),
-    /// Make a key pair.
+    /// Create a key pair.
     #[prost(message, tag = "74")]
     KeyPairCreate(KeyPairCreate),
     /// Remove a key pair.
     #[prost(message, tag = "75")]
     KeyPairDelete(KeyPairDelete),
-    /// Lead a node group to a size.
+    /// Resize a node group.
     #[prost(message, tag = "80")]
     ClusterResize(ClusterResize),
-    /// Lead a cluster to another template, batch by batch.
+    /// Upgrade a cluster to another template.
     #[prost(message, tag = "81")]
     ClusterUpgrade(ClusterUpgrade),
-    /// Give a cluster a new authority and new credentials.
+    /// Rotate a cluster's CAs and credentials.
     #[prost(message, tag = "82")]
     ClusterRotate(ClusterRotate),
-    /// An owner wants a machine replaced that has failed.
+    /// Replace a failed node.
     #[prost(message, tag = "83")]
     ClusterHeal(ClusterHeal),
-    /// Begin no further batch of an operation, or go on with it.
+    /// Pause or resume an operation between batches.
     #[prost(message, tag = "84")]
     OperationPause(OperationPause),
-    /// Make a node group.
+    /// Create a node group.
     #[prost(message, tag = "85")]
     NodeGroupCreate(NodeGroupCreate),
-    /// Change a node group.
+    /// Update a node group.
     #[prost(message, tag = "86")]
     NodeGroupUpdate(NodeGroupUpdate),
-    /// Remove a node group with its machines.
+    /// Remove a node group with its nodes.
     #[prost(message, tag = "87")]
     NodeGroupDelete(NodeGroupDelete),
-    /// Give a cluster new credentials under its present authority.
+    /// Rotate a cluster's credentials, keeping its CAs.
     #[prost(message, tag = "88")]
     ClusterCredentials(ClusterCredentials),
-    /// Make, change or remove a federation.
+    /// Create, update or delete a federation.
     #[prost(message, tag = "89")]
     FederationSet(FederationSet),
-    /// Make a workload.
+    /// Create a workload.
     #[prost(message, tag = "100")]
     WorkloadCreate(WorkloadCreate),
-    /// Give a workload another manifest.
+    /// Replace a workload's manifest.
     #[prost(message, tag = "101")]
     WorkloadUpdate(WorkloadUpdate),
-    /// Withdraw a workload.
+    /// Delete a workload.
     #[prost(message, tag = "102")]
     WorkloadDelete(WorkloadDelete),
     /// Run a command in a pod.
     #[prost(message, tag = "103")]
     WorkloadExecute(WorkloadExecute),
-    /// Wrap clusters' data keys by another key of the members.
+    /// Rewrap data keys with another encryption key.
     #[prost(message, tag = "170")]
     SecretsRotate(SecretsRotate),
-    /// Give a cluster another data key.
+    /// Replace a cluster's data key.
     #[prost(message, tag = "171")]
     SecretsReseal(SecretsReseal),
-    /// See [`AuthorityWarn`].
+    /// See [`CaExpiryWarning`].
     #[prost(message, tag = "172")]
-    AuthorityWarn(AuthorityWarn),
+    CaExpiryWarning(CaExpiryWarning),
 }

@@ -1,10 +1,10 @@
-//! Rows of the classic `/v1/nodes`. The machines of clusters are not changed from here: their owners report them (`Sighting`).
+//! Commands for the rows of the classic `/v1/nodes`. The nodes of clusters change only through their owner's `Observation`.
 
 use prost::Message;
 
 use crate::{id::NodeId, node::Node};
 
-/// Make a classic node row.
+/// Create a classic node row.
 #[derive(Clone, PartialEq, Message)]
 pub struct NodeCreate {
     /// The row; serial, revision, project, user and times are set by apply.
@@ -12,13 +12,13 @@ pub struct NodeCreate {
     pub node: Node,
 }
 
-/// Change a classic node row to a complete new one.
+/// Update a classic node row.
 #[derive(Clone, PartialEq, Message)]
 pub struct NodeUpdate {
-    /// The row with its new kind, image and Ironic id.
+    /// The row with its new kind, image and Ironic ID.
     #[prost(message, required, tag = "1")]
     pub node: Node,
-    /// The revision it was made from.
+    /// The revision that the update is based on.
     #[prost(uint64, tag = "2")]
     pub expected_revision: u64,
 }
@@ -26,10 +26,10 @@ pub struct NodeUpdate {
 /// Remove a classic node row.
 #[derive(Clone, PartialEq, Message)]
 pub struct NodeDelete {
-    /// Which.
+    /// The node.
     #[prost(message, required, tag = "1")]
     pub id: NodeId,
-    /// Only if it has this revision; 0: any.
+    /// The required revision, or 0 for any.
     #[prost(uint64, tag = "2")]
     pub expected_revision: u64,
 }

@@ -1,4 +1,4 @@
-//! Node groups beside the two that came with the cluster are made, changed and removed. Their sizes are a matter of `ClusterResize`.
+//! Commands for node groups. Resizing is `ClusterResize`.
 
 use prost::Message;
 
@@ -7,13 +7,13 @@ use crate::{
     nodegroup::NodeGroup,
 };
 
-/// Make a node group beside those that came with the cluster.
+/// Create an additional node group.
 #[derive(Clone, PartialEq, Message)]
 pub struct NodeGroupCreate {
-    /// What is asked for, complete: id, cluster, and all that a client may say. The rest of it is not looked at.
+    /// The ID, the cluster and all client-settable fields. Other fields are ignored.
     #[prost(message, required, tag = "1")]
     pub group: NodeGroup,
-    /// Id of the operation.
+    /// ID of the operation.
     #[prost(message, required, tag = "2")]
     pub operation: OperationId,
     /// Settings of the request that have no effect, for the cluster's events. Ignored below cluster version 7.
@@ -21,16 +21,16 @@ pub struct NodeGroupCreate {
     pub warning: Option<String>,
 }
 
-/// Change what a client may change of a node group; its size is `ClusterResize`'s matter.
+/// Update a node group, except for its size.
 #[derive(Clone, PartialEq, Message)]
 pub struct NodeGroupUpdate {
-    /// The complete group as it is to be; only bounds, node labels and taints are looked at.
+    /// The updated group. Only its bounds, node labels and taints are used.
     #[prost(message, required, tag = "1")]
     pub group: NodeGroup,
-    /// The revision it was made from; refused when it has changed since.
+    /// The revision that the update is based on; refused if it is not the current one.
     #[prost(uint64, tag = "2")]
     pub expected_revision: u64,
-    /// Id of the operation; used when there is something to do.
+    /// ID of the operation; used if there is work to do.
     #[prost(message, required, tag = "3")]
     pub operation: OperationId,
     /// Settings of the request that have no effect, for the cluster's events. Ignored below cluster version 7.
@@ -38,16 +38,16 @@ pub struct NodeGroupUpdate {
     pub warning: Option<String>,
 }
 
-/// Remove a node group with its machines.
+/// Remove a node group with its nodes.
 #[derive(Clone, PartialEq, Message)]
 pub struct NodeGroupDelete {
-    /// Which.
+    /// The node group.
     #[prost(message, required, tag = "1")]
     pub id: NodeGroupId,
-    /// Only if it has this revision; 0: any.
+    /// The required revision, or 0 for any.
     #[prost(uint64, tag = "2")]
     pub expected_revision: u64,
-    /// Id of the operation; ignored while the group is being removed already.
+    /// ID of the operation; ignored while the group is being removed already.
     #[prost(message, required, tag = "3")]
     pub operation: OperationId,
 }

@@ -1,48 +1,48 @@
-//! Operations are called off, asked for again, paused, and ended: by their owner, or by the log's time.
+//! Commands that cancel, retry, pause, end and expire operations.
 
 use prost::Message;
 
-use super::sighting::Sighting;
+use super::observation::Observation;
 use crate::{
+    cluster_secrets::Secrets,
     id::OperationId,
     operation::{Failure, State},
-    safe::Secrets,
 };
 
-/// Call an open operation off; a deletion is not called off.
+/// Cancel an open operation. Deletions cannot be cancelled.
 #[derive(Clone, PartialEq, Message)]
 pub struct OperationCancel {
-    /// Which.
+    /// The operation.
     #[prost(message, required, tag = "1")]
     pub operation: OperationId,
 }
 
-/// Do an operation again that failed, was cancelled, or of which nobody can tell: the last one on its thing.
+/// Retry a failed, cancelled or unknown operation. It must be the latest one on its object.
 #[derive(Clone, PartialEq, Message)]
 pub struct OperationRetry {
-    /// Which.
+    /// The operation.
     #[prost(message, required, tag = "1")]
     pub operation: OperationId,
-    /// Id of the new operation.
+    /// ID of the new operation.
     #[prost(message, required, tag = "2")]
     pub retry: OperationId,
-    /// With what a trust is lent, sealed, where that is still to be done.
+    /// The encrypted credentials for a trust, if it has not been created yet.
     #[prost(message, optional, tag = "120")]
     pub secrets: Option<Secrets>,
 }
 
-/// Begin no further batch of an operation, or go on with it. A batch that was begun is ended.
+/// Pause or resume an operation. A batch that has started is finished.
 #[derive(Clone, PartialEq, Message)]
 pub struct OperationPause {
-    /// Which.
+    /// The operation.
     #[prost(message, required, tag = "1")]
     pub operation: OperationId,
-    /// Pause, or go on.
+    /// True pauses, false resumes.
     #[prost(bool, tag = "2")]
     pub paused: bool,
 }
 
-/// An owner ends an operation without a step (nothing was left to do, or it cannot be done).
+/// End an operation without a step, because nothing remains to do or it cannot be done. Proposed by the owner.
 #[derive(Clone, PartialEq, Message)]
 pub struct OperationEnd {
     /// The operation.
@@ -51,21 +51,21 @@ pub struct OperationEnd {
     /// The owner's epoch.
     #[prost(uint64, tag = "2")]
     pub epoch: u64,
-    /// How it ends.
+    /// The final state.
     #[prost(enumeration = "State", tag = "3")]
     pub state: i32,
-    /// Why, in words.
+    /// A human-readable reason.
     #[prost(string, optional, tag = "4")]
     pub reason: Option<String>,
-    /// What was seen by the way; applied in the same entry.
+    /// An observation to apply in the same entry.
     #[prost(message, optional, tag = "5")]
-    pub seen: Option<Sighting>,
-    /// Why it failed, in one word.
+    pub seen: Option<Observation>,
+    /// The kind of failure.
     #[prost(enumeration = "Failure", tag = "50")]
     pub failure: i32,
 }
 
-/// Lets what is past its time expire, by the entry's log time: operations over their deadline fail, remembered outcomes go.
+/// Fail overdue operations and drop expired outcomes, by the entry's log time.
 #[derive(Clone, PartialEq, Message)]
 pub struct Expire {
     /// At most this many of each kind in one entry.

@@ -1,22 +1,22 @@
-//! Who acts for which cluster: the leader assigns, an owner releases, an operator wishes.
+//! Commands for cluster ownership: the leader assigns, an owner releases, and an operator pins or rebalances.
 
 use prost::Message;
 
 use crate::{id::ClusterId, ownership::Reason};
 
-/// Give clusters to members. All in one entry share its index as their epoch.
+/// Assign clusters to members. The entry's index becomes the epoch of all of them.
 #[derive(Clone, PartialEq, Message)]
 pub struct Assign {
-    /// Which cluster to whom.
+    /// The assignments.
     #[prost(message, repeated, tag = "1")]
     pub assignments: Vec<Assignment>,
-    /// The term in which the leader planned them; all are skipped when the entry stands in another one: a leader that was deposed meanwhile
-    /// knows nothing of what the next one has granted. 0: any term.
+    /// The term in which the leader planned them, or 0 for any. In another term all are skipped, because a deposed leader does not know
+    /// which leases its successor has granted.
     #[prost(uint64, tag = "2")]
     pub term: u64,
 }
 
-/// One cluster to one start of one member.
+/// Assigns one cluster to one incarnation of a member.
 #[derive(Clone, PartialEq, Message)]
 pub struct Assignment {
     /// The cluster.
@@ -25,32 +25,32 @@ pub struct Assignment {
     /// The member.
     #[prost(uint64, tag = "2")]
     pub member: u64,
-    /// Its start; skipped when the member has started again since.
+    /// The member's incarnation; skipped if the member has restarted since.
     #[prost(uint64, tag = "3")]
     pub incarnation: u64,
     /// The epoch the planner saw (0: none); skipped when it has changed since.
     #[prost(uint64, tag = "4")]
     pub expected_epoch: u64,
-    /// Why.
+    /// The reason for the assignment.
     #[prost(enumeration = "Reason", tag = "5")]
     pub reason: i32,
 }
 
-/// An owner gives a cluster back: it has ended or parked its step.
+/// Release a cluster, after its owner has finished or parked the current step.
 #[derive(Clone, PartialEq, Message)]
 pub struct Release {
     /// The cluster.
     #[prost(message, required, tag = "1")]
     pub cluster: ClusterId,
-    /// The epoch it held.
+    /// The owner's epoch.
     #[prost(uint64, tag = "2")]
     pub epoch: u64,
-    /// Which planned move this is part of (`Drain`, `Balance` or `Pinned`); anything else: none, the owner stops.
+    /// The planned move (`Drain`, `Balance` or `Pinned`). Any other value means that the owner is stopping.
     #[prost(enumeration = "Reason", tag = "3")]
     pub reason: i32,
 }
 
-/// Bind a cluster to one member: the planner gives it there whenever that member can serve it, and says so when it cannot.
+/// Pin a cluster to a member. The planner assigns it there whenever the member can serve it, and reports when it cannot.
 #[derive(Clone, PartialEq, Message)]
 pub struct Pin {
     /// The cluster.
@@ -61,10 +61,10 @@ pub struct Pin {
     pub member: u64,
 }
 
-/// The wish that clusters be spread as evenly as single moves can; it outlives the leader that heard it.
+/// Request that clusters be spread as evenly as single moves allow. The request survives leader changes.
 #[derive(Clone, PartialEq, Message)]
 pub struct Balance {
-    /// 0: it is wished for. Otherwise the log index of a wish: nothing is left to move, it ends unless a newer one has taken its place.
+    /// 0 to request a rebalance. Otherwise the log index of a finished request, which is cleared unless a newer one has replaced it.
     #[prost(uint64, tag = "1")]
     pub fulfilled: u64,
 }

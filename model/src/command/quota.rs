@@ -1,8 +1,8 @@
-//! A project's quota is set and removed.
+//! Commands for quotas.
 
 use prost::Message;
 
-/// Set a project's quota (made or changed).
+/// Create or update a project's quota.
 #[derive(Clone, PartialEq, Message)]
 pub struct QuotaSet {
     /// Keystone project.

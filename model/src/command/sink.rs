@@ -1,36 +1,36 @@
-//! Sinks of events come, are given events by the leader, and go.
+//! Commands for event sinks.
 
 use prost::Message;
 
-/// Begin to keep events for a sink, from the oldest that is still there. Nothing happens if the sink is known.
+/// Start retaining events for a sink, from the oldest stored one. Does nothing if the sink exists.
 #[derive(Clone, PartialEq, Message)]
 pub struct SinkOpen {
-    /// Its name: letters, digits, `-`, `_`, `.`; 64 at most.
+    /// The sink's name: letters, digits, `-`, `_`, `.`; 64 at most.
     #[prost(string, tag = "1")]
     pub name: String,
 }
 
-/// The leader has given events to a sink.
+/// Record that the leader has delivered events to a sink.
 #[derive(Clone, PartialEq, Message)]
 pub struct SinkAdvance {
     /// The sink.
     #[prost(string, tag = "1")]
     pub name: String,
-    /// The term in which it was done; refused when the entry stands in another one: another leader delivers now. 0: any term.
+    /// The term of the delivery, or 0 for any. Refused in another term, because another leader delivers then.
     #[prost(uint64, tag = "2")]
     pub term: u64,
-    /// The cursor from which it was done; refused when it is another by now.
+    /// The cursor before the delivery; refused if it has moved.
     #[prost(uint64, tag = "3")]
     pub from: u64,
-    /// The log index up to which the sink has been given everything.
+    /// The log index up to which all events are delivered.
     #[prost(uint64, tag = "4")]
     pub to: u64,
-    /// Records that were made of those events and taken by the sink.
+    /// The number of records that the sink accepted for those events.
     #[prost(uint64, tag = "5")]
     pub records: u64,
 }
 
-/// A sink is gone; no event is kept for it any more.
+/// Remove a sink and stop retaining events for it.
 #[derive(Clone, PartialEq, Message)]
 pub struct SinkClose {
     /// The sink.

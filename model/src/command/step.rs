@@ -1,14 +1,14 @@
-//! What an owner says of an outside call: before it, and after it. Both stand under its epoch.
+//! Commands that an owner proposes before and after a backend call. Both are fenced by its epoch.
 
 use prost::Message;
 
-use super::sighting::Sighting;
+use super::observation::Observation;
 use crate::{
     id::OperationId,
-    operation::{Failure, Left, State, StepOutcome},
+    operation::{Failure, Leftover, State, StepOutcome},
 };
 
-/// An owner is about to make an outside call: recorded before the call is made.
+/// Record the intent to call a backend, before the call.
 #[derive(Clone, PartialEq, Message)]
 pub struct StepBegin {
     /// The operation.
@@ -20,21 +20,21 @@ pub struct StepBegin {
     /// The step's name.
     #[prost(string, tag = "3")]
     pub name: String,
-    /// The deterministic outside name it works on.
+    /// The deterministic name of the external resource.
     #[prost(string, tag = "4")]
     pub target: String,
-    /// How long the call may still take effect, milliseconds.
+    /// The time during which the call may take effect, in milliseconds.
     #[prost(uint64, tag = "5")]
     pub effect_ms: u64,
-    /// That the same attempt goes on: its calls were all answered so far, and the time begins anew.
+    /// Whether this renews the current attempt, whose calls have all returned so far, and restarts `effect_ms`.
     #[prost(bool, tag = "50")]
     pub goes_on: bool,
-    /// That it works on the operation's present batch of machines, or on its next one, which is picked in the same entry.
+    /// Whether the step works on a batch of nodes: the current one, or the next, which the same entry selects.
     #[prost(bool, tag = "80")]
     pub batch: bool,
 }
 
-/// An owner says what became of a step.
+/// Record the result of a step.
 #[derive(Clone, PartialEq, Message)]
 pub struct StepEnd {
     /// The operation.
@@ -46,48 +46,48 @@ pub struct StepEnd {
     /// The step's name.
     #[prost(string, tag = "3")]
     pub name: String,
-    /// What became of it.
+    /// The step's outcome.
     #[prost(enumeration = "StepOutcome", tag = "4")]
     pub outcome: i32,
-    /// The outside object's own id.
+    /// The external resource's ID.
     #[prost(string, optional, tag = "5")]
     pub external_id: Option<String>,
-    /// Why, in words.
+    /// A human-readable reason.
     #[prost(string, optional, tag = "6")]
     pub reason: Option<String>,
-    /// What was seen by the way; applied in the same entry.
+    /// An observation to apply in the same entry.
     #[prost(message, optional, tag = "7")]
-    pub seen: Option<Sighting>,
+    pub seen: Option<Observation>,
     /// If set, the operation ends in this state in the same entry.
     #[prost(enumeration = "State", optional, tag = "8")]
     pub ends: Option<i32>,
-    /// What is left outside when a forced deletion ends so.
+    /// The resources left behind, if this ends a forced deletion.
     #[prost(message, repeated, tag = "50")]
-    pub left: Vec<Left>,
-    /// That nobody could look at what is left: the records stand in.
+    pub left: Vec<Leftover>,
+    /// Whether the leftovers could not be listed, so that apply derives them from the records.
     #[prost(bool, tag = "51")]
-    pub left_unseen: bool,
-    /// Why it did not succeed, in one word.
+    pub leftovers_unknown: bool,
+    /// The kind of failure.
     #[prost(enumeration = "Failure", tag = "52")]
     pub failure: i32,
-    /// How long nobody begins it again, milliseconds.
+    /// The backoff before the next attempt, in milliseconds.
     #[prost(uint64, tag = "53")]
     pub pause_ms: u64,
-    /// The trust that it has lent, if it has; the token that this took is wiped in the same entry.
+    /// The trust that the step created, if any. The same entry wipes the trustor's token.
     #[prost(message, optional, tag = "120")]
-    pub lent: Option<Lent>,
-    /// That what was lent to the cluster has been taken back, though the rest of a forced deletion is given up.
+    pub delegated: Option<DelegatedTrust>,
+    /// Whether the cluster's trusts were revoked, although the rest of a forced deletion is abandoned.
     #[prost(bool, tag = "121")]
     pub returned: bool,
 }
 
-/// A trust as Keystone knows it.
+/// The Keystone IDs of a trust.
 #[derive(Clone, PartialEq, Message)]
-pub struct Lent {
-    /// Who got it.
+pub struct DelegatedTrust {
+    /// The trustee's user ID.
     #[prost(string, tag = "1")]
     pub trustee_user_id: String,
-    /// The trust itself.
+    /// The trust's ID.
     #[prost(string, tag = "2")]
     pub trust_id: String,
 }

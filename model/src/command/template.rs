@@ -1,41 +1,41 @@
-//! Templates are made, changed and removed, each time whole.
+//! Commands for templates. Create and update carry the complete spec.
 
 use prost::Message;
 
-use crate::{id::TemplateId, template::TemplateWish};
+use crate::{id::TemplateId, template::TemplateSpec};
 
-/// Make a template for the actor's project.
+/// Create a template for the actor's project.
 #[derive(Clone, PartialEq, Message)]
 pub struct TemplateCreate {
-    /// Its id; a second one with the same id is refused.
+    /// The template's ID; a second one with the same ID is refused.
     #[prost(message, required, tag = "1")]
     pub id: TemplateId,
-    /// What is asked for, complete.
+    /// The complete spec.
     #[prost(message, required, tag = "2")]
-    pub wish: TemplateWish,
+    pub spec: TemplateSpec,
 }
 
-/// Change a template to a complete new wish.
+/// Replace a template's spec.
 #[derive(Clone, PartialEq, Message)]
 pub struct TemplateUpdate {
-    /// Which.
+    /// The template.
     #[prost(message, required, tag = "1")]
     pub id: TemplateId,
-    /// The revision the new wish was made from; refused when it has changed since.
+    /// The revision that the new spec is based on; refused if it is not the current one.
     #[prost(uint64, tag = "2")]
     pub expected_revision: u64,
-    /// The complete new wish.
+    /// The complete new spec.
     #[prost(message, required, tag = "3")]
-    pub wish: TemplateWish,
+    pub spec: TemplateSpec,
 }
 
 /// Remove a template; refused while clusters use it.
 #[derive(Clone, PartialEq, Message)]
 pub struct TemplateDelete {
-    /// Which.
+    /// The template.
     #[prost(message, required, tag = "1")]
     pub id: TemplateId,
-    /// Only if it has this revision; 0: any.
+    /// The required revision, or 0 for any.
     #[prost(uint64, tag = "2")]
     pub expected_revision: u64,
 }

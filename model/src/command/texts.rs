@@ -1,32 +1,30 @@
-//! The texts of commands that stand in keys.
+//! Validates the texts of a command that become part of keys.
 //!
-//! In a key a text ends with a zero byte (`record::text_key`), and lists rely on there being no other one in it: a name with one would stand where
-//! it does not sort, and a project could be the beginning of another. Whoever reads requests lets none in; an entry that has one all the same
-//! is refused before anything of it is looked at.
+//! A zero byte terminates a text in a key (`record::text_key`). One inside the text would break the sort order, and could make one project
+//! a prefix of another. The API rejects such requests; apply also refuses them, before any other check.
 
 use super::{Actor, Command};
-use crate::outcome::{Class, Refusal};
+use crate::{context::Rejection, message::Message, outcome::Class};
 
-/// Refuses a text that cannot stand in a key.
-pub(crate) fn sound(actor: &Actor, command: &Command) -> Result<(), Refusal> {
-    if actor.project_id.contains('\0') || keyed(command).iter().any(|text| text.contains('\0')) {
-        let message = "a name, or the id of a project, holds a zero character; leave it out";
-        return Err(Refusal::new(Class::Invalid, "text-invalid", message));
+/// Refuses a text that cannot be part of a key.
+pub(crate) fn validate(actor: &Actor, command: &Command) -> Result<(), Rejection> {
+    if actor.project_id.contains('\0') || key_texts(command).iter().any(|text| text.contains('\0')) {
+        let message = Message::NulCharacter;
+        return Err(Rejection::new(Class::Invalid, "text-invalid", message));
     }
     Ok(())
 }
 
-/// What a command says that becomes part of a key.
-fn keyed(command: &Command) -> [&str; 2] {
+fn key_texts(command: &Command) -> [&str; 2] {
     match command {
-        Command::TemplateCreate(command) => [&command.wish.name, ""],
-        Command::TemplateUpdate(command) => [&command.wish.name, ""],
-        Command::ClusterCreate(command) => [&command.wish.name, ""],
-        Command::ContainerCreate(command) => [&command.wish.name, ""],
-        Command::ContainerUpdate(command) => [&command.wish.name, ""],
-        Command::WorkloadCreate(command) => [&command.wish.name, &command.wish.namespace],
-        Command::WorkloadUpdate(command) => [&command.wish.name, &command.wish.namespace],
-        Command::KeyPairCreate(command) => [command.wish.name.as_deref().unwrap_or_default(), ""],
+        Command::TemplateCreate(command) => [&command.spec.name, ""],
+        Command::TemplateUpdate(command) => [&command.spec.name, ""],
+        Command::ClusterCreate(command) => [&command.spec.name, ""],
+        Command::ContainerCreate(command) => [&command.spec.name, ""],
+        Command::ContainerUpdate(command) => [&command.spec.name, ""],
+        Command::WorkloadCreate(command) => [&command.spec.name, &command.spec.namespace],
+        Command::WorkloadUpdate(command) => [&command.spec.name, &command.spec.namespace],
+        Command::KeyPairCreate(command) => [command.spec.name.as_deref().unwrap_or_default(), ""],
         Command::FederationSet(command) => [&command.federation.name, ""],
         Command::QuotaSet(command) => [&command.project_id, ""],
         _ => ["", ""],

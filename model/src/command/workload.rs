@@ -1,65 +1,65 @@
-//! Workloads: making, changing and withdrawing one are operations, and so is running a command in a pod.
+//! Commands for workloads. Each starts an operation.
 
 use prost::Message;
 
 use crate::{
     id::{ClusterId, OperationId, WorkloadId},
-    workload::WorkloadWish,
+    workload::WorkloadSpec,
 };
 
-/// Make a workload and its create operation.
+/// Create a workload and its create operation.
 #[derive(Clone, PartialEq, Message)]
 pub struct WorkloadCreate {
-    /// Its id.
+    /// The workload's ID.
     #[prost(message, required, tag = "1")]
     pub id: WorkloadId,
-    /// Its cluster, which must be there, visible, and not being deleted.
+    /// The cluster, which must be visible and not being deleted.
     #[prost(message, required, tag = "2")]
     pub cluster: ClusterId,
-    /// What is asked for, complete.
+    /// The complete spec.
     #[prost(message, required, tag = "3")]
-    pub wish: WorkloadWish,
-    /// Id of the create operation.
+    pub spec: WorkloadSpec,
+    /// ID of the create operation.
     #[prost(message, required, tag = "4")]
     pub operation: OperationId,
-    /// How long the operation may take, milliseconds of log time.
+    /// The operation's timeout, in milliseconds of log time.
     #[prost(uint64, tag = "5")]
     pub timeout_ms: u64,
 }
 
-/// Give a workload another manifest.
+/// Replace a workload's manifest.
 #[derive(Clone, PartialEq, Message)]
 pub struct WorkloadUpdate {
-    /// Which.
+    /// The workload.
     #[prost(message, required, tag = "1")]
     pub id: WorkloadId,
-    /// The revision the new wish was made from.
+    /// The revision that the new spec is based on.
     #[prost(uint64, tag = "2")]
     pub expected_revision: u64,
-    /// The complete new wish, of the same kind and name.
+    /// The complete new spec, with the same kind and name.
     #[prost(message, required, tag = "3")]
-    pub wish: WorkloadWish,
-    /// Id of the operation.
+    pub spec: WorkloadSpec,
+    /// ID of the operation.
     #[prost(message, required, tag = "4")]
     pub operation: OperationId,
-    /// How long it may take, milliseconds of log time.
+    /// The operation's timeout, in milliseconds of log time.
     #[prost(uint64, tag = "5")]
     pub timeout_ms: u64,
 }
 
-/// Withdraw a workload.
+/// Delete a workload.
 #[derive(Clone, PartialEq, Message)]
 pub struct WorkloadDelete {
-    /// Which.
+    /// The workload.
     #[prost(message, required, tag = "1")]
     pub id: WorkloadId,
-    /// The revision that its sender has seen; 0: whichever.
+    /// The required revision, or 0 for any.
     #[prost(uint64, tag = "2")]
     pub expected_revision: u64,
-    /// Id of the operation.
+    /// ID of the operation.
     #[prost(message, required, tag = "3")]
     pub operation: OperationId,
-    /// How long it may take, milliseconds of log time.
+    /// The operation's timeout, in milliseconds of log time.
     #[prost(uint64, tag = "4")]
     pub timeout_ms: u64,
 }
@@ -67,19 +67,19 @@ pub struct WorkloadDelete {
 /// Run a command in one of a pod's containers, at most once.
 #[derive(Clone, PartialEq, Message)]
 pub struct WorkloadExecute {
-    /// Which pod.
+    /// The pod.
     #[prost(message, required, tag = "1")]
     pub id: WorkloadId,
-    /// Which of its containers; the first where none is named.
+    /// The container; the first by default.
     #[prost(string, optional, tag = "2")]
     pub container: Option<String>,
     /// The command line.
     #[prost(string, tag = "3")]
     pub command: String,
-    /// Id of the operation.
+    /// ID of the operation.
     #[prost(message, required, tag = "4")]
     pub operation: OperationId,
-    /// How long it may take, milliseconds of log time.
+    /// The operation's timeout, in milliseconds of log time.
     #[prost(uint64, tag = "5")]
     pub timeout_ms: u64,
 }

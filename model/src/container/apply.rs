@@ -1,14 +1,15 @@
-//! Containers are accepted, changed, acted on. Every act is an operation in its cluster's queue; *wanted* says where the queue leads.
+//! Container commands. Each action is an operation in the cluster's queue, and `wanted` is the state after all queued actions.
 
 use crate::{
     Change,
     cluster::{self, Cluster, Status},
     command::{ContainerAct, ContainerCreate, ContainerUpdate},
-    container::{Container, ContainerStatus, ContainerWish, Volume, Wanted, query, volume},
-    context::{Answer, Context, Stop, done_to, made_from, refuse},
-    event::Note,
-    found::Page,
+    container::{Container, ContainerSpec, ContainerStatus, Volume, Wanted, query, volume},
+    context::{Abort, CommandResult, Context, done_to, refuse, require_revision},
+    event::EventDraft,
     id::{ClusterId, ContainerId, OperationId},
+    lookup::Page,
+    message::Message,
     operation::{self, Kind, Operation, Request, end::supersede},
     outcome::{Class, Done},
     quota::{Resource, counter},
@@ -17,9 +18,9 @@ use crate::{
     template, weight,
 };
 
-/// Makes a container; its engine hears of it when the operation's turn comes.
-pub(crate) fn create(context: &mut Context<'_>, command: &ContainerCreate) -> Answer {
-    let (cluster, wish) = hosting(context, command)?;
+/// Creates a container's record and queues the operation that creates it in the engine.
+pub(crate) fn create(context: &mut Context<'_>, command: &ContainerCreate) -> CommandResult {
+    let (cluster, spec) = validate_create(context, command)?;
     counter::charge_actor(context, Resource::Container)?;
     let container = Container {
         id: command.id,
@@ -28,7 +29,7 @@ pub(crate) fn create(context: &mut Context<'_>, command: &ContainerCreate) -> An
         cluster: cluster.id,
         project_id: context.actor.project_id.clone(),
         user_id: context.actor.user_id.clone(),
-        wish,
+        spec,
         wanted: Wanted::Created.into(),
         status: ContainerStatus::Unknown.into(),
         status_reason: None,
@@ -38,67 +39,63 @@ pub(crate) fn create(context: &mut Context<'_>, command: &ContainerCreate) -> An
     };
     record::replace(context.tables, None, &container);
     context.changes.push(Change::Container(container.id, cluster.id));
-    context.event(Note::container(&container, "created"));
+    context.event(EventDraft::container(&container, "created"));
     let request = Request::new(command.operation, &cluster, Kind::ContainerCreate, command.timeout_ms);
     operation::accept(context, Request { container: Some(container.id), ..request })?;
     Ok(done(&container, Some(command.operation)))
 }
 
-/// The cluster, if it can take a container, and what is asked for with who keeps its volumes.
-fn hosting(context: &Context<'_>, command: &ContainerCreate) -> Result<(Cluster, ContainerWish), Stop> {
+/// Validates the request, and returns the cluster and the spec with its volume drivers set.
+fn validate_create(context: &Context<'_>, command: &ContainerCreate) -> Result<(Cluster, ContainerSpec), Abort> {
     if record::exists::<Container>(context.tables, command.id.bytes())? {
-        return refuse(Class::Conflict, "container-exists", format!("there is a container {} already", command.id));
+        return refuse(Class::Conflict, "container-exists", Message::Exists { noun: "container", id: command.id.uuid() });
     }
     let cluster = cluster::query::by_id(context.tables, command.cluster)?;
     let Some(cluster) = cluster.filter(|cluster| context.scope().sees(&cluster.project_id)) else {
         return refuse(Class::Missing, "cluster-missing", format!("cluster {} could not be found", command.cluster));
     };
     if !matches!(cluster.coe.as_str(), "swarm" | "swarm-mode" | "mesos") {
-        return refuse(
-            Class::Invalid,
-            "coe-unfit",
-            format!("containers need a cluster of swarm, swarm-mode or mesos, this one is {}", cluster.coe),
-        );
+        return refuse(Class::Invalid, "coe-unfit", Message::ContainerCoeUnsupported { coe: cluster.coe.clone() });
     }
-    if leaving(&cluster) {
+    if is_deleting(&cluster) {
         return refuse(Class::Invalid, "cluster-deleting", format!("cluster {} is being deleted", cluster.id));
     }
-    let wish = ContainerWish { volumes: kept(context, &cluster, &command.wish.volumes)?, ..command.wish.clone() };
-    weight::fits(context, cluster.id, wish.weight(), 0)?;
-    operation::free(context, command.operation)?;
-    operation::room(context, &cluster)?;
-    Ok((cluster, wish))
+    let spec = ContainerSpec { volumes: resolve_volumes(context, &cluster, &command.spec.volumes)?, ..command.spec.clone() };
+    weight::ensure_fits(context, cluster.id, spec.weight(), 0)?;
+    operation::ensure_unused_id(context, command.operation)?;
+    operation::ensure_capacity(context, &cluster)?;
+    Ok((cluster, spec))
 }
 
-/// The volumes with who keeps them: whom the template names now, whatever the cluster is led to later.
-fn kept(context: &Context<'_>, cluster: &Cluster, volumes: &[Volume]) -> Result<Vec<Volume>, Stop> {
+/// Validates the volumes and fixes their driver to the template's current one, so that an upgrade does not change it.
+fn resolve_volumes(context: &Context<'_>, cluster: &Cluster, volumes: &[Volume]) -> Result<Vec<Volume>, Abort> {
     if volumes.is_empty() {
         return Ok(Vec::new());
     }
-    let driver = template::query::by_id(context.tables, cluster.template_id)?.and_then(|template| template.wish.volume_driver);
-    if let Some(words) = volume::complaint(volumes, driver.as_deref()) {
-        return refuse(Class::Invalid, "volumes-unfit", words);
+    let driver = template::query::by_id(context.tables, cluster.template_id)?.and_then(|template| template.spec.volume_driver);
+    if let Some(message) = volume::first_error(volumes, driver.as_deref()) {
+        return refuse(Class::Invalid, "volumes-unfit", message);
     }
-    unlent(context, cluster.id, volumes)?;
+    ensure_volumes_unused(context, cluster.id, volumes)?;
     Ok(volumes.iter().map(|volume| Volume { driver: driver.clone(), ..volume.clone() }).collect())
 }
 
-/// Refuses a volume that is lent to another container of the cluster: whichever of them went first would take it away from the other. A container of
-/// another cluster has another machine, which Cinder does not give it.
-fn unlent(context: &Context<'_>, cluster: ClusterId, volumes: &[Volume]) -> Result<(), Stop> {
+/// Refuses a volume that another container of the cluster uses, because deleting either would detach it from the other. Across clusters,
+/// Cinder itself refuses to attach it to a second node.
+fn ensure_volumes_unused(context: &Context<'_>, cluster: ClusterId, volumes: &[Volume]) -> Result<(), Abort> {
     let asked: Vec<&String> = volumes.iter().filter_map(|volume| volume.id.as_ref()).collect();
     if asked.is_empty() {
         return Ok(());
     }
     for container in query::of_cluster(context.tables, cluster, &Page::ALL)? {
-        if let Some(id) = container.wish.volumes.iter().filter_map(|volume| volume.id.as_ref()).find(|id| asked.contains(id)) {
-            return refuse(Class::Conflict, "volume-lent", format!("the volume {id} is lent to container {}", container.id));
+        if let Some(id) = container.spec.volumes.iter().filter_map(|volume| volume.id.as_ref()).find(|id| asked.contains(id)) {
+            return refuse(Class::Conflict, "volume-lent", Message::VolumeInUse { volume: id.clone(), container: container.id });
         }
     }
     Ok(())
 }
 
-fn leaving(cluster: &Cluster) -> bool {
+fn is_deleting(cluster: &Cluster) -> bool {
     matches!(cluster.status(), Status::DeleteInProgress | Status::DeleteFailed | Status::DeleteComplete)
 }
 
@@ -111,41 +108,41 @@ fn done(container: &Container, operation: Option<OperationId>) -> Done {
     }
 }
 
-fn visible(context: &Context<'_>, id: ContainerId) -> Result<Container, Stop> {
+fn visible(context: &Context<'_>, id: ContainerId) -> Result<Container, Abort> {
     match query::by_id(context.tables, id)?.filter(|container| context.scope().sees(&container.project_id)) {
         Some(container) => Ok(container),
         None => refuse(Class::Missing, "container-missing", format!("container {id} could not be found")),
     }
 }
 
-fn going<T>(container: &Container) -> Result<T, Stop> {
+fn refuse_deleting<T>(container: &Container) -> Result<T, Abort> {
     refuse(Class::Conflict, "container-deleting", format!("container {} is being deleted", container.id))
 }
 
-/// Changes a container's record; its engine never hears of it.
-pub(crate) fn update(context: &mut Context<'_>, command: &ContainerUpdate) -> Answer {
+/// Updates a container's record only; the engine is not called.
+pub(crate) fn update(context: &mut Context<'_>, command: &ContainerUpdate) -> CommandResult {
     let previous = visible(context, command.id)?;
     if previous.wanted() == Wanted::Deleted {
-        return going(&previous);
+        return refuse_deleting(&previous);
     }
-    made_from(command.expected_revision, previous.revision)?;
-    if previous.wish == command.wish {
+    require_revision(command.expected_revision, previous.revision)?;
+    if previous.spec == command.spec {
         return done_to(previous.id.bytes(), previous.revision);
     }
-    if previous.wish.volumes != command.wish.volumes {
-        return refuse(Class::Invalid, "volumes-fixed", "the volumes of a container are decided when it is made; make another one");
+    if previous.spec.volumes != command.spec.volumes {
+        return refuse(Class::Invalid, "volumes-fixed", Message::VolumesImmutable);
     }
-    weight::fits(context, previous.cluster, command.wish.weight(), previous.wish.weight())?;
+    weight::ensure_fits(context, previous.cluster, command.spec.weight(), previous.spec.weight())?;
     let container =
-        Container { revision: context.index, wish: command.wish.clone(), updated_ms: Some(context.wall_ms), ..previous.clone() };
+        Container { revision: context.index, spec: command.spec.clone(), updated_ms: Some(context.wall_ms), ..previous.clone() };
     record::replace(context.tables, Some(&previous), &container);
     context.changes.push(Change::Container(container.id, container.cluster));
-    context.event(Note::container(&container, "updated"));
+    context.event(EventDraft::container(&container, "updated"));
     done_to(container.id.bytes(), container.revision)
 }
 
-/// Where an act leads; `None`: it is no act.
-fn leads_to(kind: Kind, present: Wanted) -> Option<Wanted> {
+/// Returns the desired state after an action, or `None` if `kind` is not a container action.
+fn target_state(kind: Kind, present: Wanted) -> Option<Wanted> {
     match kind {
         Kind::ContainerStart | Kind::ContainerUnpause | Kind::ContainerReboot => Some(Wanted::Running),
         Kind::ContainerStop => Some(Wanted::Stopped),
@@ -156,73 +153,68 @@ fn leads_to(kind: Kind, present: Wanted) -> Option<Wanted> {
     }
 }
 
-/// Does again what failed.
-pub(crate) fn again(context: &mut Context<'_>, old: &Operation, id: OperationId) -> Answer {
+/// Retries a failed container operation.
+pub(crate) fn retry(context: &mut Context<'_>, old: &Operation, id: OperationId) -> CommandResult {
     let Some(container) = old.container else {
         return refuse(Class::Invalid, "operation-unrepeatable", format!("operation {} names no container", old.id));
     };
     let timeout_ms = old.deadline_ms.saturating_sub(old.accepted_ms);
     if old.kind() == Kind::ContainerCreate {
-        return create_again(context, old, (container, id), timeout_ms);
+        return retry_create(context, old, (container, id), timeout_ms);
     }
     let act = ContainerAct { id: container, kind: old.kind, operation: id, timeout_ms, command: old.command.clone() };
     act_as(context, &act, Some(old.id))
 }
 
-/// Makes a container that could not be made.
-fn create_again(context: &mut Context<'_>, old: &Operation, (container, id): (ContainerId, OperationId), timeout_ms: u64) -> Answer {
+fn retry_create(context: &mut Context<'_>, old: &Operation, (container, id): (ContainerId, OperationId), timeout_ms: u64) -> CommandResult {
     let container = visible(context, container)?;
     if container.wanted() == Wanted::Deleted {
-        return going(&container);
+        return refuse_deleting(&container);
     }
     if container.engine_id.is_some() {
-        return refuse(Class::Conflict, "container-made", format!("container {} has been made", container.id));
+        return refuse(Class::Conflict, "container-made", Message::ContainerAlreadyCreated { container: container.id });
     }
     let Some(cluster) = cluster::query::by_id(context.tables, container.cluster)? else {
         return refuse(Class::Missing, "cluster-missing", format!("the cluster of container {} could not be found", container.id));
     };
-    operation::room(context, &cluster)?;
+    operation::ensure_capacity(context, &cluster)?;
     let request = Request::new(id, &cluster, Kind::ContainerCreate, timeout_ms);
     operation::accept(context, Request { container: Some(container.id), retry_of: Some(old.id), ..request })?;
     Ok(done(&container, Some(id)))
 }
 
-/// Accepts an act.
-pub(crate) fn act(context: &mut Context<'_>, command: &ContainerAct) -> Answer {
+/// Accepts an action on a container.
+pub(crate) fn act(context: &mut Context<'_>, command: &ContainerAct) -> CommandResult {
     act_as(context, command, None)
 }
 
-fn act_as(context: &mut Context<'_>, command: &ContainerAct, retry_of: Option<OperationId>) -> Answer {
+fn act_as(context: &mut Context<'_>, command: &ContainerAct, retry_of: Option<OperationId>) -> CommandResult {
     let previous = visible(context, command.id)?;
     let kind = Kind::try_from(command.kind).ok();
-    let Some((kind, wanted)) = kind.and_then(|kind| Some((kind, leads_to(kind, previous.wanted())?))) else {
-        return refuse(
-            Class::Invalid,
-            "act-unknown",
-            "a container can be started, stopped, paused, unpaused, rebooted, deleted, executed in",
-        );
+    let Some((kind, wanted)) = kind.and_then(|kind| Some((kind, target_state(kind, previous.wanted())?))) else {
+        return refuse(Class::Invalid, "act-unknown", Message::ContainerActionUnknown);
     };
     if kind == Kind::ContainerExecute && command.command.as_deref().unwrap_or_default().is_empty() {
-        return refuse(Class::Invalid, "command-missing", "an execute needs a command");
+        return refuse(Class::Invalid, "command-missing", Message::CommandMissing);
     }
     let Some(cluster) = cluster::query::by_id(context.tables, previous.cluster)? else {
         return refuse(Class::Missing, "cluster-missing", format!("the cluster of container {} could not be found", previous.id));
     };
     if previous.wanted() == Wanted::Deleted {
         match deletion(context, &previous)? {
-            _ if kind != Kind::ContainerDelete => return going(&previous),
+            _ if kind != Kind::ContainerDelete => return refuse_deleting(&previous),
             Some(running) => return Ok(done(&previous, Some(running))),
             None => {}
         }
     }
-    operation::free(context, command.operation)?;
+    operation::ensure_unused_id(context, command.operation)?;
     if kind != Kind::ContainerDelete {
-        operation::room(context, &cluster)?;
+        operation::ensure_capacity(context, &cluster)?;
     }
     accept(context, (command, retry_of), &cluster, &previous, (kind, wanted))
 }
 
-/// The open operation that will make a container go: its own deletion or its cluster's.
+/// Returns the open deletion of the container or of its cluster.
 fn deletion(context: &Context<'_>, container: &Container) -> Result<Option<OperationId>, Fault> {
     let open = operation::query::open(context.tables, container.cluster)?;
     let deletes = |kind: Kind, whose: Option<ContainerId>| match kind {
@@ -238,7 +230,7 @@ fn accept(
     cluster: &Cluster,
     previous: &Container,
     (kind, wanted): (Kind, Wanted),
-) -> Answer {
+) -> CommandResult {
     if kind == Kind::ContainerDelete {
         supersede(context, cluster, "the container is being deleted", |operation| operation.container == Some(previous.id))?;
     }

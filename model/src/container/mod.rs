@@ -1,14 +1,14 @@
-//! A container of a cluster whose engine runs single ones: the Docker API, swarm mode, Marathon.
+//! Containers, in clusters whose engine runs single ones: the Docker API, swarm mode and Marathon.
 //!
-//! *Wanted* is the state the accepted operations lead to; *observed* is what the owner last saw. The record goes only after the
-//! engine has been seen without the container.
+//! `wanted` is the state after all accepted operations; `status` is the owner's last observation. The record is deleted only after the
+//! container is observed to be gone from the engine.
 
 use std::collections::BTreeMap;
 
 use prost::Message;
 
 pub(crate) mod apply;
-pub(crate) mod ending;
+pub(crate) mod completion;
 pub mod query;
 pub mod volume;
 
@@ -24,51 +24,51 @@ use crate::{
 /// A container as stored.
 #[derive(Clone, PartialEq, Message)]
 pub struct Container {
-    /// Its id; the engine's name for it is derived from it.
+    /// The container's ID, from which its name in the engine is derived.
     #[prost(message, required, tag = "1")]
     pub id: ContainerId,
     /// Order of creation among all containers.
     #[prost(uint64, tag = "2")]
     pub serial: u64,
-    /// Log index of its last change.
+    /// Log index of the last change.
     #[prost(uint64, tag = "3")]
     pub revision: u64,
-    /// Its cluster.
+    /// The cluster.
     #[prost(message, required, tag = "4")]
     pub cluster: ClusterId,
-    /// Keystone project that owns it.
+    /// Keystone project that owns the container.
     #[prost(string, tag = "5")]
     pub project_id: String,
-    /// Keystone user that made it.
+    /// Keystone user that created the container.
     #[prost(string, tag = "6")]
     pub user_id: String,
-    /// What was asked for.
+    /// The requested spec.
     #[prost(message, required, tag = "7")]
-    pub wish: ContainerWish,
-    /// The state that accepted operations lead to.
+    pub spec: ContainerSpec,
+    /// The desired state after all accepted operations.
     #[prost(enumeration = "Wanted", tag = "8")]
     pub wanted: i32,
-    /// Magnum's status word, as last seen.
+    /// The last observed status.
     #[prost(enumeration = "ContainerStatus", tag = "9")]
     pub status: i32,
-    /// Why, in words.
+    /// A human-readable reason.
     #[prost(string, optional, tag = "10")]
     pub status_reason: Option<String>,
-    /// The engine's own id.
+    /// The engine's ID.
     #[prost(string, optional, tag = "11")]
     pub engine_id: Option<String>,
-    /// Wall clock, milliseconds since 1970.
+    /// Creation time, in Unix milliseconds.
     #[prost(uint64, tag = "12")]
     pub created_ms: u64,
-    /// Wall clock, milliseconds since 1970; absent until the first update.
+    /// Time of the last update, if any, in Unix milliseconds.
     #[prost(uint64, optional, tag = "13")]
     pub updated_ms: Option<u64>,
 }
 
-/// The fields of a container that its user decides.
+/// The fields of a container that the user sets.
 #[derive(Clone, PartialEq, Message)]
-pub struct ContainerWish {
-    /// Its name; not unique.
+pub struct ContainerSpec {
+    /// The container's name; not unique.
     #[prost(string, tag = "1")]
     pub name: String,
     /// Image reference.
@@ -83,28 +83,28 @@ pub struct ContainerWish {
     /// Environment.
     #[prost(btree_map = "string, string", tag = "5")]
     pub environment: BTreeMap<String, String>,
-    /// What it keeps its data in; decided when it is made.
+    /// The volumes, which are fixed at creation.
     #[prost(message, repeated, tag = "130")]
     pub volumes: Vec<Volume>,
 }
 
-impl ContainerWish {
-    /// What a container weighs with this, bytes.
+impl ContainerSpec {
+    /// Returns the container's weight, in bytes.
     pub(crate) fn weight(&self) -> u64 {
         weight::of(self.encoded_len())
     }
 
-    /// Whether it has volumes that have to be attached to its machine.
+    /// Returns whether any volume must be attached to the container's node.
     pub fn attaches(&self) -> bool {
         self.volumes.iter().any(Volume::is_attached)
     }
 }
 
-/// Where accepted operations lead.
+/// The desired state of a container.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum Wanted {
-    /// Made, not started.
+    /// Created but not started.
     Created = 0,
     /// Running.
     Running = 1,
@@ -112,28 +112,28 @@ pub enum Wanted {
     Stopped = 2,
     /// Paused.
     Paused = 3,
-    /// Gone.
+    /// Deleted.
     Deleted = 4,
 }
 
-/// Magnum's container status words.
+/// Magnum's container statuses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum ContainerStatus {
-    /// Cannot be told.
+    /// The status is not known.
     Unknown = 0,
-    /// It broke, or it vanished from the engine.
+    /// The container failed, or vanished from the engine.
     Error = 1,
     /// Running.
     Running = 2,
-    /// Made or stopped.
+    /// Created or stopped.
     Stopped = 3,
     /// Paused.
     Paused = 4,
 }
 
 impl ContainerStatus {
-    /// The word on the wire.
+    /// Returns the name used in the API.
     pub fn word(self) -> &'static str {
         match self {
             Self::Unknown => "Unknown",
@@ -155,12 +155,12 @@ impl Record for Container {
             (Index::ContainerByProject, text_serial_key(&self.project_id, self.serial)),
             (Index::ContainerByCluster, id_serial_key(self.cluster.bytes(), self.serial)),
             (Index::ContainerBySerial, self.serial.to_be_bytes().to_vec()),
-            (Index::ContainerByProjectName, texts_serial_key(&self.project_id, &self.wish.name, self.serial)),
-            (Index::ContainerByName, text_serial_key(&self.wish.name, self.serial)),
+            (Index::ContainerByProjectName, texts_serial_key(&self.project_id, &self.spec.name, self.serial)),
+            (Index::ContainerByName, text_serial_key(&self.spec.name, self.serial)),
         ]
     }
-    /// Its weight: a cluster's are added up without reading any.
+    /// Returns the weight, so that a cluster's total needs no record reads.
     fn covered(&self) -> Vec<u8> {
-        self.wish.weight().to_be_bytes().to_vec()
+        self.spec.weight().to_be_bytes().to_vec()
     }
 }

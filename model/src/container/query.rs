@@ -1,31 +1,31 @@
-//! Reading containers.
+//! Queries for containers.
 
 use crate::{
     container::Container,
-    found::{Found, Ident, NamePage, Page},
     id::{ClusterId, ContainerId},
+    lookup::{Found, Ident, NamePage, Page},
     record::{self, Index, text_key},
     scope::Scope,
     tables::{Fault, View},
 };
 
-/// A container by id, whoever's it is.
+/// Returns a container by ID, in any project.
 pub fn by_id(view: &(impl View + ?Sized), id: ContainerId) -> Result<Option<Container>, Fault> {
     record::get(view, id.bytes())
 }
 
-/// A visible container by id or name.
+/// Finds a visible container by ID or name.
 pub fn find(view: &(impl View + ?Sized), ident: Ident<'_>, scope: Scope<'_>) -> Result<Found<Container>, Fault> {
     match ident {
         Ident::Id(uuid) => Ok(by_id(view, ContainerId::new(uuid))?.filter(|container| scope.sees(&container.project_id)).into()),
         Ident::Name(name) => {
-            let fits = |container: &Container| container.wish.name == name && scope.sees(&container.project_id);
+            let fits = |container: &Container| container.spec.name == name && scope.sees(&container.project_id);
             Ok(Found::of(record::named(view, Index::ContainerByName, name, fits)?))
         }
     }
 }
 
-/// One page of the visible containers.
+/// Returns one page of the visible containers.
 pub fn list(view: &(impl View + ?Sized), scope: Scope<'_>, page: &Page) -> Result<Vec<Container>, Fault> {
     match scope {
         Scope::All => record::page(view, Index::ContainerBySerial, &[], page),
@@ -33,7 +33,7 @@ pub fn list(view: &(impl View + ?Sized), scope: Scope<'_>, page: &Page) -> Resul
     }
 }
 
-/// One page of the visible containers, in order of names.
+/// Returns one page of the visible containers, ordered by name.
 pub fn list_by_name(view: &(impl View + ?Sized), scope: Scope<'_>, page: &NamePage<'_>) -> Result<Vec<Container>, Fault> {
     match scope {
         Scope::All => record::page(view, Index::ContainerByName, &[], page),
@@ -41,7 +41,7 @@ pub fn list_by_name(view: &(impl View + ?Sized), scope: Scope<'_>, page: &NamePa
     }
 }
 
-/// One page of the containers of a cluster, whoever's they are.
+/// Returns one page of a cluster's containers, in any project.
 pub fn of_cluster(view: &(impl View + ?Sized), cluster: ClusterId, page: &Page) -> Result<Vec<Container>, Fault> {
     record::page(view, Index::ContainerByCluster, cluster.bytes(), page)
 }

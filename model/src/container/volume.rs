@@ -1,131 +1,125 @@
-//! What a container keeps its data in, beyond its own files.
+//! Container volumes.
 //!
-//! A volume without a name is made for its container and goes with it. One with a name is the cluster's: it is made when the first container
-//! asks for it, others that name it see the same data, and it stays until the cluster is deleted.
+//! An unnamed volume is created and deleted with its container. A named one belongs to the cluster: it is created on first use, shared by
+//! all containers that name it, and deleted with the cluster.
 //!
-//! Whose volumes they are the cluster's template says when the container is made: the engine's own, Cinder's, which are attached to the machine
-//! that runs the container, or those of a plugin of the engine. One of Cinder's may also be there already; then it is lent to the container and stays.
+//! The template's `volume_driver` at the container's creation selects the backend: the engine's local volumes, Cinder volumes attached to
+//! the container's node, or an engine plugin. A container may also use an existing Cinder volume, which outlives it.
 
-use prost::Message;
 use uuid::Uuid;
 
-/// The `volume_driver` of templates for volumes of Cinder that are attached to machines.
+use crate::message::Message;
+
+/// The `volume_driver` for Cinder volumes that are attached to nodes.
 pub const CINDER: &str = "cinder";
 
-/// The `volume_driver` of templates for volumes that a plugin of the engine makes.
+/// The `volume_driver` for volumes that the engine's REX-Ray plugin creates.
 pub const REXRAY: &str = "rexray";
 
-/// Volumes of one container.
+/// The maximum number of volumes per container.
 pub const MOST: usize = 16;
 
-/// The longest path, bytes.
+/// The maximum length of a path, in bytes.
 pub const PATH_MAX: usize = 255;
 
-/// The longest name, bytes.
+/// The maximum length of a name, in bytes.
 pub const NAME_MAX: usize = 64;
 
-/// The largest volume, gigabytes.
+/// The largest volume, in gigabytes.
 pub const SIZE_MAX: u32 = 65_536;
 
-/// The longest name of a type, bytes.
+/// The maximum length of a volume type, in bytes.
 pub const TYPE_MAX: usize = 255;
 
-/// A volume as its container sees it.
-#[derive(Clone, PartialEq, Eq, Message)]
+/// A volume mounted in a container.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Volume {
-    /// Where the container sees it.
+    /// The mount path in the container.
     #[prost(string, tag = "1")]
     pub mount_path: String,
     /// Whether the container may only read it.
     #[prost(bool, tag = "2")]
     pub read_only: bool,
-    /// Its name in the cluster; one without is the container's own.
+    /// The name in the cluster. An unnamed volume is private to its container.
     #[prost(string, optional, tag = "3")]
     pub name: Option<String>,
-    /// Gigabytes that must find room in it. Docker's own volumes have no size: they are as large as the disk they lie on.
+    /// The required size, in gigabytes. Docker's local volumes have no size and share their disk.
     #[prost(uint32, optional, tag = "4")]
     pub size: Option<u32>,
-    /// The id of a volume of Cinder that was there before and is only lent to the container.
+    /// The ID of an existing Cinder volume, which outlives the container.
     #[prost(string, optional, tag = "5")]
     pub id: Option<String>,
-    /// Its type, as Cinder calls it.
+    /// The Cinder volume type.
     #[prost(string, optional, tag = "6")]
     pub volume_type: Option<String>,
-    /// Who keeps it: the `volume_driver` that the cluster's template had when the container was made; none: the engine itself.
+    /// The template's `volume_driver` when the container was created; `None` for the engine's local volumes.
     #[prost(string, optional, tag = "7")]
     pub driver: Option<String>,
 }
 
-/// What is wrong with the volumes of a container in a cluster whose template has this `volume_driver`, in words; `None`: nothing.
+/// Returns the first problem with a container's volumes, given the template's `volume_driver`.
 pub fn complaint(volumes: &[Volume], driver: Option<&str>) -> Option<String> {
+    first_error(volumes, driver).map(|message| message.to_string())
+}
+
+/// Like [`complaint`], but leaves the wording to the cluster version, as apply must.
+pub(crate) fn first_error(volumes: &[Volume], driver: Option<&str>) -> Option<Message> {
     if volumes.len() > MOST {
-        return Some(format!("a container may have {MOST} volumes, not {}", volumes.len()));
+        return Some(format!("a container may have {MOST} volumes, not {}", volumes.len()).into());
     }
     let alone = |(place, volume): (usize, &Volume)| {
         let path = &volume.mount_path;
         let before = || volumes.iter().take(place);
         if before().any(|other| other.mount_path == *path) {
-            return Some(format!("two volumes cannot have the same mount_path {path:?}"));
+            return Some(format!("two volumes cannot have the same mount_path {path:?}").into());
         }
         if volume.id.is_some() && before().any(|other| other.id == volume.id) {
-            return Some("a volume cannot be mounted twice".to_owned());
+            return Some("a volume cannot be mounted twice".into());
         }
-        volume.complaint().or_else(|| volume.beyond(driver).map(str::to_owned))
+        volume.invalid_field().or_else(|| volume.unsupported_by(driver))
     };
     volumes.iter().enumerate().find_map(alone)
 }
 
 impl Volume {
-    /// Whether it is one of Cinder's that has to be attached to the machine of its container.
+    /// Returns whether this is a Cinder volume that must be attached to the container's node.
     pub fn is_attached(&self) -> bool {
         self.driver.as_deref() == Some(CINDER)
     }
 
-    /// What is asked of it that whoever keeps the volumes of the cluster does not do.
-    fn beyond(&self, driver: Option<&str>) -> Option<&'static str> {
+    /// Returns an error for an option that the volume driver does not support.
+    fn unsupported_by(&self, driver: Option<&str>) -> Option<Message> {
         let further = self.size.is_some() || self.volume_type.is_some();
         match driver {
-            Some(CINDER) if self.name.is_some() => {
-                Some("the volumes of this cluster are Cinder's, and each is one container's: leave the name out")
-            }
-            Some(CINDER) if self.id.is_some() && further => {
-                Some("a volume that is named by its id has its size and its type: leave both out")
-            }
-            Some(CINDER) if self.id.is_none() && self.size.is_none() => {
-                Some("the volumes of this cluster are Cinder's: each needs a size in gigabytes, or the id of one that is there")
-            }
+            Some(CINDER) if self.name.is_some() => Some(Message::CinderVolumeNamed),
+            Some(CINDER) if self.id.is_some() && further => Some(Message::VolumeIdWithOptions),
+            Some(CINDER) if self.id.is_none() && self.size.is_none() => Some(Message::CinderVolumeSizeMissing),
             Some(CINDER) => None,
-            _ if self.id.is_some() => Some(
-                "an id is that of a volume of Cinder, which the machines of a cluster get where its template has the volume_driver cinder: leave it out",
-            ),
-            None if self.volume_type.is_some() => {
-                Some("the volumes of this cluster are its engine's own, which have no type: leave it out")
-            }
+            _ if self.id.is_some() => Some(Message::VolumeIdUnsupported),
+            None if self.volume_type.is_some() => Some(Message::VolumeTypeUnsupported),
             _ => None,
         }
     }
 
-    fn complaint(&self) -> Option<String> {
+    fn invalid_field(&self) -> Option<Message> {
         if !is_path(&self.mount_path) {
-            let words = "must be an absolute path below the root, without empty parts, . and ..";
-            return Some(format!("the mount_path {:?} of a volume {words}, of {PATH_MAX} bytes at most", self.mount_path));
+            return Some(Message::MountPathInvalid { path: self.mount_path.clone(), max: PATH_MAX });
         }
         if let Some(name) = self.name.as_ref().filter(|name| !is_name(name)) {
-            let words = "must begin with a letter or a digit and go on with these, _, . and -";
-            return Some(format!("the name {name:?} of a volume {words}, {NAME_MAX} at most"));
+            return Some(Message::VolumeNameInvalid { name: name.clone(), max: NAME_MAX });
         }
         if let Some(id) = self.id.as_ref().filter(|id| !is_id(id)) {
-            return Some(format!("{id:?} is not the id of a volume: 32 hexadecimal digits in small letters, with dashes"));
+            return Some(Message::VolumeIdInvalid { id: id.clone() });
         }
         if self.volume_type.as_ref().is_some_and(|kind| kind.is_empty() || kind.len() > TYPE_MAX) {
-            return Some(format!("the type of a volume must have between 1 and {TYPE_MAX} bytes"));
+            return Some(format!("the type of a volume must have between 1 and {TYPE_MAX} bytes").into());
         }
         let unfit = self.size.filter(|size| !(1..=SIZE_MAX).contains(size))?;
-        Some(format!("the size of a volume must lie between 1 and {SIZE_MAX} gigabytes, not {unfit}"))
+        Some(format!("the size of a volume must lie between 1 and {SIZE_MAX} gigabytes, not {unfit}").into())
     }
 }
 
-/// Whether it is a path that has only one spelling, so that equal places are equal texts.
+/// Returns whether the path is canonical, so that equal paths are equal strings.
 fn is_path(path: &str) -> bool {
     let part = |part: &str| !matches!(part, "" | "." | "..") && !part.contains(char::is_control);
     path.len() <= PATH_MAX && path.strip_prefix('/').is_some_and(|rest| rest.split('/').all(part))
@@ -137,7 +131,7 @@ fn is_name(name: &str) -> bool {
         && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_.-".contains(&byte))
 }
 
-/// Whether it is an id in its one spelling, so that equal volumes are equal texts.
+/// Returns whether the ID is a canonical UUID, so that equal IDs are equal strings.
 fn is_id(id: &str) -> bool {
     id.parse::<Uuid>().is_ok_and(|uuid| uuid.to_string() == id)
 }
@@ -152,7 +146,7 @@ mod tests {
         Volume { mount_path: path.to_owned(), ..Volume::default() }
     }
 
-    /// What is wrong with them where they are the engine's own.
+    /// Validates for the engine's local volumes.
     fn complaint(volumes: &[Volume]) -> Option<String> {
         super::complaint(volumes, None)
     }

@@ -1,18 +1,16 @@
-//! The event log: who changed what, when, in which step, how it came out and why; projected from the same entries that changed it, so
-//! nothing happens without one and nothing is told that did not happen.
+//! The event log. The entry that makes a change also writes its event, so every change has one and none is spurious.
 //!
-//! Its key is the log index and the position in the entry: the cursor of every watch, and the name under which a receiver tells two
-//! deliveries of one event from two events. Retention is a number of events; older ones go in apply, so every member forgets the same,
-//! and later while a [`crate::sink`] has not been given them (`forget`).
+//! An event's key is its log index and its position in the entry. Watches use it as their cursor, and receivers to detect duplicate
+//! deliveries. Apply drops the oldest events beyond a configured number, later if a [`crate::sink`] has not received them (`retention`).
 
 use prost::Message;
 
-pub(crate) mod forget;
-mod note;
+mod draft;
 pub mod query;
+pub(crate) mod retention;
 
-pub use forget::{BACKLOG, BOUNDS, RETENTION, bounds};
-pub(crate) use note::Note;
+pub(crate) use draft::EventDraft;
+pub use retention::{BACKLOG, BOUNDS, RETENTION, bounds};
 
 use crate::{
     id::{ClusterId, ContainerId, OperationId},
@@ -29,14 +27,14 @@ pub struct Event {
     /// Position among the events of that entry.
     #[prost(uint32, tag = "2")]
     pub part: u32,
-    /// What it is about: `template`, `cluster`, `container`, `pod`, `service`, `rc`, `keypair`, `federation`, `node`, `member`, `ownership`,
+    /// The object type: `template`, `cluster`, `container`, `pod`, `service`, `rc`, `keypair`, `federation`, `node`, `member`, `ownership`,
     /// `operation`, `secrets`.
     #[prost(string, tag = "3")]
     pub object: String,
-    /// The object's id as text.
+    /// The object's ID as text.
     #[prost(string, tag = "4")]
     pub id: String,
-    /// What happened, such as `created`, `updated`, `deleted`, `assigned`, `step.begun`.
+    /// The action, such as `created`, `updated`, `deleted`, `assigned`, `step.begun`.
     #[prost(string, tag = "5")]
     pub action: String,
     /// The cluster it belongs to, if any.
@@ -45,16 +43,16 @@ pub struct Event {
     /// The project that may see it; empty for operators only.
     #[prost(string, tag = "7")]
     pub project_id: String,
-    /// User who asked, if somebody did.
+    /// The requesting user, if any.
     #[prost(string, tag = "8")]
     pub user_id: String,
-    /// The client's request id, if there was one.
+    /// The client's request ID, if there was one.
     #[prost(string, tag = "9")]
     pub request_id: String,
-    /// A word on the outcome: a status, a reason, an owner.
+    /// A short detail, such as a status, a reason or an owner.
     #[prost(string, tag = "10")]
     pub detail: String,
-    /// Wall clock, milliseconds since 1970.
+    /// Wall-clock time, in Unix milliseconds.
     #[prost(uint64, tag = "11")]
     pub at_ms: u64,
     /// Epoch of the owner that reported it; 0 when no owner did.
@@ -66,63 +64,63 @@ pub struct Event {
     /// The operation it belongs to.
     #[prost(message, optional, tag = "61")]
     pub operation: Option<OperationId>,
-    /// What that operation does, such as `cluster.create`.
+    /// The operation's kind, such as `cluster.create`.
     #[prost(string, tag = "62")]
     pub kind: String,
     /// The step of the operation.
     #[prost(string, tag = "63")]
     pub step: String,
-    /// How often that step has been begun.
+    /// The step's attempt number.
     #[prost(uint32, tag = "64")]
     pub attempt: u32,
-    /// How it came out.
+    /// The outcome.
     #[prost(enumeration = "Verdict", tag = "65")]
     pub verdict: i32,
-    /// Why, in words.
+    /// A human-readable reason.
     #[prost(string, optional, tag = "66")]
     pub reason: Option<String>,
     /// The object's name.
     #[prost(string, tag = "67")]
     pub name: String,
-    /// Counts all events without a gap, so that who is given them sees what is missing.
+    /// A gapless sequence number, with which receivers detect missing events.
     #[prost(uint64, tag = "68")]
     pub serial: u64,
     /// The container that the operation is about.
     #[prost(message, optional, tag = "69")]
     pub container: Option<ContainerId>,
-    /// The project for which the user asked.
+    /// The requesting user's project.
     #[prost(string, tag = "70")]
     pub user_project_id: String,
-    /// The id under which the client knows its request, where it named one; only of the entry that the request wrote.
+    /// The client's global request ID, if it sent one. Set only on the events of the request's own entry.
     #[prost(string, tag = "90")]
     pub global_request_id: String,
 }
 
 impl Event {
-    /// What it is called for ever: its place in the log.
+    /// Returns the event's permanent ID: its position in the log.
     pub fn place(&self) -> String {
         format!("{}:{}", self.index, self.part)
     }
 }
 
-/// How something came out, in the words of audit.
+/// The outcome of an event, in audit terms.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum Verdict {
-    /// Nothing to be said: it simply happened.
+    /// The event has no outcome.
     None = 0,
-    /// It has begun and will end.
+    /// The action has started.
     Pending = 1,
-    /// Well.
+    /// The action succeeded.
     Success = 2,
-    /// Not well.
+    /// The action failed.
     Failure = 3,
-    /// Nobody can tell.
+    /// The outcome is not known.
     Unknown = 4,
 }
 
 impl Verdict {
-    /// The word shown to people.
+    /// Returns the display name.
     pub fn word(self) -> &'static str {
         match self {
             Self::None => "",

@@ -1,32 +1,32 @@
-//! Reading the event log. A watcher's cursor is a log index: it has seen everything up to and including that entry.
+//! Queries for events. A watch cursor is a log index: the watcher has seen all events up to and including that entry.
 
 use crate::{
     event::Event,
     id::ClusterId,
     meta::Meta,
-    record::{self, Index, index_prefix, whole_key},
+    record::{self, Index, full_key, index_prefix},
     scope::Scope,
     tables::{Fault, KeyRange, View, Visit, table},
 };
 
-/// The greatest log index of which events were forgotten. A cursor below it has missed something and must read everything afresh.
+/// Returns the highest log index with dropped events. A watcher whose cursor is below it has missed events and must relist.
 pub fn floor(view: &(impl View + ?Sized)) -> Result<u64, Fault> {
     Ok(Meta::read(view)?.event_floor)
 }
 
-/// How many events are looked at, at the most, for each one that is asked for, so that other projects' events cost their reader little.
-const LOOKED_AT: usize = 8;
+/// The maximum number of events scanned per requested event. It bounds the cost of other projects' events.
+const SCAN_LIMIT: usize = 8;
 
-/// Events after the entry `cursor` that the scope sees, in order. About `limit` of them, fewer when most are not seen: the events of one entry are
-/// never torn apart, so that the last one's index is a cursor. The second value is the cursor for the next call, which also moves over
-/// events that the scope does not see.
+/// Returns about `limit` visible events after `cursor`, in order, and the next cursor.
+///
+/// The events of one entry are never split. Fewer are returned if most are invisible; the cursor also advances over those.
 pub fn after(view: &(impl View + ?Sized), cursor: u64, limit: usize, scope: Scope<'_>) -> Result<(Vec<Event>, u64), Fault> {
     let mut range = KeyRange::prefix(&[table::EVENT]);
-    range.start = whole_key(table::EVENT, &cursor.saturating_add(1).to_be_bytes());
+    range.start = full_key(table::EVENT, &cursor.saturating_add(1).to_be_bytes());
     let mut events: Vec<Event> = Vec::new();
     let mut reached = cursor;
     let mut fault = None;
-    let (mut looked_at, enough) = (0usize, limit.saturating_mul(LOOKED_AT));
+    let (mut looked_at, enough) = (0usize, limit.saturating_mul(SCAN_LIMIT));
     view.scan(range, &mut |key, value| match record::decode::<Event>(key, value) {
         Ok(event) => {
             looked_at += 1;
@@ -47,17 +47,17 @@ pub fn after(view: &(impl View + ?Sized), cursor: u64, limit: usize, scope: Scop
     fault.map_or(Ok((events, reached)), Err)
 }
 
-/// The first event after the entry `index`.
+/// Returns the first event after the entry `index`.
 pub fn next(view: &(impl View + ?Sized), index: u64) -> Result<Option<Event>, Fault> {
     let mut range = KeyRange::prefix(&[table::EVENT]);
-    range.start = whole_key(table::EVENT, &index.saturating_add(1).to_be_bytes());
+    range.start = full_key(table::EVENT, &index.saturating_add(1).to_be_bytes());
     first(view, range)
 }
 
-/// The last event of the entry `index` or before it.
+/// Returns the last event of the entry `index` or before it.
 pub fn last(view: &(impl View + ?Sized), index: u64) -> Result<Option<Event>, Fault> {
     let mut range = KeyRange::prefix(&[table::EVENT]).backwards();
-    range.end = whole_key(table::EVENT, &index.saturating_add(1).to_be_bytes());
+    range.end = full_key(table::EVENT, &index.saturating_add(1).to_be_bytes());
     first(view, range)
 }
 
@@ -70,24 +70,24 @@ fn first(view: &(impl View + ?Sized), range: KeyRange) -> Result<Option<Event>, 
     found.transpose()
 }
 
-/// Which events of a cluster are wanted.
+/// A filter for a cluster's events.
 #[derive(Clone, Copy, Debug)]
-pub struct Wanted<'a> {
-    /// After this event: log index and part; `u32::MAX`: the whole entry.
+pub struct EventFilter<'a> {
+    /// Start after this log index and part. A part of `u32::MAX` skips the whole entry.
     pub after: (u64, u32),
-    /// Not before this time of the wall clock, milliseconds since 1970.
+    /// The earliest wall-clock time, inclusive, in Unix milliseconds.
     pub since_ms: u64,
-    /// Before this time.
+    /// The latest wall-clock time, exclusive.
     pub until_ms: u64,
-    /// Of this kind: an object (`operation`) or an object and what happened (`operation.ended`); empty: all.
+    /// An object type (`operation`), or a type and an action (`operation.ended`); empty for all.
     pub kind: &'a str,
-    /// So many at the most.
+    /// The maximum number of events.
     pub limit: usize,
-    /// Whose.
+    /// The caller's scope.
     pub scope: Scope<'a>,
 }
 
-impl Wanted<'_> {
+impl EventFilter<'_> {
     fn fits(&self, event: &Event) -> bool {
         let (object, action) = self.kind.split_once('.').unwrap_or((self.kind, ""));
         self.scope.sees(&event.project_id)
@@ -97,20 +97,20 @@ impl Wanted<'_> {
     }
 }
 
-/// How many events of a cluster are looked at for one page, whatever fits.
-const PAGE_LOOKS: usize = 10_000;
+/// The maximum number of events scanned for one page.
+const PAGE_SCAN_LIMIT: usize = 10_000;
 
-/// Some events of a cluster.
+/// One page of a cluster's events.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Story {
-    /// Them, in order.
+pub struct EventPage {
+    /// The events, in order.
     pub events: Vec<Event>,
-    /// Where to go on: there may be more after this event. `None`: these were the last.
+    /// The position to continue after; `None` on the last page.
     pub more: Option<(u64, u32)>,
 }
 
-/// The wanted events of a cluster, in order; also of one that is gone, as long as its events are kept.
-pub fn story(view: &(impl View + ?Sized), cluster: ClusterId, wanted: &Wanted<'_>) -> Result<Story, Fault> {
+/// Returns one page of a cluster's matching events. Also works for a deleted cluster while its events are retained.
+pub fn story(view: &(impl View + ?Sized), cluster: ClusterId, wanted: &EventFilter<'_>) -> Result<EventPage, Fault> {
     let prefix = index_prefix(Index::EventByCluster, cluster.bytes());
     let mut range = KeyRange::prefix(&prefix);
     let (index, part) = wanted.after;
@@ -119,9 +119,9 @@ pub fn story(view: &(impl View + ?Sized), cluster: ClusterId, wanted: &Wanted<'_
     let mut keys: Vec<Vec<u8>> = Vec::new();
     view.scan(range, &mut |row, _| {
         keys.push(row.get(prefix.len()..).unwrap_or_default().to_vec());
-        if keys.len() < PAGE_LOOKS { Visit::Continue } else { Visit::Stop }
+        if keys.len() < PAGE_SCAN_LIMIT { Visit::Continue } else { Visit::Stop }
     })?;
-    let mut story = Story::default();
+    let mut story = EventPage::default();
     let mut reached = None;
     for key in &keys {
         if story.events.len() >= wanted.limit {
@@ -135,17 +135,17 @@ pub fn story(view: &(impl View + ?Sized), cluster: ClusterId, wanted: &Wanted<'_
             }
         }
     }
-    story.more = reached.filter(|_| keys.len() >= PAGE_LOOKS);
+    story.more = reached.filter(|_| keys.len() >= PAGE_SCAN_LIMIT);
     Ok(story)
 }
 
-/// The last event of a cluster that fits, if it is among its last [`PAGE_LOOKS`].
+/// Returns the cluster's last matching event among its last [`PAGE_SCAN_LIMIT`].
 pub(crate) fn latest(view: &(impl View + ?Sized), cluster: ClusterId, fits: impl Fn(&Event) -> bool) -> Result<Option<Event>, Fault> {
     let prefix = index_prefix(Index::EventByCluster, cluster.bytes());
     let mut keys: Vec<Vec<u8>> = Vec::new();
     view.scan(KeyRange::prefix(&prefix).backwards(), &mut |row, _| {
         keys.push(row.get(prefix.len()..).unwrap_or_default().to_vec());
-        if keys.len() < PAGE_LOOKS { Visit::Continue } else { Visit::Stop }
+        if keys.len() < PAGE_SCAN_LIMIT { Visit::Continue } else { Visit::Stop }
     })?;
     for key in &keys {
         if let Some(event) = record::get::<Event>(view, key)?
@@ -157,7 +157,7 @@ pub(crate) fn latest(view: &(impl View + ?Sized), cluster: ClusterId, fits: impl
     Ok(None)
 }
 
-/// Events of a cluster after the entry `cursor`, in order, `limit` at most.
+/// Returns up to `limit` events of a cluster after the entry `cursor`, in order.
 pub fn of_cluster(view: &(impl View + ?Sized), cluster: ClusterId, cursor: u64, limit: usize) -> Result<Vec<Event>, Fault> {
     let prefix = index_prefix(Index::EventByCluster, cluster.bytes());
     let mut range = KeyRange::prefix(&prefix);

@@ -1,20 +1,21 @@
-//! Federations are made, changed and removed. Whoever joins must be a cluster that the asking one sees; nobody joins twice.
+//! Federation commands. A new member cluster must be visible to the actor, and cannot join twice.
 
 use crate::{
     Change,
     cluster::{Status, update::visible},
     command::{FederationChange, FederationSet},
-    context::{Answer, Context, Stop, done_to, made_from, refuse, still_at},
-    event::Note,
+    context::{Abort, CommandResult, Context, check_revision, done_to, refuse, require_revision},
+    event::EventDraft,
     federation::{Federation, MEMBERS, query},
     id::FederationId,
+    message::Message,
     outcome::Class,
     quota::{Resource, counter},
     record,
 };
 
-/// Does to a federation what is asked for.
-pub(crate) fn set(context: &mut Context<'_>, command: &FederationSet) -> Answer {
+/// Creates, updates or deletes a federation.
+pub(crate) fn set(context: &mut Context<'_>, command: &FederationSet) -> CommandResult {
     match command.change() {
         FederationChange::Create => create(context, &command.federation),
         FederationChange::Update => update(context, &command.federation, command.expected_revision),
@@ -22,20 +23,20 @@ pub(crate) fn set(context: &mut Context<'_>, command: &FederationSet) -> Answer 
     }
 }
 
-fn find(context: &Context<'_>, id: FederationId) -> Result<Federation, Stop> {
+fn find(context: &Context<'_>, id: FederationId) -> Result<Federation, Abort> {
     match query::by_id(context.tables, id)?.filter(|federation| context.scope().sees(&federation.project_id)) {
         Some(federation) => Ok(federation),
         None => refuse(Class::Missing, "federation-missing", format!("federation {id} could not be found")),
     }
 }
 
-/// Refuses members that cannot be; `before` were there already.
-fn joined(context: &Context<'_>, wish: &Federation, before: &Federation) -> Result<(), Stop> {
-    if wish.members.len() > MEMBERS {
-        return refuse(Class::Conflict, "too-many-members", format!("a federation has {MEMBERS} members at most"));
+/// Refuses too many, duplicate or invisible members. Those already in `before` need not be visible.
+fn validate_members(context: &Context<'_>, spec: &Federation, before: &Federation) -> Result<(), Abort> {
+    if spec.members.len() > MEMBERS {
+        return refuse(Class::Conflict, "too-many-members", Message::TooManyFederationMembers { max: MEMBERS });
     }
-    for (place, member) in wish.members.iter().enumerate() {
-        if wish.members.iter().take(place).any(|other| other == member) {
+    for (place, member) in spec.members.iter().enumerate() {
+        if spec.members.iter().take(place).any(|other| other == member) {
             return refuse(Class::Conflict, "member-exists", format!("cluster {member} belongs to the federation already"));
         }
         if !before.members.contains(member) {
@@ -45,12 +46,12 @@ fn joined(context: &Context<'_>, wish: &Federation, before: &Federation) -> Resu
     Ok(())
 }
 
-fn create(context: &mut Context<'_>, wish: &Federation) -> Answer {
-    if record::exists::<Federation>(context.tables, wish.id.bytes())? {
-        return refuse(Class::Conflict, "federation-exists", format!("there is a federation {} already", wish.id));
+fn create(context: &mut Context<'_>, spec: &Federation) -> CommandResult {
+    if record::exists::<Federation>(context.tables, spec.id.bytes())? {
+        return refuse(Class::Conflict, "federation-exists", Message::Exists { noun: "federation", id: spec.id.uuid() });
     }
-    visible(context, wish.host)?;
-    joined(context, wish, &Federation::default())?;
+    visible(context, spec.host)?;
+    validate_members(context, spec, &Federation::default())?;
     counter::charge_actor(context, Resource::Federation)?;
     let federation = Federation {
         serial: context.serial(|meta| &mut meta.federations),
@@ -60,17 +61,17 @@ fn create(context: &mut Context<'_>, wish: &Federation) -> Answer {
         status: Status::CreateFailed.into(),
         created_ms: context.wall_ms,
         updated_ms: None,
-        ..wish.clone()
+        ..spec.clone()
     };
     record::replace(context.tables, None, &federation);
-    told(context, &federation, "created")
+    finish(context, &federation, "created")
 }
 
-fn update(context: &mut Context<'_>, wish: &Federation, expected: u64) -> Answer {
-    let previous = find(context, wish.id)?;
-    made_from(expected, previous.revision)?;
-    joined(context, wish, &previous)?;
-    let mut federation = Federation { members: wish.members.clone(), properties: wish.properties.clone(), ..previous.clone() };
+fn update(context: &mut Context<'_>, spec: &Federation, expected: u64) -> CommandResult {
+    let previous = find(context, spec.id)?;
+    require_revision(expected, previous.revision)?;
+    validate_members(context, spec, &previous)?;
+    let mut federation = Federation { members: spec.members.clone(), properties: spec.properties.clone(), ..previous.clone() };
     if federation == previous {
         return done_to(previous.id.bytes(), previous.revision);
     }
@@ -78,19 +79,19 @@ fn update(context: &mut Context<'_>, wish: &Federation, expected: u64) -> Answer
     federation.updated_ms = Some(context.wall_ms);
     federation.set_status(Status::UpdateFailed);
     record::replace(context.tables, Some(&previous), &federation);
-    told(context, &federation, "updated")
+    finish(context, &federation, "updated")
 }
 
-fn delete(context: &mut Context<'_>, id: FederationId, expected: u64) -> Answer {
+fn delete(context: &mut Context<'_>, id: FederationId, expected: u64) -> CommandResult {
     let federation = find(context, id)?;
-    still_at(expected, federation.revision)?;
+    check_revision(expected, federation.revision)?;
     record::delete(context.tables, &federation);
     counter::release(context.tables, Resource::Federation, &federation.project_id)?;
-    told(context, &federation, "deleted")
+    finish(context, &federation, "deleted")
 }
 
-fn told(context: &mut Context<'_>, federation: &Federation, action: &'static str) -> Answer {
+fn finish(context: &mut Context<'_>, federation: &Federation, action: &'static str) -> CommandResult {
     context.changes.push(Change::Federation(federation.id));
-    context.event(Note::federation(federation, action));
+    context.event(EventDraft::federation(federation, action));
     done_to(federation.id.bytes(), context.index)
 }

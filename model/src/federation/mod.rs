@@ -1,8 +1,7 @@
-//! A federation: clusters of one project that belong together, one of which hosts what they share.
+//! Federations: a set of one project's clusters, one of which is the host.
 //!
-//! Magnum's API has federations, and no release of it ever carried one out. Here the record is kept, and who belongs to it; its status says
-//! plainly that nothing is set up in the clusters themselves ([`UNFOUNDED`]), because no driver federates clusters. A member that has been
-//! deleted since stays named until it is taken out.
+//! Magnum's API has federations, but no release implemented them. Jeroboam stores the record and its members. No driver federates clusters,
+//! so the status is failed, with the reason [`STATUS_REASON`]. A deleted member stays listed until it is removed.
 
 use std::collections::BTreeMap;
 
@@ -18,49 +17,49 @@ use crate::{
     tables::table,
 };
 
-/// Why a federation's status is a failed one.
-pub const UNFOUNDED: &str = "no driver federates clusters: who belongs to it is kept, and nothing is set up in the clusters";
+/// The status reason of every federation. The compatibility fixtures pin this text.
+pub const STATUS_REASON: &str = "no driver federates clusters: who belongs to it is kept, and nothing is set up in the clusters";
 
-/// How many clusters may belong to one federation.
+/// The maximum number of clusters per federation.
 pub const MEMBERS: usize = 256;
 
 /// A federation as stored.
 #[derive(Clone, PartialEq, Message)]
 pub struct Federation {
-    /// Its id.
+    /// The federation's ID.
     #[prost(message, required, tag = "1")]
     pub id: FederationId,
     /// Order of creation among all federations.
     #[prost(uint64, tag = "2")]
     pub serial: u64,
-    /// Log index of its last change.
+    /// Log index of the last change.
     #[prost(uint64, tag = "3")]
     pub revision: u64,
-    /// Keystone project that owns it.
+    /// Keystone project that owns the federation.
     #[prost(string, tag = "4")]
     pub project_id: String,
-    /// Keystone user that made it.
+    /// Keystone user that created the federation.
     #[prost(string, tag = "5")]
     pub user_id: String,
-    /// Its name; not unique.
+    /// The federation's name; not unique.
     #[prost(string, tag = "6")]
     pub name: String,
-    /// The cluster that hosts what the members share.
+    /// The host cluster.
     #[prost(message, required, tag = "7")]
     pub host: ClusterId,
     /// The clusters that belong to it, in the order in which they joined.
     #[prost(message, repeated, tag = "8")]
     pub members: Vec<ClusterId>,
-    /// Free key-value settings, such as `dns-zone`.
+    /// Free-form key-value settings, such as `dns-zone`.
     #[prost(btree_map = "string, string", tag = "9")]
     pub properties: BTreeMap<String, String>,
-    /// Magnum's status word.
+    /// The Magnum status.
     #[prost(enumeration = "Status", tag = "10")]
     pub status: i32,
-    /// Wall clock, milliseconds since 1970.
+    /// Creation time, in Unix milliseconds.
     #[prost(uint64, tag = "11")]
     pub created_ms: u64,
-    /// Wall clock, milliseconds since 1970; absent until the first update.
+    /// Time of the last update, if any, in Unix milliseconds.
     #[prost(uint64, optional, tag = "12")]
     pub updated_ms: Option<u64>,
 }

@@ -1,20 +1,20 @@
-//! Reading federations.
+//! Queries for federations.
 
 use crate::{
     federation::Federation,
-    found::{Found, Ident, NamePage, Page},
     id::FederationId,
+    lookup::{Found, Ident, NamePage, Page},
     record::{self, Index, text_key},
     scope::Scope,
     tables::{Fault, View},
 };
 
-/// A federation by id, whoever's it is.
+/// Returns a federation by ID, in any project.
 pub fn by_id(view: &(impl View + ?Sized), id: FederationId) -> Result<Option<Federation>, Fault> {
     record::get(view, id.bytes())
 }
 
-/// A visible federation by id or name.
+/// Finds a visible federation by ID or name.
 pub fn find(view: &(impl View + ?Sized), ident: Ident<'_>, scope: Scope<'_>) -> Result<Found<Federation>, Fault> {
     match ident {
         Ident::Id(uuid) => Ok(by_id(view, FederationId::new(uuid))?.filter(|federation| scope.sees(&federation.project_id)).into()),
@@ -25,7 +25,7 @@ pub fn find(view: &(impl View + ?Sized), ident: Ident<'_>, scope: Scope<'_>) -> 
     }
 }
 
-/// One page of the visible federations.
+/// Returns one page of the visible federations.
 pub fn list(view: &(impl View + ?Sized), scope: Scope<'_>, page: &Page) -> Result<Vec<Federation>, Fault> {
     match scope {
         Scope::All => record::page(view, Index::FederationBySerial, &[], page),
@@ -33,7 +33,7 @@ pub fn list(view: &(impl View + ?Sized), scope: Scope<'_>, page: &Page) -> Resul
     }
 }
 
-/// One page of the visible federations, in order of names.
+/// Returns one page of the visible federations, ordered by name.
 pub fn list_by_name(view: &(impl View + ?Sized), scope: Scope<'_>, page: &NamePage<'_>) -> Result<Vec<Federation>, Fault> {
     match scope {
         Scope::All => record::page(view, Index::FederationByName, &[], page),

@@ -1,27 +1,28 @@
-//! Key pairs are made and removed by clients; they go with their cluster, too (`cluster::ending`).
+//! Key pair commands. Key pairs are also deleted with their cluster (`cluster::completion`).
 
 use crate::{
     Change,
     cluster::{self, Cluster, Status},
+    cluster_secrets::{
+        self,
+        apply::{ExpectedCas, validate_secrets},
+    },
     command::{KeyPairCreate, KeyPairDelete},
-    context::{Answer, Context, Stop, done_to, refuse, still_at},
-    event::Note,
+    context::{Abort, CommandResult, Context, check_revision, done_to, refuse},
+    event::EventDraft,
     keypair::{KeyPair, PER_CLUSTER, query},
+    message::Message,
     outcome::Class,
     quota::{Resource, counter},
     record::{self, Index},
-    safe::{
-        self,
-        apply::{Brings, acceptable},
-    },
 };
 
-/// Makes a key pair.
-pub(crate) fn create(context: &mut Context<'_>, command: &KeyPairCreate) -> Answer {
-    let cluster = hosting(context, command)?;
+/// Creates a key pair.
+pub(crate) fn create(context: &mut Context<'_>, command: &KeyPairCreate) -> CommandResult {
+    let cluster = validate_create(context, command)?;
     counter::charge_actor(context, Resource::X509KeyPair)?;
     if let Some(secrets) = &command.secrets {
-        safe::apply::keep(context, cluster.id, secrets)?;
+        cluster_secrets::apply::keep(context, cluster.id, secrets)?;
     }
     let pair = KeyPair {
         id: command.id,
@@ -30,19 +31,19 @@ pub(crate) fn create(context: &mut Context<'_>, command: &KeyPairCreate) -> Answ
         project_id: context.actor.project_id.clone(),
         user_id: context.actor.user_id.clone(),
         cluster: cluster.id,
-        wish: command.wish.clone(),
+        spec: command.spec.clone(),
         created_ms: context.wall_ms,
     };
     record::replace(context.tables, None, &pair);
     context.changes.push(Change::Cluster(cluster.id));
-    context.event(Note::key_pair(&pair, "created"));
+    context.event(EventDraft::key_pair(&pair, "created"));
     done_to(pair.id.bytes(), pair.revision)
 }
 
-/// The cluster, if it can take this key pair.
-fn hosting(context: &Context<'_>, command: &KeyPairCreate) -> Result<Cluster, Stop> {
+/// Validates the request and returns its cluster.
+fn validate_create(context: &Context<'_>, command: &KeyPairCreate) -> Result<Cluster, Abort> {
     if record::exists::<KeyPair>(context.tables, command.id.bytes())? {
-        return refuse(Class::Conflict, "keypair-exists", format!("there is a key pair {} already", command.id));
+        return refuse(Class::Conflict, "keypair-exists", Message::Exists { noun: "key pair", id: command.id.uuid() });
     }
     let cluster = cluster::query::by_id(context.tables, command.cluster)?;
     let Some(cluster) = cluster.filter(|cluster| context.scope().sees(&cluster.project_id)) else {
@@ -51,11 +52,11 @@ fn hosting(context: &Context<'_>, command: &KeyPairCreate) -> Result<Cluster, St
     if cluster.status() == Status::DeleteInProgress {
         return refuse(Class::Invalid, "cluster-deleting", format!("cluster {} is being deleted", cluster.id));
     }
-    if command.wish.private_key.is_some() != command.secrets.is_some() {
-        return refuse(Class::Invalid, "data-key-missing", "a private key comes sealed, with the data key under which it is");
+    if command.spec.private_key.is_some() != command.secrets.is_some() {
+        return refuse(Class::Invalid, "data-key-missing", Message::PrivateKeyWithoutDataKey);
     }
     if let Some(secrets) = &command.secrets {
-        acceptable(context, cluster.id, secrets, Brings::Nothing)?;
+        validate_secrets(context, cluster.id, secrets, ExpectedCas::None)?;
     }
     let there = record::keys_by::<KeyPair>(context.tables, Index::KeyPairByCluster, cluster.id.bytes(), 16, PER_CLUSTER)?.len();
     if there >= PER_CLUSTER {
@@ -65,15 +66,15 @@ fn hosting(context: &Context<'_>, command: &KeyPairCreate) -> Result<Cluster, St
 }
 
 /// Removes a key pair.
-pub(crate) fn delete(context: &mut Context<'_>, command: &KeyPairDelete) -> Answer {
+pub(crate) fn delete(context: &mut Context<'_>, command: &KeyPairDelete) -> CommandResult {
     let found = query::by_id(context.tables, command.id)?;
     let Some(pair) = found.filter(|pair| context.scope().sees(&pair.project_id)) else {
         return refuse(Class::Missing, "keypair-missing", format!("key pair {} could not be found", command.id));
     };
-    still_at(command.expected_revision, pair.revision)?;
+    check_revision(command.expected_revision, pair.revision)?;
     record::delete(context.tables, &pair);
     counter::release(context.tables, Resource::X509KeyPair, &pair.project_id)?;
     context.changes.push(Change::Cluster(pair.cluster));
-    context.event(Note::key_pair(&pair, "deleted"));
+    context.event(EventDraft::key_pair(&pair, "deleted"));
     done_to(pair.id.bytes(), context.index)
 }

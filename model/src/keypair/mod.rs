@@ -1,5 +1,5 @@
-//! A key pair of a cluster: the classic `/v1/x509keypairs`. A store without behaviour: certificates as clients gave them, and a private key
-//! that was sealed before it was proposed.
+//! X.509 key pairs (the classic `/v1/x509keypairs`). They are only stored: the certificates as given, and the private key encrypted before
+//! it is proposed.
 
 use prost::Message;
 
@@ -7,16 +7,16 @@ pub(crate) mod apply;
 pub mod query;
 
 use crate::{
+    cluster_secrets::Encrypted,
     id::{ClusterId, KeyPairId},
     record::{Index, Record, id_serial_key, text_key, text_serial_key, texts_serial_key},
-    safe::Sealed,
     tables::table,
 };
 
-/// Key pairs that one cluster may have.
+/// The maximum number of key pairs per cluster.
 pub const PER_CLUSTER: usize = 1000;
 
-/// The field under which the private key of a key pair is sealed.
+/// Returns the field name under which a key pair's private key is encrypted.
 pub fn field(id: KeyPairId) -> String {
     format!("keypair.{id}")
 }
@@ -24,47 +24,47 @@ pub fn field(id: KeyPairId) -> String {
 /// A key pair as stored.
 #[derive(Clone, PartialEq, Message)]
 pub struct KeyPair {
-    /// Its id.
+    /// The key pair's ID.
     #[prost(message, required, tag = "1")]
     pub id: KeyPairId,
     /// Order of creation among all key pairs.
     #[prost(uint64, tag = "2")]
     pub serial: u64,
-    /// Log index of its last change.
+    /// Log index of the last change.
     #[prost(uint64, tag = "3")]
     pub revision: u64,
-    /// Keystone project that owns it.
+    /// Keystone project that owns the key pair.
     #[prost(string, tag = "4")]
     pub project_id: String,
-    /// Keystone user that made it: with administrators the only one who is shown the private key.
+    /// The creating Keystone user. Only this user and administrators may see the private key.
     #[prost(string, tag = "5")]
     pub user_id: String,
-    /// Its cluster.
+    /// The cluster.
     #[prost(message, required, tag = "6")]
     pub cluster: ClusterId,
-    /// What was given.
+    /// The user-provided fields.
     #[prost(message, required, tag = "7")]
-    pub wish: KeyPairWish,
-    /// Wall clock, milliseconds since 1970.
+    pub spec: KeyPairSpec,
+    /// Creation time, in Unix milliseconds.
     #[prost(uint64, tag = "8")]
     pub created_ms: u64,
 }
 
-/// The fields of a key pair that its user decides.
+/// The fields of a key pair that the user sets.
 #[derive(Clone, PartialEq, Message)]
-pub struct KeyPairWish {
-    /// Its name.
+pub struct KeyPairSpec {
+    /// The key pair's name.
     #[prost(string, optional, tag = "1")]
     pub name: Option<String>,
-    /// The certificate of an authority.
+    /// The CA certificate.
     #[prost(string, optional, tag = "2")]
     pub ca_cert: Option<String>,
     /// A certificate.
     #[prost(string, optional, tag = "3")]
     pub certificate: Option<String>,
-    /// The private key of the certificate, sealed.
+    /// The certificate's encrypted private key.
     #[prost(message, optional, tag = "4")]
-    pub private_key: Option<Sealed>,
+    pub private_key: Option<Encrypted>,
 }
 
 impl Record for KeyPair {
@@ -73,13 +73,13 @@ impl Record for KeyPair {
         self.id.bytes().to_vec()
     }
     fn indexes(&self) -> Vec<(Index, Vec<u8>)> {
-        let name = self.wish.name.as_deref().unwrap_or_default();
+        let name = self.spec.name.as_deref().unwrap_or_default();
         let mut rows = vec![
             (Index::KeyPairByProject, text_serial_key(&self.project_id, self.serial)),
             (Index::KeyPairByProjectName, texts_serial_key(&self.project_id, name, self.serial)),
             (Index::KeyPairByCluster, id_serial_key(self.cluster.bytes(), self.serial)),
         ];
-        rows.extend(self.wish.name.as_deref().map(|name| (Index::KeyPairByName, text_key(name))));
+        rows.extend(self.spec.name.as_deref().map(|name| (Index::KeyPairByName, text_key(name))));
         rows
     }
 }

@@ -5,17 +5,17 @@ use crate::{
     cluster::{
         Cluster, Status,
         create::{begin, timeout_ms},
-        upgrade::idle,
+        upgrade::ensure_idle,
     },
-    context::{Answer, Context, Stop},
+    context::{Abort, CommandResult, Context},
     id::{ClusterId, NodeGroupId, OperationId},
     node,
     nodegroup::{
-        apply::{condemn, done, find, store},
-        change::{Edit, take_up},
+        apply::{done, find, mark_deleting, store},
+        change::{Edit, resume_failed},
         query,
     },
-    operation::{self, Kind, Machine, Operation, Request, Roll, end::supersede},
+    operation::{self, Kind, Machine, Operation, Request, Rollout, end::supersede},
     record,
     tables::Fault,
 };
@@ -29,7 +29,7 @@ pub(crate) struct Work {
 }
 
 /// Stores a changed group and starts its operation.
-pub(crate) fn submit(context: &mut Context<'_>, cluster: &Cluster, running: Option<Operation>, work: &Work, edit: Edit) -> Answer {
+pub(crate) fn submit(context: &mut Context<'_>, cluster: &Cluster, running: Option<Operation>, work: &Work, edit: Edit) -> CommandResult {
     match &edit.before {
         Some(before) => store(context, before, edit.after),
         None => record::replace(context.tables, None, &edit.after),
@@ -37,38 +37,38 @@ pub(crate) fn submit(context: &mut Context<'_>, cluster: &Cluster, running: Opti
     start(context, cluster, running, work)
 }
 
-/// Does again what has failed.
-pub(crate) fn again(context: &mut Context<'_>, old: &Operation, id: OperationId) -> Answer {
+/// Retries a failed change.
+pub(crate) fn again(context: &mut Context<'_>, old: &Operation, id: OperationId) -> CommandResult {
     let (previous, cluster) = find(context, old.group.unwrap_or_default())?;
     let running = gives_way(context, &cluster)?;
     if old.kind() == Kind::NodeGroupDelete {
-        store(context, &previous, condemn(&previous));
+        store(context, &previous, mark_deleting(&previous));
     }
     start(context, &cluster, running, &Work { kind: old.kind(), group: previous.id, operation: id, retry_of: Some(old.id) })
 }
 
-/// The work on groups that runs, if one does; anything else that runs does not give way.
-pub(crate) fn gives_way(context: &Context<'_>, cluster: &Cluster) -> Result<Option<Operation>, Stop> {
-    operation::room(context, cluster)?;
+/// Returns the running node group change, which a new one supersedes. Refuses if any other operation runs.
+pub(crate) fn gives_way(context: &Context<'_>, cluster: &Cluster) -> Result<Option<Operation>, Abort> {
+    operation::ensure_capacity(context, cluster)?;
     let running = cluster.operation.map(|id| operation::query::by_id(context.tables, id)).transpose()?.flatten();
     match running.filter(|running| running.kind().groups()) {
         Some(running) => Ok(Some(running)),
-        None => idle(cluster).map(|()| None),
+        None => ensure_idle(cluster).map(|()| None),
     }
 }
 
-/// Begins work on groups; what runs gives way, and what had failed is tried again.
-fn start(context: &mut Context<'_>, previous: &Cluster, running: Option<Operation>, work: &Work) -> Answer {
+/// Starts a change. It supersedes the running one and retries failed creations and deletions.
+fn start(context: &mut Context<'_>, previous: &Cluster, running: Option<Operation>, work: &Work) -> CommandResult {
     supersede(context, previous, "a later work on node groups took its place and goes on with it", |other| {
         Some(other.id) == previous.operation
     })?;
     let cluster = begin(context, previous, Status::UpdateInProgress, work.operation);
-    take_up(context, cluster.id, Some(work.group))?;
+    resume_failed(context, cluster.id, Some(work.group))?;
     let waiting = leaving(context, cluster.id, running)?;
     let request = Request {
         retry_of: work.retry_of,
         group: Some(work.group),
-        roll: (!waiting.is_empty()).then(|| Roll::new(0, waiting)),
+        roll: (!waiting.is_empty()).then(|| Rollout::new(0, waiting)),
         ..Request::new(work.operation, &cluster, work.kind, timeout_ms(&cluster.wanted))
     };
     operation::accept(context, request)?;
@@ -76,7 +76,7 @@ fn start(context: &mut Context<'_>, previous: &Cluster, running: Option<Operatio
     Ok(done(&group, context.index, Some(work.operation)))
 }
 
-/// The machines that go: those that the work before had to remove, and all of groups that are to go.
+/// Returns the nodes to remove: those left by the superseded change, and all nodes of groups being deleted.
 fn leaving(context: &Context<'_>, cluster: ClusterId, running: Option<Operation>) -> Result<Vec<Machine>, Fault> {
     let groups = query::of_cluster(context.tables, cluster)?;
     let going = |name: &str| groups.iter().any(|group| group.name == name && group.status() == Status::DeleteInProgress);

@@ -6,23 +6,23 @@ use crate::{
         Cluster, Status,
         create::{accepted, begin, set_group_status, timeout_ms},
         resize::{Target, group, set_node_count},
-        update::{changeable, visible},
+        update::{ensure_changeable, visible},
     },
-    context::{Answer, Context, Stop, refuse},
+    context::{Abort, CommandResult, Context, refuse},
     id::OperationId,
     node::{self, Node},
     nodegroup::NodeGroup,
-    operation::{self, Machine, Operation, Request, Roll, end::supersede},
+    operation::{self, Machine, Operation, Request, Rollout, end::supersede},
     outcome::Class,
     record,
     tables::Fault,
 };
 
-/// Leads to the size again that could not be reached.
-pub(crate) fn again(context: &mut Context<'_>, old: &Operation, id: OperationId) -> Answer {
+/// Retries a failed resize.
+pub(crate) fn again(context: &mut Context<'_>, old: &Operation, id: OperationId) -> CommandResult {
     let cluster = visible(context, old.cluster)?;
-    changeable(&cluster, true)?;
-    operation::room(context, &cluster)?;
+    ensure_changeable(&cluster, true)?;
+    operation::ensure_capacity(context, &cluster)?;
     let Some(node_count) = old.node_count else {
         return refuse(Class::Conflict, "operation-unrepeatable", format!("operation {} does not say which size it led to", old.id));
     };
@@ -41,8 +41,8 @@ pub(crate) fn again(context: &mut Context<'_>, old: &Operation, id: OperationId)
     lead(context, (&cluster, cluster.clone()), &target)
 }
 
-/// Begins an operation that leads to a size; one that runs gives way. `cluster` is what else is new of `previous`.
-pub(crate) fn lead(context: &mut Context<'_>, (previous, cluster): (&Cluster, Cluster), target: &Target<'_>) -> Answer {
+/// Starts a resize, superseding a running one. `cluster` is `previous` with the request's other changes.
+pub(crate) fn lead(context: &mut Context<'_>, (previous, cluster): (&Cluster, Cluster), target: &Target<'_>) -> CommandResult {
     let running = gives_way(context, previous, target)?;
     let known = group(context, previous, target.group)?;
     let begun = running.as_ref().and_then(|running| running.roll.clone()).map(|roll| roll.batch).unwrap_or_default();
@@ -58,15 +58,15 @@ pub(crate) fn lead(context: &mut Context<'_>, (previous, cluster): (&Cluster, Cl
         retry_of: target.retry_of,
         rollback: target.rollback,
         group: target.group,
-        roll: (!condemned.is_empty()).then(|| Roll::new(target.batch_max, condemned)),
+        roll: (!condemned.is_empty()).then(|| Rollout::new(target.batch_max, condemned)),
         ..Request::new(target.operation, &cluster, target.kind, timeout_ms(&cluster.wanted))
     };
     operation::accept(context, request)?;
     Ok(accepted(&cluster, target.operation))
 }
 
-/// The change of size that runs, if one does; anything else that runs does not give way.
-fn gives_way(context: &Context<'_>, cluster: &Cluster, target: &Target<'_>) -> Result<Option<Operation>, Stop> {
+/// Returns the running resize of the same group, which a new one supersedes. Refuses if any other operation runs.
+fn gives_way(context: &Context<'_>, cluster: &Cluster, target: &Target<'_>) -> Result<Option<Operation>, Abort> {
     let Some(id) = cluster.operation else { return Ok(None) };
     let Some(running) = operation::query::by_id(context.tables, id)? else { return Ok(None) };
     let same = running.kind().resizes() && group(context, cluster, running.group)?.id == group(context, cluster, target.group)?.id;
@@ -81,7 +81,7 @@ fn gives_way(context: &Context<'_>, cluster: &Cluster, target: &Target<'_>) -> R
     Ok(Some(running))
 }
 
-/// The machines that go: those half gone, those that were named, and as many others as are too many.
+/// Returns the nodes to remove: the interrupted batch, the named nodes, and the remaining surplus.
 pub(crate) fn condemned(
     context: &Context<'_>,
     group: &NodeGroup,
@@ -112,7 +112,7 @@ pub(crate) fn condemned(
     Ok(condemned)
 }
 
-/// Whether somebody may mean this machine by that word.
+/// Returns whether `word` is the node's external ID, name or UUID.
 fn called(node: &Node, word: &str) -> bool {
     let is = |name: &Option<String>| name.as_deref() == Some(word);
     is(&node.external_id) || is(&node.name) || uuid::Uuid::parse_str(word).is_ok_and(|uuid| uuid == node.id.uuid())

@@ -1,83 +1,83 @@
-//! Members come, start, drain and go.
+//! Commands that add, restart, drain and remove members.
 
 use crate::{
     Change,
     command::{MemberDrain, MemberJoin, MemberRemove, MemberStarted},
-    context::{Answer, Context, Stop, done, refuse},
-    event::Note,
+    context::{Abort, CommandResult, Context, Rejection, done, refuse},
+    event::EventDraft,
+    idempotency::origin,
     member::Member,
-    outcome::{Class, Done, Refusal},
-    ownership, record,
-    remember::origin,
-    version,
+    message::Message,
+    outcome::{Class, Done},
+    ownership, record, version,
 };
 
-fn find(context: &Context<'_>, number: u64) -> Result<Member, Stop> {
+fn find(context: &Context<'_>, number: u64) -> Result<Member, Abort> {
     let member = record::get(context.tables, &number.to_be_bytes())?;
-    member.ok_or_else(|| Stop::Refused(Refusal::new(Class::Missing, "member-missing", format!("there is no member {number}"))))
+    member.ok_or_else(|| Abort::Refused(Rejection::new(Class::Missing, "member-missing", format!("there is no member {number}"))))
 }
 
-/// A member that cannot follow the present cluster version would stop at the next entry; it is told so before.
-fn new_enough(context: &Context<'_>, member: &Member) -> Result<(), Refusal> {
+/// Refuses a member that does not support the cluster version, because it would stop at the next entry.
+fn ensure_version_supported(context: &Context<'_>, member: &Member) -> Result<(), Rejection> {
     let present = version::of(&context.meta);
     if member.version_max.max(version::FIRST) >= present {
         return Ok(());
     }
     let message = format!("the cluster version is {present}, this member's program supports {} only; upgrade it", member.version_max);
-    Err(Refusal::new(Class::Conflict, "member-too-old", message))
+    Err(Rejection::new(Class::Conflict, "member-too-old", message))
 }
 
-fn note(member: &Member, action: &'static str) -> Note {
-    Note::operators("member", member.number.to_string(), action)
+fn draft(member: &Member, action: &'static str) -> EventDraft {
+    EventDraft::operators("member", member.number.to_string(), action)
 }
 
-/// A member joins and gets the next number.
-pub(crate) fn join(context: &mut Context<'_>, command: &MemberJoin) -> Answer {
-    new_enough(context, &command.member)?;
+/// Adds a member with the next number.
+pub(crate) fn join(context: &mut Context<'_>, command: &MemberJoin) -> CommandResult {
+    ensure_version_supported(context, &command.member)?;
     let number = context.serial(|meta| &mut meta.members);
     let member = Member { number, joined_ms: context.wall_ms, draining: false, ..command.member.clone() };
     record::replace(context.tables, None, &member);
     context.changes.push(Change::Member(number));
-    context.event(note(&member, "joined").detail(member.name.clone()));
+    context.event(draft(&member, "joined").detail(member.name.clone()));
     Ok(Done { number, revision: context.index, ..Done::default() })
 }
 
-/// A member has started; its clusters keep naming the old incarnation until the leader assigns them again.
-pub(crate) fn started(context: &mut Context<'_>, command: &MemberStarted) -> Answer {
+/// Records a member's start. Its clusters keep the old incarnation until the leader reassigns them.
+pub(crate) fn started(context: &mut Context<'_>, command: &MemberStarted) -> CommandResult {
     let previous = find(context, command.member.number)?;
     if command.member.incarnation < previous.incarnation {
-        let message = format!("member {} has started again since: incarnation {}", previous.number, previous.incarnation);
+        let message = Message::StaleIncarnation { member: previous.number, incarnation: previous.incarnation };
         return refuse(Class::Conflict, "older-incarnation", message);
     }
-    new_enough(context, &command.member)?;
+    ensure_version_supported(context, &command.member)?;
     let member = Member { joined_ms: previous.joined_ms, draining: previous.draining, ..command.member.clone() };
     if member != previous {
         record::replace(context.tables, Some(&previous), &member);
         context.changes.push(Change::Member(member.number));
-        context.event(note(&member, "started").detail(format!("incarnation {}", member.incarnation)));
+        context.event(draft(&member, "started").detail(format!("incarnation {}", member.incarnation)));
     }
     Ok(Done { number: member.number, revision: context.index, ..Done::default() })
 }
 
-/// Draining begins or ends; moving the clusters is the planner's work.
-pub(crate) fn drain(context: &mut Context<'_>, command: &MemberDrain) -> Answer {
+/// Starts or stops draining. The planner moves the clusters.
+pub(crate) fn drain(context: &mut Context<'_>, command: &MemberDrain) -> CommandResult {
     let previous = find(context, command.member)?;
     if previous.draining != command.draining {
         let member = Member { draining: command.draining, ..previous.clone() };
         record::replace(context.tables, Some(&previous), &member);
         context.changes.push(Change::Member(member.number));
-        context.event(note(&member, if member.draining { "draining" } else { "draining.ended" }));
+        context.event(draft(&member, if member.draining { "draining" } else { "draining.ended" }));
     }
     done(context.index)
 }
 
-/// A member is gone: its clusters lose their owner, what it proposed is forgotten, its number is never given again.
-pub(crate) fn remove(context: &mut Context<'_>, command: &MemberRemove) -> Answer {
+/// Removes a member: its clusters lose their owner, and its stored proposals are deleted. Its number is never reused.
+pub(crate) fn remove(context: &mut Context<'_>, command: &MemberRemove) -> CommandResult {
     let member = find(context, command.member)?;
     ownership::apply::orphan(context, member.number)?;
     origin::forget(context.tables, &mut context.meta, member.number)?;
     record::delete(context.tables, &member);
     context.changes.push(Change::Member(member.number));
-    context.event(note(&member, "removed").detail(member.name.clone()));
+    context.event(draft(&member, "removed").detail(member.name.clone()));
     done(context.index)
 }

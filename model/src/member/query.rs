@@ -1,4 +1,4 @@
-//! Reading members.
+//! Queries for members.
 
 use crate::{
     id::MemberId,
@@ -7,12 +7,12 @@ use crate::{
     tables::{Fault, View},
 };
 
-/// A member by its number.
+/// Returns a member by number.
 pub fn by_number(view: &(impl View + ?Sized), member: MemberId) -> Result<Option<Member>, Fault> {
     record::get(view, &member.0.to_be_bytes())
 }
 
-/// All members by number.
+/// Returns all members by number.
 pub fn all(view: &(impl View + ?Sized)) -> Result<Vec<Member>, Fault> {
     record::all(view)
 }

@@ -1,6 +1,6 @@
-//! A node: a machine of a cluster as its owner saw it, or a plain row of the classic `/v1/nodes`.
+//! Nodes: the servers of a cluster as its owner observed them, and the plain rows of the classic `/v1/nodes`.
 //!
-//! A row with a cluster is written by that cluster's owner only and cannot be changed by clients.
+//! A node of a cluster is written only by the cluster's owner; clients cannot change it.
 
 use prost::Message;
 
@@ -18,61 +18,61 @@ use crate::{
 /// A node as stored.
 #[derive(Clone, PartialEq, Message)]
 pub struct Node {
-    /// Its id.
+    /// The node's ID.
     #[prost(message, required, tag = "1")]
     pub id: NodeId,
     /// Order of creation among all nodes.
     #[prost(uint64, tag = "2")]
     pub serial: u64,
-    /// Log index of its last change.
+    /// Log index of the last change.
     #[prost(uint64, tag = "3")]
     pub revision: u64,
-    /// Keystone project that owns it.
+    /// Keystone project that owns the node.
     #[prost(string, tag = "4")]
     pub project_id: String,
-    /// Keystone user that made it.
+    /// Keystone user that created the node.
     #[prost(string, tag = "5")]
     pub user_id: String,
-    /// Free text; `virt` or `bare` by custom.
+    /// Free text; conventionally `virt` or `bare`.
     #[prost(string, optional, tag = "6")]
     pub kind: Option<String>,
     /// Image.
     #[prost(string, optional, tag = "7")]
     pub image_id: Option<String>,
-    /// Ironic's id of a bare-metal machine.
+    /// Ironic's ID of a bare-metal node.
     #[prost(string, optional, tag = "8")]
     pub ironic_node_id: Option<String>,
-    /// The cluster whose machine this is; absent for a classic row.
+    /// The node's cluster; absent for a classic row.
     #[prost(message, optional, tag = "9")]
     pub cluster: Option<ClusterId>,
-    /// The machine's name as its engine says it.
+    /// The node's name in the COE.
     #[prost(string, optional, tag = "10")]
     pub name: Option<String>,
-    /// Its address.
+    /// The node's address.
     #[prost(string, optional, tag = "11")]
     pub address: Option<String>,
-    /// Wall clock, milliseconds since 1970.
+    /// Creation time, in Unix milliseconds.
     #[prost(uint64, tag = "12")]
     pub created_ms: u64,
-    /// Wall clock, milliseconds since 1970; absent until the first update.
+    /// Time of the last update, if any, in Unix milliseconds.
     #[prost(uint64, optional, tag = "13")]
     pub updated_ms: Option<u64>,
-    /// The backend's own id of the machine.
+    /// The backend's ID of the node.
     #[prost(string, optional, tag = "80")]
     pub external_id: Option<String>,
-    /// Name of its node group, where the backend keeps its machines in groups.
+    /// Name of its node group, where the backend keeps its nodes in groups.
     #[prost(string, optional, tag = "81")]
     pub group: Option<String>,
     /// Whether it belongs to the masters.
     #[prost(bool, tag = "82")]
     pub master: bool,
-    /// Whether it was last seen unable to take work.
+    /// Whether the node was unready when last observed.
     #[prost(bool, tag = "83")]
     pub not_ready: bool,
-    /// Log time since which it is not ready, milliseconds; 0 while it is.
+    /// The log time since which the node is unready, in milliseconds; 0 while it is ready.
     #[prost(uint64, tag = "84")]
     pub not_ready_ms: u64,
-    /// The operation that replaces it because of this failure; kept until it is ready again or gone, so that it is replaced once.
+    /// The operation that replaces the node. Kept until the node is ready or gone, so that one failure causes one replacement.
     #[prost(message, optional, tag = "85")]
     pub healed_by: Option<OperationId>,
 }

@@ -1,25 +1,25 @@
-//! Reading nodes.
+//! Queries for nodes.
 
 use crate::{
-    found::Page,
     id::{ClusterId, NodeId},
+    lookup::Page,
     node::Node,
     record::{self, Index, text_key},
     scope::Scope,
     tables::{Fault, View},
 };
 
-/// A node by id, whoever's it is.
+/// Returns a node by ID, in any project.
 pub fn by_id(view: &(impl View + ?Sized), id: NodeId) -> Result<Option<Node>, Fault> {
     record::get(view, id.bytes())
 }
 
-/// A visible node by id. Nodes have no names to look them up by.
+/// Finds a visible node by ID. Nodes cannot be looked up by name.
 pub fn find(view: &(impl View + ?Sized), id: NodeId, scope: Scope<'_>) -> Result<Option<Node>, Fault> {
     Ok(by_id(view, id)?.filter(|node| scope.sees(&node.project_id)))
 }
 
-/// One page of the visible nodes: machines of clusters and classic rows.
+/// Returns one page of the visible nodes, including classic rows.
 pub fn list(view: &(impl View + ?Sized), scope: Scope<'_>, page: &Page) -> Result<Vec<Node>, Fault> {
     match scope {
         Scope::All => record::page(view, Index::NodeBySerial, &[], page),
@@ -27,7 +27,7 @@ pub fn list(view: &(impl View + ?Sized), scope: Scope<'_>, page: &Page) -> Resul
     }
 }
 
-/// The machines of a cluster in order of creation.
+/// Returns the nodes of a cluster in order of creation.
 pub fn of_cluster(view: &(impl View + ?Sized), cluster: ClusterId) -> Result<Vec<Node>, Fault> {
     record::page(view, Index::NodeByCluster, cluster.bytes(), &Page::ALL)
 }

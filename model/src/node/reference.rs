@@ -1,7 +1,7 @@
 //! Resolves the entries of a resize's `nodes_to_remove`.
 //!
-//! An entry is a server ID, a Kubernetes provider ID (`openstack:///SERVER`), the node's own UUID, its name, its server's name, its address,
-//! or its index in the group, which is the number at the end of its name.
+//! An entry is a server ID, a Kubernetes provider ID (`openstack:///SERVER`), the node's own UUID, its name, its server's name, its
+//! address, or its index in the group, which is the number at the end of its name.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -11,7 +11,7 @@ use std::{
 use uuid::Uuid;
 
 use crate::{
-    context::{Stop, refuse},
+    context::{Abort, refuse},
     id::ClusterId,
     node::{self, Node, removed},
     nodegroup::NodeGroup,
@@ -20,9 +20,9 @@ use crate::{
     tables::View,
 };
 
-/// The nodes of `group` that `entries` name, in the order of their creation. An entry for a node that is already removed names none; an
-/// unknown or ambiguous entry is refused.
-pub(crate) fn resolve(view: &(impl View + ?Sized), group: &NodeGroup, entries: &[String]) -> Result<Vec<Machine>, Stop> {
+/// Returns the nodes of `group` that `entries` name, in the order of their creation. An entry for a node that is already removed names
+/// none; an unknown or ambiguous entry is refused.
+pub(crate) fn resolve(view: &(impl View + ?Sized), group: &NodeGroup, entries: &[String]) -> Result<Vec<Machine>, Abort> {
     if entries.is_empty() {
         return Ok(Vec::new());
     }
@@ -66,7 +66,7 @@ fn unknown(group: &NodeGroup, entry: &str, others: &[Node]) -> String {
     format!("nodes_to_remove: {entry:?} is not a node of node group {}; {hint}", group.name)
 }
 
-/// The normalized entries that name `node`.
+/// Returns the normalized entries that name `node`.
 fn aliases(cluster: ClusterId, node: &Node) -> BTreeSet<String> {
     let mut aliases: BTreeSet<String> =
         [&node.external_id, &node.name, &node.address].into_iter().flatten().map(|text| normalize(text)).collect();
@@ -79,7 +79,7 @@ fn aliases(cluster: ClusterId, node: &Node) -> BTreeSet<String> {
     aliases
 }
 
-/// The one spelling of a UUID, an index or an address; other text is unchanged.
+/// Returns the one spelling of a UUID, an index or an address; other text is unchanged.
 fn normalize(entry: &str) -> String {
     let entry = entry.strip_prefix("openstack://").and_then(|rest| rest.split_once('/')).map_or(entry, |(_region, server)| server);
     (Uuid::try_parse(entry).map(|uuid| uuid.to_string()).ok())

@@ -10,7 +10,7 @@ use prost::Message;
 use crate::{
     Change,
     context::Context,
-    event::Note,
+    event::EventDraft,
     id::{ClusterId, NodeId},
     node::{Node, query},
     operation::Machine,
@@ -22,7 +22,8 @@ use crate::{
 /// The most nodes that are kept for a cluster. It equals the most that one request can name.
 const KEPT: usize = 1000;
 
-/// How long observations of a removed node count as late, in milliseconds of log time. After that the node evidently still exists.
+/// The time during which observations of a removed node count as late, in milliseconds of log time. After that the node evidently still
+/// exists.
 const LATE_MS: u64 = 10 * 60 * 1000;
 
 /// The removed nodes of one cluster, oldest first.
@@ -55,7 +56,7 @@ pub(crate) fn of_cluster(view: &(impl View + ?Sized), cluster: ClusterId) -> Res
     Ok(record::get::<RemovedNodes>(view, cluster.bytes())?.map(|removed| removed.nodes).unwrap_or_default())
 }
 
-/// The nodes whose observations are ignored.
+/// Returns the nodes whose observations are ignored.
 pub(crate) fn just_removed(context: &Context<'_>, cluster: ClusterId) -> Result<BTreeSet<NodeId>, Fault> {
     let recent = |removed: &RemovedNode| removed.confirmed_ms.is_some_and(|at_ms| context.at_ms < at_ms.saturating_add(LATE_MS));
     Ok(of_cluster(context.tables, cluster)?.into_iter().filter(recent).map(|removed| removed.node.id).collect())
@@ -78,7 +79,7 @@ pub(crate) fn delete(context: &mut Context<'_>, cluster: ClusterId, nodes: &[Nod
     for node in nodes {
         record::delete(context.tables, node);
         context.changes.push(Change::Node(node.id));
-        context.event(Note::node(node, "deleted").epoch(epoch));
+        context.event(EventDraft::node(node, "deleted").epoch(epoch));
         let Node { id, name, address, external_id, group, .. } = node.clone();
         if group.is_some() {
             let node = Node { id, name, address, external_id, group, ..Node::default() };

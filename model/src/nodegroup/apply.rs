@@ -6,31 +6,32 @@ use crate::{
     Change,
     cluster::{Cluster, Status, update::visible},
     command::{NodeGroupCreate, NodeGroupDelete, NodeGroupUpdate},
-    context::{Answer, Context, Stop, made_from, refuse, still_at},
+    context::{Abort, CommandResult, Context, Rejection, check_revision, refuse, require_revision},
     id::{NodeGroupId, OperationId},
     legacy::{self, nodegroup::Work},
+    message::Message,
     nodegroup::{
         NodeGroup, ROLE_MASTER,
         change::{self, Edit, Slot, Submission},
         query,
     },
     operation::{self, Kind},
-    outcome::{Class, Done, Refusal},
+    outcome::{Class, Done},
     quota::{Resource, counter},
     record,
     tables::Fault,
     version::Gate,
 };
 
-/// How many node groups a cluster may have.
+/// The maximum number of node groups per cluster.
 pub const GROUPS: usize = 256;
 
-/// Makes a group.
-pub(crate) fn create(context: &mut Context<'_>, command: &NodeGroupCreate) -> Answer {
-    let wish = &command.group;
-    let cluster = visible(context, wish.cluster)?;
-    operation::free(context, command.operation)?;
-    allowed(context, &cluster, wish)?;
+/// Creates a group.
+pub(crate) fn create(context: &mut Context<'_>, command: &NodeGroupCreate) -> CommandResult {
+    let spec = &command.group;
+    let cluster = visible(context, spec.cluster)?;
+    operation::ensure_unused_id(context, command.operation)?;
+    validate(context, &cluster, spec)?;
     let slot = slot(context, &cluster)?;
     counter::charge(context, Resource::NodeGroup, &cluster.project_id)?;
     let group = NodeGroup {
@@ -42,7 +43,7 @@ pub(crate) fn create(context: &mut Context<'_>, command: &NodeGroupCreate) -> An
         node_addresses: Vec::new(),
         created_ms: context.wall_ms,
         updated_ms: None,
-        ..wish.clone()
+        ..spec.clone()
     };
     let edit = Edit { before: None, after: group, resizes: false };
     let done = submit(context, &cluster, slot, (Kind::NodeGroupCreate, command.operation), edit)?;
@@ -50,38 +51,37 @@ pub(crate) fn create(context: &mut Context<'_>, command: &NodeGroupCreate) -> An
     Ok(done)
 }
 
-/// Refuses a group that cannot be.
-fn allowed(context: &Context<'_>, cluster: &Cluster, wish: &NodeGroup) -> Result<(), Stop> {
-    if record::exists::<NodeGroup>(context.tables, wish.id.bytes())? {
-        return refuse(Class::Conflict, "nodegroup-exists", format!("there is a node group {} already", wish.id));
+/// Refuses an invalid or duplicate group.
+fn validate(context: &Context<'_>, cluster: &Cluster, spec: &NodeGroup) -> Result<(), Abort> {
+    if record::exists::<NodeGroup>(context.tables, spec.id.bytes())? {
+        return refuse(Class::Conflict, "nodegroup-exists", Message::Exists { noun: "node group", id: spec.id.uuid() });
     }
-    if wish.role == ROLE_MASTER || wish.name.is_empty() {
-        return refuse(Class::Invalid, "nodegroup-invalid", "a further node group has a name and is not of masters");
+    if spec.role == ROLE_MASTER || spec.name.is_empty() {
+        return refuse(Class::Invalid, "nodegroup-invalid", Message::GroupInvalid);
     }
     let groups = query::of_cluster(context.tables, cluster.id)?;
-    if groups.iter().any(|group| group.name == wish.name) {
-        return refuse(Class::Conflict, "nodegroup-exists", format!("the cluster has a node group {} already", wish.name));
+    if groups.iter().any(|group| group.name == spec.name) {
+        return refuse(Class::Conflict, "nodegroup-exists", Message::GroupNameTaken { group: spec.name.clone() });
     }
     if groups.len() >= GROUPS {
-        return refuse(Class::Conflict, "too-many-nodegroups", format!("a cluster has {GROUPS} node groups at most"));
+        return refuse(Class::Conflict, "too-many-nodegroups", Message::TooManyGroups { max: GROUPS });
     }
-    sound(wish).map_err(Stop::from)
+    validate_bounds(spec).map_err(Abort::from)
 }
 
-/// Refuses bounds that do not go together, or not with the size.
-fn sound(group: &NodeGroup) -> Result<(), Refusal> {
+/// Refuses bounds that contradict each other or the size.
+fn validate_bounds(group: &NodeGroup) -> Result<(), Rejection> {
     let max = group.max_node_count.filter(|max| *max != 0);
     if group.min_node_count > group.node_count || max.is_some_and(|max| max < group.node_count || max < group.min_node_count) {
-        let most = max.map_or_else(|| "no upper bound".to_owned(), |max| format!("at most {max}"));
-        let message = format!("{} nodes do not lie within the bounds: at least {}, {most}", group.node_count, group.min_node_count);
-        return Err(Refusal::new(Class::Conflict, "bounds-invalid", message));
+        let message = Message::BoundsInvalid { count: group.node_count, min: group.min_node_count, max };
+        return Err(Rejection::new(Class::Conflict, "bounds-invalid", message));
     }
     Ok(())
 }
 
-/// The group and its cluster, if the asking one sees them.
-pub(crate) fn find(context: &Context<'_>, id: NodeGroupId) -> Result<(NodeGroup, Cluster), Stop> {
-    let missing = || Refusal::new(Class::Missing, "nodegroup-missing", format!("node group {id} could not be found"));
+/// Returns the group and its cluster, if they are visible to the actor.
+pub(crate) fn find(context: &Context<'_>, id: NodeGroupId) -> Result<(NodeGroup, Cluster), Abort> {
+    let missing = || Rejection::new(Class::Missing, "nodegroup-missing", format!("node group {id} could not be found"));
     let group = query::by_id(context.tables, id)?.ok_or_else(missing)?;
     let cluster = crate::cluster::query::by_id(context.tables, group.cluster)?;
     match cluster.filter(|cluster| context.scope().sees(&cluster.project_id)) {
@@ -90,48 +90,48 @@ pub(crate) fn find(context: &Context<'_>, id: NodeGroupId) -> Result<(NodeGroup,
     }
 }
 
-/// Changes a group. One that is as it is to be already is left alone.
-pub(crate) fn update(context: &mut Context<'_>, command: &NodeGroupUpdate) -> Answer {
-    let wish = &command.group;
-    let (previous, cluster) = find(context, wish.id)?;
-    made_from(command.expected_revision, previous.revision)?;
+/// Updates a group. Does nothing if no field changes.
+pub(crate) fn update(context: &mut Context<'_>, command: &NodeGroupUpdate) -> CommandResult {
+    let spec = &command.group;
+    let (previous, cluster) = find(context, spec.id)?;
+    require_revision(command.expected_revision, previous.revision)?;
     let group = NodeGroup {
-        min_node_count: wish.min_node_count,
-        max_node_count: wish.max_node_count,
-        node_labels: wish.node_labels.clone(),
-        node_taints: wish.node_taints.clone(),
+        min_node_count: spec.min_node_count,
+        max_node_count: spec.max_node_count,
+        node_labels: spec.node_labels.clone(),
+        node_taints: spec.node_taints.clone(),
         ..previous.clone()
     };
     if group == previous {
         return Ok(done(&previous, previous.revision, None));
     }
-    sound(&group)?;
+    validate_bounds(&group)?;
     if !(group.status().changeable() || group.status() == Status::UpdateInProgress) {
         let message = format!("node group {} cannot be changed while its status is {}", group.name, group.status().word());
         return refuse(Class::Invalid, "nodegroup-not-idle", message);
     }
     let slot = slot(context, &cluster)?;
-    operation::free(context, command.operation)?;
+    operation::ensure_unused_id(context, command.operation)?;
     let edit = Edit { before: Some(previous), after: group, resizes: false };
     let done = submit(context, &cluster, slot, (Kind::NodeGroupUpdate, command.operation), edit)?;
     context.warn(&cluster, command.warning.as_deref());
     Ok(done)
 }
 
-/// Removes a group. Asked again while it is being removed, it answers with the same operation.
-pub(crate) fn delete(context: &mut Context<'_>, command: &NodeGroupDelete) -> Answer {
+/// Deletes a group. If it is already being deleted, returns that operation.
+pub(crate) fn delete(context: &mut Context<'_>, command: &NodeGroupDelete) -> CommandResult {
     let (previous, cluster) = find(context, command.id)?;
     if previous.status() == Status::DeleteInProgress {
         return Ok(done(&previous, previous.revision, cluster.queued_operation.or(cluster.operation)));
     }
-    still_at(command.expected_revision, previous.revision)?;
+    check_revision(command.expected_revision, previous.revision)?;
     if previous.is_default {
-        let message = format!("node group {} came with the cluster and goes with it only", previous.name);
+        let message = Message::DefaultGroup { group: previous.name.clone() };
         return refuse(Class::Invalid, "nodegroup-default", message);
     }
     let slot = slot(context, &cluster)?;
-    operation::free(context, command.operation)?;
-    let edit = Edit { after: condemn(&previous), before: Some(previous), resizes: false };
+    operation::ensure_unused_id(context, command.operation)?;
+    let edit = Edit { after: mark_deleting(&previous), before: Some(previous), resizes: false };
     submit(context, &cluster, slot, (Kind::NodeGroupDelete, command.operation), edit)
 }
 
@@ -140,8 +140,8 @@ pub(crate) fn store(context: &mut Context<'_>, previous: &NodeGroup, group: Node
     record::replace(context.tables, Some(previous), &group);
 }
 
-/// The group, marked for deletion.
-pub(crate) fn condemn(group: &NodeGroup) -> NodeGroup {
+/// Returns the group, marked for deletion.
+pub(crate) fn mark_deleting(group: &NodeGroup) -> NodeGroup {
     NodeGroup { status: Status::DeleteInProgress.into(), status_reason: None, node_count: 0, min_node_count: 0, ..group.clone() }
 }
 
@@ -151,7 +151,7 @@ pub(crate) fn done(group: &NodeGroup, revision: u64, operation: Option<Operation
 }
 
 /// Refuses a change that the cluster cannot take now, and otherwise says where it runs.
-fn slot(context: &Context<'_>, cluster: &Cluster) -> Result<Slot, Stop> {
+fn slot(context: &Context<'_>, cluster: &Cluster) -> Result<Slot, Abort> {
     if context.is_open(Gate::MergedGroupChanges) {
         return Slot::find(context, cluster, None);
     }
@@ -159,7 +159,7 @@ fn slot(context: &Context<'_>, cluster: &Cluster) -> Result<Slot, Stop> {
 }
 
 /// Stores a changed group and accepts its operation.
-fn submit(context: &mut Context<'_>, cluster: &Cluster, slot: Slot, (kind, operation): (Kind, OperationId), edit: Edit) -> Answer {
+fn submit(context: &mut Context<'_>, cluster: &Cluster, slot: Slot, (kind, operation): (Kind, OperationId), edit: Edit) -> CommandResult {
     let group = edit.after.clone();
     if !context.is_open(Gate::MergedGroupChanges) {
         let work = Work { kind, group: group.id, operation, retry_of: None };
@@ -169,8 +169,8 @@ fn submit(context: &mut Context<'_>, cluster: &Cluster, slot: Slot, (kind, opera
     Ok(done(&group, context.index, Some(operation)))
 }
 
-/// Work on groups has ended: each group that was in progress ends as its own status says.
-pub(crate) fn ended(context: &mut Context<'_>, cluster: &Cluster, succeeded: bool, reason: Option<&str>) -> Result<(), Fault> {
+/// Gives each group that is in progress its final status, or removes it after a successful deletion.
+pub(crate) fn finish_changes(context: &mut Context<'_>, cluster: &Cluster, succeeded: bool, reason: Option<&str>) -> Result<(), Fault> {
     for previous in query::of_cluster(context.tables, cluster.id)?.iter().filter(|group| group.status().in_progress()) {
         let status = match (previous.status(), succeeded) {
             (Status::DeleteInProgress, true) => {

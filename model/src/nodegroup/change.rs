@@ -14,19 +14,19 @@ use crate::{
     cluster::{
         Cluster, Status,
         create::{accepted, begin, timeout_ms},
-        resize::about,
+        resize::is_target,
         update::visible,
-        upgrade::idle,
+        upgrade::ensure_idle,
     },
-    context::{Answer, Context, Stop},
-    event::Note,
+    context::{Abort, CommandResult, Context},
+    event::EventDraft,
     id::{ClusterId, NodeGroupId, OperationId},
     nodegroup::{
         NodeGroup,
-        apply::{condemn, done, store},
+        apply::{done, mark_deleting, store},
         query, removal,
     },
-    operation::{self, Kind, Machine, Operation, Request, Roll, end::supersede},
+    operation::{self, Kind, Machine, Operation, Request, Rollout, end::supersede},
     record,
     tables::Fault,
 };
@@ -52,13 +52,13 @@ pub struct GroupChange {
 }
 
 impl GroupChange {
-    /// Whether the operation deletes the group.
+    /// Returns whether the operation deletes the group.
     pub fn deletes(&self) -> bool {
         self.status() == Status::DeleteInProgress
     }
 }
 
-/// Where a new change runs.
+/// The position of a new change: running or queued.
 pub(crate) struct Slot {
     /// The operation that it supersedes.
     pub(crate) earlier: Option<Operation>,
@@ -69,14 +69,14 @@ pub(crate) struct Slot {
 impl Slot {
     /// Finds the slot, or refuses if the cluster takes no change. `resized` is the group of a resize, which may replace a paused resize of
     /// the same group.
-    pub(crate) fn find(context: &Context<'_>, cluster: &Cluster, resized: Option<&NodeGroup>) -> Result<Self, Stop> {
-        operation::room(context, cluster)?;
+    pub(crate) fn find(context: &Context<'_>, cluster: &Cluster, resized: Option<&NodeGroup>) -> Result<Self, Abort> {
+        operation::ensure_capacity(context, cluster)?;
         let load = |id: Option<OperationId>| id.map_or(Ok(None), |id| operation::query::by_id(context.tables, id));
         let updating = matches!(cluster.status(), Status::UpdateInProgress | Status::RollbackInProgress);
         let Some(running) = load(cluster.operation)?.filter(|_| updating) else {
-            return idle(cluster).map(|()| Self { earlier: None, queued: false });
+            return ensure_idle(cluster).map(|()| Self { earlier: None, queued: false });
         };
-        let replaces_paused = running.kind().resizes() && resized.is_some_and(|group| about(running.group, group));
+        let replaces_paused = running.kind().resizes() && resized.is_some_and(|group| is_target(running.group, group));
         let merges = running.kind().leads() && running.rollback_of.is_none() && (!running.paused() || replaces_paused);
         Ok(match load(cluster.queued_operation)? {
             None if merges => Self { earlier: Some(running), queued: false },
@@ -129,7 +129,7 @@ pub(crate) fn submit(context: &mut Context<'_>, cluster: &Cluster, slot: Slot, s
     let cluster = if queued {
         enqueue(context, cluster, submission.operation)
     } else {
-        take_up(context, cluster.id, None)?;
+        resume_failed(context, cluster.id, None)?;
         begin(context, cluster, Status::UpdateInProgress, submission.operation)
     };
     let earlier = earlier.unwrap_or_default();
@@ -139,7 +139,7 @@ pub(crate) fn submit(context: &mut Context<'_>, cluster: &Cluster, slot: Slot, s
     let earlier_max = earlier.roll.as_ref().filter(|_| inherits).map_or(0, |roll| roll.batch_max);
     let batch_max = [submission.batch_max, earlier_max].into_iter().filter(|max| *max != 0).min().unwrap_or(0);
     let groups = query::of_cluster(context.tables, cluster.id)?;
-    let reported = groups.iter().find(|group| about(submission.group, group)).filter(|_| submission.kind.resizes());
+    let reported = groups.iter().find(|group| is_target(submission.group, group)).filter(|_| submission.kind.resizes());
     let resize = changes.iter().find(|change| reported.is_some_and(|group| group.id == change.group));
     let request = Request {
         previous_node_count: resize.map(|change| change.previous_node_count),
@@ -147,7 +147,7 @@ pub(crate) fn submit(context: &mut Context<'_>, cluster: &Cluster, slot: Slot, s
         retry_of: submission.retry_of,
         rollback: submission.rollback.or(earlier.rollback.filter(|_| inherits)),
         group: submission.group,
-        roll: (!waiting.is_empty() || (queued && batch_max != 0)).then(|| Roll::new(batch_max, waiting)),
+        roll: (!waiting.is_empty() || (queued && batch_max != 0)).then(|| Rollout::new(batch_max, waiting)),
         group_changes: changes,
         queued,
         earlier_failure: earlier.earlier_failure,
@@ -158,7 +158,7 @@ pub(crate) fn submit(context: &mut Context<'_>, cluster: &Cluster, slot: Slot, s
 }
 
 /// Repeats all changes of a failed or cancelled operation.
-pub(crate) fn retry(context: &mut Context<'_>, old: &Operation, id: OperationId) -> Answer {
+pub(crate) fn retry(context: &mut Context<'_>, old: &Operation, id: OperationId) -> CommandResult {
     let cluster = visible(context, old.cluster)?;
     let slot = Slot::find(context, &cluster, None)?;
     let mut edits = Vec::new();
@@ -192,11 +192,11 @@ pub(crate) fn restore_sizes(context: &mut Context<'_>, operation: &Operation) ->
 }
 
 /// Puts groups whose creation or deletion failed back in progress, because the next call reconciles all groups. So is `target`.
-pub(crate) fn take_up(context: &mut Context<'_>, cluster: ClusterId, target: Option<NodeGroupId>) -> Result<(), Fault> {
+pub(crate) fn resume_failed(context: &mut Context<'_>, cluster: ClusterId, target: Option<NodeGroupId>) -> Result<(), Fault> {
     for previous in &query::of_cluster(context.tables, cluster)? {
         let status = match previous.status() {
             Status::DeleteFailed if !previous.is_default => {
-                store(context, previous, condemn(previous));
+                store(context, previous, mark_deleting(previous));
                 continue;
             }
             Status::CreateFailed if !previous.is_default => Status::CreateInProgress,
@@ -208,7 +208,7 @@ pub(crate) fn take_up(context: &mut Context<'_>, cluster: ClusterId, target: Opt
     Ok(())
 }
 
-/// The changes of an operation. One that was accepted below cluster version 7 records only its own group.
+/// Returns the changes of an operation. One that was accepted below cluster version 7 records only its own group.
 fn changes_of(context: &Context<'_>, operation: &Operation) -> Result<Vec<GroupChange>, Fault> {
     if !operation.group_changes.is_empty() {
         return Ok(operation.group_changes.clone());
@@ -221,7 +221,7 @@ fn changes_of(context: &Context<'_>, operation: &Operation) -> Result<Vec<GroupC
         status: group.status,
         previous_status: Some(group.status),
     };
-    Ok(groups.iter().filter(|group| about(operation.group, group)).map(change).collect())
+    Ok(groups.iter().filter(|group| is_target(operation.group, group)).map(change).collect())
 }
 
 fn apply_edit(context: &mut Context<'_>, changes: &mut Vec<GroupChange>, edit: Edit) {
@@ -253,6 +253,6 @@ fn enqueue(context: &mut Context<'_>, previous: &Cluster, operation: OperationId
         Cluster { revision: context.index, queued_operation: Some(operation), updated_ms: Some(context.wall_ms), ..previous.clone() };
     record::replace(context.tables, Some(previous), &cluster);
     context.changes.push(Change::Cluster(cluster.id));
-    context.event(Note::cluster(&cluster, "updated"));
+    context.event(EventDraft::cluster(&cluster, "updated"));
     cluster
 }

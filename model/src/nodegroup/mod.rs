@@ -1,5 +1,5 @@
-//! A node group: machines of one role and shape in a cluster. Every cluster has `default-master` and `default-worker` from its first
-//! log entry on; others are made and removed one by one (`apply`).
+//! Node groups: nodes of one role and flavor in a cluster. Every cluster has `default-master` and `default-worker` from its creation;
+//! clients add and delete others (`apply`).
 
 use std::collections::BTreeMap;
 
@@ -24,7 +24,7 @@ pub const DEFAULT_MASTER: &str = "default-master";
 /// Name of the group of workers that every cluster has.
 pub const DEFAULT_WORKER: &str = "default-worker";
 
-/// Role of masters; every other role works.
+/// The role of masters. Any other role is a worker.
 pub const ROLE_MASTER: &str = "master";
 
 /// Role of the default workers.
@@ -33,16 +33,16 @@ pub const ROLE_WORKER: &str = "worker";
 /// A node group as stored.
 #[derive(Clone, PartialEq, Message)]
 pub struct NodeGroup {
-    /// Its id.
+    /// The node group's ID.
     #[prost(message, required, tag = "1")]
     pub id: NodeGroupId,
     /// Order of creation among all node groups; shown to clients as `id`.
     #[prost(uint64, tag = "2")]
     pub serial: u64,
-    /// Log index of its last change.
+    /// Log index of the last change.
     #[prost(uint64, tag = "3")]
     pub revision: u64,
-    /// Its cluster.
+    /// The cluster.
     #[prost(message, required, tag = "4")]
     pub cluster: ClusterId,
     /// Name, unique in its cluster.
@@ -51,7 +51,7 @@ pub struct NodeGroup {
     /// `master`, `worker` or any text.
     #[prost(string, tag = "6")]
     pub role: String,
-    /// Machines wanted.
+    /// The desired number of nodes.
     #[prost(uint32, tag = "7")]
     pub node_count: u32,
     /// Lower bound of a resize.
@@ -60,7 +60,7 @@ pub struct NodeGroup {
     /// Upper bound of a resize.
     #[prost(uint32, optional, tag = "9")]
     pub max_node_count: Option<u32>,
-    /// Whether it came with the cluster.
+    /// Whether the group was created with the cluster.
     #[prost(bool, tag = "10")]
     pub is_default: bool,
     /// Flavor.
@@ -69,49 +69,49 @@ pub struct NodeGroup {
     /// Image.
     #[prost(string, optional, tag = "12")]
     pub image_id: Option<String>,
-    /// Gigabytes.
+    /// Size of the Docker volume, in gigabytes.
     #[prost(uint32, optional, tag = "13")]
     pub docker_volume_size: Option<u32>,
-    /// Free key-value settings.
+    /// Free-form key-value settings.
     #[prost(btree_map = "string, string", tag = "14")]
     pub labels: BTreeMap<String, String>,
-    /// Magnum's status word.
+    /// The Magnum status.
     #[prost(enumeration = "Status", tag = "15")]
     pub status: i32,
-    /// Why, in words.
+    /// A human-readable reason.
     #[prost(string, optional, tag = "16")]
     pub status_reason: Option<String>,
-    /// Addresses of its machines.
+    /// Addresses of its nodes.
     #[prost(string, repeated, tag = "17")]
     pub node_addresses: Vec<String>,
-    /// Wall clock, milliseconds since 1970.
+    /// Creation time, in Unix milliseconds.
     #[prost(uint64, tag = "18")]
     pub created_ms: u64,
-    /// Wall clock, milliseconds since 1970; absent until the first update.
+    /// Time of the last update, if any, in Unix milliseconds.
     #[prost(uint64, optional, tag = "19")]
     pub updated_ms: Option<u64>,
-    /// Labels of its machines, as the engine has them.
+    /// The COE labels of the group's nodes.
     #[prost(btree_map = "string, string", tag = "80")]
     pub node_labels: BTreeMap<String, String>,
-    /// Taints of its machines: what the engine keeps from them.
+    /// The taints of the group's nodes.
     #[prost(message, repeated, tag = "81")]
     pub node_taints: Vec<Taint>,
 }
 
 impl NodeGroup {
-    /// Whether it is to go, also when that has failed: then its machines are removed, and nothing else is done about them.
+    /// Returns whether the group is marked for deletion, even if that has failed. Its nodes are then only removed, never changed.
     pub fn leaves(&self) -> bool {
         matches!(self.status(), Status::DeleteInProgress | Status::DeleteFailed)
     }
 }
 
-/// A mark on machines that keeps away what does not tolerate it.
+/// A node taint, which repels pods that do not tolerate it.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Taint {
-    /// Its key.
+    /// The taint's key.
     #[prost(string, tag = "1")]
     pub key: String,
-    /// Its value, if it has one.
+    /// The taint's value, if it has one.
     #[prost(string, optional, tag = "2")]
     pub value: Option<String>,
     /// `NoSchedule`, `PreferNoSchedule` or `NoExecute`.
@@ -127,7 +127,7 @@ impl Record for NodeGroup {
     fn indexes(&self) -> Vec<(Index, Vec<u8>)> {
         vec![(Index::NodeGroupByCluster, id_serial_key(self.cluster.bytes(), self.serial))]
     }
-    /// How many machines it wants and whether they are masters: lists of clusters show the sums.
+    /// Returns the role and the node count, which cluster lists sum up.
     fn covered(&self) -> Vec<u8> {
         let [a, b, c, d] = self.node_count.to_be_bytes();
         vec![u8::from(self.role == ROLE_MASTER), a, b, c, d]

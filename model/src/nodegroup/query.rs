@@ -1,26 +1,26 @@
-//! Reading node groups.
+//! Queries for node groups.
 
 use std::collections::BTreeMap;
 
 use crate::{
-    found::{Ident, Page},
     id::{ClusterId, NodeGroupId},
+    lookup::{Ident, Page},
     nodegroup::{NodeGroup, ROLE_MASTER},
     record::{self, Index, index_prefix},
     tables::{Fault, KeyRange, View, Visit},
 };
 
-/// A node group by id.
+/// Returns a node group by ID.
 pub fn by_id(view: &(impl View + ?Sized), id: NodeGroupId) -> Result<Option<NodeGroup>, Fault> {
     record::get(view, id.bytes())
 }
 
-/// The node groups of a cluster in order of creation: `default-master`, `default-worker`, others.
+/// Returns the node groups of a cluster in order of creation: `default-master`, `default-worker`, others.
 pub fn of_cluster(view: &(impl View + ?Sized), cluster: ClusterId) -> Result<Vec<NodeGroup>, Fault> {
     record::page(view, Index::NodeGroupByCluster, cluster.bytes(), &Page::ALL)
 }
 
-/// A node group of a cluster by id or name; names are unique in a cluster.
+/// Finds a cluster's node group by ID or name. Names are unique in a cluster.
 pub fn find(view: &(impl View + ?Sized), cluster: ClusterId, ident: Ident<'_>) -> Result<Option<NodeGroup>, Fault> {
     Ok(of_cluster(view, cluster)?.into_iter().find(|group| match ident {
         Ident::Id(uuid) => group.id.uuid() == uuid,
@@ -28,12 +28,12 @@ pub fn find(view: &(impl View + ?Sized), cluster: ClusterId, ident: Ident<'_>) -
     }))
 }
 
-/// How many machines a cluster's groups want.
+/// The desired node counts of a cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Machines of groups with the role `master`.
+    /// Nodes of groups with the role `master`.
     pub masters: u32,
-    /// Machines of all other groups.
+    /// Nodes of all other groups.
     pub nodes: u32,
 }
 
@@ -43,7 +43,7 @@ impl Counts {
         *sum = sum.saturating_add(machines);
     }
 
-    /// Adds what a group's index row says.
+    /// Adds the count from a group's index row.
     fn add_covered(&mut self, covered: &[u8]) {
         if let Some((master, machines)) = covered.split_first()
             && let Ok(machines) = <[u8; 4]>::try_from(machines)
@@ -53,7 +53,7 @@ impl Counts {
     }
 }
 
-/// The sums over some groups.
+/// Sums the counts of `groups`.
 pub fn counts(groups: &[NodeGroup]) -> Counts {
     let mut counts = Counts::default();
     for group in groups {
@@ -62,7 +62,7 @@ pub fn counts(groups: &[NodeGroup]) -> Counts {
     counts
 }
 
-/// The sums of each of these clusters, in their order; reads no group.
+/// Returns the counts of each cluster, in order, from the index alone.
 pub fn counts_of(view: &(impl View + ?Sized), clusters: impl Iterator<Item = ClusterId>) -> Result<Vec<Counts>, Fault> {
     let prefixes: Vec<Vec<u8>> = clusters.map(|cluster| index_prefix(Index::NodeGroupByCluster, cluster.bytes())).collect();
     let mut all = vec![Counts::default(); prefixes.len()];
@@ -75,7 +75,7 @@ pub fn counts_of(view: &(impl View + ?Sized), clusters: impl Iterator<Item = Clu
     Ok(all)
 }
 
-/// The sums of all clusters; reads no group.
+/// Returns the counts of all clusters, from the index alone.
 pub fn all_counts(view: &(impl View + ?Sized)) -> Result<BTreeMap<ClusterId, Counts>, Fault> {
     let prefix = index_prefix(Index::NodeGroupByCluster, &[]);
     let mut all: BTreeMap<ClusterId, Counts> = BTreeMap::new();

@@ -10,19 +10,19 @@ use crate::{
         create::{begin, timeout_ms},
     },
     context::Context,
-    event::Note,
+    event::EventDraft,
     nodegroup::{
         NodeGroup,
-        apply::{condemn, store},
-        change::{GroupChange, take_up},
+        apply::{mark_deleting, store},
+        change::{GroupChange, resume_failed},
         query, removal,
     },
-    operation::{self, Operation, Roll, State},
+    operation::{self, Operation, Rollout, State},
     record,
     tables::{Fault, View},
 };
 
-/// The cluster's node groups without the effects of its queued change.
+/// Returns the cluster's node groups without the effects of its queued change.
 pub fn groups_in_effect(view: &(impl View + ?Sized), cluster: &Cluster) -> Result<Vec<NodeGroup>, Fault> {
     let groups = query::of_cluster(view, cluster.id)?;
     let Some(queued) = of_cluster(view, cluster)? else { return Ok(groups) };
@@ -33,12 +33,12 @@ pub fn groups_in_effect(view: &(impl View + ?Sized), cluster: &Cluster) -> Resul
     Ok(groups.into_iter().filter_map(in_effect).collect())
 }
 
-/// The cluster's queued operation.
+/// Returns the cluster's queued operation.
 pub(crate) fn of_cluster(view: &(impl View + ?Sized), cluster: &Cluster) -> Result<Option<Operation>, Fault> {
     cluster.queued_operation.map_or(Ok(None), |id| operation::query::by_id(view, id))
 }
 
-/// The group before `change`; `None` if the change creates it.
+/// Returns the group before `change`; `None` if the change creates it.
 fn reverted(group: &NodeGroup, change: &GroupChange) -> Option<NodeGroup> {
     Some(NodeGroup { status: change.previous_status?, node_count: change.previous_node_count, ..group.clone() })
 }
@@ -71,10 +71,10 @@ pub(crate) fn promote(context: &mut Context<'_>, queued: &Operation, ended: &Ope
         let Some(before) = query::by_id(context.tables, change.group)? else { continue };
         let node_count = change.node_count.unwrap_or(before.node_count);
         let changed = NodeGroup { node_count, status: change.status, status_reason: None, ..before.clone() };
-        store(context, &before, if change.deletes() { condemn(&before) } else { changed });
+        store(context, &before, if change.deletes() { mark_deleting(&before) } else { changed });
         group_changes.push(GroupChange { previous_node_count: before.node_count, ..change.clone() });
     }
-    take_up(context, cluster.id, None)?;
+    resume_failed(context, cluster.id, None)?;
     let cluster = begin(context, &cluster, Status::UpdateInProgress, queued.id);
     // The operation that ended may have replaced nodes or left a batch half removed, so the surplus is selected again.
     let half_removed = ended.roll.as_ref().filter(|_| ended.kind().leads()).map(|roll| roll.batch.clone()).unwrap_or_default();
@@ -84,13 +84,13 @@ pub(crate) fn promote(context: &mut Context<'_>, queued: &Operation, ended: &Ope
     let operation = Operation {
         queued: false,
         deadline_ms: operation::deadline_ms(context, timeout_ms(&cluster.wanted)),
-        roll: (!waiting.is_empty()).then(|| Roll::new(batch_max, waiting)),
+        roll: (!waiting.is_empty()).then(|| Rollout::new(batch_max, waiting)),
         group_changes,
         earlier_failure: (ended.state() == State::Failed).then(failure).or_else(|| ended.earlier_failure.clone()),
         ..queued.clone()
     };
     record::replace(context.tables, Some(queued), &operation);
     context.changes.push(Change::Operation(operation.id, operation.cluster));
-    context.event(Note::operation(&operation, "started").end(State::Open));
+    context.event(EventDraft::operation(&operation, "started").end(State::Open));
     Ok(())
 }

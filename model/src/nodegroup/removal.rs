@@ -14,7 +14,7 @@ use crate::{
     tables::{Fault, View},
 };
 
-/// The nodes that any successor of `operation` has to remove.
+/// Returns the nodes that any successor of `operation` has to remove.
 pub(crate) fn pinned(operation: &Operation) -> Vec<Machine> {
     let Some(roll) = &operation.roll else { return Vec::new() };
     // An operation from below cluster version 7 does not record which of its nodes were named.
@@ -22,7 +22,7 @@ pub(crate) fn pinned(operation: &Operation) -> Vec<Machine> {
     roll.batch.iter().chain(roll.waiting.iter().filter(|machine| machine.pinned || unmarked)).cloned().collect()
 }
 
-/// The nodes to remove, in order: the pinned ones, then each group's surplus. Nodes that are not ready go before the youngest.
+/// Returns the nodes to remove, in order: the pinned ones, then each group's surplus. Nodes that are not ready go before the youngest.
 pub(crate) fn select(
     view: &(impl View + ?Sized),
     cluster: ClusterId,

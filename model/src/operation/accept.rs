@@ -1,84 +1,63 @@
-//! An operation is accepted: it takes its place in its cluster's queue.
+//! Accepts an operation into its cluster's queue.
 
 use crate::{
     Change,
     cluster::Cluster,
-    context::{Context, Stop, refuse},
-    event::Note,
+    cluster_secrets::Trustor,
+    context::{Abort, Context, refuse},
+    event::EventDraft,
     id::{ContainerId, NodeGroupId, OperationId, TemplateId, WorkloadId},
+    message::Message,
     nodegroup::change::GroupChange,
-    operation::{Failure, Kind, Operation, Roll, State, history, query},
+    operation::{Failure, Kind, Operation, Rollout, State, history, query},
     outcome::Class,
     record,
-    safe::Lender,
     tables::Fault,
 };
 
-/// How many operations of one cluster may wait or run at a time.
+/// The maximum number of open operations per cluster.
 pub const OPEN_LIMIT: usize = 1024;
 
-/// The longest time that an operation may take, whatever was asked for: a day of log time, milliseconds.
+/// The maximum timeout of any operation: one day of log time, in milliseconds.
 pub const LONGEST_MS: u64 = 24 * 60 * 60 * 1000;
 
-/// The log time at which an operation that may take `timeout_ms` (0: as long as any) is failed.
+/// Returns the deadline, in log time, for a timeout. A timeout of 0 means the maximum.
 pub(crate) fn deadline_ms(context: &Context<'_>, timeout_ms: u64) -> u64 {
     let timeout_ms = if timeout_ms == 0 { LONGEST_MS } else { timeout_ms.min(LONGEST_MS) };
     context.at_ms.saturating_add(timeout_ms)
 }
 
-/// What is to be accepted.
+/// The parameters of a new operation. See [`Operation`] for the fields.
 #[derive(Debug)]
 pub(crate) struct Request<'a> {
-    /// Its id, chosen by the proposer.
     pub(crate) id: OperationId,
-    /// Its cluster.
     pub(crate) cluster: &'a Cluster,
-    /// Its container, if it is about one.
     pub(crate) container: Option<ContainerId>,
-    /// Its workload, if it is about one.
     pub(crate) workload: Option<WorkloadId>,
-    /// Of an execute in a pod: which of its containers.
     pub(crate) pod_container: Option<String>,
-    /// What is to be done.
     pub(crate) kind: Kind,
-    /// How long it may take, milliseconds of log time; 0: as long as any.
+    /// In milliseconds of log time; 0 means the maximum.
     pub(crate) timeout_ms: u64,
-    /// The command line of an execute.
     pub(crate) command: Option<String>,
-    /// Machines before a cluster update.
     pub(crate) previous_node_count: Option<u32>,
-    /// Machines after a cluster update.
     pub(crate) node_count: Option<u32>,
-    /// The operation that it does again.
     pub(crate) retry_of: Option<OperationId>,
-    /// The id of the operation that leads back, should it fail.
     pub(crate) rollback: Option<OperationId>,
-    /// The operation from which it leads back.
     pub(crate) rollback_of: Option<OperationId>,
-    /// Whether it ends in any case.
     pub(crate) force: bool,
-    /// The machines it works on batch by batch.
-    pub(crate) roll: Option<Roll>,
-    /// The template an upgrade leads to.
+    pub(crate) roll: Option<Rollout>,
     pub(crate) template: Option<TemplateId>,
-    /// The node group it is about.
     pub(crate) group: Option<NodeGroupId>,
-    /// The number of the credentials that a rotation brings.
     pub(crate) credentials: u64,
-    /// With what a trust is lent first.
-    pub(crate) lender: Option<Lender>,
-    /// Whether trusts are given back at its end.
+    pub(crate) trustor: Option<Trustor>,
     pub(crate) returns: bool,
-    /// The node groups that it changes.
     pub(crate) group_changes: Vec<GroupChange>,
-    /// Whether it waits for the cluster's running operation.
     pub(crate) queued: bool,
-    /// See [`Operation::earlier_failure`].
     pub(crate) earlier_failure: Option<String>,
 }
 
 impl<'a> Request<'a> {
-    /// An operation on the cluster itself, with nothing special about it.
+    /// Creates a request for an operation on the cluster itself, without options.
     pub(crate) fn new(id: OperationId, cluster: &'a Cluster, kind: Kind, timeout_ms: u64) -> Self {
         Self {
             id,
@@ -99,7 +78,7 @@ impl<'a> Request<'a> {
             template: None,
             group: None,
             credentials: 0,
-            lender: None,
+            trustor: None,
             returns: false,
             group_changes: Vec::new(),
             queued: false,
@@ -108,23 +87,23 @@ impl<'a> Request<'a> {
     }
 }
 
-/// Refuses an id that is taken.
-pub(crate) fn free(context: &Context<'_>, id: OperationId) -> Result<(), Stop> {
+/// Refuses an ID that is taken.
+pub(crate) fn ensure_unused_id(context: &Context<'_>, id: OperationId) -> Result<(), Abort> {
     if record::exists::<Operation>(context.tables, id.bytes())? {
-        return refuse(Class::Conflict, "operation-exists", format!("there is an operation {id} already"));
+        return refuse(Class::Conflict, "operation-exists", Message::OperationExists { operation: id });
     }
     Ok(())
 }
 
-/// Refuses when too many operations of the cluster wait.
-pub(crate) fn room(context: &Context<'_>, cluster: &Cluster) -> Result<(), Stop> {
+/// Refuses if the cluster has too many open operations.
+pub(crate) fn ensure_capacity(context: &Context<'_>, cluster: &Cluster) -> Result<(), Abort> {
     if query::open_count(context.tables, cluster.id, OPEN_LIMIT)? >= OPEN_LIMIT {
-        return refuse(Class::Busy, "too-many-operations", format!("{OPEN_LIMIT} operations of cluster {} wait already", cluster.id));
+        return refuse(Class::Busy, "too-many-operations", Message::TooManyOperations { max: OPEN_LIMIT, cluster: cluster.id });
     }
     Ok(())
 }
 
-/// Records the operation; the caller has checked that it may be.
+/// Stores the operation. The caller has validated it.
 pub(crate) fn accept(context: &mut Context<'_>, request: Request<'_>) -> Result<(), Fault> {
     // A queued operation must outlast the running one. It gets its real deadline when it starts.
     let wait_ms = if request.queued { LONGEST_MS } else { 0 };
@@ -161,7 +140,7 @@ pub(crate) fn accept(context: &mut Context<'_>, request: Request<'_>) -> Result<
         credentials: request.credentials,
         workload: request.workload,
         pod_container: request.pod_container,
-        lender: request.lender,
+        trustor: request.trustor,
         returns: request.returns,
         group_changes: request.group_changes,
         queued: request.queued,
@@ -173,6 +152,6 @@ pub(crate) fn accept(context: &mut Context<'_>, request: Request<'_>) -> Result<
     }
     record::replace(context.tables, None, &operation);
     context.changes.push(Change::Operation(operation.id, operation.cluster));
-    context.event(Note::operation(&operation, "accepted").end(State::Open));
+    context.event(EventDraft::operation(&operation, "accepted").end(State::Open));
     Ok(())
 }

@@ -1,45 +1,47 @@
-//! What owners report: steps, ends, sightings. Everything passes the fence of the cluster's present epoch first.
+//! Applies the reports of owners: steps, final states and observations. Each is first fenced by the cluster's current epoch.
 
 use crate::{
     Change,
-    cluster::{self, sighting},
-    command::{Expire, Lent, Observe, OperationEnd, Sighting, StepBegin, StepEnd},
-    context::{Answer, Context, Stop, refuse},
-    event::Note,
+    cluster::{self, observation},
+    cluster_secrets,
+    command::{DelegatedTrust, Expire, Observation, Observe, OperationEnd, StepBegin, StepEnd},
+    context::{Abort, CommandResult, Context, Rejection, refuse},
+    event::EventDraft,
     id::OperationId,
+    message::Message,
     node,
     operation::{
-        Failure, Kind, LEFT_LIMIT, Left, Operation, State, Step, StepOutcome, Subject, TROUBLES, Trouble,
+        FailedAttempt, Failure, Kind, Leftover, MAX_FAILED_ATTEMPTS, MAX_LEFTOVERS, Operation, State, Step, StepOutcome, Subject,
         end::{self, End},
-        expire, left, query, roll,
+        expire, leftover, query, rollout,
     },
-    outcome::{Class, Done, Refusal},
-    ownership, record, safe,
+    outcome::{Class, Done},
+    ownership, record,
     tables::Fault,
 };
 
-/// How many steps one operation may have.
+/// The maximum number of steps per operation.
 pub const STEP_LIMIT: usize = 256;
 
-/// The operation, if `epoch` may report on it.
-fn reported(context: &Context<'_>, id: OperationId, epoch: u64) -> Result<Operation, Stop> {
+/// Returns the operation, if the owner in `epoch` may report on it.
+fn find_fenced(context: &Context<'_>, id: OperationId, epoch: u64) -> Result<Operation, Abort> {
     let Some(operation) = query::by_id(context.tables, id)? else {
         return refuse(Class::Missing, "operation-missing", format!("there is no operation {id}"));
     };
-    ownership::apply::current(context.tables, operation.cluster, epoch)?;
+    ownership::apply::ensure_current(context.tables, operation.cluster, epoch)?;
     if operation.queued && operation.open() {
         return refuse(Class::Conflict, "operation-queued", format!("operation {id} is queued and has not started"));
     }
     Ok(operation)
 }
 
-/// The refusal of what only an open operation takes.
-pub(super) fn ended(operation: &Operation) -> Stop {
+/// Returns the refusal for a command that needs an open operation.
+pub(super) fn already_ended(operation: &Operation) -> Abort {
     let message = format!("operation {} has ended: {}", operation.id, operation.state().word());
-    Stop::Refused(Refusal::new(Class::Conflict, "operation-ended", message))
+    Abort::Refused(Rejection::new(Class::Conflict, "operation-ended", message))
 }
 
-/// Done to what an operation is about.
+/// Returns the outcome for the operation's object.
 pub(super) fn done(context: &Context<'_>, operation: &Operation) -> Done {
     Done {
         object: match operation.subject() {
@@ -60,25 +62,25 @@ fn record_step(context: &mut Context<'_>, previous: &Operation, operation: &Oper
         "step.begun" => format!("{} {} attempt {}", operation.kind().word(), step.name, step.attempts),
         _ => format!("{} {} {}", operation.kind().word(), step.name, step.outcome().word()),
     };
-    context.event(Note::operation(operation, action).step(step).detail(words).epoch(step.epoch));
+    context.event(EventDraft::operation(operation, action).step(step).detail(words).epoch(step.epoch));
 }
 
-/// An intent, before the outside call.
-pub(crate) fn step_begin(context: &mut Context<'_>, command: &StepBegin) -> Answer {
-    let previous = reported(context, command.operation, command.epoch)?;
+/// Records the intent to call a backend.
+pub(crate) fn step_begin(context: &mut Context<'_>, command: &StepBegin) -> CommandResult {
+    let previous = find_fenced(context, command.operation, command.epoch)?;
     if !previous.open() {
-        return Err(ended(&previous));
+        return Err(already_ended(&previous));
     }
     let mut operation = previous.clone();
     let known = operation.steps.iter().position(|step| step.name == command.name);
     if known.is_none() && operation.steps.len() >= STEP_LIMIT {
-        return refuse(Class::Invalid, "too-many-steps", format!("an operation has {STEP_LIMIT} steps at most"));
+        return refuse(Class::Invalid, "too-many-steps", Message::TooManySteps { max: STEP_LIMIT });
     }
     if command.goes_on {
-        return goes_on(context, command, &previous);
+        return renew_step(context, command, &previous);
     }
     if command.batch {
-        roll::begin(context, &mut operation, &command.name)?;
+        rollout::begin(context, &mut operation, &command.name)?;
     }
     let earlier = known.map(|place| operation.steps.remove(place)).unwrap_or_default();
     let step = Step {
@@ -101,13 +103,12 @@ pub(crate) fn step_begin(context: &mut Context<'_>, command: &StepBegin) -> Answ
     Ok(done(context, &operation))
 }
 
-/// A backend takes its time and is called again and again: each call may take effect for as long as the intent says, so the intent is
-/// renewed.
-fn goes_on(context: &mut Context<'_>, command: &StepBegin, previous: &Operation) -> Answer {
+/// Renews the intent of a step that calls a slow backend repeatedly, because each call may take effect for `effect_ms`.
+fn renew_step(context: &mut Context<'_>, command: &StepBegin, previous: &Operation) -> CommandResult {
     let mut operation = previous.clone();
     let step = operation.steps.iter_mut().find(|step| step.name == command.name && step.outcome() == StepOutcome::Begun);
     let Some(step) = step.filter(|step| step.epoch == command.epoch) else {
-        let message = format!("operation {} is at no step {} of this epoch", previous.id, command.name);
+        let message = Message::StepNotOpen { operation: previous.id, step: command.name.clone() };
         return refuse(Class::Conflict, "step-not-open", message);
     };
     step.begun_ms = context.at_ms;
@@ -117,18 +118,18 @@ fn goes_on(context: &mut Context<'_>, command: &StepBegin, previous: &Operation)
     Ok(done(context, &operation))
 }
 
-/// What became of the outside call.
+/// Records the result of a backend call.
 ///
-/// A step of an operation that was superseded or timed out may still be ended: that its call is over is worth knowing. The operation
-/// stays as it ended.
-pub(crate) fn step_end(context: &mut Context<'_>, command: &StepEnd) -> Answer {
-    let previous = reported(context, command.operation, command.epoch)?;
-    seen_of(&previous, command.epoch, command.seen.as_ref())?;
-    let ends = command.ends.map(last_state).transpose()?;
-    leaves(&previous, command, ends)?;
+/// A step of a superseded or timed-out operation may still be ended, because its successor needs to know that the call is over. The
+/// operation keeps its final state.
+pub(crate) fn step_end(context: &mut Context<'_>, command: &StepEnd) -> CommandResult {
+    let previous = find_fenced(context, command.operation, command.epoch)?;
+    validate_observation(&previous, command.epoch, command.seen.as_ref())?;
+    let ends = command.ends.map(final_state).transpose()?;
+    validate_leftovers(&previous, command, ends)?;
     let outcome = StepOutcome::try_from(command.outcome).ok().filter(|outcome| *outcome != StepOutcome::Begun);
     let Some(outcome) = outcome else {
-        return refuse(Class::Invalid, "outcome-invalid", "a step ends as done, failed or unknown");
+        return refuse(Class::Invalid, "outcome-invalid", Message::StepOutcomeInvalid);
     };
     let mut operation = previous.clone();
     let Some(step) = operation.steps.iter_mut().find(|step| step.name == command.name) else {
@@ -142,123 +143,124 @@ pub(crate) fn step_end(context: &mut Context<'_>, command: &StepEnd) -> Answer {
     step.reason.clone_from(&command.reason);
     step.ended_ms = Some(context.at_ms);
     if first && outcome != StepOutcome::Done {
-        went_wrong(context.at_ms, step, command);
+        record_failure(context.at_ms, step, command);
     }
     if command.external_id.is_some() {
         step.external_id.clone_from(&command.external_id);
     }
     if first && outcome == StepOutcome::Done {
         if previous.open() {
-            let batch = roll::complete(&mut operation, &command.name);
+            let batch = rollout::complete(&mut operation, &command.name);
             if operation.kind() != Kind::ClusterUpgrade {
                 node::removed::confirm(context, operation.cluster, &batch, command.epoch)?;
             }
         }
-        entrusted(context, &mut operation, command.lent.as_ref())?;
+        update_trust(context, &mut operation, command.delegated.as_ref())?;
     }
     let Some(step) = operation.steps.iter().find(|step| step.name == command.name) else {
         return Ok(done(context, &previous));
     };
     let step = Step { epoch: command.epoch, ..step.clone() };
     record_step(context, &previous, &operation, "step.ended", &step);
-    let sighted = look(context, &operation, command.seen.as_ref())?;
-    if let Some(state) = ends.filter(|_| operation.open() || crate::planted!("m17")) {
-        let left = what_is_left(context, &operation, command)?;
-        let reason = left::words(&left).or_else(|| command.reason.clone());
+    let observed = apply_observation(context, &operation, command.seen.as_ref())?;
+    if let Some(state) = ends.filter(|_| operation.open()) {
+        let left = collect_leftovers(context, &operation, command)?;
+        let reason = leftover::summary(context, &left).or_else(|| command.reason.clone());
         let failure = command.failure();
-        end::end(context, &operation, End { state, failure, reason, epoch: command.epoch, sighted, left })?;
+        end::end(context, &operation, End { state, failure, reason, epoch: command.epoch, observed, left })?;
     }
     Ok(done(context, &operation))
 }
 
-/// A step that is done has lent a trust, which wipes the token that it took; or it has brought new credentials, the trust among them. These are in
-/// use even if the operation's time was up just before: the next trust must not take the name of that one's trustee.
-fn entrusted(context: &mut Context<'_>, operation: &mut Operation, lent: Option<&Lent>) -> Result<(), Fault> {
-    match lent {
-        Some(lent) if operation.open() => match operation.lender.take() {
-            Some(lender) => safe::apply::lent(context, operation.cluster, lender, lent),
+/// Stores the trust that a finished step created, which wipes the token, or activates the trust that it installed on the nodes. The latter
+/// applies even if the operation has just timed out, so that the next trust does not reuse the active trustee's name.
+fn update_trust(context: &mut Context<'_>, operation: &mut Operation, delegated: Option<&DelegatedTrust>) -> Result<(), Fault> {
+    match delegated {
+        Some(delegated) if operation.open() => match operation.trustor.take() {
+            Some(trustor) => cluster_secrets::apply::delegated(context, operation.cluster, trustor, delegated),
             None => Ok(()),
         },
-        None if operation.kind() == Kind::ClusterCredentials => safe::apply::brought(context, operation.cluster),
+        None if operation.kind() == Kind::ClusterCredentials => cluster_secrets::apply::activate_trust(context, operation.cluster),
         _ => Ok(()),
     }
 }
 
-/// Keeps why an attempt went wrong, and when the next one may come.
-fn went_wrong(at_ms: u64, step: &mut Step, command: &StepEnd) {
+/// Records a failed attempt and the time of the next one.
+fn record_failure(at_ms: u64, step: &mut Step, command: &StepEnd) {
     step.set_failure(command.failure());
     step.retry_ms = if command.pause_ms == 0 { 0 } else { at_ms.saturating_add(command.pause_ms) };
-    step.troubles.push(Trouble {
+    step.troubles.push(FailedAttempt {
         at_ms,
         attempt: step.attempts,
         epoch: command.epoch,
         failure: step.failure,
         reason: command.reason.clone().unwrap_or_default(),
     });
-    let surplus = step.troubles.len().saturating_sub(TROUBLES);
+    let surplus = step.troubles.len().saturating_sub(MAX_FAILED_ATTEMPTS);
     step.troubles.drain(..surplus);
 }
 
-/// An owner ends an operation.
-pub(crate) fn end(context: &mut Context<'_>, command: &OperationEnd) -> Answer {
-    let operation = reported(context, command.operation, command.epoch)?;
-    seen_of(&operation, command.epoch, command.seen.as_ref())?;
-    let state = last_state(command.state)?;
-    if operation.open() || crate::planted!("m17") {
-        let sighted = look(context, &operation, command.seen.as_ref())?;
+/// Ends an operation on its owner's report.
+pub(crate) fn end(context: &mut Context<'_>, command: &OperationEnd) -> CommandResult {
+    let operation = find_fenced(context, command.operation, command.epoch)?;
+    validate_observation(&operation, command.epoch, command.seen.as_ref())?;
+    let state = final_state(command.state)?;
+    if operation.open() {
+        let observed = apply_observation(context, &operation, command.seen.as_ref())?;
         let reason = command.reason.clone();
         let failure = command.failure();
-        end::end(context, &operation, End { state, failure, reason, epoch: command.epoch, sighted, ..End::default() })?;
+        end::end(context, &operation, End { state, failure, reason, epoch: command.epoch, observed, ..End::default() })?;
     } else if operation.state() != state {
-        return Err(ended(&operation));
+        return Err(already_ended(&operation));
     }
     Ok(done(context, &operation))
 }
 
-/// The state in which an owner lets an operation end.
-fn last_state(state: i32) -> Result<State, Refusal> {
+/// Parses a final state that an owner may report.
+fn final_state(state: i32) -> Result<State, Rejection> {
     match State::try_from(state) {
         Ok(state @ (State::Succeeded | State::Failed | State::Unknown)) => Ok(state),
-        _ => Err(Refusal::new(Class::Invalid, "state-invalid", "an owner ends an operation as succeeded, failed or unknown")),
+        _ => Err(Rejection::new(Class::Invalid, "state-invalid", Message::FinalStateInvalid)),
     }
 }
 
-/// Refuses a report that leaves something behind but does not end a forced deletion.
-fn leaves(operation: &Operation, command: &StepEnd, ends: Option<State>) -> Result<(), Refusal> {
-    let leaves = command.left_unseen || !command.left.is_empty();
+/// Refuses a report with leftovers that does not end a forced deletion.
+fn validate_leftovers(operation: &Operation, command: &StepEnd, ends: Option<State>) -> Result<(), Rejection> {
+    let leaves = command.leftovers_unknown || !command.left.is_empty();
     if leaves && !(operation.force && ends == Some(State::Succeeded)) {
-        return Err(Refusal::new(Class::Invalid, "left-unforced", "only a forced deletion ends and leaves something behind"));
+        return Err(Rejection::new(Class::Invalid, "left-unforced", Message::LeftoversWithoutForce));
     }
     Ok(())
 }
 
-/// What an owner that gives up says is left, and what the records say where it could not look. Of trustees only the records know.
-fn what_is_left(context: &Context<'_>, operation: &Operation, command: &StepEnd) -> Result<Vec<Left>, Fault> {
-    if command.left_unseen
+/// Returns the leftovers that the owner reports, completed from the records if it could not list them. Trustees always come from the
+/// records.
+fn collect_leftovers(context: &Context<'_>, operation: &Operation, command: &StepEnd) -> Result<Vec<Leftover>, Fault> {
+    if command.leftovers_unknown
         && let Some(cluster) = cluster::query::by_id(context.tables, operation.cluster)?
     {
-        let recorded = left::recorded(context, &cluster, command.returned)?;
-        return Ok(command.left.iter().cloned().chain(recorded).take(LEFT_LIMIT).collect());
+        let recorded = leftover::recorded(context, &cluster, command.returned)?;
+        return Ok(command.left.iter().cloned().chain(recorded).take(MAX_LEFTOVERS).collect());
     }
     let gives_up = operation.force && command.ends == Some(i32::from(State::Succeeded)) && command.outcome() != StepOutcome::Done;
-    let trustees = if gives_up && !command.returned { left::trustees(context, operation.cluster)? } else { Vec::new() };
-    Ok(trustees.into_iter().chain(command.left.iter().cloned()).take(LEFT_LIMIT).collect())
+    let trustees = if gives_up && !command.returned { leftover::trustees(context, operation.cluster)? } else { Vec::new() };
+    Ok(trustees.into_iter().chain(command.left.iter().cloned()).take(MAX_LEFTOVERS).collect())
 }
 
-/// A report may carry a sighting of its own cluster under its own epoch, no other.
-fn seen_of(operation: &Operation, epoch: u64, seen: Option<&Sighting>) -> Result<(), Refusal> {
+/// Refuses an observation for another cluster or epoch than the report's.
+fn validate_observation(operation: &Operation, epoch: u64, seen: Option<&Observation>) -> Result<(), Rejection> {
     if seen.is_none_or(|seen| seen.cluster == operation.cluster && seen.epoch == epoch) {
         return Ok(());
     }
-    Err(Refusal::new(Class::Invalid, "sighting-foreign", "a report carries sightings of its own cluster and epoch only"))
+    Err(Rejection::new(Class::Invalid, "sighting-foreign", Message::ForeignObservation))
 }
 
-/// Applies what was seen by the way; whether what the operation is about was among it.
-fn look(context: &mut Context<'_>, operation: &Operation, seen: Option<&Sighting>) -> Result<bool, Fault> {
+/// Applies a report's observation, and returns whether it includes the operation's container or workload.
+fn apply_observation(context: &mut Context<'_>, operation: &Operation, seen: Option<&Observation>) -> Result<bool, Fault> {
     let Some(seen) = seen else {
         return Ok(false);
     };
-    sighting::apply(context, seen)?;
+    observation::apply(context, seen)?;
     Ok(match operation.subject() {
         Subject::Cluster => false,
         Subject::Container(id) => seen.containers.iter().any(|container| container.id == id),
@@ -266,19 +268,19 @@ fn look(context: &mut Context<'_>, operation: &Operation, seen: Option<&Sighting
     })
 }
 
-/// What owners saw; stale sightings are skipped, the number of the others that changed something is the outcome's `number`.
-pub(crate) fn observe(context: &mut Context<'_>, command: &Observe) -> Answer {
+/// Applies observations, skipping stale ones. The outcome's `number` counts those that changed something.
+pub(crate) fn observe(context: &mut Context<'_>, command: &Observe) -> CommandResult {
     let mut number = 0;
-    for seen in &command.sightings {
-        if ownership::query::is_current(context.tables, seen.cluster, seen.epoch)? && sighting::apply(context, seen)? {
+    for seen in &command.observations {
+        if ownership::query::is_current(context.tables, seen.cluster, seen.epoch)? && observation::apply(context, seen)? {
             number += 1;
         }
     }
     Ok(Done { number, revision: context.index, ..Done::default() })
 }
 
-/// Time passes; the number of things that expired is the outcome's `number`.
-pub(crate) fn expire(context: &mut Context<'_>, command: &Expire) -> Answer {
+/// Expires overdue items. The outcome's `number` counts them.
+pub(crate) fn expire(context: &mut Context<'_>, command: &Expire) -> CommandResult {
     let limit = usize::try_from(command.limit).unwrap_or(usize::MAX);
     let number = u64::try_from(expire::expire(context, limit)?).unwrap_or(u64::MAX);
     Ok(Done { number, revision: context.index, ..Done::default() })

@@ -1,37 +1,38 @@
-//! Operations are called off. What a running call has done or may still do is reckoned with like after any other interruption.
+//! Cancels operations. The effects of a running backend call are handled as after any other interruption.
 
 use crate::{
     command::OperationCancel,
-    context::{Answer, Context, Stop, refuse},
+    context::{Abort, CommandResult, Context, refuse},
     id::OperationId,
+    message::Message,
     nodegroup::change::GroupChange,
     operation::{
         Operation, State,
-        apply::{done, ended},
+        apply::{already_ended, done},
         end::{self, End},
         query,
     },
     outcome::Class,
 };
 
-/// The operation, if the asking one sees it: whose cluster or container it is about.
-pub(super) fn visible(context: &Context<'_>, id: OperationId) -> Result<Operation, Stop> {
+/// Returns the operation, if the actor can see its cluster, container or workload.
+pub(super) fn visible(context: &Context<'_>, id: OperationId) -> Result<Operation, Abort> {
     match query::by_id(context.tables, id)? {
-        Some(operation) if query::seen_by(context.tables, &operation, context.scope())? => Ok(operation),
+        Some(operation) if query::is_visible(context.tables, &operation, context.scope())? => Ok(operation),
         _ => refuse(Class::Missing, "operation-missing", format!("operation {id} could not be found")),
     }
 }
 
-/// Calls an operation off. Asked again, it answers the same.
-pub(crate) fn cancel(context: &mut Context<'_>, command: &OperationCancel) -> Answer {
+/// Cancels an operation. Idempotent.
+pub(crate) fn cancel(context: &mut Context<'_>, command: &OperationCancel) -> CommandResult {
     let operation = visible(context, command.operation)?;
     match operation.state() {
         State::Open => {}
         State::Cancelled => return Ok(done(context, &operation)),
-        _ => return Err(ended(&operation)),
+        _ => return Err(already_ended(&operation)),
     }
     if operation.kind().removes() || (operation.queued && operation.group_changes.iter().any(GroupChange::deletes)) {
-        let message = format!("operation {} is a deletion: what it has removed does not come back, so it is not called off", operation.id);
+        let message = Message::DeletionNotCancellable { operation: operation.id };
         return refuse(Class::Conflict, "deletion-final", message);
     }
     let reason = Some("cancelled on request".to_owned());

@@ -1,48 +1,46 @@
-//! An operation ends: once, and what it was about follows it in the same entry.
+//! Ends an operation, exactly once, and updates its object in the same entry.
 
 use crate::{
     Change, cluster,
     cluster::Cluster,
+    cluster_secrets::Trustor,
     container,
     context::Context,
-    event::Note,
-    operation::{Failure, Left, Operation, State, StepOutcome, Subject, query},
+    event::EventDraft,
+    operation::{Failure, Leftover, Operation, State, StepOutcome, Subject, query},
     record,
-    safe::Lender,
     tables::Fault,
     workload,
 };
 
-/// How an operation ends.
+/// The result of an operation.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct End {
-    /// Its last state.
+    /// The final state.
     pub(crate) state: State,
-    /// Why it failed, in one word.
     pub(crate) failure: Failure,
-    /// Why, in words.
     pub(crate) reason: Option<String>,
-    /// Epoch of the owner that says so; 0: nobody did, it was overtaken by time or by a deletion.
+    /// The reporting owner's epoch; 0 if a timeout or another command ended the operation.
     pub(crate) epoch: u64,
-    /// Whether the same entry said what its container or workload looks like.
-    pub(crate) sighted: bool,
-    /// What a forced deletion leaves outside.
-    pub(crate) left: Vec<Left>,
+    /// Whether the same entry carried an observation of the container or workload.
+    pub(crate) observed: bool,
+    /// The resources that a forced deletion leaves behind.
+    pub(crate) left: Vec<Leftover>,
 }
 
-/// Ends an operation and draws the consequences.
+/// Ends an operation and updates its object.
 pub(crate) fn end(context: &mut Context<'_>, previous: &Operation, end: End) -> Result<(), Fault> {
     let operation = close(context, previous, &end)?;
     match operation.subject() {
-        Subject::Cluster => cluster::ending::ended(context, &operation, &end),
-        Subject::Container(_) => container::ending::ended(context, &operation, &end),
-        // What a command did in a pod is nobody's record.
+        Subject::Cluster => cluster::completion::apply(context, &operation, &end),
+        Subject::Container(_) => container::completion::apply(context, &operation, &end),
+        // An execute does not change the pod's record.
         Subject::Workload(_) if operation.kind().executes() => Ok(()),
-        Subject::Workload(_) => workload::ending::ended(context, &operation, &end),
+        Subject::Workload(_) => workload::completion::apply(context, &operation, &end),
     }
 }
 
-/// Ends the open operations that `which` picks because another one takes their place. What they were about is the other one's matter.
+/// Ends the open operations that match `which` as superseded. Their successor updates their objects.
 pub(crate) fn supersede(
     context: &mut Context<'_>,
     cluster: &Cluster,
@@ -57,7 +55,7 @@ pub(crate) fn supersede(
     Ok(())
 }
 
-/// Ends an operation without consequences for what it was about: the caller draws them.
+/// Ends an operation without updating its object, which is left to the caller.
 pub(crate) fn close(context: &mut Context<'_>, previous: &Operation, end: &End) -> Result<Operation, Fault> {
     let mut operation = previous.clone();
     operation.set_state(end.state);
@@ -67,10 +65,10 @@ pub(crate) fn close(context: &mut Context<'_>, previous: &Operation, end: &End) 
     operation.reason.clone_from(&end.reason);
     operation.ended_ms = Some(context.at_ms);
     operation.left.clone_from(&end.left);
-    // Whoever does it again brings a token of his own.
-    operation.lender = operation.lender.map(|_| Lender::default());
+    // Wipe the token: a retry brings its own.
+    operation.trustor = operation.trustor.map(|_| Trustor::default());
     if end.epoch != 0 {
-        // An owner that ends an operation has looked: it leaves no step behind of which nothing is said.
+        // An operation that its owner ends must have no open step.
         for step in operation.steps.iter_mut().filter(|step| step.outcome() == StepOutcome::Begun) {
             step.set_outcome(StepOutcome::Unknown);
             step.ended_ms = Some(context.at_ms);
@@ -79,7 +77,7 @@ pub(crate) fn close(context: &mut Context<'_>, previous: &Operation, end: &End) 
     record::replace(context.tables, Some(previous), &operation);
     context.changes.push(Change::Operation(operation.id, operation.cluster));
     let words = [operation.kind().word(), end.state.word(), end.reason.as_deref().unwrap_or_default()].join(" ");
-    let note = Note::operation(&operation, "ended").end(end.state).because(end.reason.as_deref());
-    context.event(note.detail(words.trim_end()).epoch(end.epoch));
+    let draft = EventDraft::operation(&operation, "ended").end(end.state).because(end.reason.as_deref());
+    context.event(draft.detail(words.trim_end()).epoch(end.epoch));
     Ok(operation)
 }

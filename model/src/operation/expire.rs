@@ -1,20 +1,20 @@
-//! What is past its time by the log's own clock: no status stays in progress for ever, whatever became of an owner.
+//! Enforces deadlines by log time, so that no status stays in progress forever, even without an owner.
 
 use crate::{
     cluster,
     context::Context,
+    idempotency::key,
     operation::{
         Failure, Kind, Operation, State,
         end::{End, end},
-        history, left,
+        history, leftover,
     },
     record::{self, Index},
-    remember::key,
     tables::Fault,
 };
 
-/// Ends operations that are over their deadline, forgets keys and operations of clusters that are gone; `limit` of each at most.
-/// How many there were.
+/// Ends overdue operations, and deletes expired idempotency keys and operations of deleted clusters. Handles at most `limit` of each, and
+/// returns the total.
 pub(super) fn expire(context: &mut Context<'_>, limit: usize) -> Result<usize, Fault> {
     let due = history::due_keys(context, Index::OperationByDeadline, limit)?;
     for id in &due {
@@ -28,21 +28,21 @@ pub(super) fn expire(context: &mut Context<'_>, limit: usize) -> Result<usize, F
     Ok(due.len() + keys + history::expire(context, limit)?)
 }
 
-/// How an operation ends that is over its deadline. A forced deletion has succeeded even so: that is what it was forced for.
-/// Of the others the last thing that went wrong says more than the time.
+/// Returns the result of an overdue operation. A forced deletion succeeds regardless. Any other reports its last failed attempt, which says
+/// more than the timeout.
 fn overdue(context: &Context<'_>, operation: &Operation) -> Result<End, Fault> {
     let seconds = operation.deadline_ms.saturating_sub(operation.accepted_ms).div_ceil(1000);
     if operation.force && operation.kind() == Kind::ClusterDelete {
         let cluster = cluster::query::by_id(context.tables, operation.cluster)?;
-        let left = cluster.map(|cluster| left::recorded(context, &cluster, false)).transpose()?.unwrap_or_default();
-        return Ok(End { state: State::Succeeded, reason: left::words(&left), left, ..End::default() });
+        let left = cluster.map(|cluster| leftover::recorded(context, &cluster, false)).transpose()?.unwrap_or_default();
+        return Ok(End { state: State::Succeeded, reason: leftover::summary(context, &left), left, ..End::default() });
     }
-    let (failure, words) = match operation.last_trouble() {
+    let (failure, words) = match operation.last_failed_attempt() {
         Some(trouble) => (trouble.failure(), format!(": {}", trouble.reason)),
         None => (Failure::Late, String::new()),
     };
     let reason = Some(format!("timed out after {seconds} s{words}"));
-    // What runs at most once and was begun has perhaps run.
+    // An at-most-once operation that was started may have run.
     let state = if operation.kind().at_most_once() && operation.open_step().is_some() { State::Unknown } else { State::Failed };
     Ok(End { state, failure, reason, ..End::default() })
 }

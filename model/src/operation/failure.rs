@@ -1,42 +1,42 @@
-//! What kind of failure an outside call had: the driver says it, the log keeps it, everybody decides by it.
+//! The kinds of failure of a backend call. The driver classifies a failure, the log stores the kind, and all decisions use it.
 //!
-//! The words that come along are for people; nothing matches on them.
+//! The accompanying message is for display only; no code matches on it.
 
-/// Why a step, and with it perhaps its operation, did not succeed.
+/// The reason why a step or an operation failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum Failure {
-    /// It did not fail, or not by a call.
+    /// No failure, or not that of a call.
     None = 0,
-    /// What was named is not there.
+    /// The resource does not exist.
     Gone = 1,
-    /// What was named is in another state than the call needs.
+    /// The resource is in the wrong state for the call.
     State = 2,
-    /// The backend said no, and will say no again.
+    /// The backend rejected the call, and will do so again.
     Refused = 3,
-    /// The backend was occupied; nothing was changed.
+    /// The backend was busy; nothing changed.
     Busy = 4,
-    /// It did not work this time.
+    /// A transient error.
     Broken = 5,
-    /// There was no answer: it may have taken effect, or may still.
+    /// No response: the call may have taken effect, or may still.
     Unanswered = 6,
-    /// The time was up, and nothing else had gone wrong.
+    /// The deadline passed without any other failure.
     Late = 7,
 }
 
-/// What a failure means for another attempt.
+/// The prospects of a retry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Outlook {
-    /// A repetition may work.
+    /// A retry may succeed.
     Transient,
-    /// A repetition is pointless until something else changes.
+    /// A retry is pointless until something else changes.
     Permanent,
     /// The call may have taken effect.
     Unknown,
 }
 
 impl Failure {
-    /// The word shown to people.
+    /// Returns the display name.
     pub fn word(self) -> &'static str {
         match self {
             Self::None => "none",
@@ -49,7 +49,7 @@ impl Failure {
             Self::Late => "late",
         }
     }
-    /// What it means for another attempt; `None`: nothing failed.
+    /// Returns the prospects of a retry, or `None` if nothing failed.
     pub fn outlook(self) -> Option<Outlook> {
         match self {
             Self::None => None,
@@ -61,7 +61,7 @@ impl Failure {
 }
 
 impl Outlook {
-    /// The word shown to people.
+    /// Returns the display name.
     pub fn word(self) -> &'static str {
         match self {
             Self::Transient => "transient",

@@ -1,11 +1,12 @@
-//! How long ended operations are kept: the last [`KEPT`] of a cluster and those of the last [`RECENT_MS`] while it is there, and
-//! [`AFTERLIFE_MS`] after it is gone, so that whoever waits for one still finds its end.
+//! Retention of ended operations, so that a waiting client still finds the result.
+//!
+//! A cluster keeps its last [`KEPT`] and those of the last [`RECENT_MS`]. After its deletion they are kept for [`AFTER_DELETION_MS`].
 
 use crate::{
     Change,
     context::Context,
     id::ClusterId,
-    operation::{Operation, left, query},
+    operation::{Operation, leftover, query},
     record::{self, Index, index_prefix},
     tables::{Fault, KeyRange, Visit},
 };
@@ -13,18 +14,18 @@ use crate::{
 /// Ended operations that are kept for a cluster.
 pub(crate) const KEPT: usize = 64;
 
-/// How long an ended operation is kept however many there are: a minute of log time, milliseconds.
+/// The minimum retention of an ended operation: one minute of log time, in milliseconds.
 pub(crate) const RECENT_MS: u64 = 60 * 1000;
 
-/// How long operations outlive their cluster: an hour of log time, milliseconds.
-pub(crate) const AFTERLIFE_MS: u64 = 60 * 60 * 1000;
+/// The retention of a deleted cluster's operations: one hour of log time, in milliseconds.
+pub(crate) const AFTER_DELETION_MS: u64 = 60 * 60 * 1000;
 
-/// How many rows beyond [`KEPT`] are looked at in one entry.
-const LOOKED_AT: usize = 32;
+/// The maximum number of rows beyond [`KEPT`] that one entry examines.
+const SCAN_LIMIT: usize = 32;
 
-/// Forgets ended operations of a cluster that are too many. One whose call may still take effect stays: its successor has to wait it out.
+/// Deletes a cluster's surplus ended operations. One whose call may still take effect stays, because its successor must wait for that.
 pub(crate) fn prune(context: &mut Context<'_>, cluster: ClusterId) -> Result<(), Fault> {
-    let rows = record::keys_by::<Operation>(context.tables, Index::OperationByCluster, cluster.bytes(), 16, KEPT + LOOKED_AT)?;
+    let rows = record::keys_by::<Operation>(context.tables, Index::OperationByCluster, cluster.bytes(), 16, KEPT + SCAN_LIMIT)?;
     let surplus = rows.len().saturating_sub(KEPT);
     for key in rows.iter().take(surplus) {
         let operation: Option<Operation> = record::get(context.tables, key)?;
@@ -39,17 +40,17 @@ pub(crate) fn prune(context: &mut Context<'_>, cluster: ClusterId) -> Result<(),
     Ok(())
 }
 
-/// Lets the operations of a cluster that is gone outlive it for a while, and longer where something was left outside.
-pub(crate) fn outlive(context: &mut Context<'_>, cluster: ClusterId) -> Result<(), Fault> {
+/// Schedules the expiry of a deleted cluster's operations; later for those with leftovers.
+pub(crate) fn retain_after_deletion(context: &mut Context<'_>, cluster: ClusterId) -> Result<(), Fault> {
     for previous in query::of_cluster(context.tables, cluster, usize::MAX)? {
-        let kept = if previous.left.is_empty() { AFTERLIFE_MS } else { left::KEPT_MS };
+        let kept = if previous.left.is_empty() { AFTER_DELETION_MS } else { leftover::KEPT_MS };
         let operation = Operation { forget_ms: context.at_ms.saturating_add(kept), ..previous.clone() };
         record::replace(context.tables, Some(&previous), &operation);
     }
     Ok(())
 }
 
-/// Forgets operations whose cluster has been gone for long enough, `limit` at most.
+/// Deletes up to `limit` expired operations of deleted clusters.
 pub(crate) fn expire(context: &mut Context<'_>, limit: usize) -> Result<usize, Fault> {
     let due = due_keys(context, Index::OperationByForget, limit)?;
     for key in &due {
@@ -60,20 +61,20 @@ pub(crate) fn expire(context: &mut Context<'_>, limit: usize) -> Result<usize, F
     Ok(due.len())
 }
 
-/// Keys of the operations whose time in `index` has come, earliest first.
+/// Returns the keys of the operations that are due in `index`, earliest first.
 pub(super) fn due_keys(context: &Context<'_>, index: Index, limit: usize) -> Result<Vec<[u8; 16]>, Fault> {
     query::due(context.tables, index, context.at_ms, limit)
 }
 
 impl Operation {
-    /// Splits a row of an index by time into time and id.
+    /// Splits a row of a time index into its time and ID.
     pub(super) fn time_row(row: &[u8]) -> Option<(u64, [u8; 16])> {
         let (time, id) = row.get(2..)?.split_first_chunk::<8>()?;
         Some((u64::from_be_bytes(*time), <[u8; 16]>::try_from(id).ok()?))
     }
 }
 
-/// Visits the rows of an index by time from the earliest on.
+/// Visits the rows of a time index, earliest first.
 pub(super) fn each_by_time(
     view: &(impl crate::tables::View + ?Sized),
     index: Index,

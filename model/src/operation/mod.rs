@@ -1,88 +1,88 @@
-//! An operation: one accepted change of one cluster, or of one of its containers or workloads, made of steps.
+//! Operations: accepted changes to a cluster, a container or a workload, made up of steps.
 //!
-//! Intent before effect: a step is recorded under the owner's epoch before the outside call is made, with the deterministic outside
-//! name and with how long the call may still take effect. Whoever owns the cluster next finds the step open and resumes it: it looks
-//! for the outside name before it creates, and waits out the effect time for steps that are not create-or-adopt. An operation ends in
-//! exactly one terminal state; ends are never taken back.
+//! Intent precedes effect. Before a backend call, its step is recorded under the owner's epoch, with the resource's deterministic name and
+//! how long the call may take effect. The next owner resumes an open step: it looks for the name before it creates, and waits out the
+//! effect time of steps that are not create-or-adopt. An operation reaches exactly one final state.
 //!
-//! Every operation has a deadline by log time, also when nobody asked for one, so nothing is in progress for ever. From every end that is
-//! not a success there is a way on: `retry` accepts the same again as a new operation, `cluster::delete` supersedes everything, and an
-//! administrator may reset a status (`cluster::reset`) or force a deletion, which then ends in any case and says what it `left` behind.
+//! Every operation has a deadline in log time, so none stays in progress forever. Every failure is recoverable: `retry` repeats it as a new
+//! operation, `cluster::delete` supersedes everything, and an administrator can reset a status (`cluster::reset`) or force a deletion,
+//! which always ends and lists its leftovers.
 
 use prost::Message;
 
 use crate::{
+    cluster_secrets::Trustor,
     id::{ClusterId, ContainerId, NodeGroupId, OperationId, TemplateId, WorkloadId},
     nodegroup::change::GroupChange,
     record::{Index, Record},
-    safe::Lender,
     tables::table,
 };
 
 mod accept;
 pub mod apply;
+pub mod blocked;
 pub(crate) mod cancel;
 pub(crate) mod end;
 mod expire;
 mod failure;
-pub mod held;
 pub(crate) mod history;
-pub(crate) mod left;
+pub(crate) mod leftover;
 pub(crate) mod pause;
 pub mod query;
 pub(crate) mod retry;
-pub mod roll;
+pub mod rollout;
 pub mod stuck;
 
 pub use accept::{LONGEST_MS, OPEN_LIMIT};
-pub(crate) use accept::{Request, accept, deadline_ms, free, room};
+pub(crate) use accept::{Request, accept, deadline_ms, ensure_capacity, ensure_unused_id};
+
 pub use failure::{Failure, Outlook};
-pub use left::{FORCED_MS, LEFT_LIMIT, Left};
-pub use roll::{Machine, Pick, Roll};
+pub use leftover::{FORCE_TIMEOUT_MS, Leftover, MAX_LEFTOVERS};
+pub use rollout::{Machine, Pick, Rollout};
 
 /// An operation as stored.
 #[derive(Clone, PartialEq, Message)]
 pub struct Operation {
-    /// Its id.
+    /// The operation's ID.
     #[prost(message, required, tag = "1")]
     pub id: OperationId,
-    /// The cluster it is about.
+    /// The cluster.
     #[prost(message, required, tag = "2")]
     pub cluster: ClusterId,
-    /// The container it is about, if it is about one.
+    /// The target container, if any.
     #[prost(message, optional, tag = "3")]
     pub container: Option<ContainerId>,
-    /// What is to be done.
+    /// The kind of change.
     #[prost(enumeration = "Kind", tag = "4")]
     pub kind: i32,
-    /// Where it stands.
+    /// The operation's state.
     #[prost(enumeration = "State", tag = "5")]
     pub state: i32,
-    /// Its steps in the order in which they were begun.
+    /// The operation's steps in the order in which they were begun.
     #[prost(message, repeated, tag = "6")]
     pub steps: Vec<Step>,
-    /// Log time after which it is failed. Milliseconds.
+    /// The deadline, in milliseconds of log time.
     #[prost(uint64, tag = "7")]
     pub deadline_ms: u64,
-    /// Why it ended as it did, in words.
+    /// The reason for the final state.
     #[prost(string, optional, tag = "8")]
     pub reason: Option<String>,
     /// Log index at which it was accepted: operations of a cluster run in this order.
     #[prost(uint64, tag = "9")]
     pub accepted: u64,
-    /// Log time of acceptance, milliseconds.
+    /// Log time of acceptance, in milliseconds.
     #[prost(uint64, tag = "10")]
     pub accepted_ms: u64,
-    /// Log time of its end, milliseconds.
+    /// Log time of its end, in milliseconds.
     #[prost(uint64, optional, tag = "11")]
     pub ended_ms: Option<u64>,
-    /// The client's request id.
+    /// The client's request ID.
     #[prost(string, tag = "12")]
     pub request_id: String,
-    /// Project of who asked.
+    /// The requesting user's project.
     #[prost(string, tag = "13")]
     pub project_id: String,
-    /// User who asked.
+    /// The requesting user.
     #[prost(string, tag = "14")]
     pub user_id: String,
     /// The command line of an execute.
@@ -91,58 +91,59 @@ pub struct Operation {
     /// Position among operations accepted by the same entry.
     #[prost(uint32, tag = "16")]
     pub part: u32,
-    /// Of a cluster update: machines of `default-worker` before it, restored when it fails.
+    /// For a resize: the group's previous size, which is restored on failure.
     #[prost(uint32, optional, tag = "17")]
     pub previous_node_count: Option<u32>,
-    /// Log time at which it is forgotten because its cluster is gone; 0 while the cluster is there. Milliseconds.
+    /// The expiry after the cluster's deletion, in milliseconds of log time; 0 while the cluster exists.
     #[prost(uint64, tag = "18")]
     pub forget_ms: u64,
-    /// The operation that this one does again.
+    /// The operation that this one retries.
     #[prost(message, optional, tag = "50")]
     pub retry_of: Option<OperationId>,
-    /// Of a cluster update: machines of `default-worker` that it leads to.
+    /// For a resize: the requested size.
     #[prost(uint32, optional, tag = "51")]
     pub node_count: Option<u32>,
-    /// Of a cluster deletion: that it ends in any case, whatever is left outside.
+    /// For a cluster deletion: whether it ends even if resources remain.
     #[prost(bool, tag = "52")]
     pub force: bool,
-    /// What a forced deletion has left outside, [`LEFT_LIMIT`] at most.
+    /// The resources that a forced deletion left behind, at most [`MAX_LEFTOVERS`].
     #[prost(message, repeated, tag = "53")]
-    pub left: Vec<Left>,
-    /// Project of its cluster: who sees it, also when the cluster is gone.
+    pub left: Vec<Leftover>,
+    /// The cluster's project, which can see the operation even after the cluster is deleted.
     #[prost(string, tag = "54")]
     pub owner_id: String,
-    /// Why it failed, in one word.
+    /// The kind of failure.
     #[prost(enumeration = "Failure", tag = "55")]
     pub failure: i32,
-    /// Of a cluster update: the id of the operation that leads back, should it fail.
+    /// For a cluster update: the ID of the rollback that starts if it fails.
     #[prost(message, optional, tag = "56")]
     pub rollback: Option<OperationId>,
-    /// The operation that has failed, and from which this one leads back.
+    /// The failed operation that this one rolls back.
     #[prost(message, optional, tag = "57")]
     pub rollback_of: Option<OperationId>,
-    /// Of what works on machines batch by batch: how far it has come.
+    /// The progress of an operation that runs in batches.
     #[prost(message, optional, tag = "80")]
-    pub roll: Option<Roll>,
-    /// Of an upgrade: the template it leads to.
+    pub roll: Option<Rollout>,
+    /// For an upgrade: the target template.
     #[prost(message, optional, tag = "81")]
     pub template: Option<TemplateId>,
-    /// The node group it is about, where it is about one; a change of size without one is about `default-worker`.
+    /// The target node group, if any. A resize without one targets `default-worker`.
     #[prost(message, optional, tag = "82")]
     pub group: Option<NodeGroupId>,
-    /// Of what brings credentials: the number of those that it brings, counted from the cluster's first, which are number 0.
+    /// For a rotation: the number of the new credentials. A cluster's first credentials are number 0.
     #[prost(uint64, tag = "83")]
     pub credentials: u64,
-    /// The workload it is about, if it is about one.
+    /// The target workload, if any.
     #[prost(message, optional, tag = "100")]
     pub workload: Option<WorkloadId>,
-    /// Of an execute in a pod: which of its containers; the first where none is named.
+    /// For an execute in a pod: the container; the first by default.
     #[prost(string, optional, tag = "101")]
     pub pod_container: Option<String>,
-    /// With what a trust is lent to its cluster before anything else is done: there until it is lent. An end wipes it.
+    /// The credentials for the trust that the operation creates first. Removed once the trust exists, and wiped when the operation ends.
     #[prost(message, optional, tag = "120")]
-    pub lender: Option<Lender>,
-    /// Whether trusts are given back at its end: all of a cluster that goes, or the one before that which it brings.
+    pub trustor: Option<Trustor>,
+    /// Whether the operation revokes Keystone trusts when it ends: all of them on cluster deletion, the previous one on credential
+    /// rotation.
     #[prost(bool, tag = "121")]
     pub returns: bool,
     /// The node groups that it creates, changes, resizes or deletes, including those of the operations that it superseded.
@@ -151,12 +152,12 @@ pub struct Operation {
     /// Whether it waits for the cluster's running operation.
     #[prost(bool, tag = "181")]
     pub queued: bool,
-    /// Why the operation that it waited for failed. The cluster reports this failure even if this operation succeeds.
+    /// The error of the operation that this one was queued behind. The cluster reports it even if this operation succeeds.
     #[prost(string, optional, tag = "182")]
     pub earlier_failure: Option<String>,
 }
 
-/// What an operation is about: those on one thing run one after the other.
+/// The object of an operation. Operations on the same object run in sequence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Subject {
     /// The cluster itself.
@@ -168,7 +169,7 @@ pub enum Subject {
 }
 
 impl Operation {
-    /// What it is about.
+    /// Returns the operation's object.
     pub fn subject(&self) -> Subject {
         match (self.container, self.workload) {
             (Some(container), _) => Subject::Container(container),
@@ -176,90 +177,90 @@ impl Operation {
             (None, None) => Subject::Cluster,
         }
     }
-    /// Whether it is still to be worked on.
+    /// Returns whether the operation has not ended.
     pub fn open(&self) -> bool {
         self.state() == State::Open
     }
-    /// How often its outside calls were begun: what its budget is spent on. Each batch of machines has a budget of its own.
+    /// Returns the number of attempts that count against the retry budget. Each batch has its own budget.
     pub fn attempts(&self) -> u32 {
         self.begun().saturating_sub(self.roll.as_ref().map_or(0, |roll| roll.spent))
     }
-    /// How often its outside calls were begun from its beginning on.
+    /// Returns the total number of attempts of all steps.
     fn begun(&self) -> u32 {
         self.steps.iter().fold(0, |sum, step| sum.saturating_add(step.attempts))
     }
-    /// Whether no batch of it is begun because somebody paused it.
+    /// Returns whether a user has paused the operation.
     pub fn paused(&self) -> bool {
         self.roll.as_ref().is_some_and(|roll| roll.paused)
     }
-    /// The last thing that went wrong, if anything did.
-    pub fn last_trouble(&self) -> Option<&Trouble> {
+    /// Returns the most recent failed attempt.
+    pub fn last_failed_attempt(&self) -> Option<&FailedAttempt> {
         self.steps.iter().filter_map(|step| step.troubles.last()).max_by_key(|trouble| trouble.at_ms)
     }
-    /// Log time before which no step is begun again; milliseconds, 0 where nothing is waited for.
+    /// Returns the end of the current backoff, in milliseconds of log time; 0 if there is none.
     pub fn retry_ms(&self) -> u64 {
         self.steps.iter().map(|step| step.retry_ms).max().unwrap_or_default()
     }
-    /// The step that was begun and not ended, if any.
+    /// Returns the step that was begun and not ended, if any.
     pub fn open_step(&self) -> Option<&Step> {
         self.steps.iter().rev().find(|step| step.outcome() == StepOutcome::Begun)
     }
 }
 
-/// What an operation does.
+/// The kind of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum Kind {
-    /// Makes a cluster.
+    /// Creates a cluster.
     ClusterCreate = 0,
-    /// Changes a cluster.
+    /// Updates a cluster.
     ClusterUpdate = 1,
     /// Removes a cluster.
     ClusterDelete = 2,
-    /// Makes a container (without starting it).
+    /// Creates a container (without starting it).
     ContainerCreate = 3,
-    /// Starts it.
+    /// Starts a container.
     ContainerStart = 4,
-    /// Stops it.
+    /// Stops a container.
     ContainerStop = 5,
-    /// Pauses it.
+    /// Pauses a container.
     ContainerPause = 6,
-    /// Unpauses it.
+    /// Unpauses a container.
     ContainerUnpause = 7,
-    /// Restarts it: at most once.
+    /// Restarts a container, at most once.
     ContainerReboot = 8,
-    /// Removes it.
+    /// Deletes a container.
     ContainerDelete = 9,
-    /// Runs a command in it: at most once.
+    /// Runs a command in a container, at most once.
     ContainerExecute = 10,
-    /// Leads a node group to a size, perhaps by removing the machines that were named.
+    /// Resizes a node group, optionally removing named nodes.
     ClusterResize = 11,
-    /// Leads the machines of a cluster to another template, batch by batch.
+    /// Upgrades a cluster's nodes to another template, in batches.
     ClusterUpgrade = 12,
-    /// Gives a cluster a new authority and new credentials.
+    /// Rotates a cluster's CAs and credentials.
     ClusterRotate = 13,
-    /// Replaces a machine that has failed.
+    /// Replaces a node that has failed.
     ClusterHeal = 14,
-    /// Makes a node group.
+    /// Creates a node group.
     NodeGroupCreate = 80,
-    /// Changes a node group.
+    /// Updates a node group.
     NodeGroupUpdate = 81,
-    /// Removes a node group with its machines.
+    /// Removes a node group with its nodes.
     NodeGroupDelete = 82,
-    /// Gives a cluster new credentials under its present authority.
+    /// Rotates a cluster's credentials, keeping its CAs.
     ClusterCredentials = 83,
-    /// Makes a workload.
+    /// Creates a workload.
     WorkloadCreate = 100,
-    /// Leads a workload to another manifest.
+    /// Applies a new manifest to a workload.
     WorkloadUpdate = 101,
-    /// Withdraws a workload.
+    /// Deletes a workload.
     WorkloadDelete = 102,
     /// Runs a command in one of a pod's containers: at most once.
     WorkloadExecute = 103,
 }
 
 impl Kind {
-    /// The word shown to people, such as `container.start`.
+    /// Returns the display name, such as `container.start`.
     pub fn word(self) -> &'static str {
         match self {
             Self::ClusterCreate => "cluster.create",
@@ -287,45 +288,45 @@ impl Kind {
             Self::WorkloadExecute => "workload.execute",
         }
     }
-    /// Whether it changes a cluster that is there and stays: such an operation shows as `UPDATE_*`.
+    /// Returns whether this kind modifies an existing cluster, and so shows as `UPDATE_*`.
     pub fn updates(self) -> bool {
         self.rolls() || self.renews()
     }
-    /// Whether it leads a node group to a size.
+    /// Returns whether this kind resizes a node group.
     pub fn resizes(self) -> bool {
         matches!(self, Self::ClusterUpdate | Self::ClusterResize)
     }
-    /// Whether it makes, changes or removes a node group.
+    /// Returns whether this kind creates, updates or deletes a node group.
     pub fn groups(self) -> bool {
         matches!(self, Self::NodeGroupCreate | Self::NodeGroupUpdate | Self::NodeGroupDelete)
     }
-    /// Whether it brings new credentials.
+    /// Returns whether this kind rotates credentials.
     pub fn renews(self) -> bool {
         matches!(self, Self::ClusterRotate | Self::ClusterCredentials)
     }
-    /// Whether it leads node groups to what is written of them.
+    /// Returns whether this kind reconciles node groups with their specs.
     pub fn leads(self) -> bool {
         self.resizes() || self.groups()
     }
-    /// Whether it may work on machines batch by batch.
+    /// Returns whether this kind may process nodes in batches.
     pub fn rolls(self) -> bool {
         self.leads() || matches!(self, Self::ClusterUpgrade | Self::ClusterHeal)
     }
-    /// Whether it removes what it is about: such an operation is not called off, what it has removed does not come back.
+    /// Returns whether this kind is a deletion, which cannot be undone and so cannot be cancelled.
     pub fn removes(self) -> bool {
         matches!(self, Self::ClusterDelete | Self::ContainerDelete | Self::NodeGroupDelete | Self::WorkloadDelete)
     }
-    /// Whether it runs a command, whose output goes to who asked.
+    /// Returns whether this kind runs a command and streams its output to the caller.
     pub fn executes(self) -> bool {
         matches!(self, Self::ContainerExecute | Self::WorkloadExecute)
     }
-    /// Whether it must run at most once, so that an interrupted step ends as "outcome unknown" instead of being repeated.
+    /// Returns whether this kind must run at most once, so that an interrupted step ends as unknown instead of being repeated.
     pub fn at_most_once(self) -> bool {
         matches!(self, Self::ContainerReboot) || self.executes()
     }
 }
 
-/// Where an operation stands.
+/// The state of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum State {
@@ -335,16 +336,16 @@ pub enum State {
     Succeeded = 1,
     /// Failed, with a reason.
     Failed = 2,
-    /// Another operation took its place.
+    /// Replaced by a later operation.
     Superseded = 3,
-    /// It ran at most once and nobody can tell what became of it.
+    /// An at-most-once operation whose outcome is not known.
     Unknown = 4,
-    /// Somebody called it off.
+    /// Cancelled by a user.
     Cancelled = 5,
 }
 
 impl State {
-    /// The word shown to people.
+    /// Returns the display name.
     pub fn word(self) -> &'static str {
         match self {
             Self::Open => "OPEN",
@@ -357,74 +358,74 @@ impl State {
     }
 }
 
-/// One step of an operation: an intent, and what became of it.
+/// One step of an operation: the intent to call a backend, and the result.
 #[derive(Clone, PartialEq, Message)]
 pub struct Step {
-    /// What the step does, such as `network.create`; unique in its operation.
+    /// The step's name, such as `network.create`; unique in its operation.
     #[prost(string, tag = "1")]
     pub name: String,
-    /// The deterministic outside name it works on.
+    /// The deterministic name of the external resource.
     #[prost(string, tag = "2")]
     pub target: String,
     /// The epoch under which it was last begun.
     #[prost(uint64, tag = "3")]
     pub epoch: u64,
-    /// How often it was begun.
+    /// The number of attempts.
     #[prost(uint32, tag = "4")]
     pub attempts: u32,
-    /// What became of it.
+    /// The outcome of the last attempt.
     #[prost(enumeration = "StepOutcome", tag = "5")]
     pub outcome: i32,
-    /// The outside object's own id.
+    /// The external resource's ID.
     #[prost(string, optional, tag = "6")]
     pub external_id: Option<String>,
-    /// Why, in words.
+    /// A human-readable reason.
     #[prost(string, optional, tag = "7")]
     pub reason: Option<String>,
-    /// How long after its beginning the outside call may still take effect, milliseconds.
+    /// The time after `begun_ms` during which the call may take effect, in milliseconds.
     #[prost(uint64, tag = "8")]
     pub effect_ms: u64,
-    /// Log time of the last beginning, milliseconds.
+    /// The start of the last attempt, in milliseconds of log time.
     #[prost(uint64, tag = "9")]
     pub begun_ms: u64,
-    /// Log time of its end, milliseconds.
+    /// Log time of its end, in milliseconds.
     #[prost(uint64, optional, tag = "10")]
     pub ended_ms: Option<u64>,
-    /// Why the last attempt failed, in one word.
+    /// The kind of failure of the last attempt.
     #[prost(enumeration = "Failure", tag = "50")]
     pub failure: i32,
-    /// Log time before which it is not begun again, whoever owns the cluster then; milliseconds, 0: at any time.
+    /// The earliest next attempt, by any owner, in milliseconds of log time; 0 for no backoff.
     #[prost(uint64, tag = "51")]
     pub retry_ms: u64,
-    /// Attempts that went wrong, the last [`TROUBLES`] of them.
+    /// The last [`MAX_FAILED_ATTEMPTS`] failed attempts.
     #[prost(message, repeated, tag = "52")]
-    pub troubles: Vec<Trouble>,
+    pub troubles: Vec<FailedAttempt>,
 }
 
-/// How many attempts that went wrong a step remembers.
-pub const TROUBLES: usize = 8;
+/// The number of failed attempts that a step keeps.
+pub const MAX_FAILED_ATTEMPTS: usize = 8;
 
-/// An attempt that went wrong.
+/// A failed attempt of a step.
 #[derive(Clone, PartialEq, Message)]
-pub struct Trouble {
-    /// Log time at which it was reported, milliseconds.
+pub struct FailedAttempt {
+    /// Log time at which it was reported, in milliseconds.
     #[prost(uint64, tag = "1")]
     pub at_ms: u64,
-    /// Which attempt it was, from 1.
+    /// The attempt number, from 1.
     #[prost(uint32, tag = "2")]
     pub attempt: u32,
-    /// Under which epoch.
+    /// The owner's epoch.
     #[prost(uint64, tag = "3")]
     pub epoch: u64,
-    /// What kind of failure it was.
+    /// The kind of failure.
     #[prost(enumeration = "Failure", tag = "4")]
     pub failure: i32,
-    /// Why, in the backend's words.
+    /// The backend's error message.
     #[prost(string, tag = "5")]
     pub reason: String,
 }
 
-/// What became of a step.
+/// The outcome of a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum StepOutcome {
@@ -434,7 +435,7 @@ pub enum StepOutcome {
     Done = 1,
     /// Failed; the operation may try again.
     Failed = 2,
-    /// Nobody can tell.
+    /// The outcome is not known.
     Unknown = 3,
 }
 
@@ -463,7 +464,7 @@ impl Record for Operation {
 }
 
 impl Step {
-    /// Whether its outside call may still take effect at `at_ms` of log time: nobody knows that it is over, and its time is not up.
+    /// Returns whether the call may still take effect at log time `at_ms`: it has no definite outcome, and its effect time has not passed.
     pub fn may_still_act(&self, at_ms: u64) -> bool {
         let open = matches!(self.outcome(), StepOutcome::Begun | StepOutcome::Unknown);
         open && self.begun_ms.saturating_add(self.effect_ms) > at_ms
@@ -471,7 +472,7 @@ impl Step {
 }
 
 impl StepOutcome {
-    /// The word shown to people.
+    /// Returns the display name.
     pub fn word(self) -> &'static str {
         match self {
             Self::Begun => "begun",

@@ -1,27 +1,28 @@
-//! Work on machines stands still between two batches, as long as somebody wants it to.
+//! Pauses an operation between two batches.
 //!
-//! A batch that was begun is ended: a machine does not stay half done. The clock of the operation stands while it is paused, but a day after it
-//! was accepted it ends in any case: no status is in progress for ever.
+//! A batch that has started is finished, so no node stays half done. The timeout is suspended during the pause, but the operation still
+//! ends a day after its acceptance, so that no status stays in progress forever.
 
 use crate::{
     Change,
     command::OperationPause,
-    context::{Answer, Context, refuse},
-    event::Note,
+    context::{CommandResult, Context, refuse},
+    event::EventDraft,
+    message::Message,
     operation::{
-        Kind, LONGEST_MS, Operation, Roll,
-        apply::{done, ended},
+        Kind, LONGEST_MS, Operation, Rollout,
+        apply::{already_ended, done},
         cancel::visible,
     },
     outcome::Class,
     record,
 };
 
-/// Pauses an operation, or lets it go on. Asked again, it answers the same.
-pub(crate) fn pause(context: &mut Context<'_>, command: &OperationPause) -> Answer {
+/// Pauses or resumes an operation. Idempotent.
+pub(crate) fn pause(context: &mut Context<'_>, command: &OperationPause) -> CommandResult {
     let previous = visible(context, command.operation)?;
     if !previous.open() {
-        return Err(ended(&previous));
+        return Err(already_ended(&previous));
     }
     if previous.queued {
         let message = format!("operation {} is queued and cannot be paused before it starts; cancel it instead", previous.id);
@@ -29,7 +30,7 @@ pub(crate) fn pause(context: &mut Context<'_>, command: &OperationPause) -> Answ
     }
     let roll = previous.roll.as_ref().filter(|_| previous.kind() != Kind::ClusterHeal);
     let Some(roll) = roll else {
-        let message = format!("{} does not go batch by batch, so it cannot be paused; cancel it instead", previous.kind().word());
+        let message = Message::NotPausable { kind: previous.kind().word() };
         return refuse(Class::Invalid, "operation-unpausable", message);
     };
     if roll.paused == command.paused {
@@ -41,9 +42,9 @@ pub(crate) fn pause(context: &mut Context<'_>, command: &OperationPause) -> Answ
     } else {
         (0, context.at_ms.saturating_add(roll.left_ms).min(last))
     };
-    let operation = Operation { roll: Some(Roll { paused: command.paused, left_ms, ..roll.clone() }), deadline_ms, ..previous.clone() };
+    let operation = Operation { roll: Some(Rollout { paused: command.paused, left_ms, ..roll.clone() }), deadline_ms, ..previous.clone() };
     record::replace(context.tables, Some(&previous), &operation);
     context.changes.push(Change::Operation(operation.id, operation.cluster));
-    context.event(Note::operation(&operation, if command.paused { "paused" } else { "resumed" }));
+    context.event(EventDraft::operation(&operation, if command.paused { "paused" } else { "resumed" }));
     Ok(done(context, &operation))
 }

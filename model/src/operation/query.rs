@@ -1,40 +1,40 @@
-//! Reading operations.
+//! Queries for operations.
 
 use std::collections::BTreeMap;
 
 use crate::{
     container,
     id::{ClusterId, ContainerId, OperationId},
+    idempotency::key,
     meta::Meta,
     operation::{Kind, Operation, Subject, history::each_by_time},
     record::{self, Index, index_prefix},
-    remember::key,
     scope::Scope,
     tables::{Fault, KeyRange, View, Visit},
     workload,
 };
 
-/// An operation by id.
+/// Returns an operation by ID.
 pub fn by_id(view: &(impl View + ?Sized), id: OperationId) -> Result<Option<Operation>, Fault> {
     record::get(view, id.bytes())
 }
 
-/// The operations of a cluster that are kept, in order of acceptance, `limit` at most.
+/// Returns up to `limit` retained operations of a cluster, in order of acceptance.
 pub fn of_cluster(view: &(impl View + ?Sized), cluster: ClusterId, limit: usize) -> Result<Vec<Operation>, Fault> {
     record::list_by(view, Index::OperationByCluster, cluster.bytes(), limit)
 }
 
-/// The open operations of a cluster in order of acceptance: the order in which they run.
+/// Returns the open operations of a cluster in order of acceptance: the order in which they run.
 pub fn open(view: &(impl View + ?Sized), cluster: ClusterId) -> Result<Vec<Operation>, Fault> {
     record::list_by(view, Index::OperationOpenByCluster, cluster.bytes(), usize::MAX)
 }
 
-/// How many operations of a cluster are open; counts to `limit` at most.
+/// Counts a cluster's open operations, up to `limit`.
 pub fn open_count(view: &(impl View + ?Sized), cluster: ClusterId, limit: usize) -> Result<usize, Fault> {
     Ok(record::keys_by::<Operation>(view, Index::OperationOpenByCluster, cluster.bytes(), 16, limit)?.len())
 }
 
-/// How many operations of each cluster are open; clusters without any are not there.
+/// Counts the open operations of each cluster that has any.
 pub fn open_counts(view: &(impl View + ?Sized)) -> Result<BTreeMap<ClusterId, u32>, Fault> {
     let prefix = index_prefix(Index::OperationOpenByCluster, &[]);
     let mut counts: BTreeMap<ClusterId, u32> = BTreeMap::new();
@@ -47,15 +47,15 @@ pub fn open_counts(view: &(impl View + ?Sized)) -> Result<BTreeMap<ClusterId, u3
     Ok(counts)
 }
 
-/// The open operations of one container in order of acceptance.
+/// Returns the open operations of one container in order of acceptance.
 pub fn open_of_container(view: &(impl View + ?Sized), cluster: ClusterId, container: ContainerId) -> Result<Vec<Operation>, Fault> {
     let mut operations = open(view, cluster)?;
     operations.retain(|operation| operation.container == Some(container));
     Ok(operations)
 }
 
-/// Whether an operation is in a scope: that of its cluster's project, or of its container's or workload's.
-pub fn seen_by(view: &(impl View + ?Sized), operation: &Operation, scope: Scope<'_>) -> Result<bool, Fault> {
+/// Returns whether an operation is in a scope: that of its cluster's project, or of its container's or workload's.
+pub fn is_visible(view: &(impl View + ?Sized), operation: &Operation, scope: Scope<'_>) -> Result<bool, Fault> {
     if scope.sees(&operation.owner_id) {
         return Ok(true);
     }
@@ -66,30 +66,30 @@ pub fn seen_by(view: &(impl View + ?Sized), operation: &Operation, scope: Scope<
     })
 }
 
-/// Open operations of all clusters, by cluster and in order of acceptance, `limit` at most.
+/// Returns up to `limit` open operations of all clusters, by cluster and in order of acceptance.
 pub fn all_open(view: &(impl View + ?Sized), limit: usize) -> Result<Vec<Operation>, Fault> {
     record::list_by(view, Index::OperationOpenByCluster, &[], limit)
 }
 
-/// Forced deletions that have left something outside, in order of acceptance, `limit` at most.
-pub fn with_left(view: &(impl View + ?Sized), limit: usize) -> Result<Vec<Operation>, Fault> {
+/// Returns up to `limit` forced deletions with leftovers, in order of acceptance.
+pub fn with_leftovers(view: &(impl View + ?Sized), limit: usize) -> Result<Vec<Operation>, Fault> {
     record::list_by(view, Index::OperationByLeft, &[], limit)
 }
 
-/// The open deletion of a cluster itself.
+/// Returns the open deletion of a cluster itself.
 pub fn open_deletion(view: &(impl View + ?Sized), cluster: ClusterId) -> Result<Option<Operation>, Fault> {
     Ok(open(view, cluster)?.into_iter().find(|operation| operation.kind() == Kind::ClusterDelete))
 }
 
-/// Operations of a cluster, open or ended, that have a step whose outside call may still take effect at `at_ms` of log time. What
-/// superseded them has to reckon with those calls.
+/// Returns a cluster's operations, open or ended, with a call that may still take effect at log time `at_ms`. Their successors must allow
+/// for those calls.
 pub fn in_flight(view: &(impl View + ?Sized), cluster: ClusterId, at_ms: u64) -> Result<Vec<Operation>, Fault> {
     let mut operations = of_cluster(view, cluster, usize::MAX)?;
     operations.retain(|operation| operation.steps.iter().any(|step| step.may_still_act(at_ms)));
     Ok(operations)
 }
 
-/// Keys of operations whose time in an index by time has come, earliest first.
+/// Returns the keys of the operations that are due in a time index, earliest first.
 pub(super) fn due(view: &(impl View + ?Sized), index: Index, at_ms: u64, limit: usize) -> Result<Vec<[u8; 16]>, Fault> {
     let mut keys = Vec::new();
     if limit == 0 {
@@ -105,7 +105,7 @@ pub(super) fn due(view: &(impl View + ?Sized), index: Index, at_ms: u64, limit: 
     Ok(keys)
 }
 
-/// The earliest deadline of an open operation, log time in milliseconds.
+/// Returns the earliest deadline of an open operation, log time in milliseconds.
 pub fn next_deadline(view: &(impl View + ?Sized)) -> Result<Option<u64>, Fault> {
     let mut deadline = None;
     each_by_time(view, Index::OperationByDeadline, &mut |time, _| {
@@ -115,7 +115,7 @@ pub fn next_deadline(view: &(impl View + ?Sized)) -> Result<Option<u64>, Fault> 
     Ok(deadline)
 }
 
-/// Whether an `Expire` at `at_ms` of log time would find something to do: a deadline, a remembered key, a forgotten operation.
+/// Returns whether an `Expire` at log time `at_ms` would find an overdue operation, an expired key or an expired operation.
 pub fn expire_due(view: &(impl View + ?Sized), at_ms: u64) -> Result<bool, Fault> {
     let meta = Meta::read(view)?;
     Ok(!due(view, Index::OperationByDeadline, at_ms, 1)?.is_empty()

@@ -1,6 +1,6 @@
-//! Whether an open operation gets on: what operators are shown first.
+//! Detects open operations that make no progress.
 //!
-//! Pure, and a matter of display only: nothing acts on it. What is stuck ends by its deadline like everything else.
+//! The result is for display only. A stuck operation ends at its deadline like any other.
 
 use crate::{
     operation::{Operation, StepOutcome},
@@ -8,32 +8,32 @@ use crate::{
     tables::{Fault, View},
 };
 
-/// How long something may stand still before that is strange: a minute of log time, milliseconds.
-const PATIENCE_MS: u64 = 60 * 1000;
+/// The time without progress before an operation counts as stuck: one minute of log time, in milliseconds.
+const GRACE_MS: u64 = 60 * 1000;
 
-/// How long an operation may wait for its first step: five minutes of log time, milliseconds.
-const QUEUE_MS: u64 = 5 * PATIENCE_MS;
+/// The time that an operation may wait for its first step: five minutes of log time, in milliseconds.
+const QUEUE_MS: u64 = 5 * GRACE_MS;
 
-/// How many attempts are ordinary.
+/// The number of attempts that still counts as normal.
 const ATTEMPTS: u32 = 4;
 
-/// Why an open operation does not get on.
+/// The reason why an open operation makes no progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Stuck {
-    /// Its deadline is over, and nobody has ended it.
+    /// The deadline has passed, but the operation is still open.
     Overdue,
-    /// Nobody owns its cluster.
+    /// The cluster has no owner.
     NoOwner,
-    /// Its calls fail again and again.
+    /// The backend calls keep failing.
     Failing,
-    /// A call was made whose effect should have been heard of by now.
+    /// The result of a call is overdue.
     Silent,
-    /// Nothing was begun for a long time.
+    /// No step has started for a long time.
     Waiting,
 }
 
 impl Stuck {
-    /// The words shown to people.
+    /// Returns the description that the API and CLI show.
     pub fn words(self) -> &'static str {
         match self {
             Self::Overdue => "over its deadline",
@@ -45,18 +45,18 @@ impl Stuck {
     }
 }
 
-/// Why an operation does not get on at `now_ms` of log time; `None`: it does, or has ended.
+/// Returns why an operation is stuck at log time `now_ms`, or `None` if it is progressing or has ended.
 pub fn stuck(view: &(impl View + ?Sized), operation: &Operation, now_ms: u64) -> Result<Option<Stuck>, Fault> {
     let since = |then: u64| now_ms.saturating_sub(then);
     if !operation.open() {
         return Ok(None);
     }
-    if operation.deadline_ms != 0 && since(operation.deadline_ms) > PATIENCE_MS {
+    if operation.deadline_ms != 0 && since(operation.deadline_ms) > GRACE_MS {
         return Ok(Some(Stuck::Overdue));
     }
     let ownership = ownership::query::of(view, operation.cluster)?;
-    let unowned = ownership.as_ref().is_none_or(|row| row.owner().is_none() && since(row.since_ms) > PATIENCE_MS);
-    if unowned && since(operation.accepted_ms) > PATIENCE_MS {
+    let unowned = ownership.as_ref().is_none_or(|row| row.owner().is_none() && since(row.since_ms) > GRACE_MS);
+    if unowned && since(operation.accepted_ms) > GRACE_MS {
         return Ok(Some(Stuck::NoOwner));
     }
     if operation.queued || (operation.paused() && operation.open_step().is_none()) {
@@ -65,7 +65,7 @@ pub fn stuck(view: &(impl View + ?Sized), operation: &Operation, now_ms: u64) ->
     let Some(step) = operation.steps.last() else {
         return Ok((since(operation.accepted_ms) > QUEUE_MS).then_some(Stuck::Waiting));
     };
-    if step.outcome() == StepOutcome::Begun && since(step.begun_ms.saturating_add(step.effect_ms)) > PATIENCE_MS {
+    if step.outcome() == StepOutcome::Begun && since(step.begun_ms.saturating_add(step.effect_ms)) > GRACE_MS {
         return Ok(Some(Stuck::Silent));
     }
     let failing = step.outcome() != StepOutcome::Done && operation.attempts() > ATTEMPTS;

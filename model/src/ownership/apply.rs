@@ -1,37 +1,33 @@
-//! Assignments, and the fence behind which old owners stay.
+//! Assigns clusters to members, and fences old owners.
 //!
-//! Everything an owner reports passes [`current`] in the same entry that records it, so no report of an owner that has lost its cluster
-//! ever changes the state, however late it arrives.
+//! Every report of an owner passes [`ensure_current`] in the entry that records it, so a former owner cannot change the state, however late
+//! its report arrives.
 
 use crate::{
     Change,
     cluster::Cluster,
     command::{Assign, Assignment, Balance, Pin, Release},
-    context::{Answer, Context, Stop, refuse},
-    event::Note,
+    context::{Abort, CommandResult, Context, Rejection, refuse},
+    event::EventDraft,
     id::{ClusterId, MemberId},
     member::Member,
-    outcome::{Class, Done, Refusal},
+    message::Message,
+    outcome::{Class, Done},
     ownership::{Ownership, Reason, query},
     record,
     tables::{Fault, View},
 };
 
-/// Refuses an epoch that is not the cluster's present one.
-pub(crate) fn current(view: &(impl View + ?Sized), cluster: ClusterId, epoch: u64) -> Result<(), Stop> {
+/// Refuses an epoch that is not the cluster's current one.
+pub(crate) fn ensure_current(view: &(impl View + ?Sized), cluster: ClusterId, epoch: u64) -> Result<(), Abort> {
     if query::is_current(view, cluster, epoch)? {
         return Ok(());
     }
-    refuse(
-        Class::Stale,
-        "epoch-stale",
-        format!("epoch {epoch} of cluster {cluster} is over: somebody else owns it, or nobody, or it is gone"),
-    )
+    refuse(Class::Stale, "epoch-stale", Message::StaleEpoch { epoch, cluster })
 }
 
-/// Gives clusters to members. What the planner saw may have changed since: those assignments are skipped, the number of the others is
-/// the outcome's `number`.
-pub(crate) fn assign(context: &mut Context<'_>, command: &Assign) -> Answer {
+/// Assigns clusters to members, skipping assignments whose preconditions have changed. The outcome's `number` counts the rest.
+pub(crate) fn assign(context: &mut Context<'_>, command: &Assign) -> CommandResult {
     let mut number = 0;
     let overtaken = command.term != 0 && command.term != context.term;
     for assignment in command.assignments.iter().filter(|_| !overtaken) {
@@ -54,12 +50,11 @@ fn assign_one(context: &mut Context<'_>, assignment: &Assignment) -> Result<bool
     {
         return Ok(false);
     }
-    let again = previous.as_ref().is_some_and(|previous| previous.member == assignment.member);
     let ownership = Ownership {
         cluster: assignment.cluster,
         member: assignment.member,
         incarnation: assignment.incarnation,
-        epoch: if crate::planted!("m7") && again { epoch } else { context.index },
+        epoch: context.index,
         reason: assignment.reason,
         since_ms: context.at_ms,
         pin: previous.as_ref().map_or(0, |previous| previous.pin),
@@ -73,13 +68,14 @@ fn assign_one(context: &mut Context<'_>, assignment: &Assignment) -> Result<bool
 
 fn changed(context: &mut Context<'_>, ownership: &Ownership, action: &'static str, detail: String) {
     context.changes.push(Change::Ownership(ownership.cluster));
-    let note = Note { cluster: Some(ownership.cluster), ..Note::operators("ownership", ownership.cluster.to_string(), action) };
-    context.event(note.detail(detail).epoch(ownership.epoch));
+    let draft =
+        EventDraft { cluster: Some(ownership.cluster), ..EventDraft::operators("ownership", ownership.cluster.to_string(), action) };
+    context.event(draft.detail(detail).epoch(ownership.epoch));
 }
 
-/// An owner gives a cluster back. The epoch stays in the row, so that the next assignment can be compared with it.
-pub(crate) fn release(context: &mut Context<'_>, command: &Release) -> Answer {
-    current(context.tables, command.cluster, command.epoch)?;
+/// Releases a cluster. The row keeps its epoch, for comparison with the next assignment.
+pub(crate) fn release(context: &mut Context<'_>, command: &Release) -> CommandResult {
+    ensure_current(context.tables, command.cluster, command.epoch)?;
     let reason = Some(command.reason()).filter(|reason| reason.planned()).unwrap_or(Reason::Released);
     vacate(context, command.cluster, reason)?;
     Ok(Done { object: command.cluster.bytes().to_vec(), revision: context.index, ..Done::default() })
@@ -96,9 +92,9 @@ fn vacate(context: &mut Context<'_>, cluster: ClusterId, reason: Reason) -> Resu
     Ok(())
 }
 
-/// Binds a cluster to a member, or ends that. Whether that member can serve it just now is the planner's matter: a drain ends, a driver comes.
-pub(crate) fn pin(context: &mut Context<'_>, command: &Pin) -> Answer {
-    let missing = |code: &str, what: String| Stop::Refused(Refusal::new(Class::Missing, code, format!("there is no {what}")));
+/// Pins or unpins a cluster. The planner decides whether the member can serve it, because drains and drivers change over time.
+pub(crate) fn pin(context: &mut Context<'_>, command: &Pin) -> CommandResult {
+    let missing = |code: &'static str, what: String| Abort::Refused(Rejection::new(Class::Missing, code, format!("there is no {what}")));
     let Some(previous) = query::of(context.tables, command.cluster)? else {
         return Err(missing("cluster-missing", format!("cluster {}", command.cluster)));
     };
@@ -119,19 +115,19 @@ fn set_pin(context: &mut Context<'_>, previous: &Ownership, member: u64) {
     changed(context, &ownership, action, format!("member {named}"));
 }
 
-/// Keeps the wish for an even spread until whoever leads then finds nothing left to move.
-pub(crate) fn balance(context: &mut Context<'_>, command: &Balance) -> Answer {
-    let present = context.meta.balance_wish;
+/// Stores a rebalance request, or clears it once a leader finds nothing left to move.
+pub(crate) fn balance(context: &mut Context<'_>, command: &Balance) -> CommandResult {
+    let present = context.meta.balance_spec;
     let (next, action) = if command.fulfilled == 0 { (context.index, "wished") } else { (0, "fulfilled") };
     if next != 0 || (present != 0 && present == command.fulfilled) {
-        context.meta.balance_wish = next;
+        context.meta.balance_spec = next;
         context.changes.push(Change::Balance);
-        context.event(Note::operators("balance", present.max(next).to_string(), action));
+        context.event(EventDraft::operators("balance", present.max(next).to_string(), action));
     }
     Ok(Done { number: next, revision: context.index, ..Done::default() })
 }
 
-/// Takes all clusters of a member that is gone from it; nothing stays bound to it.
+/// Releases and unpins all clusters of a removed member.
 pub(crate) fn orphan(context: &mut Context<'_>, member: u64) -> Result<(), Fault> {
     for ownership in query::by_member(context.tables, MemberId(member), usize::MAX)? {
         vacate(context, ownership.cluster, Reason::Removed)?;

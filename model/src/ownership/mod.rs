@@ -1,8 +1,8 @@
-//! Who acts for which cluster, under which epoch.
+//! Cluster ownership: which member reconciles a cluster, and under which epoch.
 //!
-//! The epoch of an assignment is the log index of the entry that made it: it only ever grows, and no two assignments share one. It is
-//! bound to a member *and its incarnation*, so a restarted member must be assigned afresh before it acts. Everything an owner reports
-//! carries the epoch; apply refuses any other.
+//! An assignment's epoch is the log index of its entry, so a cluster's epochs only increase and never repeat. The epoch is bound to a
+//! member *and its incarnation*, so a restarted member must be assigned again before it acts. Every report of an owner carries the epoch;
+//! apply refuses any other.
 
 use prost::Message;
 
@@ -15,39 +15,39 @@ use crate::{
     tables::table,
 };
 
-/// The present assignment of one cluster.
+/// The current assignment of one cluster.
 #[derive(Clone, PartialEq, Message)]
 pub struct Ownership {
     /// The cluster.
     #[prost(message, required, tag = "1")]
     pub cluster: ClusterId,
-    /// The member that owns it; 0 when it was released and nobody owns it.
+    /// The owning member; 0 if the cluster has no owner.
     #[prost(uint64, tag = "2")]
     pub member: u64,
-    /// Which start of that member.
+    /// The owner's incarnation.
     #[prost(uint64, tag = "3")]
     pub incarnation: u64,
     /// The log index of the assignment.
     #[prost(uint64, tag = "4")]
     pub epoch: u64,
-    /// Why it was assigned.
+    /// The reason for the assignment.
     #[prost(enumeration = "Reason", tag = "5")]
     pub reason: i32,
-    /// Log time of the assignment, milliseconds.
+    /// Log time of the assignment, in milliseconds.
     #[prost(uint64, tag = "6")]
     pub since_ms: u64,
-    /// The member that an operator has bound it to; 0: none. Outlives assignments and releases.
+    /// The member that an operator pinned the cluster to, or 0. Survives assignments and releases.
     #[prost(uint64, tag = "7")]
     pub pin: u64,
 }
 
 impl Ownership {
-    /// The member it is bound to, if it is.
+    /// Returns the member that the cluster is pinned to, if any.
     pub fn pinned(&self) -> Option<MemberId> {
         (self.pin != 0).then_some(MemberId(self.pin))
     }
 
-    /// The owner, if there is one.
+    /// Returns the owner, if there is one.
     pub fn owner(&self) -> Option<MemberId> {
         (self.member != 0).then_some(MemberId(self.member))
     }
@@ -63,25 +63,25 @@ impl Record for Ownership {
     }
 }
 
-/// Why a cluster was assigned.
+/// The reason for an assignment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum Reason {
-    /// It had no owner yet.
+    /// The cluster had no owner yet.
     New = 0,
-    /// Its owner fell silent.
+    /// The owner stopped responding.
     Lost = 1,
-    /// Its owner was started again.
+    /// The owner restarted.
     Restarted = 2,
-    /// Its owner is draining.
+    /// The owner is draining.
     Drain = 3,
-    /// To spread the work.
+    /// The load was rebalanced.
     Balance = 4,
-    /// Its owner left the cluster.
+    /// The owner was removed from the Raft group.
     Removed = 5,
-    /// Its owner gave it back.
+    /// The owner released the cluster.
     Released = 6,
-    /// An operator has bound it to a member.
+    /// An operator pinned the cluster.
     Pinned = 7,
 }
 
@@ -90,7 +90,7 @@ pub const REASONS: [Reason; 8] =
     [Reason::New, Reason::Lost, Reason::Restarted, Reason::Drain, Reason::Balance, Reason::Removed, Reason::Released, Reason::Pinned];
 
 impl Reason {
-    /// The word shown to people.
+    /// Returns the display name.
     pub fn word(self) -> &'static str {
         match self {
             Self::New => "new",
@@ -104,7 +104,7 @@ impl Reason {
         }
     }
 
-    /// Whether it is a planned move: the owner was asked to hand over, and has.
+    /// Returns whether this is a planned move, in which the owner hands the cluster over on request.
     pub fn planned(self) -> bool {
         matches!(self, Self::Drain | Self::Balance | Self::Pinned)
     }

@@ -1,4 +1,4 @@
-//! Reading who owns what.
+//! Queries for cluster ownership.
 
 use crate::{
     id::{ClusterId, MemberId},
@@ -7,28 +7,27 @@ use crate::{
     tables::{Fault, View},
 };
 
-/// The assignment of a cluster; one without an owner has the epoch of its last assignment, 0 if there was none.
+/// Returns a cluster's assignment. Without an owner it has the last epoch, or 0 if there was none.
 pub fn of(view: &(impl View + ?Sized), cluster: ClusterId) -> Result<Option<Ownership>, Fault> {
     record::get(view, cluster.bytes())
 }
 
-/// Assignments to a member, whichever incarnation they name; `limit` at most.
+/// Returns up to `limit` assignments to any incarnation of a member.
 pub fn by_member(view: &(impl View + ?Sized), member: MemberId, limit: usize) -> Result<Vec<Ownership>, Fault> {
     record::list_by(view, Index::OwnershipByMember, &member.0.to_be_bytes(), limit)
 }
 
-/// Clusters that nobody owns; `limit` at most.
+/// Returns up to `limit` clusters without an owner.
 pub fn unowned(view: &(impl View + ?Sized), limit: usize) -> Result<Vec<Ownership>, Fault> {
     by_member(view, MemberId(0), limit)
 }
 
-/// Every assignment.
+/// Returns all assignments.
 pub fn all(view: &(impl View + ?Sized)) -> Result<Vec<Ownership>, Fault> {
     record::all(view)
 }
 
-/// Whether `epoch` is the present one of a cluster and somebody holds it.
+/// Returns whether the cluster has an owner whose epoch is `epoch`.
 pub fn is_current(view: &(impl View + ?Sized), cluster: ClusterId, epoch: u64) -> Result<bool, Fault> {
-    let fenced = !crate::planted!("m6");
-    Ok(of(view, cluster)?.is_some_and(|ownership| !fenced || (ownership.member != 0 && ownership.epoch == epoch)))
+    Ok(of(view, cluster)?.is_some_and(|ownership| ownership.member != 0 && ownership.epoch == epoch))
 }

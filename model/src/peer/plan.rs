@@ -1,58 +1,58 @@
-//! Asking the leader what it would move, and to make it even: it alone knows who has asked for a lease lately.
+//! Messages for planning and rebalancing. They go to the leader, because only it knows which members hold a lease.
 
 use prost::Message;
 
 use crate::{id::ClusterId, ownership::Reason};
 
-/// What would you move? Nothing is moved by asking.
+/// Asks the leader for a plan without executing it.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub struct PlanRequest {
-    /// Under which circumstances.
+    /// The scenario.
     #[prost(enumeration = "Question", tag = "1")]
     pub question: i32,
-    /// Which member the question is about.
+    /// The member that the scenario concerns.
     #[prost(uint64, tag = "2")]
     pub member: u64,
-    /// So many moves are named at most; the counts are of all.
+    /// The maximum number of moves listed. The totals include all of them.
     #[prost(uint32, tag = "3")]
     pub limit: u32,
 }
 
-/// The circumstances of a plan.
+/// The scenario of a plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum Question {
-    /// As things are.
+    /// The current situation.
     Now = 0,
-    /// As even as single moves can make it.
+    /// A rebalance, as even as single moves allow.
     Even = 1,
-    /// If this member died.
+    /// The member fails.
     Without = 2,
-    /// If this member drained.
+    /// The member is drained.
     Drained = 3,
 }
 
-/// A plan, for people and for programs.
+/// An ownership plan.
 #[derive(Clone, PartialEq, Message)]
-pub struct PlanAnswer {
-    /// As people read it.
+pub struct PlanResponse {
+    /// The plan as text.
     #[prost(string, tag = "1")]
     pub text: String,
-    /// What goes to another owner: first what is assigned at once, then what is handed over.
+    /// The moves: immediate assignments first, then handovers.
     #[prost(message, repeated, tag = "2")]
     pub moves: Vec<PlannedMove>,
-    /// How many moves there are in all.
+    /// The total number of moves.
     #[prost(uint64, tag = "3")]
     pub total: u64,
     /// The members before and after.
     #[prost(message, repeated, tag = "4")]
-    pub seats: Vec<PlannedSeat>,
-    /// Clusters that nobody can take.
+    pub seats: Vec<PlannedLoad>,
+    /// Clusters that no member can take.
     #[prost(message, repeated, tag = "5")]
-    pub stuck: Vec<PlanRemark>,
-    /// Pins that cannot be obeyed.
+    pub stuck: Vec<PlanNote>,
+    /// Pins that cannot be honoured.
     #[prost(message, repeated, tag = "6")]
-    pub unmet: Vec<PlanRemark>,
+    pub unmet: Vec<PlanNote>,
 }
 
 /// One move.
@@ -61,19 +61,19 @@ pub struct PlannedMove {
     /// The cluster.
     #[prost(message, required, tag = "1")]
     pub cluster: ClusterId,
-    /// Its name.
+    /// The cluster's name.
     #[prost(string, tag = "2")]
     pub name: String,
-    /// From whom; 0: nobody.
+    /// The current owner, or 0.
     #[prost(uint64, tag = "3")]
     pub from: u64,
-    /// To whom.
+    /// The new owner.
     #[prost(uint64, tag = "4")]
     pub to: u64,
-    /// Why, in a word.
+    /// The reason for the move.
     #[prost(enumeration = "Reason", tag = "5")]
     pub reason: i32,
-    /// Why, and why to that member, as a sentence.
+    /// A sentence that explains the move and the choice of member.
     #[prost(string, tag = "6")]
     pub why: String,
     /// Whether its owner is asked to hand it over; otherwise it is assigned at once.
@@ -81,45 +81,45 @@ pub struct PlannedMove {
     pub handover: bool,
 }
 
-/// One member in a plan.
+/// A member's load before and after a plan.
 #[derive(Clone, PartialEq, Message)]
-pub struct PlannedSeat {
-    /// Its number.
+pub struct PlannedLoad {
+    /// The member's number.
     #[prost(uint64, tag = "1")]
     pub member: u64,
-    /// Its zone.
+    /// The member's zone.
     #[prost(string, tag = "2")]
     pub zone: String,
-    /// Its weight, as the planner counts it.
+    /// The member's effective weight.
     #[prost(uint64, tag = "3")]
     pub weight: u64,
-    /// Nothing, `drains`, `silent` or `lost`.
+    /// Empty, `drains`, `silent` or `lost`.
     #[prost(string, tag = "4")]
     pub state: String,
-    /// Clusters it has.
+    /// The current number of clusters.
     #[prost(uint64, tag = "5")]
     pub clusters_before: u64,
-    /// Clusters it would have.
+    /// The number of clusters after the plan.
     #[prost(uint64, tag = "6")]
     pub clusters_after: u64,
-    /// The work they are.
+    /// The current load.
     #[prost(uint64, tag = "7")]
     pub work_before: u64,
-    /// The work they would be.
+    /// The load after the plan.
     #[prost(uint64, tag = "8")]
     pub work_after: u64,
 }
 
-/// A cluster with a sentence about it.
+/// A note on one cluster in a plan.
 #[derive(Clone, PartialEq, Message)]
-pub struct PlanRemark {
+pub struct PlanNote {
     /// The cluster.
     #[prost(message, required, tag = "1")]
     pub cluster: ClusterId,
-    /// Its name.
+    /// The cluster's name.
     #[prost(string, tag = "2")]
     pub name: String,
-    /// What is to be said.
+    /// The explanation.
     #[prost(string, tag = "3")]
     pub why: String,
 }

@@ -1,17 +1,17 @@
-//! Quotas are set and removed. A lower limit takes nothing away, it only stops the next create.
+//! Quota commands. Lowering a limit deletes nothing; it only blocks further creation.
 
 use crate::{
     Change,
     command::{QuotaDelete, QuotaSet},
-    context::{Answer, Context, Stop, done, refuse},
-    event::Note,
+    context::{Abort, CommandResult, Context, done, refuse},
+    event::EventDraft,
     outcome::{Class, Done},
     quota::{CLUSTER, Quota, Resource, query},
     record,
     version::{self, Gate},
 };
 
-fn known(context: &Context<'_>, resource: &str) -> Result<(), Stop> {
+fn validate_resource(context: &Context<'_>, resource: &str) -> Result<(), Abort> {
     match (Resource::named(resource), Gate::QuotasForAllResources.is_open(version::of(&context.meta))) {
         (Some(Resource::Cluster), _) | (Some(_), true) => Ok(()),
         (_, false) => refuse(Class::Invalid, "resource-unknown", format!("there are quotas for {CLUSTER} only")),
@@ -22,14 +22,14 @@ fn known(context: &Context<'_>, resource: &str) -> Result<(), Stop> {
     }
 }
 
-fn note(quota: &Quota, action: &'static str) -> Note {
-    let note = Note::operators("quota", format!("{} {}", quota.project_id, quota.resource), action);
-    Note { project_id: quota.project_id.clone(), ..note }.detail(quota.hard_limit.to_string())
+fn draft(quota: &Quota, action: &'static str) -> EventDraft {
+    let draft = EventDraft::operators("quota", format!("{} {}", quota.project_id, quota.resource), action);
+    EventDraft { project_id: quota.project_id.clone(), ..draft }.detail(quota.hard_limit.to_string())
 }
 
 /// Sets a quota.
-pub(crate) fn set(context: &mut Context<'_>, command: &QuotaSet) -> Answer {
-    known(context, &command.resource)?;
+pub(crate) fn set(context: &mut Context<'_>, command: &QuotaSet) -> CommandResult {
+    validate_resource(context, &command.resource)?;
     let previous = query::of(context.tables, &command.project_id, &command.resource)?;
     let quota = match (&previous, command.create) {
         (Some(_), Some(true)) => return refuse(Class::Conflict, "quota-exists", "the project has a quota for this resource already"),
@@ -49,18 +49,18 @@ pub(crate) fn set(context: &mut Context<'_>, command: &QuotaSet) -> Answer {
     };
     record::replace(context.tables, previous.as_ref(), &quota);
     context.changes.push(Change::Quota);
-    context.event(note(&quota, if previous.is_some() { "updated" } else { "created" }));
+    context.event(draft(&quota, if previous.is_some() { "updated" } else { "created" }));
     Ok(Done { number: quota.serial, revision: context.index, ..Done::default() })
 }
 
 /// Removes a quota.
-pub(crate) fn delete(context: &mut Context<'_>, command: &QuotaDelete) -> Answer {
-    known(context, &command.resource)?;
+pub(crate) fn delete(context: &mut Context<'_>, command: &QuotaDelete) -> CommandResult {
+    validate_resource(context, &command.resource)?;
     let Some(quota) = query::of(context.tables, &command.project_id, &command.resource)? else {
         return refuse(Class::Missing, "quota-missing", "the project has no quota for this resource");
     };
     record::delete(context.tables, &quota);
     context.changes.push(Change::Quota);
-    context.event(note(&quota, "deleted"));
+    context.event(draft(&quota, "deleted"));
     done(context.index)
 }

@@ -9,7 +9,7 @@ use prost::Message;
 use crate::{
     cluster,
     container::Container,
-    context::{Context, Stop, refuse},
+    context::{Abort, Context, refuse},
     federation::Federation,
     keypair::KeyPair,
     node::Node,
@@ -23,10 +23,10 @@ use crate::{
     workload::Workload,
 };
 
-/// First byte of the counters' keys in the table of single values.
+/// The first key byte of the counters in the metadata table.
 pub(crate) const PREFIX: u8 = b'q';
 
-/// How many objects of one resource a project has. A count of 0 has no row.
+/// The number of a project's objects of one resource. A count of 0 has no row.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Counter {
     /// The number of a [`Resource`].
@@ -53,7 +53,7 @@ impl Counter {
 }
 
 /// Counts a new object, or refuses it if the project has reached its limit. This writes, so it must be the last check of a command.
-pub(crate) fn charge(context: &mut Context<'_>, resource: Resource, project: &str) -> Result<(), Stop> {
+pub(crate) fn charge(context: &mut Context<'_>, resource: Resource, project: &str) -> Result<(), Abort> {
     if !Gate::QuotasForAllResources.is_open(version::of(&context.meta)) {
         return Ok(());
     }
@@ -70,7 +70,7 @@ pub(crate) fn charge(context: &mut Context<'_>, resource: Resource, project: &st
 }
 
 /// [`charge`] for the project of the actor.
-pub(crate) fn charge_actor(context: &mut Context<'_>, resource: Resource) -> Result<(), Stop> {
+pub(crate) fn charge_actor(context: &mut Context<'_>, resource: Resource) -> Result<(), Abort> {
     let project = context.actor.project_id.clone();
     charge(context, resource, &project)
 }
@@ -96,7 +96,7 @@ pub(crate) fn recount(view: &(impl View + ?Sized)) -> Result<Vec<Counter>, Fault
     record::each(view, &mut |template: Template| count(Resource::ClusterTemplate, template.project_id))?;
     record::each(view, &mut |node: Node| if node.cluster.is_none() { count(Resource::Node, node.project_id) } else { Visit::Continue })?;
     record::each(view, &mut |container: Container| count(Resource::Container, container.project_id))?;
-    record::each(view, &mut |workload: Workload| count(workload.wish.kind().into(), workload.project_id))?;
+    record::each(view, &mut |workload: Workload| count(workload.spec.kind().into(), workload.project_id))?;
     record::each(view, &mut |pair: KeyPair| count(Resource::X509KeyPair, pair.project_id))?;
     record::each(view, &mut |federation: Federation| count(Resource::Federation, federation.project_id))?;
     let mut parents = Vec::new();

@@ -1,7 +1,6 @@
-//! A quota: how many objects of a kind a project may have. Checked in apply, so that parallel creates cannot pass it together.
+//! Quotas: per-project limits on the number of objects. Apply checks them, so concurrent creates cannot exceed a limit together.
 //!
-//! What a project has is counted (`Usage`) by the entries that give and take it, so that the check costs the same for a project of ten
-//! thousand.
+//! Usage is counted by the entries that create and delete objects, so a check takes constant time.
 
 use prost::Message;
 
@@ -29,7 +28,7 @@ pub struct Quota {
     /// Order of creation; shown to clients as `id`.
     #[prost(uint64, tag = "1")]
     pub serial: u64,
-    /// Log index of its last change.
+    /// Log index of the last change.
     #[prost(uint64, tag = "2")]
     pub revision: u64,
     /// Keystone project.
@@ -41,10 +40,10 @@ pub struct Quota {
     /// The limit.
     #[prost(uint32, tag = "5")]
     pub hard_limit: u32,
-    /// Wall clock, milliseconds since 1970.
+    /// Creation time, in Unix milliseconds.
     #[prost(uint64, tag = "6")]
     pub created_ms: u64,
-    /// Wall clock, milliseconds since 1970; absent until the first update.
+    /// Time of the last update, if any, in Unix milliseconds.
     #[prost(uint64, optional, tag = "7")]
     pub updated_ms: Option<u64>,
 }
@@ -59,18 +58,17 @@ impl Record for Quota {
     }
 }
 
-/// How many clusters a project has, whatever their status; a project that has none has no row.
+/// The number of a project's clusters, in any status. A count of 0 has no row.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Usage {
     /// The project.
     #[prost(string, tag = "1")]
     pub(crate) project_id: String,
-    /// Its clusters.
     #[prost(uint64, tag = "2")]
     pub(crate) clusters: u64,
 }
 
-/// First byte of the keys of usages within the table of single values.
+/// The first key byte of the usage rows in the metadata table.
 pub(crate) const USAGE: u8 = b'u';
 
 fn usage_key(project: &str) -> Vec<u8> {
@@ -90,16 +88,14 @@ impl Usage {
         Ok(usage.unwrap_or_else(|| Self { project_id: project.to_owned(), clusters: 0 }))
     }
 
-    /// The project has one more.
-    pub(crate) fn more(tables: &mut (impl Tables + ?Sized), project: &str) -> Result<(), Fault> {
+    pub(crate) fn increment(tables: &mut (impl Tables + ?Sized), project: &str) -> Result<(), Fault> {
         let mut usage = Self::read(tables, project)?;
         usage.clusters = usage.clusters.saturating_add(1);
         record::replace(tables, None, &usage);
         Ok(())
     }
 
-    /// The project has one less.
-    pub(crate) fn less(tables: &mut (impl Tables + ?Sized), project: &str) -> Result<(), Fault> {
+    pub(crate) fn decrement(tables: &mut (impl Tables + ?Sized), project: &str) -> Result<(), Fault> {
         let mut usage = Self::read(tables, project)?;
         usage.clusters = usage.clusters.saturating_sub(1);
         if usage.clusters == 0 {

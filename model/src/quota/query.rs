@@ -1,31 +1,31 @@
-//! Reading quotas.
+//! Queries for quotas.
 
 use crate::{
-    found::Page,
+    lookup::Page,
     quota::Quota,
     record::{self, Index, Record as _, text_key},
     scope::Scope,
     tables::{Fault, KeyRange, View, Visit},
 };
 
-/// A project's quota for a resource.
+/// Returns a project's quota for a resource.
 pub fn of(view: &(impl View + ?Sized), project: &str, resource: &str) -> Result<Option<Quota>, Fault> {
     record::get(view, &[text_key(project), text_key(resource)].concat())
 }
 
-/// The limit of a project's own quota for a resource, if it has one.
+/// Returns the limit of a project's own quota for a resource, if it has one.
 pub fn limit(view: &(impl View + ?Sized), project: &str, resource: &str) -> Result<Option<u32>, Fault> {
     Ok(of(view, project, resource)?.map(|quota| quota.hard_limit))
 }
 
-/// The quota that was made as the `serial`th of all.
+/// Returns the quota with this serial.
 pub fn by_serial(view: &(impl View + ?Sized), serial: u64) -> Result<Option<Quota>, Fault> {
     let page = Page { after: serial.checked_sub(1), ..Page::first(1) };
     let found: Vec<Quota> = record::page(view, Index::QuotaBySerial, &[], &page)?;
     Ok(found.into_iter().find(|quota| quota.serial == serial))
 }
 
-/// One page of the quotas in the scope.
+/// Returns one page of the quotas in the scope.
 pub fn list(view: &(impl View + ?Sized), scope: Scope<'_>, page: &Page) -> Result<Vec<Quota>, Fault> {
     match scope {
         Scope::All => record::page(view, Index::QuotaBySerial, &[], page),
@@ -33,11 +33,11 @@ pub fn list(view: &(impl View + ?Sized), scope: Scope<'_>, page: &Page) -> Resul
     }
 }
 
-/// One page of a project's: there are as many as resources that have quotas, so all of them are read.
+/// Returns one page of a project's quotas. There is at most one per resource, so all are read.
 fn of_project(view: &(impl View + ?Sized), project: &str, page: &Page) -> Result<Vec<Quota>, Fault> {
     let mut quotas: Vec<Quota> = Vec::new();
     let mut fault = None;
-    view.scan(KeyRange::prefix(&record::whole_key(Quota::TABLE, &text_key(project))), &mut |key, value| {
+    view.scan(KeyRange::prefix(&record::full_key(Quota::TABLE, &text_key(project))), &mut |key, value| {
         match record::decode(key, value) {
             Ok(quota) => quotas.push(quota),
             Err(error) => fault = Some(error),

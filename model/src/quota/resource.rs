@@ -46,7 +46,7 @@ impl Resource {
         Self::Federation,
     ];
 
-    /// The value of a quota's `resource` field.
+    /// Returns the value of a quota's `resource` field.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Cluster => "Cluster",
@@ -62,19 +62,19 @@ impl Resource {
         }
     }
 
-    /// The resource with this name.
+    /// Returns the resource with this name.
     pub fn named(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|resource| resource.name() == name)
     }
 
-    /// The resource that a command creates. `None` for a cluster too, because its command carries the default limit itself.
+    /// Returns the resource that a command creates. `None` for a cluster too, because its command carries the default limit itself.
     pub fn created_by(command: &Command) -> Option<Self> {
         match command {
             Command::TemplateCreate(_) => Some(Self::ClusterTemplate),
             Command::NodeGroupCreate(_) => Some(Self::NodeGroup),
             Command::NodeCreate(_) => Some(Self::Node),
             Command::ContainerCreate(_) => Some(Self::Container),
-            Command::WorkloadCreate(create) => Some(create.wish.kind().into()),
+            Command::WorkloadCreate(create) => Some(create.spec.kind().into()),
             Command::KeyPairCreate(_) => Some(Self::X509KeyPair),
             Command::FederationSet(set) if set.change() == FederationChange::Create => Some(Self::Federation),
             _ => None,

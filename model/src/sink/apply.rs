@@ -1,31 +1,32 @@
-//! Sinks come, are given events, and go.
+//! Commands that open, advance and close sinks.
 
 use crate::{
     command::{SinkAdvance, SinkClose, SinkOpen},
-    context::{Answer, Context, Stop, done, refuse},
-    event::{self, Event, Note},
-    outcome::{Class, Refusal},
+    context::{Abort, CommandResult, Context, Rejection, done, refuse},
+    event::{self, Event, EventDraft},
+    message::Message,
+    outcome::Class,
     record,
     sink::{NAME_MAX, SINKS, Sink, query},
     tables::Fault,
 };
 
-fn find(context: &Context<'_>, name: &str) -> Result<Sink, Stop> {
+fn find(context: &Context<'_>, name: &str) -> Result<Sink, Abort> {
     let sink = query::by_name(context.tables, name)?;
-    sink.ok_or_else(|| Stop::Refused(Refusal::new(Class::Missing, "sink-missing", format!("there is no sink {name}"))))
+    sink.ok_or_else(|| Abort::Refused(Rejection::new(Class::Missing, "sink-missing", format!("there is no sink {name}"))))
 }
 
-/// The lowest cursor is what retention looks at in every entry: kept at hand.
-fn note_lowest(context: &mut Context<'_>) -> Result<(), Fault> {
+/// Caches the lowest cursor, which retention reads in every entry.
+fn update_lowest_cursor(context: &mut Context<'_>) -> Result<(), Fault> {
     context.meta.sinks_low = query::all(context.tables)?.iter().map(|sink| sink.cursor).min();
     Ok(())
 }
 
-/// A sink that is new gets everything that is still there.
-pub(crate) fn open(context: &mut Context<'_>, command: &SinkOpen) -> Answer {
-    let sound = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
-    if command.name.is_empty() || command.name.len() > NAME_MAX || !command.name.bytes().all(sound) {
-        return refuse(Class::Invalid, "sink-name", format!("a sink's name is 1 to {NAME_MAX} letters, digits, '-', '_' and '.'"));
+/// Registers a sink. A new one receives all retained events.
+pub(crate) fn open(context: &mut Context<'_>, command: &SinkOpen) -> CommandResult {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+    if command.name.is_empty() || command.name.len() > NAME_MAX || !command.name.bytes().all(is_allowed) {
+        return refuse(Class::Invalid, "sink-name", Message::SinkNameInvalid { max: NAME_MAX });
     }
     if query::by_name(context.tables, &command.name)?.is_some() {
         return done(context.index);
@@ -47,22 +48,22 @@ pub(crate) fn open(context: &mut Context<'_>, command: &SinkOpen) -> Answer {
         ..Sink::default()
     };
     record::replace(context.tables, None, &sink);
-    note_lowest(context)?;
-    context.event(Note::operators("sink", sink.name, "opened"));
+    update_lowest_cursor(context)?;
+    context.event(EventDraft::operators("sink", sink.name, "opened"));
     done(context.index)
 }
 
-/// Everything up to an entry has been taken.
-pub(crate) fn advance(context: &mut Context<'_>, command: &SinkAdvance) -> Answer {
+/// Advances a sink's cursor after a delivery.
+pub(crate) fn advance(context: &mut Context<'_>, command: &SinkAdvance) -> CommandResult {
     let previous = find(context, &command.name)?;
     if command.term != 0 && command.term != context.term {
-        return refuse(Class::Conflict, "sink-overtaken", "another leader delivers by now");
+        return refuse(Class::Conflict, "sink-overtaken", Message::SinkLeaderChanged);
     }
     if command.from != previous.cursor {
-        return refuse(Class::Conflict, "sink-moved", format!("the cursor of {} is {} by now", previous.name, previous.cursor));
+        return refuse(Class::Conflict, "sink-moved", Message::SinkCursorMoved { sink: previous.name.clone(), cursor: previous.cursor });
     }
     if command.to <= command.from || command.to >= context.index {
-        return refuse(Class::Invalid, "sink-cursor", "a cursor moves forward, and not beyond the log");
+        return refuse(Class::Invalid, "sink-cursor", Message::SinkCursorInvalid);
     }
     let last: Option<Event> = event::query::last(context.tables, command.to)?;
     let sink = Sink {
@@ -72,21 +73,22 @@ pub(crate) fn advance(context: &mut Context<'_>, command: &SinkAdvance) -> Answe
         ..previous.clone()
     };
     record::replace(context.tables, Some(&previous), &sink);
-    note_lowest(context)?;
+    update_lowest_cursor(context)?;
     done(context.index)
 }
 
-/// A sink goes; what is kept for it only may go with the next entries.
-pub(crate) fn close(context: &mut Context<'_>, command: &SinkClose) -> Answer {
+/// Removes a sink. Later entries may drop the events retained only for it.
+pub(crate) fn close(context: &mut Context<'_>, command: &SinkClose) -> CommandResult {
     let sink = find(context, &command.name)?;
     record::delete(context.tables, &sink);
-    note_lowest(context)?;
+    update_lowest_cursor(context)?;
     let undelivered = query::lag(&context.meta, &sink);
-    context.event(Note::operators("sink", sink.name, "closed").detail(format!("{undelivered} events were not given to it")));
+    let detail = context.render(&Message::SinkClosed { undelivered });
+    context.event(EventDraft::operators("sink", sink.name, "closed").detail(detail));
     done(context.index)
 }
 
-/// Events up to the entry `floor` were forgotten for want of room: sinks that had not been given them will never be.
+/// Moves sinks past the events that were dropped up to `floor`, and counts the undelivered ones as lost.
 pub(crate) fn lost(context: &mut Context<'_>, floor: u64) -> Result<(), Fault> {
     let kept = event::query::next(context.tables, floor)?;
     let before = kept.map_or(context.meta.event_serial, |event| event.serial.saturating_sub(1));
@@ -97,5 +99,5 @@ pub(crate) fn lost(context: &mut Context<'_>, floor: u64) -> Result<(), Fault> {
             record::replace(context.tables, Some(&previous), &sink);
         }
     }
-    note_lowest(context)
+    update_lowest_cursor(context)
 }

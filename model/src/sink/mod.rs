@@ -1,11 +1,10 @@
-//! A sink of events: somewhere outside (a file, a receiver of HTTP) that is to be given every event, at least once.
+//! Event sinks: external destinations (a file, a webhook) that receive every event at least once.
 //!
-//! What is replicated is a cursor per sink, nothing else: the log index up to which it has been given everything. Whoever leads delivers, and
-//! advances the cursor behind what was taken; a leader that dies between the two makes its successor deliver again. A second delivery is
-//! told from a second event by the event's place in the log.
+//! Only a cursor per sink is replicated: the log index up to which all events are delivered. The leader delivers and then advances the
+//! cursor; if it fails in between, its successor delivers again. Receivers detect duplicates by the event's position in the log.
 //!
-//! Events are kept for the slowest sink (see [`crate::event`]), within a bound; what goes beyond it is counted here as lost, so that it is never lost
-//! silently. There is deliberately no address and no secret of a sink in the state: those are configuration of the members.
+//! Events are retained for the slowest sink up to a bound (see [`crate::event`]); beyond it they are counted as lost. A sink's address and
+//! secret are member configuration, and deliberately not replicated.
 
 use prost::Message;
 
@@ -14,31 +13,31 @@ pub mod query;
 
 use crate::{record::Record, tables::table};
 
-/// How many sinks there may be.
+/// The maximum number of sinks.
 pub const SINKS: usize = 16;
 
-/// The longest name of one.
+/// The maximum length of a sink's name.
 pub const NAME_MAX: usize = 64;
 
 /// A sink as stored.
 #[derive(Clone, PartialEq, Message)]
 pub struct Sink {
-    /// Its name.
+    /// The sink's name.
     #[prost(string, tag = "1")]
     pub name: String,
-    /// It has been given everything up to this log index.
+    /// The log index up to which all events are delivered.
     #[prost(uint64, tag = "2")]
     pub cursor: u64,
-    /// Serial of the last event at or below the cursor; what the newest event has more is what the sink lags behind.
+    /// The serial of the last event at or below the cursor, from which the lag is computed.
     #[prost(uint64, tag = "3")]
     pub serial: u64,
-    /// Records that it has taken.
+    /// The number of records delivered.
     #[prost(uint64, tag = "4")]
     pub records: u64,
-    /// Events that were forgotten before it was given them.
+    /// The number of events dropped before delivery.
     #[prost(uint64, tag = "5")]
     pub lost: u64,
-    /// Wall clock of its opening, milliseconds since 1970.
+    /// The time the sink was opened, in Unix milliseconds.
     #[prost(uint64, tag = "6")]
     pub opened_ms: u64,
 }

@@ -1,4 +1,4 @@
-//! Reading sinks.
+//! Queries for sinks.
 
 use crate::{
     meta::Meta,
@@ -7,17 +7,17 @@ use crate::{
     tables::{Fault, View},
 };
 
-/// A sink by its name.
+/// Returns a sink by name.
 pub fn by_name(view: &(impl View + ?Sized), name: &str) -> Result<Option<Sink>, Fault> {
     record::get(view, name.as_bytes())
 }
 
-/// All sinks, by name.
+/// Returns all sinks, by name.
 pub fn all(view: &(impl View + ?Sized)) -> Result<Vec<Sink>, Fault> {
     record::all(view)
 }
 
-/// How many events a sink has still to be given.
+/// Returns the number of events not yet delivered to a sink.
 pub fn lag(meta: &Meta, sink: &Sink) -> u64 {
     meta.event_serial.saturating_sub(sink.serial)
 }

@@ -1,21 +1,22 @@
-//! Templates are made, changed and removed. What clusters were made from stays as it was, but for what does not matter to them.
+//! Template commands. A template that clusters use allows only changes that do not affect them.
 
 use crate::{
     Change,
     command::{TemplateCreate, TemplateDelete, TemplateUpdate},
-    context::{Answer, Context, Stop, done_to, made_from, refuse, still_at},
-    event::Note,
+    context::{Abort, CommandResult, Context, Rejection, check_revision, done_to, refuse, require_revision},
+    event::EventDraft,
     id::TemplateId,
-    outcome::{Class, Refusal},
+    message::Message,
+    outcome::Class,
     quota::{Resource, counter},
     record,
-    template::{Template, TemplateWish, query},
+    template::{Template, TemplateSpec, query},
 };
 
-/// Makes a template. The id may be the client's, so it may be taken.
-pub(crate) fn create(context: &mut Context<'_>, command: TemplateCreate) -> Answer {
+/// Creates a template. The client may choose the ID, so it may be taken.
+pub(crate) fn create(context: &mut Context<'_>, command: TemplateCreate) -> CommandResult {
     if record::exists::<Template>(context.tables, command.id.bytes())? {
-        return refuse(Class::Conflict, "template-exists", format!("there is a template {} already", command.id));
+        return refuse(Class::Conflict, "template-exists", Message::Exists { noun: "template", id: command.id.uuid() });
     }
     counter::charge_actor(context, Resource::ClusterTemplate)?;
     let template = Template {
@@ -24,18 +25,18 @@ pub(crate) fn create(context: &mut Context<'_>, command: TemplateCreate) -> Answ
         revision: context.index,
         project_id: context.actor.project_id.clone(),
         user_id: context.actor.user_id.clone(),
-        wish: command.wish,
+        spec: command.spec,
         created_ms: context.wall_ms,
         updated_ms: None,
     };
     record::replace(context.tables, None, &template);
     context.changes.push(Change::Template(template.id));
-    context.event(Note::template(&template, "created"));
+    context.event(EventDraft::template(&template, "created"));
     done_to(template.id.bytes(), template.revision)
 }
 
-/// The template if the asking one may change it: others' public ones are seen, but not changed.
-fn changeable(context: &Context<'_>, id: TemplateId) -> Result<Template, Stop> {
+/// Returns the template if the actor may change it. Public templates of other projects are read-only.
+fn find_mutable(context: &Context<'_>, id: TemplateId) -> Result<Template, Abort> {
     let template = query::by_id(context.tables, id)?.filter(|template| query::visible(template, context.scope()));
     let Some(template) = template else {
         return refuse(Class::Missing, "template-missing", format!("template {id} could not be found"));
@@ -46,52 +47,47 @@ fn changeable(context: &Context<'_>, id: TemplateId) -> Result<Template, Stop> {
     Ok(template)
 }
 
-/// Changes a template.
-pub(crate) fn update(context: &mut Context<'_>, command: &TemplateUpdate) -> Answer {
-    let previous = changeable(context, command.id)?;
-    made_from(command.expected_revision, previous.revision)?;
-    if previous.wish == command.wish {
+/// Updates a template.
+pub(crate) fn update(context: &mut Context<'_>, command: &TemplateUpdate) -> CommandResult {
+    let previous = find_mutable(context, command.id)?;
+    require_revision(command.expected_revision, previous.revision)?;
+    if previous.spec == command.spec {
         return done_to(previous.id.bytes(), previous.revision);
     }
     if query::referenced(context.tables, command.id)? {
-        harmless(&previous.wish, &command.wish)?;
+        validate_update_in_use(&previous.spec, &command.spec)?;
     }
-    let template = Template { revision: context.index, wish: command.wish.clone(), updated_ms: Some(context.wall_ms), ..previous.clone() };
+    let template = Template { revision: context.index, spec: command.spec.clone(), updated_ms: Some(context.wall_ms), ..previous.clone() };
     record::replace(context.tables, Some(&previous), &template);
     context.changes.push(Change::Template(template.id));
-    context.event(Note::template(&template, "updated"));
+    context.event(EventDraft::template(&template, "updated"));
     done_to(template.id.bytes(), template.revision)
 }
 
-/// Of a template that clusters use only one of these may change, one at a time: its name, its tags (to some), whether it is hidden,
-/// and public from false to true.
-fn harmless(previous: &TemplateWish, wish: &TemplateWish) -> Result<(), Refusal> {
+/// Allows one change per request to a template in use: its name, its tags (not their removal), `hidden`, or `public` from false to true.
+fn validate_update_in_use(previous: &TemplateSpec, spec: &TemplateSpec) -> Result<(), Rejection> {
     let allowed = [
-        TemplateWish { name: wish.name.clone(), ..previous.clone() },
-        TemplateWish { tags: wish.tags.clone().or_else(|| previous.tags.clone()), ..previous.clone() },
-        TemplateWish { hidden: wish.hidden, ..previous.clone() },
-        TemplateWish { public: wish.public || previous.public, ..previous.clone() },
+        TemplateSpec { name: spec.name.clone(), ..previous.clone() },
+        TemplateSpec { tags: spec.tags.clone().or_else(|| previous.tags.clone()), ..previous.clone() },
+        TemplateSpec { hidden: spec.hidden, ..previous.clone() },
+        TemplateSpec { public: spec.public || previous.public, ..previous.clone() },
     ];
-    if allowed.contains(wish) {
+    if allowed.contains(spec) {
         return Ok(());
     }
-    Err(Refusal::new(
-        Class::Invalid,
-        "template-referenced",
-        "clusters use this template: only its name, its tags, hidden, or public from false to true may change, one of them at a time",
-    ))
+    Err(Rejection::new(Class::Invalid, "template-referenced", Message::TemplateInUse))
 }
 
 /// Removes a template that no cluster uses.
-pub(crate) fn delete(context: &mut Context<'_>, command: &TemplateDelete) -> Answer {
-    let template = changeable(context, command.id)?;
-    still_at(command.expected_revision, template.revision)?;
+pub(crate) fn delete(context: &mut Context<'_>, command: &TemplateDelete) -> CommandResult {
+    let template = find_mutable(context, command.id)?;
+    check_revision(command.expected_revision, template.revision)?;
     if query::referenced(context.tables, command.id)? {
         return refuse(Class::Invalid, "template-referenced", format!("clusters use template {}; delete them first", command.id));
     }
     record::delete(context.tables, &template);
     counter::release(context.tables, Resource::ClusterTemplate, &template.project_id)?;
     context.changes.push(Change::Template(template.id));
-    context.event(Note::template(&template, "deleted"));
+    context.event(EventDraft::template(&template, "deleted"));
     done_to(template.id.bytes(), context.index)
 }

@@ -1,4 +1,4 @@
-//! A cluster template (the classic API's baymodel): what clusters are made from.
+//! Cluster templates (baymodels in the classic API).
 
 use std::collections::BTreeMap;
 
@@ -16,42 +16,42 @@ use crate::{
 /// A template as stored.
 #[derive(Clone, PartialEq, Message)]
 pub struct Template {
-    /// Its id; may be chosen by the client.
+    /// The template's ID; may be chosen by the client.
     #[prost(message, required, tag = "1")]
     pub id: TemplateId,
     /// Order of creation among all templates.
     #[prost(uint64, tag = "2")]
     pub serial: u64,
-    /// Log index of its last change.
+    /// Log index of the last change.
     #[prost(uint64, tag = "3")]
     pub revision: u64,
-    /// Keystone project that owns it.
+    /// Keystone project that owns the template.
     #[prost(string, tag = "4")]
     pub project_id: String,
-    /// Keystone user that made it.
+    /// Keystone user that created the template.
     #[prost(string, tag = "5")]
     pub user_id: String,
-    /// What was asked for.
+    /// The requested spec.
     #[prost(message, required, tag = "6")]
-    pub wish: TemplateWish,
-    /// Wall clock, milliseconds since 1970.
+    pub spec: TemplateSpec,
+    /// Creation time, in Unix milliseconds.
     #[prost(uint64, tag = "7")]
     pub created_ms: u64,
-    /// Wall clock, milliseconds since 1970; absent until the first update.
+    /// Time of the last update, if any, in Unix milliseconds.
     #[prost(uint64, optional, tag = "8")]
     pub updated_ms: Option<u64>,
 }
 
-/// The fields of a template that its user decides. Absent means "null" on the wire.
+/// The fields of a template that the user sets. Absent means "null" on the wire.
 #[derive(Clone, PartialEq, Message)]
-pub struct TemplateWish {
-    /// Its name; generated when absent, not unique.
+pub struct TemplateSpec {
+    /// The template's name; generated when absent, not unique.
     #[prost(string, tag = "1")]
     pub name: String,
     /// Container orchestration engine: `kubernetes`, `swarm`, `swarm-mode`, `mesos`.
     #[prost(string, tag = "2")]
     pub coe: String,
-    /// Image, id or name.
+    /// Image, ID or name.
     #[prost(string, tag = "3")]
     pub image_id: String,
     /// Flavor of workers.
@@ -66,13 +66,13 @@ pub struct TemplateWish {
     /// Nova keypair.
     #[prost(string, optional, tag = "7")]
     pub keypair_id: Option<String>,
-    /// External network, id or name.
+    /// External network, ID or name.
     #[prost(string, optional, tag = "8")]
     pub external_network_id: Option<String>,
     /// Tenant network to use instead of a new one.
     #[prost(string, optional, tag = "9")]
     pub fixed_network: Option<String>,
-    /// Its subnet.
+    /// Subnet of the tenant network.
     #[prost(string, optional, tag = "10")]
     pub fixed_subnet: Option<String>,
     /// Container network driver.
@@ -81,7 +81,7 @@ pub struct TemplateWish {
     /// Port of the engine's API.
     #[prost(uint32, optional, tag = "12")]
     pub apiserver_port: Option<u32>,
-    /// Gigabytes.
+    /// Size of the Docker volume, in gigabytes.
     #[prost(uint32, optional, tag = "13")]
     pub docker_volume_size: Option<u32>,
     /// From the image's `os_distro`.
@@ -102,7 +102,7 @@ pub struct TemplateWish {
     /// Whether a registry is set up in the cluster.
     #[prost(bool, tag = "19")]
     pub registry_enabled: bool,
-    /// Free key-value settings.
+    /// Free-form key-value settings.
     #[prost(btree_map = "string, string", tag = "20")]
     pub labels: BTreeMap<String, String>,
     /// Whether the engine's API is without TLS.
@@ -117,19 +117,19 @@ pub struct TemplateWish {
     /// `vm` or `bm`.
     #[prost(string, tag = "24")]
     pub server_type: String,
-    /// A registry that may be spoken to without TLS.
+    /// A registry that nodes may reach without TLS.
     #[prost(string, optional, tag = "25")]
     pub insecure_registry: Option<String>,
     /// Docker's storage driver.
     #[prost(string, optional, tag = "26")]
     pub docker_storage_driver: Option<String>,
-    /// Whether masters stand behind a load balancer.
+    /// Whether masters are behind a load balancer.
     #[prost(bool, tag = "27")]
     pub master_lb_enabled: bool,
-    /// Whether nodes get floating addresses.
+    /// Whether nodes get floating IPs.
     #[prost(bool, tag = "28")]
     pub floating_ip_enabled: bool,
-    /// Comma-separated words.
+    /// Comma-separated tags.
     #[prost(string, optional, tag = "29")]
     pub tags: Option<String>,
     /// Name of the driver; chosen by server type, distro and engine when absent.
@@ -147,7 +147,7 @@ impl Record for Template {
         self.id.bytes().to_vec()
     }
     fn indexes(&self) -> Vec<(Index, Vec<u8>)> {
-        let (serial, name) = (self.serial.to_be_bytes(), &self.wish.name);
+        let (serial, name) = (self.serial.to_be_bytes(), &self.spec.name);
         let named = text_serial_key(name, self.serial);
         let mut rows = Vec::with_capacity(6);
         rows.extend([
@@ -155,7 +155,7 @@ impl Record for Template {
             (Index::TemplateByProjectName, texts_serial_key(&self.project_id, name, self.serial)),
             (Index::TemplateBySerial, serial.to_vec()),
         ]);
-        if self.wish.public && !self.wish.hidden {
+        if self.spec.public && !self.spec.hidden {
             rows.extend([(Index::TemplatePublic, serial.to_vec()), (Index::TemplatePublicByName, named.clone())]);
         }
         rows.push((Index::TemplateByName, named));

@@ -1,27 +1,28 @@
-//! Workloads are accepted, changed, withdrawn. Each of these is an operation in its cluster's queue.
+//! Workload commands. Each is an operation in the cluster's queue.
 //!
-//! A name is a workload's for as long as there is a record, so two that want the same never both reach the engine.
+//! A name stays reserved while its record exists, so two workloads with the same name never both reach the engine.
 
 use crate::{
     Change,
     cluster::{self, Cluster, Status},
     command::{WorkloadCreate, WorkloadDelete, WorkloadExecute, WorkloadUpdate},
-    context::{Answer, Context, Stop, made_from, refuse, still_at},
-    event::{Note, Verdict},
+    context::{Abort, CommandResult, Context, check_revision, refuse, require_revision},
+    event::{EventDraft, Verdict},
     id::{OperationId, WorkloadId},
+    message::Message,
     operation::{self, Kind, Operation, Request, end::supersede},
     outcome::{Class, Done},
     quota::counter,
     record,
     tables::Fault,
     weight,
-    workload::{MANIFEST_MAX, Workload, WorkloadKind, WorkloadStatus, WorkloadWish, query},
+    workload::{MANIFEST_MAX, Workload, WorkloadKind, WorkloadSpec, WorkloadStatus, query},
 };
 
-/// Makes a workload; its engine hears of it when the operation's turn comes.
-pub(crate) fn create(context: &mut Context<'_>, command: &WorkloadCreate) -> Answer {
-    let cluster = hosting(context, command)?;
-    counter::charge_actor(context, command.wish.kind().into())?;
+/// Creates a workload's record and queues the operation that creates it in the engine.
+pub(crate) fn create(context: &mut Context<'_>, command: &WorkloadCreate) -> CommandResult {
+    let cluster = validate_create(context, command)?;
+    counter::charge_actor(context, command.spec.kind().into())?;
     let workload = Workload {
         id: command.id,
         serial: context.serial(|meta| &mut meta.workloads),
@@ -29,72 +30,76 @@ pub(crate) fn create(context: &mut Context<'_>, command: &WorkloadCreate) -> Ans
         cluster: cluster.id,
         project_id: context.actor.project_id.clone(),
         user_id: context.actor.user_id.clone(),
-        wish: command.wish.clone(),
+        spec: command.spec.clone(),
         status: WorkloadStatus::Unknown.into(),
         created_ms: context.wall_ms,
         ..Workload::default()
     };
     record::replace(context.tables, None, &workload);
     context.changes.push(Change::Workload(workload.id, cluster.id));
-    context.event(Note::workload(&workload, "created").verdict(Verdict::Pending));
+    context.event(EventDraft::workload(&workload, "created").verdict(Verdict::Pending));
     accept(context, &cluster, &workload, Kind::WorkloadCreate, (command.operation, command.timeout_ms, None))
 }
 
-/// The cluster, if it can take the workload.
-fn hosting(context: &Context<'_>, command: &WorkloadCreate) -> Result<Cluster, Stop> {
+/// Validates the request and returns its cluster.
+fn validate_create(context: &Context<'_>, command: &WorkloadCreate) -> Result<Cluster, Abort> {
     if record::exists::<Workload>(context.tables, command.id.bytes())? {
-        return refuse(Class::Conflict, "workload-exists", format!("there is a workload {} already", command.id));
+        return refuse(Class::Conflict, "workload-exists", Message::Exists { noun: "workload", id: command.id.uuid() });
     }
     let cluster = cluster::query::by_id(context.tables, command.cluster)?;
     let Some(cluster) = cluster.filter(|cluster| context.scope().sees(&cluster.project_id)) else {
         return refuse(Class::Missing, "cluster-missing", format!("cluster {} could not be found", command.cluster));
     };
     if !matches!(cluster.coe.as_str(), "kubernetes" | "mesos") {
-        let message =
-            format!("pods, services and replication controllers need a cluster of kubernetes or mesos, this one is {}", cluster.coe);
+        let message = Message::WorkloadCoeUnsupported { coe: cluster.coe.clone() };
         return refuse(Class::Invalid, "coe-unfit", message);
     }
     if matches!(cluster.status(), Status::DeleteInProgress | Status::DeleteFailed | Status::DeleteComplete) {
         return refuse(Class::Invalid, "cluster-deleting", format!("cluster {} is being deleted", cluster.id));
     }
-    sound(&command.wish)?;
-    if let Some(other) = query::placed(context.tables, cluster.id, &command.wish)? {
-        let WorkloadWish { namespace, name, .. } = &command.wish;
-        let message = format!("there is a {} {name} in the namespace {namespace} already: {}", other.wish.kind().noun(), other.id);
+    validate_spec(&command.spec)?;
+    if let Some(other) = query::placed(context.tables, cluster.id, &command.spec)? {
+        let WorkloadSpec { namespace, name, .. } = &command.spec;
+        let message = Message::WorkloadNameTaken {
+            noun: other.spec.kind().noun(),
+            name: name.clone(),
+            namespace: namespace.clone(),
+            workload: other.id,
+        };
         return refuse(Class::Conflict, "name-taken", message);
     }
-    weight::fits(context, cluster.id, command.wish.weight(), 0)?;
-    operation::free(context, command.operation)?;
-    operation::room(context, &cluster)?;
+    weight::ensure_fits(context, cluster.id, command.spec.weight(), 0)?;
+    operation::ensure_unused_id(context, command.operation)?;
+    operation::ensure_capacity(context, &cluster)?;
     Ok(cluster)
 }
 
-/// Refuses what no reader of manifests makes.
-fn sound(wish: &WorkloadWish) -> Result<(), Stop> {
-    if wish.name.is_empty() || wish.namespace.is_empty() {
+/// Refuses a spec that the manifest parser would not produce.
+fn validate_spec(spec: &WorkloadSpec) -> Result<(), Abort> {
+    if spec.name.is_empty() || spec.namespace.is_empty() {
         return refuse(Class::Invalid, "name-invalid", "a workload needs a name and a namespace");
     }
-    if wish.manifest.len() > MANIFEST_MAX {
-        return refuse(Class::Invalid, "manifest-large", format!("a manifest has {MANIFEST_MAX} bytes at most"));
+    if spec.manifest.len() > MANIFEST_MAX {
+        return refuse(Class::Invalid, "manifest-large", Message::ManifestTooLarge { max: MANIFEST_MAX });
     }
     Ok(())
 }
 
-fn visible(context: &Context<'_>, id: WorkloadId) -> Result<Workload, Stop> {
+fn visible(context: &Context<'_>, id: WorkloadId) -> Result<Workload, Abort> {
     match query::by_id(context.tables, id)?.filter(|workload| context.scope().sees(&workload.project_id)) {
         Some(workload) => Ok(workload),
         None => refuse(Class::Missing, "workload-missing", format!("workload {id} could not be found")),
     }
 }
 
-fn home(context: &Context<'_>, workload: &Workload) -> Result<Cluster, Stop> {
+fn cluster_of(context: &Context<'_>, workload: &Workload) -> Result<Cluster, Abort> {
     match cluster::query::by_id(context.tables, workload.cluster)? {
         Some(cluster) => Ok(cluster),
         None => refuse(Class::Missing, "cluster-missing", format!("the cluster of workload {} could not be found", workload.id)),
     }
 }
 
-fn staying(workload: &Workload) -> Result<(), Stop> {
+fn ensure_not_deleting(workload: &Workload) -> Result<(), Abort> {
     if workload.leaving {
         return refuse(Class::Conflict, "workload-deleting", format!("workload {} is being deleted", workload.id));
     }
@@ -107,7 +112,7 @@ fn accept(
     workload: &Workload,
     kind: Kind,
     (operation, timeout_ms, retry_of): (OperationId, u64, Option<OperationId>),
-) -> Answer {
+) -> CommandResult {
     let request = Request::new(operation, cluster, kind, timeout_ms);
     operation::accept(context, Request { workload: Some(workload.id), retry_of, ..request })?;
     Ok(done(workload, operation))
@@ -117,41 +122,41 @@ fn done(workload: &Workload, operation: OperationId) -> Done {
     Done { object: workload.id.bytes().to_vec(), revision: workload.revision, operation: operation.bytes().to_vec(), ..Done::default() }
 }
 
-/// Gives a workload another manifest.
-pub(crate) fn update(context: &mut Context<'_>, command: &WorkloadUpdate) -> Answer {
+/// Replaces a workload's manifest.
+pub(crate) fn update(context: &mut Context<'_>, command: &WorkloadUpdate) -> CommandResult {
     let previous = visible(context, command.id)?;
-    staying(&previous)?;
-    made_from(command.expected_revision, previous.revision)?;
-    sound(&command.wish)?;
-    let named = |wish: &WorkloadWish| (wish.kind, wish.namespace.clone(), wish.name.clone());
-    if named(&command.wish) != named(&previous.wish) {
-        let message = format!("workload {} keeps its kind, its namespace and its name", previous.id);
+    ensure_not_deleting(&previous)?;
+    require_revision(command.expected_revision, previous.revision)?;
+    validate_spec(&command.spec)?;
+    let named = |spec: &WorkloadSpec| (spec.kind, spec.namespace.clone(), spec.name.clone());
+    if named(&command.spec) != named(&previous.spec) {
+        let message = Message::WorkloadRenamed { workload: previous.id };
         return refuse(Class::Invalid, "workload-renamed", message);
     }
-    let cluster = home(context, &previous)?;
-    weight::fits(context, cluster.id, command.wish.weight(), previous.wish.weight())?;
-    operation::free(context, command.operation)?;
-    operation::room(context, &cluster)?;
-    let workload = Workload { revision: context.index, wish: command.wish.clone(), updated_ms: Some(context.wall_ms), ..previous.clone() };
+    let cluster = cluster_of(context, &previous)?;
+    weight::ensure_fits(context, cluster.id, command.spec.weight(), previous.spec.weight())?;
+    operation::ensure_unused_id(context, command.operation)?;
+    operation::ensure_capacity(context, &cluster)?;
+    let workload = Workload { revision: context.index, spec: command.spec.clone(), updated_ms: Some(context.wall_ms), ..previous.clone() };
     record::replace(context.tables, Some(&previous), &workload);
     context.changes.push(Change::Workload(workload.id, workload.cluster));
-    context.event(Note::workload(&workload, "updated").verdict(Verdict::Pending));
+    context.event(EventDraft::workload(&workload, "updated").verdict(Verdict::Pending));
     accept(context, &cluster, &workload, Kind::WorkloadUpdate, (command.operation, command.timeout_ms, None))
 }
 
-/// Runs a command in a pod; whoever asked comes for the output.
-pub(crate) fn execute(context: &mut Context<'_>, command: &WorkloadExecute) -> Answer {
+/// Accepts a command to run in a pod. The caller then fetches the output from the owner.
+pub(crate) fn execute(context: &mut Context<'_>, command: &WorkloadExecute) -> CommandResult {
     let workload = visible(context, command.id)?;
-    staying(&workload)?;
-    if workload.wish.kind() != WorkloadKind::Pod {
-        return refuse(Class::Invalid, "kind-unfit", format!("a {} runs nothing by itself", workload.wish.kind().noun()));
+    ensure_not_deleting(&workload)?;
+    if workload.spec.kind() != WorkloadKind::Pod {
+        return refuse(Class::Invalid, "kind-unfit", Message::NotAPod { noun: workload.spec.kind().noun() });
     }
     if command.command.is_empty() {
-        return refuse(Class::Invalid, "command-missing", "an execute needs a command");
+        return refuse(Class::Invalid, "command-missing", Message::CommandMissing);
     }
-    let cluster = home(context, &workload)?;
-    operation::free(context, command.operation)?;
-    operation::room(context, &cluster)?;
+    let cluster = cluster_of(context, &workload)?;
+    operation::ensure_unused_id(context, command.operation)?;
+    operation::ensure_capacity(context, &cluster)?;
     let request = Request {
         workload: Some(workload.id),
         pod_container: command.container.clone(),
@@ -162,25 +167,25 @@ pub(crate) fn execute(context: &mut Context<'_>, command: &WorkloadExecute) -> A
     Ok(done(&workload, command.operation))
 }
 
-/// Withdraws a workload. Asked again while that goes on, it answers with the same operation.
-pub(crate) fn delete(context: &mut Context<'_>, command: &WorkloadDelete) -> Answer {
+/// Deletes a workload. If a deletion is already open, returns that operation.
+pub(crate) fn delete(context: &mut Context<'_>, command: &WorkloadDelete) -> CommandResult {
     delete_as(context, command, None)
 }
 
-fn delete_as(context: &mut Context<'_>, command: &WorkloadDelete, retry_of: Option<OperationId>) -> Answer {
+fn delete_as(context: &mut Context<'_>, command: &WorkloadDelete, retry_of: Option<OperationId>) -> CommandResult {
     let previous = visible(context, command.id)?;
     if let Some(running) = deletion(context, &previous)? {
         return Ok(done(&previous, running));
     }
-    still_at(command.expected_revision, previous.revision)?;
-    let cluster = home(context, &previous)?;
-    operation::free(context, command.operation)?;
+    check_revision(command.expected_revision, previous.revision)?;
+    let cluster = cluster_of(context, &previous)?;
+    operation::ensure_unused_id(context, command.operation)?;
     supersede(context, &cluster, "the workload is being deleted", |operation| operation.workload == Some(previous.id))?;
-    let workload = condemn(context, &previous);
+    let workload = mark_deleting(context, &previous);
     accept(context, &cluster, &workload, Kind::WorkloadDelete, (command.operation, command.timeout_ms, retry_of))
 }
 
-/// The open operation that will make it go: its own deletion or its cluster's.
+/// Returns the open deletion of the workload or of its cluster.
 fn deletion(context: &Context<'_>, workload: &Workload) -> Result<Option<OperationId>, Fault> {
     let open = operation::query::open(context.tables, workload.cluster)?;
     let deletes = |operation: &&Operation| match operation.kind() {
@@ -190,8 +195,8 @@ fn deletion(context: &Context<'_>, workload: &Workload) -> Result<Option<Operati
     Ok(open.iter().find(deletes).map(|operation| operation.id))
 }
 
-/// From now on it is to go.
-pub(crate) fn condemn(context: &mut Context<'_>, previous: &Workload) -> Workload {
+/// Marks the workload for deletion and returns it.
+pub(crate) fn mark_deleting(context: &mut Context<'_>, previous: &Workload) -> Workload {
     if previous.leaving {
         return previous.clone();
     }
@@ -201,8 +206,8 @@ pub(crate) fn condemn(context: &mut Context<'_>, previous: &Workload) -> Workloa
     workload
 }
 
-/// Does again what failed: a workload is led to the manifest that it has now.
-pub(crate) fn again(context: &mut Context<'_>, old: &Operation, id: OperationId) -> Answer {
+/// Retries a failed operation with the workload's current manifest.
+pub(crate) fn retry(context: &mut Context<'_>, old: &Operation, id: OperationId) -> CommandResult {
     let Some(workload) = old.workload else {
         return refuse(Class::Invalid, "operation-unrepeatable", format!("operation {} names no workload", old.id));
     };
@@ -212,8 +217,8 @@ pub(crate) fn again(context: &mut Context<'_>, old: &Operation, id: OperationId)
         return delete_as(context, &delete, Some(old.id));
     }
     let workload = visible(context, workload)?;
-    staying(&workload)?;
-    let cluster = home(context, &workload)?;
-    operation::room(context, &cluster)?;
+    ensure_not_deleting(&workload)?;
+    let cluster = cluster_of(context, &workload)?;
+    operation::ensure_capacity(context, &cluster)?;
     accept(context, &cluster, &workload, old.kind(), (id, timeout_ms, Some(old.id)))
 }

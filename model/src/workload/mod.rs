@@ -1,17 +1,17 @@
-//! What runs in a cluster whose engine is told what should be there, and keeps it there: pods, services, replication controllers.
+//! Workloads: the pods, services and replication controllers of a cluster with a declarative engine.
 //!
-//! A workload is named by its kind, its namespace and the name that its manifest gives it; no two of a cluster have the same. The manifest is
-//! kept as it was given, with what lists show of it, so that nobody reads it again for those. *Wanted* is the manifest, or that it goes; the
-//! rest is what the owner last saw. The record goes only after the engine has been seen without the workload.
+//! Kind, namespace and name identify a workload in its cluster. The manifest is stored as given, with the fields that lists show, so that
+//! they need not parse it. The desired state is the manifest or deletion; the rest is the owner's last observation. The record is deleted
+//! only after the workload is observed to be gone from the engine.
 
 use std::collections::BTreeMap;
 
 use prost::Message;
 
 pub(crate) mod apply;
-pub(crate) mod ending;
+pub(crate) mod completion;
+pub(crate) mod observation;
 pub mod query;
-pub(crate) mod sighting;
 
 use crate::{
     id::{ClusterId, WorkloadId},
@@ -20,124 +20,124 @@ use crate::{
     weight,
 };
 
-/// The longest manifest, bytes.
+/// The maximum length of a manifest, in bytes.
 pub const MANIFEST_MAX: usize = 512 * 1024;
 
 /// A workload as stored.
 #[derive(Clone, PartialEq, Message)]
 pub struct Workload {
-    /// Its id, which is a label of what is outside.
+    /// The workload's ID, which is also a label on the engine's object.
     #[prost(message, required, tag = "1")]
     pub id: WorkloadId,
     /// Order of creation among all workloads.
     #[prost(uint64, tag = "2")]
     pub serial: u64,
-    /// Log index of its last change.
+    /// Log index of the last change.
     #[prost(uint64, tag = "3")]
     pub revision: u64,
-    /// Its cluster.
+    /// The cluster.
     #[prost(message, required, tag = "4")]
     pub cluster: ClusterId,
-    /// Keystone project that owns it.
+    /// Keystone project that owns the workload.
     #[prost(string, tag = "5")]
     pub project_id: String,
-    /// Keystone user that made it.
+    /// Keystone user that created the workload.
     #[prost(string, tag = "6")]
     pub user_id: String,
-    /// What was asked for.
+    /// The requested spec.
     #[prost(message, required, tag = "7")]
-    pub wish: WorkloadWish,
-    /// That it is to go.
+    pub spec: WorkloadSpec,
+    /// Whether the workload is marked for deletion.
     #[prost(bool, tag = "8")]
     pub leaving: bool,
-    /// Where it stands, as last seen.
+    /// The last observed status.
     #[prost(enumeration = "WorkloadStatus", tag = "9")]
     pub status: i32,
-    /// Why, in words.
+    /// A human-readable reason.
     #[prost(string, optional, tag = "10")]
     pub status_reason: Option<String>,
-    /// The engine's own id.
+    /// The engine's ID.
     #[prost(string, optional, tag = "11")]
     pub engine_id: Option<String>,
-    /// The machine it runs on.
+    /// The node it runs on.
     #[prost(string, optional, tag = "12")]
     pub host: Option<String>,
-    /// Its address.
+    /// The workload's address.
     #[prost(string, optional, tag = "13")]
     pub address: Option<String>,
-    /// Pods that the engine keeps now.
+    /// The current number of pods.
     #[prost(uint32, optional, tag = "14")]
     pub replicas: Option<u32>,
-    /// Those of them that can do their work.
+    /// The number of ready pods.
     #[prost(uint32, optional, tag = "15")]
     pub ready: Option<u32>,
-    /// Wall clock, milliseconds since 1970.
+    /// Creation time, in Unix milliseconds.
     #[prost(uint64, tag = "16")]
     pub created_ms: u64,
-    /// Wall clock, milliseconds since 1970; absent until the first update.
+    /// Time of the last update, if any, in Unix milliseconds.
     #[prost(uint64, optional, tag = "17")]
     pub updated_ms: Option<u64>,
 }
 
-/// What a user decides of a workload, and what its manifest says in other words.
+/// A workload's manifest, and the fields extracted from it.
 #[derive(Clone, PartialEq, Message)]
-pub struct WorkloadWish {
-    /// What it is.
+pub struct WorkloadSpec {
+    /// The workload's kind.
     #[prost(enumeration = "WorkloadKind", tag = "1")]
     pub kind: i32,
-    /// Its namespace.
+    /// The workload's namespace.
     #[prost(string, tag = "2")]
     pub namespace: String,
-    /// Its name in that.
+    /// The name within the namespace.
     #[prost(string, tag = "3")]
     pub name: String,
     /// The manifest as it was given, JSON or YAML.
     #[prost(string, tag = "4")]
     pub manifest: String,
-    /// Where it was fetched from, if it was.
+    /// The URL that the manifest was fetched from, if any.
     #[prost(string, optional, tag = "5")]
     pub manifest_url: Option<String>,
-    /// Labels that the manifest gives it, or its pods.
+    /// The labels of the workload or of its pods.
     #[prost(btree_map = "string, string", tag = "6")]
     pub labels: BTreeMap<String, String>,
     /// Images of its containers.
     #[prost(string, repeated, tag = "7")]
     pub images: Vec<String>,
-    /// Which pods it is about.
+    /// The pod selector.
     #[prost(btree_map = "string, string", tag = "8")]
     pub selector: BTreeMap<String, String>,
     /// Ports of a service, each as a JSON object.
     #[prost(string, repeated, tag = "9")]
     pub ports: Vec<String>,
-    /// How many pods are to be kept.
+    /// The desired number of pods.
     #[prost(uint32, optional, tag = "10")]
     pub replicas: Option<u32>,
 }
 
-impl WorkloadWish {
-    /// What a workload weighs with this, bytes.
+impl WorkloadSpec {
+    /// Returns the workload's weight, in bytes.
     pub(crate) fn weight(&self) -> u64 {
         weight::of(self.manifest.len())
     }
 }
 
-/// What it is.
+/// The kind of a workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum WorkloadKind {
-    /// Containers that run together on one machine.
+    /// Containers that run together on one node.
     Pod = 0,
     /// An address under which pods are reached.
     Service = 1,
-    /// Keeps a number of equal pods running.
+    /// Keeps a number of identical pods running.
     ReplicationController = 2,
 }
 
 impl WorkloadKind {
-    /// All of them.
+    /// All kinds.
     pub const ALL: [Self; 3] = [Self::Pod, Self::Service, Self::ReplicationController];
 
-    /// In sort keys.
+    /// Returns the encoding in sort keys.
     fn byte(self) -> u8 {
         match self {
             Self::Pod => 0,
@@ -146,7 +146,7 @@ impl WorkloadKind {
         }
     }
 
-    /// The word in a manifest.
+    /// Returns the `kind` as a manifest spells it.
     pub fn word(self) -> &'static str {
         match self {
             Self::Pod => "Pod",
@@ -155,7 +155,7 @@ impl WorkloadKind {
         }
     }
 
-    /// The word shown to people.
+    /// Returns the display name.
     pub fn noun(self) -> &'static str {
         match self {
             Self::Pod => "pod",
@@ -165,24 +165,24 @@ impl WorkloadKind {
     }
 }
 
-/// Where a workload stands: the phases of a pod, and for the others what comes nearest.
+/// The status of a workload: a pod's phase, or the closest equivalent for other kinds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum WorkloadStatus {
-    /// Cannot be told.
+    /// The status is not known.
     Unknown = 0,
-    /// The engine has it and has not got there yet.
+    /// Accepted by the engine, but not running yet.
     Pending = 1,
-    /// All of it runs; a service has its address.
+    /// All pods run, or the service has its address.
     Running = 2,
-    /// It came to its end, and well.
+    /// Terminated successfully.
     Succeeded = 3,
-    /// It broke, could not be made, or vanished from the engine.
+    /// Failed, could not be created, or vanished from the engine.
     Failed = 4,
 }
 
 impl WorkloadStatus {
-    /// The word on the wire.
+    /// Returns the name used in the API.
     pub fn word(self) -> &'static str {
         match self {
             Self::Unknown => "Unknown",
@@ -200,44 +200,44 @@ impl Record for Workload {
         self.id.bytes().to_vec()
     }
     fn indexes(&self) -> Vec<(Index, Vec<u8>)> {
-        let kind = self.wish.kind();
+        let kind = self.spec.kind();
         let listed = |prefix: Vec<u8>| [prefix, self.serial.to_be_bytes().to_vec()].concat();
-        let named = |prefix: Vec<u8>| [prefix, text_serial_key(&self.wish.name, self.serial)].concat();
+        let named = |prefix: Vec<u8>| [prefix, text_serial_key(&self.spec.name, self.serial)].concat();
         vec![
             (Index::WorkloadByProject, listed(of_project(kind, &self.project_id))),
             (Index::WorkloadByCluster, listed(of_cluster(kind, self.cluster))),
             (Index::WorkloadBySerial, listed(vec![kind.byte()])),
             (Index::WorkloadByProjectName, named(by_name_of_project(kind, &self.project_id))),
             (Index::WorkloadByName, named(vec![kind.byte()])),
-            (Index::WorkloadByPlace, place(self.cluster, &self.wish)),
+            (Index::WorkloadByPlace, place(self.cluster, &self.spec)),
         ]
     }
-    /// Its weight: a cluster's are added up without reading any.
+    /// Returns the weight, so that a cluster's total needs no record reads.
     fn covered(&self) -> Vec<u8> {
-        self.wish.weight().to_be_bytes().to_vec()
+        self.spec.weight().to_be_bytes().to_vec()
     }
 }
 
-/// Under which a project's workloads of a kind are listed.
+/// Returns the index prefix for a project's workloads of a kind.
 fn of_project(kind: WorkloadKind, project: &str) -> Vec<u8> {
     let mut key = text_key(project);
     key.push(kind.byte());
     key
 }
 
-/// Under which a project's workloads of a kind are listed in order of names.
+/// Returns the name index prefix for a project's workloads of a kind.
 fn by_name_of_project(kind: WorkloadKind, project: &str) -> Vec<u8> {
     [vec![kind.byte()], text_key(project)].concat()
 }
 
-/// Under which a cluster's workloads of a kind are listed.
+/// Returns the index prefix for a cluster's workloads of a kind.
 fn of_cluster(kind: WorkloadKind, cluster: ClusterId) -> Vec<u8> {
     let mut key = cluster.bytes().to_vec();
     key.push(kind.byte());
     key
 }
 
-/// What no two workloads of a cluster share.
-fn place(cluster: ClusterId, wish: &WorkloadWish) -> Vec<u8> {
-    [of_cluster(wish.kind(), cluster), text_key(&wish.namespace), text_key(&wish.name)].concat()
+/// Returns the unique key of a workload: cluster, kind, namespace and name.
+fn place(cluster: ClusterId, spec: &WorkloadSpec) -> Vec<u8> {
+    [of_cluster(spec.kind(), cluster), text_key(&spec.namespace), text_key(&spec.name)].concat()
 }

@@ -1,20 +1,20 @@
-//! Reading workloads.
+//! Queries for workloads.
 
 use crate::{
-    found::{Found, Ident, NamePage, Page},
     id::{ClusterId, WorkloadId},
+    lookup::{Found, Ident, NamePage, Page},
     record::{self, Index, text_key},
     scope::Scope,
     tables::{Fault, View},
-    workload::{Workload, WorkloadKind, WorkloadWish, by_name_of_project, of_cluster, of_project, place},
+    workload::{Workload, WorkloadKind, WorkloadSpec, by_name_of_project, of_cluster, of_project, place},
 };
 
-/// A workload by id, whoever's it is.
+/// Returns a workload by ID, in any project.
 pub fn by_id(view: &(impl View + ?Sized), id: WorkloadId) -> Result<Option<Workload>, Fault> {
     record::get(view, id.bytes())
 }
 
-/// A visible workload of a kind by id or name, of one cluster or of all.
+/// Finds a visible workload of a kind by ID or name, in one cluster or in all.
 pub fn find(
     view: &(impl View + ?Sized),
     kind: WorkloadKind,
@@ -24,24 +24,24 @@ pub fn find(
 ) -> Result<Found<Workload>, Fault> {
     let fits = |workload: &Workload| {
         let here = cluster.is_none_or(|cluster| cluster == workload.cluster);
-        here && workload.wish.kind() == kind && scope.sees(&workload.project_id)
+        here && workload.spec.kind() == kind && scope.sees(&workload.project_id)
     };
     match ident {
         Ident::Id(uuid) => Ok(by_id(view, WorkloadId::new(uuid))?.filter(fits).into()),
         Ident::Name(name) => {
-            let named = |workload: &Workload| workload.wish.name == name && fits(workload);
+            let named = |workload: &Workload| workload.spec.name == name && fits(workload);
             let sort = [vec![kind.byte()], text_key(name)].concat();
             Ok(Found::of(record::few(view, Index::WorkloadByName, &sort, named)?))
         }
     }
 }
 
-/// What has the place that this wish wants in a cluster.
-pub fn placed(view: &(impl View + ?Sized), cluster: ClusterId, wish: &WorkloadWish) -> Result<Option<Workload>, Fault> {
-    Ok(record::list_by(view, Index::WorkloadByPlace, &place(cluster, wish), 1)?.pop())
+/// Returns the workload of the same kind, namespace and name in this cluster, if any.
+pub fn placed(view: &(impl View + ?Sized), cluster: ClusterId, spec: &WorkloadSpec) -> Result<Option<Workload>, Fault> {
+    Ok(record::list_by(view, Index::WorkloadByPlace, &place(cluster, spec), 1)?.pop())
 }
 
-/// One page of the visible workloads of a kind.
+/// Returns one page of the visible workloads of a kind.
 pub fn list(view: &(impl View + ?Sized), kind: WorkloadKind, scope: Scope<'_>, page: &Page) -> Result<Vec<Workload>, Fault> {
     match scope {
         Scope::All => record::page(view, Index::WorkloadBySerial, &[kind.byte()], page),
@@ -49,7 +49,7 @@ pub fn list(view: &(impl View + ?Sized), kind: WorkloadKind, scope: Scope<'_>, p
     }
 }
 
-/// One page of the visible workloads of a kind, in order of names.
+/// Returns one page of the visible workloads of a kind, ordered by name.
 pub fn list_by_name(
     view: &(impl View + ?Sized),
     kind: WorkloadKind,
@@ -62,12 +62,12 @@ pub fn list_by_name(
     }
 }
 
-/// One page of the workloads of a kind in a cluster, whoever's they are.
+/// Returns one page of a cluster's workloads of a kind, in any project.
 pub fn of_kind(view: &(impl View + ?Sized), cluster: ClusterId, kind: WorkloadKind, page: &Page) -> Result<Vec<Workload>, Fault> {
     record::page(view, Index::WorkloadByCluster, &of_cluster(kind, cluster), page)
 }
 
-/// All workloads of a cluster, whoever's they are, kind by kind.
+/// Returns all workloads of a cluster, in any project, grouped by kind.
 pub fn all_of(view: &(impl View + ?Sized), cluster: ClusterId) -> Result<Vec<Workload>, Fault> {
     let mut workloads = Vec::new();
     for kind in WorkloadKind::ALL {

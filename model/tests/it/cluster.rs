@@ -1,4 +1,4 @@
-//! Clusters: created whole, changed when idle, deleted in any status.
+//! Clusters: atomic creation, updates when idle, deletion in any status.
 
 use model::{
     Change, Class, Command, Found, Ident, Page, Scope,
@@ -7,10 +7,10 @@ use model::{
     nodegroup,
     operation::{self, Kind, State},
     ownership,
-    template::TemplateWish,
+    template::TemplateSpec,
 };
 
-use crate::world::{World, actor, admin, cluster_create, cluster_wish, container_create, id};
+use crate::world::{World, actor, admin, cluster_create, cluster_spec, container_create, id};
 
 fn stored(world: &World, number: u128) -> Cluster {
     query::by_id(&world.tables, id(number)).unwrap().unwrap()
@@ -63,8 +63,8 @@ fn no_timeout_means_sixty_minutes_and_nought_means_a_day() {
     let mut world = World::new();
     let template = world.template(1, "swarm");
     for (number, timeout, deadline) in [(10, None, 3_600_000), (11, Some(0), 24 * 3_600_000), (12, Some(10_000), 24 * 3_600_000)] {
-        let mut create = cluster_wish(number, template);
-        create.wish.create_timeout = timeout;
+        let mut create = cluster_spec(number, template);
+        create.spec.create_timeout = timeout;
         world.done(Command::ClusterCreate(create));
         let operation = operation::query::by_id(&world.tables, id(1_000_000 + number)).unwrap().unwrap();
         assert_eq!(operation.deadline_ms, world.at_ms + deadline);
@@ -78,8 +78,8 @@ fn a_create_is_refused_for_its_reasons() {
     assert_eq!(world.refused(cluster_create(10, id(1))).code, "template-missing");
     let template = world.template(1, "swarm");
     assert_eq!(world.refused_as(actor("p2"), cluster_create(10, template)).0, Class::Missing);
-    let wish = TemplateWish { name: "h".to_owned(), hidden: true, ..TemplateWish::default() };
-    world.done(Command::TemplateCreate(TemplateCreate { id: id(2), wish }));
+    let spec = TemplateSpec { name: "h".to_owned(), hidden: true, ..TemplateSpec::default() };
+    world.done(Command::TemplateCreate(TemplateCreate { id: id(2), spec }));
     assert_eq!(world.refused(cluster_create(10, id(2))).class(), Class::Forbidden);
     world.try_as(admin(), cluster_create(9, id(2))).unwrap();
 
@@ -90,7 +90,7 @@ fn a_create_is_refused_for_its_reasons() {
     world.done(Command::QuotaSet(QuotaSet { project_id: "p1".to_owned(), resource: "Cluster".to_owned(), hard_limit: 4, create: None }));
     world.cluster(13, template);
     assert_eq!(world.refused(cluster_create(13, template)).code, "cluster-exists");
-    let create = cluster_wish(14, template);
+    let create = cluster_spec(14, template);
     let taken = ClusterCreate { operation: id(1_000_010), ..create.clone() };
     assert_eq!(world.refused(Command::ClusterCreate(taken)).code, "operation-exists");
     let taken = ClusterCreate { worker_group: id(2_000_020), ..create.clone() };
@@ -182,8 +182,8 @@ fn a_deletion_overtakes_everything_and_leaves_nothing() {
     let (cluster, epoch) = world.ready();
     world.container(cluster, 20);
     let nodes = (1..3).map(|number| model::node::Node { id: id(number), ..Default::default() }).collect();
-    let seen = Sighting { cluster, epoch, nodes, nodes_seen: true, ..Sighting::default() };
-    assert_eq!(world.done(Command::Observe(Observe { sightings: vec![seen] })).number, 1);
+    let seen = Observation { cluster, epoch, nodes, nodes_seen: true, ..Observation::default() };
+    assert_eq!(world.done(Command::Observe(Observe { observations: vec![seen] })).number, 1);
     world.done(resize(10, 7, 50));
     let done = world.done(delete(10, 60));
     assert_eq!(stored(&world, 10).status(), Status::DeleteInProgress);
@@ -227,8 +227,8 @@ fn a_failed_deletion_can_be_asked_for_again() {
 #[test]
 fn clusters_are_found_and_listed_by_scope() {
     let mut world = World::new();
-    let wish = TemplateWish { name: "t".to_owned(), public: true, coe: "swarm".to_owned(), ..TemplateWish::default() };
-    world.done(Command::TemplateCreate(TemplateCreate { id: id(1), wish }));
+    let spec = TemplateSpec { name: "t".to_owned(), public: true, coe: "swarm".to_owned(), ..TemplateSpec::default() };
+    world.done(Command::TemplateCreate(TemplateCreate { id: id(1), spec }));
     world.cluster(10, id(1));
     world.try_as(actor("p2"), cluster_create(11, id(1))).unwrap();
     world.cluster(12, id(1));
@@ -258,7 +258,7 @@ fn several_are_deleted_in_one_entry_and_what_may_not_be_is_passed_over() {
     assert_eq!((status(&world, 10), status(&world, 11)), (Status::DeleteInProgress, Status::CreateInProgress));
     assert_eq!(stored(&world, 10).operation, Some(id(60)));
     assert_eq!(stored(&world, 12).operation, Some(id(50)));
-    // Nobody deletes what he does not see.
+    // An invisible cluster cannot be deleted.
     let none = world.try_as(actor("p2"), Command::ClustersDelete(ClustersDelete { deletes })).unwrap();
     assert_eq!(none.number, 0);
 }

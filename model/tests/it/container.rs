@@ -1,12 +1,12 @@
-//! Containers: a queue of acts, one end for each.
+//! Containers: queued actions and their results.
 
 use model::{
     Class, Command,
     command::*,
-    container::{Container, ContainerStatus, ContainerWish, Volume, Wanted, query},
+    container::{Container, ContainerSpec, ContainerStatus, Volume, Wanted, query},
     operation::{self, Kind, State},
-    template::TemplateWish,
-    weight::TOGETHER_MAX,
+    template::TemplateSpec,
+    weight::MAX_CLUSTER_WEIGHT,
 };
 
 use crate::world::{World, act, actor, container_create, id};
@@ -65,7 +65,7 @@ fn a_deletion_overtakes_the_queue_and_is_one() {
     assert_eq!(again, done);
     let refusal = world.act(container, Kind::ContainerStart, 33).unwrap_err();
     assert_eq!(refusal.class(), Class::Conflict);
-    let update = ContainerUpdate { id: container, expected_revision: stored(&world).revision, wish: stored(&world).wish };
+    let update = ContainerUpdate { id: container, expected_revision: stored(&world).revision, spec: stored(&world).spec };
     assert_eq!(world.refused(Command::ContainerUpdate(update)).class(), Class::Conflict);
     world.end(id(31), epoch, State::Succeeded).unwrap();
     assert_eq!(query::by_id(&world.tables, container).unwrap(), None);
@@ -143,22 +143,22 @@ fn an_update_changes_the_record_only() {
     let (cluster, _) = world.ready();
     let container = world.container(cluster, 20);
     let present = stored(&world);
-    let wish = ContainerWish { name: "other".to_owned(), ..present.wish.clone() };
-    let update = ContainerUpdate { id: container, expected_revision: present.revision, wish };
+    let spec = ContainerSpec { name: "other".to_owned(), ..present.spec.clone() };
+    let update = ContainerUpdate { id: container, expected_revision: present.revision, spec };
     world.done(Command::ContainerUpdate(update.clone()));
-    assert_eq!(stored(&world).wish.name, "other");
+    assert_eq!(stored(&world).spec.name, "other");
     assert_eq!(world.refused(Command::ContainerUpdate(update)).class(), Class::Precondition);
     assert_eq!(open(&world), [Kind::ContainerCreate]);
 }
 
 /// A container with these volumes.
 fn having(number: u128, cluster: u128, volumes: Vec<Volume>) -> Command {
-    let wish = ContainerWish { name: "k".to_owned(), image: "i".to_owned(), volumes, ..ContainerWish::default() };
-    let create = ContainerCreate { id: id(number), cluster: id(cluster), wish, operation: id(1_000_000 + number), timeout_ms: 60_000 };
+    let spec = ContainerSpec { name: "k".to_owned(), image: "i".to_owned(), volumes, ..ContainerSpec::default() };
+    let create = ContainerCreate { id: id(number), cluster: id(cluster), spec, operation: id(1_000_000 + number), timeout_ms: 60_000 };
     Command::ContainerCreate(create)
 }
 
-/// A container that keeps something there.
+/// A container with a volume.
 fn keeping(number: u128, cluster: u128, mount_path: &str) -> Command {
     having(number, cluster, vec![Volume { mount_path: mount_path.to_owned(), ..Volume::default() }])
 }
@@ -170,35 +170,35 @@ fn volumes_are_checked_and_decided_when_their_container_is_made() {
     assert_eq!(world.refused(keeping(20, 10, "data")).code, "volumes-unfit");
     world.done(keeping(20, 10, "/data"));
     let present = stored(&world);
-    assert_eq!(present.wish.volumes.len(), 1);
-    let update = |wish| Command::ContainerUpdate(ContainerUpdate { id: id(20), expected_revision: present.revision, wish });
-    assert_eq!(world.refused(update(ContainerWish { volumes: Vec::new(), ..present.wish.clone() })).code, "volumes-fixed");
-    world.done(update(ContainerWish { name: "other".to_owned(), ..present.wish.clone() }));
-    assert_eq!(stored(&world).wish.volumes, present.wish.volumes);
+    assert_eq!(present.spec.volumes.len(), 1);
+    let update = |spec| Command::ContainerUpdate(ContainerUpdate { id: id(20), expected_revision: present.revision, spec });
+    assert_eq!(world.refused(update(ContainerSpec { volumes: Vec::new(), ..present.spec.clone() })).code, "volumes-fixed");
+    world.done(update(ContainerSpec { name: "other".to_owned(), ..present.spec.clone() }));
+    assert_eq!(stored(&world).spec.volumes, present.spec.volumes);
 }
 
 #[test]
 fn a_cluster_has_no_more_containers_than_one_entry_can_delete() {
     let mut world = World::new();
     let (cluster, _) = world.ready();
-    let nearly_half = usize::try_from(TOGETHER_MAX).unwrap() / 2 - 8192;
-    let wish = |name: &str, length: usize| ContainerWish {
+    let nearly_half = usize::try_from(MAX_CLUSTER_WEIGHT).unwrap() / 2 - 8192;
+    let spec = |name: &str, length: usize| ContainerSpec {
         name: name.to_owned(),
         image: "i".to_owned(),
         command: Some("x".repeat(length)),
-        ..ContainerWish::default()
+        ..ContainerSpec::default()
     };
     let create = |number: u128| {
         let (id, operation) = (id(number), id(1_000_000 + number));
-        Command::ContainerCreate(ContainerCreate { id, cluster, wish: wish("k", nearly_half), operation, timeout_ms: 60_000 })
+        Command::ContainerCreate(ContainerCreate { id, cluster, spec: spec("k", nearly_half), operation, timeout_ms: 60_000 })
     };
     world.done(create(20));
     world.done(create(21));
     assert_eq!(world.refused(create(22)).code, "cluster-full");
     let expected_revision = stored(&world).revision;
-    let update = |wish| Command::ContainerUpdate(ContainerUpdate { id: id(20), expected_revision, wish });
-    assert_eq!(world.refused(update(wish("k", 2 * nearly_half))).code, "cluster-full");
-    world.done(update(wish("other", nearly_half)));
+    let update = |spec| Command::ContainerUpdate(ContainerUpdate { id: id(20), expected_revision, spec });
+    assert_eq!(world.refused(update(spec("k", 2 * nearly_half))).code, "cluster-full");
+    world.done(update(spec("other", nearly_half)));
 }
 
 #[test]
@@ -207,8 +207,8 @@ fn the_template_says_who_keeps_the_volumes_and_one_is_lent_to_one_container() {
     for (number, driver) in [(1, "cinder"), (2, "rexray")] {
         let volume_driver = Some(driver.to_owned());
         let (name, image_id) = (driver.to_owned(), "i".to_owned());
-        let wish = TemplateWish { name, coe: "swarm".to_owned(), image_id, volume_driver, ..TemplateWish::default() };
-        world.done(Command::TemplateCreate(TemplateCreate { id: id(number), wish }));
+        let spec = TemplateSpec { name, coe: "swarm".to_owned(), image_id, volume_driver, ..TemplateSpec::default() };
+        world.done(Command::TemplateCreate(TemplateCreate { id: id(number), spec }));
         world.cluster(9 + number, id(number));
     }
     let sized = Volume { mount_path: "/data".to_owned(), size: Some(1), ..Volume::default() };
@@ -216,11 +216,11 @@ fn the_template_says_who_keeps_the_volumes_and_one_is_lent_to_one_container() {
     assert_eq!(world.refused(keeping(20, 10, "/data")).code, "volumes-unfit", "Cinder has to be told a size");
     assert_eq!(world.refused(having(20, 11, vec![given.clone()])).code, "volumes-unfit", "a plugin knows volumes by their names");
     world.done(having(20, 10, vec![sized.clone(), Volume { mount_path: "/lent".to_owned(), ..given.clone() }]));
-    assert!(stored(&world).wish.attaches());
+    assert!(stored(&world).spec.attaches());
     let refusal = world.refused(having(21, 10, vec![given]));
     assert_eq!((refusal.class(), refusal.code.as_str()), (Class::Conflict, "volume-lent"));
     world.done(having(22, 11, vec![sized]));
-    let plugins = query::by_id(&world.tables, id(22)).unwrap().unwrap().wish;
+    let plugins = query::by_id(&world.tables, id(22)).unwrap().unwrap().spec;
     assert_eq!((plugins.attaches(), plugins.volumes[0].driver.as_deref()), (false, Some("rexray")));
 }
 

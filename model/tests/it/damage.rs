@@ -1,8 +1,9 @@
-//! The checker finds what is wrong: every kind of damage, made by hand, gets a sentence.
+//! The invariant checker reports every kind of injected corruption.
 
 use model::{
     MemoryTables, Tables, View,
     cluster::{Cluster, Status},
+    cluster_secrets::Trustor,
     command::ClusterRotate,
     container::Container,
     event::Event,
@@ -10,10 +11,9 @@ use model::{
     member::Member,
     meta::Meta,
     nodegroup::NodeGroup,
-    operation::{Failure, Kind, Left, Operation, State, Step, TROUBLES, Trouble},
+    operation::{FailedAttempt, Failure, Kind, Leftover, MAX_FAILED_ATTEMPTS, Operation, State, Step},
     ownership::Ownership,
     record::{self, Record as _},
-    safe::Lender,
     sink::Sink,
     template::Template,
 };
@@ -60,8 +60,8 @@ fn every_damage_gets_a_sentence() {
     let alien = damaged(|tables| tables.put(b"zzz".to_vec(), Vec::new()));
     assert!(alien.contains("in no table"), "{alien}");
     let stranger = damaged(|tables| {
-        let value = tables.get(&record::whole_key(b'c', key)).unwrap().unwrap();
-        tables.put(record::whole_key(b'c', &[7; 16]), value.to_vec());
+        let value = tables.get(&record::full_key(b'c', key)).unwrap().unwrap();
+        tables.put(record::full_key(b'c', &[7; 16]), value.to_vec());
     });
     assert!(stranger.contains("has another key"), "{stranger}");
     let status = damaged(|tables| change(tables, key, |cluster: &mut Cluster| cluster.set_status(Status::UpdateInProgress)));
@@ -72,7 +72,7 @@ fn every_damage_gets_a_sentence() {
         let cluster: Cluster = record::get(tables, key).unwrap().unwrap();
         record::delete(tables, &cluster);
     });
-    for words in ["node group", "container", "has an owner and is gone", "does not know whether"] {
+    for words in ["node group", "container", "has an owner and is gone", "exactly when its cluster is deleted"] {
         assert!(gone.contains(words), "{words}: {gone}");
     }
     let group = damaged(|tables| {
@@ -91,14 +91,14 @@ fn every_damage_gets_a_sentence() {
         let template: Template = record::get(tables, id::<model::id::kind::Template>(1).bytes()).unwrap().unwrap();
         record::delete(tables, &template);
     });
-    assert!(template.contains("lost its template"), "{template}");
+    assert!(template.contains("refers to missing template"), "{template}");
     let owner = damaged(|tables| change(tables, key, |ownership: &mut Ownership| ownership.member = 9));
     assert!(owner.contains("is no member"), "{owner}");
     let unplaced = damaged(|tables| {
         let ownership: Ownership = record::get(tables, key).unwrap().unwrap();
         record::delete(tables, &ownership);
     });
-    assert!(unplaced.contains("neither among"), "{unplaced}");
+    assert!(unplaced.contains("has no ownership row"), "{unplaced}");
     let both = damaged(|tables| change(tables, operation.bytes(), |operation: &mut Operation| operation.ended_ms = Some(1)));
     assert!(both.contains("both open and ended"), "{both}");
     let waiting = damaged(|tables| {
@@ -118,7 +118,7 @@ fn every_damage_gets_a_sentence() {
 #[test]
 fn a_name_that_cannot_stand_in_a_key_gets_a_sentence() {
     let zero = damaged(|tables| {
-        change(tables, id::<model::id::kind::Template>(1).bytes(), |template: &mut Template| template.wish.name = "a\0b".to_owned());
+        change(tables, id::<model::id::kind::Template>(1).bytes(), |template: &mut Template| template.spec.name = "a\0b".to_owned());
     });
     assert!(zero.contains("zero byte in a text"), "{zero}");
 }
@@ -128,22 +128,22 @@ fn every_damage_of_an_operation_gets_a_sentence() {
     let operation = id::<model::id::kind::Operation>(1_000_020);
     type Change = fn(&mut Operation);
     let changes: [(&str, Change); 11] = [
-        ("is about something else", |operation| operation.set_kind(Kind::WorkloadCreate)),
-        ("a number without credentials", |operation| operation.credentials = 1),
+        ("has the wrong subject", |operation| operation.set_kind(Kind::WorkloadCreate)),
+        ("exactly when it is a rotation", |operation| operation.credentials = 1),
         ("works on node group", |operation| operation.group = Some(id(99))),
-        ("in progress for ever", |operation| operation.deadline_ms = 0),
-        ("is forced and no deletion", |operation| operation.force = true),
-        ("left something behind", |operation| operation.left.push(Left::default())),
-        ("does itself again", |operation| operation.retry_of = Some(operation.id)),
-        ("keeps a token", |operation| operation.lender = Some(Lender::default())),
+        ("has no deadline", |operation| operation.deadline_ms = 0),
+        ("is forced but is not a cluster deletion", |operation| operation.force = true),
+        ("has leftovers", |operation| operation.left.push(Leftover::default())),
+        ("is its own retry", |operation| operation.retry_of = Some(operation.id)),
+        ("must hold its trustor's token", |operation| operation.trustor = Some(Trustor::default())),
         ("succeeded and failed", |operation| {
             operation.set_state(State::Succeeded);
             operation.ended_ms = Some(1);
             operation.set_failure(Failure::Broken);
         }),
-        ("remembers too much", |operation| operation.steps.push(Step { retry_ms: 5, ..Step::default() })),
-        ("remembers too much", |operation| {
-            operation.steps.push(Step { troubles: vec![Trouble::default(); TROUBLES + 1], ..Step::default() });
+        ("has too many failed attempts, or a backoff", |operation| operation.steps.push(Step { retry_ms: 5, ..Step::default() })),
+        ("has too many failed attempts, or a backoff", |operation| {
+            operation.steps.push(Step { troubles: vec![FailedAttempt::default(); MAX_FAILED_ATTEMPTS + 1], ..Step::default() });
         }),
     ];
     for (words, damage) in changes {
@@ -157,20 +157,20 @@ fn damage_to_what_belongs_to_a_cluster_gets_a_sentence() {
     let cluster = id::<model::id::kind::Cluster>(10);
     let group = id::<model::id::kind::NodeGroup>(2_000_020);
     let going = damaged(|tables| change(tables, group.bytes(), |group: &mut NodeGroup| group.set_status(Status::DeleteFailed)));
-    assert!(going.contains("still wants machines"), "{going}");
+    assert!(going.contains("is marked for deletion but still has a size"), "{going}");
     let next = damaged(|tables| change(tables, cluster.bytes(), |cluster: &mut Cluster| cluster.next_template_id = Some(id(99))));
-    assert!(next.contains("lost its template"), "{next}");
+    assert!(next.contains("refers to missing template"), "{next}");
     let twice = damaged(|tables| {
         record::replace(tables, None, &Federation { id: id(5), serial: 1, members: vec![cluster, cluster], ..Federation::default() });
     });
-    assert!(twice.contains("twice"), "{twice}");
+    assert!(twice.contains("has duplicate or too many members"), "{twice}");
     let mut world = World::new();
     world.ready();
     world.done(model::Command::ClusterRotate(ClusterRotate { id: cluster, operation: id(50), ..ClusterRotate::default() }));
     let rotation = id::<model::id::kind::Operation>(50);
     change(&mut world.tables, rotation.bytes(), |operation: &mut Operation| operation.credentials = 9);
     let wrong = model::check::check(&world.tables).unwrap().join("; ");
-    assert!(wrong.contains("brings the credentials 9"), "{wrong}");
+    assert!(wrong.contains("has credentials number 9"), "{wrong}");
 }
 
 #[test]
@@ -192,5 +192,5 @@ fn damage_to_events_and_their_sinks_gets_a_sentence() {
     let low = damaged(&|tables| change(tables, b".", |meta: &mut Meta| meta.sinks_low = None));
     assert!(low.contains("the lowest cursor of the sinks is not"), "{low}");
     let behind = damaged(&|tables| change(tables, b"file", |sink: &mut Sink| sink.serial += 1));
-    assert!(behind.contains("sink file has"), "{behind}");
+    assert!(behind.contains("sink file lags by"), "{behind}");
 }

@@ -1,13 +1,13 @@
-//! What stands around every command: log time, damaged entries.
+//! Handling common to all commands: log time and corrupt entries.
 
 use model::{
-    Actor, Class, Command, Entry, Fault, MemoryTables, Proposal, apply, command::*, container::ContainerWish, federation::Federation,
-    keypair::KeyPairWish, meta, template::TemplateWish, workload::WorkloadWish,
+    Actor, Class, Command, Entry, Fault, MemoryTables, Proposal, apply, command::*, container::ContainerSpec, federation::Federation,
+    keypair::KeyPairSpec, meta, template::TemplateSpec, workload::WorkloadSpec,
 };
 use proptest::prelude::*;
 use prost::Message;
 
-use crate::world::{World, actor, cluster_wish, id, proposal};
+use crate::world::{World, actor, cluster_spec, id, proposal};
 
 #[test]
 fn log_time_never_goes_back() {
@@ -31,18 +31,18 @@ fn a_text_that_cannot_stand_in_a_key_is_refused() {
     let mut world = World::new();
     let (cluster, _) = world.ready();
     let (name, fine) = ("a\0b".to_owned(), "a".to_owned());
-    let mut create = cluster_wish(11, id(1));
-    create.wish.name.clone_from(&name);
-    let wish = ContainerWish { name: name.clone(), image: fine.clone(), ..ContainerWish::default() };
-    let container = ContainerCreate { id: id(20), cluster, wish, operation: id(30), timeout_ms: 0 };
-    let wish = KeyPairWish { name: Some(name.clone()), ..KeyPairWish::default() };
-    let pair = KeyPairCreate { id: id(20), cluster, wish, secrets: None };
+    let mut create = cluster_spec(11, id(1));
+    create.spec.name.clone_from(&name);
+    let spec = ContainerSpec { name: name.clone(), image: fine.clone(), ..ContainerSpec::default() };
+    let container = ContainerCreate { id: id(20), cluster, spec, operation: id(30), timeout_ms: 0 };
+    let spec = KeyPairSpec { name: Some(name.clone()), ..KeyPairSpec::default() };
+    let pair = KeyPairCreate { id: id(20), cluster, spec, secrets: None };
     let federation = Federation { id: id(20), name: name.clone(), host: cluster, ..Federation::default() };
     let workload = |namespace: &str, name: &str| {
-        let wish = WorkloadWish { namespace: namespace.to_owned(), name: name.to_owned(), ..WorkloadWish::default() };
-        Command::WorkloadCreate(WorkloadCreate { id: id(20), cluster, wish, operation: id(30), timeout_ms: 0 })
+        let spec = WorkloadSpec { namespace: namespace.to_owned(), name: name.to_owned(), ..WorkloadSpec::default() };
+        Command::WorkloadCreate(WorkloadCreate { id: id(20), cluster, spec, operation: id(30), timeout_ms: 0 })
     };
-    let template = |name: String| Command::TemplateCreate(TemplateCreate { id: id(2), wish: TemplateWish { name, ..Default::default() } });
+    let template = |name: String| Command::TemplateCreate(TemplateCreate { id: id(2), spec: TemplateSpec { name, ..Default::default() } });
     for command in [
         template(name.clone()),
         Command::ClusterCreate(create),

@@ -1,4 +1,4 @@
-//! The event log: who saw what, pages of whole entries, retention.
+//! The event log: visibility, pages of whole entries, retention.
 
 use model::{
     Actor, Command, Scope,
@@ -6,13 +6,13 @@ use model::{
     command::*,
     event::{Event, Verdict, query},
     operation::State,
-    template::TemplateWish,
+    template::TemplateSpec,
 };
 
 use crate::world::{World, actor, id};
 
 fn create(number: u128) -> Command {
-    Command::TemplateCreate(TemplateCreate { id: id(number), wish: TemplateWish { name: "t".to_owned(), ..TemplateWish::default() } })
+    Command::TemplateCreate(TemplateCreate { id: id(number), spec: TemplateSpec { name: "t".to_owned(), ..TemplateSpec::default() } })
 }
 
 #[test]
@@ -64,8 +64,8 @@ fn the_oldest_events_go_and_the_floor_says_so() {
     assert_eq!(page.first().unwrap().index, 1027);
 }
 
-fn story(world: &World, kind: &str, limit: usize, after: (u64, u32)) -> query::Story {
-    let wanted = query::Wanted { after, since_ms: 0, until_ms: u64::MAX, kind, limit, scope: Scope::All };
+fn story(world: &World, kind: &str, limit: usize, after: (u64, u32)) -> query::EventPage {
+    let wanted = query::EventFilter { after, since_ms: 0, until_ms: u64::MAX, kind, limit, scope: Scope::All };
     query::story(&world.tables, id(10), &wanted).unwrap()
 }
 
@@ -142,9 +142,9 @@ fn a_clusters_story_is_read_in_pages_and_by_kind() {
     assert!(operations.len() >= 2 && operations.iter().all(|event| event.object == "operation"));
     assert_eq!(story(&world, "operation.accepted", 99, (0, 0)).events.len(), 1);
     assert_eq!(story(&world, "", 99, (epoch, u32::MAX)).events.iter().map(|event| event.index).min(), Some(epoch + 1));
-    let none = query::Wanted { after: (0, 0), since_ms: 2_000, until_ms: 3_000, kind: "", limit: 9, scope: Scope::All };
+    let none = query::EventFilter { after: (0, 0), since_ms: 2_000, until_ms: 3_000, kind: "", limit: 9, scope: Scope::All };
     assert!(query::story(&world.tables, id(10), &none).unwrap().events.is_empty());
-    let foreign = query::Wanted { since_ms: 0, scope: Scope::Project("p2"), ..none };
+    let foreign = query::EventFilter { since_ms: 0, scope: Scope::Project("p2"), ..none };
     assert!(query::story(&world.tables, id(10), &foreign).unwrap().events.is_empty());
 }
 
@@ -155,7 +155,7 @@ fn health_that_nobody_looks_at_lapses_once_and_words_alone_are_no_event() {
     let look = |health: Health, word: &str| {
         let health_reason = [("api".to_owned(), word.to_owned())].into();
         let observed = Observed { health: Some(health.into()), health_reason, ..Observed::default() };
-        Command::Observe(Observe { sightings: vec![Sighting { cluster, epoch, observed: Some(observed), ..Sighting::default() }] })
+        Command::Observe(Observe { observations: vec![Observation { cluster, epoch, observed: Some(observed), ..Observation::default() }] })
     };
     let told = |world: &World| story(world, "cluster.observed", 99, (0, 0)).events;
     world.done(look(Health::Healthy, "ok"));

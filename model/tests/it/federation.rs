@@ -1,4 +1,4 @@
-//! Federations: who may belong to one, and that their status promises nothing.
+//! Federations: membership rules and status.
 
 use model::{
     Class, Command, Ident, Page, Refusal, Scope,
@@ -14,7 +14,7 @@ fn set(change: FederationChange, federation: Federation, expected_revision: u64)
     Command::FederationSet(FederationSet { federation, expected_revision, change: change.into() })
 }
 
-fn wish() -> Federation {
+fn spec() -> Federation {
     Federation { id: id(5), name: "f".to_owned(), host: id(10), ..Federation::default() }
 }
 
@@ -34,22 +34,22 @@ fn clusters_join_and_leave() {
     let mut world = World::new();
     world.ready();
     world.cluster(11, id(1));
-    let nowhere = Federation { host: id(99), ..wish() };
+    let nowhere = Federation { host: id(99), ..spec() };
     assert_eq!(world.refused(set(FederationChange::Create, nowhere, 0)).class(), Class::Missing);
-    world.done(set(FederationChange::Create, wish(), 0));
+    world.done(set(FederationChange::Create, spec(), 0));
     let made = stored(&world).unwrap();
     assert_eq!((made.serial, made.status(), made.project_id.as_str()), (1, Status::CreateFailed, "p1"));
-    assert_eq!(world.refused(set(FederationChange::Create, wish(), 0)).class(), Class::Conflict);
+    assert_eq!(world.refused(set(FederationChange::Create, spec(), 0)).class(), Class::Conflict);
     join(&mut world, &[11]).unwrap();
     assert_eq!(join(&mut world, &[11, 11]).unwrap_err().code, "member-exists");
     assert_eq!(join(&mut world, &[11, 12]).unwrap_err().code, "cluster-missing");
     assert_eq!((stored(&world).unwrap().status(), stored(&world).unwrap().members), (Status::UpdateFailed, vec![id(11)]));
-    assert_eq!(world.refused(set(FederationChange::Update, wish(), 1)).class(), Class::Precondition);
-    let foreign = world.refused_as(actor("p2"), set(FederationChange::Delete, wish(), 0));
+    assert_eq!(world.refused(set(FederationChange::Update, spec(), 1)).class(), Class::Precondition);
+    let foreign = world.refused_as(actor("p2"), set(FederationChange::Delete, spec(), 0));
     assert_eq!(foreign, (Class::Missing, "federation-missing".to_owned()));
     assert_eq!(query::list(&world.tables, Scope::Project("p1"), &Page::ALL).unwrap().len(), 1);
     assert_eq!(query::list(&world.tables, Scope::Project("p2"), &Page::ALL).unwrap(), []);
     assert!(query::find(&world.tables, Ident::Name("f"), Scope::All).unwrap().one().is_some());
-    world.done(set(FederationChange::Delete, wish(), 0));
+    world.done(set(FederationChange::Delete, spec(), 0));
     assert_eq!(stored(&world), None);
 }

@@ -1,24 +1,24 @@
-//! Encodings that are on disks already: these bytes must be read for ever. A test that fails here says that a format was changed.
+//! Stored encodings, which must stay readable forever. A failure here means that a format has changed.
 
 use model::{
     Actor, Command, Proposal,
     command::{Origin, TemplateCreate},
     record::{self, Index, Record},
-    template::{Template, TemplateWish},
+    template::{Template, TemplateSpec},
 };
 use prost::Message;
 
 use crate::world::id;
 
 fn template() -> Template {
-    let wish = TemplateWish {
+    let spec = TemplateSpec {
         name: "n".to_owned(),
         coe: "swarm".to_owned(),
         image_id: "i".to_owned(),
         docker_volume_size: Some(3),
         labels: [("a".to_owned(), "b".to_owned())].into(),
         public: true,
-        ..TemplateWish::default()
+        ..TemplateSpec::default()
     };
     Template {
         id: id(0x0102),
@@ -26,7 +26,7 @@ fn template() -> Template {
         revision: 300,
         project_id: "p".to_owned(),
         user_id: "u".to_owned(),
-        wish,
+        spec,
         created_ms: 1,
         updated_ms: None,
     }
@@ -68,7 +68,7 @@ fn a_proposal_of_the_first_version_is_read() {
         key: None,
         wall_ms: 1_000,
         min_version: 1,
-        command: Some(Command::TemplateCreate(TemplateCreate { id: id(0x0102), wish: template().wish })),
+        command: Some(Command::TemplateCreate(TemplateCreate { id: id(0x0102), spec: template().spec })),
     };
     assert_eq!(Proposal::decode(bytes(PROPOSAL).as_slice()).unwrap(), proposal);
     assert_eq!(hex(&proposal.encode_to_vec()), PROPOSAL);
@@ -77,6 +77,6 @@ fn a_proposal_of_the_first_version_is_read() {
 #[test]
 fn keys_stand_where_they_stood() {
     let template = template();
-    assert_eq!(hex(&record::whole_key(Template::TABLE, &template.key())), "7400000000000000000000000000000102");
+    assert_eq!(hex(&record::full_key(Template::TABLE, &template.key())), "7400000000000000000000000000000102");
     assert_eq!(hex(&record::index_prefix(Index::TemplateByProject, &record::text_serial_key("p", 7))), "780170000000000000000007");
 }

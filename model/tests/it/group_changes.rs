@@ -6,7 +6,7 @@ use model::{
     command::*,
     node::Node,
     nodegroup::{NodeGroup, queue::groups_in_effect},
-    operation::{LONGEST_MS, State, StepOutcome, held::Held},
+    operation::{LONGEST_MS, State, StepOutcome, blocked::Blocked},
 };
 
 use crate::{
@@ -107,8 +107,8 @@ fn a_node_is_named_in_any_of_magnums_ways_and_never_by_mistake() {
         ..machine(&format!("w{index}"))
     };
     let see = |bay: &mut Bay, nodes: Vec<Node>| {
-        let sighting = Sighting { cluster: id(10), epoch: bay.epoch, nodes, nodes_seen: true, ..Sighting::default() };
-        bay.world.done(Command::Observe(Observe { sightings: vec![sighting] }));
+        let observation = Observation { cluster: id(10), epoch: bay.epoch, nodes, nodes_seen: true, ..Observation::default() };
+        bay.world.done(Command::Observe(Observe { observations: vec![observation] }));
     };
     let mut bay = Bay::with(&[]);
     see(&mut bay, vec![node(0, 10), node(1, 11), machine("m1")]);
@@ -172,7 +172,7 @@ fn a_change_waits_for_another_operation_which_does_not_see_it() {
     rotate(&mut bay, 50);
     bay.resize(1, &["w0"], 0, 51).unwrap();
     create_gpu(&mut bay, 52);
-    assert_eq!((bay.held(52), bay.begin(52).unwrap_err().code.as_str()), (Some(Held::Queued), "operation-queued"));
+    assert_eq!((bay.held(52), bay.begin(52).unwrap_err().code.as_str()), (Some(Blocked::Queued), "operation-queued"));
     let in_effect = groups_in_effect(&bay.world.tables, &bay.cluster()).unwrap();
     assert_eq!((in_effect.iter().map(|group| group.node_count).collect::<Vec<_>>(), bay.group(WORKER).node_count), (vec![1, 2], 1));
     bay.world.end(id(50), bay.epoch, State::Succeeded).unwrap();

@@ -1,4 +1,4 @@
-//! Lists: every page in every order, and how much of the state one looks at.
+//! Lists: pagination in every order, and the number of rows that a page reads.
 
 use std::cell::Cell;
 
@@ -8,10 +8,10 @@ use model::{
     command::*,
     container,
     federation::{self, Federation},
-    keypair::{self, KeyPair, KeyPairWish},
+    keypair::{self, KeyPair, KeyPairSpec},
     record::{self, Record},
-    template::{self, Template, TemplateWish},
-    workload::{self, Workload, WorkloadKind, WorkloadWish},
+    template::{self, Template, TemplateSpec},
+    workload::{self, Workload, WorkloadKind, WorkloadSpec},
 };
 
 use crate::world::{PROJECT, World, actor, id};
@@ -19,7 +19,7 @@ use crate::world::{PROJECT, World, actor, id};
 /// Objects of the project, and of each of two others.
 const OBJECTS: u64 = 120;
 
-/// A state that counts the rows that are looked at.
+/// A view that counts the rows read.
 struct Counting<'a> {
     tables: &'a MemoryTables,
     looked: Cell<usize>,
@@ -38,7 +38,7 @@ impl View for Counting<'_> {
     }
 }
 
-/// Names that run against the order of creation, each of them twice, some the beginning of others.
+/// Names in reverse creation order; each occurs twice, and some are prefixes of others.
 fn name(number: u64) -> String {
     format!("{}{}", "n".repeat(usize::try_from(number % 3).unwrap() + 1), (OBJECTS - number) / 6)
 }
@@ -47,14 +47,14 @@ fn name(number: u64) -> String {
 fn templates() -> MemoryTables {
     let mut tables = MemoryTables::default();
     for serial in 1..=3 * OBJECTS {
-        let wish = TemplateWish { name: name(serial / 3), public: serial % 5 == 0, hidden: serial % 10 == 0, ..TemplateWish::default() };
+        let spec = TemplateSpec { name: name(serial / 3), public: serial % 5 == 0, hidden: serial % 10 == 0, ..TemplateSpec::default() };
         let project_id = format!("p{}", serial % 3);
-        record::put(&mut tables, &Template { id: id(serial.into()), serial, project_id, wish, ..Template::default() }).unwrap();
+        record::put(&mut tables, &Template { id: id(serial.into()), serial, project_id, spec, ..Template::default() }).unwrap();
     }
     tables
 }
 
-/// Walks a list in order of names, page by page; no page may look at more than `most` rows for each of its own, and one row besides.
+/// Pages through a list by name. A page may read at most `most` rows per item, plus one.
 fn walk<R: Record>(
     tables: &MemoryTables,
     (limit, descending, most): (usize, bool, usize),
@@ -75,7 +75,7 @@ fn walk<R: Record>(
     }
 }
 
-/// What a walk must come to: the same, sorted by hand.
+/// The expected result of paging, sorted directly.
 fn sorted<R: Record>(tables: &MemoryTables, place: impl Fn(&R) -> (String, u64), seen: impl Fn(&R) -> bool) -> Vec<(String, u64)> {
     let mut places: Vec<_> = record::all::<R>(tables).unwrap().iter().filter(|record| seen(record)).map(place).collect();
     places.sort();
@@ -85,7 +85,7 @@ fn sorted<R: Record>(tables: &MemoryTables, place: impl Fn(&R) -> (String, u64),
 #[test]
 fn templates_in_order_of_names_cost_a_page() {
     let tables = templates();
-    let place = |template: &Template| (template.wish.name.clone(), template.serial);
+    let place = |template: &Template| (template.spec.name.clone(), template.serial);
     for scope in [Scope::All, Scope::Project("p0"), Scope::Project("p1"), Scope::Project("nobody")] {
         let mut expected = sorted(&tables, place, |template: &Template| template::query::visible(template, scope));
         assert!(expected.len() > 20 && expected.windows(2).any(|pair| pair[0].0 == pair[1].0));
@@ -105,15 +105,15 @@ fn clusters_and_containers_in_order_of_names_cost_a_page() {
     let mut tables = MemoryTables::default();
     for serial in 1..=2 * OBJECTS {
         let (name, project_id) = (name(serial / 2), format!("p{}", serial % 2));
-        let wanted = cluster::ClusterWish { name: name.clone(), ..Default::default() };
+        let wanted = cluster::ClusterSpec { name: name.clone(), ..Default::default() };
         let made = cluster::Cluster { id: id(serial.into()), serial, project_id: project_id.clone(), wanted, ..Default::default() };
         record::put(&mut tables, &made).unwrap();
-        let wish = container::ContainerWish { name, ..Default::default() };
-        let made = container::Container { id: id(serial.into()), serial, project_id, wish, ..Default::default() };
+        let spec = container::ContainerSpec { name, ..Default::default() };
+        let made = container::Container { id: id(serial.into()), serial, project_id, spec, ..Default::default() };
         record::put(&mut tables, &made).unwrap();
     }
     let of_cluster = |cluster: &cluster::Cluster| (cluster.wanted.name.clone(), cluster.serial);
-    let of_container = |container: &container::Container| (container.wish.name.clone(), container.serial);
+    let of_container = |container: &container::Container| (container.spec.name.clone(), container.serial);
     for scope in [Scope::All, Scope::Project("p1")] {
         let clusters = sorted(&tables, of_cluster, |cluster: &cluster::Cluster| scope.sees(&cluster.project_id));
         let containers = sorted(&tables, of_container, |container: &container::Container| scope.sees(&container.project_id));
@@ -134,24 +134,24 @@ fn federations_key_pairs_and_workloads_in_order_of_names_cost_a_page() {
         let (name, project_id) = (name(serial / 2), format!("p{}", serial % 2));
         let made = Federation { id: id(serial.into()), serial, project_id: project_id.clone(), name: name.clone(), ..Default::default() };
         record::put(&mut tables, &made).unwrap();
-        let wish = KeyPairWish { name: (serial % 5 != 0).then(|| name.clone()), ..Default::default() };
-        let made = KeyPair { id: id(serial.into()), serial, project_id: project_id.clone(), wish, ..Default::default() };
+        let spec = KeyPairSpec { name: (serial % 5 != 0).then(|| name.clone()), ..Default::default() };
+        let made = KeyPair { id: id(serial.into()), serial, project_id: project_id.clone(), spec, ..Default::default() };
         record::put(&mut tables, &made).unwrap();
         let kind = if serial % 3 == 0 { WorkloadKind::Service } else { WorkloadKind::Pod };
-        let wish = WorkloadWish { kind: kind.into(), name, ..Default::default() };
-        let made = Workload { id: id(serial.into()), serial, project_id, wish, ..Default::default() };
+        let spec = WorkloadSpec { kind: kind.into(), name, ..Default::default() };
+        let made = Workload { id: id(serial.into()), serial, project_id, spec, ..Default::default() };
         record::put(&mut tables, &made).unwrap();
     }
     let of_federation = |federation: &Federation| (federation.name.clone(), federation.serial);
-    let of_pair = |pair: &KeyPair| (pair.wish.name.clone().unwrap_or_default(), pair.serial);
-    let of_workload = |workload: &Workload| (workload.wish.name.clone(), workload.serial);
+    let of_pair = |pair: &KeyPair| (pair.spec.name.clone().unwrap_or_default(), pair.serial);
+    let of_workload = |workload: &Workload| (workload.spec.name.clone(), workload.serial);
     for (scope, limit) in [(Scope::All, 1), (Scope::All, 9), (Scope::Project("p1"), 1), (Scope::Project("p1"), 1000)] {
         let list = |view: &Counting<'_>, page: &NamePage<'_>| federation::query::list_by_name(view, scope, page).unwrap();
         let expected = sorted(&tables, of_federation, |federation: &Federation| scope.sees(&federation.project_id));
         assert_eq!(walk(&tables, (limit, false, 2), of_federation, list), expected);
         for kind in [WorkloadKind::Pod, WorkloadKind::Service] {
             let list = |view: &Counting<'_>, page: &NamePage<'_>| workload::query::list_by_name(view, kind, scope, page).unwrap();
-            let seen = |workload: &Workload| workload.wish.kind() == kind && scope.sees(&workload.project_id);
+            let seen = |workload: &Workload| workload.spec.kind() == kind && scope.sees(&workload.project_id);
             let expected = sorted(&tables, of_workload, seen);
             assert!(expected.len() > 30);
             assert_eq!(walk(&tables, (limit, false, 2), of_workload, list), expected);
@@ -182,12 +182,12 @@ fn a_list_in_order_of_names_follows_a_change_of_name() {
     world.template(2, "swarm");
     let names = |world: &World, scope: Scope<'_>| -> Vec<String> {
         let page = NamePage { after: None, limit: 9, descending: false };
-        template::query::list_by_name(&world.tables, scope, &page).unwrap().into_iter().map(|template| template.wish.name).collect()
+        template::query::list_by_name(&world.tables, scope, &page).unwrap().into_iter().map(|template| template.spec.name).collect()
     };
     assert_eq!(names(&world, Scope::Project(PROJECT)), ["t1", "t2"]);
     let before = template::query::by_id(&world.tables, template).unwrap().unwrap();
-    let wish = TemplateWish { name: "z".to_owned(), public: true, ..before.wish };
-    world.done(Command::TemplateUpdate(TemplateUpdate { id: template, expected_revision: before.revision, wish }));
+    let spec = TemplateSpec { name: "z".to_owned(), public: true, ..before.spec };
+    world.done(Command::TemplateUpdate(TemplateUpdate { id: template, expected_revision: before.revision, spec }));
     for scope in [Scope::All, Scope::Project(PROJECT)] {
         assert_eq!(names(&world, scope), ["t2", "z"]);
     }

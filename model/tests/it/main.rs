@@ -1,7 +1,8 @@
-//! What the state does, command by command and at random.
+//! Tests of apply, by command and with random histories.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 mod cluster;
+mod cluster_secrets;
 mod container;
 mod damage;
 mod entry;
@@ -10,21 +11,21 @@ mod federation;
 mod format;
 mod golden;
 mod group_changes;
+mod idempotency;
 mod lists;
 mod member;
+mod message;
 mod node;
 mod nodegroup;
 mod operation;
 mod ownership;
 mod quota;
 mod random;
-mod remember;
+mod recovery;
 mod reseal;
 mod rolling;
-mod safe;
 mod sink;
 mod template;
 mod trust;
-mod ways_on;
 mod workload;
 mod world;

@@ -32,8 +32,8 @@ fn a_row_is_made_changed_and_removed() {
 fn a_machine_of_a_cluster_is_its_owners() {
     let mut world = World::new();
     let (cluster, epoch) = world.ready();
-    let seen = Sighting { cluster, epoch, nodes: vec![row("virt")], nodes_seen: true, ..Sighting::default() };
-    world.done(Command::Observe(Observe { sightings: vec![seen] }));
+    let seen = Observation { cluster, epoch, nodes: vec![row("virt")], nodes_seen: true, ..Observation::default() };
+    world.done(Command::Observe(Observe { observations: vec![seen] }));
     assert_eq!(world.refused(Command::NodeDelete(NodeDelete { id: id(5), expected_revision: 0 })).class(), Class::Conflict);
     assert_eq!(query::list(&world.tables, Scope::Project("p1"), &Page::ALL).unwrap().len(), 1);
 }

@@ -1,4 +1,4 @@
-//! Node groups beside the default ones: what they may be, work on several at once, machines that go with their group.
+//! Additional node groups: validation, concurrent changes, and deletion with their nodes.
 
 use model::{
     Class, Command, Done, Refusal,
@@ -17,7 +17,7 @@ struct Groups {
     epoch: u64,
 }
 
-fn wish(number: u128, name: &str) -> NodeGroup {
+fn spec(number: u128, name: &str) -> NodeGroup {
     let role = "worker".to_owned();
     NodeGroup { id: id(number), cluster: id(10), name: name.to_owned(), role, node_count: 2, ..NodeGroup::default() }
 }
@@ -63,7 +63,7 @@ impl Groups {
         cluster::query::by_id(&self.world.tables, id(10)).unwrap().unwrap().status()
     }
 
-    /// The owner sees machines: their numbers, which end their addresses, and groups.
+    /// Reports nodes by number (the end of their address) and group.
     fn see(&mut self, machines: &[(u128, &str)]) {
         let node = |(number, group): &(u128, &str)| Node {
             id: NodeId::new(uuid::Uuid::from_u128(*number)),
@@ -75,8 +75,8 @@ impl Groups {
         let nodes = machines.iter().map(node).collect();
         let node_addresses = machines.iter().map(|(number, _)| format!("10.0.0.{number}")).collect();
         let observed = Some(Observed { node_addresses, ..Observed::default() });
-        let sighting = Sighting { cluster: id(10), epoch: self.epoch, observed, nodes, nodes_seen: true, ..Sighting::default() };
-        self.world.done(Command::Observe(Observe { sightings: vec![sighting] }));
+        let observation = Observation { cluster: id(10), epoch: self.epoch, observed, nodes, nodes_seen: true, ..Observation::default() };
+        self.world.done(Command::Observe(Observe { observations: vec![observation] }));
     }
 
     fn waiting(&self, operation: u128) -> Vec<String> {
@@ -88,7 +88,7 @@ impl Groups {
 #[test]
 fn a_group_is_made_changed_and_removed() {
     let mut groups = Groups::new();
-    let made = groups.make(wish(20, "gpu"), 50).unwrap();
+    let made = groups.make(spec(20, "gpu"), 50).unwrap();
     assert_eq!((made.object, made.number), (id::<model::id::kind::NodeGroup>(20).bytes().to_vec(), 3));
     assert_eq!((groups.group(20).status(), groups.status()), (Status::CreateInProgress, Status::UpdateInProgress));
     assert_eq!((groups.operation(50).kind(), groups.operation(50).group), (Kind::NodeGroupCreate, Some(id(20))));
@@ -119,12 +119,12 @@ fn a_group_is_made_changed_and_removed() {
 fn what_makes_no_sense_is_refused() {
     let mut groups = Groups::new();
     for (wrong, class) in [
-        (NodeGroup { role: "master".to_owned(), ..wish(20, "m") }, Class::Invalid),
-        (wish(20, "default-worker"), Class::Conflict),
-        (NodeGroup { min_node_count: 3, ..wish(20, "g") }, Class::Conflict),
-        (NodeGroup { max_node_count: Some(1), ..wish(20, "g") }, Class::Conflict),
-        (NodeGroup { cluster: id(11), ..wish(20, "g") }, Class::Missing),
-        (wish(2_000_020, "g"), Class::Conflict),
+        (NodeGroup { role: "master".to_owned(), ..spec(20, "m") }, Class::Invalid),
+        (spec(20, "default-worker"), Class::Conflict),
+        (NodeGroup { min_node_count: 3, ..spec(20, "g") }, Class::Conflict),
+        (NodeGroup { max_node_count: Some(1), ..spec(20, "g") }, Class::Conflict),
+        (NodeGroup { cluster: id(11), ..spec(20, "g") }, Class::Missing),
+        (spec(2_000_020, "g"), Class::Conflict),
     ] {
         assert_eq!(groups.make(wrong.clone(), 50).unwrap_err().class(), class, "{wrong:?}");
     }
@@ -132,7 +132,7 @@ fn what_makes_no_sense_is_refused() {
     let foreign = NodeGroupDelete { id: id(2_000_020), expected_revision: 0, operation: id(50) };
     let refused = groups.world.refused_as(actor("p2"), Command::NodeGroupDelete(foreign));
     assert_eq!(refused, (Class::Missing, "nodegroup-missing".to_owned()));
-    let zero = NodeGroup { max_node_count: Some(0), ..wish(20, "g") };
+    let zero = NodeGroup { max_node_count: Some(0), ..spec(20, "g") };
     groups.make(zero, 50).unwrap();
     let group = NodeGroup { min_node_count: 1, ..groups.group(20) };
     assert_eq!(groups.change(group, 51).unwrap_err().code, "nodegroup-not-idle");
@@ -141,8 +141,8 @@ fn what_makes_no_sense_is_refused() {
 #[test]
 fn work_on_several_groups_is_led_to_one_end() {
     let mut groups = Groups::new();
-    groups.make(wish(20, "a"), 50).unwrap();
-    groups.make(wish(21, "b"), 51).unwrap();
+    groups.make(spec(20, "a"), 50).unwrap();
+    groups.make(spec(21, "b"), 51).unwrap();
     let default = NodeGroup { max_node_count: Some(9), ..groups.group(2_000_020) };
     groups.change(default, 52).unwrap();
     assert_eq!((groups.operation(50).state(), groups.operation(51).state()), (State::Superseded, State::Superseded));
@@ -154,12 +154,12 @@ fn work_on_several_groups_is_led_to_one_end() {
 #[test]
 fn machines_go_with_their_group_whoever_goes_on_with_it() {
     let mut groups = Groups::new();
-    groups.make(wish(20, "a"), 50).unwrap();
+    groups.make(spec(20, "a"), 50).unwrap();
     groups.end(50, State::Succeeded);
     groups.see(&[(1, "a"), (2, "default-worker"), (3, "a")]);
     groups.remove(20, 51).unwrap();
     assert_eq!(groups.waiting(51), ["e1", "e3"]);
-    groups.make(wish(21, "b"), 52).unwrap();
+    groups.make(spec(21, "b"), 52).unwrap();
     assert_eq!(groups.waiting(52), ["e1", "e3"]);
     groups.end(52, State::Failed);
     let statuses = [20, 21].map(|number| groups.group(number).status());
@@ -176,7 +176,7 @@ fn machines_go_with_their_group_whoever_goes_on_with_it() {
 #[test]
 fn an_address_stands_with_the_group_of_its_machine_alone() {
     let mut groups = Groups::new();
-    groups.make(wish(20, "gpu"), 50).unwrap();
+    groups.make(spec(20, "gpu"), 50).unwrap();
     groups.see(&[(1, "default-worker"), (2, "gpu"), (3, "default-worker")]);
     assert_eq!(groups.group(2_000_020).node_addresses, ["10.0.0.1", "10.0.0.3"]);
 }
@@ -190,7 +190,7 @@ fn a_cluster_takes_its_groups_along_and_credentials_are_counted() {
     groups.end(50, State::Succeeded);
     let cluster = cluster::query::by_id(&groups.world.tables, id(10)).unwrap().unwrap();
     assert_eq!((cluster.credentials, cluster.status()), (1, Status::UpdateComplete));
-    groups.make(wish(20, "a"), 51).unwrap();
+    groups.make(spec(20, "a"), 51).unwrap();
     groups.world.done(Command::ClusterDelete(ClusterDelete { id: id(10), operation: id(52), ..ClusterDelete::default() }));
     groups.end(52, State::Succeeded);
     assert_eq!(groups.find(20), None);

@@ -1,4 +1,4 @@
-//! Steps, ends, sightings, deadlines: what owners report and what time does.
+//! Operations: steps, final states, observations and deadlines.
 
 use model::{
     Class, Command,
@@ -7,7 +7,7 @@ use model::{
     container::{self, ContainerStatus},
     id::*,
     node::{self, Node},
-    operation::{Failure, Kind, Operation, State, StepOutcome, TROUBLES, query},
+    operation::{Failure, Kind, MAX_FAILED_ATTEMPTS, Operation, State, StepOutcome, query},
 };
 
 use crate::world::{World, id};
@@ -65,7 +65,7 @@ fn an_old_epoch_reports_nothing() {
     world.done(begin(id(CREATE), old));
     let other = world.join(1);
     let new = world.assign(id(10), other, 1, old);
-    let seen = Sighting { cluster: id(10), epoch: old, observed: Some(Observed::default()), ..Sighting::default() };
+    let seen = Observation { cluster: id(10), epoch: old, observed: Some(Observed::default()), ..Observation::default() };
     let end = OperationEnd { operation: id(CREATE), epoch: old, state: State::Succeeded.into(), ..OperationEnd::default() };
     for command in [
         begin(id(CREATE), old),
@@ -75,7 +75,7 @@ fn an_old_epoch_reports_nothing() {
     ] {
         assert_eq!(world.refused(command).class(), Class::Stale);
     }
-    assert_eq!(world.done(Command::Observe(Observe { sightings: vec![seen] })).number, 0);
+    assert_eq!(world.done(Command::Observe(Observe { observations: vec![seen] })).number, 0);
     world.done(Command::StepEnd(step_end(id(CREATE), new)));
     world.done(Command::Release(Release { cluster: id(10), epoch: new, reason: 0 }));
     assert_eq!(world.refused(begin(id(CREATE), new)).class(), Class::Stale, "a released epoch is over");
@@ -88,7 +88,7 @@ fn reports_without_sense_are_refused() {
     assert_eq!(world.refused(Command::StepEnd(step_end(id(CREATE), epoch))).code, "step-missing");
     world.done(begin(id(CREATE), epoch));
     let good = step_end(id(CREATE), epoch);
-    let foreign = Sighting { cluster: id(11), epoch, ..Sighting::default() };
+    let foreign = Observation { cluster: id(11), epoch, ..Observation::default() };
     for bad in [
         StepEnd { outcome: StepOutcome::Begun.into(), ..good.clone() },
         StepEnd { outcome: 99, ..good.clone() },
@@ -111,8 +111,8 @@ fn a_report_brings_what_was_seen() {
     let (cluster, epoch) = world.ready();
     world.container(cluster, 20);
     world.done(begin(id(1_000_020), epoch));
-    let seen = ContainerSighting { id: id(20), status: ContainerStatus::Paused.into(), reason: None, engine_id: Some("e".to_owned()) };
-    let seen = Sighting { cluster, epoch, containers: vec![seen], ..Sighting::default() };
+    let seen = ContainerObservation { id: id(20), status: ContainerStatus::Paused.into(), reason: None, engine_id: Some("e".to_owned()) };
+    let seen = Observation { cluster, epoch, containers: vec![seen], ..Observation::default() };
     let end = StepEnd { seen: Some(seen), ends: Some(State::Succeeded.into()), ..step_end(id(1_000_020), epoch) };
     world.done(Command::StepEnd(end));
     let container = container::query::by_id(&world.tables, id(20)).unwrap().unwrap();
@@ -125,8 +125,8 @@ fn sightings_write_only_what_is_different() {
     let (cluster, epoch) = world.ready();
     let observed = Observed { api_address: Some("tcp://h".to_owned()), node_addresses: vec!["n".to_owned()], ..Observed::default() };
     let machine = Node { id: id(40), name: Some("host".to_owned()), ..Node::default() };
-    let seen = Sighting { cluster, epoch, observed: Some(observed), nodes: vec![machine], nodes_seen: true, ..Sighting::default() };
-    let observe = |seen: &Sighting| Command::Observe(Observe { sightings: vec![seen.clone()] });
+    let seen = Observation { cluster, epoch, observed: Some(observed), nodes: vec![machine], nodes_seen: true, ..Observation::default() };
+    let observe = |seen: &Observation| Command::Observe(Observe { observations: vec![seen.clone()] });
     assert_eq!(world.done(observe(&seen)).number, 1);
     let before = (cluster::query::by_id(&world.tables, cluster).unwrap(), node::query::of_cluster(&world.tables, cluster).unwrap());
     assert_eq!(before.1.iter().map(|node| (node.serial, node.project_id.as_str())).collect::<Vec<_>>(), [(1, "p1")]);
@@ -138,7 +138,7 @@ fn sightings_write_only_what_is_different() {
     let report = HealthReport { health: Some(Health::Healthy.into()), ..HealthReport::default() };
     world.done(Command::ClusterUpdate(ClusterUpdate { id: cluster, health: Some(report), ..ClusterUpdate::default() }));
     assert_eq!(world.done(observe(&seen)).number, 0, "an owner that did not look at the health leaves it alone");
-    assert_eq!(world.done(observe(&Sighting { nodes: vec![], ..seen })).number, 1);
+    assert_eq!(world.done(observe(&Observation { nodes: vec![], ..seen })).number, 1);
     assert!(node::query::of_cluster(&world.tables, cluster).unwrap().is_empty());
 }
 
@@ -160,8 +160,8 @@ fn what_went_wrong_is_kept_with_its_words_in_a_bounded_number() {
     let present = operation(&world, CREATE);
     assert_eq!((present.attempts(), present.retry_ms()), (10, world.at_ms + 500), "nobody begins before");
     let step = present.steps.first().unwrap();
-    assert_eq!((step.troubles.len(), step.troubles.first().unwrap().attempt), (TROUBLES, 3));
-    let last = present.last_trouble().unwrap();
+    assert_eq!((step.troubles.len(), step.troubles.first().unwrap().attempt), (MAX_FAILED_ATTEMPTS, 3));
+    let last = present.last_failed_attempt().unwrap();
     assert_eq!((last.failure(), last.reason.as_str(), last.epoch), (Failure::Busy, "no 10", epoch));
     world.wait(600_000);
     world.done(Command::Expire(Expire { limit: 10 }));

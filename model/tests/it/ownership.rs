@@ -1,4 +1,4 @@
-//! Who owns what: epochs, skipped assignments, releases, members that go.
+//! Ownership: epochs, skipped assignments, releases and removed members.
 
 use model::{
     Change, Command, MemberId,
@@ -92,7 +92,7 @@ fn a_removed_members_clusters_lose_their_owner() {
 fn what_a_deposed_leader_planned_is_skipped() {
     let mut world = two_clusters();
     let assignment = Assignment { cluster: id(10), member: 1, incarnation: 1, expected_epoch: 0, reason: 0 };
-    // The entries of this world stand in term 1.
+    // All entries of this world have term 1.
     let late = Command::Assign(Assign { assignments: vec![assignment.clone()], term: 2 });
     assert_eq!(world.done(late).number, 0);
     assert_eq!(world.done(Command::Assign(Assign { assignments: vec![assignment], term: 1 })).number, 1);
@@ -125,17 +125,17 @@ fn a_pin_names_what_is_there() {
 #[test]
 fn a_wish_for_balance_stands_until_it_is_fulfilled_or_replaced() {
     let mut world = two_clusters();
-    let wish = |world: &World| model::meta::Meta::read(&world.tables).unwrap().balance_wish;
+    let spec = |world: &World| model::meta::Meta::read(&world.tables).unwrap().balance_spec;
     let balance = |fulfilled| Command::Balance(Balance { fulfilled });
     let first = world.done(balance(0)).number;
-    assert_eq!((wish(&world), first), (world.index, world.index));
+    assert_eq!((spec(&world), first), (world.index, world.index));
     assert_eq!(world.changes, [Change::Balance]);
     let second = world.done(balance(0)).number;
     world.done(balance(first));
-    assert_eq!(wish(&world), second, "the wish that was fulfilled is not the one that stands");
+    assert_eq!(spec(&world), second, "the wish that was fulfilled is not the one that stands");
     assert!(world.changes.is_empty());
     world.done(balance(second));
-    assert_eq!((wish(&world), world.changes.clone()), (0, vec![Change::Balance]));
+    assert_eq!((spec(&world), world.changes.clone()), (0, vec![Change::Balance]));
     world.done(balance(second));
     assert!(world.changes.is_empty());
 }

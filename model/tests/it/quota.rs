@@ -9,10 +9,10 @@ use model::{
     operation::State,
     quota::{Quota, Resource, query},
     record,
-    workload::{WorkloadKind, WorkloadWish},
+    workload::{WorkloadKind, WorkloadSpec},
 };
 
-use crate::world::{World, actor, cluster_wish, container_create, id};
+use crate::world::{World, actor, cluster_spec, container_create, id};
 
 fn set(hard_limit: u32, create: Option<bool>) -> Command {
     Command::QuotaSet(QuotaSet { project_id: "p1".to_owned(), resource: "Cluster".to_owned(), hard_limit, create })
@@ -60,7 +60,7 @@ fn a_quota_is_never_passed_and_a_deletion_makes_room() {
     let mut world = World::new();
     let member = world.join(1);
     let template = world.template(1, "swarm");
-    let create = |number| Command::ClusterCreate(ClusterCreate { default_quota: 20, ..cluster_wish(number, template) });
+    let create = |number| Command::ClusterCreate(ClusterCreate { default_quota: 20, ..cluster_spec(number, template) });
     let mut refused = 0;
     for number in 100..300 {
         match world.ask(create(number)) {
@@ -93,11 +93,11 @@ fn with_cluster(mut world: World) -> (World, u64) {
 fn create(resource: Resource, number: u128) -> Command {
     let (cluster, name, operation) = (id(10), format!("n{number}"), id(1_000_000 + number));
     let workload = |kind: WorkloadKind| {
-        let wish = WorkloadWish { kind: kind.into(), namespace: "default".to_owned(), name: name.clone(), ..WorkloadWish::default() };
-        Command::WorkloadCreate(WorkloadCreate { id: id(number), cluster, wish, operation, timeout_ms: 60_000 })
+        let spec = WorkloadSpec { kind: kind.into(), namespace: "default".to_owned(), name: name.clone(), ..WorkloadSpec::default() };
+        Command::WorkloadCreate(WorkloadCreate { id: id(number), cluster, spec, operation, timeout_ms: 60_000 })
     };
     match resource {
-        Resource::Cluster => Command::ClusterCreate(cluster_wish(number, id(1))),
+        Resource::Cluster => Command::ClusterCreate(cluster_spec(number, id(1))),
         Resource::ClusterTemplate => Command::TemplateCreate(TemplateCreate { id: id(number), ..TemplateCreate::default() }),
         Resource::NodeGroup => {
             let group = NodeGroup { id: id(number), cluster, name, role: "worker".to_owned(), ..NodeGroup::default() };

@@ -1,33 +1,32 @@
-//! Whatever members propose, in whatever order: two states that apply the same entries are the same, every state passes the checker, a
-//! refusal changes nothing, and a retry changes nothing.
+//! Property tests on random histories: replicas stay identical, invariants hold, and neither a refusal nor a retry changes anything.
 
 use model::{
     Actor, Command, Entry, IdempotencyKey, MemberId, MemoryTables, Origin, Proposal, apply,
     cluster::{Health, Observed},
+    cluster_secrets::{Encrypted, Purpose, Secrets},
     command::*,
-    container::ContainerWish,
+    container::ContainerSpec,
     federation::Federation,
     id::{Id, NodeGroupId, NodeId, OperationId, TemplateId},
-    keypair::KeyPairWish,
+    keypair::KeyPairSpec,
     member::Member,
     node::Node,
     nodegroup::NodeGroup,
-    operation::{Left, Operation, State},
-    safe::{Purpose, Sealed, Secrets},
-    template::TemplateWish,
-    workload::WorkloadWish,
+    operation::{Leftover, Operation, State},
+    template::TemplateSpec,
+    workload::WorkloadSpec,
 };
 use proptest::prelude::*;
 use prost::Message;
 
-use crate::world::{cluster_wish, id, lender, objects, only_key, secrets};
+use crate::world::{cluster_spec, id, objects, only_key, secrets, trustor};
 
-/// Few ids, so that commands meet the same objects.
+/// Few IDs, so that commands hit the same objects.
 fn some<K: 'static>() -> impl Strategy<Value = Id<K>> {
     (1_u128..5).prop_map(id)
 }
 
-/// Mostly the operations that are there, now and then a new one.
+/// Usually an existing operation, sometimes a new one.
 fn operation() -> impl Strategy<Value = u128> {
     prop_oneof![(1_u128..40), (1_000_001_u128..1_000_005)]
 }
@@ -41,15 +40,15 @@ fn present() -> impl Strategy<Value = u64> {
     prop_oneof![6 => Just(0), 1 => 1_u64..40]
 }
 
-fn template_wish() -> impl Strategy<Value = TemplateWish> {
+fn template_spec() -> impl Strategy<Value = TemplateSpec> {
     ("[ab]", prop_oneof![4 => Just("swarm"), 1 => Just("mesos"), 2 => Just("kubernetes")], any::<bool>(), any::<bool>()).prop_map(
-        |(name, coe, public, hidden)| TemplateWish {
+        |(name, coe, public, hidden)| TemplateSpec {
             name,
             coe: coe.to_owned(),
             image_id: "i".to_owned(),
             public,
             hidden: hidden && public,
-            ..TemplateWish::default()
+            ..TemplateSpec::default()
         },
     )
 }
@@ -59,7 +58,7 @@ fn member() -> impl Strategy<Value = Member> {
         .prop_map(|(number, incarnation, version_max)| Member { number, incarnation, version_max, ..Member::default() })
 }
 
-/// A machine of a default group, or of none; perhaps not ready.
+/// A node of a default group or of none, possibly unready.
 fn machine() -> impl Strategy<Value = Node> {
     let group = prop_oneof![4 => Just(Some("default-worker")), 1 => Just(Some("default-master")), 2 => Just(Some("a")), 1 => Just(None)];
     (some(), group, prop_oneof![2 => Just(false), 1 => Just(true)]).prop_map(|(id, group, not_ready)| Node {
@@ -73,7 +72,7 @@ fn machine() -> impl Strategy<Value = Node> {
     })
 }
 
-fn sighting() -> impl Strategy<Value = Sighting> {
+fn observation() -> impl Strategy<Value = Observation> {
     let observed = proptest::option::of(("[xy]", proptest::option::of(0_i32..3)).prop_map(|(address, health)| Observed {
         api_address: Some(address.clone()),
         node_addresses: vec![address],
@@ -81,7 +80,7 @@ fn sighting() -> impl Strategy<Value = Sighting> {
         ..Observed::default()
     }));
     let containers = proptest::collection::vec(
-        (some(), 0_i32..6, proptest::option::of("[xy]")).prop_map(|(id, status, engine_id)| ContainerSighting {
+        (some(), 0_i32..6, proptest::option::of("[xy]")).prop_map(|(id, status, engine_id)| ContainerObservation {
             id,
             status,
             reason: None,
@@ -93,10 +92,10 @@ fn sighting() -> impl Strategy<Value = Sighting> {
     (some(), present(), observed, containers, nodes, any::<bool>()).prop_map(|(cluster, epoch, observed, containers, nodes, nodes_seen)| {
         let workloads = containers.iter().map(|seen| {
             let engine_id = seen.engine_id.clone();
-            WorkloadSighting { id: id(seen.id.uuid().as_u128()), status: seen.status, engine_id, ..WorkloadSighting::default() }
+            WorkloadObservation { id: id(seen.id.uuid().as_u128()), status: seen.status, engine_id, ..WorkloadObservation::default() }
         });
         let workloads = workloads.collect();
-        Sighting { cluster, epoch, observed, containers, nodes, nodes_seen, workloads }
+        Observation { cluster, epoch, observed, containers, nodes, nodes_seen, workloads }
     })
 }
 
@@ -121,9 +120,9 @@ fn members() -> impl Strategy<Value = Command> {
 
 fn templates() -> impl Strategy<Value = Command> {
     prop_oneof![
-        4 => (some(), template_wish()).prop_map(|(id, wish)| Command::TemplateCreate(TemplateCreate { id, wish })),
-        2 => (some(), present(), template_wish()).prop_map(|(id, expected_revision, wish)| {
-            Command::TemplateUpdate(TemplateUpdate { id, expected_revision, wish })
+        4 => (some(), template_spec()).prop_map(|(id, spec)| Command::TemplateCreate(TemplateCreate { id, spec })),
+        2 => (some(), present(), template_spec()).prop_map(|(id, expected_revision, spec)| {
+            Command::TemplateUpdate(TemplateUpdate { id, expected_revision, spec })
         }),
         1 => (some(), expected()).prop_map(|(id, expected_revision)| Command::TemplateDelete(TemplateDelete { id, expected_revision })),
         1 => (some(), "[vb]").prop_map(|(id, kind)| Command::NodeCreate(NodeCreate { node: Node { id, kind: Some(kind), ..Node::default() } })),
@@ -138,11 +137,11 @@ fn templates() -> impl Strategy<Value = Command> {
     ]
 }
 
-/// A cluster whose machines are replaced as soon as they fail.
+/// A cluster that heals failed nodes without delay.
 fn healing(number: u128, template: TemplateId, secrets: Option<Secrets>) -> Command {
-    let mut create = cluster_wish(number, template);
+    let mut create = cluster_spec(number, template);
     create.secrets = secrets;
-    create.wish.labels =
+    create.spec.labels =
         [("auto_healing_enabled", "true"), ("auto_healing_after", "0")].map(|(key, value)| (key.to_owned(), value.to_owned())).into();
     Command::ClusterCreate(create)
 }
@@ -152,7 +151,7 @@ fn group() -> impl Strategy<Value = Option<NodeGroupId>> {
     proptest::option::weighted(0.3, (2_000_002_u128..2_000_008).prop_map(id))
 }
 
-/// Work on machines.
+/// Rolling operations.
 fn rolling() -> impl Strategy<Value = Command> {
     prop_oneof![
         3 => (some(), group(), 0_u32..4, 0_u32..3, proptest::option::of(some()), operation()).prop_map(|(cluster, group, node_count, max_batch_size, named, operation)| {
@@ -166,7 +165,7 @@ fn rolling() -> impl Strategy<Value = Command> {
         1 => (some(), expected(), operation()).prop_map(|(cluster, expected_revision, operation)| {
             Command::ClusterRotate(ClusterRotate { id: cluster, expected_revision, operation: id(operation), secrets: None })
         }),
-        2 => (some(), sealed(), operation()).prop_map(|(cluster, secrets, operation)| {
+        2 => (some(), encrypted(), operation()).prop_map(|(cluster, secrets, operation)| {
             Command::ClusterRotate(ClusterRotate { id: cluster, expected_revision: 0, operation: id(operation), secrets: Some(secrets) })
         }),
         3 => (some(), present(), some(), operation()).prop_map(|(cluster, epoch, node, operation)| {
@@ -176,40 +175,40 @@ fn rolling() -> impl Strategy<Value = Command> {
     ]
 }
 
-/// Mostly under the data key that everybody has, and complete; half of them lend a trust.
-fn sealed() -> impl Strategy<Value = Secrets> {
+/// Usually complete and under the common data key; half have a trustor.
+fn encrypted() -> impl Strategy<Value = Secrets> {
     let by = prop_oneof![8 => Just("k"), 1 => Just("l")];
     let authorities = prop_oneof![5 => Just(3_usize), 4 => Just(1), 1 => 0_usize..3];
     (by, prop_oneof![5 => Just(1_u8), 1 => Just(2)], 0_u8..9, authorities, any::<bool>()).prop_map(
-        |(by, data_key, mark, authorities, lends)| {
+        |(by, data_key, mark, authorities, delegates)| {
             let mut secrets = secrets(by, data_key, mark);
             secrets.authorities.truncate(authorities);
-            secrets.lender = lends.then(|| lender(mark));
+            secrets.trustor = delegates.then(|| trustor(mark));
             secrets
         },
     )
 }
 
-/// The same without authorities.
+/// Secrets without CAs.
 fn bare() -> impl Strategy<Value = Option<Secrets>> {
-    proptest::option::of(sealed().prop_map(|secrets| Secrets { authorities: Vec::new(), ..secrets }))
+    proptest::option::of(encrypted().prop_map(|secrets| Secrets { authorities: Vec::new(), ..secrets }))
 }
 
 fn key_pairs() -> impl Strategy<Value = Command> {
     prop_oneof![
         3 => (some(), some(), bare(), any::<bool>()).prop_map(|(id, cluster, secrets, private)| {
-            let private_key = private.then(|| Sealed { bytes: vec![1] });
-            let wish = KeyPairWish { name: Some("n".to_owned()), private_key, ..KeyPairWish::default() };
-            Command::KeyPairCreate(KeyPairCreate { id, cluster, wish, secrets })
+            let private_key = private.then(|| Encrypted { bytes: vec![1] });
+            let spec = KeyPairSpec { name: Some("n".to_owned()), private_key, ..KeyPairSpec::default() };
+            Command::KeyPairCreate(KeyPairCreate { id, cluster, spec, secrets })
         }),
         1 => (some(), expected()).prop_map(|(id, expected_revision)| Command::KeyPairDelete(KeyPairDelete { id, expected_revision })),
         1 => ("[kl]", some(), 0_u64..40, 1_u8..3, 0_usize..4).prop_map(|(by, cluster, expected_revision, data_key, count)| {
-            let anew = |purpose: Purpose| Resealed { field: purpose.field(), sealed: Sealed { bytes: vec![2] } };
+            let anew = |purpose: Purpose| Reencrypted { field: purpose.field(), encrypted: Encrypted { bytes: vec![2] } };
             let secrets = Purpose::ALL.into_iter().take(count).map(anew).collect();
             Command::SecretsReseal(SecretsReseal { cluster, expected_revision, data_key: only_key(&by, data_key).data_key, secrets })
         }),
         1 => (some(), 0_u64..40, 0_u32..3)
-            .prop_map(|(cluster, expected_revision, days)| Command::AuthorityWarn(AuthorityWarn { cluster, expected_revision, days })),
+            .prop_map(|(cluster, expected_revision, days)| Command::CaExpiryWarning(CaExpiryWarning { cluster, expected_revision, days })),
         1 => ("[kl]", "[kl]", some(), 1_u8..3).prop_map(|(from, to, cluster, data_key)| {
             let data_keys = vec![Rewrapped { generation: 0, cluster, data_key: only_key(&to, data_key).data_key }];
             Command::SecretsRotate(SecretsRotate { from, to, data_keys })
@@ -217,9 +216,9 @@ fn key_pairs() -> impl Strategy<Value = Command> {
     ]
 }
 
-/// Node groups beside the default ones: few ids and names, so that they meet.
+/// Additional node groups, with few IDs and names so that they collide.
 fn groups() -> impl Strategy<Value = Command> {
-    let wish = |(id, cluster, name, min_node_count, max_node_count): (_, _, String, u32, Option<u32>)| NodeGroup {
+    let spec = |(id, cluster, name, min_node_count, max_node_count): (_, _, String, u32, Option<u32>)| NodeGroup {
         id,
         cluster,
         name,
@@ -229,7 +228,7 @@ fn groups() -> impl Strategy<Value = Command> {
         max_node_count,
         ..NodeGroup::default()
     };
-    let wished = move || (some(), some(), "[ab]", 0_u32..3, proptest::option::of(0_u32..3)).prop_map(wish);
+    let wished = move || (some(), some(), "[ab]", 0_u32..3, proptest::option::of(0_u32..3)).prop_map(spec);
     prop_oneof![
         4 => (wished(), operation()).prop_map(|(group, operation)| {
             Command::NodeGroupCreate(NodeGroupCreate { group, operation: id(operation), warning: None })
@@ -250,23 +249,23 @@ fn groups() -> impl Strategy<Value = Command> {
     ]
 }
 
-fn workload_wish() -> impl Strategy<Value = WorkloadWish> {
-    (0_i32..3, "[ab]", "[mn]").prop_map(|(kind, name, manifest)| WorkloadWish {
+fn workload_spec() -> impl Strategy<Value = WorkloadSpec> {
+    (0_i32..3, "[ab]", "[mn]").prop_map(|(kind, name, manifest)| WorkloadSpec {
         kind,
         namespace: "default".to_owned(),
         name,
         manifest,
-        ..WorkloadWish::default()
+        ..WorkloadSpec::default()
     })
 }
 
 fn workloads() -> impl Strategy<Value = Command> {
     prop_oneof![
-        4 => (some(), some(), workload_wish(), operation()).prop_map(|(workload, cluster, wish, operation)| {
-            Command::WorkloadCreate(WorkloadCreate { id: workload, cluster, wish, operation: id(operation), timeout_ms: 50 })
+        4 => (some(), some(), workload_spec(), operation()).prop_map(|(workload, cluster, spec, operation)| {
+            Command::WorkloadCreate(WorkloadCreate { id: workload, cluster, spec, operation: id(operation), timeout_ms: 50 })
         }),
-        2 => (some(), present(), workload_wish(), operation()).prop_map(|(workload, expected_revision, wish, operation)| {
-            Command::WorkloadUpdate(WorkloadUpdate { id: workload, expected_revision, wish, operation: id(operation), timeout_ms: 50 })
+        2 => (some(), present(), workload_spec(), operation()).prop_map(|(workload, expected_revision, spec, operation)| {
+            Command::WorkloadUpdate(WorkloadUpdate { id: workload, expected_revision, spec, operation: id(operation), timeout_ms: 50 })
         }),
         2 => (some(), operation()).prop_map(|(workload, operation)| {
             Command::WorkloadDelete(WorkloadDelete { id: workload, expected_revision: 0, operation: id(operation), timeout_ms: 50 })
@@ -280,7 +279,7 @@ fn workloads() -> impl Strategy<Value = Command> {
 
 fn clusters() -> impl Strategy<Value = Command> {
     prop_oneof![
-        4 => (1_u128..5, some(), proptest::option::of(sealed())).prop_map(|(number, template, secrets)| healing(number, template, secrets)),
+        4 => (1_u128..5, some(), proptest::option::of(encrypted())).prop_map(|(number, template, secrets)| healing(number, template, secrets)),
         2 => (some(), expected(), proptest::option::of(0_u32..4), any::<bool>(), operation()).prop_map(|(cluster, expected_revision, node_count, well, operation)| {
             let health = well.then(|| HealthReport { health: Some(Health::Healthy.into()), ..HealthReport::default() });
             let rollback = (operation % 2 == 0).then(|| id(operation + 1));
@@ -302,11 +301,11 @@ fn clusters() -> impl Strategy<Value = Command> {
             Command::ClusterReset(ClusterReset { id: cluster, status, reason: "by hand".to_owned() })
         }),
         4 => (some(), some(), operation()).prop_map(|(container, cluster, operation)| {
-            let wish = ContainerWish { name: "k".to_owned(), image: "i".to_owned(), ..ContainerWish::default() };
-            Command::ContainerCreate(ContainerCreate { id: container, cluster, wish, operation: id(operation), timeout_ms: 50 })
+            let spec = ContainerSpec { name: "k".to_owned(), image: "i".to_owned(), ..ContainerSpec::default() };
+            Command::ContainerCreate(ContainerCreate { id: container, cluster, spec, operation: id(operation), timeout_ms: 50 })
         }),
         1 => (some(), present(), "[ab]").prop_map(|(container, expected_revision, name)| {
-            Command::ContainerUpdate(ContainerUpdate { id: container, expected_revision, wish: ContainerWish { name, ..ContainerWish::default() } })
+            Command::ContainerUpdate(ContainerUpdate { id: container, expected_revision, spec: ContainerSpec { name, ..ContainerSpec::default() } })
         }),
         4 => (some(), 3_i32..12, operation()).prop_map(|(container, kind, operation)| {
             Command::ContainerAct(ContainerAct { id: container, kind, operation: id(operation), timeout_ms: 50, command: Some("ls".to_owned()) })
@@ -314,26 +313,26 @@ fn clusters() -> impl Strategy<Value = Command> {
     ]
 }
 
-/// Mostly nothing is left.
-fn left() -> impl Strategy<Value = (Vec<Left>, bool)> {
-    let thing = Left { what: "network".to_owned(), name: "n".to_owned(), id: "1".to_owned() };
+/// Usually no leftovers.
+fn left() -> impl Strategy<Value = (Vec<Leftover>, bool)> {
+    let thing = Leftover { what: "network".to_owned(), name: "n".to_owned(), id: "1".to_owned() };
     (prop_oneof![4 => Just(Vec::new()), 1 => Just(vec![thing])], prop_oneof![6 => Just(false), 1 => Just(true)])
 }
 
 fn reports() -> impl Strategy<Value = Command> {
-    let seen = || proptest::option::weighted(0.3, sighting());
+    let seen = || proptest::option::weighted(0.3, observation());
     prop_oneof![
         4 => (operation(), present(), "[st]", prop_oneof![3 => Just(false), 1 => Just(true)], any::<bool>()).prop_map(|(operation, epoch, name, goes_on, batch)| {
             Command::StepBegin(StepBegin { operation: id(operation), epoch, name, target: "t".to_owned(), effect_ms: 9, goes_on, batch })
         }),
-        4 => (operation(), present(), "[st]", 0_i32..5, seen(), proptest::option::of(0_i32..7), left()).prop_map(|(operation, epoch, name, outcome, seen, ends, (left, left_unseen))| {
-            let lent = (name == "t").then(Lent::default);
-            Command::StepEnd(StepEnd { operation: id(operation), epoch, name, outcome, seen, ends, left, left_unseen, failure: outcome, pause_ms: 7, lent, ..StepEnd::default() })
+        4 => (operation(), present(), "[st]", 0_i32..5, seen(), proptest::option::of(0_i32..7), left()).prop_map(|(operation, epoch, name, outcome, seen, ends, (left, leftovers_unknown))| {
+            let delegated = (name == "t").then(DelegatedTrust::default);
+            Command::StepEnd(StepEnd { operation: id(operation), epoch, name, outcome, seen, ends, left, leftovers_unknown, failure: outcome, pause_ms: 7, delegated, ..StepEnd::default() })
         }),
         4 => (operation(), present(), prop_oneof![4 => Just(1), 1 => 0_i32..6], seen()).prop_map(|(operation, epoch, state, seen)| {
             Command::OperationEnd(OperationEnd { operation: id(operation), epoch, state, seen, ..OperationEnd::default() })
         }),
-        2 => proptest::collection::vec(sighting(), 1..3).prop_map(|sightings| Command::Observe(Observe { sightings })),
+        2 => proptest::collection::vec(observation(), 1..3).prop_map(|observations| Command::Observe(Observe { observations })),
         1 => (0_u32..4).prop_map(|limit| Command::Expire(Expire { limit })),
         1 => (some(), present()).prop_map(|(cluster, epoch)| {
             Command::HealthLapse(HealthLapse { clusters: vec![Lapsed { cluster, epoch, reason: "r".to_owned() }] })
@@ -354,7 +353,7 @@ fn sinks() -> impl Strategy<Value = Command> {
 }
 
 #[derive(Clone, Debug)]
-struct Asked {
+struct Submitted {
     command: Command,
     actor: Actor,
     origin: Option<Origin>,
@@ -362,7 +361,7 @@ struct Asked {
     pause_ms: u64,
 }
 
-fn asked() -> impl Strategy<Value = Asked> {
+fn asked() -> impl Strategy<Value = Submitted> {
     let command = prop_oneof![
         2 => members(),
         2 => templates(),
@@ -390,10 +389,16 @@ fn asked() -> impl Strategy<Value = Asked> {
     );
     let key = proptest::option::weighted(0.2, ("[ab]", 0_u8..2).prop_map(|(key, digest)| IdempotencyKey { key, digest: vec![digest] }));
     let pause = prop_oneof![8 => 0_u64..5, 1 => 40_u64..80, 1 => Just(24 * 60 * 60 * 1000)];
-    (command, actor, origin, key, pause).prop_map(|(command, actor, origin, key, pause_ms)| Asked { command, actor, origin, key, pause_ms })
+    (command, actor, origin, key, pause).prop_map(|(command, actor, origin, key, pause_ms)| Submitted {
+        command,
+        actor,
+        origin,
+        key,
+        pause_ms,
+    })
 }
 
-/// Mostly reports are about operations that are open: small numbers pick one of them.
+/// Small numbers select an open operation, so most reports target one.
 fn aim(tables: &MemoryTables, operation: &mut OperationId) {
     let open: Vec<Operation> = model::record::all(tables).unwrap().into_iter().filter(Operation::open).collect();
     let number = usize::try_from(operation.uuid().as_u128()).unwrap();
@@ -404,7 +409,7 @@ fn aim(tables: &MemoryTables, operation: &mut OperationId) {
     }
 }
 
-/// Mostly what is done again has failed: small numbers pick one of those.
+/// Small numbers select a failed operation, so most retries target one.
 fn aim_failed(tables: &MemoryTables, operation: &mut OperationId) {
     let again = |operation: &Operation| matches!(operation.state(), State::Failed | State::Cancelled | State::Unknown);
     let mut failed: Vec<Operation> = model::record::all(tables).unwrap().into_iter().filter(again).collect();
@@ -417,7 +422,7 @@ fn aim_failed(tables: &MemoryTables, operation: &mut OperationId) {
     }
 }
 
-/// Mostly the machine that is to be replaced is one that is not ready.
+/// Usually selects an unready node for healing.
 fn aim_failing(tables: &MemoryTables, heal: &mut ClusterHeal) {
     let failing = model::node::query::of_cluster(tables, heal.id).unwrap().into_iter().find(|node| node.not_ready);
     if let Some(node) = failing {
@@ -425,7 +430,7 @@ fn aim_failing(tables: &MemoryTables, heal: &mut ClusterHeal) {
     }
 }
 
-/// Puts what is there in place of small numbers, as an owner and a client would that have just read the state.
+/// Replaces small numbers with current values, as an owner or client would after reading the state.
 fn late_bind(tables: &MemoryTables, command: &mut Command) {
     match command {
         Command::StepBegin(step) => aim(tables, &mut step.operation),
@@ -444,7 +449,7 @@ fn late_bind(tables: &MemoryTables, command: &mut Command) {
             *place = cluster.map_or(0, epoch);
         }
     };
-    let bind_seen = |seen: &mut Option<Sighting>, cluster: Option<_>| {
+    let bind_seen = |seen: &mut Option<Observation>, cluster: Option<_>| {
         if let (Some(seen), Some(cluster)) = (seen, cluster) {
             seen.cluster = cluster;
             bind(&mut seen.epoch, Some(cluster));
@@ -471,7 +476,7 @@ fn late_bind(tables: &MemoryTables, command: &mut Command) {
             bind(&mut end.epoch, of_operation(end.operation));
             bind_seen(&mut end.seen, of_operation(end.operation));
         }
-        Command::Observe(observe) => observe.sightings.iter_mut().for_each(|seen| bind(&mut seen.epoch, Some(seen.cluster))),
+        Command::Observe(observe) => observe.observations.iter_mut().for_each(|seen| bind(&mut seen.epoch, Some(seen.cluster))),
         Command::HealthLapse(lapse) => lapse.clusters.iter_mut().for_each(|lapsed| bind(&mut lapsed.epoch, Some(lapsed.cluster))),
         Command::SinkAdvance(advance) if advance.from == 0 => {
             let present = model::sink::query::by_name(tables, &advance.name).unwrap();
@@ -510,8 +515,8 @@ fn start() -> Vec<Command> {
     let member =
         |incarnation| Command::MemberJoin(MemberJoin { member: Member { incarnation, version_max: model::VERSION, ..Member::default() } });
     let template = |number: u128, coe: &str| {
-        let wish = TemplateWish { name: "a".to_owned(), coe: coe.to_owned(), public: true, ..TemplateWish::default() };
-        Command::TemplateCreate(TemplateCreate { id: id(number), wish })
+        let spec = TemplateSpec { name: "a".to_owned(), coe: coe.to_owned(), public: true, ..TemplateSpec::default() };
+        Command::TemplateCreate(TemplateCreate { id: id(number), spec })
     };
     let assignment = |number| Assignment { cluster: id(number), member: 1, incarnation: 1, expected_epoch: 0, reason: 0 };
     let assign = Command::Assign(Assign { assignments: vec![assignment(1), assignment(2)], term: 0 });
@@ -553,8 +558,8 @@ impl Pair {
         Ok(applied)
     }
 
-    fn step(&mut self, asked: Asked) -> Result<(), TestCaseError> {
-        let Asked { mut command, actor, origin, key, pause_ms } = asked;
+    fn step(&mut self, asked: Submitted) -> Result<(), TestCaseError> {
+        let Submitted { mut command, actor, origin, key, pause_ms } = asked;
         self.at_ms += pause_ms;
         late_bind(&self.left, &mut command);
         let proposal =
@@ -572,7 +577,7 @@ impl Pair {
         self.retry(&proposal, &applied)
     }
 
-    /// The same proposal again, if it can be told to be the same.
+    /// Repeat the proposal, if it can be deduplicated.
     fn retry(&mut self, proposal: &Proposal, applied: &model::Applied) -> Result<(), TestCaseError> {
         let forgets = matches!(proposal.command, Some(Command::MemberRemove(_)));
         if forgets || (proposal.origin.is_none() && (proposal.key.is_none() || applied.outcome.clone().into_result().is_err())) {
@@ -595,7 +600,7 @@ impl Pair {
     }
 }
 
-/// As many cases as `PROPTEST_CASES` says, or enough for every day.
+/// The number of cases: `PROPTEST_CASES`, or a default for routine runs.
 fn config() -> ProptestConfig {
     let cases = std::env::var("PROPTEST_CASES").ok().and_then(|cases| cases.parse().ok());
     ProptestConfig { cases: cases.unwrap_or(192), ..ProptestConfig::default() }
@@ -611,7 +616,7 @@ proptest! {
         let mut pair = Pair::default();
         for command in start() {
             let actor = Actor { project_id: "p1".to_owned(), ..Actor::default() };
-            pair.step(Asked { command, actor, origin: None, key: None, pause_ms: 0 })?;
+            pair.step(Submitted { command, actor, origin: None, key: None, pause_ms: 0 })?;
         }
         for asked in script {
             pair.step(asked)?;

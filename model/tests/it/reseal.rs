@@ -1,33 +1,33 @@
-//! Another data key takes the place of a cluster's: for all its secrets at once, or not at all.
+//! Replacing a cluster's data key re-encrypts all its secrets atomically.
 
 use model::{
     Command,
+    cluster_secrets::{Contents, Encrypted, Secrets, Trustor},
     command::*,
-    keypair::KeyPairWish,
+    keypair::KeyPairSpec,
     operation::State,
-    safe::{Contents, Lender, Sealed, Secrets},
 };
 
-use crate::world::{World, cluster_wish, id, only_key, secrets};
+use crate::world::{World, cluster_spec, id, only_key, secrets};
 
 const OLD: &[u8] = b"under the old key";
 
-fn old() -> Sealed {
-    Sealed { bytes: OLD.to_vec() }
+fn old() -> Encrypted {
+    Encrypted { bytes: OLD.to_vec() }
 }
 
 fn pair(number: u128, data_key: u8) -> Command {
-    let wish = KeyPairWish { private_key: Some(old()), ..KeyPairWish::default() };
-    Command::KeyPairCreate(KeyPairCreate { id: id(number), cluster: id(10), wish, secrets: Some(only_key("k", data_key)) })
+    let spec = KeyPairSpec { private_key: Some(old()), ..KeyPairSpec::default() };
+    Command::KeyPairCreate(KeyPairCreate { id: id(number), cluster: id(10), spec, secrets: Some(only_key("k", data_key)) })
 }
 
-/// A cluster 10 that is being made, with three authorities, a lender and a key pair; and its owner's epoch.
+/// Cluster 10 during its creation, with three CAs, a trustor and a key pair; and its owner's epoch.
 fn begun() -> (World, u64) {
     let mut world = World::new();
     let (member, template) = (world.join(1), world.template(1, "kubernetes"));
-    let mut secrets = Secrets { lender: Some(Lender { token: old(), password: old() }), ..secrets("k", 1, 1) };
+    let mut secrets = Secrets { trustor: Some(Trustor { token: old(), password: old() }), ..secrets("k", 1, 1) };
     secrets.authorities.iter_mut().for_each(|authority| authority.key = old());
-    world.done(Command::ClusterCreate(ClusterCreate { secrets: Some(secrets), ..cluster_wish(10, template) }));
+    world.done(Command::ClusterCreate(ClusterCreate { secrets: Some(secrets), ..cluster_spec(10, template) }));
     world.done(pair(1, 1));
     let epoch = world.assign(id(10), member, 1, 0);
     (world, epoch)
@@ -37,11 +37,12 @@ fn contents(world: &World) -> Contents {
     Contents::of(&world.tables, id(10)).unwrap().unwrap()
 }
 
-/// What there is now, under data key 2: there each secret reads as the name of its field.
+/// The current secrets under data key 2, each encoded as its field name.
 fn reseal(world: &World) -> Command {
     let mut contents = contents(world);
-    let secrets = contents.secrets().map(|(field, _)| Resealed { sealed: Sealed { bytes: field.clone().into() }, field }).collect();
-    let (expected_revision, data_key) = (contents.safe.revision, only_key("k", 2).data_key);
+    let secrets =
+        contents.secrets().map(|(field, _)| Reencrypted { encrypted: Encrypted { bytes: field.clone().into() }, field }).collect();
+    let (expected_revision, data_key) = (contents.cluster_secrets.revision, only_key("k", 2).data_key);
     Command::SecretsReseal(SecretsReseal { cluster: id(10), expected_revision, data_key, secrets })
 }
 
@@ -57,7 +58,7 @@ fn no_row_keeps_anything_that_is_sealed_under_the_old_key() {
     assert_eq!(left(&world), 6);
     world.done(reseal(&world));
     assert_eq!(left(&world), 0);
-    assert!(contents(&world).secrets().all(|(field, sealed)| field.as_bytes() == sealed.bytes));
+    assert!(contents(&world).secrets().all(|(field, encrypted)| field.as_bytes() == encrypted.bytes));
     assert_eq!(world.refused(pair(2, 1)).code, "data-key-different");
     world.done(pair(2, 2));
 }
@@ -85,6 +86,6 @@ fn the_old_key_does_not_come_back_wrapped_anew() {
     let (mut world, _) = begun();
     world.done(reseal(&world));
     assert_eq!(world.done(rewrap("k", 0)).number, 0);
-    assert_eq!(contents(&world).safe.data_key, only_key("k", 2).data_key);
+    assert_eq!(contents(&world).cluster_secrets.data_key, only_key("k", 2).data_key);
     assert_eq!(world.done(rewrap("k", 1)).number, 1);
 }

@@ -1,4 +1,4 @@
-//! Work on machines: which ones are out of service at a time, whoever owns the cluster; upgrades, rotations, and machines that are replaced.
+//! Rolling operations: batch limits across owners, upgrades, rotations and healing.
 
 use std::collections::BTreeSet;
 
@@ -10,19 +10,19 @@ use model::{
     node::{self, Node},
     nodegroup::{self, NodeGroup},
     operation::{
-        Kind, LONGEST_MS, Machine, Operation, Pick, Roll, State, StepOutcome,
-        held::{Held, held},
+        Kind, LONGEST_MS, Machine, Operation, Pick, Rollout, State, StepOutcome,
+        blocked::{Blocked, held},
         query,
     },
-    template::TemplateWish,
+    template::TemplateSpec,
 };
 
-use crate::world::{World, actor, admin, cluster_wish, id};
+use crate::world::{World, actor, admin, cluster_spec, id};
 
 pub(crate) const WORKER: u128 = 2_000_020;
 const MASTER: u128 = 2_000_021;
 
-/// A machine of the cluster's backend: `w…` works, `m…` is a master, `g…` is of the group gpu; a `!` behind says that it is not ready.
+/// A node: `w…` is a worker, `m…` a master, `g…` in the group gpu; a trailing `!` marks it unready.
 pub(crate) fn machine(word: &str) -> Node {
     let (name, not_ready) = word.strip_suffix('!').map_or((word, false), |name| (name, true));
     let master = name.starts_with('m');
@@ -48,7 +48,7 @@ pub(crate) struct Bay {
 }
 
 impl Bay {
-    /// A complete cluster with these machines.
+    /// A complete cluster with these nodes.
     pub(crate) fn with(machines: &[&str]) -> Self {
         Self::labelled(machines, &[])
     }
@@ -60,8 +60,8 @@ impl Bay {
     pub(crate) fn in_world(mut world: World, machines: &[&str], labels: &[(&str, &str)]) -> Self {
         let member = world.join(1);
         let template = world.template(1, "swarm");
-        let mut create = cluster_wish(10, template);
-        create.wish.labels = labels.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
+        let mut create = cluster_spec(10, template);
+        create.spec.labels = labels.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
         world.done(Command::ClusterCreate(create));
         let epoch = world.assign(id(10), member, 1, 0);
         world.end(id(1_000_010), epoch, State::Succeeded).unwrap();
@@ -70,11 +70,11 @@ impl Bay {
         bay
     }
 
-    /// The owner sees exactly these machines.
+    /// Reports exactly these nodes.
     pub(crate) fn see(&mut self, machines: &[&str]) {
         let nodes = machines.iter().map(|word| machine(word)).collect();
-        let sighting = Sighting { cluster: id(10), epoch: self.epoch, nodes, nodes_seen: true, ..Sighting::default() };
-        self.world.done(Command::Observe(Observe { sightings: vec![sighting] }));
+        let observation = Observation { cluster: id(10), epoch: self.epoch, nodes, nodes_seen: true, ..Observation::default() };
+        self.world.done(Command::Observe(Observe { observations: vec![observation] }));
     }
 
     pub(crate) fn next_owner(&mut self) {
@@ -102,7 +102,7 @@ impl Bay {
         query::by_id(&self.world.tables, id(number)).unwrap().unwrap()
     }
 
-    pub(crate) fn roll(&self, number: u128) -> Roll {
+    pub(crate) fn roll(&self, number: u128) -> Rollout {
         self.operation(number).roll.unwrap()
     }
 
@@ -110,7 +110,7 @@ impl Bay {
         names(&self.roll(number).batch)
     }
 
-    pub(crate) fn held(&self, number: u128) -> Option<Held> {
+    pub(crate) fn held(&self, number: u128) -> Option<Blocked> {
         held(&self.world.tables, &self.operation(number)).unwrap()
     }
 
@@ -204,7 +204,8 @@ fn what_is_down_counts_and_a_full_number_stops_the_work() {
     bay.see(&["w1", "w2", "w3!", "w4"]);
     bay.begin(50).unwrap();
     assert_eq!((bay.batch(50), bay.roll(50).fresh, bay.roll(50).beside), (vec!["w3".to_owned(), "w1".to_owned()], 1, 0));
-    let roll = |batch_max, waiting: &[&str]| Roll::new(batch_max, waiting.iter().filter_map(|word| Machine::of(&machine(word))).collect());
+    let roll =
+        |batch_max, waiting: &[&str]| Rollout::new(batch_max, waiting.iter().filter_map(|word| Machine::of(&machine(word))).collect());
     let nodes = |words: &[&str]| words.iter().map(|word| machine(word)).collect::<Vec<_>>();
     assert_eq!(roll(1, &["w1"]).pick(&nodes(&["w1", "w2!"])), Pick::Full);
     assert!(matches!(roll(1, &["w1", "w2"]).pick(&nodes(&["w1", "w2!", "w3!"])), Pick::Begins(batch) if names(&batch) == ["w2"]));
@@ -247,14 +248,14 @@ fn sizes_out_of_bounds_and_masters_are_refused() {
 #[test]
 fn an_upgrade_goes_masters_first_and_can_be_paused_between_batches() {
     let mut bay = Bay::with(&["w1", "w2", "w3", "m1", "m2"]);
-    let wish = TemplateWish {
+    let spec = TemplateSpec {
         name: "new".to_owned(),
         coe: "swarm".to_owned(),
         image_id: "image-2".to_owned(),
         labels: [("kube_tag".to_owned(), "v2".to_owned())].into(),
-        ..TemplateWish::default()
+        ..TemplateSpec::default()
     };
-    bay.world.done(Command::TemplateCreate(TemplateCreate { id: id(2), wish }));
+    bay.world.done(Command::TemplateCreate(TemplateCreate { id: id(2), spec }));
     bay.world.template(3, "kubernetes");
     assert_eq!(bay.upgrade(3, 2, 50).unwrap_err().code, "coe-different");
     assert_eq!(bay.upgrade(4, 2, 50).unwrap_err().code, "template-missing");
@@ -278,7 +279,7 @@ fn an_upgrade_goes_masters_first_and_can_be_paused_between_batches() {
         bay.end(50, StepOutcome::Done);
         if paused {
             assert_eq!(bay.begin(50).unwrap_err().code, "operation-paused", "a batch that was begun is ended, and no other one begins");
-            let Some(Held::Paused { event: Some(event), waiting: 3 }) = bay.held(50) else { panic!("{:?}", bay.held(50)) };
+            let Some(Blocked::Paused { event: Some(event), waiting: 3 }) = bay.held(50) else { panic!("{:?}", bay.held(50)) };
             assert_eq!((event.action.as_str(), event.user_id), ("paused", actor("p").user_id));
             assert_eq!(bay.operation(50).deadline_ms, bay.operation(50).accepted_ms + LONGEST_MS);
             bay.world.wait(3_600_000);
@@ -307,7 +308,7 @@ fn an_upgrade_that_waits_for_machines_says_which() {
     bay.see(&["w1", "w2", "w3!", "m1"]);
     assert_eq!(bay.begin(50).unwrap_err().code, "machines-out-of-service");
     let (group, down) = ("default-worker".to_owned(), vec!["node-w3".to_owned()]);
-    assert_eq!(bay.held(50), Some(Held::Full { group, down, most: 1 }));
+    assert_eq!(bay.held(50), Some(Blocked::Full { group, down, most: 1 }));
     bay.see(&["w1", "w2", "w3", "m1"]);
     assert_eq!(bay.held(50), None);
     bay.world.end(id(50), bay.epoch, State::Failed).unwrap();

@@ -1,4 +1,4 @@
-//! Sinks: cursors that only their leader moves, events that wait for them, and the bound of that.
+//! Sinks: cursor updates, retention for lagging sinks, and its bound.
 
 use model::{
     Command, Scope,
@@ -6,7 +6,7 @@ use model::{
     event::{self, Event},
     meta::Meta,
     sink::{Sink, query},
-    template::TemplateWish,
+    template::TemplateSpec,
 };
 
 use crate::world::{World, id};
@@ -80,8 +80,8 @@ fn a_cursor_moves_once_and_only_for_the_leader_that_delivers() {
 fn fill(world: &mut World, events: u64) {
     for _ in 0..events {
         let number = u128::from(world.index) + 100;
-        let wish = TemplateWish { name: "t".to_owned(), ..TemplateWish::default() };
-        let create = Command::TemplateCreate(TemplateCreate { id: id(number), wish });
+        let spec = TemplateSpec { name: "t".to_owned(), ..TemplateSpec::default() };
+        let create = Command::TemplateCreate(TemplateCreate { id: id(number), spec });
         world.propose_in_bulk(&crate::world::proposal(crate::world::actor("p1"), create));
     }
 }
@@ -106,7 +106,7 @@ fn events_wait_for_a_slow_sink_within_the_bound_and_losses_are_counted() {
     let floor = event::query::floor(&world.tables).unwrap();
     assert!((1_000..1_600).contains(&kept(&world)) && floor <= to, "what was delivered goes: {}", kept(&world));
 
-    // Nobody takes anything any more: the bound holds, and the sinks know what they lost.
+    // No sink advances any more: the bound holds, and the sinks count their lost events.
     fill(&mut world, 4_000);
     assert!((2_000..=2_000 + 512 + 1).contains(&kept(&world)), "{}", kept(&world));
     let floor = event::query::floor(&world.tables).unwrap();

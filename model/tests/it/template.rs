@@ -5,21 +5,21 @@ use model::{
     command::*,
     record::{Index, index_prefix},
     tables::Tables,
-    template::{Template, TemplateWish, query},
+    template::{Template, TemplateSpec, query},
 };
 
 use crate::world::{World, actor, admin, id};
 
-fn wish(name: &str) -> TemplateWish {
-    TemplateWish { name: name.to_owned(), coe: "swarm".to_owned(), image_id: "i".to_owned(), ..TemplateWish::default() }
+fn spec(name: &str) -> TemplateSpec {
+    TemplateSpec { name: name.to_owned(), coe: "swarm".to_owned(), image_id: "i".to_owned(), ..TemplateSpec::default() }
 }
 
-fn create(number: u128, wish: TemplateWish) -> Command {
-    Command::TemplateCreate(TemplateCreate { id: id(number), wish })
+fn create(number: u128, spec: TemplateSpec) -> Command {
+    Command::TemplateCreate(TemplateCreate { id: id(number), spec })
 }
 
-fn update(template: &Template, wish: TemplateWish) -> Command {
-    Command::TemplateUpdate(TemplateUpdate { id: template.id, expected_revision: template.revision, wish })
+fn update(template: &Template, spec: TemplateSpec) -> Command {
+    Command::TemplateUpdate(TemplateUpdate { id: template.id, expected_revision: template.revision, spec })
 }
 
 fn delete(number: u128, expected_revision: u64) -> Command {
@@ -33,16 +33,16 @@ fn stored(world: &World, number: u128) -> Template {
 #[test]
 fn a_template_is_made_changed_and_removed() {
     let mut world = World::new();
-    let done = world.done(create(1, wish("a")));
+    let done = world.done(create(1, spec("a")));
     assert_eq!((done.object.as_slice(), done.revision), (id::<model::id::kind::Template>(1).bytes().as_slice(), 1));
     let first = stored(&world, 1);
     assert_eq!((first.serial, first.project_id.as_str(), first.updated_ms), (1, "p1", None));
 
-    world.done(update(&first, wish("b")));
+    world.done(update(&first, spec("b")));
     let second = stored(&world, 1);
-    assert_eq!((second.revision, second.wish.name.as_str(), second.serial), (2, "b", 1));
+    assert_eq!((second.revision, second.spec.name.as_str(), second.serial), (2, "b", 1));
     assert!(second.updated_ms.is_some());
-    world.done(update(&second, wish("b")));
+    world.done(update(&second, spec("b")));
     assert_eq!(stored(&world, 1), second, "what changes nothing is not a change");
 
     world.done(delete(1, 2));
@@ -53,17 +53,17 @@ fn a_template_is_made_changed_and_removed() {
 #[test]
 fn a_taken_id_is_refused() {
     let mut world = World::new();
-    world.done(create(1, wish("a")));
-    assert_eq!(world.refused(create(1, wish("b"))).class(), Class::Conflict);
+    world.done(create(1, spec("a")));
+    assert_eq!(world.refused(create(1, spec("b"))).class(), Class::Conflict);
 }
 
 #[test]
 fn an_old_revision_is_refused_with_the_present_one() {
     let mut world = World::new();
-    world.done(create(1, wish("a")));
+    world.done(create(1, spec("a")));
     let first = stored(&world, 1);
-    world.done(update(&first, wish("b")));
-    let refusal = world.refused(update(&first, wish("c")));
+    world.done(update(&first, spec("b")));
+    let refusal = world.refused(update(&first, spec("c")));
     assert_eq!((refusal.class(), refusal.revision), (Class::Precondition, 2));
     assert_eq!(world.refused(delete(1, 1)).class(), Class::Precondition);
 }
@@ -71,9 +71,9 @@ fn an_old_revision_is_refused_with_the_present_one() {
 #[test]
 fn others_see_public_templates_and_cannot_change_them() {
     let mut world = World::new();
-    world.done(create(1, wish("own")));
-    world.done(create(2, TemplateWish { public: true, ..wish("shared") }));
-    world.done(create(3, TemplateWish { public: true, hidden: true, ..wish("shared") }));
+    world.done(create(1, spec("own")));
+    world.done(create(2, TemplateSpec { public: true, ..spec("shared") }));
+    world.done(create(3, TemplateSpec { public: true, hidden: true, ..spec("shared") }));
     let other = actor("p2");
     assert_eq!(world.refused_as(other.clone(), delete(1, 0)).0, Class::Missing);
     assert_eq!(world.refused_as(other.clone(), delete(2, 0)).0, Class::Forbidden);
@@ -104,35 +104,35 @@ fn a_referenced_template_changes_in_one_harmless_way_at_a_time() {
     let template = world.template(1, "swarm");
     world.cluster(10, template);
     let present = stored(&world, 1);
-    let refused = |world: &mut World, wish: TemplateWish| {
-        let refusal = world.refused(update(&stored(world, 1), wish));
+    let refused = |world: &mut World, spec: TemplateSpec| {
+        let refusal = world.refused(update(&stored(world, 1), spec));
         assert_eq!((refusal.class(), refusal.code.as_str()), (Class::Invalid, "template-referenced"));
     };
-    refused(&mut world, TemplateWish { image_id: "j".to_owned(), ..present.wish.clone() });
-    refused(&mut world, TemplateWish { name: "n".to_owned(), tags: Some("t".to_owned()), ..present.wish.clone() });
+    refused(&mut world, TemplateSpec { image_id: "j".to_owned(), ..present.spec.clone() });
+    refused(&mut world, TemplateSpec { name: "n".to_owned(), tags: Some("t".to_owned()), ..present.spec.clone() });
     for change in [
-        |wish: &mut TemplateWish| wish.name = "n".to_owned(),
-        |wish: &mut TemplateWish| wish.tags = Some("t".to_owned()),
-        |wish: &mut TemplateWish| wish.hidden = true,
-        |wish: &mut TemplateWish| wish.hidden = false,
-        |wish: &mut TemplateWish| wish.public = true,
+        |spec: &mut TemplateSpec| spec.name = "n".to_owned(),
+        |spec: &mut TemplateSpec| spec.tags = Some("t".to_owned()),
+        |spec: &mut TemplateSpec| spec.hidden = true,
+        |spec: &mut TemplateSpec| spec.hidden = false,
+        |spec: &mut TemplateSpec| spec.public = true,
     ] {
         let present = stored(&world, 1);
-        let mut wish = present.wish.clone();
-        change(&mut wish);
-        world.done(update(&present, wish));
+        let mut spec = present.spec.clone();
+        change(&mut spec);
+        world.done(update(&present, spec));
     }
-    let present = stored(&world, 1).wish;
-    refused(&mut world, TemplateWish { public: false, ..present.clone() });
-    refused(&mut world, TemplateWish { tags: None, ..present });
+    let present = stored(&world, 1).spec;
+    refused(&mut world, TemplateSpec { public: false, ..present.clone() });
+    refused(&mut world, TemplateSpec { tags: None, ..present });
     assert_eq!(world.refused(delete(1, 0)).class(), Class::Invalid);
 }
 
 #[test]
 fn a_list_shows_the_last_change_also_from_index_rows_that_hold_no_copy() {
     let mut world = World::new();
-    world.done(create(1, wish("a")));
-    world.done(update(&stored(&world, 1), TemplateWish { image_id: "other".to_owned(), ..wish("a") }));
+    world.done(create(1, spec("a")));
+    world.done(update(&stored(&world, 1), TemplateSpec { image_id: "other".to_owned(), ..spec("a") }));
     let listed = |world: &World| query::list(&world.tables, Scope::Project("p1"), &Page::ALL).unwrap();
     assert_eq!(listed(&world), [stored(&world, 1)]);
     // As it was written before cluster version 4.

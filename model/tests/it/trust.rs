@@ -1,22 +1,22 @@
-//! What is lent to clusters: the token that it takes is kept no longer than that, and what was lent is known until it is given back.
+//! Keystone trusts: the token is wiped once used, and trustees are tracked until revoked.
 
 use model::{
     Command,
+    cluster_secrets::{self, ClusterSecrets, Encrypted, Secrets, Trust, Trustor, trust::trustee},
     command::*,
-    operation::{self, Left, Operation, State, StepOutcome},
-    safe::{self, Lender, Safe, Sealed, Secrets, Trust, trust::trustee},
+    operation::{self, Leftover, Operation, State, StepOutcome},
 };
 
-use crate::world::{World, cluster_wish, id, only_key, secrets};
+use crate::world::{World, cluster_spec, id, only_key, secrets};
 
 const TOKEN: &[u8] = b"the sealed token";
 
 const CREATE: u128 = 1_000_010;
 
-/// The same secrets, with which a trust is lent.
+/// Adds a trustor to the secrets.
 fn lending(secrets: Secrets) -> Option<Secrets> {
-    let sealed = |text: &[u8]| Sealed { bytes: text.to_vec() };
-    Some(Secrets { lender: Some(Lender { token: sealed(TOKEN), password: sealed(b"the sealed password") }), ..secrets })
+    let encrypted = |text: &[u8]| Encrypted { bytes: text.to_vec() };
+    Some(Secrets { trustor: Some(Trustor { token: encrypted(TOKEN), password: encrypted(b"the sealed password") }), ..secrets })
 }
 
 /// A cluster 10 whose creation is open and begins with a trust, and its owner's epoch.
@@ -24,7 +24,7 @@ fn begun() -> (World, u64) {
     let mut world = World::new();
     let member = world.join(1);
     let template = world.template(1, "kubernetes");
-    world.done(Command::ClusterCreate(ClusterCreate { secrets: lending(secrets("k", 1, 1)), ..cluster_wish(10, template) }));
+    world.done(Command::ClusterCreate(ClusterCreate { secrets: lending(secrets("k", 1, 1)), ..cluster_spec(10, template) }));
     let epoch = world.assign(id(10), member, 1, 0);
     (world, epoch)
 }
@@ -34,8 +34,8 @@ fn kept(world: &World) -> bool {
     world.tables.rows().values().any(|row| row.windows(TOKEN.len()).any(|part| part == TOKEN))
 }
 
-fn safe_of(world: &World) -> Safe {
-    safe::query::of(&world.tables, id(10)).unwrap().unwrap()
+fn secrets_of(world: &World) -> ClusterSecrets {
+    cluster_secrets::query::of(&world.tables, id(10)).unwrap().unwrap()
 }
 
 fn trust_id(trust: Option<&Trust>) -> &str {
@@ -61,14 +61,14 @@ fn ends(world: &mut World, (operation, epoch): (u128, u64), name: &str, end: Ste
     world.done(Command::StepEnd(StepEnd { operation: id(operation), epoch, name: name.to_owned(), ..end }));
 }
 
-fn done(lent: Option<Lent>) -> StepEnd {
-    StepEnd { outcome: StepOutcome::Done.into(), lent, ..StepEnd::default() }
+fn done(delegated: Option<DelegatedTrust>) -> StepEnd {
+    StepEnd { outcome: StepOutcome::Done.into(), delegated, ..StepEnd::default() }
 }
 
-/// The step that lends a trust.
-fn lend(world: &mut World, at: (u128, u64), trust: &str) {
-    let lent = Lent { trustee_user_id: format!("user of {trust}"), trust_id: trust.to_owned() };
-    step(world, at, "trust.lend", done(Some(lent)));
+/// The step that creates a trust.
+fn delegate(world: &mut World, at: (u128, u64), trust: &str) {
+    let delegated = DelegatedTrust { trustee_user_id: format!("user of {trust}"), trust_id: trust.to_owned() };
+    step(world, at, "trust.lend", done(Some(delegated)));
 }
 
 fn renew(operation: u128) -> Command {
@@ -83,12 +83,12 @@ fn delete(operation: u128, force: bool) -> Command {
 #[test]
 fn the_entry_that_says_it_is_lent_wipes_the_token() {
     let (mut world, epoch) = begun();
-    assert!(kept(&world) && operation(&world, CREATE).lender.is_some());
-    lend(&mut world, (CREATE, epoch), "t1");
+    assert!(kept(&world) && operation(&world, CREATE).trustor.is_some());
+    delegate(&mut world, (CREATE, epoch), "t1");
     assert!(!kept(&world));
-    let (create, safe) = (operation(&world, CREATE), safe_of(&world));
-    assert!(create.open() && create.lender.is_none());
-    let trust = safe.trust.unwrap();
+    let (create, cluster_secrets) = (operation(&world, CREATE), secrets_of(&world));
+    assert!(create.open() && create.trustor.is_none());
+    let trust = cluster_secrets.trust.unwrap();
     assert_eq!((trust.trust_id.as_str(), trust.trustee_user_id.as_str()), ("t1", "user of t1"));
     assert_eq!(trust.password.bytes, b"the sealed password");
 }
@@ -119,30 +119,33 @@ fn what_was_not_lent_takes_another_token_when_it_is_done_again() {
     assert_eq!(world.refused(retry(CREATE, 30, Some(only_key("k", 1)))).code, "lender-missing");
     assert_eq!(world.refused(retry(CREATE, 30, lending(only_key("k", 2)))).code, "data-key-different");
     world.done(retry(CREATE, 30, lending(only_key("k", 1))));
-    lend(&mut world, (30, epoch), "t1");
+    delegate(&mut world, (30, epoch), "t1");
     world.end(id(30), epoch, State::Failed).unwrap();
     world.done(retry(30, 31, None));
-    assert_eq!(trust_id(safe_of(&world).trust.as_ref()), "t1", "it is lent already");
+    assert_eq!(trust_id(secrets_of(&world).trust.as_ref()), "t1", "it is lent already");
 }
 
 #[test]
 fn the_trust_in_use_stays_until_another_one_has_been_brought() {
     let (mut world, epoch) = begun();
-    lend(&mut world, (CREATE, epoch), "t1");
+    delegate(&mut world, (CREATE, epoch), "t1");
     world.end(id(CREATE), epoch, State::Succeeded).unwrap();
     for (number, trust) in [(50, "t2"), (51, "t3")] {
         world.done(renew(number));
-        lend(&mut world, (number, epoch), trust);
-        let safe = safe_of(&world);
-        assert_eq!((trust_id(safe.trust.as_ref()), trust_id(safe.last_trust())), ("t1", trust));
-        assert_eq!(safe.last_trust().unwrap().turn, 1, "the name in use is not taken");
+        delegate(&mut world, (number, epoch), trust);
+        let cluster_secrets = secrets_of(&world);
+        assert_eq!((trust_id(cluster_secrets.trust.as_ref()), trust_id(cluster_secrets.last_trust())), ("t1", trust));
+        assert_eq!(cluster_secrets.last_trust().unwrap().turn, 1, "the name in use is not taken");
         if trust == "t2" {
             world.end(id(number), epoch, State::Failed).unwrap();
         }
     }
     step(&mut world, (51, epoch), "provision.rotate", done(None));
-    let safe = safe_of(&world);
-    assert_eq!((trust_id(safe.trust.as_ref()), safe.coming_trust.clone(), safe.next_turn()), ("t3", None, 0));
+    let cluster_secrets = secrets_of(&world);
+    assert_eq!(
+        (trust_id(cluster_secrets.trust.as_ref()), cluster_secrets.pending_trust.clone(), cluster_secrets.next_turn()),
+        ("t3", None, 0)
+    );
     assert!(operation(&world, 51).returns, "the one before is to be given back");
     world.end(id(51), epoch, State::Succeeded).unwrap();
 }
@@ -150,41 +153,49 @@ fn the_trust_in_use_stays_until_another_one_has_been_brought() {
 #[test]
 fn a_trust_is_in_use_though_it_was_brought_when_the_time_was_up() {
     let (mut world, epoch) = begun();
-    lend(&mut world, (CREATE, epoch), "t1");
+    delegate(&mut world, (CREATE, epoch), "t1");
     world.end(id(CREATE), epoch, State::Succeeded).unwrap();
     world.done(renew(50));
-    lend(&mut world, (50, epoch), "t2");
+    delegate(&mut world, (50, epoch), "t2");
     begin(&mut world, (50, epoch), "provision.rotate");
     world.wait(3_600_000);
     world.done(Command::Expire(Expire { limit: 10 }));
     assert_eq!(operation(&world, 50).state(), State::Failed);
     ends(&mut world, (50, epoch), "provision.rotate", done(None));
-    let safe = safe_of(&world);
-    assert_eq!((trust_id(safe.trust.as_ref()), safe.coming_trust.clone(), safe.next_turn()), ("t2", None, 0));
+    let cluster_secrets = secrets_of(&world);
+    assert_eq!(
+        (trust_id(cluster_secrets.trust.as_ref()), cluster_secrets.pending_trust.clone(), cluster_secrets.next_turn()),
+        ("t2", None, 0)
+    );
 }
 
 #[test]
 fn a_forced_deletion_names_the_trustees_that_it_leaves() {
     let (mut world, epoch) = begun();
-    lend(&mut world, (CREATE, epoch), "t1");
+    delegate(&mut world, (CREATE, epoch), "t1");
     world.end(id(CREATE), epoch, State::Succeeded).unwrap();
     world.done(renew(50));
     world.done(delete(60, true));
     assert!(operation(&world, 60).returns);
     let gives_up = StepEnd { outcome: StepOutcome::Failed.into(), ends: Some(State::Succeeded.into()), ..StepEnd::default() };
     step(&mut world, (60, epoch), "trust.return", gives_up);
-    let left = |turn, user: &str| Left { what: "trustee".to_owned(), name: trustee(id(10), turn), id: user.to_owned() };
+    let left = |turn, user: &str| Leftover { what: "trustee".to_owned(), name: trustee(id(10), turn), id: user.to_owned() };
     assert_eq!(operation(&world, 60).left, [left(0, "user of t1"), left(1, "")]);
 }
 
 #[test]
 fn what_a_forced_deletion_has_taken_back_is_not_left() {
-    for left_unseen in [false, true] {
+    for leftovers_unknown in [false, true] {
         let (mut world, epoch) = begun();
-        lend(&mut world, (CREATE, epoch), "t1");
+        delegate(&mut world, (CREATE, epoch), "t1");
         world.done(delete(60, true));
         let (outcome, ends) = (StepOutcome::Failed.into(), Some(State::Succeeded.into()));
-        step(&mut world, (60, epoch), "provision.delete", StepEnd { outcome, ends, left_unseen, returned: true, ..StepEnd::default() });
+        step(
+            &mut world,
+            (60, epoch),
+            "provision.delete",
+            StepEnd { outcome, ends, leftovers_unknown, returned: true, ..StepEnd::default() },
+        );
         let ended = operation(&world, 60);
         assert!(!ended.open() && ended.left.iter().all(|left| left.what != "trustee"), "{:?}", ended.left);
     }
@@ -194,7 +205,7 @@ fn what_a_forced_deletion_has_taken_back_is_not_left() {
 fn a_trust_is_lent_with_a_token_and_a_password() {
     let (mut world, _) = begun();
     let mut bare = lending(secrets("k", 2, 1)).unwrap();
-    bare.lender = Some(Lender::default());
-    let create = ClusterCreate { secrets: Some(bare), ..cluster_wish(11, id(1)) };
+    bare.trustor = Some(Trustor::default());
+    let create = ClusterCreate { secrets: Some(bare), ..cluster_spec(11, id(1)) };
     assert_eq!(world.refused(Command::ClusterCreate(create)).code, "lender-incomplete");
 }

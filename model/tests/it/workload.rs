@@ -1,4 +1,4 @@
-//! Pods, services and replication controllers: names that are taken, a queue of operations, one end for each.
+//! Workloads: unique names, queued operations and their results.
 
 use model::{
     Class, Command, Ident, MemoryTables, Page, Scope,
@@ -6,8 +6,8 @@ use model::{
     id::{ClusterId, OperationId},
     operation::{self, Kind, State},
     record,
-    weight::TOGETHER_MAX,
-    workload::{MANIFEST_MAX, Workload, WorkloadKind, WorkloadStatus, WorkloadWish, query},
+    weight::MAX_CLUSTER_WEIGHT,
+    workload::{MANIFEST_MAX, Workload, WorkloadKind, WorkloadSpec, WorkloadStatus, query},
 };
 
 use crate::world::{PROJECT, World, actor, id, proposal};
@@ -23,23 +23,23 @@ fn begun() -> (World, ClusterId, u64) {
     (world, cluster, epoch)
 }
 
-fn wish(kind: WorkloadKind, name: &str) -> WorkloadWish {
+fn spec(kind: WorkloadKind, name: &str) -> WorkloadSpec {
     let (namespace, manifest) = ("default".to_owned(), format!("name: {name}"));
-    WorkloadWish { kind: kind.into(), namespace, name: name.to_owned(), manifest, ..WorkloadWish::default() }
+    WorkloadSpec { kind: kind.into(), namespace, name: name.to_owned(), manifest, ..WorkloadSpec::default() }
 }
 
 /// A workload with the operation 1,000,000 + its number.
-fn create(cluster: ClusterId, number: u128, wish: WorkloadWish) -> Command {
-    Command::WorkloadCreate(WorkloadCreate { id: id(number), cluster, wish, operation: id(1_000_000 + number), timeout_ms: 60_000 })
+fn create(cluster: ClusterId, number: u128, spec: WorkloadSpec) -> Command {
+    Command::WorkloadCreate(WorkloadCreate { id: id(number), cluster, spec, operation: id(1_000_000 + number), timeout_ms: 60_000 })
 }
 
 fn delete(number: u128, operation: u128) -> Command {
     Command::WorkloadDelete(WorkloadDelete { id: id(number), expected_revision: 0, operation: id(operation), timeout_ms: 60_000 })
 }
 
-fn update(world: &World, number: u128, wish: WorkloadWish, operation: u128) -> Command {
+fn update(world: &World, number: u128, spec: WorkloadSpec, operation: u128) -> Command {
     let expected_revision = stored(world, number).unwrap().revision;
-    Command::WorkloadUpdate(WorkloadUpdate { id: id(number), expected_revision, wish, operation: id(operation), timeout_ms: 60_000 })
+    Command::WorkloadUpdate(WorkloadUpdate { id: id(number), expected_revision, spec, operation: id(operation), timeout_ms: 60_000 })
 }
 
 fn stored(world: &World, number: u128) -> Option<Workload> {
@@ -53,41 +53,41 @@ fn state(world: &World, operation: OperationId) -> State {
 #[test]
 fn a_name_is_taken_as_long_as_there_is_a_record() {
     let (mut world, cluster, epoch) = begun();
-    world.done(create(cluster, 20, wish(WorkloadKind::Pod, "web")));
-    assert_eq!(world.refused(create(cluster, 21, wish(WorkloadKind::Pod, "web"))).code, "name-taken");
-    world.done(create(cluster, 22, wish(WorkloadKind::Service, "web")));
-    let elsewhere = WorkloadWish { namespace: "other".to_owned(), ..wish(WorkloadKind::Pod, "web") };
+    world.done(create(cluster, 20, spec(WorkloadKind::Pod, "web")));
+    assert_eq!(world.refused(create(cluster, 21, spec(WorkloadKind::Pod, "web"))).code, "name-taken");
+    world.done(create(cluster, 22, spec(WorkloadKind::Service, "web")));
+    let elsewhere = WorkloadSpec { namespace: "other".to_owned(), ..spec(WorkloadKind::Pod, "web") };
     world.done(create(cluster, 23, elsewhere));
     world.done(delete(20, 30));
-    assert_eq!(world.refused(create(cluster, 21, wish(WorkloadKind::Pod, "web"))).code, "name-taken");
+    assert_eq!(world.refused(create(cluster, 21, spec(WorkloadKind::Pod, "web"))).code, "name-taken");
     world.end(id(30), epoch, State::Succeeded).unwrap();
     assert_eq!(stored(&world, 20), None);
-    world.done(create(cluster, 21, wish(WorkloadKind::Pod, "web")));
+    world.done(create(cluster, 21, spec(WorkloadKind::Pod, "web")));
 }
 
 #[test]
 fn a_create_is_refused_for_its_reasons() {
     let (mut world, cluster, _) = begun();
-    let pod = || wish(WorkloadKind::Pod, "web");
+    let pod = || spec(WorkloadKind::Pod, "web");
     assert_eq!(world.refused(create(id(99), 20, pod())).code, "cluster-missing");
     assert_eq!(world.refused_as(actor("p2"), create(cluster, 20, pod())).0, Class::Missing);
     let swarm = world.template(2, "swarm");
     world.cluster(11, swarm);
     assert_eq!(world.refused(create(id(11), 20, pod())).code, "coe-unfit");
-    assert_eq!(world.refused(create(cluster, 20, wish(WorkloadKind::Pod, ""))).code, "name-invalid");
-    let large = WorkloadWish { manifest: "x".repeat(MANIFEST_MAX + 1), ..pod() };
+    assert_eq!(world.refused(create(cluster, 20, spec(WorkloadKind::Pod, ""))).code, "name-invalid");
+    let large = WorkloadSpec { manifest: "x".repeat(MANIFEST_MAX + 1), ..pod() };
     assert_eq!(world.refused(create(cluster, 20, large)).code, "manifest-large");
     world.done(create(cluster, 20, pod()));
-    assert_eq!(world.refused(create(cluster, 20, wish(WorkloadKind::Pod, "other"))).code, "workload-exists");
-    let renamed = update(&world, 20, wish(WorkloadKind::Pod, "other"), 31);
+    assert_eq!(world.refused(create(cluster, 20, spec(WorkloadKind::Pod, "other"))).code, "workload-exists");
+    let renamed = update(&world, 20, spec(WorkloadKind::Pod, "other"), 31);
     assert_eq!(world.refused(renamed).code, "workload-renamed");
 }
 
 #[test]
 fn a_cluster_has_no_more_workloads_than_one_entry_can_delete() {
     let (mut world, cluster, _) = begun();
-    let long = |name: &str, length: usize| WorkloadWish { manifest: "x".repeat(length), ..wish(WorkloadKind::Pod, name) };
-    let most = u128::from(TOGETHER_MAX) / (MANIFEST_MAX as u128 + 4096);
+    let long = |name: &str, length: usize| WorkloadSpec { manifest: "x".repeat(length), ..spec(WorkloadKind::Pod, name) };
+    let most = u128::from(MAX_CLUSTER_WEIGHT) / (MANIFEST_MAX as u128 + 4096);
     for number in 0..most {
         let create = create(cluster, 100 + number, long(&format!("w{number}"), MANIFEST_MAX));
         assert!(world.propose(&proposal(actor(PROJECT), create)).outcome.into_result().is_ok());
@@ -102,35 +102,35 @@ fn a_cluster_has_no_more_workloads_than_one_entry_can_delete() {
 #[test]
 fn what_could_not_be_made_has_failed_and_what_could_not_be_changed_is_as_it_was() {
     let (mut world, cluster, epoch) = begun();
-    world.done(create(cluster, 20, wish(WorkloadKind::Pod, "web")));
+    world.done(create(cluster, 20, spec(WorkloadKind::Pod, "web")));
     world.end(id(1_000_020), epoch, State::Failed).unwrap();
     let failed = stored(&world, 20).unwrap();
     assert_eq!((failed.status(), failed.status_reason.as_deref()), (WorkloadStatus::Failed, Some("because")));
     let again = world.done(Command::OperationRetry(OperationRetry { operation: id(1_000_020), retry: id(31), secrets: None }));
     assert_eq!(again.object, failed.id.bytes());
     let running =
-        WorkloadSighting { id: id(20), status: WorkloadStatus::Running.into(), engine_id: Some("e".to_owned()), ..Default::default() };
-    let seen = Some(Sighting { cluster, epoch, workloads: vec![running], ..Sighting::default() });
+        WorkloadObservation { id: id(20), status: WorkloadStatus::Running.into(), engine_id: Some("e".to_owned()), ..Default::default() };
+    let seen = Some(Observation { cluster, epoch, workloads: vec![running], ..Observation::default() });
     let end = OperationEnd { operation: id(31), epoch, state: State::Succeeded.into(), seen, ..OperationEnd::default() };
     world.done(Command::OperationEnd(end));
     assert_eq!(stored(&world, 20).unwrap().status(), WorkloadStatus::Running);
-    let changed = WorkloadWish { manifest: "another".to_owned(), ..wish(WorkloadKind::Pod, "web") };
+    let changed = WorkloadSpec { manifest: "another".to_owned(), ..spec(WorkloadKind::Pod, "web") };
     let update = update(&world, 20, changed, 32);
     world.done(update);
     world.end(id(32), epoch, State::Failed).unwrap();
     let kept = stored(&world, 20).unwrap();
     assert_eq!((kept.status(), kept.status_reason.as_deref()), (WorkloadStatus::Running, Some("because")));
-    assert_eq!((kept.wish.manifest.as_str(), kept.engine_id.as_deref()), ("another", Some("e")));
+    assert_eq!((kept.spec.manifest.as_str(), kept.engine_id.as_deref()), ("another", Some("e")));
 }
 
 #[test]
 fn a_deletion_overtakes_the_queue_and_is_one() {
     let (mut world, cluster, epoch) = begun();
-    world.done(create(cluster, 20, wish(WorkloadKind::Pod, "web")));
+    world.done(create(cluster, 20, spec(WorkloadKind::Pod, "web")));
     let done = world.done(delete(20, 30));
     assert_eq!(world.done(delete(20, 31)).operation, done.operation);
     assert_eq!(state(&world, id(1_000_020)), State::Superseded);
-    let update = update(&world, 20, wish(WorkloadKind::Pod, "web"), 32);
+    let update = update(&world, 20, spec(WorkloadKind::Pod, "web"), 32);
     assert_eq!(world.refused(update).code, "workload-deleting");
     world.end(id(30), epoch, State::Failed).unwrap();
     assert!(stored(&world, 20).unwrap().leaving, "it is still wanted gone");
@@ -142,14 +142,15 @@ fn a_deletion_overtakes_the_queue_and_is_one() {
 #[test]
 fn workloads_go_with_their_cluster_and_are_named_when_they_are_left() {
     let (mut world, cluster, epoch) = begun();
-    world.done(create(cluster, 20, wish(WorkloadKind::ReplicationController, "many")));
-    let seen = WorkloadSighting { id: id(20), engine_id: Some("uid-1".to_owned()), replicas: Some(20), ..WorkloadSighting::default() };
-    let sighting = Sighting { cluster, epoch, workloads: vec![seen], ..Sighting::default() };
-    assert_eq!(world.done(Command::Observe(Observe { sightings: vec![sighting] })).number, 1);
+    world.done(create(cluster, 20, spec(WorkloadKind::ReplicationController, "many")));
+    let seen =
+        WorkloadObservation { id: id(20), engine_id: Some("uid-1".to_owned()), replicas: Some(20), ..WorkloadObservation::default() };
+    let observation = Observation { cluster, epoch, workloads: vec![seen], ..Observation::default() };
+    assert_eq!(world.done(Command::Observe(Observe { observations: vec![observation] })).number, 1);
     let forced = ClusterDelete { id: cluster, expected_revision: 0, operation: id(40), force: true };
     world.done(Command::ClusterDelete(forced));
     assert!(stored(&world, 20).unwrap().leaving);
-    world.wait(operation::FORCED_MS + 1);
+    world.wait(operation::FORCE_TIMEOUT_MS + 1);
     world.done(Command::Expire(Expire { limit: 10 }));
     assert_eq!(stored(&world, 20), None);
     let left = operation::query::by_id(&world.tables, id(40)).unwrap().unwrap().left;
@@ -160,10 +161,10 @@ fn workloads_go_with_their_cluster_and_are_named_when_they_are_left() {
 fn lists_are_of_one_kind() {
     let (mut world, cluster, _) = begun();
     for (number, kind, name) in [(20, WorkloadKind::Pod, "a"), (21, WorkloadKind::Service, "a"), (22, WorkloadKind::Pod, "b")] {
-        world.done(create(cluster, number, wish(kind, name)));
+        world.done(create(cluster, number, spec(kind, name)));
     }
     let scope = Scope::Project(PROJECT);
-    let names = |found: Vec<Workload>| found.into_iter().map(|workload| workload.wish.name).collect::<Vec<_>>();
+    let names = |found: Vec<Workload>| found.into_iter().map(|workload| workload.spec.name).collect::<Vec<_>>();
     assert_eq!(names(query::list(&world.tables, WorkloadKind::Pod, scope, &Page::ALL).unwrap()), ["a", "b"]);
     assert_eq!(names(query::list(&world.tables, WorkloadKind::Pod, Scope::All, &Page::ALL).unwrap()), ["a", "b"]);
     assert_eq!(names(query::of_kind(&world.tables, cluster, WorkloadKind::Service, &Page::ALL).unwrap()), ["a"]);
@@ -179,8 +180,8 @@ fn lists_are_of_one_kind() {
 #[test]
 fn damage_to_workloads_gets_a_sentence() {
     let (mut world, cluster, _) = begun();
-    world.done(create(cluster, 20, wish(WorkloadKind::Pod, "a")));
-    world.done(create(cluster, 21, wish(WorkloadKind::Pod, "b")));
+    world.done(create(cluster, 20, spec(WorkloadKind::Pod, "a")));
+    world.done(create(cluster, 21, spec(WorkloadKind::Pod, "b")));
     let damaged = |damage: &dyn Fn(&mut MemoryTables, Workload)| {
         let mut tables = world.tables.clone();
         let workload = query::by_id(&tables, id(20)).unwrap().unwrap();
@@ -188,7 +189,7 @@ fn damage_to_workloads_gets_a_sentence() {
         model::check::check(&tables).unwrap().join("; ")
     };
     let twice = damaged(&|tables, workload| {
-        record::replace(tables, Some(&workload), &Workload { wish: wish(WorkloadKind::Pod, "b"), ..workload.clone() });
+        record::replace(tables, Some(&workload), &Workload { spec: spec(WorkloadKind::Pod, "b"), ..workload.clone() });
     });
     assert!(twice.contains("has the name of another one"), "{twice}");
     let homeless = damaged(&|tables, workload| {
@@ -198,7 +199,7 @@ fn damage_to_workloads_gets_a_sentence() {
     let leaving = damaged(&|tables, workload| {
         record::replace(tables, Some(&workload), &Workload { leaving: true, ..workload.clone() });
     });
-    assert!(leaving.contains("which is to go"), "{leaving}");
+    assert!(leaving.contains("which is marked for deletion"), "{leaving}");
     let lost = damaged(&|tables, workload| record::delete(tables, &workload));
     assert!(lost.contains("waits for workload"), "{lost}");
 }
@@ -206,8 +207,8 @@ fn damage_to_workloads_gets_a_sentence() {
 #[test]
 fn a_command_runs_in_a_pod_and_changes_no_record() {
     let (mut world, cluster, epoch) = begun();
-    world.done(create(cluster, 20, wish(WorkloadKind::Pod, "a")));
-    world.done(create(cluster, 21, wish(WorkloadKind::Service, "a")));
+    world.done(create(cluster, 20, spec(WorkloadKind::Pod, "a")));
+    world.done(create(cluster, 21, spec(WorkloadKind::Service, "a")));
     world.end(id(1_000_020), epoch, State::Succeeded).unwrap();
     let before = stored(&world, 20);
     let execute = |number: u128, command: &str| WorkloadExecute {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use model::{
     Actor, Applied, Change, Class, Command, Done, Entry, Fault, IdempotencyKey, KeyRange, MemoryTables, Origin, Proposal, Refusal, View,
-    Visit, apply, command::*, id::*, member::Member, operation::Kind, safe::*, template::TemplateWish,
+    Visit, apply, cluster_secrets::*, command::*, id::*, member::Member, operation::Kind, template::TemplateSpec,
 };
 use prost::Message;
 use uuid::Uuid;
@@ -81,28 +81,28 @@ impl World {
         self.at_ms += 1;
         let entry = Entry { index: self.index, term: 1, at_ms: self.at_ms, payload };
         crate::golden::record(&entry);
-        let rehearsed = model::rehearse(&self.tables, &entry).map(|(applied, state)| (applied, all(&state)));
+        let previewed = model::preview(&self.tables, &entry).map(|(applied, state)| (applied, all(&state)));
         let mut tables = self.tables.clone();
         let applied = apply(&mut tables, &entry)?;
-        assert_eq!(rehearsed, Ok((applied.clone(), tables.rows().clone())), "a rehearsal is what happens");
+        assert_eq!(previewed, Ok((applied.clone(), tables.rows().clone())), "a rehearsal is what happens");
         self.tables = tables;
         self.changes.clone_from(&applied.changes);
         Ok(applied)
     }
 
-    /// [`Self::propose`] for thousands of like entries. Copying the state for each would take minutes, so the rows of the dry run are compared only
-    /// when the entry drops old events; its outcome always is.
+    /// [`Self::propose`] for thousands of like entries. Copying the state for each would take minutes, so the rows of the dry run are
+    /// compared only when the entry drops old events; its outcome always is.
     pub(crate) fn propose_in_bulk(&mut self, proposal: &Proposal) {
         let payload = proposal.encode_to_vec();
         let entry = Entry { index: self.index + 1, term: 1, at_ms: self.at_ms + 1, payload: &payload };
         let floor = |state: &dyn View| model::event::query::floor(state).unwrap();
-        let (rehearsed, floor_after) = model::rehearse(&self.tables, &entry).map(|(applied, state)| (applied, floor(&state))).unwrap();
+        let (previewed, floor_after) = model::preview(&self.tables, &entry).map(|(applied, state)| (applied, floor(&state))).unwrap();
         if floor_after != floor(&self.tables) {
             self.propose(proposal);
             return;
         }
         crate::golden::record(&entry);
-        assert_eq!(apply(&mut self.tables, &entry), Ok(rehearsed));
+        assert_eq!(apply(&mut self.tables, &entry), Ok(previewed));
         (self.index, self.at_ms) = (entry.index, entry.at_ms);
     }
 
@@ -110,7 +110,7 @@ impl World {
         self.payload(&proposal.encode_to_vec()).unwrap()
     }
 
-    /// One command of an actor, from member 1 with a fresh sequence; every state it leads to is checked.
+    /// Applies one command of an actor with a fresh origin, and checks the resulting state.
     pub(crate) fn try_as(&mut self, actor: Actor, command: impl Into<Command>) -> Result<Done, Refusal> {
         self.sequence += 1;
         let origin = Origin { member: 900, incarnation: 1, sequence: self.sequence };
@@ -147,7 +147,7 @@ impl World {
         self.propose(&Proposal { key: Some(key), ..proposal(actor(PROJECT), command) }).outcome
     }
 
-    /// Lets log time go on.
+    /// Advances log time.
     pub(crate) fn wait(&mut self, ms: u64) {
         self.at_ms += ms;
     }
@@ -158,8 +158,8 @@ impl World {
     }
 
     pub(crate) fn template(&mut self, number: u128, coe: &str) -> TemplateId {
-        let wish = TemplateWish { name: format!("t{number}"), coe: coe.to_owned(), image_id: "i".to_owned(), ..TemplateWish::default() };
-        self.done(Command::TemplateCreate(TemplateCreate { id: id(number), wish }));
+        let spec = TemplateSpec { name: format!("t{number}"), coe: coe.to_owned(), image_id: "i".to_owned(), ..TemplateSpec::default() };
+        self.done(Command::TemplateCreate(TemplateCreate { id: id(number), spec }));
         id(number)
     }
 
@@ -168,7 +168,7 @@ impl World {
         id(number)
     }
 
-    /// Gives a cluster to a member; the epoch.
+    /// Assigns a cluster to a member and returns the epoch.
     pub(crate) fn assign(&mut self, cluster: ClusterId, member: u64, incarnation: u64, expected_epoch: u64) -> u64 {
         let assignment = Assignment { cluster, member, incarnation, expected_epoch, reason: 0 };
         let done = self.done(Command::Assign(Assign { assignments: vec![assignment], term: 0 }));
@@ -208,15 +208,15 @@ pub(crate) fn act(container: ContainerId, kind: Kind, operation: u128) -> Comman
 
 /// A cluster with the operation 1,000,000 + its number.
 pub(crate) fn cluster_create(number: u128, template_id: TemplateId) -> Command {
-    Command::ClusterCreate(cluster_wish(number, template_id))
+    Command::ClusterCreate(cluster_spec(number, template_id))
 }
 
-/// The same, to be changed before it is proposed.
-pub(crate) fn cluster_wish(number: u128, template_id: TemplateId) -> ClusterCreate {
+/// Like [`cluster_create`], but returns the message for modification.
+pub(crate) fn cluster_spec(number: u128, template_id: TemplateId) -> ClusterCreate {
     ClusterCreate {
         id: id(number),
         template_id,
-        wish: model::cluster::ClusterWish { name: format!("c{number}"), create_timeout: Some(10), ..Default::default() },
+        spec: model::cluster::ClusterSpec { name: format!("c{number}"), create_timeout: Some(10), ..Default::default() },
         node_count: 2,
         master_count: 1,
         worker_group: id(2_000_000 + number * 2),
@@ -230,25 +230,25 @@ pub(crate) fn cluster_wish(number: u128, template_id: TemplateId) -> ClusterCrea
     }
 }
 
-/// Sealed authorities as a member with the key `by` would propose them; the mark tells one set from another.
+/// Encrypted CAs from a member with the encryption key `by`. `mark` distinguishes sets.
 pub(crate) fn secrets(by: &str, data_key: u8, mark: u8) -> Secrets {
-    let authority = |purpose: Purpose| Authority {
+    let authority = |purpose: Purpose| CertificateAuthority {
         purpose: purpose.into(),
         certificate: format!("certificate {mark} of {}", purpose.word()),
-        key: Sealed { bytes: vec![mark; 3] },
+        key: Encrypted { bytes: vec![mark; 3] },
     };
     Secrets { authorities: Purpose::ALL.map(authority).to_vec(), ..only_key(by, data_key) }
 }
 
-/// A data key without authorities.
+/// A data key without CAs.
 pub(crate) fn only_key(by: &str, data_key: u8) -> Secrets {
-    let data_key = DataKey { wrapped_by: by.to_owned(), key: Sealed { bytes: vec![data_key] } };
+    let data_key = DataKey { wrapped_by: by.to_owned(), key: Encrypted { bytes: vec![data_key] } };
     Secrets { data_key, ..Secrets::default() }
 }
 
-/// With what a trust is lent, sealed; the mark tells one from another.
-pub(crate) fn lender(mark: u8) -> Lender {
-    Lender { token: Sealed { bytes: vec![mark, 1] }, password: Sealed { bytes: vec![mark, 2] } }
+/// Encrypted credentials for a trust. `mark` distinguishes them.
+pub(crate) fn trustor(mark: u8) -> Trustor {
+    Trustor { token: Encrypted { bytes: vec![mark, 1] }, password: Encrypted { bytes: vec![mark, 2] } }
 }
 
 /// A container with the operation 1,000,000 + its number.
@@ -256,13 +256,13 @@ pub(crate) fn container_create(cluster: ClusterId, number: u128) -> Command {
     Command::ContainerCreate(ContainerCreate {
         id: id(number),
         cluster,
-        wish: model::container::ContainerWish { name: format!("k{number}"), image: "busybox".to_owned(), ..Default::default() },
+        spec: model::container::ContainerSpec { name: format!("k{number}"), image: "busybox".to_owned(), ..Default::default() },
         operation: id(1_000_000 + number),
         timeout_ms: 60_000,
     })
 }
 
-/// The rows of objects and their indexes, events included: all but single values and remembered answers.
+/// All rows except metadata and stored outcomes.
 pub(crate) fn objects(tables: &MemoryTables) -> Vec<(Vec<u8>, Bytes)> {
     use model::tables::table;
     let bookkeeping = |key: &[u8]| match key {

@@ -1,37 +1,38 @@
-//! Records as JSON to a receiver of HTTP: `POST` of `{"records": […]}`, in portions.
+//! Posts audit records to a webhook in batches, as `{"records": […]}`.
 //!
-//! Taken means answered with a 2xx. Anything else, and silence, is a refusal: the conductor comes again with the same records, after pauses that
-//! double. A portion is bounded in records and in time; redirects are not followed, because a record must not go where nobody said it should.
+//! Only a 2xx response acknowledges a batch. After any other response or a timeout, the conductor retries the same records with exponential
+//! backoff. Redirects are not followed, so records go only to the configured URL.
 
 use std::time::Duration;
 
 use async_trait::async_trait;
-use conductor::outbox::{Sink, Unwilling};
+use conductor::outbox::{Sink, SinkError};
 use model::event::Event;
-use openstack::words;
+use openstack::error_chain;
 use reqwest::{Client, header, redirect};
 
-use super::Scribe;
+use super::RecordEncoder;
 use crate::{Error, config::AuditWebhook};
 
-/// Records in one request.
-const PORTION: usize = 100;
+/// The maximum number of records in one request.
+const BATCH_SIZE: usize = 100;
 
-/// See the module.
+/// An audit sink that posts to a URL.
 #[derive(Debug)]
 pub(super) struct Webhook {
     settings: AuditWebhook,
-    scribe: Scribe,
+    encoder: RecordEncoder,
     client: Client,
 }
 
 impl Webhook {
-    pub(super) fn new(settings: AuditWebhook, scribe: Scribe) -> Result<Self, Error> {
+    pub(super) fn new(settings: AuditWebhook, encoder: RecordEncoder) -> Result<Self, Error> {
         let mut headers = header::HeaderMap::new();
         if let Some(token) = &settings.token {
             let value = header::HeaderValue::from_str(&format!("Bearer {token}"));
-            let mut value =
-                value.map_err(|_| crate::config::Error("audit.webhook_token_file holds what no header can carry".to_owned()))?;
+            let mut value = value.map_err(|_| {
+                crate::config::Error("audit.webhook_token_file contains characters that are invalid in an HTTP header".to_owned())
+            })?;
             value.set_sensitive(true);
             headers.insert(header::AUTHORIZATION, value);
         }
@@ -44,19 +45,19 @@ impl Webhook {
             .default_headers(headers)
             .build();
         let client = client.map_err(|error| crate::config::Error(format!("audit.webhook: {error}")))?;
-        Ok(Self { settings, scribe, client })
+        Ok(Self { settings, encoder, client })
     }
 
-    async fn post(&self, lines: &[String]) -> Result<(), Unwilling> {
+    async fn post(&self, lines: &[String]) -> Result<(), SinkError> {
         let body = format!("{{\"records\":[{}]}}", lines.join(","));
         let request = self.client.post(&self.settings.url).header(header::CONTENT_TYPE, "application/json").body(body);
-        let failed = |error: reqwest::Error| Unwilling(words(&error.without_url()));
-        let answer = request.send().await.map_err(failed)?;
-        let status = answer.status();
+        let failed = |error: reqwest::Error| SinkError(error_chain(&error.without_url()));
+        let response = request.send().await.map_err(failed)?;
+        let status = response.status();
         if status.is_success() {
             return Ok(());
         }
-        Err(Unwilling(format!("the receiver answered {status}")))
+        Err(SinkError(format!("the webhook responded with {status}")))
     }
 }
 
@@ -66,10 +67,10 @@ impl Sink for Webhook {
         "webhook"
     }
 
-    async fn take(&self, events: &[Event]) -> Result<u64, Unwilling> {
-        let lines = self.scribe.lines(events)?;
-        for portion in lines.chunks(PORTION) {
-            self.post(portion).await?;
+    async fn take(&self, events: &[Event]) -> Result<u64, SinkError> {
+        let lines = self.encoder.lines(events)?;
+        for batch in lines.chunks(BATCH_SIZE) {
+            self.post(batch).await?;
         }
         Ok(u64::try_from(lines.len()).unwrap_or(u64::MAX))
     }
@@ -112,7 +113,7 @@ mod tests {
 
     fn webhook(url: String) -> Webhook {
         let settings = AuditWebhook { url, timeout: Duration::from_millis(500), token: Some("secret".to_owned()) };
-        Webhook::new(settings, Scribe { group: Uuid::from_u128(7), publisher: "one".to_owned() }).unwrap()
+        Webhook::new(settings, RecordEncoder { group: Uuid::from_u128(7), publisher: "one".to_owned() }).unwrap()
     }
 
     fn events(number: u64) -> Vec<Event> {

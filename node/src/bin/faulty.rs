@@ -1,4 +1,4 @@
-//! The member with fault points: the same program, which can also be told where to fail (see `node::faults`).
+//! The test build of the binary, with fault injection (see `node::faults`).
 
 use std::process::ExitCode;
 

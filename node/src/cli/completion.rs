@@ -16,6 +16,6 @@ impl Completion {
     pub(super) fn run(&self) -> Result<(), Error> {
         let mut script = Vec::new();
         clap_complete::generate(self.shell, &mut super::Cli::command(), "jeroboam", &mut script);
-        super::table::say(&String::from_utf8_lossy(&script))
+        super::table::print(&String::from_utf8_lossy(&script))
     }
 }

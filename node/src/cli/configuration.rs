@@ -2,7 +2,7 @@
 
 use clap::Subcommand;
 
-use super::{Common, table::say};
+use super::{Common, table::print};
 use crate::{
     Error,
     config::{self, Config, Layers},
@@ -10,19 +10,19 @@ use crate::{
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Configuration {
-    /// Print what is in force and where each value came from; fails if something is wrong with it
+    /// Print the effective configuration and the source of each value; fails if it is invalid
     Show,
-    /// Print every key with its default and what it is for: the manual
+    /// Print the configuration reference: every key with its default and description
     Defaults,
 }
 
 impl Configuration {
     pub(super) fn run(&self, common: &Common) -> Result<(), Error> {
         match self {
-            Self::Defaults => say(config::DEFAULTS),
+            Self::Defaults => print(config::DEFAULTS),
             Self::Show => {
                 let sources = common.sources(Vec::new())?;
-                say(&config::show(&Layers::load(&sources)?))?;
+                print(&config::show(&Layers::load(&sources)?))?;
                 Config::load(&sources)?;
                 Ok(())
             }

@@ -4,7 +4,7 @@ use clap::Args;
 
 use super::{
     Common,
-    table::{coloured, say, table, text},
+    table::{coloured, print, table, text},
 };
 use crate::{
     Error,
@@ -12,10 +12,10 @@ use crate::{
     doctor::{Finding, Verdict, examine},
 };
 
-/// Checks this member's configuration and its cloud, and says how to mend what is wrong (exit status 1 if anything must be mended).
+/// Checks this member's configuration and cloud services, and suggests fixes. The exit status is 1 if a check fails.
 #[derive(Debug, Args)]
 pub(super) struct Doctor {
-    /// As JSON
+    /// Print JSON
     #[arg(long)]
     json: bool,
 }
@@ -23,22 +23,25 @@ pub(super) struct Doctor {
 impl Doctor {
     pub(super) fn run(&self, common: &Common) -> Result<(), Error> {
         let config = Config::load(&common.sources(Vec::new())?)?;
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Error::system("threads"))?;
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .map_err(Error::system("failed to start the async runtime"))?;
         let findings = runtime.block_on(examine(&config));
-        // Nobody waits for what did not end in time.
+        // Do not wait for checks that timed out.
         runtime.shutdown_background();
-        say(&if self.json { serde_json::json!(findings).to_string() + "\n" } else { shown(&findings) })?;
-        match findings.iter().filter(|finding| finding.verdict == Verdict::Mend).count() {
+        print(&if self.json { serde_json::json!(findings).to_string() + "\n" } else { render(&findings) })?;
+        match findings.iter().filter(|finding| finding.verdict == Verdict::Fail).count() {
             0 => Ok(()),
-            number => Err(Error::Unfit(number)),
+            number => Err(Error::ChecksFailed(number)),
         }
     }
 }
 
-fn shown(findings: &[Finding]) -> String {
-    let mut rows = table(&["CHECK", "STATE", "FOUND"]);
+fn render(findings: &[Finding]) -> String {
+    let mut rows = table(&["CHECK", "STATE", "FINDING"]);
     for finding in findings {
-        let state = coloured(finding.verdict.word(), finding.verdict != Verdict::Mend);
+        let state = coloured(finding.verdict.word(), finding.verdict != Verdict::Fail);
         rows.add_row(vec![finding.about.into(), state, finding.found.clone().into()]);
         if !finding.cure.is_empty() {
             rows.add_row(vec![String::new(), String::new(), format!("-> {}", finding.cure)]);

@@ -4,43 +4,43 @@ use clap::Subcommand;
 
 use super::{
     Common,
-    table::{say, table, text},
+    table::{print, table, text},
 };
 use crate::{
     Error,
-    control::{Nothing, Request},
+    control::{Empty, Request},
     faults,
 };
 
-/// Says what is to happen at which fault point of a running member.
+/// Arms and disarms the fault points of a running member.
 #[derive(Debug, Subcommand)]
 pub(super) enum Fault {
     /// List all fault points
     Points {
-        /// As JSON
+        /// Print JSON
         #[arg(long)]
         json: bool,
     },
-    /// Take orders such as step::call::after=kill@2 (panic, kill, stop, lost), several with semicolons
+    /// Arm rules such as step::call::after=kill@2 (actions: panic, kill, stop, lost)
     Arm {
-        /// The orders
+        /// The rules, separated by semicolons
         orders: String,
     },
-    /// Take all orders back
+    /// Disarm all fault points
     Clear,
-    /// Show which points have orders
+    /// List the armed fault points
     Armed,
 }
 
 impl Fault {
     pub(super) fn run(&self, common: &Common) -> Result<(), Error> {
         match self {
-            Self::Points { json } => say(&points(*json)),
-            Self::Arm { orders } => common.ask(&Request::Fault { orders: orders.clone() }).map(|Nothing {}| ()),
-            Self::Clear => common.ask(&Request::FaultClear).map(|Nothing {}| ()),
+            Self::Points { json } => print(&points(*json)),
+            Self::Arm { orders } => common.call(&Request::Fault { orders: orders.clone() }).map(|Empty {}| ()),
+            Self::Clear => common.call(&Request::FaultClear).map(|Empty {}| ()),
             Self::Armed => {
-                let armed: Vec<String> = common.ask(&Request::Faults)?;
-                say(&armed.iter().map(|name| format!("{name}\n")).collect::<String>())
+                let armed: Vec<String> = common.call(&Request::Faults)?;
+                print(&armed.iter().map(|name| format!("{name}\n")).collect::<String>())
             }
         }
     }
@@ -51,7 +51,7 @@ fn points(json: bool) -> String {
     if json {
         return serde_json::json!(all).to_string() + "\n";
     }
-    let mut rows = table(&["POINT", "ANSWER", "MOMENT"]);
+    let mut rows = table(&["POINT", "RESPONSE", "DESCRIPTION"]);
     for point in all {
         rows.add_row(vec![point.name, if point.answer { "yes" } else { "-" }.to_owned(), point.moment]);
     }

@@ -4,74 +4,74 @@ use clap::Subcommand;
 
 use super::{
     Common,
-    table::{coloured, say, table, text},
+    table::{coloured, print, table, text},
 };
 use crate::{
     Error,
     config::duration,
-    control::{Nothing, Report, Request, Ticket},
+    control::{Empty, Invitation, Report, Request},
 };
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Member {
     /// List the members
     List {
-        /// As JSON
+        /// Print JSON
         #[arg(long)]
         json: bool,
     },
-    /// Print a token that lets one new member in, and the command to run there
+    /// Create a join token for one new member, and print the command that starts it
     Add {
-        /// How long the token is good for
+        /// How long the token is valid
         #[arg(long, default_value = "1h", value_parser = parse_duration, value_name = "DURATION")]
         valid: std::time::Duration,
         /// Print the token only
         #[arg(long, short)]
         quiet: bool,
     },
-    /// Make a learner that has caught up a voter
+    /// Promote a learner that has caught up to voter
     Promote {
-        /// Its number
+        /// The member's number
         member: u64,
     },
-    /// Make a voter a learner
+    /// Demote a voter to learner
     Demote {
-        /// Its number
+        /// The member's number
         member: u64,
     },
-    /// Put a learner that has caught up in the place of a voter, in one change
+    /// Replace a voter with a learner that has caught up, in one membership change
     Replace {
         /// The voter's number
         old: u64,
         /// The learner's number
         new: u64,
     },
-    /// Remove a member for good; its number is never used again
+    /// Remove a member permanently; its number is never reused
     Remove {
-        /// Its number
+        /// The member's number
         member: u64,
     },
     /// Record the new peer address of a member that has moved; it must no longer run at the old one
     SetAddress {
-        /// Its number
+        /// The member's number
         member: u64,
-        /// Its peer.advertise
+        /// The member's peer.advertise address
         #[arg(value_name = "HOST:PORT")]
         peer: String,
     },
-    /// Hand the leadership over
+    /// Transfer the leadership to another member
     TransferLeader {
-        /// To which member; the most advanced one if not said
+        /// The new leader's number [default: the most up-to-date member]
         member: Option<u64>,
     },
-    /// Move a member's bays to the others and give it no new ones
+    /// Move a member's clusters to the other members and assign it no new ones
     Drain {
-        /// Its number
+        /// The member's number
         member: u64,
     },
-    /// End draining
+    /// Stop draining a member
     Undrain {
-        /// Its number
+        /// The member's number
         member: u64,
     },
 }
@@ -81,45 +81,45 @@ impl Member {
         let (request, done) = match *self {
             Self::List { json } => return list(common, json),
             Self::Add { valid, quiet } => return add(common, valid, quiet),
-            Self::Promote { member } => (Request::Promote { member }, format!("member {member} votes now")),
-            Self::Demote { member } => (Request::Demote { member }, format!("member {member} is a learner now")),
-            Self::Replace { old, new } => (Request::Replace { old, new }, format!("member {new} stands in the place of {old} now")),
+            Self::Promote { member } => (Request::Promote { member }, format!("member {member} is now a voter")),
+            Self::Demote { member } => (Request::Demote { member }, format!("member {member} is now a learner")),
+            Self::Replace { old, new } => (Request::Replace { old, new }, format!("member {new} has replaced member {old}")),
             Self::Remove { member } => {
-                let done = format!("member {member} is removed; its process may be stopped and its folder deleted");
+                let done = format!("member {member} is removed; you can stop its process and delete its data directory");
                 (Request::Remove { member }, done)
             }
             Self::SetAddress { member, ref peer } => {
-                (Request::SetAddress { member, peer: peer.clone() }, format!("member {member} is dialled at {peer} now"))
+                (Request::SetAddress { member, peer: peer.clone() }, format!("member {member} now has the peer address {peer}"))
             }
-            Self::TransferLeader { member } => (Request::Transfer { to: member }, "another member leads now".to_owned()),
+            Self::TransferLeader { member } => (Request::Transfer { to: member }, "leadership transferred".to_owned()),
             Self::Drain { member } => {
                 (Request::Drain { member, draining: true }, format!("member {member} is draining; see: jeroboam ownership map"))
             }
-            Self::Undrain { member } => (Request::Drain { member, draining: false }, format!("member {member} takes bays again")),
+            Self::Undrain { member } => (Request::Drain { member, draining: false }, format!("member {member} accepts clusters again")),
         };
-        let Nothing {} = common.ask(&request)?;
-        say(&format!("{done}\n"))
+        let Empty {} = common.call(&request)?;
+        print(&format!("{done}\n"))
     }
 }
 
 fn list(common: &Common, json: bool) -> Result<(), Error> {
-    let report: Report = common.ask(&Request::Status { bays: 0 })?;
+    let report: Report = common.call(&Request::Status { bays: 0 })?;
     if json {
-        return say(&(serde_json::json!(report.members).to_string() + "\n"));
+        return print(&(serde_json::json!(report.members).to_string() + "\n"));
     }
-    say(&members(&report))
+    print(&members(&report))
 }
 
-/// The table of members.
+/// Formats the table of members.
 pub(super) fn members(report: &Report) -> String {
-    let mut rows = table(&["MEMBER", "NAME", "ROLE", "APPLIED", "LAG", "BAYS", "API", "PEER", "DRIVERS", "STARTS", "STATE"]);
+    let mut rows = table(&["MEMBER", "NAME", "ROLE", "APPLIED", "LAG", "CLUSTERS", "API", "PEER", "DRIVERS", "STARTS", "STATE"]);
     for member in &report.members {
         let known = |number: Option<u64>| number.map_or_else(|| "-".to_owned(), |number| number.to_string());
         let invited = member.role == "invited";
         let mut state = if member.reachable {
             "up"
         } else if invited {
-            "not here yet"
+            "not joined"
         } else {
             "unreachable"
         }
@@ -128,7 +128,7 @@ pub(super) fn members(report: &Report) -> String {
             state += ", draining";
         }
         if member.number == report.asked {
-            state += ", asked";
+            state += ", queried";
         }
         rows.add_row(vec![
             member.number.to_string().into(),
@@ -148,30 +148,30 @@ pub(super) fn members(report: &Report) -> String {
 }
 
 fn add(common: &Common, valid: std::time::Duration, quiet: bool) -> Result<(), Error> {
-    let ticket: Ticket = common.ask(&Request::Token { valid_ms: u64::try_from(valid.as_millis()).unwrap_or(u64::MAX) })?;
+    let invitation: Invitation = common.call(&Request::Token { valid_ms: u64::try_from(valid.as_millis()).unwrap_or(u64::MAX) })?;
     if quiet {
-        return say(&format!("{}\n", ticket.token));
+        return print(&format!("{}\n", invitation.token));
     }
-    let (security, certificates) = if ticket.insecure {
-        ("--insecure", "Start the new member so:\n\n".to_owned())
+    let (security, certificates) = if invitation.insecure {
+        ("--insecure", "Start the new member with:\n\n".to_owned())
     } else {
-        // After `jeroboam recover`, the cluster's id is no longer the one that the CA's directory names.
-        let cluster = ticket.token.parse::<raft::JoinToken>().map_err(|error| Error::Refused(error.to_string()))?.cluster;
+        // After `jeroboam recover`, the Raft group's ID differs from the one in the CA's directory.
+        let cluster = invitation.token.parse::<raft::JoinToken>().map_err(|error| Error::Refused(error.to_string()))?.cluster;
         let first = format!(
-            "First make its certificate, where the cluster's authority is kept, and copy the folder it names to the new machine:\n\n    \
+            "First create its certificate on the host that holds the CA, and copy the printed directory to the new host:\n\n    \
              jeroboam pki member {} --dir PKI --cluster {cluster}\n\nThen start it there:\n\n",
-            ticket.member
+            invitation.member
         );
         ("--tls-dir CERTIFICATES", first)
     };
-    say(&format!(
-        "This token lets one new member in, number {}, within {}:\n\n    {}\n\n{certificates}    \
-         jeroboam server --data-dir FOLDER --listen HOST:9511 --peer-listen HOST:9512 {security} --token {}\n\n\
-         It becomes a voter by itself once it has caught up (unless cluster.promote = false).\n",
-        ticket.member,
-        plain(valid),
-        ticket.token,
-        ticket.token,
+    print(&format!(
+        "Join token for member number {}, valid once and for {}:\n\n    {}\n\n{certificates}    \
+         jeroboam server --data-dir DIR --listen HOST:9511 --peer-listen HOST:9512 {security} --token {}\n\n\
+         It becomes a voter automatically once it has caught up (unless cluster.promote = false).\n",
+        invitation.member,
+        format_duration(valid),
+        invitation.token,
+        invitation.token,
     ))
 }
 
@@ -179,7 +179,7 @@ fn parse_duration(text: &str) -> Result<std::time::Duration, String> {
     duration(text).ok_or_else(|| "must be a duration such as 30m, 1h".to_owned())
 }
 
-fn plain(span: std::time::Duration) -> String {
+fn format_duration(span: std::time::Duration) -> String {
     match span.as_secs() {
         seconds if seconds >= 7200 => format!("{} hours", seconds / 3600),
         seconds if seconds >= 120 => format!("{} minutes", seconds / 60),

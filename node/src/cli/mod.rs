@@ -1,10 +1,11 @@
-//! The command line: what can be asked, and where the answers come from.
+//! The command line.
 //!
-//! `server` runs a member. `status`, `events`, `member`, `ownership`, `operation`, `secrets`, `upgrade` and `snapshot` talk to a running one through the socket
-//! in its data folder (see [`crate::control`]); the member's own user may, and root. From elsewhere an administrator of the cloud does,
-//! by `clouds.yaml` or the `OS_*` variables. `doctor`, `pki`, `policy`, `recover`, `completion`,
-//! `man`, `config` and `secrets store` need none.
-//! Every failure is one line on standard error, `jeroboam: …`, and an exit status ([`crate::Error::exit_code`]).
+//! `server` runs a member. `status`, `events`, `member`, `ownership`, `operation`, `secrets`, `upgrade` and `snapshot` call a running
+//! member: locally through the socket in its data directory (see [`crate::control`]), as the member's user or root; remotely as a cloud
+//! administrator, with `clouds.yaml` or the `OS_*` variables. `doctor`, `pki`, `policy`, `recover`, `completion`, `man`, `config` and
+//! `secrets store` need no running member.
+//!
+//! A failure prints one line, `jeroboam: …`, on standard error and sets the exit status ([`crate::Error::exit_code`]).
 
 mod completion;
 mod configuration;
@@ -39,7 +40,7 @@ use crate::{
 
 const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("JEROBOAM_BUILD_COMMIT"), ")");
 
-/// Container clusters as a service: one binary for every member.
+/// Container clusters as a service, compatible with the OpenStack Magnum API.
 #[derive(Parser)]
 #[command(name = "jeroboam", version = VERSION, propagate_version = true, max_term_width = 110)]
 struct Cli {
@@ -56,21 +57,20 @@ impl std::fmt::Debug for Cli {
     }
 }
 
-/// Flags of all commands.
+/// Flags shared by all commands.
 #[derive(Args)]
 struct Common {
-    /// The configuration file [default: /etc/jeroboam/jeroboam.toml, if it is there]
+    /// The configuration file [default: /etc/jeroboam/jeroboam.toml, if it exists]
     #[arg(long, short, global = true, env = "JEROBOAM_CONFIG", value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Any key of the configuration, for example --set raft.heartbeat=100ms. A list has commas, or is in JSON if a value has
-    /// some itself
+    /// Set a configuration key, for example --set raft.heartbeat=100ms. Write a list with commas, or as JSON if an item contains a comma
     #[arg(long = "set", global = true, value_name = "KEY=VALUE")]
     set: Vec<String>,
-    /// The member's data folder (member.data_dir)
+    /// The member's data directory (member.data_dir)
     #[arg(long, short, global = true, value_name = "DIR")]
     data_dir: Option<String>,
-    /// Ask the members of this cloud of clouds.yaml, as its administrator. OS_CLOUD or the OS_* variables of an openrc file do the same,
-    /// unless --data-dir, JEROBOAM__MEMBER__DATA_DIR, --config or --set names a member on this machine
+    /// Connect through this cloud in clouds.yaml, as an administrator. OS_CLOUD or the OS_* variables of an openrc file do the same, unless
+    /// --data-dir, JEROBOAM__MEMBER__DATA_DIR, --config or --set selects a local member
     #[arg(long, global = true, value_name = "NAME", conflicts_with = "data_dir")]
     os_cloud: Option<String>,
 }
@@ -79,52 +79,52 @@ struct Common {
 enum Command {
     /// Run a member
     Server(Box<server::Server>),
-    /// Check this member's configuration and its cloud before first use, and say how to mend what is wrong
+    /// Check this member's configuration and cloud services, and suggest fixes
     Doctor(doctor::Doctor),
-    /// Show the members, who leads, and the bays with their owners
+    /// Show the members, the leader, and the clusters with their owners
     Status(status::Status),
-    /// Tell what happened to a bay
+    /// Show a cluster's event history
     Events(events::Events),
     /// List, add, promote, demote, replace, remove or drain members
     #[command(subcommand)]
     Member(member::Member),
-    /// Show who owns which bay and what would move; rebalance, pin bays to members
+    /// Show cluster ownership and planned moves; rebalance, or pin clusters to members
     #[command(subcommand)]
     Ownership(ownership::Ownership),
-    /// List, show, retry, cancel or supersede operations; force what is stuck
+    /// List, show, retry, cancel or supersede operations; resolve stuck ones
     #[command(subcommand)]
     Operation(operation::Operation),
-    /// Make the cluster's authority and the members' certificates
+    /// Create the peer CA and member certificates
     #[command(subcommand)]
     Pki(pki::Pki),
-    /// Show by which keys secrets are sealed, or put another key in their place
+    /// Show, rotate or store the keys that encrypt cluster secrets
     #[command(subcommand)]
     Secrets(secrets::Secrets),
-    /// List the rules of who may do what, print them as a file, or ask them (no member need run)
+    /// List, print or test the access policy (needs no running member)
     #[command(subcommand)]
     Policy(policy::Policy),
     /// Show the progress of a rolling upgrade, or finalize it
     #[command(subcommand)]
     Upgrade(upgrade::Upgrade),
-    /// Take a snapshot of the state now and shorten the log
+    /// Take a snapshot of the state and compact the Raft log
     Snapshot(snapshot::Snapshot),
-    /// Start again from one member's folder after a majority of the voters was lost for good (offline)
+    /// Recover from permanent quorum loss, using one member's data directory (offline)
     Recover(recover::Recover),
     /// Print a completion script for a shell
     Completion(completion::Completion),
     /// Write man pages into a directory
     Man(man::Man),
-    /// Show the configuration in force, or all keys with their defaults
+    /// Show the effective configuration, or all keys with their defaults
     #[command(subcommand)]
     Config(configuration::Configuration),
-    /// Say where this test build is to fail
+    /// Inject faults into this test build
     #[cfg(feature = "faults")]
     #[command(subcommand)]
     Fault(fault::Fault),
 }
 
 impl Command {
-    fn asks_a_member(&self) -> bool {
+    fn needs_running_member(&self) -> bool {
         match self {
             Self::Secrets(secrets) => !matches!(secrets, secrets::Secrets::Store { .. }),
             Self::Status(_)
@@ -139,12 +139,12 @@ impl Command {
     }
 }
 
-/// Reads the arguments, does what they say and returns the exit status.
+/// Parses the arguments, runs the command and returns the exit status.
 pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
     let cli = match Cli::try_parse_from(arguments) {
         Ok(cli) => cli,
         Err(error) => {
-            // Nobody listens to standard output any more: nothing is left to be said.
+            // If the output is closed, there is nowhere to report that.
             let _closed = error.print();
             return ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(2));
         }
@@ -160,8 +160,8 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
 
 fn run(cli: &Cli) -> Result<ExitCode, Error> {
     let common = &cli.common;
-    if common.os_cloud.is_some() && !cli.command.asks_a_member() {
-        return Err(crate::config::Error("this command works on this machine alone: leave --os-cloud out".to_owned()).into());
+    if common.os_cloud.is_some() && !cli.command.needs_running_member() {
+        return Err(crate::config::Error("this command runs only locally; remove --os-cloud".to_owned()).into());
     }
     match &cli.command {
         Command::Server(server) => server.run(common),
@@ -187,7 +187,7 @@ fn run(cli: &Cli) -> Result<ExitCode, Error> {
 }
 
 impl Common {
-    /// Where the configuration comes from, with further flags of the command.
+    /// Collects the configuration sources, including the command's own `flags`.
     fn sources(&self, flags: Vec<(&str, String, &str)>) -> Result<Sources, Error> {
         let fallback = || Some(PathBuf::from("/etc/jeroboam/jeroboam.toml")).filter(|path| path.exists());
         let mut all = Vec::new();
@@ -197,38 +197,38 @@ impl Common {
             };
             all.push((key.trim().to_owned(), value.to_owned(), "--set".to_owned()));
         }
-        if let Some(folder) = &self.data_dir {
-            all.push(("member.data_dir".to_owned(), folder.clone(), "--data-dir".to_owned()));
+        if let Some(directory) = &self.data_dir {
+            all.push(("member.data_dir".to_owned(), directory.clone(), "--data-dir".to_owned()));
         }
         all.extend(flags.into_iter().map(|(key, value, flag)| (key.to_owned(), value, flag.to_owned())));
         Ok(Sources { file: self.config.clone().or_else(fallback), environment: environment().collect(), flags: all })
     }
 
-    /// The member's data folder; the rest of the configuration need not be right for this.
-    fn folder(&self) -> Result<PathBuf, Error> {
+    /// Returns the data directory without validating the rest of the configuration.
+    fn directory(&self) -> Result<PathBuf, Error> {
         Ok(Layers::load(&self.sources(Vec::new())?)?.data_dir()?)
     }
 
-    /// The cloud whose members are meant; `None`: the member on this machine is.
+    /// Returns the cloud to connect through, or `None` for the local member.
     fn cloud(&self) -> Result<Option<Profile>, Error> {
-        let folder = self.data_dir.is_some() || environment().any(|(name, _)| name == "JEROBOAM__MEMBER__DATA_DIR");
-        let here = folder || self.config.is_some() || !self.set.is_empty();
+        let directory = self.data_dir.is_some() || environment().any(|(name, _)| name == "JEROBOAM__MEMBER__DATA_DIR");
+        let here = directory || self.config.is_some() || !self.set.is_empty();
         if here && self.os_cloud.is_none() {
             return Ok(None);
         }
         Ok(Profile::find(self.os_cloud.as_deref(), &environment().collect())?)
     }
 
-    /// Asks a running member.
-    fn ask<A: serde::de::DeserializeOwned>(&self, request: &control::Request) -> Result<A, Error> {
+    /// Sends a request to a running member.
+    fn call<A: serde::de::DeserializeOwned>(&self, request: &control::Request) -> Result<A, Error> {
         match self.cloud()? {
-            Some(profile) => control::ask_cloud(&profile, request),
-            None => control::ask(&self.folder()?, request),
+            Some(profile) => control::call_cloud(&profile, request),
+            None => control::call(&self.directory()?, request),
         }
     }
 }
 
-/// The variables of this process; one that is not Unicode can be none of ours.
+/// Returns the environment, skipping variables that are not Unicode; none of those is ours.
 fn environment() -> impl Iterator<Item = (String, String)> {
     std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
 }

@@ -8,64 +8,66 @@ use clap::Subcommand;
 
 use super::{
     Common,
-    table::{coloured, say, table, text},
+    table::{coloured, print, table, text},
 };
 use crate::{
     Error,
-    control::{Pinned, Question, Request},
+    control::{Pinned, Request, Scenario},
 };
 
-/// Cells of the longest bar.
+/// The width of the longest bar, in characters.
 const BAR: u64 = 24;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Ownership {
-    /// Show who owns what: the members with their share, the bays with their owners
+    /// Show each member's load and each cluster's owner
     Map {
-        /// Only the bays of this member
+        /// List only this member's clusters
         #[arg(long, value_name = "NUMBER")]
         member: Option<u64>,
-        /// How many bays to list
-        #[arg(long, default_value_t = 40, value_name = "NUMBER")]
+        /// The maximum number of clusters to list
+        #[arg(long = "clusters", visible_alias = "bays", default_value_t = 40, value_name = "NUMBER")]
         bays: usize,
-        /// As JSON
+        /// Print JSON
         #[arg(long)]
         json: bool,
     },
-    /// Show what the leader would move and why; moves nothing
+    /// Show which clusters the leader would move and why, without moving any
     Plan {
-        /// As even as it can be
+        /// Plan a full rebalance
         #[arg(long, conflicts_with_all = ["without", "drain"])]
         even: bool,
-        /// If this member died
+        /// Plan for the failure of this member
         #[arg(long, value_name = "MEMBER", conflicts_with = "drain")]
         without: Option<u64>,
-        /// If this member drained
+        /// Plan for draining this member
         #[arg(long, value_name = "MEMBER")]
         drain: Option<u64>,
-        /// How many moves to explain
+        /// The maximum number of moves to list
         #[arg(long, default_value_t = 40, value_name = "NUMBER")]
         limit: u32,
-        /// As JSON
+        /// Print JSON
         #[arg(long)]
         json: bool,
     },
-    /// Spread the work as evenly as it can be, by hand-over; it stays within 1.15 times the mean by itself
+    /// Balance the load as evenly as possible, by hand-over; without this it stays within 1.15 times the mean
     Rebalance {
-        /// Only show what would move
+        /// Only show the planned moves
         #[arg(long)]
         dry_run: bool,
     },
-    /// Bind a bay to a member: it goes there whenever that member can serve it
+    /// Pin a cluster to a member, which then owns it whenever it can
     Pin {
-        /// The bay's name or id
+        /// The cluster's name or ID
+        #[arg(value_name = "CLUSTER")]
         bay: String,
         /// The member's number
         member: u64,
     },
-    /// End a pin
+    /// Remove a cluster's pin
     Unpin {
-        /// The bay's name or id
+        /// The cluster's name or ID
+        #[arg(value_name = "CLUSTER")]
         bay: String,
     },
 }
@@ -74,47 +76,47 @@ impl Ownership {
     pub(super) fn run(&self, common: &Common) -> Result<(), Error> {
         match self {
             Self::Map { member, bays, json } => {
-                let mut map: Map = common.ask(&Request::Map)?;
+                let mut map: Map = common.call(&Request::Map)?;
                 if let Some(member) = member {
                     map.ownership.retain(|row| row.member == Some(*member));
                 }
-                say(&if *json { serde_json::json!(map).to_string() + "\n" } else { picture(&map, *bays) })
+                print(&if *json { serde_json::json!(map).to_string() + "\n" } else { render_map(&map, *bays) })
             }
             Self::Plan { even, without, drain, limit, json } => {
                 let question = match (even, without, drain) {
-                    (true, ..) => Question::Even,
-                    (_, Some(member), _) => Question::Without(*member),
-                    (_, _, Some(member)) => Question::Drained(*member),
-                    _ => Question::Now,
+                    (true, ..) => Scenario::Even,
+                    (_, Some(member), _) => Scenario::Without(*member),
+                    (_, _, Some(member)) => Scenario::Drained(*member),
+                    _ => Scenario::Now,
                 };
-                let planned: Planned = common.ask(&Request::Plan { question, limit: *limit })?;
-                say(&if *json { serde_json::json!(planned).to_string() + "\n" } else { planned.text })
+                let planned: Planned = common.call(&Request::Plan { question, limit: *limit })?;
+                print(&if *json { serde_json::json!(planned).to_string() + "\n" } else { planned.text })
             }
             Self::Rebalance { dry_run } => {
-                let request = if *dry_run { Request::Plan { question: Question::Even, limit: 40 } } else { Request::Rebalance };
-                let planned: Planned = common.ask(&request)?;
-                let done = if *dry_run || planned.total == 0 { "" } else { "\nunder way; see: jeroboam ownership map\n" };
-                say(&format!("{}{done}", planned.text))
+                let request = if *dry_run { Request::Plan { question: Scenario::Even, limit: 40 } } else { Request::Rebalance };
+                let planned: Planned = common.call(&request)?;
+                let done = if *dry_run || planned.total == 0 { "" } else { "\nrebalancing; see: jeroboam ownership map\n" };
+                print(&format!("{}{done}", planned.text))
             }
             Self::Pin { bay, member } => {
-                let pinned: Pinned = common.ask(&Request::Pin { bay: bay.clone(), member: Some(*member) })?;
-                let remark = pinned.remark.map_or_else(String::new, |remark| format!("but not yet: {remark}\n"));
-                say(&format!("bay {} is pinned to member {member}\n{remark}", pinned.bay))
+                let pinned: Pinned = common.call(&Request::Pin { bay: bay.clone(), member: Some(*member) })?;
+                let remark = pinned.remark.map_or_else(String::new, |remark| format!("not in effect yet: {remark}\n"));
+                print(&format!("cluster {} is pinned to member {member}\n{remark}", pinned.bay))
             }
             Self::Unpin { bay } => {
-                let pinned: Pinned = common.ask(&Request::Pin { bay: bay.clone(), member: None })?;
-                say(&format!("bay {} goes where the work is least\n", pinned.bay))
+                let pinned: Pinned = common.call(&Request::Pin { bay: bay.clone(), member: None })?;
+                print(&format!("cluster {} is unpinned\n", pinned.bay))
             }
         }
     }
 }
 
-/// The map as people read it.
-fn picture(map: &Map, limit: usize) -> String {
-    let leader = map.leader.map_or_else(|| "nobody leads".to_owned(), |leader| format!("member {leader} leads"));
+/// Formats the ownership map, with at most `limit` clusters.
+fn render_map(map: &Map, limit: usize) -> String {
+    let leader = map.leader.map_or_else(|| "no leader".to_owned(), |leader| format!("member {leader} leads"));
     let total: u64 = map.members.iter().map(|member| member.clusters).sum::<u64>() + map.unowned;
     let most = map.members.iter().map(|member| member.clusters).max().unwrap_or(0).max(1);
-    let mut rows = table(&["MEMBER", "NAME", "ZONE", "WEIGHT", "LEASE", "BAYS", "", "STATE"]);
+    let mut rows = table(&["MEMBER", "NAME", "ZONE", "WEIGHT", "LEASE", "CLUSTERS", "", "STATE"]);
     for member in &map.members {
         rows.add_row(vec![
             member.member.to_string().into(),
@@ -128,14 +130,14 @@ fn picture(map: &Map, limit: usize) -> String {
         ]);
     }
     let unowned = if map.unowned == 0 { "each has an owner".to_owned() } else { format!("{} without an owner", map.unowned) };
-    format!("{leader}; {total} bays, {unowned}\n\n{}{}", text(&rows), bays(&map.ownership, limit))
+    format!("{leader}; {total} clusters, {unowned}\n\n{}{}", text(&rows), bays(&map.ownership, limit))
 }
 
 fn bays(all: &[MapCluster], limit: usize) -> String {
     if all.is_empty() || limit == 0 {
         return String::new();
     }
-    let mut rows = table(&["BAY", "ID", "OWNER", "EPOCH", "REASON", "PINNED TO"]);
+    let mut rows = table(&["CLUSTER", "ID", "OWNER", "EPOCH", "REASON", "PINNED TO"]);
     for bay in all.iter().take(limit) {
         let number = |number: Option<u64>| number.map_or_else(|| "-".to_owned(), |number| number.to_string());
         rows.add_row(vec![
@@ -148,7 +150,7 @@ fn bays(all: &[MapCluster], limit: usize) -> String {
         ]);
     }
     let hidden = all.len().saturating_sub(limit);
-    let more = if hidden == 0 { String::new() } else { format!("… and {hidden} more (--bays {})\n", all.len()) };
+    let more = if hidden == 0 { String::new() } else { format!("… and {hidden} more (--clusters {})\n", all.len()) };
     format!("\n{}{more}", text(&rows))
 }
 
@@ -188,12 +190,12 @@ mod tests {
             ownership: vec![bay("web", Some(1)), bay("db", None), bay("more", Some(1))],
             unowned: 1,
         };
-        let shown = picture(&map, 2);
-        assert!(shown.starts_with("member 1 leads; 10 bays, 1 without an owner\n"), "{shown}");
-        for part in ["1.2 s ago", &"█".repeat(24), "suspect, draining, 2 pinned", "… and 1 more (--bays 3)"] {
+        let shown = render_map(&map, 2);
+        assert!(shown.starts_with("member 1 leads; 10 clusters, 1 without an owner\n"), "{shown}");
+        for part in ["1.2 s ago", &"█".repeat(24), "suspect, draining, 2 pinned", "… and 1 more (--clusters 3)"] {
             assert!(shown.contains(part), "{part}: {shown}");
         }
         assert!(shown.lines().all(|line| line == line.trim_end()), "{shown}");
-        assert!(!picture(&map, 0).contains("web"));
+        assert!(!render_map(&map, 0).contains("web"));
     }
 }

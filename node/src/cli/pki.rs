@@ -7,44 +7,44 @@ use model::MemberId;
 use uuid::Uuid;
 use x509_parser::{pem::parse_x509_pem, prelude::GeneralName};
 
-use super::table::{say, table, text};
+use super::table::{print, table, text};
 use crate::{Error, certificates, config::duration};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Pki {
-    /// Make the cluster's own authority, and choose the cluster's id
+    /// Create the peer CA, the master key and the Raft group's ID
     Init {
-        /// Where it is kept
+        /// The CA's directory
         #[arg(long, default_value = "pki", value_name = "DIR")]
         dir: PathBuf,
     },
-    /// Make certificates for members; prints the folder of each
+    /// Issue member certificates, and print the directory of each
     Member {
-        /// Their numbers; the first member of a cluster is 1, `jeroboam member add` says the others
+        /// The members' numbers; the first member is 1, and `jeroboam member add` prints the others
         #[arg(required = true, value_name = "NUMBER")]
         numbers: Vec<u64>,
-        /// Where the authority is kept
+        /// The CA's directory
         #[arg(long, default_value = "pki", value_name = "DIR")]
         dir: PathBuf,
-        /// A further name or address the certificate stands for; may be repeated
+        /// An additional DNS name or IP address (subject alternative name); may be repeated
         #[arg(long = "san", value_name = "NAME")]
         names: Vec<String>,
-        /// For how long it is good
+        /// How long the certificates are valid
         #[arg(long, default_value = "825d", value_parser = parse_duration, value_name = "DURATION")]
         valid: Duration,
-        /// The cluster's id, if it is another than the authority was made for (after `jeroboam recover`)
+        /// The Raft group's ID, if it has changed since `pki init` (after `jeroboam recover`)
         #[arg(long, value_name = "UUID")]
         cluster: Option<Uuid>,
     },
-    /// Make the key with which members seal secrets, alone: `init` makes one, too. All members of a cluster need the same
+    /// Create only a master key for encrypting secrets (`init` also creates one). All members need the same key
     Key {
-        /// The file; it must not be there yet
+        /// The file to create; it must not exist
         #[arg(default_value = "secrets.key", value_name = "FILE")]
         file: PathBuf,
     },
-    /// Show the certificates in a folder: whom they stand for, and until when
+    /// Show the names and expiry dates of the certificates in a directory
     Show {
-        /// The folder
+        /// The directory
         #[arg(default_value = "pki", value_name = "DIR")]
         dir: PathBuf,
     },
@@ -55,49 +55,49 @@ impl Pki {
         match self {
             Self::Init { dir } => {
                 let cluster = certificates::init(dir)?;
-                say(&format!(
-                    "authority of cluster {cluster} made in {}\nkeep ca.key there, away from the members; secrets.key goes to each of them, and is kept as well\n",
+                print(&format!(
+                    "created the CA of Raft group {cluster} in {}\nkeep ca.key off the members; every member needs secrets.key; back up both\n",
                     dir.display()
                 ))
             }
             Self::Member { numbers, dir, names, valid, cluster } => {
                 for number in numbers {
-                    let wish = certificates::Wish { member: MemberId(*number), names: names.clone(), valid: *valid, cluster: *cluster };
-                    say(&format!("{}\n", certificates::issue(dir, &wish)?.display()))?;
+                    let spec = certificates::Spec { member: MemberId(*number), names: names.clone(), valid: *valid, cluster: *cluster };
+                    print(&format!("{}\n", certificates::issue(dir, &spec)?.display()))?;
                 }
                 Ok(())
             }
             Self::Key { file } => {
-                certificates::secrets_key(file)?;
-                say(&format!("{} made; give it to every member of the cluster (secrets.key_file)\n", file.display()))
+                certificates::create_master_key(file)?;
+                print(&format!("created {}; copy it to every member (secrets.key_file)\n", file.display()))
             }
             Self::Show { dir } => {
-                let mut rows = table(&["FILE", "NAME", "STANDS FOR", "SIGNED BY", "UNTIL"]);
-                let folders = std::iter::once(dir.clone()).chain(member_folders(dir));
-                let certificates: Vec<_> = folders.flat_map(|folder| certificates::found(&folder)).collect();
+                let mut rows = table(&["FILE", "NAME", "ALTERNATIVE NAMES", "ISSUER", "EXPIRES"]);
+                let directories = std::iter::once(dir.clone()).chain(member_directories(dir));
+                let certificates: Vec<_> = directories.flat_map(|directory| certificates::list(&directory)).collect();
                 if certificates.is_empty() {
                     return Err(Error::Certificates(format!("there are no certificates in {}", dir.display())));
                 }
                 for (path, pem) in certificates {
                     rows.add_row(describe(&path.display().to_string(), &pem)?);
                 }
-                say(&text(&rows))
+                print(&text(&rows))
             }
         }
     }
 }
 
-fn member_folders(dir: &PathBuf) -> Vec<PathBuf> {
+fn member_directories(dir: &PathBuf) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
-    // What begins with a dot was not finished.
+    // A leading dot marks an unfinished directory.
     let named = |path: &PathBuf| path.file_name().is_some_and(|name| !name.to_string_lossy().starts_with('.'));
-    let mut folders: Vec<_> = entries.filter(|path| named(path) && path.join("member.pem").exists()).collect();
-    folders.sort();
-    folders
+    let mut directories: Vec<_> = entries.filter(|path| named(path) && path.join("member.pem").exists()).collect();
+    directories.sort();
+    directories
 }
 
 fn describe(path: &str, pem: &str) -> Result<Vec<String>, Error> {
-    let odd = |error: &dyn std::fmt::Display| Error::Certificates(format!("{path} is no certificate: {error}"));
+    let odd = |error: &dyn std::fmt::Display| Error::Certificates(format!("{path} is not a valid certificate: {error}"));
     let (_, block) = parse_x509_pem(pem.as_bytes()).map_err(|error| odd(&error))?;
     let parsed = block.parse_x509().map_err(|error| odd(&error))?;
     let alternatives = parsed.subject_alternative_name().ok().flatten().map(|found| found.value.general_names.clone()).unwrap_or_default();

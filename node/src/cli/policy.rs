@@ -1,4 +1,4 @@
-//! `jeroboam policy`: rules without a running member.
+//! `jeroboam policy`: inspects the access policy without a running member.
 
 use std::fmt::Write as _;
 
@@ -7,42 +7,42 @@ use clap::Subcommand;
 
 use super::{
     Common,
-    table::{say, table, text},
+    table::{print, table, text},
 };
 use crate::{Error, config::Layers, identity};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Policy {
-    /// List every rule in force with its check, and which of them the file api.policy names
+    /// List the effective rules, and whether each is a default or comes from api.policy
     List,
-    /// Print a file of rules with every default commented out, to start one's own from
+    /// Print a sample policy file with every default commented out
     Sample,
-    /// Say what somebody may do, or whether one rule allows it (exit status 1 if not)
+    /// List what a caller may do, or test one rule (exit status 1 if it is denied)
     Check(Check),
 }
 
-/// Who asks for what.
+/// The caller and target to check.
 #[derive(Debug, clap::Args)]
 pub(super) struct Check {
-    /// One rule, for example cluster:create; without it all that are allowed are listed
+    /// The rule to test, for example cluster:create; without it, all allowed rules are listed
     rule: Option<String>,
-    /// A role of the caller; may be given several times. Those that it implies at Keystone are added: admin has manager, this member, and this
-    /// reader
+    /// A role of the caller; may be repeated. Implied roles are added as in Keystone: admin implies manager, member and reader, in that
+    /// order
     #[arg(long = "role", value_name = "ROLE")]
     roles: Vec<String>,
-    /// The caller's project; empty for a token that is for none
+    /// The caller's project; empty for an unscoped token
     #[arg(long, default_value = "project", value_name = "ID")]
     project: String,
-    /// The caller's token is for the whole deployment, not for a project
+    /// Use a system-scoped token instead of a project
     #[arg(long, conflicts_with = "project")]
     system: bool,
-    /// The caller
+    /// The caller's user ID
     #[arg(long, default_value = "user", value_name = "ID")]
     user: String,
     /// The project of the object [default: the caller's]
     #[arg(long, value_name = "ID")]
     target_project: Option<String>,
-    /// Who made the object [default: the caller]
+    /// The user who created the object [default: the caller]
     #[arg(long, value_name = "ID")]
     target_user: Option<String>,
 }
@@ -50,7 +50,7 @@ pub(super) struct Check {
 impl Policy {
     pub(super) fn run(&self, common: &Common) -> Result<(), Error> {
         if let Self::Sample = self {
-            return say(&sample());
+            return print(&sample());
         }
         let config = Layers::load(&common.sources(Vec::new())?)?.policy()?;
         let rules = identity::rules(config.as_deref())?;
@@ -84,12 +84,12 @@ impl Check {
             eprintln!("jeroboam: warning: there is no rule {rule}; see: jeroboam policy list");
         }
         match &self.rule {
-            Some(rule) if rules.allows(&caller, rule, &target) => say(&format!("{rule}: allowed\n")),
+            Some(rule) if rules.allows(&caller, rule, &target) => print(&format!("{rule}: allowed\n")),
             Some(rule) => Err(Error::Refused(format!("{rule}: not allowed"))),
             None => {
                 let asked = DEFAULTS.iter().filter(|rule| !rule.asked.is_empty());
                 let allowed = asked.filter(|rule| rules.allows(&caller, rule.name, &target));
-                say(&allowed.fold(String::new(), |all, rule| all + rule.name + "\n"))
+                print(&allowed.fold(String::new(), |all, rule| all + rule.name + "\n"))
             }
         }
     }
@@ -98,18 +98,18 @@ impl Check {
 fn list(rules: &Rules) -> Result<(), Error> {
     let mut lines = table(&["RULE", "CHECK", "FROM"]);
     let defaults = Rules::default();
-    let usual: std::collections::BTreeMap<_, _> = defaults.rules().collect();
+    let default_rules: std::collections::BTreeMap<_, _> = defaults.rules().collect();
     for (name, check) in rules.rules() {
-        let from = if usual.get(name) == Some(&check) { "default" } else { "file" };
+        let from = if default_rules.get(name) == Some(&check) { "default" } else { "file" };
         lines.add_row([name, &check, from]);
     }
-    say(&text(&lines))
+    print(&text(&lines))
 }
 
 fn sample() -> String {
     let mut text = String::from(
-        "# Who may do what, in the language of oslo.policy. Everything here is the default; take the # away from a line to change it.\n\
-         # jeroboam --set api.policy=FILE policy list shows what is in force then.\n",
+        "# Access policy in oslo.policy syntax. These are the defaults; uncomment a rule to change it.\n\
+         # To see the effective rules: jeroboam --set api.policy=FILE policy list\n",
     );
     for rule in DEFAULTS {
         // Writing into a string does not fail.
@@ -128,11 +128,11 @@ mod tests {
         let off = sample();
         let on: String = off.lines().filter_map(|line| line.strip_prefix("#\"")).map(|rule| format!("\"{rule}\n")).collect();
         assert_eq!(on.lines().count(), DEFAULTS.len());
-        let usual = Rules::default();
+        let default_rules = Rules::default();
         for text in [&off, &on] {
             let rules = Rules::with_file(text).unwrap();
             assert_eq!(rules.warnings(), [] as [&str; 0]);
-            assert!(rules.rules().eq(usual.rules()));
+            assert!(rules.rules().eq(default_rules.rules()));
         }
     }
 

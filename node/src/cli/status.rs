@@ -5,44 +5,44 @@ use clap::Args;
 use super::{
     Common,
     member::members,
-    table::{coloured, say, table, text},
+    table::{coloured, print, table, text},
 };
 use crate::{
     Error,
     control::{Report, Request},
 };
 
-/// Shows the cluster as the member asked sees it: members with their roles and how far they are, bays with their owners.
+/// Shows the Raft group as one member sees it: the members with their roles and lag, and the clusters with their owners.
 ///
-/// The exit status is 1 if the cluster cannot write, as that member sees it. With --json it is 0 whenever a report is printed.
+/// The exit status is 1 if that member cannot write. With --json it is 0 whenever a report is printed.
 #[derive(Debug, Args)]
 pub(super) struct Status {
-    /// As JSON
+    /// Print JSON
     #[arg(long)]
     json: bool,
-    /// How many bays to list
-    #[arg(long, default_value_t = 20, value_name = "NUMBER")]
+    /// The maximum number of clusters to list
+    #[arg(long = "clusters", visible_alias = "bays", default_value_t = 20, value_name = "NUMBER")]
     bays: u32,
 }
 
 impl Status {
     pub(super) fn run(&self, common: &Common) -> Result<(), Error> {
-        let report: Report = common.ask(&Request::Status { bays: self.bays })?;
+        let report: Report = common.call(&Request::Status { bays: self.bays })?;
         if self.json {
-            return say(&(serde_json::json!(report).to_string() + "\n"));
+            return print(&(serde_json::json!(report).to_string() + "\n"));
         }
-        say(&format!("{}\n{}\n{}", headline(&report), members(&report), bays(&report)))?;
+        print(&format!("{}\n{}\n{}", headline(&report), members(&report), bays(&report)))?;
         outage(&report).map_or(Ok(()), |reason| Err(Error::Refused(format!("member {} cannot write: {reason}", report.asked))))
     }
 }
 
-/// The number of voters that responded, and of all voters.
+/// Counts the voters that responded, and all voters.
 fn count_voters(report: &Report) -> (usize, usize) {
     let voters = report.members.iter().filter(|member| member.voter);
     (voters.clone().filter(|member| member.reachable).count(), voters.count())
 }
 
-/// Why the asked member cannot write, if it cannot.
+/// Returns the reason why the queried member cannot write, if any.
 fn outage(report: &Report) -> Option<&str> {
     let (alive, voters) = count_voters(report);
     match (&report.unready, report.leader) {
@@ -64,15 +64,15 @@ fn headline(report: &Report) -> String {
         _ if !report.alarms.is_empty() => "alarm",
         (_, alive, voters) if alive == voters => "healthy",
         (_, alive, voters) if alive > voters / 2 + 1 => "degraded",
-        _ => "degraded, one more loss stops it",
+        _ => "degraded, one more failure loses the quorum",
     };
     let quorum = voters / 2 + 1;
-    let bays = if report.bays_total == 1 { "1 bay".to_owned() } else { format!("{} bays", report.bays_total) };
-    let age = report.stale_ms.map_or_else(String::new, |age| format!("as member {} saw it {age} ms ago or earlier\n", report.asked));
+    let bays = if report.bays_total == 1 { "1 cluster".to_owned() } else { format!("{} clusters", report.bays_total) };
+    let age = report.stale_ms.map_or_else(String::new, |age| format!("stale: as member {} saw it {age} ms ago or earlier\n", report.asked));
     let upgrade = report.upgrade.as_ref().and_then(super::upgrade::pending).unwrap_or_default();
     let alarms: String = report.alarms.iter().map(|alarm| format!("alarm: {alarm}\n")).collect();
     format!(
-        "cluster {}: {health}\n{leader}; {alive} of {voters} voters up, {quorum} needed; {bays}; log at {}; version {}\n{alarms}{age}{upgrade}",
+        "Raft group {}: {health}\n{leader}; {alive} of {voters} voters up, {quorum} needed; {bays}; log at {}; version {}\n{alarms}{age}{upgrade}",
         report.cluster, report.applied, report.program
     )
 }
@@ -81,7 +81,7 @@ fn bays(report: &Report) -> String {
     if report.bays.is_empty() {
         return String::new();
     }
-    let mut rows = table(&["BAY", "ID", "COE", "DRIVER", "PHASE", "OWNER", "EPOCH", "REASON"]);
+    let mut rows = table(&["CLUSTER", "ID", "COE", "DRIVER", "PHASE", "OWNER", "EPOCH", "REASON"]);
     for bay in &report.bays {
         rows.add_row(vec![
             bay.name.clone().into(),
@@ -95,14 +95,14 @@ fn bays(report: &Report) -> String {
         ]);
     }
     let hidden = report.bays_total.saturating_sub(report.bays.len() as u64);
-    let more = if hidden == 0 { String::new() } else { format!("… and {hidden} more (--bays {})\n", report.bays_total) };
+    let more = if hidden == 0 { String::new() } else { format!("… and {hidden} more (--clusters {})\n", report.bays_total) };
     text(&rows) + &more
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::control::{BayRow, MemberRow};
+    use crate::control::{ClusterRow, MemberRow};
 
     fn report() -> Report {
         let member = |number: u64, reachable: bool| MemberRow {
@@ -114,7 +114,8 @@ mod tests {
             applied: reachable.then_some(7),
             ..MemberRow::default()
         };
-        let bay = BayRow { name: "web".into(), phase: "CREATE_COMPLETE".into(), owner: Some(2), epoch: Some(6), ..BayRow::default() };
+        let bay =
+            ClusterRow { name: "web".into(), phase: "CREATE_COMPLETE".into(), owner: Some(2), epoch: Some(6), ..ClusterRow::default() };
         Report {
             cluster: "c".into(),
             asked: 1,
@@ -131,7 +132,7 @@ mod tests {
     #[test]
     fn the_headline_says_how_far_the_next_loss_is() {
         let mut report = report();
-        assert!(headline(&report).contains("degraded, one more loss stops it"), "{}", headline(&report));
+        assert!(headline(&report).contains("degraded, one more failure loses the quorum"), "{}", headline(&report));
         report.members.iter_mut().for_each(|member| member.reachable = true);
         assert!(headline(&report).contains("healthy"), "{}", headline(&report));
         report.leader = None;
@@ -151,7 +152,7 @@ mod tests {
     fn the_tables_line_up_and_say_what_is_hidden() {
         let shown = members(&report()) + &bays(&report());
         assert!(shown.lines().all(|line| line == line.trim_end()), "{shown}");
-        assert!(shown.contains("unreachable") && shown.contains("… and 1 more (--bays 2)"), "{shown}");
+        assert!(shown.contains("unreachable") && shown.contains("… and 1 more (--clusters 2)"), "{shown}");
         assert!(!shown.contains('\u{1b}'), "no colours outside a terminal: {shown:?}");
     }
 }

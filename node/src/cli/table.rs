@@ -1,4 +1,4 @@
-//! What people read: tables without frames, colours only on a terminal, and an end of the pipe that is no error.
+//! Terminal output: borderless tables, coloured only on a terminal.
 
 use std::io::{ErrorKind, IsTerminal as _, Write as _};
 
@@ -6,7 +6,7 @@ use comfy_table::{Attribute, Cell, Color, ContentArrangement, Table, presets};
 
 use crate::Error;
 
-/// An empty table with these headings.
+/// Creates an empty table with these headings.
 pub(super) fn table(headings: &[&str]) -> Table {
     let mut table = Table::new();
     table.load_style(presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled);
@@ -22,18 +22,18 @@ pub(super) fn table(headings: &[&str]) -> Table {
     table
 }
 
-/// A cell that says by its colour whether it is well.
+/// Creates a green cell if `good`, otherwise a red one.
 pub(super) fn coloured(text: &str, good: bool) -> Cell {
     Cell::new(text).fg(if good { Color::Green } else { Color::Red })
 }
 
-/// The table as text, without the blanks at the lines' ends.
+/// Renders the table without trailing spaces.
 pub(super) fn text(table: &Table) -> String {
     table.lines().map(|line| line.trim_end().to_owned() + "\n").collect()
 }
 
-/// Prints an answer. Whoever reads may stop reading (`| head`): that is no failure.
-pub(super) fn say(text: &str) -> Result<(), Error> {
+/// Writes to standard output. A closed pipe (`| head`) is not an error.
+pub(super) fn print(text: &str) -> Result<(), Error> {
     let mut out = std::io::stdout().lock();
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => Err(Error::system("standard output")(error)),

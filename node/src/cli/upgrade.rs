@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::{
     Common,
-    table::{coloured, say, table, text},
+    table::{coloured, print, table, text},
 };
 use crate::{
     Error,
@@ -16,13 +16,13 @@ use crate::{
 pub(super) enum Upgrade {
     /// Show the cluster version, each member's program, and whether an upgrade can be finalized
     Status {
-        /// As JSON
+        /// Print JSON
         #[arg(long)]
         json: bool,
     },
     /// Raise the cluster version once all members run the new program; a rollback is impossible afterwards
     Finalize {
-        /// As JSON
+        /// Print JSON
         #[arg(long)]
         json: bool,
     },
@@ -38,7 +38,7 @@ impl Upgrade {
 }
 
 fn status(common: &Common, json: bool) -> Result<(), Error> {
-    let report: Report = common.ask(&Request::Status { bays: 0 })?;
+    let report: Report = common.call(&Request::Status { bays: 0 })?;
     let Some(upgrade) = &report.upgrade else {
         let (member, program) = (report.asked, &report.program);
         return Err(Error::Refused(format!(
@@ -46,7 +46,7 @@ fn status(common: &Common, json: bool) -> Result<(), Error> {
         )));
     };
     if json {
-        return say(&format!("{}\n", json!(upgrade)));
+        return print(&format!("{}\n", json!(upgrade)));
     }
     let mut rows = table(&["MEMBER", "NAME", "PROGRAM", "STATE"]);
     for member in report.members.iter().filter(|member| member.role != "invited") {
@@ -55,13 +55,13 @@ fn status(common: &Common, json: bool) -> Result<(), Error> {
         rows.add_row(vec![member.number.to_string().into(), member.name.clone().into(), member.program.clone().into(), state]);
     }
     let headline = pending(upgrade).unwrap_or_else(|| format!("cluster version {}; no upgrade is pending\n", upgrade.cluster_version));
-    say(&format!("{headline}\n{}", text(&rows)))
+    print(&format!("{headline}\n{}", text(&rows)))
 }
 
 fn finalize(common: &Common, json: bool) -> Result<(), Error> {
-    let finalized: Finalized = common.ask(&Request::FinalizeUpgrade)?;
+    let finalized: Finalized = common.call(&Request::FinalizeUpgrade)?;
     let Finalized { previous_version, cluster_version } = finalized;
-    say(&if json {
+    print(&if json {
         format!("{}\n", json!(finalized))
     } else if previous_version == cluster_version {
         format!("the cluster version is already {cluster_version}\n")
@@ -70,7 +70,7 @@ fn finalize(common: &Common, json: bool) -> Result<(), Error> {
     })
 }
 
-/// A line that names the next step of an unfinished upgrade.
+/// Describes the next step of an unfinished upgrade, if any.
 pub(super) fn pending(upgrade: &UpgradeStatus) -> Option<String> {
     let UpgradeStatus { cluster_version, supported_version, outdated_members } = upgrade;
     let next = if outdated_members.is_empty() {

@@ -1,4 +1,4 @@
-//! Where values come from: defaults, file, environment, flags; the later ones win, and each value remembers its origin.
+//! Merges defaults, file, environment and flags. Later layers win, and each value records its origin.
 
 use std::{collections::BTreeMap, fmt, path::PathBuf};
 
@@ -6,14 +6,14 @@ use toml::de::{DeTable, DeValue};
 
 use super::{DEFAULTS, Error, suggest, value::Value};
 
-/// What a configuration is read from. Its `Debug` shows no value, for any may be a secret.
+/// The inputs of a configuration. `Debug` omits the values, which may be secrets.
 #[derive(Clone, Default)]
 pub struct Sources {
-    /// The operator's file.
+    /// The configuration file.
     pub file: Option<PathBuf>,
-    /// All environment variables; those that begin with `JEROBOAM__` count.
+    /// All environment variables; only those that start with `JEROBOAM__` are used.
     pub environment: Vec<(String, String)>,
-    /// Keys and values of flags, with the flag's name for complaints.
+    /// The key, value and name of each flag; the name is for error messages.
     pub flags: Vec<(String, String, String)>,
 }
 
@@ -23,12 +23,12 @@ impl fmt::Debug for Sources {
     }
 }
 
-/// Where a value came from.
+/// The source of a value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Origin {
     /// The embedded file.
     Default,
-    /// A line of the operator's file.
+    /// A line of the configuration file.
     File {
         /// The file.
         path: PathBuf,
@@ -52,10 +52,12 @@ impl fmt::Display for Origin {
     }
 }
 
-/// All keys with the value that is in force. Its `Debug` is what `config show` prints, without secrets.
+/// All keys with their effective values. `Debug` prints the same as `config show`, without secrets.
 #[derive(Clone)]
 pub struct Layers {
     values: BTreeMap<String, (Value, Origin)>,
+    /// The values set under a former name, by that name. [`Layers::load`] merges them into `values`.
+    former: BTreeMap<&'static str, (Value, Origin)>,
 }
 
 impl fmt::Debug for Layers {
@@ -66,13 +68,30 @@ impl fmt::Debug for Layers {
 
 const PREFIX: &str = "JEROBOAM__";
 
+/// The former and the current name of each renamed key. Released names keep working.
+const RENAMED: [(&str, &str); 9] = [
+    ("api.page", "api.max_page_size"),
+    ("conductor.look_max", "conductor.poll_max"),
+    ("conductor.look_min", "conductor.poll_min"),
+    ("conductor.unseen", "conductor.health_timeout"),
+    ("keystone.remembered", "keystone.token_cache_ttl"),
+    ("keystone.wait", "keystone.timeout"),
+    ("lookups.remembered", "lookups.cache_ttl"),
+    ("lookups.wait", "lookups.timeout"),
+    ("stop.announce", "stop.readiness_delay"),
+];
+
+fn renamed(key: &str) -> Option<(&'static str, &'static str)> {
+    RENAMED.into_iter().find(|(former, _)| *former == key)
+}
+
 impl Layers {
     /// Reads all sources.
     ///
     /// # Errors
-    /// A file that cannot be read, a key that does not exist, a value of the wrong type.
+    /// Fails on an unreadable file, an unknown key, a value of the wrong type, or different values for the two names of a renamed key.
     pub fn load(sources: &Sources) -> Result<Self, Error> {
-        let mut layers = Self { values: BTreeMap::new() };
+        let mut layers = Self { values: BTreeMap::new(), former: BTreeMap::new() };
         for (key, value, _) in flatten(DEFAULTS, "default.toml")? {
             layers.values.insert(key, (value, Origin::Default));
         }
@@ -89,58 +108,60 @@ impl Layers {
         for (key, text, flag) in &sources.flags {
             layers.put_text(key, text, Origin::Flag(flag.clone()))?;
         }
+        layers.merge_former_names()?;
         Ok(layers)
     }
 
-    /// The folder a command finds its member by; nothing else of the configuration need be right for that.
+    /// Returns the data directory without validating the rest of the configuration.
     ///
     /// # Errors
-    /// If it is empty.
+    /// Fails if it is empty.
     pub fn data_dir(&self) -> Result<PathBuf, Error> {
         super::read::data_dir(self)
     }
 
-    /// Where the other members reach this one.
+    /// Returns the address that other members connect to.
     ///
     /// # Errors
-    /// If it is no address.
+    /// Fails if it is not `host:port`.
     pub fn peer_address(&self) -> Result<String, Error> {
         super::read::peer_address(self)
     }
 
-    /// The file of rules, if one is named.
+    /// Returns the policy file, if one is set.
     ///
     /// # Errors
-    /// If it is no text.
+    /// Fails if the value is not a string.
     pub fn policy(&self) -> Result<Option<PathBuf>, Error> {
         super::read::policy(self)
     }
 
-    /// The source of a key's value.
+    /// Returns the source of a key's value.
     ///
     /// # Errors
-    /// If there is no such key.
+    /// Fails if the key is unknown.
     pub fn origin(&self, key: &str) -> Result<&Origin, Error> {
         Ok(self.get(key)?.1)
     }
 
-    /// All keys in alphabetical order.
+    /// Iterates over all keys in alphabetical order.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&str, &Value, &Origin)> {
         self.values.iter().map(|(key, (value, origin))| (key.as_str(), value, origin))
     }
 
-    /// The value under a key, which must stand in `default.toml`.
+    /// Returns the value of a key in `default.toml`.
     pub(super) fn get(&self, key: &str) -> Result<(&Value, &Origin), Error> {
         self.values.get(key).map(|(value, origin)| (value, origin)).ok_or_else(|| Error(format!("no key {key} in default.toml")))
     }
 
     fn known(&self, key: &str, origin: &Origin) -> Result<&Value, Error> {
-        if let Some((value, _)) = self.values.get(key) {
+        let current = renamed(key).map_or(key, |(_, current)| current);
+        if let Some((value, _)) = self.values.get(current) {
             return Ok(value);
         }
         let hint = suggest::nearest(key, self.values.keys().map(String::as_str));
         let hint = hint.map_or_else(|| " (see: jeroboam config defaults)".to_owned(), |name| format!("; did you mean {name}?"));
-        Err(Error(format!("{origin}: there is no key {key}{hint}")))
+        Err(Error(format!("{origin}: unknown key {key}{hint}")))
     }
 
     fn put(&mut self, key: &str, value: Value, origin: Origin) -> Result<(), Error> {
@@ -148,19 +169,39 @@ impl Layers {
         if std::mem::discriminant(known) != std::mem::discriminant(&value) {
             return Err(Error(format!("{origin}: {key} must be {}, for example {known}", known.type_name())));
         }
-        self.values.insert(key.to_owned(), (value, origin));
+        self.insert(key, value, origin);
         Ok(())
     }
 
     fn put_text(&mut self, key: &str, text: &str, origin: Origin) -> Result<(), Error> {
         let known = self.known(key, &origin)?;
         let value = known.parse_like(text).ok_or_else(|| Error(format!("{origin}: {key} must be {}, not {text:?}", known.type_name())))?;
-        self.values.insert(key.to_owned(), (value, origin));
+        self.insert(key, value, origin);
+        Ok(())
+    }
+
+    fn insert(&mut self, key: &str, value: Value, origin: Origin) {
+        match renamed(key) {
+            Some((former, _)) => self.former.insert(former, (value, origin)),
+            None => self.values.insert(key.to_owned(), (value, origin)),
+        };
+    }
+
+    fn merge_former_names(&mut self) -> Result<(), Error> {
+        for (former, current) in RENAMED {
+            let Some((value, origin)) = self.former.remove(former) else { continue };
+            let (other, other_origin) = self.get(current)?;
+            if *other_origin != Origin::Default && *other != value {
+                let conflict = format!("{origin}: {former} = {value} conflicts with {current} = {other} ({other_origin})");
+                return Err(Error(format!("{conflict}; both name the same setting, so remove {former}")));
+            }
+            self.values.insert(current.to_owned(), (value, origin));
+        }
         Ok(())
     }
 }
 
-/// Dotted keys, values and lines of a TOML text.
+/// Parses TOML into dotted keys with their values and line numbers.
 fn flatten(text: &str, name: &str) -> Result<Vec<(String, Value, usize)>, Error> {
     let line_at = |offset: usize| text.get(..offset).map_or(1, |before| before.matches('\n').count() + 1);
     let table = DeTable::parse(text).map_err(|error| {
@@ -170,7 +211,8 @@ fn flatten(text: &str, name: &str) -> Result<Vec<(String, Value, usize)>, Error>
     let mut found = Vec::new();
     walk("", table.get_ref(), &mut |key, value, offset| {
         let line = line_at(offset);
-        let value = convert(value).ok_or_else(|| Error(format!("{name}:{line}: {key} is of a type that no key has")))?;
+        let value = convert(value)
+            .ok_or_else(|| Error(format!("{name}:{line}: {key} must be a string, an integer, a boolean or a list of strings")))?;
         found.push((key, value, line));
         Ok(())
     })?;
@@ -205,10 +247,10 @@ mod tests {
     use super::*;
 
     fn file(text: &str) -> (tempfile::TempDir, Sources) {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("jeroboam.toml");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("jeroboam.toml");
         std::fs::write(&path, text).unwrap();
-        (folder, Sources { file: Some(path), ..Sources::default() })
+        (directory, Sources { file: Some(path), ..Sources::default() })
     }
 
     fn complaint(sources: &Sources) -> String {
@@ -217,7 +259,7 @@ mod tests {
 
     #[test]
     fn later_layers_win_and_say_who_they_are() {
-        let (_folder, mut sources) = file("[api]\nlisten = \"file:1\"\nadvertise = \"file:2\"\ntokens = \"file\"\n");
+        let (_directory, mut sources) = file("[api]\nlisten = \"file:1\"\nadvertise = \"file:2\"\ntokens = \"file\"\n");
         sources.environment = vec![
             ("PATH".into(), "x".into()),
             ("JEROBOAM__API__ADVERTISE".into(), "env:2".into()),
@@ -236,18 +278,44 @@ mod tests {
     }
 
     #[test]
+    fn a_former_name_sets_the_renamed_key_from_every_source() {
+        for (former, current) in RENAMED {
+            let (text, expected) = if former == "api.page" { ("7", Value::Number(7)) } else { ("7s", Value::Text("7s".into())) };
+            let (_directory, in_file) = file(&format!("{former} = {expected}\n"));
+            let variable = format!("{PREFIX}{}", former.to_uppercase().replace('.', "__"));
+            let in_environment = Sources { environment: vec![(variable, text.into())], ..Sources::default() };
+            let in_flag = Sources { flags: vec![(former.into(), text.into(), "--set".into())], ..Sources::default() };
+            for sources in [in_file, in_environment, in_flag] {
+                let layers = Layers::load(&sources).unwrap();
+                assert_eq!(*layers.get(current).unwrap().0, expected, "{former}");
+                assert!(layers.get(former).is_err(), "{former} is still in default.toml");
+            }
+        }
+    }
+
+    #[test]
+    fn both_names_of_a_renamed_key_must_agree() {
+        let (_directory, mut sources) = file("[conductor]\npoll_min = \"2s\"\nlook_min = \"2s\"\n");
+        Layers::load(&sources).unwrap();
+        sources.flags = vec![("conductor.look_min".into(), "3s".into(), "--set".into())];
+        let error = complaint(&sources);
+        assert!(error.starts_with("--set: conductor.look_min = \"3s\" conflicts with conductor.poll_min = \"2s\" ("), "{error}");
+        assert!(error.ends_with("jeroboam.toml:2); both name the same setting, so remove conductor.look_min"), "{error}");
+    }
+
+    #[test]
     fn an_unknown_key_is_refused_with_its_line_and_a_suggestion() {
-        let (_folder, sources) = file("[raft]\n# a comment\nheartbeet = \"50ms\"\n");
-        assert!(complaint(&sources).ends_with("jeroboam.toml:3: there is no key raft.heartbeet; did you mean raft.heartbeat?"));
+        let (_directory, sources) = file("[raft]\n# a comment\nheartbeet = \"50ms\"\n");
+        assert!(complaint(&sources).ends_with("jeroboam.toml:3: unknown key raft.heartbeet; did you mean raft.heartbeat?"));
         let sources = Sources { environment: vec![("JEROBOAM__API__LISTN".into(), "x".into())], ..Sources::default() };
-        assert_eq!(complaint(&sources), "environment variable JEROBOAM__API__LISTN: there is no key api.listn; did you mean api.listen?");
+        assert_eq!(complaint(&sources), "environment variable JEROBOAM__API__LISTN: unknown key api.listn; did you mean api.listen?");
     }
 
     #[test]
     fn a_wrong_type_and_a_broken_file_are_refused_with_their_line() {
-        let (_folder, sources) = file("\n[api]\nconnections = \"many\"\n");
-        assert!(complaint(&sources).ends_with("jeroboam.toml:3: api.connections must be a whole number, for example 10000"));
-        let (_folder, sources) = file("[api]\nlisten = \n");
+        let (_directory, sources) = file("\n[api]\nconnections = \"many\"\n");
+        assert!(complaint(&sources).ends_with("jeroboam.toml:3: api.connections must be an integer, for example 10000"));
+        let (_directory, sources) = file("[api]\nlisten = \n");
         assert!(complaint(&sources).contains("jeroboam.toml:2: "));
         let missing = Sources { file: Some("/nonexistent/j.toml".into()), ..Sources::default() };
         assert!(complaint(&missing).starts_with("configuration file /nonexistent/j.toml: "));

@@ -1,10 +1,10 @@
-//! What a member is told: one embedded default file, a file of the operator, the environment, flags.
+//! A member's configuration, merged from embedded defaults, a file, the environment and flags.
 //!
-//! The embedded `default.toml` is the schema as well as the manual: a key that does not stand in it does not exist, and a value must have
-//! the type its default has. Every layer is flattened to dotted keys, each value remembers where it came from, and only then is it read
-//! into [`Config`]; so a complaint can always say which line, variable or flag is wrong. No default stands anywhere else in this crate.
+//! The embedded `default.toml` is both the schema and the reference: it lists every key, a value must have the type of its default, and
+//! this crate has no other defaults. Each layer is flattened to dotted keys that record their origin before they are read into [`Config`],
+//! so an error can name the line, variable or flag.
 //!
-//! Read `layers` (where values come from), then `read` (what they must be), then `show`.
+//! `layers` merges the sources, `read` validates the values, and `show` prints them.
 
 mod layers;
 mod read;
@@ -16,58 +16,58 @@ use std::{path::PathBuf, time::Duration};
 
 pub use layers::{Layers, Origin, Sources};
 pub use show::show;
-pub(crate) use value::duration;
+pub(crate) use value::{duration, is_dialable};
 
-/// The manual: every key, its default and what it is for.
+/// The configuration reference: every key with its default and description.
 pub const DEFAULTS: &str = include_str!("default.toml");
 
-/// What is wrong with the configuration, in one line.
+/// A configuration error, as one line.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Error(pub String);
 
-/// Everything a member is told, checked.
+/// A validated configuration.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Who it is.
+    /// The member's identity and data directory.
     pub member: Member,
-    /// How clients reach it.
+    /// The REST API.
     pub api: Api,
     /// Limits of projects that have no quota of their own.
     pub quotas: api::DefaultQuotas,
-    /// Whose tokens are taken, if not those of a file.
+    /// Keystone authentication; `None` if static tokens are used.
     pub keystone: Option<Keystone>,
-    /// Who lends clusters trusts there, if anybody does.
+    /// Keystone trusts for clusters, if enabled.
     pub trusts: Option<drivers::trust::Settings>,
-    /// What is looked up in its cloud before it is accepted, if anything.
+    /// Validation of referenced cloud resources, if enabled.
     pub lookups: Option<api::LookupSettings>,
-    /// How members reach it.
+    /// Connections between members.
     pub peer: Peer,
-    /// How it comes into its cluster.
+    /// Bootstrapping or joining the Raft group.
     pub cluster: Cluster,
-    /// Where the keys are that seal secrets.
+    /// The location of the master keys.
     pub secrets: Secrets,
     /// Consensus.
     pub raft: raft::Settings,
-    /// Right to act.
+    /// Leases and poll intervals.
     pub conductor: Conductor,
-    /// How many events are kept.
+    /// Event retention.
     pub events: Events,
-    /// Where audit records go.
+    /// Audit sinks.
     pub audit: Audit,
-    /// The Docker Engine, if there is one.
+    /// The Docker Engine's endpoint, if set.
     pub docker: Option<String>,
     /// Whether Keystone users other than administrators may run privileged nodes on it.
     pub tenant_machines: bool,
-    /// The cloud whose Heat makes bays, if there is one.
+    /// The `heat` driver, if enabled.
     pub heat: Option<drivers::heat::Settings>,
-    /// The Kubernetes servers that bays are put on, if there are any.
+    /// The `attach` driver, if enabled.
     pub attach: Option<drivers::attach::Settings>,
-    /// The Marathons that bays are put on, if there are any.
+    /// The Marathon driver, if enabled.
     pub marathon: Option<drivers::mesos::Settings>,
     /// Threads.
     pub runtime: Runtime,
-    /// Limits of the steps of a stop.
+    /// Shutdown time limits.
     pub stop: Stop,
     /// Logging.
     pub log: Log,
@@ -76,13 +76,13 @@ pub struct Config {
 /// `[member]`
 #[derive(Clone, Debug)]
 pub struct Member {
-    /// What people call it.
+    /// Display name.
     pub name: String,
     /// Failure zone, may be empty.
     pub zone: String,
-    /// Where everything is kept.
+    /// Data directory.
     pub data_dir: PathBuf,
-    /// Share of the work; 100 is ordinary.
+    /// Relative share of the clusters; the default is 100.
     pub weight: u32,
 }
 
@@ -95,77 +95,77 @@ pub struct Api {
     pub advertise: String,
     /// File of static tokens.
     pub tokens: Option<PathBuf>,
-    /// File of rules.
+    /// Policy file.
     pub policy: Option<PathBuf>,
-    /// What it shows to clients; `None`: it speaks in the clear.
-    pub tls: Option<RestTls>,
-    /// Connections at once.
+    /// The server certificate; `None` for plain HTTP.
+    pub tls: Option<ApiTls>,
+    /// Maximum concurrent connections.
     pub connections: usize,
-    /// Connections of one source at once.
+    /// Maximum concurrent connections per source.
     pub connections_per_source: usize,
-    /// Limit for the headers of a request.
+    /// Timeout for receiving a request's headers.
     pub header_timeout: Duration,
     /// Largest headers of a request, bytes.
     pub header_bytes: usize,
-    /// Limit for the arrival of a body.
+    /// Timeout for receiving a request's body.
     pub body_timeout: Duration,
     /// Largest body, bytes.
     pub body_bytes: usize,
-    /// How long a client may take nothing of an answer.
+    /// Timeout for a stalled write of a response.
     pub write_timeout: Duration,
-    /// Longest page.
+    /// Maximum page size.
     pub page: usize,
-    /// How much one source may ask.
+    /// Rate limit per source.
     pub source_rate: Option<api::Rate>,
-    /// How much one project may ask.
+    /// Rate limit per project.
     pub project_rate: Option<api::Rate>,
-    /// Origins whose pages may ask.
+    /// Origins allowed by CORS.
     pub cors_origins: Vec<String>,
-    /// Limit for waiting for other members.
+    /// Timeout for waiting for other members.
     pub request_timeout: Duration,
-    /// Limit for calls that act on containers.
+    /// Timeout for requests that act on containers.
     pub container_timeout: Duration,
     /// Clusters a project may have without a quota of its own.
     pub default_quota: u32,
-    /// Watches at once.
+    /// Maximum concurrent watches.
     pub watches: usize,
-    /// Whether forwarding headers decide links.
+    /// Whether links honour `X-Forwarded-*` headers.
     pub trust_forwarded: bool,
-    /// Which drivers clusters may get.
+    /// The disabled and default drivers.
     pub drivers: api::Drivers,
     /// Whether the list of services shows all members as one.
     pub one_service: bool,
-    /// Where a member may be sent for a manifest.
-    pub reach: manifest::Reach,
+    /// The addresses that a `manifest_url` may resolve to.
+    pub reach: manifest::AddressPolicy,
 }
 
 /// The certificate of the REST port.
 #[derive(Clone, Debug)]
-pub struct RestTls {
+pub struct ApiTls {
     /// File of the certificate.
     pub certificate: PathBuf,
     /// File of its key.
     pub key: PathBuf,
-    /// How often they are looked at.
+    /// Poll interval for both files.
     pub reload: Duration,
 }
 
 /// `[keystone]`
 #[derive(Clone, Debug)]
 pub struct Keystone {
-    /// Its address.
+    /// Keystone's URL.
     pub auth_url: String,
-    /// Where clients are sent for a token.
+    /// The Keystone URL given to clients.
     pub advertised: String,
-    /// Who we are to it.
+    /// The service credentials.
     pub credentials: openstack::Credentials,
-    /// Which region of the catalog.
+    /// The region of the catalog endpoints.
     pub region: Option<String>,
-    /// Which endpoints of the catalog.
+    /// The interface of the catalog endpoints.
     pub interface: openstack::Interface,
-    /// Further authorities for TLS, PEM.
+    /// Additional CA certificates, as PEM.
     pub authorities: Option<Vec<u8>>,
-    /// What is remembered of tokens.
+    /// Token cache and timeout settings.
     pub settings: api::KeystoneSettings,
 }
 
@@ -176,22 +176,22 @@ pub struct Peer {
     pub listen: String,
     /// `host:port` as other members dial it.
     pub advertise: String,
-    /// Folder with ca.pem, member.pem, member.key; `None` only with `insecure = true`.
+    /// Directory with ca.pem, member.pem and member.key; `None` only with `insecure = true`.
     pub tls_dir: Option<PathBuf>,
-    /// How often it is looked at.
+    /// Poll interval for that directory.
     pub tls_reload: Duration,
 }
 
 /// `[cluster]`
 #[derive(Clone, Debug)]
 pub struct Cluster {
-    /// Make a new cluster in an empty folder.
+    /// Create a new Raft group if the data directory is empty.
     pub bootstrap: bool,
-    /// Further peer addresses to knock at.
+    /// Additional peer addresses to try when joining.
     pub join: Vec<String>,
-    /// The token of `member add`, read from its file if need be.
+    /// The join token, from `token` or `token_file`.
     pub token: Option<openstack::Secret>,
-    /// Become a voter without being asked.
+    /// Become a voter automatically after joining.
     pub promote: bool,
     /// Raise the cluster version without `jeroboam upgrade finalize`.
     pub auto_finalize: bool,
@@ -200,35 +200,35 @@ pub struct Cluster {
 /// `[secrets]`
 #[derive(Clone, Debug)]
 pub struct Secrets {
-    /// The file that is named.
+    /// The master key file, if set explicitly.
     pub key_file: Option<PathBuf>,
-    /// The name of the secrets in Barbican that hold them instead.
+    /// The name of the Barbican secrets that hold the master keys instead.
     pub barbican: Option<String>,
-    /// Whether the keys of bays' authorities are kept in Barbican.
+    /// Whether cluster CA keys are stored in Barbican.
     pub certificates_in_barbican: bool,
-    /// How often the file or Barbican is looked at.
+    /// Poll interval for the file or Barbican.
     pub key_reload: Duration,
 }
 
 /// `[conductor]`
 #[derive(Clone, Copy, Debug)]
 pub struct Conductor {
-    /// How long a grant lasts.
+    /// The duration of a lease.
     pub lease: Duration,
-    /// What the leader waits on top.
+    /// The leader's extra wait before it reassigns clusters.
     pub margin: Duration,
-    /// The shortest and the longest time between two looks at a bay.
-    pub looks: (Duration, Duration),
-    /// How long nobody may have looked at a bay before its health is unknown.
-    pub unseen: Duration,
+    /// The shortest and longest interval between two polls of a cluster.
+    pub poll_interval: (Duration, Duration),
+    /// A cluster's health becomes unknown if it could not be polled for this long.
+    pub health_timeout: Duration,
 }
 
 /// `[events]`
 #[derive(Clone, Copy, Debug)]
 pub struct Events {
-    /// For readers.
+    /// Events retained for readers.
     pub keep: u64,
-    /// Besides, for sinks.
+    /// Additional events retained for audit sinks.
     pub backlog: u64,
 }
 
@@ -237,22 +237,22 @@ pub struct Events {
 pub struct Audit {
     /// A file on this member.
     pub file: Option<AuditFile>,
-    /// A receiver of HTTP.
+    /// An HTTP endpoint.
     pub webhook: Option<AuditWebhook>,
 }
 
 /// A receiver of audit records.
 #[derive(Clone)]
 pub struct AuditWebhook {
-    /// Where it listens.
+    /// The URL to post to.
     pub url: String,
-    /// Limit for one request.
+    /// Timeout of one request.
     pub timeout: Duration,
-    /// What it knows us by.
+    /// The bearer token.
     pub token: Option<String>,
 }
 
-/// The token is nobody's to read, and with many receivers the address is a secret, too.
+/// Omits the token and the URL, which often contains a secret too.
 impl std::fmt::Debug for AuditWebhook {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("AuditWebhook").field("timeout", &self.timeout).finish_non_exhaustive()
@@ -262,11 +262,11 @@ impl std::fmt::Debug for AuditWebhook {
 /// A file of audit records.
 #[derive(Clone, Debug)]
 pub struct AuditFile {
-    /// Where.
+    /// The file's path.
     pub path: PathBuf,
-    /// How long it may grow.
+    /// The size at which it is rotated, in bytes.
     pub bytes: u64,
-    /// How many old ones are kept.
+    /// The number of rotated files to keep.
     pub keep: u32,
 }
 
@@ -277,48 +277,48 @@ pub struct Runtime {
     pub workers: usize,
     /// Nice value of Raft's thread.
     pub raft_nice: i32,
-    /// Whether its memory may be written to a disk when it crashes.
+    /// Whether a crash may write a core dump.
     pub core_dumps: bool,
 }
 
 /// `[stop]`
 #[derive(Clone, Copy, Debug)]
 pub struct Stop {
-    /// How long /readyz says no before connections are closed.
-    pub announce: Duration,
-    /// Limit for requests that run.
+    /// The time for which /readyz fails before connections are closed.
+    pub readiness_delay: Duration,
+    /// Limit for running requests.
     pub requests: Duration,
-    /// Limit for steps that run.
+    /// Limit for running steps.
     pub conductor: Duration,
-    /// Limit for handing over the leadership.
+    /// Limit for the leadership transfer.
     pub transfer: Duration,
-    /// Limit for Raft's end, hand-over and flush included.
+    /// Limit for Raft's shutdown, including the transfer and the flush.
     pub raft: Duration,
 }
 
 /// `[log]`
 #[derive(Clone, Debug)]
 pub struct Log {
-    /// How lines look.
+    /// The output format.
     pub format: Format,
     /// Directives of `tracing_subscriber::EnvFilter`.
     pub filter: String,
 }
 
-/// How log lines look.
+/// The format of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
-    /// For people.
+    /// Human-readable text.
     Human,
     /// One JSON object per line.
     Json,
 }
 
 impl Config {
-    /// Reads all layers and checks them.
+    /// Reads and validates all layers.
     ///
     /// # Errors
-    /// One line that names the key and where its value came from.
+    /// Fails on the first invalid value, naming its key and origin.
     pub fn load(sources: &Sources) -> Result<Self, Error> {
         read::config(&Layers::load(sources)?)
     }

@@ -1,4 +1,4 @@
-//! From layers to [`Config`]: what each value must be. One function per section, one line per key.
+//! Validates [`Layers`] into a [`Config`], with one function per section.
 
 mod api;
 mod attach;
@@ -16,14 +16,14 @@ use std::{
 
 use super::{
     Audit, AuditFile, AuditWebhook, Cluster, Conductor, Config, Error, Events, Format, Layers, Log, Member, Peer, Runtime, Secrets, Stop,
-    value, value::Value,
+    value::{self, Value, is_address},
 };
 
-/// The longest duration that is taken; longer ones are mistakes, and some would not fit into a clock.
-const LONGEST: Duration = Duration::from_secs(365 * 24 * 3600);
+/// The longest accepted duration. Longer ones are mistakes and could overflow an `Instant`.
+const MAX_DURATION: Duration = Duration::from_secs(365 * 24 * 3600);
 
 pub(super) fn config(layers: &Layers) -> Result<Config, Error> {
-    let read = Read(layers);
+    let read = Reader(layers);
     let keystone = read.keystone()?;
     Ok(Config {
         member: read.member()?,
@@ -39,9 +39,9 @@ pub(super) fn config(layers: &Layers) -> Result<Config, Error> {
         conductor: read.conductor()?,
         events: read.events()?,
         audit: read.audit()?,
-        docker: read.optional("drivers.docker.endpoint", Read::docker_endpoint)?,
+        docker: read.optional("drivers.docker.endpoint", Reader::docker_endpoint)?,
         tenant_machines: read.flag("drivers.docker.tenant_machines")?,
-        heat: read.optional("drivers.heat.auth_url", Read::heat)?,
+        heat: read.optional("drivers.heat.auth_url", Reader::heat)?,
         attach: read.attach("drivers.attach.kubeconfigs")?,
         marathon: read.marathon("drivers.marathon.servers")?,
         runtime: read.runtime()?,
@@ -51,21 +51,21 @@ pub(super) fn config(layers: &Layers) -> Result<Config, Error> {
 }
 
 pub(super) fn data_dir(layers: &Layers) -> Result<PathBuf, Error> {
-    Read(layers).data_dir()
+    Reader(layers).data_dir()
 }
 
 pub(super) fn policy(layers: &Layers) -> Result<Option<PathBuf>, Error> {
-    Read(layers).path("api.policy")
+    Reader(layers).path("api.policy")
 }
 
 pub(super) fn peer_address(layers: &Layers) -> Result<String, Error> {
-    let read = Read(layers);
-    Ok(read.optional("peer.advertise", Read::address)?.unwrap_or(read.address("peer.listen")?))
+    let read = Reader(layers);
+    Ok(read.optional("peer.advertise", Reader::address)?.unwrap_or(read.address("peer.listen")?))
 }
 
-struct Read<'a>(&'a Layers);
+struct Reader<'a>(&'a Layers);
 
-impl Read<'_> {
+impl Reader<'_> {
     fn member(&self) -> Result<Member, Error> {
         let named = self.text("member.name")?.trim();
         Ok(Member {
@@ -78,8 +78,8 @@ impl Read<'_> {
 
     fn data_dir(&self) -> Result<PathBuf, Error> {
         match self.text("member.data_dir")? {
-            "" => Err(self.wrong("member.data_dir", "must name a folder")),
-            folder => Ok(PathBuf::from(folder)),
+            "" => Err(self.invalid("member.data_dir", "must name a directory")),
+            directory => Ok(PathBuf::from(directory)),
         }
     }
 
@@ -87,10 +87,10 @@ impl Read<'_> {
         let listen = self.address("peer.listen")?;
         let tls_dir = self.path("peer.tls_dir")?;
         match (&tls_dir, self.flag("peer.insecure")?) {
-            (Some(_), true) => return Err(self.wrong("peer.insecure", "and peer.tls_dir exclude each other")),
+            (Some(_), true) => return Err(self.invalid("peer.insecure", "and peer.tls_dir exclude each other")),
             (None, false) => {
-                let hint = "must name the folder that `jeroboam pki member` made (or say peer.insecure = true)";
-                return Err(self.wrong("peer.tls_dir", hint));
+                let hint = "must name the directory that `jeroboam pki member` created (or set peer.insecure = true)";
+                return Err(self.invalid("peer.tls_dir", hint));
             }
             _ => {}
         }
@@ -104,17 +104,17 @@ impl Read<'_> {
 
     fn cluster(&self) -> Result<Cluster, Error> {
         let join = self.list("cluster.join")?;
-        if let Some(odd) = join.iter().find(|address| !is_address(address)) {
-            return Err(self.wrong("cluster.join", &format!("must hold addresses as host:port, not {odd:?}")));
+        if let Some(bad) = join.iter().find(|address| !is_address(address)) {
+            return Err(self.invalid("cluster.join", &format!("must hold addresses as host:port, not {bad:?}")));
         }
         let bootstrap = self.flag("cluster.bootstrap")?;
         if bootstrap && !join.is_empty() {
-            return Err(self.wrong("cluster.join", "and cluster.bootstrap exclude each other"));
+            return Err(self.invalid("cluster.join", "and cluster.bootstrap exclude each other"));
         }
         let from_file = self.optional("cluster.token_file", Self::token_file)?;
         let token = self.optional("cluster.token", |read, key| Ok(read.text(key)?.to_owned()))?.or(from_file);
         if bootstrap && token.is_some() {
-            return Err(self.wrong("cluster.bootstrap", "and a token to join with exclude each other"));
+            return Err(self.invalid("cluster.bootstrap", "and a join token exclude each other"));
         }
         let token = token.map(|token| openstack::Secret::new(token.trim_start_matches('\u{feff}').trim()));
         Ok(Cluster { bootstrap, join, token, promote: self.flag("cluster.promote")?, auto_finalize: self.flag("cluster.auto_finalize")? })
@@ -124,22 +124,22 @@ impl Read<'_> {
         let key_file = self.path("secrets.key_file")?;
         let barbican = self.optional("secrets.barbican", |read, key| {
             if key_file.is_some() {
-                return Err(read.wrong(key, "and secrets.key_file exclude each other"));
+                return Err(read.invalid(key, "and secrets.key_file exclude each other"));
             }
-            read.reaches_barbican(key)?;
+            read.require_keystone(key)?;
             Ok(read.text(key)?.trim().to_owned())
         })?;
         let store = "secrets.certificate_store";
         let certificates_in_barbican = match self.text(store)? {
             "log" => false,
-            "barbican" => self.reaches_barbican(store).map(|()| true)?,
-            _ => return Err(self.wrong(store, "must be log or barbican")),
+            "barbican" => self.require_keystone(store).map(|()| true)?,
+            _ => return Err(self.invalid(store, "must be log or barbican")),
         };
         Ok(Secrets { key_file, barbican, certificates_in_barbican, key_reload: self.duration("secrets.key_reload")? })
     }
 
-    fn reaches_barbican(&self, key: &str) -> Result<(), Error> {
-        let missing = || self.wrong(key, "needs keystone.auth_url and the credentials there: with them Barbican is asked");
+    fn require_keystone(&self, key: &str) -> Result<(), Error> {
+        let missing = || self.invalid(key, "needs keystone.auth_url and the [keystone] credentials to access Barbican");
         self.optional("keystone.auth_url", |_, _| Ok(()))?.ok_or_else(missing)
     }
 
@@ -148,10 +148,10 @@ impl Read<'_> {
         let election_min = self.duration("raft.election_min")?;
         let election_max = self.duration("raft.election_max")?;
         if election_min < heartbeat * 3 {
-            return Err(self.wrong("raft.election_min", "must be at least three times raft.heartbeat"));
+            return Err(self.invalid("raft.election_min", "must be at least three times raft.heartbeat"));
         }
         if election_max <= election_min {
-            return Err(self.wrong("raft.election_max", "must be longer than raft.election_min"));
+            return Err(self.invalid("raft.election_max", "must be longer than raft.election_min"));
         }
         let keep_entries: u64 = self.number("raft.keep_entries", 100, 1_000_000_000)?;
         let purge_step: u64 = self.number("raft.purge_step", 1, 1_000_000)?;
@@ -176,13 +176,18 @@ impl Read<'_> {
     fn conductor(&self) -> Result<Conductor, Error> {
         let lease = self.duration("conductor.lease")?;
         if lease < Duration::from_millis(500) {
-            return Err(self.wrong("conductor.lease", "must be at least 500ms: it is renewed several times within it"));
+            return Err(self.invalid("conductor.lease", "must be at least 500ms, because it is renewed several times before it expires"));
         }
-        let looks = (self.duration("conductor.look_min")?, self.duration("conductor.look_max")?);
-        if looks.0 < Duration::from_secs(1) || looks.1 < looks.0 {
-            return Err(self.wrong("conductor.look_min", "must be at least 1s and not longer than conductor.look_max"));
+        let (poll_min, poll_max) = (self.duration("conductor.poll_min")?, self.duration("conductor.poll_max")?);
+        if poll_min < Duration::from_secs(1) || poll_max < poll_min {
+            return Err(self.invalid("conductor.poll_min", "must be at least 1s and not longer than conductor.poll_max"));
         }
-        Ok(Conductor { lease, margin: self.duration("conductor.margin")?, looks, unseen: self.duration("conductor.unseen")? })
+        Ok(Conductor {
+            lease,
+            margin: self.duration("conductor.margin")?,
+            poll_interval: (poll_min, poll_max),
+            health_timeout: self.duration("conductor.health_timeout")?,
+        })
     }
 
     fn events(&self) -> Result<Events, Error> {
@@ -204,7 +209,7 @@ impl Read<'_> {
         let url = self.url(key)?;
         let timeout = self.duration("audit.webhook_timeout")?;
         if timeout > Duration::from_secs(15) {
-            return Err(self.wrong("audit.webhook_timeout", "must be at most 15s: nothing else is delivered to it meanwhile"));
+            return Err(self.invalid("audit.webhook_timeout", "must be at most 15s, because a pending request blocks further deliveries"));
         }
         let token = self.optional("audit.webhook_token_file", Self::token_file)?;
         Ok(AuditWebhook { url, timeout, token })
@@ -220,7 +225,7 @@ impl Read<'_> {
 
     fn stop(&self) -> Result<Stop, Error> {
         Ok(Stop {
-            announce: self.duration("stop.announce")?,
+            readiness_delay: self.duration("stop.readiness_delay")?,
             requests: self.duration("stop.requests")?,
             conductor: self.duration("stop.conductor")?,
             transfer: self.duration("stop.transfer")?,
@@ -234,22 +239,22 @@ impl Read<'_> {
             "json" => Format::Json,
             "auto" if std::io::IsTerminal::is_terminal(&std::io::stderr()) => Format::Human,
             "auto" => Format::Json,
-            other => return Err(self.wrong("log.format", &format!("must be human, json or auto, not {other:?}"))),
+            other => return Err(self.invalid("log.format", &format!("must be human, json or auto, not {other:?}"))),
         };
         let filter = self.text("log.filter")?.to_owned();
-        tracing_subscriber::EnvFilter::try_new(&filter).map_err(|error| self.wrong("log.filter", &error.to_string()))?;
+        tracing_subscriber::EnvFilter::try_new(&filter).map_err(|error| self.invalid("log.filter", &error.to_string()))?;
         Ok(Log { format, filter })
     }
 
     fn docker_endpoint(&self, key: &str) -> Result<String, Error> {
         let endpoint = self.text(key)?;
         let good = ["unix:///", "tcp://", "http://"].iter().any(|scheme| endpoint.starts_with(scheme));
-        if good { Ok(endpoint.to_owned()) } else { Err(self.wrong(key, "must begin with unix:/// or tcp://")) }
+        if good { Ok(endpoint.to_owned()) } else { Err(self.invalid(key, "must begin with unix:/// or tcp://")) }
     }
 
     /// Reads the file that a key names.
     fn file<T>(&self, key: &str, read: impl FnOnce(&Path) -> Result<T, input::Error>) -> Result<T, Error> {
-        read(Path::new(self.text(key)?)).map_err(|error| self.wrong(key, &error.to_string()))
+        read(Path::new(self.text(key)?)).map_err(|error| self.invalid(key, &error.to_string()))
     }
 
     fn token_file(&self, key: &str) -> Result<String, Error> {
@@ -271,7 +276,7 @@ impl Read<'_> {
         self.file(key, |path| input::read_with(path, input::pem::certificates))
     }
 
-    /// `None` where the text is empty.
+    /// Returns `None` if the value is blank.
     fn optional<T>(&self, key: &str, read: impl FnOnce(&Self, &str) -> Result<T, Error>) -> Result<Option<T>, Error> {
         if self.text(key)?.trim().is_empty() { Ok(None) } else { read(self, key).map(Some) }
     }
@@ -279,43 +284,43 @@ impl Read<'_> {
     fn list(&self, key: &str) -> Result<Vec<String>, Error> {
         match self.0.get(key)? {
             (Value::List(list), _) => Ok(list.clone()),
-            _ => Err(self.wrong(key, "must be a list of texts")),
+            _ => Err(self.invalid(key, "must be a list of strings")),
         }
     }
 
     fn text(&self, key: &str) -> Result<&str, Error> {
         match self.0.get(key)? {
             (Value::Text(text), _) => Ok(text),
-            _ => Err(self.wrong(key, "must be a text")),
+            _ => Err(self.invalid(key, "must be a string")),
         }
     }
 
     fn flag(&self, key: &str) -> Result<bool, Error> {
         match self.0.get(key)? {
             (Value::Flag(flag), _) => Ok(*flag),
-            _ => Err(self.wrong(key, "must be true or false")),
+            _ => Err(self.invalid(key, "must be true or false")),
         }
     }
 
     fn number<N: TryFrom<i64>>(&self, key: &str, least: i64, most: i64) -> Result<N, Error> {
         let number = match self.0.get(key)? {
             (Value::Number(number), _) => *number,
-            _ => return Err(self.wrong(key, "must be a number")),
+            _ => return Err(self.invalid(key, "must be a number")),
         };
         let fits = (least..=most).contains(&number).then(|| N::try_from(number).ok()).flatten();
-        fits.ok_or_else(|| self.wrong(key, &format!("must be from {least} to {most}, not {number}")))
+        fits.ok_or_else(|| self.invalid(key, &format!("must be from {least} to {most}, not {number}")))
     }
 
     fn duration(&self, key: &str) -> Result<Duration, Error> {
         let text = self.text(key)?;
-        let wrong = || self.wrong(key, &format!("must be a duration such as \"150ms\" or \"5s\", not {text:?}"));
-        let duration = value::duration(text).ok_or_else(wrong)?;
-        if duration > LONGEST {
-            return Err(self.wrong(key, "must be at most 365 days"));
+        let invalid = || self.invalid(key, &format!("must be a duration such as \"150ms\" or \"5s\", not {text:?}"));
+        let duration = value::duration(text).ok_or_else(invalid)?;
+        if duration > MAX_DURATION {
+            return Err(self.invalid(key, "must be at most 365 days"));
         }
-        // Only the limits of a stop may be nothing; a wait or an interval of nothing would spin.
+        // Only shutdown limits may be zero; a zero wait or interval would busy-loop.
         if duration.is_zero() && !key.starts_with("stop.") {
-            return Err(self.wrong(key, "must be longer than nothing"));
+            return Err(self.invalid(key, "must be greater than zero"));
         }
         Ok(duration)
     }
@@ -327,22 +332,18 @@ impl Read<'_> {
     fn url(&self, key: &str) -> Result<String, Error> {
         let url = self.text(key)?.trim();
         let good = ["http://", "https://"].iter().any(|scheme| url.len() > scheme.len() && url.starts_with(scheme));
-        if good { Ok(url.to_owned()) } else { Err(self.wrong(key, "must begin with http:// or https://")) }
+        if good { Ok(url.to_owned()) } else { Err(self.invalid(key, "must begin with http:// or https://")) }
     }
 
     fn address(&self, key: &str) -> Result<String, Error> {
         let text = self.text(key)?;
-        if is_address(text) { Ok(text.to_owned()) } else { Err(self.wrong(key, &format!("must be host:port, not {text:?}"))) }
+        if is_address(text) { Ok(text.to_owned()) } else { Err(self.invalid(key, &format!("must be host:port, not {text:?}"))) }
     }
 
-    fn wrong(&self, key: &str, reason: &str) -> Error {
+    fn invalid(&self, key: &str, reason: &str) -> Error {
         let origin = self.0.get(key).map_or_else(|_| String::new(), |(_, origin)| format!("{origin}: "));
         Error(format!("{origin}{key} {reason}"))
     }
-}
-
-fn is_address(text: &str) -> bool {
-    text.rsplit_once(':').is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok())
 }
 
 fn host_name() -> String {
@@ -361,7 +362,7 @@ mod tests {
 
     #[test]
     fn the_defaults_need_only_a_word_about_tls() {
-        assert!(load(&[]).unwrap_err().starts_with("default: peer.tls_dir must name the folder"));
+        assert!(load(&[]).unwrap_err().starts_with("default: peer.tls_dir must name the directory"));
         let config = load(&[("peer.insecure", "true")]).unwrap();
         assert_eq!(config.api.advertise, "127.0.0.1:9511");
         assert_eq!(config.peer.tls_dir, None);
@@ -395,8 +396,11 @@ mod tests {
         assert_eq!(complaint("runtime.workers", "0"), "--set: runtime.workers must be from 1 to 256, not 0");
         assert_eq!(complaint("log.format", "xml"), "--set: log.format must be human, json or auto, not \"xml\"");
         assert!(complaint("log.filter", "a=b=c").starts_with("--set: log.filter "));
-        let wrong = "--set: conductor.look_min must be at least 1s and not longer than conductor.look_max";
-        assert_eq!((complaint("conductor.look_min", "5m"), complaint("conductor.look_min", "10ms")), (wrong.to_owned(), wrong.to_owned()));
+        let invalid = "--set: conductor.poll_min must be at least 1s and not longer than conductor.poll_max";
+        assert_eq!(
+            (complaint("conductor.poll_min", "5m"), complaint("conductor.look_min", "10ms")),
+            (invalid.to_owned(), invalid.to_owned())
+        );
         assert_eq!(complaint("audit.webhook", "example.org"), "--set: audit.webhook must begin with http:// or https://");
         assert!(complaint("cluster.token_file", "/nonexistent").starts_with("--set: cluster.token_file /nonexistent: "));
         assert_eq!(complaint("keystone.auth_url", "keystone:5000"), "--set: keystone.auth_url must begin with http:// or https://");
@@ -423,17 +427,17 @@ mod tests {
 
     #[test]
     fn keys_are_in_a_file_or_in_the_barbican_of_a_cloud() {
-        let mut told = vec![("peer.insecure", "true"), ("secrets.barbican", "jeroboam")];
-        assert!(load(&told).unwrap_err().starts_with("--set: secrets.barbican needs keystone.auth_url"));
-        told.extend([("keystone.auth_url", "http://k:5000"), ("keystone.username", "jeroboam"), ("keystone.password", "pw")]);
-        assert_eq!(load(&told).unwrap().secrets.barbican.as_deref(), Some("jeroboam"));
-        told.push(("secrets.key_file", "/tmp/key"));
-        assert_eq!(load(&told).unwrap_err(), "--set: secrets.barbican and secrets.key_file exclude each other");
+        let mut flags = vec![("peer.insecure", "true"), ("secrets.barbican", "jeroboam")];
+        assert!(load(&flags).unwrap_err().starts_with("--set: secrets.barbican needs keystone.auth_url"));
+        flags.extend([("keystone.auth_url", "http://k:5000"), ("keystone.username", "jeroboam"), ("keystone.password", "pw")]);
+        assert_eq!(load(&flags).unwrap().secrets.barbican.as_deref(), Some("jeroboam"));
+        flags.push(("secrets.key_file", "/tmp/key"));
+        assert_eq!(load(&flags).unwrap_err(), "--set: secrets.barbican and secrets.key_file exclude each other");
     }
 
     #[test]
     fn the_keys_of_authorities_are_in_the_log_or_in_barbican() {
-        let store = |word| load(&[("peer.insecure", "true"), ("secrets.certificate_store", word)]);
+        let store = |name| load(&[("peer.insecure", "true"), ("secrets.certificate_store", name)]);
         assert!(!store("log").unwrap().secrets.certificates_in_barbican);
         assert!(store("barbican").unwrap_err().contains("needs keystone.auth_url"));
         assert!(store("vault").unwrap_err().contains("must be log or barbican"));
@@ -441,43 +445,43 @@ mod tests {
 
     #[test]
     fn nothing_is_looked_up_without_a_cloud_or_somebody_to_ask() {
-        let mut told = vec![("peer.insecure", "true")];
-        assert!(load(&told).unwrap().lookups.is_none());
-        told.extend([("keystone.auth_url", "http://k:5000"), ("keystone.username", "jeroboam"), ("keystone.password", "pw")]);
-        let usual = load(&told).unwrap().lookups.unwrap();
+        let mut flags = vec![("peer.insecure", "true")];
+        assert!(load(&flags).unwrap().lookups.is_none());
+        flags.extend([("keystone.auth_url", "http://k:5000"), ("keystone.username", "jeroboam"), ("keystone.password", "pw")]);
+        let usual = load(&flags).unwrap().lookups.unwrap();
         assert_eq!(format!("{usual:?}"), format!("{:?}", ::api::LookupSettings::default()));
-        let with = |services| load(&[told.as_slice(), &[("lookups.services", services)]].concat());
+        let with = |services| load(&[flags.as_slice(), &[("lookups.services", services)]].concat());
         assert_eq!(with("glance").unwrap().lookups.unwrap().services, [::api::LookupService::Glance]);
         assert!(with("").unwrap().lookups.is_none());
-        assert_eq!(with("nova,cinder").unwrap_err(), "--set: lookups.services \"cinder\" is none of nova, glance and neutron");
+        assert_eq!(with("nova,cinder").unwrap_err(), "--set: lookups.services \"cinder\" is not nova, glance or neutron");
     }
 
     #[test]
     fn a_cloud_is_told_whole_or_not_at_all() {
         let secret = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");
-        let mut told = vec![("peer.insecure", "true")];
-        assert!(load(&told).unwrap().heat.is_none());
-        told.push(("drivers.heat.auth_url", "https://cloud.example:5000/v3"));
+        let mut flags = vec![("peer.insecure", "true")];
+        assert!(load(&flags).unwrap().heat.is_none());
+        flags.push(("drivers.heat.auth_url", "https://cloud.example:5000/v3"));
         for (key, value) in [
             ("drivers.heat.password_file", secret),
             ("drivers.heat.user", "conductor"),
             ("drivers.heat.project", "service"),
             ("drivers.heat.api_cidr", "10.1.0.0/24"),
         ] {
-            let missing = load(&told).unwrap_err();
+            let missing = load(&flags).unwrap_err();
             assert!(missing.starts_with(&format!("default: {key} must ")), "{missing}");
-            told.push((key, value));
+            flags.push((key, value));
         }
-        let heat = load(&told).unwrap().heat.unwrap();
+        let heat = load(&flags).unwrap().heat.unwrap();
         assert!(matches!(heat.credentials, openstack::Credentials::Password { .. }));
         assert!(!format!("{heat:?}").contains("package"), "secrets are not shown: {heat:?}");
-        told.push(("drivers.heat.application_credential", "c1"));
-        assert!(load(&told).unwrap_err().contains("application_credential_secret_file"));
-        told.push(("drivers.heat.application_credential_secret_file", secret));
-        let heat = load(&told).unwrap().heat.unwrap();
+        flags.push(("drivers.heat.application_credential", "c1"));
+        assert!(load(&flags).unwrap_err().contains("application_credential_secret_file"));
+        flags.push(("drivers.heat.application_credential_secret_file", secret));
+        let heat = load(&flags).unwrap().heat.unwrap();
         assert!(matches!(heat.credentials, openstack::Credentials::Application { ref id, .. } if id == "c1"));
-        told.push(("drivers.heat.auth_url", "cloud.example"));
-        assert!(load(&told).unwrap_err().contains("with its version"));
+        flags.push(("drivers.heat.auth_url", "cloud.example"));
+        assert!(load(&flags).unwrap_err().contains("including the version"));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! `jeroboam config show`: what is in force, and why.
+//! `jeroboam config show`: the effective values and their origins.
 
 use std::fmt::Write as _;
 
@@ -7,11 +7,11 @@ use super::{
     value::Value,
 };
 
-/// Keys whose values are shown to nobody.
+/// Keys whose values are redacted.
 const SECRETS: [&str; 4] =
     ["cluster.token", "keystone.application_credential_secret", "keystone.password", "keystone.trustee_domain_admin_password"];
 
-/// All keys as a TOML file that could be used as it is; values that are not the default say where they came from.
+/// Formats all keys as valid TOML, with the origin of each non-default value as a comment.
 pub fn show(layers: &Layers) -> String {
     let mut text = String::new();
     let mut section = "";

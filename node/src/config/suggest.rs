@@ -1,6 +1,6 @@
-//! "Did you mean …?": the known name that is nearest to an unknown one.
+//! "Did you mean …?" suggestions for unknown keys.
 
-/// The nearest of `names`, if it is near enough to be a slip of the hand: same last part, or few letters apart.
+/// Returns the closest of `names` if `unknown` could be a typo of it: the same last segment, or a small edit distance.
 pub(super) fn nearest<'a>(unknown: &str, names: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let last = |name: &str| name.rsplit('.').next().unwrap_or(name).to_owned();
     let limit = 2.max(unknown.len() / 4);
@@ -11,7 +11,7 @@ pub(super) fn nearest<'a>(unknown: &str, names: impl Iterator<Item = &'a str>) -
         .map(|(_, name)| name)
 }
 
-/// Levenshtein's distance: how many letters must be put in, taken out or changed.
+/// Returns the Levenshtein distance.
 fn distance(a: &str, b: &str) -> usize {
     let b: Vec<char> = b.chars().collect();
     let mut row: Vec<usize> = (0..=b.len()).collect();

@@ -1,32 +1,32 @@
-//! Values of configuration keys: their three types and how texts become durations.
+//! Configuration values, and the syntax of durations and addresses.
 
 use std::{fmt, time::Duration};
 
 /// A value; its type is that of the key's default.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Value {
-    /// A text, a path, an address, a duration.
+    /// A string, such as a path, address or duration.
     Text(String),
-    /// A whole number.
+    /// An integer.
     Number(i64),
-    /// Yes or no.
+    /// A boolean.
     Flag(bool),
-    /// Texts.
+    /// A list of strings.
     List(Vec<String>),
 }
 
 impl Value {
-    /// What people call the type.
+    /// Returns the type's name for error messages.
     pub(super) const fn type_name(&self) -> &'static str {
         match self {
-            Self::Text(_) => "a text in quotes",
-            Self::Number(_) => "a whole number",
+            Self::Text(_) => "a quoted string",
+            Self::Number(_) => "an integer",
             Self::Flag(_) => "true or false",
-            Self::List(_) => "a list of texts",
+            Self::List(_) => "a list of strings",
         }
     }
 
-    /// Reads the text of a variable or flag as this value's type.
+    /// Parses the text of a variable or flag as this value's type.
     pub(super) fn parse_like(&self, text: &str) -> Option<Self> {
         Some(match self {
             Self::Text(_) => Self::Text(text.to_owned()),
@@ -34,7 +34,7 @@ impl Value {
             Self::Flag(_) => Self::Flag(text.parse().ok()?),
             Self::List(_) => Self::List(match serde_json::from_str(text) {
                 Ok(list) => list,
-                // It was meant to be one: nothing else has quotation marks, but an address may begin with a bracket.
+                // Quotes mean that JSON was intended. A leading bracket does not: IPv6 addresses have one.
                 Err(_) if text.contains('"') => return None,
                 Err(_) => text.split(',').map(str::trim).filter(|part| !part.is_empty()).map(str::to_owned).collect(),
             }),
@@ -42,7 +42,7 @@ impl Value {
     }
 }
 
-/// As it would stand in a TOML file.
+/// Formats the value as TOML.
 impl fmt::Display for Value {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -54,7 +54,22 @@ impl fmt::Display for Value {
     }
 }
 
-/// Reads "150ms", "5s", "10m", "2h" (a number may have a decimal point); `None` if it is something else.
+/// Returns the port of `host:port`, or `None` if the text has another form.
+fn port(text: &str) -> Option<u16> {
+    text.rsplit_once(':').filter(|(host, _)| !host.is_empty())?.1.parse().ok()
+}
+
+/// Returns whether the text is `host:port`. Port 0 is accepted, because a listener may use it.
+pub(super) fn is_address(text: &str) -> bool {
+    port(text).is_some()
+}
+
+/// Returns whether the text is a `host:port` that a peer can connect to: a URI authority without a user, and a port other than 0.
+pub(crate) fn is_dialable(text: &str) -> bool {
+    matches!(port(text), Some(1..)) && !text.contains('@') && text.parse::<http::uri::Authority>().is_ok()
+}
+
+/// Parses a duration such as "150ms", "1.5s", "10m" or "2h".
 pub(crate) fn duration(text: &str) -> Option<Duration> {
     let split = text.find(|c: char| !c.is_ascii_digit() && c != '.')?;
     let (number, unit) = text.split_at_checked(split)?;
@@ -72,6 +87,15 @@ pub(crate) fn duration(text: &str) -> Option<Duration> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_dialable_address_has_a_host_and_a_real_port() {
+        assert!(["a:1", "192.0.2.1:9512", "[::1]:9512"].into_iter().all(is_dialable));
+        for wrong in ["a", ":1", "a:0", "a:65536", "user@a:1", "http://a:1", "a b:1", "[::1]"] {
+            assert!(!is_dialable(wrong), "{wrong}");
+        }
+        assert!(is_address("a:0"));
+    }
 
     #[test]
     fn durations_are_read_with_their_unit() {

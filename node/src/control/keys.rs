@@ -1,112 +1,114 @@
-//! The members' keys for secrets: what each of them wraps, who has it, and how one takes another's place.
+//! Master key status and rotation.
 //!
-//! All data keys are gone through in the order of their bays' ids, a batch for each entry of the log. The first entry makes the new key that of new
-//! bays, too, so nothing comes back behind the place that was reached. Whoever begins once more passes over what is done.
+//! Rotation rewraps the data keys in order of cluster ID, one batch per log entry. The first entry also switches new clusters to the new
+//! key, so the old key cannot reappear behind the cursor. A repeated rotation skips the data keys that are done.
 
 use std::collections::BTreeMap;
 
 use api::Operator;
 use model::{
     Command,
+    cluster_secrets::{self, BATCH, ClusterSecrets, DataKey, Encrypted},
     command::{Rewrapped, SecretsRotate},
     id::ClusterId,
-    safe::{self, BATCH, DataKey, Safe, Sealed},
 };
 use raft::{Consistency, Handle};
-use secrets::{Keeper, Wrapped};
+use secrets::{Keyring, Wrapped};
 use tokio::time::Instant;
 
 use super::{
-    KeyRow, Rotated, Sealing,
-    desk::{SHORT, words, write},
-    report::voices,
+    EncryptionStatus, KeyRow, Rotated,
+    handler::{REQUEST_TIMEOUT, error_message, write},
+    report::query_members,
 };
 
-/// Which key wraps how many data keys, and which members have it.
-pub(super) async fn sealing(handle: &Handle) -> Result<Sealing, String> {
-    let present = present(handle).await?;
+/// Reports how many data keys each master key wraps, and which members have it.
+pub(super) async fn encryption(handle: &Handle) -> Result<EncryptionStatus, String> {
+    let active_key = active_key(handle).await?;
     let mut rows: BTreeMap<String, KeyRow> = BTreeMap::new();
     let mut last = None;
     loop {
-        let safes = page(handle, last).await?;
-        let Some(next) = safes.last().map(|safe| safe.cluster) else { break };
-        for safe in safes {
-            rows.entry(safe.data_key.wrapped_by).or_default().data_keys += 1;
+        let all_secrets = page(handle, last).await?;
+        let Some(next) = all_secrets.last().map(|cluster_secrets| cluster_secrets.cluster) else { break };
+        for cluster_secrets in all_secrets {
+            rows.entry(cluster_secrets.data_key.wrapped_by).or_default().data_keys += 1;
         }
         last = Some(next);
     }
     let (mut silent, mut keyless) = (Vec::new(), Vec::new());
-    for (member, own) in voices(handle, &handle.status()).await {
+    for (member, own) in query_members(handle, &handle.status()).await {
         match own {
             None => silent.push(member.0),
             Some(own) if own.keys.is_empty() => keyless.push(member.0),
             Some(own) => own.keys.into_iter().for_each(|key| rows.entry(key).or_default().members.push(member.0)),
         }
     }
-    if !present.is_empty() {
-        rows.entry(present.clone()).or_default().wraps = true;
+    if !active_key.is_empty() {
+        rows.entry(active_key.clone()).or_default().wraps = true;
     }
     let keys = rows.into_iter().map(|(key, row)| KeyRow { key, ..row }).collect();
-    Ok(Sealing { keys, silent, keyless })
+    Ok(EncryptionStatus { keys, silent, keyless })
 }
 
-/// Wraps all data keys by the first key that this member has. `unasked`: also if members do not say that they have it.
-pub(super) async fn rotate(handle: &Handle, operator: &Operator, keeper: &Keeper, unasked: bool) -> Result<Rotated, String> {
-    let to = keeper.name();
+/// Rewraps all data keys with this member's first key. `unasked` skips the check that all members have it.
+pub(super) async fn rotate(handle: &Handle, operator: &Operator, keyring: &Keyring, unasked: bool) -> Result<Rotated, String> {
+    let to = keyring.name();
     if !unasked {
-        everybody_has(handle, &to).await?;
+        require_key_on_all_members(handle, &to).await?;
     }
-    let from = present(handle).await?;
+    let from = active_key(handle).await?;
     if from != to {
         wrap(handle, operator, &from, &to, Vec::new()).await?;
     }
     let (mut data_keys, mut last) = (0, None);
     loop {
-        let safes = page(handle, last).await?;
-        let Some(next) = safes.last().map(|safe| safe.cluster) else { break };
-        let others = safes.iter().filter(|safe| safe.data_key.wrapped_by != to);
-        let anew = others.map(|safe| anew(keeper, &to, safe)).collect::<Result<Vec<_>, _>>()?;
-        if !anew.is_empty() {
-            data_keys += wrap(handle, operator, &to, &to, anew).await?;
+        let all_secrets = page(handle, last).await?;
+        let Some(next) = all_secrets.last().map(|cluster_secrets| cluster_secrets.cluster) else { break };
+        let others = all_secrets.iter().filter(|cluster_secrets| cluster_secrets.data_key.wrapped_by != to);
+        let rewrapped = others.map(|cluster_secrets| rewrap(keyring, &to, cluster_secrets)).collect::<Result<Vec<_>, _>>()?;
+        if !rewrapped.is_empty() {
+            data_keys += wrap(handle, operator, &to, &to, rewrapped).await?;
         }
         last = Some(next);
     }
     Ok(Rotated { from, to, data_keys })
 }
 
-/// The next safes behind this bay's.
-async fn page(handle: &Handle, after: Option<ClusterId>) -> Result<Vec<Safe>, String> {
-    let reading = handle.read(Consistency::Linearizable, Instant::now() + SHORT).await.map_err(words)?;
-    safe::query::after(&*reading.view, after, BATCH).map_err(|fault| fault.to_string())
+/// Reads the next batch of cluster secrets.
+async fn page(handle: &Handle, after: Option<ClusterId>) -> Result<Vec<ClusterSecrets>, String> {
+    let reading = handle.read(Consistency::Linearizable, Instant::now() + REQUEST_TIMEOUT).await.map_err(error_message)?;
+    cluster_secrets::query::after(&*reading.view, after, BATCH).map_err(|fault| fault.to_string())
 }
 
-/// The key that wraps the data keys of new bays.
-async fn present(handle: &Handle) -> Result<String, String> {
-    let reading = handle.read(Consistency::Linearizable, Instant::now() + SHORT).await.map_err(words)?;
-    safe::query::wrapped_by(&*reading.view).map_err(|fault| fault.to_string())
+/// Returns the name of the master key that wraps new data keys.
+async fn active_key(handle: &Handle) -> Result<String, String> {
+    let reading = handle.read(Consistency::Linearizable, Instant::now() + REQUEST_TIMEOUT).await.map_err(error_message)?;
+    cluster_secrets::query::wrapped_by(&*reading.view).map_err(|fault| fault.to_string())
 }
 
-/// Refuses a key with which some members could not open what they open now. A member without any key opens nothing anyway.
-async fn everybody_has(handle: &Handle, key: &str) -> Result<(), String> {
-    for (member, own) in voices(handle, &handle.status()).await {
+/// Fails if a member may lack `key`. Members without any key are ignored, because they decrypt nothing anyway.
+async fn require_key_on_all_members(handle: &Handle, key: &str) -> Result<(), String> {
+    for (member, own) in query_members(handle, &handle.status()).await {
         let reason = match own {
             Some(own) if own.keys.is_empty() || own.keys.iter().any(|other| other == key) => continue,
-            Some(_) => "does not have it: put it into its secrets.key_file, too, or wait until it has looked into Barbican",
-            None => "does not answer: try again when it does, or say --unasked if it has it",
+            Some(_) => "does not have it: add it to that member's secrets.key_file, or wait until it has polled Barbican",
+            None => "does not respond: retry when it does, or pass --force if it has the key",
         };
         return Err(format!("all members must have the key {key}, and member {member} {reason}"));
     }
     Ok(())
 }
 
-fn anew(keeper: &Keeper, to: &str, safe: &Safe) -> Result<Rewrapped, String> {
-    let wrapped = Wrapped { by: safe.data_key.wrapped_by.clone(), bytes: safe.data_key.key.bytes.clone() };
-    let wrapped = keeper.wrap_anew(to, *safe.cluster.bytes(), &wrapped).map_err(|error| format!("bay {}: {error}", safe.cluster))?;
-    let data_key = DataKey { wrapped_by: wrapped.by, key: Sealed { bytes: wrapped.bytes } };
-    Ok(Rewrapped { cluster: safe.cluster, data_key, generation: safe.generation })
+fn rewrap(keyring: &Keyring, to: &str, cluster_secrets: &ClusterSecrets) -> Result<Rewrapped, String> {
+    let wrapped = Wrapped { by: cluster_secrets.data_key.wrapped_by.clone(), bytes: cluster_secrets.data_key.key.bytes.clone() };
+    let wrapped = keyring
+        .rewrap(to, *cluster_secrets.cluster.bytes(), &wrapped)
+        .map_err(|error| format!("cluster {}: {error}", cluster_secrets.cluster))?;
+    let data_key = DataKey { wrapped_by: wrapped.by, key: Encrypted { bytes: wrapped.bytes } };
+    Ok(Rewrapped { cluster: cluster_secrets.cluster, data_key, generation: cluster_secrets.generation })
 }
 
-/// One entry; how many data keys it wrapped.
+/// Writes one log entry and returns the number of data keys that it rewrapped.
 async fn wrap(handle: &Handle, operator: &Operator, from: &str, to: &str, data_keys: Vec<Rewrapped>) -> Result<u64, String> {
     let command = SecretsRotate { from: from.to_owned(), to: to.to_owned(), data_keys };
     Ok(write(handle, operator, Command::SecretsRotate(command)).await?.number)

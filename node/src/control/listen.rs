@@ -1,4 +1,4 @@
-//! The member's end of the control socket.
+//! The server side of the control socket.
 
 use std::{fs::File, os::unix::fs::PermissionsExt as _, path::Path, sync::Arc, time::Duration};
 
@@ -10,81 +10,81 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::{Desk, MESSAGE_LIMIT, Reply, SOCKET, ask::socket_of};
+use super::{ControlHandler, MESSAGE_LIMIT, Reply, SOCKET, client::socket_path};
 use crate::Error;
 
-/// How long a command may take to say what it wants, and to take its answer.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// The timeout for reading a request, and for writing its response.
+const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Commands at once; further ones wait.
-const AT_ONCE: usize = 8;
+/// The maximum number of concurrent connections; further ones wait.
+const MAX_CONCURRENT: usize = 8;
 
-/// The socket, listening.
+/// The listening control socket.
 #[derive(Debug)]
-pub struct Door {
+pub struct ControlSocket {
     listener: UnixListener,
-    // The path of the socket leads through this folder.
-    folder: File,
+    // Kept open because the socket's path goes through this descriptor.
+    directory: File,
 }
 
-impl Door {
-    /// Listens in `folder`. What a killed member left is taken away: the folder's lock says that no other lives there.
+impl ControlSocket {
+    /// Listens in `directory`, replacing a stale socket; the directory's lock guarantees that no other member uses it.
     ///
     /// # Errors
-    /// If the system says no.
-    pub fn open(folder: &Path) -> Result<Self, Error> {
-        let failed = || Error::system(format!("control socket in {}", folder.display()));
-        let folder = File::open(folder).map_err(failed())?;
-        let path = socket_of(&folder);
+    /// Fails if the socket cannot be created.
+    pub fn open(directory: &Path) -> Result<Self, Error> {
+        let failed = || Error::system(format!("control socket in {}", directory.display()));
+        let directory = File::open(directory).map_err(failed())?;
+        let path = socket_path(&directory);
         match std::fs::remove_file(&path) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(failed()(error)),
             _ => {}
         }
         let listener = UnixListener::bind(&path).map_err(failed())?;
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o600)).map_err(failed())?;
-        Ok(Self { listener, folder })
+        Ok(Self { listener, directory })
     }
 
-    /// Answers until told to stop, then ends what it is at.
-    pub async fn run(self, desk: Arc<Desk>, stop: CancellationToken) {
-        let mut talks = JoinSet::new();
+    /// Serves requests until `stop`, then aborts the open connections.
+    pub async fn run(self, handler: Arc<ControlHandler>, stop: CancellationToken) {
+        let mut connections = JoinSet::new();
         loop {
             tokio::select! {
                 () = stop.cancelled() => break,
-                Some(ended) = talks.join_next() => {
+                Some(ended) = connections.join_next() => {
                     if let Err(error) = ended {
-                        tracing::warn!(%error, "a command's talk ended badly");
+                        tracing::warn!(%error, "control connection task failed");
                     }
                 }
-                accepted = self.listener.accept(), if talks.len() < AT_ONCE => match accepted {
-                    Ok((stream, _)) => { talks.spawn(talk(stream, desk.clone())); }
+                accepted = self.listener.accept(), if connections.len() < MAX_CONCURRENT => match accepted {
+                    Ok((stream, _)) => { connections.spawn(serve_connection(stream, handler.clone())); }
                     Err(error) => {
-                        tracing::warn!(%error, "the control socket accepts nothing");
+                        tracing::warn!(%error, "failed to accept a control connection");
                         tokio::time::sleep(Duration::from_millis(200)).await;
                     }
                 },
             }
         }
-        talks.shutdown().await;
-        if let Err(error) = std::fs::remove_file(socket_of(&self.folder)) {
-            tracing::debug!(%error, file = SOCKET, "the socket could not be removed");
+        connections.shutdown().await;
+        if let Err(error) = std::fs::remove_file(socket_path(&self.directory)) {
+            tracing::debug!(%error, file = SOCKET, "failed to remove the control socket");
         }
     }
 }
 
-async fn talk(mut stream: UnixStream, desk: Arc<Desk>) {
+async fn serve_connection(mut stream: UnixStream, handler: Arc<ControlHandler>) {
     let mut text = Vec::new();
     let (read, mut write) = stream.split();
-    match timeout(PATIENCE, read.take(MESSAGE_LIMIT).read_to_end(&mut text)).await {
+    match timeout(TIMEOUT, read.take(MESSAGE_LIMIT).read_to_end(&mut text)).await {
         Ok(Ok(_)) => {}
         _ => return,
     }
     let reply = match serde_json::from_slice(&text) {
-        Ok(request) => desk.answer(request).await,
-        Err(error) => Reply::Refused(format!("this member does not understand the command (another version?): {error}")),
+        Ok(request) => handler.handle_request(request).await,
+        Err(error) => Reply::Refused(format!("this member does not understand the command; it may run another version: {error}")),
     };
-    let answer = serde_json::to_vec(&reply).unwrap_or_else(|_| b"{\"refused\":\"the answer cannot be written\"}".to_vec());
-    if let Ok(Err(error)) = timeout(PATIENCE, write.write_all(&answer)).await {
-        tracing::debug!(%error, "the command did not wait for its answer");
+    let response = serde_json::to_vec(&reply).unwrap_or_else(|_| b"{\"refused\":\"failed to encode the response\"}".to_vec());
+    if let Ok(Err(error)) = timeout(TIMEOUT, write.write_all(&response)).await {
+        tracing::debug!(%error, "failed to send a control response");
     }
 }

@@ -1,36 +1,37 @@
-//! How commands talk to a running member.
+//! The control protocol between the command line and a running member.
 //!
-//! A Unix socket in the data folder, readable by the member's own user only: one JSON request per connection, one JSON answer. Who may
-//! write to that folder could do worse already, so there is no further identity. From another machine the same requests come over REST
-//! (`POST /v1/jeroboam/control`), with the token of an administrator, in whose name they act.
+//! Locally it uses a Unix socket in the data directory, with one JSON request and one JSON response per connection. Only the member's user
+//! can open the socket; that user can already modify the data, so there is no further authentication. Remote commands send the same
+//! requests to `POST /v1/jeroboam/control` and act as the administrator whose token they carry.
 //!
-//! Read `wire` (what can be said), then `desk` (how it is answered), `report` (what `status` shows), `ownership`, `operations`, `keys`, `reseal`, `listen`
-//! and `ask` (the two ends of the socket), `remote` (the command's end over REST).
+//! `wire` defines the messages and `handler` dispatches them. `listen` and `client` are the two ends of the socket, and `remote` is the
+//! REST client.
 
-mod ask;
-mod desk;
+mod client;
+mod events;
+mod handler;
 mod keys;
 mod listen;
 mod operations;
 mod ownership;
+mod reencrypt;
 mod remote;
 mod report;
-mod reseal;
-mod story;
 mod wire;
 
-pub use ask::ask;
-pub use desk::Desk;
-pub use listen::Door;
-pub use remote::ask_cloud;
-pub use report::{METHOD, own_view};
+pub use client::call;
+pub use handler::ControlHandler;
+pub use listen::ControlSocket;
+pub use remote::call_cloud;
+pub use report::{METHOD, encode_local_status};
 pub use wire::{
-    BayRow, Digest, EventRow, Finalized, KeyRow, LeftRow, MemberRow, Nothing, OperationRow, Orphans, Pinned, Question, Renewed, Reply,
-    Report, Request, RollRow, Rotated, Sealing, Snapped, StepRow, Story, StoryOf, Successor, Ticket, TroubleRow, UpgradeStatus,
+    ClusterRow, Digest, Empty, EncryptionStatus, EventPage, EventQuery, EventRow, FailedAttemptRow, Finalized, Invitation, KeyRow,
+    LeftoverRow, MemberRow, OperationRow, Orphans, Pinned, Reencryption, Reply, Report, Request, RolloutRow, Rotated, Scenario,
+    SnapshotTaken, StepRow, Successor, UpgradeStatus,
 };
 
-/// The socket's name in the data folder.
+/// The socket's file name in the data directory.
 const SOCKET: &str = "control.sock";
 
-/// The longest request or answer, in bytes.
+/// The maximum size of a request or response, in bytes.
 const MESSAGE_LIMIT: u64 = 8 << 20;

@@ -1,4 +1,4 @@
-//! Operations as `jeroboam operation` shows and changes them.
+//! The requests of `jeroboam operation`.
 
 use std::time::Duration;
 
@@ -7,42 +7,42 @@ use model::{
     Command, Ident, Scope, View,
     cluster::{self, Cluster, Status},
     command::{ClusterDelete, ClusterReset, ClusterResize, OperationCancel, OperationPause, OperationRetry},
-    found::Found,
     id::{ClusterId, OperationId},
+    lookup::Found,
     member,
-    operation::{Kind, Left, Operation, Roll, Step, Trouble, query, stuck::stuck},
+    operation::{FailedAttempt, Kind, Leftover, Operation, Rollout, Step, query, stuck::stuck},
 };
 use raft::{Consistency, Handle};
 use tokio::time::Instant;
 
 use super::{
-    LeftRow, OperationRow, Orphans, RollRow, StepRow, Successor, TroubleRow,
-    desk::{SHORT, write},
+    FailedAttemptRow, LeftoverRow, OperationRow, Orphans, RolloutRow, StepRow, Successor,
+    handler::{REQUEST_TIMEOUT, write},
 };
 
-/// How long members may take to look outside.
-const LOOK: Duration = Duration::from_secs(15);
+/// The time that members get to list their backends' resources.
+const LIST_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Open operations that are looked at for those that do not get on.
-const LOOKED_AT: usize = 100_000;
+/// The maximum number of open operations scanned for stuck ones.
+const STUCK_SCAN_LIMIT: usize = 100_000;
 
 fn deadline() -> Instant {
-    Instant::now() + SHORT
+    Instant::now() + REQUEST_TIMEOUT
 }
 
-fn words(error: impl std::fmt::Display) -> String {
+fn error_message(error: impl std::fmt::Display) -> String {
     error.to_string()
 }
 
-/// Operations of one cluster, or open ones of all.
+/// Lists the operations of one cluster, or the open operations of all.
 pub(super) async fn list(handle: &Handle, cluster: Option<&str>, only_stuck: bool, limit: u32) -> Result<Vec<OperationRow>, String> {
-    let reading = handle.read(Consistency::Linearizable, deadline()).await.map_err(words)?;
+    let reading = handle.read(Consistency::Linearizable, deadline()).await.map_err(error_message)?;
     let (view, limit) = (&*reading.view, limit as usize);
     let mut operations = match cluster {
-        None => query::all_open(view, if only_stuck { LOOKED_AT } else { limit }).map_err(words)?,
-        Some(name) => query::of_cluster(view, id_of(view, name)?, usize::MAX).map_err(words)?,
+        None => query::all_open(view, if only_stuck { STUCK_SCAN_LIMIT } else { limit }).map_err(error_message)?,
+        Some(name) => query::of_cluster(view, id_of(view, name)?, usize::MAX).map_err(error_message)?,
     };
-    // What does not get on may be older than all the others that were asked for.
+    // Do not truncate before filtering: a stuck operation may be older than the newest `limit`.
     if cluster.is_some() && !only_stuck {
         let surplus = operations.len().saturating_sub(limit);
         operations.drain(..surplus);
@@ -58,63 +58,64 @@ pub(super) async fn list(handle: &Handle, cluster: Option<&str>, only_stuck: boo
     Ok(rows)
 }
 
-/// What forced deletions have left, and what carries the tags of clusters that are not there.
+/// Lists the leftovers of forced deletions, and the resources tagged with unknown clusters.
 pub(super) async fn orphans(handle: &Handle, limit: u32) -> Result<Orphans, String> {
-    let reading = handle.read(Consistency::Linearizable, deadline()).await.map_err(words)?;
-    let operations = query::with_left(&*reading.view, limit as usize).map_err(words)?;
+    let reading = handle.read(Consistency::Linearizable, deadline()).await.map_err(error_message)?;
+    let operations = query::with_leftovers(&*reading.view, limit as usize).map_err(error_message)?;
     let left = operations.iter().map(|operation| row(&*reading.view, operation, handle.now_ms())).collect::<Result<_, _>>()?;
-    let members = member::query::all(&*reading.view).map_err(words)?;
+    let members = member::query::all(&*reading.view).map_err(error_message)?;
     drop(reading);
-    Ok(Orphans { left, outside: orphans::outside(handle, &members, Instant::now() + LOOK).await })
+    Ok(Orphans { left, outside: orphans::outside(handle, &members, Instant::now() + LIST_TIMEOUT).await })
 }
 
-/// One operation.
+/// Returns one operation.
 pub(super) async fn show(handle: &Handle, id: &str) -> Result<OperationRow, String> {
-    shown(handle, operation_id(id)?).await
+    read_row(handle, operation_id(id)?).await
 }
 
-async fn shown(handle: &Handle, id: OperationId) -> Result<OperationRow, String> {
-    let reading = handle.read(Consistency::Linearizable, deadline()).await.map_err(words)?;
-    row(&*reading.view, &kept(&*reading.view, id)?, handle.now_ms())
+async fn read_row(handle: &Handle, id: OperationId) -> Result<OperationRow, String> {
+    let reading = handle.read(Consistency::Linearizable, deadline()).await.map_err(error_message)?;
+    row(&*reading.view, &require_operation(&*reading.view, id)?, handle.now_ms())
 }
 
-fn kept(view: &dyn View, id: OperationId) -> Result<Operation, String> {
-    query::by_id(view, id).map_err(words)?.ok_or_else(|| format!("there is no operation {id}, or it is not kept any more"))
+fn require_operation(view: &dyn View, id: OperationId) -> Result<Operation, String> {
+    query::by_id(view, id).map_err(error_message)?.ok_or_else(|| format!("operation {id} does not exist or is no longer retained"))
 }
 
-/// Calls one off.
+/// Cancels an operation.
 pub(super) async fn cancel(handle: &Handle, operator: &Operator, id: &str) -> Result<OperationRow, String> {
     let operation = operation_id(id)?;
     write(handle, operator, Command::OperationCancel(OperationCancel { operation })).await?;
-    shown(handle, operation).await
+    read_row(handle, operation).await
 }
 
-/// Pauses one, or lets it go on.
+/// Pauses or resumes an operation.
 pub(super) async fn pause(handle: &Handle, operator: &Operator, id: &str, paused: bool) -> Result<OperationRow, String> {
     let operation = operation_id(id)?;
     write(handle, operator, Command::OperationPause(OperationPause { operation, paused })).await?;
-    shown(handle, operation).await
+    read_row(handle, operation).await
 }
 
-/// Does one again; the new one.
+/// Retries an operation and returns the new one.
 pub(super) async fn retry(handle: &Handle, operator: &Operator, id: &str) -> Result<OperationRow, String> {
-    let (operation, retry) = (operation_id(id)?, OperationId::new(handle.seams().id()));
+    let (operation, retry) = (operation_id(id)?, OperationId::new(handle.platform().id()));
     begin(handle, operator, Command::OperationRetry(OperationRetry { operation, retry, secrets: None })).await
 }
 
-/// Puts another one in the place of an open one; the new one.
+/// Replaces an open operation and returns the new one.
 ///
-/// The command names the revision at which the cluster still had the old one, so the log refuses it if that has ended meanwhile.
+/// The command carries the cluster's revision, so it is rejected if the old operation has ended meanwhile.
 pub(super) async fn supersede(handle: &Handle, operator: &Operator, id: &str, by: Successor) -> Result<OperationRow, String> {
-    let reading = handle.read(Consistency::Linearizable, deadline()).await.map_err(words)?;
-    let old = kept(&*reading.view, operation_id(id)?)?;
-    let cluster = cluster::query::by_id(&*reading.view, old.cluster).map_err(words)?.filter(|cluster| cluster.operation == Some(old.id));
+    let reading = handle.read(Consistency::Linearizable, deadline()).await.map_err(error_message)?;
+    let old = require_operation(&*reading.view, operation_id(id)?)?;
+    let cluster =
+        cluster::query::by_id(&*reading.view, old.cluster).map_err(error_message)?.filter(|cluster| cluster.operation == Some(old.id));
     drop(reading);
     let (kind, state) = (old.kind().word(), old.state().word());
     let Some(Cluster { id, revision: expected_revision, .. }) = cluster.filter(|_| old.open()) else {
-        return Err(format!("only an open operation on a bay itself is superseded, and this {kind} is {state}"));
+        return Err(format!("only an open operation on the cluster itself can be superseded, and this {kind} is {state}"));
     };
-    let operation = OperationId::new(handle.seams().id());
+    let operation = OperationId::new(handle.platform().id());
     let command = match by {
         Successor::Delete if old.kind() != Kind::ClusterDelete => {
             Command::ClusterDelete(ClusterDelete { id, expected_revision, operation, force: false })
@@ -132,26 +133,28 @@ pub(super) async fn supersede(handle: &Handle, operator: &Operator, id: &str, by
                 operation,
             })
         }
-        Successor::Delete => return Err("this is a deletion already; if it does not end: jeroboam operation force-delete".to_owned()),
-        Successor::Resize(_) => return Err(format!("another size takes the place of a resize only, and this is a {kind}")),
+        Successor::Delete => {
+            return Err("this operation is already a deletion; if it is stuck, run: jeroboam operation force-delete".to_owned());
+        }
+        Successor::Resize(_) => return Err(format!("--node-count can supersede only a resize, and this is a {kind}")),
     };
     begin(handle, operator, command).await
 }
 
-/// Deletes a cluster by force; its deletion.
+/// Force-deletes a cluster and returns the delete operation.
 pub(super) async fn force_delete(handle: &Handle, operator: &Operator, name: &str) -> Result<OperationRow, String> {
     let id = found(handle, name).await?.id;
-    let operation = OperationId::new(handle.seams().id());
+    let operation = OperationId::new(handle.platform().id());
     begin(handle, operator, Command::ClusterDelete(ClusterDelete { id, expected_revision: 0, operation, force: true })).await
 }
 
-/// The operation that the log answers a command with: an earlier one where the same was asked before.
+/// Proposes a command and returns its operation, which is an earlier one if the request is a repeat.
 async fn begin(handle: &Handle, operator: &Operator, command: Command) -> Result<OperationRow, String> {
     let done = write(handle, operator, command).await?;
-    shown(handle, OperationId::new(uuid::Uuid::from_slice(&done.operation).map_err(words)?)).await
+    read_row(handle, OperationId::new(uuid::Uuid::from_slice(&done.operation).map_err(error_message)?)).await
 }
 
-/// Sets a cluster's status by hand.
+/// Overrides a cluster's status.
 pub(super) async fn reset_status(handle: &Handle, operator: &Operator, name: &str, word: &str, reason: String) -> Result<(), String> {
     let ends = cluster::reset::ENDS;
     let status = ends.into_iter().find(|status| status.word().eq_ignore_ascii_case(word));
@@ -162,22 +165,22 @@ pub(super) async fn reset_status(handle: &Handle, operator: &Operator, name: &st
 }
 
 pub(super) async fn found(handle: &Handle, name: &str) -> Result<Cluster, String> {
-    let reading = handle.read(Consistency::Linearizable, deadline()).await.map_err(words)?;
-    match cluster::query::find(&*reading.view, Ident::parse(name), Scope::All).map_err(words)? {
+    let reading = handle.read(Consistency::Linearizable, deadline()).await.map_err(error_message)?;
+    match cluster::query::find(&*reading.view, Ident::parse(name), Scope::All).map_err(error_message)? {
         Found::One(cluster) => Ok(cluster),
-        Found::Missing => Err(format!("there is no bay {name}")),
-        Found::Several => Err(format!("several bays are called {name}; name one by its id")),
+        Found::Missing => Err(format!("cluster {name} could not be found")),
+        Found::Several => Err(format!("several clusters are named {name}; use the ID")),
     }
 }
 
-/// The id of a cluster, which may be gone when it is named by that.
+/// Resolves a name or ID. An ID may belong to a deleted cluster.
 fn id_of(view: &dyn View, name: &str) -> Result<ClusterId, String> {
-    match cluster::query::find(view, Ident::parse(name), Scope::All).map_err(words)? {
+    match cluster::query::find(view, Ident::parse(name), Scope::All).map_err(error_message)? {
         Found::One(cluster) => Ok(cluster.id),
-        Found::Several => Err(format!("several bays are called {name}; name one by its id")),
+        Found::Several => Err(format!("several clusters are named {name}; use the ID")),
         Found::Missing => match Ident::parse(name) {
             Ident::Id(uuid) => Ok(ClusterId::new(uuid)),
-            Ident::Name(_) => Err(format!("there is no bay {name}")),
+            Ident::Name(_) => Err(format!("cluster {name} could not be found")),
         },
     }
 }
@@ -185,23 +188,23 @@ fn id_of(view: &dyn View, name: &str) -> Result<ClusterId, String> {
 fn operation_id(text: &str) -> Result<OperationId, String> {
     match Ident::parse(text) {
         Ident::Id(uuid) => Ok(OperationId::new(uuid)),
-        Ident::Name(_) => Err(format!("{text:?} is no id of an operation; see: jeroboam operation list")),
+        Ident::Name(_) => Err(format!("{text:?} is not an operation ID; see: jeroboam operation list")),
     }
 }
 
 fn row(view: &dyn View, operation: &Operation, now_ms: u64) -> Result<OperationRow, String> {
     let since = |then: u64| now_ms.saturating_sub(then);
-    let cluster = cluster::query::by_id(view, operation.cluster).map_err(words)?;
-    let trouble = operation.last_trouble();
-    let held = held::of_operation(view, operation).map_err(words)?;
+    let cluster = cluster::query::by_id(view, operation.cluster).map_err(error_message)?;
+    let trouble = operation.last_failed_attempt();
+    let held = held::of_operation(view, operation).map_err(error_message)?;
     let trouble = trouble.filter(|_| held.is_none());
-    let failure = if operation.open() { trouble.map(Trouble::failure) } else { Some(operation.failure()) };
+    let failure = if operation.open() { trouble.map(FailedAttempt::failure) } else { Some(operation.failure()) };
     Ok(OperationRow {
         id: operation.id.to_string(),
         roll: operation.roll.as_ref().map(roll_row),
         kind: operation.kind().word().to_owned(),
         state: operation.state().word().to_owned(),
-        stuck: stuck(view, operation, now_ms).map_err(words)?.map(|stuck| stuck.words().to_owned()),
+        stuck: stuck(view, operation, now_ms).map_err(error_message)?.map(|stuck| stuck.words().to_owned()),
         cluster: operation.cluster.to_string(),
         name: cluster.map(|cluster| cluster.wanted.name).unwrap_or_default(),
         container: operation.container.map(|container| container.to_string()),
@@ -221,8 +224,8 @@ fn row(view: &dyn View, operation: &Operation, now_ms: u64) -> Result<OperationR
     })
 }
 
-fn roll_row(roll: &Roll) -> RollRow {
-    RollRow {
+fn roll_row(roll: &Rollout) -> RolloutRow {
+    RolloutRow {
         max_batch_size: roll.batch_max,
         paused: roll.paused,
         done: roll.done,
@@ -232,7 +235,7 @@ fn roll_row(roll: &Roll) -> RollRow {
 }
 
 fn step_row(step: &Step, now_ms: u64) -> StepRow {
-    let troubles = step.troubles.iter().map(|trouble| TroubleRow {
+    let troubles = step.troubles.iter().map(|trouble| FailedAttemptRow {
         attempt: trouble.attempt,
         age_ms: now_ms.saturating_sub(trouble.at_ms),
         failure: trouble.failure().word().to_owned(),
@@ -250,7 +253,7 @@ fn step_row(step: &Step, now_ms: u64) -> StepRow {
     }
 }
 
-fn left_row(left: &Left) -> LeftRow {
-    let Left { what, name, id } = left.clone();
-    LeftRow { what, name, id }
+fn left_row(left: &Leftover) -> LeftoverRow {
+    let Leftover { what, name, id } = left.clone();
+    LeftoverRow { what, name, id }
 }

@@ -1,4 +1,4 @@
-//! What `jeroboam status` shows: this member's state, and every other member's own word on how far it is.
+//! The report of `jeroboam status`: this member's state, plus the progress that each other member reports.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -17,69 +17,69 @@ use model::{
     record,
 };
 use raft::{Consistency, Handle};
-use secrets::Keeper;
+use secrets::Keyring;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use super::{BayRow, MemberRow, Report, UpgradeStatus};
+use super::{ClusterRow, MemberRow, Report, UpgradeStatus};
 
-/// How long another member may take to say how far it is.
-const LOOK: Duration = Duration::from_millis(800);
+/// The timeout of each read and of each status RPC.
+const STATUS_TIMEOUT: Duration = Duration::from_millis(800);
 
-/// Members asked at once.
-const AT_ONCE: usize = 16;
+/// The maximum number of concurrent status RPCs.
+const MAX_CONCURRENT: usize = 16;
 
-/// The peer call that asks a member for its own view; answered by [`own_view`].
+/// The peer RPC that returns a member's own status; handled by [`encode_local_status`].
 pub const METHOD: &str = "node.view";
 
-/// How far a member is, and what it has, in its own words. Programs of other versions say less.
+/// A member's own status. Other releases may omit fields.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Own {
+pub(super) struct LocalStatus {
     role: String,
     applied: u64,
-    /// The names of its keys for secrets.
+    /// The names of its master keys.
     #[serde(default)]
     pub(super) keys: Vec<String>,
-    /// Its wall clock, milliseconds since 1970; 0: it does not say.
+    /// Its wall clock in Unix milliseconds; 0 if not reported.
     #[serde(default)]
     now_ms: u64,
-    /// How far that is ahead of the clock of whoever asked.
+    /// Its clock's offset from the caller's; positive if it is ahead.
     #[serde(skip)]
     ahead_ms: Option<i64>,
 }
 
-/// The answer to [`METHOD`].
-pub fn own_view(handle: &Handle, keeper: Option<&Keeper>) -> Bytes {
+/// Encodes the response to [`METHOD`].
+pub fn encode_local_status(handle: &Handle, keyring: Option<&Keyring>) -> Bytes {
     let status = handle.status();
-    let keys = keeper.map(Keeper::names).unwrap_or_default();
-    let now_ms = handle.seams().wall.now_ms();
-    let own = Own { role: status.role.as_str().to_owned(), applied: status.applied, keys, now_ms, ahead_ms: None };
+    let keys = keyring.map(Keyring::names).unwrap_or_default();
+    let now_ms = handle.platform().wall.now_ms();
+    let own = LocalStatus { role: status.role.as_str().to_owned(), applied: status.applied, keys, now_ms, ahead_ms: None };
     serde_json::to_vec(&own).map(Bytes::from).unwrap_or_default()
 }
 
-/// The cluster as this member sees it, with the first `bays` bays.
+/// Reports the Raft group as this member sees it, with the first `bays` clusters.
 pub(super) async fn report(handle: &Handle, bays: u32) -> Result<Report, String> {
     let status = handle.status();
-    // Without a leader the present state cannot be known; what this member has is still worth seeing, with its age.
-    let (reading, stale_ms) = match handle.read(Consistency::Linearizable, Instant::now() + LOOK).await {
+    // Without a leader, fall back to the local state and report its age.
+    let (reading, stale_ms) = match handle.read(Consistency::Linearizable, Instant::now() + STATUS_TIMEOUT).await {
         Ok(reading) => (reading, None),
         Err(_) => {
-            let reading = handle.read(Consistency::Stale, Instant::now() + LOOK).await.map_err(|error| error.to_string())?;
+            let reading = handle.read(Consistency::Stale, Instant::now() + STATUS_TIMEOUT).await.map_err(|error| error.to_string())?;
             let age = reading.age.as_millis();
             (reading, Some(u64::try_from(age).unwrap_or(u64::MAX)))
         }
     };
     let view: &dyn View = &*reading.view;
     let records = record::all::<Member>(view).map_err(|fault| fault.to_string())?;
-    let rows = bay_rows(view, bays as usize)?;
+    let rows = cluster_rows(view, bays as usize)?;
     let upgrade = Some(upgrade(handle, view)?);
-    let voices = voices(handle, &status).await;
-    let furthest = voices.values().flatten().map(|own| own.applied).max().unwrap_or(status.applied);
+    let statuses = query_members(handle, &status).await;
+    let furthest = statuses.values().flatten().map(|own| own.applied).max().unwrap_or(status.applied);
     let records: BTreeMap<MemberId, Member> = records.into_iter().map(|member| (member.id(), member)).collect();
     // A member just recovered or being removed may be in one of the two lists only.
     let everyone: BTreeSet<MemberId> = status.voters.keys().chain(status.learners.keys()).chain(records.keys()).copied().collect();
     let members = everyone.into_iter().map(|id| {
-        let own = voices.get(&id).cloned().flatten();
+        let own = statuses.get(&id).cloned().flatten();
         let addresses = status.voters.get(&id).or_else(|| status.learners.get(&id));
         let voter = status.voters.contains_key(&id);
         let known = records.get(&id).cloned().unwrap_or_default();
@@ -98,7 +98,7 @@ pub(super) async fn report(handle: &Handle, bays: u32) -> Result<Report, String>
             lag: own.as_ref().map(|own| furthest.saturating_sub(own.applied)),
             bays: rows.owned.get(&id).copied().unwrap_or(0),
             peer_address: addresses.map_or(known.peer_address, |addresses| addresses.peer.clone()),
-            // Until it has come in, an invited member's record holds what its token is checked with.
+            // Until an invited member joins, its name field holds the verifier of its join token.
             name: if invited { String::new() } else { known.name },
             zone: known.zone,
             draining: known.draining,
@@ -141,19 +141,19 @@ fn upgrade(handle: &Handle, view: &dyn View) -> Result<UpgradeStatus, String> {
     Ok(UpgradeStatus { cluster_version, supported_version: model::VERSION, outdated_members })
 }
 
-/// What every member of the group says of itself; `None`: it did not answer in time.
-pub(super) async fn voices(handle: &Handle, status: &raft::Status) -> BTreeMap<MemberId, Option<Own>> {
+/// Queries every member's status; `None` for a member that did not respond in time.
+pub(super) async fn query_members(handle: &Handle, status: &raft::Status) -> BTreeMap<MemberId, Option<LocalStatus>> {
     let all: Vec<MemberId> = status.voters.keys().chain(status.learners.keys()).copied().collect();
     stream::iter(all)
         .map(|member| async move {
-            let wall = &handle.seams().wall;
+            let wall = &handle.platform().wall;
             let asked_ms = wall.now_ms();
-            let answer = handle.call(member, METHOD, Bytes::new(), Instant::now() + LOOK).await.ok();
-            let own = answer.and_then(|bytes| serde_json::from_slice::<Own>(&bytes).ok());
+            let response = handle.call(member, METHOD, Bytes::new(), Instant::now() + STATUS_TIMEOUT).await.ok();
+            let own = response.and_then(|bytes| serde_json::from_slice::<LocalStatus>(&bytes).ok());
             let here_ms = asked_ms.midpoint(wall.now_ms());
-            (member, own.map(|own| Own { ahead_ms: ahead(own.now_ms, here_ms), ..own }))
+            (member, own.map(|own| LocalStatus { ahead_ms: ahead(own.now_ms, here_ms), ..own }))
         })
-        .buffer_unordered(AT_ONCE)
+        .buffer_unordered(MAX_CONCURRENT)
         .collect()
         .await
 }
@@ -163,15 +163,15 @@ fn ahead(there_ms: u64, here_ms: u64) -> Option<i64> {
     Some(there_ms.saturating_sub(i64::try_from(here_ms).ok()?))
 }
 
-struct Bays {
-    first: Vec<BayRow>,
+struct ClusterRows {
+    first: Vec<ClusterRow>,
     total: u64,
     owned: BTreeMap<MemberId, u64>,
 }
 
-fn bay_rows(view: &dyn View, limit: usize) -> Result<Bays, String> {
+fn cluster_rows(view: &dyn View, limit: usize) -> Result<ClusterRows, String> {
     let mut owners: BTreeMap<ClusterId, Ownership> = BTreeMap::new();
-    let mut bays = Bays { first: Vec::new(), total: 0, owned: BTreeMap::new() };
+    let mut bays = ClusterRows { first: Vec::new(), total: 0, owned: BTreeMap::new() };
     record::each::<Ownership>(view, &mut |ownership| {
         if let Some(owner) = ownership.owner() {
             *bays.owned.entry(owner).or_insert(0) += 1;
@@ -191,15 +191,15 @@ fn bay_rows(view: &dyn View, limit: usize) -> Result<Bays, String> {
     .map_err(|fault| fault.to_string())?;
     for cluster in first {
         let reason = held::of_cluster(view, &cluster).map_err(|fault| fault.to_string())?;
-        bays.first.push(bay_row(cluster, reason, &owners));
+        bays.first.push(cluster_row(cluster, reason, &owners));
     }
     Ok(bays)
 }
 
-fn bay_row(cluster: Cluster, reason: Option<String>, owners: &BTreeMap<ClusterId, Ownership>) -> BayRow {
+fn cluster_row(cluster: Cluster, reason: Option<String>, owners: &BTreeMap<ClusterId, Ownership>) -> ClusterRow {
     let phase = Phase::try_from(cluster.status);
     let owner = owners.get(&cluster.id).filter(|ownership| ownership.owner().is_some());
-    BayRow {
+    ClusterRow {
         id: cluster.id.to_string(),
         name: cluster.wanted.name,
         project: cluster.project_id,

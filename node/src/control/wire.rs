@@ -1,235 +1,235 @@
-//! What is said over the control socket, as JSON.
+//! The JSON messages of the control protocol. Field and variant names are part of the released format, in which a cluster is a `bay`.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// What is asked of a running member.
+/// A request to a running member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "request", deny_unknown_fields)]
 pub enum Request {
-    /// The cluster as this member sees it: [`Report`].
+    /// Report the Raft group's status: [`Report`].
     Status {
-        /// How many bays to list.
+        /// The maximum number of clusters to list.
         bays: u32,
     },
-    /// A token for one new member: [`Ticket`].
+    /// Create a join token: [`Invitation`].
     Token {
-        /// How long it is good for, in milliseconds.
+        /// The token's lifetime, in milliseconds.
         valid_ms: u64,
     },
     /// Make a learner a voter.
     Promote {
-        /// Its number.
+        /// The member's number.
         member: u64,
     },
     /// Make a voter a learner.
     Demote {
-        /// Its number.
+        /// The member's number.
         member: u64,
     },
-    /// Put a learner in a voter's place.
+    /// Replace a voter with a learner.
     Replace {
         /// The voter.
         old: u64,
         /// The learner.
         new: u64,
     },
-    /// Remove a member for good.
+    /// Remove a member permanently.
     Remove {
-        /// Its number.
+        /// The member's number.
         member: u64,
     },
     /// Record another peer address for a member.
     SetAddress {
-        /// Its number.
+        /// The member's number.
         member: u64,
         /// `host:port`.
         peer: String,
     },
-    /// Hand the leadership over.
+    /// Transfer the leadership.
     Transfer {
-        /// To whom; `None`: the most advanced.
+        /// The new leader; `None` picks the most up-to-date member.
         to: Option<u64>,
     },
     /// Begin or end draining a member.
     Drain {
-        /// Its number.
+        /// The member's number.
         member: u64,
-        /// Begin or end.
+        /// `true` to begin, `false` to end.
         draining: bool,
     },
-    /// Who owns what: [`api::map::Map`].
+    /// Report the ownership map: [`api::map::Map`].
     Map,
-    /// What the leader would move: [`api::plan::Planned`].
+    /// Report the moves that the leader would make: [`api::plan::Planned`].
     Plan {
-        /// Under which circumstances.
-        question: Question,
-        /// How many moves to name.
+        /// The scenario to plan for.
+        question: Scenario,
+        /// The maximum number of moves to list.
         limit: u32,
     },
-    /// Make it even: [`api::plan::Planned`], which is about to be moved.
+    /// Start a rebalance and report its moves: [`api::plan::Planned`].
     Rebalance,
-    /// Bind a bay to a member, or end that: [`Pinned`].
+    /// Pin a cluster to a member, or unpin it: [`Pinned`].
     Pin {
-        /// Its id or name.
+        /// The cluster's name or ID.
         bay: String,
-        /// The member; `None` ends it.
+        /// The member; `None` unpins.
         member: Option<u64>,
     },
-    /// Operations: [`OperationRow`]s.
+    /// List operations: [`OperationRow`]s.
     Operations {
-        /// Of this cluster, by id or name, also those that have ended; `None`: open ones of all clusters.
+        /// A cluster's name or ID, to list all its operations; `None` lists the open operations of all clusters.
         cluster: Option<String>,
-        /// Only those that do not get on.
+        /// List only stuck operations.
         stuck: bool,
-        /// How many at most.
+        /// The maximum number of operations.
         limit: u32,
     },
     /// One operation: [`OperationRow`].
     Operation {
-        /// Its id.
+        /// The operation's ID.
         id: String,
     },
-    /// Call an operation off: [`OperationRow`].
+    /// Cancel an operation: [`OperationRow`].
     Cancel {
-        /// Its id.
+        /// The operation's ID.
         id: String,
     },
-    /// Begin no further batch of an operation, or go on with it: [`OperationRow`].
+    /// Pause an operation after its current batch, or resume it: [`OperationRow`].
     Pause {
-        /// Its id.
+        /// The operation's ID.
         id: String,
-        /// Pause, or go on.
+        /// `true` to pause, `false` to resume.
         paused: bool,
     },
-    /// Do an operation again: the new one as an [`OperationRow`].
+    /// Retry an operation: the new one as an [`OperationRow`].
     Retry {
-        /// Its id.
+        /// The operation's ID.
         id: String,
     },
-    /// Put another operation in the place of an open one: the new one as an [`OperationRow`].
+    /// Replace an open operation: the new one as an [`OperationRow`].
     Supersede {
-        /// Its id.
+        /// The operation's ID.
         id: String,
-        /// What takes its place.
+        /// The replacement.
         by: Successor,
     },
-    /// Delete a cluster and leave what cannot be removed: its deletion as an [`OperationRow`].
+    /// Delete a cluster even if resources remain: the deletion as an [`OperationRow`].
     ForceDelete {
-        /// Its id or name.
+        /// The cluster's name or ID.
         cluster: String,
     },
-    /// Set the status of a cluster by hand.
+    /// Override a cluster's status.
     ResetStatus {
-        /// Its id or name.
+        /// The cluster's name or ID.
         cluster: String,
-        /// Magnum's word.
+        /// A Magnum status, such as `UPDATE_COMPLETE`.
         status: String,
-        /// Why.
+        /// The reason to record.
         reason: String,
     },
-    /// What is left outside and nobody looks after: [`Orphans`].
+    /// List orphaned resources: [`Orphans`].
     Orphans {
-        /// How many at most.
+        /// The maximum number of forced deletions.
         limit: u32,
     },
-    /// Which keys wrap the data keys of bays: [`Sealing`].
+    /// Report the master keys in use: [`EncryptionStatus`].
     Secrets,
-    /// Wrap all data keys by the first key that this member has: [`Rotated`].
+    /// Rewrap all data keys with this member's first master key: [`Rotated`].
     SecretsRotate {
-        /// Also if members do not say that they have it.
+        /// Skip the check that all members have the key.
         unasked: bool,
     },
-    /// Give bays new data keys: [`Renewed`].
+    /// Give clusters new data keys: [`Reencryption`].
     SecretsReseal {
-        /// Only this one, by id or name.
+        /// A cluster's name or ID; `None` for all.
         bay: Option<String>,
     },
-    /// What happened to a bay: [`Story`].
-    Events(StoryOf),
+    /// List a cluster's events: [`EventPage`].
+    Events(EventQuery),
     /// Raise the cluster version: [`Finalized`].
     FinalizeUpgrade,
-    /// Take a snapshot and purge: [`Snapped`].
+    /// Take a snapshot and purge: [`SnapshotTaken`].
     Snapshot,
-    /// A digest over the whole state here: [`Digest`](struct@Digest).
+    /// Compute a digest of this member's state: [`Digest`](struct@Digest).
     Digest,
-    /// What is to happen at fault points.
+    /// Arm fault points.
     #[cfg(feature = "faults")]
     Fault {
         /// See [`crate::faults`].
         orders: String,
     },
-    /// Nothing is to happen at fault points any more.
+    /// Disarm all fault points.
     #[cfg(feature = "faults")]
     FaultClear,
-    /// The fault points that have orders.
+    /// List the armed fault points.
     #[cfg(feature = "faults")]
     Faults,
 }
 
 impl Request {
-    /// Whether it matters which member is asked: behind a load balancer nobody could say.
-    pub(super) fn concerns_one_member(&self) -> bool {
+    /// Returns whether the request targets one specific member, which a client behind a load balancer cannot choose.
+    pub(super) fn targets_one_member(&self) -> bool {
         matches!(self, Self::Snapshot | Self::Digest | Self::SecretsRotate { .. } | Self::SecretsReseal { .. })
     }
 }
 
-/// What may take the place of an operation on a cluster.
+/// The operation that supersedes another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Successor {
-    /// Another size of the node group that it resizes.
+    /// Resize the same node group to this count.
     Resize(u32),
-    /// The deletion of its cluster.
+    /// Delete the cluster.
     Delete,
 }
 
-/// The circumstances of a plan.
+/// The scenario of an ownership plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Question {
-    /// As things are.
+pub enum Scenario {
+    /// The current state.
     Now,
-    /// As even as it can be.
+    /// A full rebalance.
     Even,
-    /// If this member died.
+    /// This member has failed.
     Without(u64),
-    /// If this member drained.
+    /// This member is draining.
     Drained(u64),
 }
 
-/// A pin was set or ended.
+/// The result of pinning or unpinning.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pinned {
-    /// The bay's id.
+    /// The cluster's ID.
     pub bay: String,
-    /// Why it is not obeyed just now.
+    /// The reason why the pin is not in effect yet.
     pub remark: Option<String>,
 }
 
-/// Which events of a bay are asked for.
+/// A query for a cluster's events.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct StoryOf {
-    /// Its name or id.
+pub struct EventQuery {
+    /// The cluster's name or ID.
     pub bay: String,
     /// After this event.
     pub after: Option<String>,
     /// Only of this kind; empty: all.
     pub kind: String,
-    /// Not before this time, milliseconds since 1970.
+    /// The earliest time, in Unix milliseconds.
     pub since_ms: u64,
-    /// So many at the most.
+    /// The maximum number of events.
     pub limit: u32,
 }
 
-/// What is answered; some answers are secrets.
+/// A response. `Debug` omits the result, which may be a secret.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Reply {
-    /// The answer to the request.
+    /// The request's result.
     Done(serde_json::Value),
-    /// No, in words.
+    /// The reason why the request failed.
     Refused(String),
 }
 
@@ -237,36 +237,36 @@ impl fmt::Debug for Reply {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Done(_) => f.write_str("Done(..)"),
-            Self::Refused(words) => f.debug_tuple("Refused").field(words).finish(),
+            Self::Refused(reason) => f.debug_tuple("Refused").field(reason).finish(),
         }
     }
 }
 
-/// Done, and nothing to say about it.
+/// An empty result.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-pub struct Nothing {}
+pub struct Empty {}
 
-/// A way in for one new member.
+/// A join token for one new member.
 #[derive(Clone, Serialize, Deserialize)]
-pub struct Ticket {
-    /// What the new member shows.
+pub struct Invitation {
+    /// The token.
     pub token: String,
-    /// Its number.
+    /// The new member's number.
     pub member: u64,
-    /// Whether members talk in the clear here.
+    /// Whether members connect without TLS.
     pub insecure: bool,
 }
 
-/// The token is for whoever asked.
-impl fmt::Debug for Ticket {
+/// Omits the token.
+impl fmt::Debug for Invitation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Ticket").field("member", &self.member).field("insecure", &self.insecure).finish_non_exhaustive()
     }
 }
 
-/// What a snapshot did.
+/// The result of taking a snapshot.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub struct Snapped {
+pub struct SnapshotTaken {
     /// The last log index in it.
     pub snapshot: u64,
     /// The last log index that was purged.
@@ -282,34 +282,34 @@ pub struct Digest {
     pub digest: String,
 }
 
-/// The cluster as one member sees it.
+/// The Raft group's status, as one member sees it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Report {
-    /// The cluster's id.
+    /// The Raft group's ID.
     pub cluster: String,
-    /// Who was asked.
+    /// The queried member.
     pub asked: u64,
-    /// Who leads.
+    /// The leader, if known.
     pub leader: Option<u64>,
-    /// In which term.
+    /// The current term.
     pub term: u64,
     /// The last entry in the state this was read from.
     pub applied: u64,
-    /// How old that state may be, in milliseconds; `None`: it is the present one.
+    /// The age of that state in milliseconds; `None` if the read was linearizable.
     pub stale_ms: Option<u64>,
-    /// The last entry it knows to be committed.
+    /// The last entry known to be committed.
     pub committed: u64,
-    /// Its snapshot.
+    /// The last entry in the snapshot.
     pub snapshot: u64,
-    /// Where its log begins: the last purged entry.
+    /// The last purged entry.
     pub purged: u64,
-    /// Version of its program.
+    /// The queried member's release.
     pub program: String,
     /// All members.
     pub members: Vec<MemberRow>,
-    /// The first bays.
-    pub bays: Vec<BayRow>,
-    /// How many bays there are.
+    /// The first clusters, up to the requested limit.
+    pub bays: Vec<ClusterRow>,
+    /// The total number of clusters.
     pub bays_total: u64,
     /// The progress of an upgrade; `None` from members of version 0.1.
     pub upgrade: Option<UpgradeStatus>,
@@ -353,33 +353,33 @@ pub struct MemberRow {
     pub role: String,
     /// Whether it votes.
     pub voter: bool,
-    /// Whether it answered.
+    /// Whether it responded.
     pub reachable: bool,
     /// The last entry it applied.
     pub applied: Option<u64>,
-    /// How many entries behind the furthest member that is.
+    /// The number of entries by which it trails the most up-to-date member.
     pub lag: Option<u64>,
-    /// How many bays it owns.
+    /// The number of clusters that it owns.
     pub bays: u64,
-    /// Whether it gives its bays away.
+    /// Whether it is draining.
     pub draining: bool,
-    /// Where clients reach it.
+    /// Its REST API address.
     pub api_address: String,
-    /// Where members reach it.
+    /// Its peer address.
     pub peer_address: String,
-    /// How often it has been started.
+    /// The number of times that it has started.
     pub incarnation: u64,
-    /// What it can drive.
+    /// Its enabled drivers.
     pub drivers: Vec<String>,
-    /// Version of its program.
+    /// Its release.
     pub program: String,
-    /// How far its clock is ahead of that of the member asked, in milliseconds; `None`: it did not say.
+    /// Its clock's lead over the queried member's, in milliseconds; `None` if not reported.
     pub ahead_ms: Option<i64>,
 }
 
-/// One bay in a [`Report`].
+/// One cluster in a [`Report`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BayRow {
+pub struct ClusterRow {
     /// Its id.
     pub id: String,
     /// Its name.
@@ -390,39 +390,39 @@ pub struct BayRow {
     pub coe: String,
     /// The provisioner.
     pub driver: String,
-    /// Magnum's status word.
+    /// Its Magnum status.
     pub phase: String,
-    /// Whether that is a bad one.
+    /// Whether the status is a failure.
     pub failed: bool,
-    /// Who acts for it.
+    /// The owning member.
     pub owner: Option<u64>,
-    /// Under which epoch.
+    /// The ownership epoch.
     pub epoch: Option<u64>,
-    /// Why it stands so.
+    /// The reason for the status.
     pub reason: Option<String>,
 }
 
-/// What is left outside and nobody looks after.
+/// Backend resources that no cluster owns.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Orphans {
-    /// Forced deletions that have left something.
+    /// Forced deletions that left resources behind.
     pub left: Vec<OperationRow>,
-    /// What carries the tags of clusters that are not there.
+    /// Resources tagged with unknown clusters.
     pub outside: api::orphans::Outside,
 }
 
-/// How far work on machines has come.
+/// The progress of a rollout.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RollRow {
-    /// At most so many are out of service at a time; 0: any number.
+pub struct RolloutRow {
+    /// The maximum number of nodes out of service at once; 0 for no limit.
     pub max_batch_size: u32,
-    /// Whether no further batch is begun.
+    /// Whether the rollout is paused.
     pub paused: bool,
-    /// Machines that are done.
+    /// The number of finished nodes.
     pub done: u32,
-    /// Names of those that are worked on.
+    /// The names of the nodes in the current batch.
     pub batch: Vec<String>,
-    /// How many are to come.
+    /// The number of waiting nodes.
     pub waiting: usize,
 }
 
@@ -431,47 +431,47 @@ pub struct RollRow {
 pub struct OperationRow {
     /// Its id.
     pub id: String,
-    /// Work on machines, if it does any.
+    /// Its rollout, if it works on nodes.
     #[serde(default)]
-    pub roll: Option<RollRow>,
-    /// What it does.
+    pub roll: Option<RolloutRow>,
+    /// Its kind, such as `cluster.create`.
     pub kind: String,
-    /// Where it stands.
+    /// Its state, such as `OPEN`.
     pub state: String,
-    /// Why it does not get on, if it does not.
+    /// The reason why it is stuck, if it is.
     pub stuck: Option<String>,
     /// Its cluster's id.
     pub cluster: String,
-    /// Its cluster's name; empty when it is gone.
+    /// Its cluster's name; empty if the cluster is deleted.
     pub name: String,
-    /// The container it is about.
+    /// The container that it acts on.
     pub container: Option<String>,
-    /// Who asked for it.
+    /// The requesting user.
     pub user: String,
     /// Project of its cluster.
     pub project: String,
-    /// The request that asked for it.
+    /// The request's ID.
     pub request: String,
-    /// Since it was accepted, in milliseconds.
+    /// The time since it was accepted, in milliseconds.
     pub age_ms: u64,
-    /// How long it took, in milliseconds; `None`: it goes on.
+    /// Its duration in milliseconds; `None` while it is open.
     pub took_ms: Option<u64>,
-    /// Until its deadline, in milliseconds; 0 when that is over.
+    /// The time until its deadline, in milliseconds; 0 once that has passed.
     pub left_ms: u64,
-    /// How often its calls were begun.
+    /// The number of attempts across its steps.
     pub attempts: u32,
-    /// Until the next attempt, in milliseconds.
+    /// The time until the next attempt, in milliseconds.
     pub retry_in_ms: Option<u64>,
-    /// Why it ended so, or what went wrong last.
+    /// The reason for its outcome, or its last error.
     pub reason: Option<String>,
-    /// Of what kind that was.
+    /// The kind of that failure.
     pub failure: Option<String>,
-    /// The operation it does again.
+    /// The operation that it retries.
     pub retry_of: Option<String>,
     /// Its steps.
     pub steps: Vec<StepRow>,
-    /// What it has left outside.
-    pub left: Vec<LeftRow>,
+    /// The resources that it left behind.
+    pub left: Vec<LeftoverRow>,
 }
 
 /// One step of an [`OperationRow`].
@@ -479,138 +479,138 @@ pub struct OperationRow {
 pub struct StepRow {
     /// Its name.
     pub name: String,
-    /// The outside name it works on.
+    /// The name of the backend resource that it acts on.
     pub target: String,
-    /// What became of it.
+    /// Its outcome.
     pub outcome: String,
-    /// How often it was begun.
+    /// The number of attempts.
     pub attempts: u32,
-    /// Under which epoch it was begun last.
+    /// The epoch of the last attempt.
     pub epoch: u64,
     /// The backend's own id.
     pub external_id: Option<String>,
-    /// Since its last beginning, in milliseconds.
+    /// The time since the last attempt began, in milliseconds.
     pub age_ms: u64,
-    /// What went wrong, the newest last.
-    pub troubles: Vec<TroubleRow>,
+    /// The failed attempts, oldest first.
+    pub troubles: Vec<FailedAttemptRow>,
 }
 
-/// An attempt that went wrong.
+/// A failed attempt.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TroubleRow {
-    /// Which attempt.
+pub struct FailedAttemptRow {
+    /// The attempt's number.
     pub attempt: u32,
-    /// Since then, in milliseconds.
+    /// The time since it failed, in milliseconds.
     pub age_ms: u64,
-    /// Of what kind.
+    /// The kind of failure.
     pub failure: String,
-    /// In the backend's words.
+    /// The backend's error message.
     pub reason: String,
 }
 
-/// Something that was left outside.
+/// A resource that a forced deletion left behind.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LeftRow {
-    /// What it is.
+pub struct LeftoverRow {
+    /// Its type.
     pub what: String,
-    /// Its outside name.
+    /// Its name in the backend.
     pub name: String,
     /// The backend's own id.
     pub id: String,
 }
 
-/// By which keys the data keys of bays are wrapped.
+/// The master keys in use.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Sealing {
-    /// All keys that wrap something or that a member has.
+pub struct EncryptionStatus {
+    /// Every key that wraps a data key or that a member has.
     pub keys: Vec<KeyRow>,
-    /// Members that did not answer.
+    /// Members that did not respond.
     pub silent: Vec<u64>,
     /// Members without any key.
     pub keyless: Vec<u64>,
 }
 
-/// One key of the members.
+/// One master key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyRow {
     /// Its name.
     pub key: String,
-    /// How many data keys it wraps.
+    /// The number of data keys that it wraps.
     pub data_keys: u64,
-    /// Whether it wraps those of new bays.
+    /// Whether it wraps new data keys.
     pub wraps: bool,
     /// The members that have it.
     pub members: Vec<u64>,
 }
 
-/// All data keys are wrapped by one key.
+/// The result of a master key rotation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rotated {
-    /// The key that wrapped those of new bays before; empty: there was none.
+    /// The previous key; empty if there was none.
     pub from: String,
-    /// The key.
+    /// The new key.
     pub to: String,
-    /// How many had to be wrapped anew.
+    /// The number of rewrapped data keys.
     pub data_keys: u64,
 }
 
-/// Bays were given new data keys.
+/// The result of a data key rotation.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Renewed {
-    /// How many.
+pub struct Reencryption {
+    /// The number of clusters with a new data key.
     pub bays: u64,
-    /// Those that keep theirs, each with the reason.
+    /// The clusters that failed, each with the reason.
     pub kept: Vec<String>,
 }
 
-/// What happened to a bay.
+/// One page of a cluster's events.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Story {
-    /// Its id.
+pub struct EventPage {
+    /// The cluster's ID.
     pub bay: String,
-    /// Its name, if it is known.
+    /// The cluster's name, if known.
     pub name: String,
     /// Its events, in order.
     pub events: Vec<EventRow>,
-    /// After which event there may be more.
+    /// The cursor of the next page, if there may be one.
     pub more: Option<String>,
 }
 
-/// One event in a [`Story`].
+/// One event in a [`EventPage`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EventRow {
-    /// Its place in the log.
+    /// Its ID: the log index and its position in that entry.
     pub id: String,
     /// Wall clock, milliseconds since 1970.
     pub at_ms: u64,
-    /// What it is about.
+    /// The object's type.
     pub object: String,
-    /// What happened.
+    /// The action, such as `created`.
     pub action: String,
     /// The object's id.
     pub object_id: String,
     /// The object's name.
     pub name: String,
-    /// A word on it.
+    /// An action-specific detail.
     pub detail: String,
-    /// pending, success, failure, unknown, or nothing.
+    /// pending, success, failure, unknown, or empty.
     pub verdict: String,
-    /// Why.
+    /// The reason for the outcome.
     pub reason: Option<String>,
     /// The operation it belongs to.
     pub operation: Option<String>,
-    /// What that does.
+    /// The operation's kind.
     pub kind: String,
-    /// Which step of it.
+    /// The step's name.
     pub step: String,
-    /// How often that was begun.
+    /// The attempt's number.
     pub attempt: u32,
-    /// Who asked.
+    /// The requesting user.
     pub user: String,
-    /// The client's request.
+    /// The request's ID.
     pub request: String,
     /// The member that reported it, or that an assignment is about; 0: none.
     pub member: u64,
-    /// Under which epoch; 0: none.
+    /// The ownership epoch; 0: none.
     pub epoch: u64,
 }

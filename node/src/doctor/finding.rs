@@ -1,56 +1,57 @@
-//! What a check says: how it is, and how it is mended.
+//! The result of a check. Field and variant names are part of the `--json` format.
 
 use serde::Serialize;
 
-/// How something is.
+/// The severity of a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Verdict {
-    /// Well.
+    /// The check passed.
     Good,
-    /// Worth knowing; it may be meant so.
+    /// Possibly intended, but worth knowing.
     Note,
-    /// Something will not work.
-    Mend,
+    /// The check failed.
+    #[serde(rename = "mend")]
+    Fail,
 }
 
 impl Verdict {
-    /// For people.
+    /// Returns the label shown in the table.
     pub(crate) fn word(self) -> &'static str {
         match self {
-            Self::Good => "good",
+            Self::Good => "ok",
             Self::Note => "note",
-            Self::Mend => "MEND",
+            Self::Fail => "FAIL",
         }
     }
 }
 
-/// One thing that was looked at.
+/// One result of a check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Finding {
-    /// Which check says it.
+    /// The check's name.
     pub(crate) about: &'static str,
-    /// How it is.
+    /// The severity.
     pub(crate) verdict: Verdict,
-    /// What was found.
+    /// The observation.
     pub(crate) found: String,
-    /// How it is mended; empty where nothing is to be done.
+    /// The suggested fix; empty if none is needed.
     pub(crate) cure: String,
 }
 
 impl Finding {
-    /// It is well.
+    /// Creates a passing finding.
     pub(super) fn good(about: &'static str, found: impl ToString) -> Self {
         Self { about, verdict: Verdict::Good, found: found.to_string(), cure: String::new() }
     }
 
-    /// Worth knowing, and what to do if it is not meant so.
+    /// Creates a note, with the fix in case the situation is unintended.
     pub(super) fn note(about: &'static str, found: impl ToString, cure: impl ToString) -> Self {
         Self { about, verdict: Verdict::Note, found: found.to_string(), cure: cure.to_string() }
     }
 
-    /// It has to be mended, and how.
-    pub(super) fn mend(about: &'static str, found: impl ToString, cure: impl ToString) -> Self {
-        Self { about, verdict: Verdict::Mend, found: found.to_string(), cure: cure.to_string() }
+    /// Creates a failure with its fix.
+    pub(super) fn fail(about: &'static str, found: impl ToString, cure: impl ToString) -> Self {
+        Self { about, verdict: Verdict::Fail, found: found.to_string(), cure: cure.to_string() }
     }
 }

@@ -1,64 +1,64 @@
-//! The keys for secrets: are they there, and for the member alone?
+//! Checks that the master keys are available and not world-readable.
 
 use super::Finding;
 use crate::{
-    barbican::{Shelf, Trouble, key_store},
+    barbican::{BarbicanKeys, KeyError, key_store},
     config::Config,
-    sealing,
+    encryption,
 };
 
-const ABOUT: &str = "secrets";
+const CHECK: &str = "secrets";
 
-/// Looks at what the member would take.
-pub(super) async fn look(config: &Config) -> Finding {
-    match Shelf::of(config) {
-        Ok(Some(shelf)) => in_barbican(config, &shelf).await,
+/// Checks the keys that the member would load.
+pub(super) async fn check(config: &Config) -> Finding {
+    match BarbicanKeys::from_config(config) {
+        Ok(Some(store)) => in_barbican(config, &store).await,
         Ok(None) => in_file(config),
-        Err(error) => Finding::mend(ABOUT, error, "name a file of certificates in PEM"),
+        Err(error) => Finding::fail(CHECK, error, "set keystone.cafile to a PEM file of CA certificates"),
     }
 }
 
-/// Looks at where the keys of bays' authorities are kept, if that is Barbican.
+/// Checks the store for cluster CA keys, if it is Barbican.
 pub(super) async fn store(config: &Config) -> Option<Finding> {
-    const ABOUT: &str = "certificate store";
-    // Of a session that cannot be made `keystone` tells.
+    const CHECK: &str = "certificate store";
+    // The `keystone` check reports a session that cannot be created.
     let store = key_store(config).ok()??;
-    Some(match store.references("jeroboam-doctor").await.map_err(Trouble::from) {
-        Ok(_) => Finding::good(ABOUT, "Barbican shows its secrets to the user in [keystone]"),
-        Err(trouble) => Finding::mend(ABOUT, trouble.found, trouble.cure),
+    Some(match store.references("jeroboam-doctor").await.map_err(KeyError::from) {
+        Ok(_) => Finding::good(CHECK, "the [keystone] user can list secrets in Barbican"),
+        Err(error) => Finding::fail(CHECK, error.problem, error.fix),
     })
 }
 
-async fn in_barbican(config: &Config, shelf: &Shelf) -> Finding {
-    let keeper = match shelf.keys().await {
-        Ok(keeper) => keeper,
-        Err(trouble) => return Finding::mend(ABOUT, trouble.found, trouble.cure),
+async fn in_barbican(config: &Config, store: &BarbicanKeys) -> Finding {
+    let keyring = match store.keys().await {
+        Ok(keyring) => keyring,
+        Err(error) => return Finding::fail(CHECK, error.problem, error.fix),
     };
-    let found = format!("Barbican gives {}", keeper.names().join(" and "));
-    match sealing::unnamed(config) {
-        None => Finding::good(ABOUT, found),
+    let found = format!("Barbican holds {}", keyring.names().join(" and "));
+    match encryption::default_file(config) {
+        None => Finding::good(CHECK, found),
         Some(file) => {
             let file = file.display();
-            Finding::note(ABOUT, format!("{found}, and nobody reads {file}"), format!("remove {file}, so that no disk here holds a key"))
+            Finding::note(CHECK, format!("{found}, and {file} is unused"), format!("delete {file}, so that no key is stored on this host"))
         }
     }
 }
 
 fn in_file(config: &Config) -> Finding {
-    let Some(file) = sealing::file(config) else {
-        let found = "there is no key for secrets: bays made through this member have no authority";
-        return Finding::mend(ABOUT, found, "jeroboam pki key FILE makes one; name the same on every member in secrets.key_file");
+    let Some(file) = encryption::file(config) else {
+        let found = "there is no master key: clusters created through this member have no CA";
+        return Finding::fail(CHECK, found, "jeroboam pki key FILE creates one; set secrets.key_file to the same key on every member");
     };
-    let keeper = match sealing::read(&file) {
-        Ok(keeper) => keeper,
-        Err(error) => return Finding::mend(ABOUT, error, "copy the file of another member"),
+    let keyring = match encryption::read(&file) {
+        Ok(keyring) => keyring,
+        Err(error) => return Finding::fail(CHECK, error, "copy the key file from another member"),
     };
-    if sealing::exposed(&file).unwrap_or(true) {
-        return Finding::mend(
-            ABOUT,
-            format!("everybody on this machine can read {}", file.display()),
+    if encryption::is_world_accessible(&file).unwrap_or(true) {
+        return Finding::fail(
+            CHECK,
+            format!("{} is accessible to all users of this host", file.display()),
             format!("chmod 600 {}", file.display()),
         );
     }
-    Finding::good(ABOUT, format!("{} holds {}", file.display(), keeper.names().join(" and ")))
+    Finding::good(CHECK, format!("{} holds {}", file.display(), keyring.names().join(" and ")))
 }

@@ -1,4 +1,4 @@
-//! Keystone: does it answer, does it take our credentials, and may we ask it about the tokens of others? Or, without it, the file of tokens.
+//! Checks that Keystone accepts the service credentials and lets them validate tokens. Without Keystone, checks the token file.
 
 use std::sync::Arc;
 
@@ -7,44 +7,42 @@ use openstack::{Error, Granted, Session, Token};
 use super::Finding;
 use crate::{config, identity};
 
-const ABOUT: &str = "keystone";
+const CHECK: &str = "keystone";
 
 /// Either of these roles lets a service validate tokens.
 const VALIDATING: [&str; 2] = ["admin", "service"];
 
-/// A token of our own, without which nothing else can be asked. `section` is that of the credentials.
-pub(super) async fn enter(session: &Session, section: &str) -> Result<Arc<Granted>, Finding> {
+/// Gets the token that all further checks need. `section` is the configuration section of the credentials.
+pub(super) async fn authenticate(session: &Session, section: &str) -> Result<Arc<Granted>, Finding> {
     session.granted().await.map_err(|error| {
         let cure = match error {
             Error::Credentials(_) => {
                 format!("correct the user, its password and its project (or the application credential) in [{section}]")
             }
-            _ => format!("see that {} is Keystone's address ({section}.auth_url) and is reached from here", session.auth_url()),
+            _ => format!("check that {} ({section}.auth_url) is Keystone's URL and is reachable from this host", session.auth_url()),
         };
-        Finding::mend(ABOUT, error, cure)
+        Finding::fail(CHECK, error, cure)
     })
 }
 
-/// Whether we may ask about the tokens of others: Keystone says so only when one is asked about, and by then somebody waits.
+/// Checks for a role that may validate tokens. Keystone itself would report its absence only during a user's request.
 pub(super) fn roles(token: &Token) -> Finding {
     let (user, roles) = (&token.user.name, token.roles.iter().map(|role| role.name.as_str()).collect::<Vec<_>>());
     if roles.iter().any(|role| VALIDATING.contains(role)) {
-        return Finding::good(ABOUT, format!("{user} may validate tokens"));
+        return Finding::good(CHECK, format!("{user} may validate tokens"));
     }
     let project = token.project.as_ref().map_or("service", |project| project.name.as_str());
-    let found = format!("{user} has only the roles {}, and may not validate the tokens of others", roles.join(", "));
-    Finding::mend(ABOUT, found, format!("openstack role add --user {user} --project {project} service"))
+    let found = format!("{user} has only the roles {}, and may not validate other users' tokens", roles.join(", "));
+    Finding::fail(CHECK, found, format!("openstack role add --user {user} --project {project} service"))
 }
 
-/// Callers are known from a file.
+/// Checks the file of static tokens.
 pub(super) fn tokens(config: &config::Api) -> Finding {
     match (&config.tokens, identity::tokens(config)) {
-        (None, _) => Finding::mend(
-            ABOUT,
-            "nobody is known, so every request is refused",
-            "name a Keystone in keystone.auth_url, or a file in api.tokens",
-        ),
-        (Some(file), Ok(_)) => Finding::good(ABOUT, format!("callers are known from {}", file.display())),
-        (Some(_), Err(error)) => Finding::mend(ABOUT, error, "correct the file; `jeroboam config defaults` shows how it looks"),
+        (None, _) => {
+            Finding::fail(CHECK, "no authentication is configured, so every request is rejected", "set keystone.auth_url or api.tokens")
+        }
+        (Some(file), Ok(_)) => Finding::good(CHECK, format!("static tokens are read from {}", file.display())),
+        (Some(_), Err(error)) => Finding::fail(CHECK, error, "correct the file; `jeroboam config defaults` shows its format"),
     }
 }

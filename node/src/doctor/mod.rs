@@ -1,9 +1,7 @@
-//! Is this member, and the cloud behind it, fit for use? What `jeroboam doctor` looks at before anybody else does.
+//! `jeroboam doctor`: preflight checks of a member's configuration, host and cloud.
 //!
-//! Each file looks at one kind of thing: it changes nothing that lasts, and says of each finding how it is mended. No member needs to run; one that
-//! does is asked for the clocks of the others. The checks run at once, and none may take longer than `LIMIT`.
-//!
-//! Read `finding`, then any check.
+//! Each module is one check. Checks make no lasting changes and suggest a fix for each problem. They run concurrently, each limited to
+//! `LIMIT`. No member needs to run; a running one supplies the other members' clocks.
 
 mod certificates;
 mod clocks;
@@ -21,85 +19,88 @@ use std::{future::Future, time::Duration};
 
 use futures::future::{LocalBoxFuture, join_all};
 use openstack::{Session, Target};
-use raft::seam::{OsWall, Wall as _};
+use raft::platform::{OsWallClock, WallClock as _};
 use tokio::time::timeout;
 
 pub(crate) use self::finding::{Finding, Verdict};
-use self::{clocks::Clock, services::Need};
+use self::{clocks::Clock, services::Requirement};
 use crate::{config::Config, identity};
 
-/// How long one check may take.
+/// The timeout of one check.
 const LIMIT: Duration = Duration::from_secs(30);
 
-/// What a check has found, and whose clocks it came by.
-type Seen = (Vec<Finding>, Vec<Clock>);
+/// A check's findings, and the remote clocks that it observed.
+type CheckResult = (Vec<Finding>, Vec<Clock>);
 
-/// Looks at everything that the configuration names.
+/// Runs all checks that apply to the configuration.
 pub(crate) async fn examine(config: &Config) -> Vec<Finding> {
-    let checks: [LocalBoxFuture<'_, Seen>; 8] = [
-        Box::pin(bounded("keystone", callers(config))),
-        Box::pin(bounded("heat", bays(config))),
-        Box::pin(bounded("trustees", async { (join_all(config.trusts.iter().map(trustees::look)).await, Vec::new()) })),
-        Box::pin(bounded("docker", async { (docker::look(config).await.into_iter().collect(), Vec::new()) })),
-        Box::pin(bounded("disk", async { (vec![disk::look(config.member.data_dir.clone()).await], Vec::new()) })),
-        Box::pin(bounded("secrets", async { (vec![keys::look(config).await], Vec::new()) })),
+    let checks: [LocalBoxFuture<'_, CheckResult>; 8] = [
+        Box::pin(bounded("keystone", authentication(config))),
+        Box::pin(bounded("heat", heat_cloud(config))),
+        Box::pin(bounded("trustees", async { (join_all(config.trusts.iter().map(trustees::check)).await, Vec::new()) })),
+        Box::pin(bounded("docker", async { (docker::check(config).await.into_iter().collect(), Vec::new()) })),
+        Box::pin(bounded("disk", async { (vec![disk::check(config.member.data_dir.clone()).await], Vec::new()) })),
+        Box::pin(bounded("secrets", async { (vec![keys::check(config).await], Vec::new()) })),
         Box::pin(bounded("certificate store", async { (keys::store(config).await.into_iter().collect(), Vec::new()) })),
         Box::pin(bounded("clocks", clocks::members(config.member.data_dir.clone()))),
     ];
     let (findings, clocks): (Vec<_>, Vec<_>) = join_all(checks).await.into_iter().unzip();
     let mut findings = findings.concat();
-    findings.extend(clocks::judge(&clocks.concat()));
-    findings.extend(certificates::look(config, OsWall.now_ms()));
+    findings.extend(clocks::evaluate(&clocks.concat()));
+    findings.extend(certificates::check(config, OsWallClock.now_ms()));
     findings
 }
 
-async fn bounded(about: &'static str, check: impl Future<Output = Seen>) -> Seen {
-    timeout(LIMIT, check).await.unwrap_or_else(|_| {
-        let found = format!("there was no end to it within {} s", LIMIT.as_secs());
-        (vec![Finding::mend(about, found, "see what is slow or silent there, and ask again")], Vec::new())
+async fn bounded(about: &'static str, work: impl Future<Output = CheckResult>) -> CheckResult {
+    timeout(LIMIT, work).await.unwrap_or_else(|_| {
+        let found = format!("the check timed out after {} s", LIMIT.as_secs());
+        (vec![Finding::fail(about, found, "find the slow or unreachable service, and run this again")], Vec::new())
     })
 }
 
-/// The cloud whose tokens are taken, and in which is looked up what people name.
-async fn callers(config: &Config) -> Seen {
+/// Checks authentication, and the services that validate referenced resources.
+async fn authentication(config: &Config) -> CheckResult {
     let Some(settings) = &config.keystone else { return (vec![keystone::tokens(&config.api)], Vec::new()) };
     let session = match identity::session(settings) {
         Ok(session) => session,
-        Err(error) => return (vec![Finding::mend("keystone", error, "name a file of certificates in PEM")], Vec::new()),
+        Err(error) => return (vec![Finding::fail("keystone", error, "set keystone.cafile to a PEM file of CA certificates")], Vec::new()),
     };
-    let granted = match keystone::enter(&session, "keystone").await {
+    let granted = match keystone::authenticate(&session, "keystone").await {
         Ok(granted) => granted,
         Err(finding) => return (vec![finding], Vec::new()),
     };
     let mut findings = vec![keystone::roles(&granted.token)];
     let services = config.lookups.iter().flat_map(|lookups| &lookups.services).map(services::target);
     let services: Vec<Target> = services.chain([Target::KEYSTONE]).collect();
-    let (answers, clocks) = services::look(&session, &services, Need::Wished { without: "nothing of it is looked up" }).await;
-    findings.extend(answers);
+    let (responses, clocks) =
+        services::check(&session, &services, Requirement::Optional { without: "references to its resources are not validated" }).await;
+    findings.extend(responses);
     findings.extend(images_of(&session, &services).await);
     (findings, clocks)
 }
 
-/// The cloud on which bays are made.
-async fn bays(config: &Config) -> Seen {
-    let Some(settings) = &config.heat else { return Seen::default() };
+/// Checks the cloud of the `heat` driver.
+async fn heat_cloud(config: &Config) -> CheckResult {
+    let Some(settings) = &config.heat else { return CheckResult::default() };
     let session = match heat::session(settings) {
         Ok(session) => session,
         Err(error) => {
-            return (vec![Finding::mend("heat", error, "name a file of certificates in PEM in drivers.heat.ca_file")], Vec::new());
+            return (vec![Finding::fail("heat", error, "set drivers.heat.ca_file to a PEM file of CA certificates")], Vec::new());
         }
     };
-    let granted = match keystone::enter(&session, "drivers.heat").await {
+    let granted = match keystone::authenticate(&session, "drivers.heat").await {
         Ok(granted) => granted,
         Err(finding) => return (vec![finding], Vec::new()),
     };
     let services = [Target::HEAT, Target::NOVA, Target::NEUTRON, Target::GLANCE];
-    let (mut findings, clocks) = services::look(&session, &services, Need::Must).await;
-    for (service, without) in [(Target::CINDER, "bays and containers get no volumes"), (Target::OCTAVIA, "bays have one master only")] {
-        findings.extend(services::look(&session, &[service], Need::Wished { without }).await.0);
+    let (mut findings, clocks) = services::check(&session, &services, Requirement::Required).await;
+    for (service, without) in
+        [(Target::CINDER, "clusters and containers cannot have volumes"), (Target::OCTAVIA, "clusters can have only one master")]
+    {
+        findings.extend(services::check(&session, &[service], Requirement::Optional { without }).await.0);
     }
-    findings.extend(heat::look(&session, &granted.token).await);
-    // Callers' images were looked at already where they are looked up.
+    findings.extend(heat::check(&session, &granted.token).await);
+    // With lookups enabled, the authentication check has covered the images.
     if config.lookups.is_none() {
         findings.extend(images_of(&session, &services).await);
     }
@@ -108,7 +109,7 @@ async fn bays(config: &Config) -> Seen {
 
 async fn images_of(session: &Session, services: &[Target]) -> Option<Finding> {
     let asked = services.iter().any(|service| service.name == Target::GLANCE.name);
-    if asked { images::look(session).await } else { None }
+    if asked { images::check(session).await } else { None }
 }
 
 #[cfg(test)]

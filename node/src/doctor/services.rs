@@ -1,25 +1,25 @@
-//! The services of a cloud: does the catalog name them, and do they answer? Each answer also tells its service's clock.
+//! Checks that the cloud's services are in the catalog and respond. Each response also yields the service's clock.
 
 use api::LookupService;
 use futures::future::join_all;
 use http::Method;
 use openstack::{Error, Session, Target};
-use raft::seam::{OsWall, Wall as _};
+use raft::platform::{OsWallClock, WallClock as _};
 
-use super::{Finding, Seen, clocks::Clock};
+use super::{CheckResult, Finding, clocks::Clock};
 
-const ABOUT: &str = "services";
+const CHECK: &str = "services";
 
-/// How much a service is needed.
+/// Whether a service is required.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Need {
-    /// Nothing works without it.
-    Must,
-    /// The catalog need not name it; `without` says what is lost then.
-    Wished { without: &'static str },
+pub(super) enum Requirement {
+    /// The check fails without it.
+    Required,
+    /// It may be missing from the catalog; `without` describes the consequence.
+    Optional { without: &'static str },
 }
 
-/// The service that is asked for a look-up.
+/// Maps a lookup service to its catalog entry.
 pub(super) fn target(service: &LookupService) -> Target {
     match service {
         LookupService::Nova => Target::NOVA,
@@ -28,37 +28,37 @@ pub(super) fn target(service: &LookupService) -> Target {
     }
 }
 
-/// Asks each of them for anything at all.
-pub(super) async fn look(session: &Session, services: &[Target], need: Need) -> Seen {
+/// Requests the root of each service.
+pub(super) async fn check(session: &Session, services: &[Target], need: Requirement) -> CheckResult {
     let (findings, clocks): (Vec<_>, Vec<_>) =
         join_all(services.iter().map(|service| ask(session, *service, need))).await.into_iter().unzip();
     (findings, clocks.into_iter().flatten().collect())
 }
 
-async fn ask(session: &Session, service: Target, need: Need) -> (Finding, Option<Clock>) {
-    let asked_ms = OsWall.now_ms();
-    let answer = match session.ask(service, Method::GET, "/", None, &[]).await {
-        Ok(answer) => answer,
+async fn ask(session: &Session, service: Target, need: Requirement) -> (Finding, Option<Clock>) {
+    let asked_ms = OsWallClock.now_ms();
+    let response = match session.ask(service, Method::GET, "/", None, &[]).await {
+        Ok(response) => response,
         Err(error) => return (missing(&error, need), None),
     };
-    let clock = Clock::of(service.name, &answer, asked_ms.midpoint(OsWall.now_ms()));
-    let finding = if answer.status.is_server_error() {
-        let found = format!("{} answered {}: {}", service.name, answer.status.as_u16(), answer.message());
-        Finding::mend(ABOUT, found, "see its own log")
+    let clock = Clock::of(service.name, &response, asked_ms.midpoint(OsWallClock.now_ms()));
+    let finding = if response.status.is_server_error() {
+        let found = format!("{} returned {}: {}", service.name, response.status.as_u16(), response.message());
+        Finding::fail(CHECK, found, "check the service's log")
     } else {
-        Finding::good(ABOUT, format!("{} answers", service.name))
+        Finding::good(CHECK, format!("{} responds", service.name))
     };
     (finding, clock)
 }
 
-fn missing(error: &Error, need: Need) -> Finding {
+fn missing(error: &Error, need: Requirement) -> Finding {
     match (error, need) {
-        (Error::NoEndpoint { .. }, Need::Wished { without }) => {
-            Finding::note(ABOUT, error, format!("{without}; if it is there, correct the catalog, the region or the interface"))
+        (Error::NoEndpoint { .. }, Requirement::Optional { without }) => {
+            Finding::note(CHECK, error, format!("{without}; if the service is installed, correct the catalog, the region or the interface"))
         }
-        (Error::NoEndpoint { .. }, Need::Must) => {
-            Finding::mend(ABOUT, error, "install it, add it to the catalog (openstack endpoint create), or correct the region")
+        (Error::NoEndpoint { .. }, Requirement::Required) => {
+            Finding::fail(CHECK, error, "install it, add it to the catalog (openstack endpoint create), or correct the region")
         }
-        _ => Finding::mend(ABOUT, error, "see that the address in the catalog (openstack catalog list) is reached from here"),
+        _ => Finding::fail(CHECK, error, "check that the URL in the catalog (openstack catalog list) is reachable from this host"),
     }
 }

@@ -1,4 +1,4 @@
-//! All checks together, of a small cloud that speaks real HTTP.
+//! Runs all checks against a mock cloud over HTTP.
 
 use std::{path::Path, sync::Arc};
 
@@ -15,12 +15,12 @@ use tokio::net::TcpListener;
 use super::{Verdict, examine};
 use crate::config::{Config, Sources};
 
-/// What is wrong with a cloud.
+/// The mock cloud's behaviour.
 #[derive(Clone, Copy)]
 struct Cloud {
     role: &'static str,
     distro: Option<&'static str>,
-    /// What Heat says to a stack without a name.
+    /// Heat's status code for a stack without a name.
     stacks: u16,
     /// Whether the catalog names Heat.
     heat: bool,
@@ -28,10 +28,10 @@ struct Cloud {
 
 const FIT: Cloud = Cloud { role: "admin", distro: Some("fedora-coreos"), stacks: 400, heat: true };
 
-async fn answer(State((cloud, url)): State<(Cloud, Arc<str>)>, method: Method, uri: Uri, _body: Bytes) -> Response {
+async fn respond(State((cloud, url)): State<(Cloud, Arc<str>)>, method: Method, uri: Uri, _body: Bytes) -> Response {
     let of = |status: u16, body: Value| {
-        let answer = Response::builder().status(StatusCode::from_u16(status).unwrap()).header("x-subject-token", "t");
-        answer.body(Body::from(body.to_string())).unwrap()
+        let response = Response::builder().status(StatusCode::from_u16(status).unwrap()).header("x-subject-token", "t");
+        response.body(Body::from(body.to_string())).unwrap()
     };
     let service =
         |kind: &str| json!({"type": kind, "endpoints": [{"interface": "public", "region_id": "here", "url": format!("{url}/{kind}")}]});
@@ -51,20 +51,20 @@ async fn answer(State((cloud, url)): State<(Cloud, Arc<str>)>, method: Method, u
     }
 }
 
-/// What is found of a member in this folder that uses such a cloud: the check with its state and words, and what is to be done.
-async fn examined(cloud: Cloud, folder: &Path) -> Vec<(String, String)> {
+/// Runs the checks and returns each finding as a line of text with its fix.
+async fn examined(cloud: Cloud, directory: &Path) -> Vec<(String, String)> {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
-    let router = Router::new().fallback(answer).with_state((cloud, Arc::from(url.as_str())));
+    let router = Router::new().fallback(respond).with_state((cloud, Arc::from(url.as_str())));
     tokio::spawn(async move { axum::serve(listener, router).await.unwrap() });
-    let key = folder.join("secrets.key");
+    let key = directory.join("secrets.key");
     if !key.exists() {
-        crate::certificates::secrets_key(&key).unwrap();
+        crate::certificates::create_master_key(&key).unwrap();
     }
-    let (key, folder, auth_url) = (key.display().to_string(), folder.display().to_string(), format!("{url}/v3"));
+    let (key, directory, auth_url) = (key.display().to_string(), directory.display().to_string(), format!("{url}/v3"));
     let told: [(&str, &str); 12] = [
         ("peer.insecure", "true"),
-        ("member.data_dir", &folder),
+        ("member.data_dir", &directory),
         ("secrets.key_file", &key),
         ("keystone.auth_url", &auth_url),
         ("keystone.username", "jeroboam"),
@@ -80,37 +80,37 @@ async fn examined(cloud: Cloud, folder: &Path) -> Vec<(String, String)> {
     let config = Config::load(&Sources { flags, ..Sources::default() }).unwrap();
     let findings = examine(&config).await;
     assert!(findings.iter().all(|finding| finding.cure.is_empty() == (finding.verdict == Verdict::Good)), "{findings:?}");
-    // How fast the disk of a test is says nothing.
+    // The test host's disk speed is irrelevant.
     let findings = findings.into_iter().filter(|finding| finding.about != "disk");
     findings.map(|finding| (format!("{} {}: {}", finding.about, finding.verdict.word(), finding.found), finding.cure)).collect()
 }
 
-/// What has to be mended, and how.
-async fn wrong(cloud: Cloud, folder: &Path) -> Vec<(String, String)> {
-    examined(cloud, folder).await.into_iter().filter(|(found, _)| found.contains("MEND: ")).collect()
+/// Returns the failed findings with their fixes.
+async fn wrong(cloud: Cloud, directory: &Path) -> Vec<(String, String)> {
+    examined(cloud, directory).await.into_iter().filter(|(found, _)| found.contains("FAIL: ")).collect()
 }
 
 #[tokio::test]
 async fn what_is_well_is_said_as_well() {
-    let folder = tempfile::tempdir().unwrap();
-    let findings = examined(FIT, folder.path()).await;
+    let directory = tempfile::tempdir().unwrap();
+    let findings = examined(FIT, directory.path()).await;
     let said = |words: &str| assert!(findings.iter().any(|(found, _)| found.starts_with(words)), "{words}: {findings:?}");
-    said("keystone good: jeroboam may validate tokens");
-    said("services good: Nova answers");
-    said("services good: Heat answers");
-    said("heat good: jeroboam may make stacks in the project service");
-    said("services note: the catalog names no endpoint for Cinder");
-    said("images good: 1 of 1 images say in os_distro what is in them: core");
-    said("clocks good: ");
-    said("clocks note: no member runs here yet");
-    said("certificates note: members speak to each other in the clear");
-    said("secrets good: ");
-    assert!(!findings.iter().any(|(found, _)| found.contains("MEND: ")), "{findings:?}");
+    said("keystone ok: jeroboam may validate tokens");
+    said("services ok: Nova responds");
+    said("services ok: Heat responds");
+    said("heat ok: jeroboam may create stacks in the project service");
+    said("services note: the service catalog has no endpoint for Cinder");
+    said("images ok: 1 of 1 images have the os_distro property: core");
+    said("clocks ok: ");
+    said("clocks note: the local member is not running");
+    said("certificates note: peer connections use no TLS");
+    said("secrets ok: ");
+    assert!(!findings.iter().any(|(found, _)| found.contains("FAIL: ")), "{findings:?}");
 }
 
 #[tokio::test]
 async fn each_thing_that_is_wrong_is_found_with_its_cure() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let cases = [
         (
             Cloud { role: "member", ..FIT },
@@ -120,13 +120,13 @@ async fn each_thing_that_is_wrong_is_found_with_its_cure() {
         (Cloud { distro: None, ..FIT }, "none of 1 images", "openstack image set --property os_distro"),
         (
             Cloud { stacks: 403, ..FIT },
-            "may make no stacks in the project service: no",
+            "may not create stacks in the project service: no",
             "openstack role add --user jeroboam --project service member",
         ),
-        (Cloud { heat: false, ..FIT }, "names no endpoint for Heat", "openstack endpoint create"),
+        (Cloud { heat: false, ..FIT }, "has no endpoint for Heat", "openstack endpoint create"),
     ];
     for (cloud, found, cure) in cases {
-        let wrong = wrong(cloud, folder.path()).await;
+        let wrong = wrong(cloud, directory.path()).await;
         let [(told, mended)] = wrong.as_slice() else { panic!("{found}: {wrong:?}") };
         assert!(told.contains(found) && mended.contains(cure), "{wrong:?}");
     }

@@ -1,19 +1,19 @@
-//! Fault points of the test build: what happens at which of them, said from outside.
+//! Fault injection for the test build.
 //!
-//! A line of orders, in the variable `JEROBOAM_FAULTS` at the start or by `jeroboam-faulty fault arm` while it runs:
+//! Rules come from `JEROBOAM_FAULTS` at startup, or from `jeroboam-faulty fault arm` at run time:
 //!
 //! ```text
 //! step::call::after=kill@2;raft::apply::before=stop
 //! ```
 //!
-//! `panic` panics, `kill` and `stop` send this process SIGKILL or SIGSTOP, `lost` makes an answer lost (at the points that have one). `@2`: when
-//! the point is reached for the second time from now on; without it the first. `@2+`: from then on always, not once. Anything else is an action
-//! of the crate `fail` (`return`, `sleep(50)`, `off`), for points that are not in the list.
+//! `panic` panics, `kill` and `stop` raise SIGKILL or SIGSTOP, and `lost` discards a response (at points that have one). `@2` triggers on
+//! the second hit after arming; the default is the first. `@2+` also triggers on every later hit. Any other action is passed to the `fail`
+//! crate (`return`, `sleep(50)`, `off`), for points that are not in the list.
 //!
-//! Each time that something happens, a line on standard error says so before it does: `fault point NAME: kill at time 2`.
+//! Each trigger first prints a line on standard error: `fault point NAME: kill at time 2`.
 
-mod order;
 mod points;
+mod rule;
 
 use std::{
     io::Write as _,
@@ -26,13 +26,13 @@ use std::{
 use model::fail;
 use nix::sys::signal::{Signal, raise};
 
-pub use order::{Action, Order};
 pub use points::{Point, points};
+pub use rule::{Action, Rule};
 
-/// Takes the orders of the variable `JEROBOAM_FAULTS`, if there are any.
+/// Arms the rules in `JEROBOAM_FAULTS`, if it is set.
 ///
 /// # Errors
-/// If they make no sense.
+/// Fails if a rule is invalid.
 pub fn from_environment() -> Result<(), String> {
     match std::env::var("JEROBOAM_FAULTS") {
         Ok(orders) => arm(&orders),
@@ -40,71 +40,71 @@ pub fn from_environment() -> Result<(), String> {
     }
 }
 
-/// Takes a line of orders.
+/// Arms a semicolon-separated list of rules.
 ///
 /// # Errors
-/// If one of them makes no sense; those before it stand.
+/// Fails at the first invalid rule; earlier rules stay armed.
 pub fn arm(orders: &str) -> Result<(), String> {
-    for order in orders.split(';').map(str::trim).filter(|order| !order.is_empty()) {
-        obey(order.parse()?)?;
+    for rule in orders.split(';').map(str::trim).filter(|rule| !rule.is_empty()) {
+        install(rule.parse()?)?;
     }
     Ok(())
 }
 
-/// Takes all orders back.
+/// Disarms all fault points.
 pub fn disarm() {
     for (name, _) in fail::list() {
         fail::remove(name);
     }
 }
 
-/// What is armed, by name.
+/// Returns the names of the armed fault points.
 pub fn armed() -> Vec<String> {
     let mut all: Vec<String> = fail::list().into_iter().map(|(name, _)| name).collect();
     all.sort();
     all
 }
 
-fn obey(order: Order) -> Result<(), String> {
-    let name = order.point.clone();
-    if let Action::Other(action) = &order.action {
+fn install(rule: Rule) -> Result<(), String> {
+    let name = rule.point.clone();
+    if let Action::Other(action) = &rule.action {
         return fail::cfg(name, action);
     }
     let known = points();
     let Some(point) = known.iter().find(|point| point.name == name) else {
         return Err(format!("there is no fault point {name}; `fault points` lists them"));
     };
-    if order.action == Action::Lost && !point.answer {
-        return Err(format!("no answer can be lost at {name}"));
+    if rule.action == Action::Lost && !point.answer {
+        return Err(format!("{name} has no response to lose"));
     }
     let reached = Arc::new(AtomicU64::new(0));
     fail::cfg_callback(name, move || {
         let time = reached.fetch_add(1, Ordering::SeqCst) + 1;
-        if time == order.time || (order.always && time > order.time) {
-            happen(&order, time);
+        if time == rule.time || (rule.always && time > rule.time) {
+            trigger(&rule, time);
         }
     })
 }
 
 #[expect(clippy::panic, reason = "this is what was asked for")]
-fn happen(order: &Order, time: u64) {
-    let point = &order.point;
-    say(&format!("fault point {point}: {} at time {time}\n", order.action.word()));
-    let result = match &order.action {
+fn trigger(rule: &Rule, time: u64) {
+    let point = &rule.point;
+    log(&format!("fault point {point}: {} at time {time}\n", rule.action.word()));
+    let result = match &rule.action {
         Action::Panic => panic!("fault point {point}"),
-        // To this very thread, so that not one more of its instructions runs.
+        // `raise` signals the calling thread, so it executes no further instruction.
         Action::Kill => raise(Signal::SIGKILL).map_err(|error| error.to_string()),
         Action::Stop => raise(Signal::SIGSTOP).map_err(|error| error.to_string()),
         Action::Lost => fail::cfg(format!("{point}/lost"), "1*return->off"),
         Action::Other(_) => Ok(()),
     };
     if let Err(error) = result {
-        say(&format!("fault point {point}: {error}\n"));
+        log(&format!("fault point {point}: {error}\n"));
     }
 }
 
-/// In one piece, so that no other line comes between. Who closed standard error does not want to hear it.
-fn say(line: &str) {
+/// Writes the line in one call, so that it is not interleaved. A closed standard error is ignored.
+fn log(line: &str) {
     std::io::stderr().write_all(line.as_bytes()).unwrap_or(());
 }
 
@@ -131,7 +131,7 @@ mod tests {
     #[test]
     fn orders_without_sense_are_refused() {
         assert!(arm("no::such::point=kill").unwrap_err().contains("no::such::point"));
-        assert!(arm("step::intent::before=lost").unwrap_err().contains("no answer"));
+        assert!(arm("step::intent::before=lost").unwrap_err().contains("no response to lose"));
         assert!(arm("step::intent::before").is_err());
     }
 }

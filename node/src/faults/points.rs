@@ -1,4 +1,4 @@
-//! The list of all points: the table in `deploy/fault-points.md`, which is built in.
+//! The list of fault points, parsed from the embedded `deploy/fault-points.md`.
 
 use serde::Serialize;
 
@@ -7,13 +7,13 @@ use serde::Serialize;
 pub struct Point {
     /// Its name.
     pub name: String,
-    /// Whether an answer can be lost there.
+    /// Whether a response can be lost there.
     pub answer: bool,
-    /// The moment, in words.
+    /// A description of the point.
     pub moment: String,
 }
 
-/// All points, in the order of the list.
+/// Returns all points in the order of the list.
 pub fn points() -> Vec<Point> {
     let rows = include_str!("../../../deploy/fault-points.md").lines().filter_map(|line| line.strip_prefix("| `"));
     rows.filter_map(|row| {

@@ -10,7 +10,7 @@ use proptest::{
     test_runner::RngSeed,
 };
 
-use super::{LINE_MAX, Place, Scan};
+use super::{LINE_MAX, Scanner, State};
 
 /// Bodies and mutations are made of these.
 const FRAGMENTS: &[&[u8]] = &[
@@ -58,8 +58,8 @@ fn stream() -> impl Strategy<Value = Vec<u8>> {
     })
 }
 
-/// What follows a head that httparse has accepted; `None` if the head is ambiguous.
-fn expected(head: &[u8], headers: &[httparse::Header<'_>]) -> Option<Place> {
+/// Returns the state after a head that httparse has accepted; `None` if the head is ambiguous.
+fn expected(head: &[u8], headers: &[httparse::Header<'_>]) -> Option<State> {
     if head.starts_with(b"\n") || head.windows(2).any(|pair| pair[1] == b'\n' && pair[0] != b'\r') {
         return None;
     }
@@ -67,11 +67,11 @@ fn expected(head: &[u8], headers: &[httparse::Header<'_>]) -> Option<Place> {
         headers.iter().filter(|header| header.name.eq_ignore_ascii_case(name)).map(|header| header.value).collect()
     };
     match (values("content-length").as_slice(), values("transfer-encoding").as_slice()) {
-        ([], []) => Some(Place::Start),
-        ([], [coding]) if coding.eq_ignore_ascii_case(b"chunked") => Some(Place::Blind),
+        ([], []) => Some(State::Start),
+        ([], [coding]) if coding.eq_ignore_ascii_case(b"chunked") => Some(State::Stopped),
         ([digits], []) if digits.iter().all(u8::is_ascii_digit) => match std::str::from_utf8(digits).ok()?.parse().ok()? {
-            0 => Some(Place::Start),
-            length => Some(Place::Body(length)),
+            0 => Some(State::Start),
+            length => Some(State::Body(length)),
         },
         _ => None,
     }
@@ -88,7 +88,7 @@ proptest! {
 
     #[test]
     fn request_boundaries_agree_with_httparse(bytes in stream()) {
-        let (mut scan, mut rest) = (Scan::new(Framing::default()), bytes.as_slice());
+        let (mut scan, mut rest) = (Scanner::new(Framing::default()), bytes.as_slice());
         loop {
             let mut headers = [httparse::EMPTY_HEADER; 32];
             let mut request = httparse::Request::new(&mut headers);
@@ -96,32 +96,32 @@ proptest! {
             let Ok(httparse::Status::Complete(end)) = request.parse(rest) else { break };
             let (head, body) = rest.split_at(end);
             scan.read(&head[..end - 1]);
-            prop_assert_eq!(&scan.place, &Place::Head);
+            prop_assert_eq!(&scan.state, &State::Head);
             scan.read(&head[end - 1..]);
             let expected = expected(head, request.headers).filter(|_| !has_long_framing_header(head));
             prop_assert_eq!(scan.framing.is_ambiguous(), expected.is_none(), "{}", head.escape_ascii());
             let Some(expected) = expected else { break };
-            prop_assert_eq!(&scan.place, &expected);
+            prop_assert_eq!(&scan.state, &expected);
             let length = match expected {
-                Place::Start => 0,
-                Place::Body(length) if length <= body.len() as u64 => usize::try_from(length).unwrap(),
+                State::Start => 0,
+                State::Body(length) if length <= body.len() as u64 => usize::try_from(length).unwrap(),
                 _ => break,
             };
             scan.read(&body[..length]);
-            prop_assert_eq!(&scan.place, &Place::Start);
+            prop_assert_eq!(&scan.state, &State::Start);
             rest = &body[length..];
         }
     }
 
     #[test]
     fn the_result_does_not_depend_on_how_the_bytes_are_split(bytes in stream(), size in 1..200_usize) {
-        let (mut whole, mut split) = (Scan::new(Framing::default()), Scan::new(Framing::default()));
+        let (mut whole, mut split) = (Scanner::new(Framing::default()), Scanner::new(Framing::default()));
         whole.read(&bytes);
         for chunk in bytes.chunks(size) {
             split.read(chunk);
             prop_assert!(split.line.len() <= LINE_MAX);
         }
-        let state = |scan: Scan| (scan.framing.is_ambiguous(), scan.place, scan.line, scan.cut, scan.last, scan.length, scan.chunked);
+        let state = |scan: Scanner| (scan.framing.is_ambiguous(), scan.state, scan.line, scan.truncated, scan.last, scan.length, scan.chunked);
         prop_assert_eq!(state(whole), state(split));
     }
 }

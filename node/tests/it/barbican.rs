@@ -1,4 +1,4 @@
-//! Members whose keys for secrets are in Barbican: in a small one that speaks real HTTP and can be broken, and in a real one.
+//! Master keys in Barbican, against a mock with fault injection and against a real one.
 
 use std::{
     process::{Child, Command, Output, Stdio},
@@ -13,11 +13,11 @@ use axum::{
     response::Response,
 };
 use http::{Method, Uri};
-use openstack::{Credentials, Limits, Realm, Scope, Secret, Session, User, Wire, barbican};
+use openstack::{Credentials, DomainRef, HttpTransport, Limits, Scope, Secret, Session, User, barbican};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
-/// Where a cloud is, who we are there (in a project of the same name), and what our keys are called.
+/// A cloud's URL, our user (in a project of the same name), and the name of our keys.
 struct Cloud {
     url: String,
     user: String,
@@ -27,22 +27,22 @@ struct Cloud {
 
 impl Cloud {
     fn session(&self) -> Session {
-        let domain = Realm::Name("Default".to_owned());
+        let domain = DomainRef::Name("Default".to_owned());
         let user = User::Name { name: self.user.clone(), domain: domain.clone() };
         let scope = Scope::ProjectNamed { name: self.user.clone(), domain };
-        let wire = Wire::new(Limits { whole: Duration::from_secs(60), ..Limits::default() }, None).unwrap();
+        let wire = HttpTransport::new(Limits { whole: Duration::from_secs(60), ..Limits::default() }, None).unwrap();
         Session::new(&self.url, Credentials::Password { user, password: Secret::new(&self.password), scope }, Arc::new(wire))
     }
 }
 
-/// What the small cloud knows, and what is wrong with it.
+/// The mock cloud's state and injected faults.
 #[derive(Default)]
 struct World {
-    /// The name and the text of each secret that was not removed.
+    /// The name and payload of each secret that was not deleted.
     secrets: Vec<Option<(String, String)>>,
-    /// So many requests are answered with 503 first.
+    /// The number of initial requests that get 503.
     busy: u32,
-    /// All others are answered with this status; 0: as they should be.
+    /// The status of all later responses; 0 for normal behaviour.
     refuses: u16,
 }
 
@@ -79,7 +79,7 @@ impl World {
     }
 }
 
-/// A secret as it stands in lists: the later its place, the newer it is.
+/// A secret as it appears in lists; a later position means a newer secret.
 fn row(place: usize, name: &str) -> Value {
     let created = format!("2026-01-01T00:00:{place:02}");
     json!({ "name": name, "created": created, "secret_ref": format!("http://192.0.2.1/v1/secrets/{place}") })
@@ -95,7 +95,7 @@ async fn answer(State((world, url)): State<(Arc<Mutex<World>>, String)>, method:
     Response::builder().status(status).header("x-subject-token", "t").body(Body::from(text)).unwrap()
 }
 
-/// One whose catalog names Barbican.
+/// A token whose catalog has Barbican.
 fn token(url: &str) -> Value {
     let endpoint = json!({ "interface": "public", "region_id": "here", "url": format!("{url}/keys") });
     json!({ "token": {
@@ -105,7 +105,7 @@ fn token(url: &str) -> Value {
     } })
 }
 
-/// A small cloud, and the way to what it knows. It ends with the test's runtime.
+/// Starts a mock cloud and returns it with its state. It stops with the test's runtime.
 async fn small() -> (Cloud, Arc<Mutex<World>>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
@@ -115,19 +115,19 @@ async fn small() -> (Cloud, Arc<Mutex<World>>) {
     (Cloud { url, user: "jeroboam".to_owned(), password: "pw".to_owned(), keys: "members".to_owned() }, world)
 }
 
-/// A cluster of one member, with its keys in the Barbican of a cloud.
+/// A single member with its master keys in Barbican.
 struct Member {
-    folder: tempfile::TempDir,
+    directory: tempfile::TempDir,
     settings: Vec<String>,
     child: Option<Child>,
 }
 
 impl Member {
     fn new(cloud: &Cloud) -> Self {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let address = || std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
         let settings = vec![
-            format!("member.data_dir={}", folder.path().join("data").display()),
+            format!("member.data_dir={}", directory.path().join("data").display()),
             format!("api.listen={}", address()),
             format!("peer.listen={}", address()),
             "peer.insecure=true".to_owned(),
@@ -142,7 +142,7 @@ impl Member {
             format!("secrets.barbican={}", cloud.keys),
             "secrets.key_reload=100ms".to_owned(),
         ];
-        Self { folder, settings, child: None }
+        Self { directory, settings, child: None }
     }
 
     fn command(&self, arguments: &[&str]) -> Command {
@@ -161,14 +161,14 @@ impl Member {
         self.command(arguments).output().unwrap()
     }
 
-    /// What a command says that must succeed.
+    /// Runs a command that must succeed and returns its output.
     fn said(&self, arguments: &[&str]) -> String {
         let output = self.ask(arguments);
         assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
         String::from_utf8(output.stdout).unwrap()
     }
 
-    /// Why it does not start.
+    /// Returns the error with which the member refuses to start.
     fn refused(&self) -> String {
         let output = self.ask(&["server"]);
         let told = String::from_utf8(output.stderr).unwrap();
@@ -176,7 +176,7 @@ impl Member {
         told
     }
 
-    /// Stores a new key, or that of a file; its name.
+    /// Stores a new key, or that of a file, and returns its name.
     fn store(&self, file: &[&str]) -> String {
         let told = self.said(&[&["secrets", "store"][..], file].concat());
         told.strip_prefix("Barbican has ").and_then(|rest| rest.split(';').next()).unwrap().to_owned()
@@ -193,7 +193,7 @@ impl Member {
         }
     }
 
-    /// Waits until it has these keys and no others, and this one wraps the data keys of new bays; where it is empty, none.
+    /// Waits until the member has exactly these keys and the given one is active (empty: none).
     fn until(&mut self, keys: &[&str], wraps: &str) {
         let mut expected: Vec<(&str, bool)> = keys.iter().map(|key| (*key, *key == wraps)).collect();
         expected.sort_unstable();
@@ -212,7 +212,7 @@ impl Member {
         }
     }
 
-    /// What the doctor says of its keys: how it is, what was found, what is to be done.
+    /// Returns the doctor's verdict, finding and fix for the keys.
     fn examined(&self) -> [String; 3] {
         let findings: Vec<Value> = serde_json::from_slice(&self.ask(&["doctor", "--json"]).stdout).unwrap();
         let finding = findings.iter().find(|finding| finding["about"] == "secrets").unwrap();
@@ -226,11 +226,11 @@ impl Drop for Member {
     }
 }
 
-/// What an operator does with keys in Barbican, from the first one to their end.
+/// The life cycle of keys in Barbican, from the first one to their deletion.
 async fn used(cloud: &Cloud) {
     let mut member = Member::new(cloud);
     let told = member.refused();
-    assert!(told.contains(&format!("no secret called {}", cloud.keys)) && told.contains("`jeroboam secrets store` makes one"), "{told}");
+    assert!(told.contains(&format!("no secret called {}", cloud.keys)) && told.contains("`jeroboam secrets store` creates one"), "{told}");
     let old = member.store(&[]);
     member.start();
     member.until(&[&old], "");
@@ -245,9 +245,9 @@ async fn used(cloud: &Cloud) {
     member.start();
     member.until(&[&old, &new], &new);
     let [verdict, found, _] = member.examined();
-    assert_eq!((verdict.as_str(), found), ("good", format!("Barbican gives {new} and {old}")));
+    assert_eq!((verdict.as_str(), found), ("good", format!("Barbican holds {new} and {old}")));
 
-    // Without the keys a member that runs goes on, and one that starts does not.
+    // Without the keys a running member continues, and a starting one fails.
     let session = cloud.session();
     for id in barbican::named(&session, &cloud.keys).await.unwrap() {
         barbican::remove(&session, &id).await.unwrap();
@@ -288,7 +288,7 @@ async fn a_start_waits_for_a_barbican_that_is_busy_and_what_does_not_pass_is_sai
     member.start();
     member.until(&[&key], "");
 
-    for (status, cure) in [(403, "the role member"), (406, "is no text")] {
+    for (status, cure) in [(403, "the member role"), (406, "is not text")] {
         world.lock().unwrap().refuses = status;
         let told = member.refused();
         assert!(told.contains("secrets.barbican: Barbican answered") && told.contains(cure), "{told}");
@@ -298,12 +298,12 @@ async fn a_start_waits_for_a_barbican_that_is_busy_and_what_does_not_pass_is_sai
     world.lock().unwrap().refuses = 0;
     world.lock().unwrap().secrets.push(Some((cloud.keys.clone(), "geheim".to_owned())));
     let told = member.refused();
-    assert!(told.contains("this is no key for secrets") && !told.contains("geheim"), "{told}");
+    assert!(told.contains("invalid encryption key") && !told.contains("geheim"), "{told}");
     member.until(&[&key], "");
 
-    // A key that was in a file so far goes there once, however often it is brought.
+    // Uploading the same key file twice stores it once.
     world.lock().unwrap().secrets.truncate(1);
-    let file = member.folder.path().join("key").display().to_string();
+    let file = member.directory.path().join("key").display().to_string();
     member.said(&["pki", "key", &file]);
     let brought = member.store(&[&file]);
     assert_eq!(member.store(&[&file]), brought);

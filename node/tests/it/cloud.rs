@@ -1,4 +1,4 @@
-//! Commands that are typed on another machine, and the doctor, with a real Keystone.
+//! Remote commands and the doctor, against a real Keystone.
 
 use std::{
     process::Output,
@@ -11,11 +11,11 @@ use serde_json::{Value, json};
 
 use crate::{Member, complaint, jeroboam, run, said};
 
-/// The Keystone of the tests, entered as its administrator.
+/// The test Keystone, with an administrator's session.
 struct Keystone {
     url: String,
     password: String,
-    /// The name of all that one test makes there.
+    /// The name of everything that one test creates there.
     word: String,
 }
 
@@ -40,14 +40,14 @@ impl Keystone {
         Profile::find(None, &self.openrc("admin")).unwrap().unwrap().session(limits).unwrap()
     }
 
-    /// What a member is told of it.
+    /// Returns the member's settings for it.
     fn flags(&self, more: &[String]) -> Vec<String> {
         let own = [format!("auth_url={}", self.url), format!("password={}", self.password)];
         let fixed = ["username=admin", "project_name=admin", "wait=30s"].map(str::to_owned);
         own.iter().chain(&fixed).chain(more).map(|pair| format!("--set=keystone.{pair}")).collect()
     }
 
-    /// Makes something; its id.
+    /// Creates a resource and returns its ID.
     async fn make(&self, kind: &str, fields: Value) -> String {
         let answer = self.admin().call(Target::KEYSTONE, Method::POST, &format!("/{kind}s"), Some(&json!({ kind: fields }))).await.unwrap();
         serde_json::from_slice::<Value>(&answer.body).unwrap()[kind]["id"].as_str().unwrap().to_owned()
@@ -60,7 +60,7 @@ impl Keystone {
         admin.call(Target::KEYSTONE, Method::PUT, &path, None).await.unwrap();
     }
 
-    /// Starts a member behind it, and names that in the catalog.
+    /// Starts a member that uses this Keystone, and adds it to the catalog.
     async fn publish(&self, member: &mut Member) {
         let flags = self.flags(&[]);
         member.start(&flags.iter().map(String::as_str).chain(["--bootstrap"]).collect::<Vec<_>>());
@@ -79,17 +79,17 @@ impl Keystone {
 #[tokio::test]
 async fn an_administrator_of_the_cloud_commands_from_elsewhere_and_nobody_else() {
     let Some(keystone) = Keystone::find() else { return };
-    let folder = tempfile::tempdir().unwrap();
-    let mut member = Member::new(folder.path());
+    let directory = tempfile::tempdir().unwrap();
+    let mut member = Member::new(directory.path());
     keystone.publish(&mut member).await;
 
     let Keystone { url, password, word } = &keystone;
     let auth = format!("auth_url: '{url}', username: admin, password: '{password}', project_name: admin");
-    std::fs::write(folder.path().join("clouds.yaml"), format!("clouds:\n  lab: {{auth: {{{auth}}}, region_name: '{word}'}}\n")).unwrap();
-    let by_file = jeroboam(&["status", "--os-cloud", "lab"]).current_dir(folder.path()).output().unwrap();
+    std::fs::write(directory.path().join("clouds.yaml"), format!("clouds:\n  lab: {{auth: {{{auth}}}, region_name: '{word}'}}\n")).unwrap();
+    let by_file = jeroboam(&["status", "--os-cloud", "lab"]).current_dir(directory.path()).output().unwrap();
     assert!(said(&by_file).contains(" leads term "));
 
-    // A member is drained only when it has announced itself.
+    // A member can be drained only after it has registered.
     let began = Instant::now();
     while !keystone.typed("admin", &["member", "drain", "1"]).status.success() {
         assert!(began.elapsed() < Duration::from_secs(60));
@@ -104,26 +104,26 @@ async fn an_administrator_of_the_cloud_commands_from_elsewhere_and_nobody_else()
     let user = keystone.make("user", json!({"name": word, "password": password, "domain_id": "default"})).await;
     keystone.grant(&format!("projects/{}", token.project.as_ref().unwrap().id), &user, "member").await;
     assert!(complaint(&keystone.typed(word, &["status"])).contains("403: the policy does not allow jeroboam:admin"));
-    assert!(complaint(&keystone.typed("nobody", &["status"])).contains("Keystone refuses the credentials"));
-    said(&keystone.typed("nobody", &["status", "--data-dir", member.folder.to_str().unwrap()]));
-    said(&jeroboam(&["status"]).envs(keystone.openrc("nobody")).env("JEROBOAM__MEMBER__DATA_DIR", &member.folder).output().unwrap());
+    assert!(complaint(&keystone.typed("nobody", &["status"])).contains("Keystone rejected the credentials"));
+    said(&keystone.typed("nobody", &["status", "--data-dir", member.directory.to_str().unwrap()]));
+    said(&jeroboam(&["status"]).envs(keystone.openrc("nobody")).env("JEROBOAM__MEMBER__DATA_DIR", &member.directory).output().unwrap());
 }
 
 #[test]
 fn what_works_on_this_machine_alone_takes_no_cloud() {
     let refused = run(&["doctor", "--os-cloud", "lab"]);
-    assert_eq!((refused.status.code(), complaint(&refused).ends_with("leave --os-cloud out")), (Some(2), true));
+    assert_eq!((refused.status.code(), complaint(&refused).ends_with("remove --os-cloud")), (Some(2), true));
 }
 
 #[tokio::test]
 async fn the_doctor_leads_step_by_step_to_a_domain_of_trustees() {
     let Some(keystone) = Keystone::find() else { return };
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let Keystone { password, word, .. } = &keystone;
     let trustees = [format!("name={word}"), "admin_name=warden".to_owned(), format!("admin_password={password}")];
     let flags = keystone.flags(&trustees.map(|pair| format!("trustee_domain_{pair}")));
     let says = |verdict: &str, cure: &str| {
-        let mut doctor = jeroboam(&["doctor", "--json", "--set=peer.insecure=true", "--data-dir", folder.path().to_str().unwrap()]);
+        let mut doctor = jeroboam(&["doctor", "--json", "--set=peer.insecure=true", "--data-dir", directory.path().to_str().unwrap()]);
         let findings: Vec<Value> = serde_json::from_slice(&doctor.args(&flags).output().unwrap().stdout).unwrap();
         let finding = findings.iter().find(|finding| finding["about"] == "trustees").unwrap();
         assert!(finding["verdict"] == verdict && finding["cure"].as_str().unwrap().contains(cure), "{finding}");

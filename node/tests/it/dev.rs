@@ -56,7 +56,7 @@ fn a_named_data_directory_keeps_objects_and_token() {
     let token = |banner: &str| banner.lines().find(|line| line.contains("Token:")).unwrap().to_owned();
     assert_eq!(token(&first), token(&second));
     assert!(try_suggestions(&second, "api bays -d").contains("CREATE_IN_PROGRESS"), "the template is still there");
-    assert!(try_suggestions(&second, "jeroboam status").contains("1 bay"));
+    assert!(try_suggestions(&second, "jeroboam status").contains("1 cluster"));
 }
 
 #[test]

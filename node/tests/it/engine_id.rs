@@ -1,4 +1,4 @@
-//! A member announces the ID of its Docker Engine, also if the engine starts after it.
+//! A member registers the ID of its Docker Engine, even if the engine starts later.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! The binary as a person meets it: what it prints, how it ends, what happens when something is in its way.
+//! End-to-end tests of the binary: its output, exit statuses and error handling.
 #![expect(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 use std::{
@@ -64,34 +64,34 @@ fn free_port() -> u16 {
     (0..2_500).map(next).find(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok()).unwrap()
 }
 
-/// A member in the clear, on a folder of its own.
+/// A member with its own data directory, by default without TLS.
 struct Member {
-    folder: PathBuf,
+    directory: PathBuf,
     listen: String,
     peer: String,
     child: Option<Child>,
     security: Vec<String>,
-    /// What is logged, and where, if not with the test's own output.
+    /// The log filter and file, if the log does not go to the test's output.
     log: (&'static str, Option<PathBuf>),
 }
 
 impl Member {
-    fn new(folder: &Path) -> Self {
+    fn new(directory: &Path) -> Self {
         let address = || format!("127.0.0.1:{}", free_port());
         let security = vec!["--insecure".into()];
-        Self { folder: folder.join("data"), listen: address(), peer: address(), child: None, security, log: ("warn", None) }
+        Self { directory: directory.join("data"), listen: address(), peer: address(), child: None, security, log: ("warn", None) }
     }
 
-    /// With certificates of an authority in `pki`.
-    fn secure(folder: &Path, pki: &Path, number: u64) -> Self {
+    /// Uses certificates from the CA in `pki`.
+    fn secure(directory: &Path, pki: &Path, number: u64) -> Self {
         let made = said(&run(&["pki", "member", &number.to_string(), "--dir", pki.to_str().unwrap()]));
-        let mut member = Self::new(folder);
+        let mut member = Self::new(directory);
         member.security = vec!["--tls-dir".into(), made.trim().into()];
         member
     }
 
     fn arguments(&self) -> Vec<String> {
-        let data = self.folder.display().to_string();
+        let data = self.directory.display().to_string();
         let all = ["server", "--data-dir", &data, "--listen", &self.listen, "--peer-listen", &self.peer];
         let quiet = ["--log", self.log.0, "--set", "drivers.docker.endpoint="];
         all.iter().chain(&quiet).map(|argument| (*argument).to_owned()).chain(self.security.clone()).collect()
@@ -113,15 +113,15 @@ impl Member {
     }
 
     fn ask(&self, arguments: &[&str]) -> Output {
-        run(&[arguments, &["--data-dir", self.folder.to_str().unwrap()]].concat())
+        run(&[arguments, &["--data-dir", self.directory.to_str().unwrap()]].concat())
     }
 
-    /// Its status once it answers and knows a leader.
+    /// Waits until the member knows a leader, and returns its status.
     fn status(&mut self) -> String {
         self.status_with(" leads term ")
     }
 
-    /// Its status once it says so.
+    /// Waits until the status contains `expected`, and returns it.
     fn status_with(&mut self, expected: &str) -> String {
         let began = Instant::now();
         let mut last = String::new();
@@ -157,26 +157,26 @@ impl Drop for Member {
 
 #[test]
 fn a_bad_configuration_is_one_line_with_its_place_and_status_two() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("j.toml");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("j.toml");
     std::fs::write(&path, "[peer]\ninsecure = true\n\n[api]\nlisen = \"127.0.0.1:1\"\n").unwrap();
     let output = run(&["server", "--config", path.to_str().unwrap()]);
     assert_eq!(output.status.code(), Some(2));
-    assert!(complaint(&output).ends_with("j.toml:5: there is no key api.lisen; did you mean api.listen?"), "{}", complaint(&output));
+    assert!(complaint(&output).ends_with("j.toml:5: unknown key api.lisen; did you mean api.listen?"), "{}", complaint(&output));
     let output = run(&["server"]);
     assert_eq!(output.status.code(), Some(2));
-    assert!(complaint(&output).contains("peer.tls_dir must name the folder"), "{}", complaint(&output));
+    assert!(complaint(&output).contains("peer.tls_dir must name the directory"), "{}", complaint(&output));
 }
 
 #[test]
 fn an_empty_folder_needs_a_word_and_a_token_must_be_one() {
-    let folder = tempfile::tempdir().unwrap();
-    let member = Member::new(folder.path());
+    let directory = tempfile::tempdir().unwrap();
+    let member = Member::new(directory.path());
     let output = member.command(&[]).output().unwrap();
     assert_eq!(output.status.code(), Some(3));
-    assert!(complaint(&output).contains("holds no member yet: begin a new cluster with --bootstrap"), "{}", complaint(&output));
+    assert!(complaint(&output).contains("holds no member yet: create a new Raft group with --bootstrap"), "{}", complaint(&output));
     let output = member.command(&["--join", "127.0.0.1:1"]).output().unwrap();
-    assert!(complaint(&output).contains("its token is needed"), "{}", complaint(&output));
+    assert!(complaint(&output).contains("joining needs a token"), "{}", complaint(&output));
     let output = member.command(&["--token", "nonsense"]).output().unwrap();
     assert_eq!(output.status.code(), Some(1));
     assert!(complaint(&output).contains("not a join token"), "{}", complaint(&output));
@@ -184,44 +184,44 @@ fn an_empty_folder_needs_a_word_and_a_token_must_be_one() {
 
 #[test]
 fn nobody_there_is_said_in_one_line() {
-    let folder = tempfile::tempdir().unwrap();
-    let output = run(&["status", "--data-dir", folder.path().to_str().unwrap()]);
+    let directory = tempfile::tempdir().unwrap();
+    let output = run(&["status", "--data-dir", directory.path().to_str().unwrap()]);
     assert_eq!(output.status.code(), Some(1));
-    assert!(complaint(&output).contains("no member runs on"), "{}", complaint(&output));
+    assert!(complaint(&output).contains("no member is running on"), "{}", complaint(&output));
 }
 
 #[test]
 fn a_member_serves_is_asked_stops_and_starts_again() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut member = Member::new(folder.path());
+    let directory = tempfile::tempdir().unwrap();
+    let mut member = Member::new(directory.path());
     member.start(&["--bootstrap"]);
     let status = member.status();
     assert!(status.contains("member 1 leads term") && status.contains("1 of 1 voters up"), "{status}");
 
     let second = member.command(&[]).output().unwrap();
     assert_eq!(second.status.code(), Some(4), "the port is looked at first: {}", complaint(&second));
-    let mut same_folder = Member::new(folder.path());
-    same_folder.folder.clone_from(&member.folder);
-    let second = same_folder.command(&[]).output().unwrap();
+    let mut same_directory = Member::new(directory.path());
+    same_directory.directory.clone_from(&member.directory);
+    let second = same_directory.command(&[]).output().unwrap();
     assert_eq!(second.status.code(), Some(3));
     assert!(complaint(&second).contains("in use by another process"), "{}", complaint(&second));
-    let mut same_port = Member::new(&folder.path().join("other"));
+    let mut same_port = Member::new(&directory.path().join("other"));
     same_port.peer.clone_from(&member.peer);
     let busy = same_port.command(&["--bootstrap"]).output().unwrap();
     assert_eq!(busy.status.code(), Some(4));
-    assert!(complaint(&busy).contains("(peer.listen): another process listens there already"), "{}", complaint(&busy));
+    assert!(complaint(&busy).contains("(peer.listen): address already in use by another process"), "{}", complaint(&busy));
 
     let token = said(&member.ask(&["member", "add"]));
-    assert!(token.contains("number 2, within 60 minutes") && token.contains("--insecure --token "), "{token}");
+    assert!(token.contains("number 2, valid once and for 60 minutes") && token.contains("--insecure --token "), "{token}");
     let refused = member.ask(&["member", "demote", "1"]);
     assert_eq!(refused.status.code(), Some(1));
     assert!(complaint(&refused).contains("last voter"), "{}", complaint(&refused));
     assert!(said(&member.ask(&["snapshot"])).starts_with("snapshot at log index "));
     assert_eq!(member.stop(), Some(0));
 
-    // Both ways in are ignored by a folder that is a member already.
+    // Bootstrap and join flags are ignored once the directory holds a member.
     member.start(&["--bootstrap"]);
-    member.status_with(" -        2       up, asked");
+    member.status_with(" -        2       up, queried");
     assert_eq!(member.stop(), Some(0));
 }
 
@@ -251,7 +251,7 @@ fn send(address: &str, method: &str, path: &str, json: &str) -> (String, String)
     (head.lines().next().unwrap().to_owned(), body.to_owned())
 }
 
-/// Asks until the answer contains this.
+/// Repeats a command until its output contains `expected`.
 fn until(member: &Member, arguments: &[&str], expected: &str) -> String {
     let began = Instant::now();
     loop {
@@ -264,22 +264,19 @@ fn until(member: &Member, arguments: &[&str], expected: &str) -> String {
     }
 }
 
-/// A bay on an engine that is not there: everything an operator can do about it.
+/// Runs every operator command against a cluster whose engine is unreachable.
 #[test]
 fn an_operator_sees_what_fails_and_finds_a_way_on() {
-    let folder = tempfile::tempdir().unwrap();
-    let tokens = folder.path().join("tokens.toml");
+    let directory = tempfile::tempdir().unwrap();
+    let tokens = directory.path().join("tokens.toml");
     std::fs::write(&tokens, "[[token]]\ntoken = \"secret\"\nproject_id = \"p\"\nuser_id = \"alice\"\nroles = [\"admin\"]\n").unwrap();
-    let mut member = Member::new(folder.path());
+    let mut member = Member::new(directory.path());
     let tokens = tokens.display().to_string();
     member.start(&["--bootstrap", "--tokens", &tokens, "--set", "drivers.docker.endpoint=tcp://127.0.0.1:1"]);
     member.status();
     assert_eq!(said(&member.ask(&["operation", "list"])), "no operations\n");
     let nothing = said(&member.ask(&["operation", "orphans"]));
-    assert!(
-        nothing.starts_with("no forced deletion has left anything") && nothing.contains("could not look: member 1: local"),
-        "{nothing}"
-    );
+    assert!(nothing.starts_with("no leftovers from forced deletions") && nothing.contains("could not check: member 1: local"), "{nothing}");
     let template = r#"{"name":"t","coe":"swarm","image_id":"local"}"#;
     let began = Instant::now();
     while !post(&member.listen, "/v1/baymodels", template).0.contains("201") {
@@ -288,18 +285,18 @@ fn an_operator_sees_what_fails_and_finds_a_way_on() {
     let made = post(&member.listen, "/v1/bays", r#"{"name":"web","baymodel_id":"t"}"#);
     assert!(made.0.contains("201"), "{made:?}");
 
-    let listed = until(&member, &["operation", "list"], "cannot be reached");
+    let listed = until(&member, &["operation", "list"], "cannot connect to the Docker Engine");
     assert!(listed.contains("cluster.create") && listed.contains("web") && listed.contains("OPEN"), "{listed}");
     let id = listed.lines().nth(1).unwrap().split_whitespace().next().unwrap().to_owned();
     let shown = until(&member, &["operation", "show", &id], "broken");
-    assert!(shown.contains("provision.create") && shown.contains("asked") && shown.contains("alice"), "{shown}");
+    assert!(shown.contains("provision.create") && shown.contains("requested") && shown.contains("alice"), "{shown}");
 
-    assert_eq!(said(&member.ask(&["operation", "cancel", &id])), "cluster.create of bay web is cancelled\n");
+    assert_eq!(said(&member.ask(&["operation", "cancel", &id])), "cluster.create of cluster web is cancelled\n");
     let status = said(&member.ask(&["status"]));
     assert!(status.contains("CREATE_FAILED") && status.contains("cancelled on request"), "{status}");
-    assert!(said(&member.ask(&["operation", "retry", &id])).contains("does it again"));
+    assert!(said(&member.ask(&["operation", "retry", &id])).contains("retrying as operation"));
     let again = complaint(&member.ask(&["operation", "retry", &id]));
-    assert!(again.contains("only the last operation on a thing is done again"), "{again}");
+    assert!(again.contains("only the latest operation on an object can be retried"), "{again}");
     said(&member.ask(&["operation", "reset-status", "web", "create_complete", "--reason", "it is there"]));
     assert!(said(&member.ask(&["status"])).contains("CREATE_COMPLETE"));
     let all = said(&member.ask(&["operation", "list", "web"]));
@@ -307,16 +304,16 @@ fn an_operator_sees_what_fails_and_finds_a_way_on() {
     let wrong = complaint(&member.ask(&["operation", "reset-status", "web", "FINE", "--reason", "x"]));
     assert!(wrong.contains("must be one of CREATE_COMPLETE"), "{wrong}");
     let unknown = complaint(&member.ask(&["operation", "show", "web"]));
-    assert!(unknown.contains("is no id of an operation"), "{unknown}");
+    assert!(unknown.contains("is not an operation ID"), "{unknown}");
     supersede(&member, &id);
     let forced = said(&member.ask(&["operation", "force-delete", "web"]));
-    assert!(forced.contains("is gone within"), "{forced}");
+    assert!(forced.contains("will be deleted within"), "{forced}");
     let deleting = said(&member.ask(&["operation", "list", "--json"]));
     assert!(deleting.contains("cluster.delete"), "{deleting}");
     assert_eq!(member.stop(), Some(0));
 }
 
-/// The bay `web`, which is at rest since this operation, is resized, then to another size instead, then deleted instead.
+/// Resizes the idle cluster `web`, then supersedes that with another resize and with a deletion.
 fn supersede(member: &Member, ended: &str) {
     let instead = |id: &str, by: &str| member.ask(&["operation", "supersede", id, by]);
     let successor = |id: &str, by: &str| said(&instead(id, by)).split_whitespace().last().unwrap().to_owned();
@@ -330,15 +327,15 @@ fn supersede(member: &Member, ended: &str) {
     assert!(send(&member.listen, "GET", "/v1/clusters/web", "").1.contains(r#""node_count":5"#));
     assert!(complaint(&instead(first, "--delete")).ends_with("is SUPERSEDED"));
     let deletion = successor(&second, "--delete");
-    assert!(complaint(&instead(&deletion, "--node-count=1")).contains("the place of a resize only"));
+    assert!(complaint(&instead(&deletion, "--node-count=1")).contains("can supersede only a resize"));
     assert!(complaint(&instead(&deletion, "--delete")).contains("force-delete"));
 }
 
 #[test]
 fn a_stop_is_announced_first_and_a_second_signal_ends_it_at_once() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut member = Member::new(folder.path());
-    member.start(&["--bootstrap", "--set", "stop.announce=60s"]);
+    let directory = tempfile::tempdir().unwrap();
+    let mut member = Member::new(directory.path());
+    member.start(&["--bootstrap", "--set", "stop.readiness_delay=60s"]);
     member.status();
     assert_eq!(get(&member.listen, "/readyz").0, "HTTP/1.1 200 OK");
     let (status, metrics) = get(&member.listen, "/metrics");
@@ -356,13 +353,33 @@ fn a_stop_is_announced_first_and_a_second_signal_ends_it_at_once() {
 }
 
 #[test]
+fn join_with_another_members_certificate_fails_before_creating_data() {
+    let directory = tempfile::tempdir().unwrap();
+    let pki = directory.path().join("pki");
+    said(&run(&["pki", "init", "--dir", pki.to_str().unwrap()]));
+    let mut first = Member::secure(&directory.path().join("1"), &pki, 1);
+    first.start(&["--bootstrap"]);
+    first.status();
+    let token = said(&first.ask(&["member", "add", "--quiet"]));
+
+    let wrong = Member::secure(&directory.path().join("2"), &pki, 3);
+    let refused = wrong.command(&["--token", token.trim()]).output().unwrap();
+    assert_eq!(refused.status.code(), Some(1));
+    assert!(complaint(&refused).contains("`jeroboam pki member 2`"), "{}", complaint(&refused));
+
+    let mut right = Member::secure(&directory.path().join("2"), &pki, 2);
+    right.start(&["--token", token.trim()]);
+    first.status_with("2 of 2 voters up");
+}
+
+#[test]
 fn members_join_by_token_and_change_their_places_under_tls() {
-    let folder = tempfile::tempdir().unwrap();
-    let pki = folder.path().join("pki");
+    let directory = tempfile::tempdir().unwrap();
+    let pki = directory.path().join("pki");
     said(&run(&["pki", "init", "--dir", pki.to_str().unwrap()]));
     let mut members: Vec<Member> = Vec::new();
     for number in 1..=3_u64 {
-        let mut member = Member::secure(&folder.path().join(number.to_string()), &pki, number);
+        let mut member = Member::secure(&directory.path().join(number.to_string()), &pki, number);
         match members.first() {
             None => member.start(&["--bootstrap"]),
             Some(first) => {
@@ -401,11 +418,11 @@ fn members_join_by_token_and_change_their_places_under_tls() {
 
     // The majority is lost for good.
     assert_eq!(first.stop(), Some(0));
-    let data = first.folder.to_str().unwrap().to_owned();
+    let data = first.directory.to_str().unwrap().to_owned();
     let looked = said(&run(&["recover", "--data-dir", &data]));
     assert!(looked.contains("run this again with --yes"), "{looked}");
     let done = said(&run(&["recover", "--data-dir", &data, "--yes"]));
-    assert!(done.contains(&format!("dial it at {}", first.peer)), "{done}");
+    assert!(done.contains(&format!("connect to it at {}", first.peer)), "{done}");
     let old = first.command(&[]).output().unwrap();
     assert_eq!(old.status.code(), Some(3), "{}", complaint(&old));
     // The printed commands work as they stand.
@@ -418,7 +435,7 @@ fn members_join_by_token_and_change_their_places_under_tls() {
     first.start(&[]);
     first.status_with("1 of 1 voters up");
     let invitation = said(&first.ask(&["member", "add"]));
-    let mut fourth = Member::new(&folder.path().join("4"));
+    let mut fourth = Member::new(&directory.path().join("4"));
     fourth.security = certificate(&invitation);
     fourth.start(&["--token", invitation.split_whitespace().find(|word| word.starts_with("jeroboam-join-")).unwrap()]);
     first.status_with("2 of 2 voters up");
@@ -427,8 +444,8 @@ fn members_join_by_token_and_change_their_places_under_tls() {
 
 #[test]
 fn the_authority_is_made_shown_and_kept() {
-    let folder = tempfile::tempdir().unwrap();
-    let dir = folder.path().join("pki").display().to_string();
+    let directory = tempfile::tempdir().unwrap();
+    let dir = directory.path().join("pki").display().to_string();
     said(&run(&["pki", "init", "--dir", &dir]));
     let made = said(&run(&["pki", "member", "1", "2", "--dir", &dir, "--san", "127.0.0.1"]));
     assert_eq!(made, format!("{dir}/member-1\n{dir}/member-2\n"));
@@ -440,8 +457,8 @@ fn the_authority_is_made_shown_and_kept() {
 
 #[test]
 fn the_manual_is_a_configuration_and_completions_complete() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("all.toml");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("all.toml");
     std::fs::write(&path, said(&run(&["config", "defaults"])).replace("insecure = false", "insecure = true")).unwrap();
     let shown = said(&run(&["config", "show", "--config", path.to_str().unwrap(), "--set", "raft.heartbeat=40ms"]));
     assert!(shown.contains("heartbeat = \"40ms\"  # --set"), "{shown}");
@@ -468,14 +485,14 @@ fn audited(path: &Path, kind: &str) -> Vec<(String, String)> {
 
 #[test]
 fn what_happens_to_a_bay_is_told_and_audited_over_a_restart() {
-    let folder = tempfile::tempdir().unwrap();
-    let tokens = folder.path().join("tokens.toml");
+    let directory = tempfile::tempdir().unwrap();
+    let tokens = directory.path().join("tokens.toml");
     std::fs::write(&tokens, "[[token]]\ntoken = \"secret\"\nproject_id = \"p\"\nuser_id = \"alice\"\nroles = [\"member\"]\n").unwrap();
-    let audit = folder.path().join("audit.jsonl");
+    let audit = directory.path().join("audit.jsonl");
     let file = format!("audit.file={}", audit.display());
-    let mut member = Member::new(folder.path());
-    // An engine that is not there: bays are accepted, and tried.
-    let engine = format!("drivers.docker.endpoint=unix://{}/engine.sock", folder.path().display());
+    let mut member = Member::new(directory.path());
+    // The engine is unreachable: clusters are accepted, and their creation is attempted.
+    let engine = format!("drivers.docker.endpoint=unix://{}/engine.sock", directory.path().display());
     let more = ["--tokens", tokens.to_str().unwrap(), "--set", &file, "--set", &engine];
     member.start(&[&more[..], &["--bootstrap"]].concat());
     member.status();
@@ -488,10 +505,10 @@ fn what_happens_to_a_bay_is_told_and_audited_over_a_restart() {
     }
 
     let told = said(&member.ask(&["events", "web"]));
-    assert!(told.starts_with("bay web (") && told.contains("alice") && told.contains("asks for the bay (req-"), "{told}");
+    assert!(told.starts_with("cluster web (") && told.contains("alice") && told.contains("requests the cluster (req-"), "{told}");
     let json = said(&member.ask(&["events", "web", "--json", "--type", "operation.accepted"]));
     assert_eq!(json.lines().count(), 1, "{json}");
-    assert!(complaint(&member.ask(&["events", "nothing"])).contains("bay nothing could not be found"));
+    assert!(complaint(&member.ask(&["events", "nothing"])).contains("cluster nothing could not be found"));
     let before = audited(&audit, "magnum.cluster.create");
     assert_eq!(member.stop(), Some(0));
 
@@ -508,12 +525,12 @@ fn what_happens_to_a_bay_is_told_and_audited_over_a_restart() {
 }
 
 /// The limit that a member has for core dumps, and whether one was written when it crashed.
-fn crash(folder: &Path, more: &[&str]) -> (String, bool) {
-    std::fs::create_dir_all(folder).unwrap();
-    let mut member = Member::new(folder);
+fn crash(directory: &Path, more: &[&str]) -> (String, bool) {
+    std::fs::create_dir_all(directory).unwrap();
+    let mut member = Member::new(directory);
     let mut command = member.command(&[more, &["--bootstrap"]].concat());
     // Where a dump lands, if the system writes files.
-    member.child = Some(command.current_dir(folder).spawn().unwrap());
+    member.child = Some(command.current_dir(directory).spawn().unwrap());
     member.status();
     let mut child = member.child.take().unwrap();
     let limits = std::fs::read_to_string(format!("/proc/{}/limits", child.id())).unwrap();
@@ -527,12 +544,12 @@ fn crash(folder: &Path, more: &[&str]) -> (String, bool) {
 
 #[test]
 fn a_member_that_crashes_leaves_no_core_dump() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let (_, most) = getrlimit(Resource::RLIMIT_CORE).unwrap();
     setrlimit(Resource::RLIMIT_CORE, most, most).unwrap();
-    assert_eq!(crash(&folder.path().join("off"), &[]), ("0 0".to_owned(), false));
-    // That there would have been one.
-    let (limit, dumped) = crash(&folder.path().join("on"), &["--set", "runtime.core_dumps=true"]);
+    assert_eq!(crash(&directory.path().join("off"), &[]), ("0 0".to_owned(), false));
+    // Control: with core dumps enabled, a dump is written.
+    let (limit, dumped) = crash(&directory.path().join("on"), &["--set", "runtime.core_dumps=true"]);
     if !dumped {
         let line = format!("SKIPPED: this machine writes no core dumps (limit {limit}), so only the limit was looked at\n");
         std::io::stderr().write_all(line.as_bytes()).unwrap();
@@ -541,17 +558,17 @@ fn a_member_that_crashes_leaves_no_core_dump() {
 
 #[test]
 fn a_doctor_says_what_is_missing_and_then_that_all_is_well() {
-    let folder = tempfile::tempdir().unwrap();
-    let data = folder.path().display().to_string();
+    let directory = tempfile::tempdir().unwrap();
+    let data = directory.path().display().to_string();
     let common = ["doctor", "--data-dir", &data, "--set", "peer.insecure=true", "--set", "drivers.docker.endpoint="];
     let sick = run(&common);
     let shown = String::from_utf8_lossy(&sick.stdout).into_owned();
     assert_eq!(sick.status.code(), Some(1), "{shown}");
-    assert!(complaint(&sick).ends_with("of the findings must be mended"), "{}", complaint(&sick));
-    for words in ["MEND", "nobody is known", "there is no key for secrets", "-> jeroboam pki key FILE"] {
+    assert!(complaint(&sick).ends_with("of the checks failed"), "{}", complaint(&sick));
+    for words in ["FAIL", "no authentication is configured", "there is no master key", "-> jeroboam pki key FILE"] {
         assert!(shown.contains(words), "{words}: {shown}");
     }
-    let (key, tokens) = (folder.path().join("key"), folder.path().join("tokens.toml"));
+    let (key, tokens) = (directory.path().join("key"), directory.path().join("tokens.toml"));
     said(&run(&["pki", "key", key.to_str().unwrap()]));
     std::fs::write(&tokens, "").unwrap();
     let more = [format!("secrets.key_file={}", key.display()), format!("api.tokens={}", tokens.display())];

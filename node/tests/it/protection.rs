@@ -1,4 +1,4 @@
-//! What a member does against clients that do it harm, on real sockets.
+//! A member's protection against abusive clients, tested over real sockets.
 
 use std::{
     io::{Read as _, Write as _},
@@ -8,7 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use certificates::{Authority, Request};
+use certificates::{CertificateAuthority, Request};
 
 const TOKENS: &str = r#"
     [[token]]
@@ -28,11 +28,11 @@ const TOKENS: &str = r#"
     roles = ["member"]
 "#;
 
-/// One member, the whole cluster.
+/// A Raft group of one member.
 struct Member {
     listen: String,
     child: Child,
-    _folder: tempfile::TempDir,
+    _directory: tempfile::TempDir,
 }
 
 fn address() -> String {
@@ -41,9 +41,9 @@ fn address() -> String {
 
 impl Member {
     fn start(set: &[&str]) -> Self {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let listen = address();
-        let (data, tokens) = (folder.path().join("data"), folder.path().join("tokens.toml"));
+        let (data, tokens) = (directory.path().join("data"), directory.path().join("tokens.toml"));
         std::fs::write(&tokens, TOKENS).unwrap();
         let mut command = Command::new(env!("CARGO_BIN_EXE_jeroboam"));
         for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("JEROBOAM")) {
@@ -56,7 +56,7 @@ impl Member {
             command.args(["--set", *set]);
         });
         let child = command.stdin(Stdio::null()).spawn().unwrap();
-        Self { listen, child, _folder: folder }
+        Self { listen, child, _directory: directory }
     }
 
     /// Waits until it serves.
@@ -100,7 +100,7 @@ impl Drop for Member {
     }
 }
 
-/// What comes until the other side ends it. A reset after the answer is an end, too: bytes were left unread.
+/// Reads until the peer closes. A reset after the response counts as a close; it means that bytes were left unread.
 fn rest(stream: &mut TcpStream) -> String {
     let mut text = Vec::new();
     let mut part = [0; 4096];
@@ -163,12 +163,12 @@ fn a_request_that_could_be_another_one_is_refused_and_nothing_follows_it() {
         assert_eq!(answer.matches("HTTP/1.").count(), 1, "{bytes:?}: {answer}");
         assert_eq!(status(&answer), 400, "{bytes:?}: {answer}");
     }
-    // A body in chunks alone is a request like any other, and the last one of its connection.
+    // A chunked body alone is a valid request, and the last one on its connection.
     let json = r#"{"type":"virt"}"#;
     let answer = member.ask(&format!("{post}transfer-encoding: chunked\r\n\r\n{:x}\r\n{json}\r\n0\r\n\r\n{hidden}", json.len()));
     assert_eq!((status(&answer), answer.matches("HTTP/1.").count()), (201, 1), "{answer}");
     assert_eq!(header(&answer, "connection"), Some("close"));
-    // Two that are clear are two.
+    // Two unambiguous requests get two responses.
     let two = format!("{post}content-length: {}\r\n\r\n{json}{}", json.len(), hidden.replace("\r\n\r\n", "\r\nconnection: close\r\n\r\n"));
     assert_eq!(member.ask(&two).matches("HTTP/1.1 20").count(), 2);
 }
@@ -229,11 +229,11 @@ fn who_asks_too_much_is_told_when_to_come_back_and_others_are_not() {
     );
     assert!(refused.contains("\"status\":429"), "{refused}");
     assert_eq!(codes("/v1/nodes", "other", 1), [200], "another project has a bucket of its own");
-    // The source has had enough: also of tokens that nobody knows.
+    // The source's limit also applies to unknown tokens.
     assert!(codes("/v1/nodes", "unknown", 12).contains(&429));
     assert_eq!(status(&member.get("/v1/nodes", "other")), 429);
     assert_eq!(codes("/v1/jeroboam/status", "member", 1), [429]);
-    // Administrators get through where operators ask, and health checks everywhere.
+    // Administrators are exempt on operator routes, and health checks always are.
     assert_eq!(codes("/v1/jeroboam/status", "admin", 30), [200; 30]);
     assert_eq!(codes("/readyz", "none", 30), [200; 30]);
     let metrics = member.get("/metrics", "none");
@@ -251,7 +251,7 @@ fn pages_of_named_origins_may_ask() {
     assert_eq!(header(&allowed, "access-control-allow-origin"), Some("https://dashboard.example"), "{allowed}");
     assert!(header(&allowed, "access-control-allow-headers").is_some_and(|names| names.contains("x-auth-token")), "{allowed}");
     assert_eq!(header(&preflight("https://evil.example"), "access-control-allow-origin"), None);
-    // It is answered before anybody looks at it, and all the same nothing is left over of it that could be another request.
+    // This is handled before routing, and still leaves no bytes that could be taken for another request.
     let hidden = "GET /v1/nodes HTTP/1.1\r\nhost: a\r\nx-auth-token: member\r\n\r\n";
     for length in
         ["transfer-encoding: chunked", "transfer-encoding: chunked\r\ncontent-length: 5", "content-length: 5\r\ncontent-length: 5"]
@@ -265,19 +265,19 @@ fn pages_of_named_origins_may_ask() {
     assert_eq!((status(&refused), header(&refused, "access-control-allow-origin")), (401, None), "{refused}");
 }
 
-/// A pair of files for the REST port; the certificate of its authority.
-fn pair(folder: &Path) -> (PathBuf, PathBuf, reqwest::Certificate) {
+/// Writes the API's certificate and key, and returns the CA certificate.
+fn pair(directory: &Path) -> (PathBuf, PathBuf, reqwest::Certificate) {
     let now_ms = u64::try_from(jiff::Timestamp::now().as_millisecond()).unwrap();
-    let authority = Authority::new("an authority of the tests", now_ms).unwrap();
+    let authority = CertificateAuthority::new("an authority of the tests", now_ms).unwrap();
     let names = vec!["127.0.0.1".to_owned(), "localhost".to_owned()];
     let issued = authority.issue(&Request { name: "localhost".to_owned(), names, now_ms, valid: Duration::from_secs(3600) }).unwrap();
-    let (certificate, key) = (folder.join("tls.crt"), folder.join("tls.key"));
+    let (certificate, key) = (directory.join("tls.crt"), directory.join("tls.key"));
     std::fs::write(&key, issued.key.pem()).unwrap();
     std::fs::write(&certificate, issued.certificate_pem).unwrap();
     (certificate, key, reqwest::Certificate::from_pem(authority.certificate_pem().as_bytes()).unwrap())
 }
 
-/// Asks over a new connection by who trusts this authority alone.
+/// Sends a request over a new connection that trusts only this CA.
 async fn trusted(member: &Member, authority: &reqwest::Certificate) -> Result<String, reqwest::Error> {
     let client = reqwest::Client::builder().tls_certs_only([authority.clone()]).build()?;
     client.get(format!("https://{}/", member.listen)).timeout(Duration::from_secs(5)).send().await?.text().await
@@ -285,8 +285,8 @@ async fn trusted(member: &Member, authority: &reqwest::Certificate) -> Result<St
 
 #[tokio::test]
 async fn a_new_certificate_is_shown_without_a_restart() {
-    let folder = tempfile::tempdir().unwrap();
-    let (certificate, key, first) = pair(folder.path());
+    let directory = tempfile::tempdir().unwrap();
+    let (certificate, key, first) = pair(directory.path());
     let files = [format!("api.tls_certificate={}", certificate.display()), format!("api.tls_key={}", key.display())];
     let member = Member::start(&[&files[0], &files[1], "api.tls_reload=100ms"]);
     let began = Instant::now();
@@ -300,7 +300,7 @@ async fn a_new_certificate_is_shown_without_a_restart() {
     assert!(text.contains(&format!("https://{}/v1/", member.listen)), "links follow the port: {text}");
     assert!(member.try_ask("GET / HTTP/1.1\r\nhost: a\r\n\r\n").is_none_or(|text| !text.starts_with("HTTP")), "nothing in the clear");
 
-    let (_, _, second) = pair(folder.path());
+    let (_, _, second) = pair(directory.path());
     let began = Instant::now();
     while trusted(&member, &second).await.is_err() {
         assert!(began.elapsed() < Duration::from_secs(20), "the new certificate is never shown");

@@ -24,11 +24,11 @@ fn wait_until(description: &str, mut holds: impl FnMut() -> bool) {
     }
 }
 
-/// A cluster of one member, to which the token of [`post`] belongs to a tenant.
-fn with_tenant(folder: &Path) -> Member {
-    let tokens = folder.join("tokens.toml");
+/// A single member on which the token of [`post`] belongs to a tenant.
+fn with_tenant(directory: &Path) -> Member {
+    let tokens = directory.join("tokens.toml");
     std::fs::write(&tokens, "[[token]]\ntoken = \"secret\"\nproject_id = \"p\"\nuser_id = \"u\"\nroles = [\"member\"]\n").unwrap();
-    let mut member = Member::new(folder);
+    let mut member = Member::new(directory);
     member.start(&["--bootstrap", "--tokens", tokens.to_str().unwrap()]);
     member.status();
     member
@@ -40,8 +40,8 @@ fn create_template(member: &Member, label: &str) -> (String, String) {
 
 #[test]
 fn stray_signals_do_not_kill_a_member() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut member = with_tenant(folder.path());
+    let directory = tempfile::tempdir().unwrap();
+    let mut member = with_tenant(directory.path());
     let pid = Pid::from_raw(i32::try_from(member.child.as_ref().unwrap().id()).unwrap());
     for signal in [Signal::SIGHUP, Signal::SIGUSR1, Signal::SIGUSR2] {
         kill(pid, signal).unwrap();
@@ -52,8 +52,8 @@ fn stray_signals_do_not_kill_a_member() {
 
 #[test]
 fn idle_connections_do_not_exhaust_a_low_file_limit() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut member = Member::new(folder.path());
+    let directory = tempfile::tempdir().unwrap();
+    let mut member = Member::new(directory.path());
     let limited = ["-c", "ulimit -n 200 && exec \"$@\"", "sh", env!("CARGO_BIN_EXE_jeroboam")];
     let patient = ["--bootstrap", "--set", "api.header_timeout=5m", "--set", "api.connections_per_source=1000"];
     member.child = Some(Command::new("sh").args(limited).args(member.arguments()).args(patient).spawn().unwrap());
@@ -70,8 +70,8 @@ fn idle_connections_do_not_exhaust_a_low_file_limit() {
 
 #[test]
 fn the_default_quota_stops_a_tenant_at_a_thousand_templates() {
-    let folder = tempfile::tempdir().unwrap();
-    let member = with_tenant(folder.path());
+    let directory = tempfile::tempdir().unwrap();
+    let member = with_tenant(directory.path());
     let created = |_| (0..101).filter(|_| create_template(&member, "x").0.contains("201")).count();
     let created: usize = std::thread::scope(|scope| {
         let clients: Vec<_> = (0..10).map(|client| scope.spawn(move || created(client))).collect();
@@ -85,12 +85,12 @@ fn the_default_quota_stops_a_tenant_at_a_thousand_templates() {
 #[test]
 fn a_checksum_mismatch_stops_a_running_member() {
     const MARKER: &str = "this-label-will-be-damaged";
-    let folder = tempfile::tempdir().unwrap();
-    let mut member = with_tenant(folder.path());
+    let directory = tempfile::tempdir().unwrap();
+    let mut member = with_tenant(directory.path());
     assert!(create_template(&member, MARKER).0.contains("201"));
     // The snapshot flushes the state into a table file, of which no block is cached yet.
     said(&member.ask(&["snapshot"]));
-    let files = std::fs::read_dir(member.folder.join("state-000001")).unwrap().map(|entry| entry.unwrap().path());
+    let files = std::fs::read_dir(member.directory.join("state-000001")).unwrap().map(|entry| entry.unwrap().path());
     let mut damaged = 0;
     for path in files.filter(|path| path.extension().is_some_and(|extension| extension == "sst")) {
         let (bytes, file) = (std::fs::read(&path).unwrap(), std::fs::File::options().write(true).open(&path).unwrap());
@@ -111,15 +111,15 @@ fn a_checksum_mismatch_stops_a_running_member() {
 
 #[test]
 fn a_changed_peer_address_gives_a_warning_and_can_be_recorded() {
-    let folder = tempfile::tempdir().unwrap();
-    let [mut first, mut moved] = ["1", "2"].map(|name| Member::new(&folder.path().join(name)));
+    let directory = tempfile::tempdir().unwrap();
+    let [mut first, mut moved] = ["1", "2"].map(|name| Member::new(&directory.path().join(name)));
     first.start(&["--bootstrap"]);
     first.status();
     // A learner, so that the first member keeps its quorum.
     moved.start(&["--token", said(&first.ask(&["member", "add", "--quiet"])).trim(), "--set", "cluster.promote=false"]);
     moved.status();
     assert_eq!(moved.stop(), Some(0));
-    let log = folder.path().join("log");
+    let log = directory.path().join("log");
     (moved.peer, moved.log.1) = (format!("127.0.0.1:{}", free_port()), Some(log.clone()));
     moved.start(&[]);
     wait_until("the member warns", || std::fs::read_to_string(&log).unwrap().contains("member set-address"));
@@ -130,12 +130,12 @@ fn a_changed_peer_address_gives_a_warning_and_can_be_recorded() {
 
 #[test]
 fn a_member_recovered_without_a_config_keeps_its_address() {
-    let folder = tempfile::tempdir().unwrap();
-    let [mut first, mut second] = ["1", "2"].map(|name| Member::new(&folder.path().join(name)));
+    let directory = tempfile::tempdir().unwrap();
+    let [mut first, mut second] = ["1", "2"].map(|name| Member::new(&directory.path().join(name)));
     first.start(&["--bootstrap"]);
     first.status();
     assert_eq!(first.stop(), Some(0));
-    said(&run(&["recover", "--data-dir", first.folder.to_str().unwrap(), "--yes"]));
+    said(&run(&["recover", "--data-dir", first.directory.to_str().unwrap(), "--yes"]));
     first.start(&[]);
     first.status();
     // The token names the recorded address.
@@ -145,19 +145,19 @@ fn a_member_recovered_without_a_config_keeps_its_address() {
 
 #[test]
 fn a_first_member_that_lost_its_disk_refuses_to_bootstrap() {
-    let folder = tempfile::tempdir().unwrap();
-    let [mut first, mut second] = ["1", "2"].map(|name| Member::new(&folder.path().join(name)));
+    let directory = tempfile::tempdir().unwrap();
+    let [mut first, mut second] = ["1", "2"].map(|name| Member::new(&directory.path().join(name)));
     first.start(&["--bootstrap"]);
     first.status();
     second.start(&["--token", said(&first.ask(&["member", "add", "--quiet"])).trim()]);
     second.status_with("2 of 2 voters up");
     assert!(complaint(&second.ask(&["member", "set-address", "1", "no-port"])).contains("HOST:PORT"));
     assert_eq!(first.stop(), Some(0));
-    std::fs::remove_dir_all(&first.folder).unwrap();
+    std::fs::remove_dir_all(&first.directory).unwrap();
     for _start in 0..2 {
         let refused = first.command(&["--bootstrap"]).output().unwrap();
         assert_eq!(refused.status.code(), Some(3));
-        assert!(complaint(&refused).contains("member 2 of an existing cluster"), "{}", complaint(&refused));
+        assert!(complaint(&refused).contains("member 2 of an existing Raft group"), "{}", complaint(&refused));
     }
     wait_until("the survivor is not ready", || get(&second.listen, "/readyz").1.contains("no leader with a quorum"));
     assert!(get(&second.listen, "/metrics").1.contains("\nraft_has_leader 0\n"));

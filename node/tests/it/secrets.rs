@@ -1,4 +1,4 @@
-//! Secrets: they lie nowhere in the clear, and the key to them is one that all members have, and can be replaced.
+//! Secrets are never stored in plain text, all members share the master key, and it can be rotated.
 
 use std::{
     collections::HashMap,
@@ -10,9 +10,9 @@ use std::{
 
 use crate::{Member, complaint, post, run, said, send};
 
-/// Everything in the files below a folder.
-fn files(folder: &Path, all: &mut Vec<(PathBuf, Vec<u8>)>) {
-    for entry in std::fs::read_dir(folder).unwrap() {
+/// Reads all files below a directory.
+fn files(directory: &Path, all: &mut Vec<(PathBuf, Vec<u8>)>) {
+    for entry in std::fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
         match std::fs::metadata(&path).unwrap() {
             found if found.is_dir() => files(&path, all),
@@ -22,8 +22,8 @@ fn files(folder: &Path, all: &mut Vec<(PathBuf, Vec<u8>)>) {
     }
 }
 
-/// The files below a folder that hold any of the needles, which have eight bytes at least.
-fn holding(folder: &Path, needles: &[&[u8]]) -> Vec<String> {
+/// Returns the files below a directory that contain any of the needles, each at least eight bytes long.
+fn holding(directory: &Path, needles: &[&[u8]]) -> Vec<String> {
     let mut by_head: HashMap<&[u8], Vec<&[u8]>> = HashMap::new();
     for needle in needles {
         by_head.entry(&needle[..8]).or_default().push(needle);
@@ -31,7 +31,7 @@ fn holding(folder: &Path, needles: &[&[u8]]) -> Vec<String> {
     let at = |bytes: &[u8], head: &[u8]| by_head.get(head).is_some_and(|found| found.iter().any(|needle| bytes.starts_with(needle)));
     let holds = |bytes: &[u8]| bytes.windows(8).enumerate().any(|(place, head)| at(&bytes[place..], head));
     let mut all = Vec::new();
-    files(folder, &mut all);
+    files(directory, &mut all);
     all.into_iter().filter(|(_, bytes)| holds(bytes)).map(|(path, _)| path.display().to_string()).collect()
 }
 
@@ -42,7 +42,7 @@ pub(crate) fn canary() -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Two members of an authority in `pki`, each with a folder and a log in `kept`.
+/// Creates two members with certificates from `pki`, each with a data directory and a log in `kept`.
 fn two(kept: &Path, pki: &Path, more: &[&str], log: &'static str) -> Vec<Member> {
     let mut members: Vec<Member> = Vec::new();
     for number in 1..=2_u64 {
@@ -63,17 +63,17 @@ fn two(kept: &Path, pki: &Path, more: &[&str], log: &'static str) -> Vec<Member>
     members
 }
 
-/// A secret that is planted through one of two members lies in no file of either, nor in what they log at their most talkative; a text of the
-/// same kind that is none lies where it should.
+/// A secret written through one of two members appears in neither member's files or most verbose log, while a non-secret control value is
+/// found where it is expected.
 #[test]
 fn a_planted_secret_is_found_in_no_file_snapshot_or_log() {
-    let folder = tempfile::tempdir().unwrap();
-    let pki = folder.path().join("pki");
+    let directory = tempfile::tempdir().unwrap();
+    let pki = directory.path().join("pki");
     said(&run(&["pki", "init", "--dir", pki.to_str().unwrap()]));
-    let tokens = folder.path().join("tokens.toml");
+    let tokens = directory.path().join("tokens.toml");
     std::fs::write(&tokens, "[[token]]\ntoken = \"secret\"\nproject_id = \"p\"\nuser_id = \"alice\"\nroles = [\"admin\"]\n").unwrap();
     let more = ["--tokens", tokens.to_str().unwrap(), "--set", "drivers.docker.endpoint=tcp://127.0.0.1:1"];
-    let kept = folder.path().join("members");
+    let kept = directory.path().join("members");
     let mut members = two(&kept, &pki, &more, "trace");
     let [first, second] = members.as_mut_slice() else { panic!("two members") };
     first.status_with("2 of 2 voters up");
@@ -89,14 +89,14 @@ fn a_planted_secret_is_found_in_no_file_snapshot_or_log() {
     let pair = format!(r#"{{"name":"p","bay_uuid":"web","certificate":"{public}","private_key":"{private}"}}"#);
     let made = post(&second.listen, "/v1/x509keypairs", &pair);
     assert!(made.0.contains("201") && made.1.contains(&private), "{made:?}");
-    assert_eq!(said(&first.ask(&["secrets", "reseal", "web"])), "bays with a new data key: 1\n");
+    assert_eq!(said(&first.ask(&["secrets", "reencrypt", "web"])), "clusters with a new data key: 1\n");
     let request = serde_json::json!({"cluster_uuid": "web", "csr": include_str!("../../../api/tests/it/request.pem")}).to_string();
     let signed = post(&second.listen, "/v1/certificates", &request);
     assert!(signed.0.contains("201") && signed.1.contains("BEGIN CERTIFICATE"), "{signed:?}");
     for member in [&*first, &*second] {
         assert!(said(&member.ask(&["snapshot"])).starts_with("snapshot at log index "));
     }
-    // Killed, one of them reads its log again; the secret is opened as before.
+    // After a kill, one member replays its log and still decrypts the secret.
     second.child.take().unwrap().kill().unwrap();
     second.start(&more);
     second.status_with("2 of 2 voters up");
@@ -118,19 +118,19 @@ fn a_planted_secret_is_found_in_no_file_snapshot_or_log() {
 
 #[test]
 fn a_member_with_another_key_for_secrets_does_not_start() {
-    let folder = tempfile::tempdir().unwrap();
-    let tokens = folder.path().join("tokens.toml");
+    let directory = tempfile::tempdir().unwrap();
+    let tokens = directory.path().join("tokens.toml");
     std::fs::write(&tokens, "[[token]]\ntoken = \"secret\"\nproject_id = \"p\"\nuser_id = \"alice\"\nroles = [\"admin\"]\n").unwrap();
     let key = |name: &str| {
-        let path = folder.path().join(name).display().to_string();
-        assert!(said(&run(&["pki", "key", &path])).contains("give it to every member"));
+        let path = directory.path().join(name).display().to_string();
+        assert!(said(&run(&["pki", "key", &path])).contains("copy it to every member"));
         format!("secrets.key_file={path}")
     };
     let (ours, other) = (key("ours"), key("other"));
-    let again = run(&["pki", "key", folder.path().join("ours").to_str().unwrap()]);
+    let again = run(&["pki", "key", directory.path().join("ours").to_str().unwrap()]);
     assert!(complaint(&again).ends_with("nothing was overwritten"), "{}", complaint(&again));
     let more = ["--tokens", tokens.to_str().unwrap(), "--set", "drivers.docker.endpoint=tcp://127.0.0.1:1", "--set"];
-    let mut member = Member::new(folder.path());
+    let mut member = Member::new(directory.path());
     member.start(&[&more[..], &[ours.as_str(), "--bootstrap"]].concat());
     member.status();
     let began = Instant::now();
@@ -144,23 +144,23 @@ fn a_member_with_another_key_for_secrets_does_not_start() {
     assert_eq!(member.stop(), Some(0));
     let refused = member.command(&[&more[..], &[other.as_str()]].concat()).output().unwrap();
     assert_eq!(refused.status.code(), Some(2));
-    assert!(complaint(&refused).contains("give this member the key that the others have"), "{}", complaint(&refused));
+    assert!(complaint(&refused).contains("copy that key from another member"), "{}", complaint(&refused));
     let nonsense = format!("secrets.key_file={}", tokens.display());
     let refused = member.command(&[&more[..], &[nonsense.as_str()]].concat()).output().unwrap();
     assert_eq!(refused.status.code(), Some(2));
-    assert!(complaint(&refused).contains("tokens.toml: this is no key for secrets"), "{}", complaint(&refused));
+    assert!(complaint(&refused).contains("tokens.toml: invalid encryption key"), "{}", complaint(&refused));
     member.start(&[&more[..], &[ours.as_str()]].concat());
     member.status();
     assert_eq!(member.stop(), Some(0));
 }
 
-/// The keys as a member shows them.
+/// Returns the keys from `secrets status`.
 fn keys(member: &Member) -> Vec<serde_json::Value> {
     let shown = said(&member.ask(&["secrets", "status", "--json"]));
     serde_json::from_str::<serde_json::Value>(&shown).unwrap()["keys"].as_array().unwrap().clone()
 }
 
-/// Shows the keys until they are as they should be.
+/// Polls the keys until the condition holds.
 fn keys_are(member: &Member, expected: impl Fn(&[serde_json::Value]) -> bool) {
     let began = Instant::now();
     while !expected(&keys(member)) {
@@ -169,16 +169,16 @@ fn keys_are(member: &Member, expected: impl Fn(&[serde_json::Value]) -> bool) {
     }
 }
 
-/// While one key takes the other's place and all bays get new data keys, secrets are read and made through both members, and nobody notices.
+/// Secrets are read and created through both members without errors while the master key and all data keys are rotated.
 #[test]
 fn another_key_for_secrets_takes_over_under_load() {
-    let folder = tempfile::tempdir().unwrap();
-    let (pki, tokens) = (folder.path().join("pki"), folder.path().join("tokens.toml"));
+    let directory = tempfile::tempdir().unwrap();
+    let (pki, tokens) = (directory.path().join("pki"), directory.path().join("tokens.toml"));
     said(&run(&["pki", "init", "--dir", pki.to_str().unwrap()]));
     std::fs::write(&tokens, "[[token]]\ntoken = \"secret\"\nproject_id = \"p\"\nuser_id = \"alice\"\nroles = [\"admin\"]\n").unwrap();
     let set = ["drivers.docker.endpoint=tcp://127.0.0.1:1", "secrets.key_reload=50ms", "api.default_quota=100000"];
     let more = [&["--tokens", tokens.to_str().unwrap()][..], &set.map(|pair| ["--set", pair]).concat()].concat();
-    let mut members = two(folder.path(), &pki, &more, "warn");
+    let mut members = two(directory.path(), &pki, &more, "warn");
     let [first, second] = members.as_mut_slice() else { panic!("two members") };
     first.status_with("2 of 2 voters up");
     let began = Instant::now();
@@ -189,7 +189,7 @@ fn another_key_for_secrets_takes_over_under_load() {
     while !create(&first.listen, "web").0.contains("201") {
         assert!(began.elapsed() < Duration::from_secs(30), "the members do not say which drivers they have");
     }
-    // More than one entry wraps.
+    // Enough data keys for more than one log entry.
     for number in 0..120 {
         let made = create(&first.listen, &format!("before-{number}"));
         assert!(made.0.contains("201"), "{made:?}");
@@ -199,7 +199,7 @@ fn another_key_for_secrets_takes_over_under_load() {
     assert!(post(&second.listen, "/v1/x509keypairs", &pair).0.contains("201"));
 
     let own = |number: u64| pki.join(format!("member-{number}")).join("secrets.key");
-    let next = folder.path().join("next.key");
+    let next = directory.path().join("next.key");
     said(&run(&["pki", "key", next.to_str().unwrap()]));
     let (new, old) = (std::fs::read_to_string(&next).unwrap(), std::fs::read_to_string(own(1)).unwrap());
     std::fs::write(own(1), format!("{new}{old}")).unwrap();
@@ -229,11 +229,11 @@ fn another_key_for_secrets_takes_over_under_load() {
         both
     });
     assert!(said(&resealed).split_whitespace().last().unwrap().parse::<u64>().unwrap() > 120);
-    assert!(said(&rotated).contains("data keys are wrapped anew"), "{}", said(&rotated));
+    assert!(said(&rotated).contains("data keys rewrapped"), "{}", said(&rotated));
     keys_are(first, |keys| keys.iter().all(|key| (key["data_keys"] == 0) != (key["wraps"] == true)));
     assert!(said(&first.ask(&["secrets", "rotate"])).starts_with("0 data keys"));
 
-    // The old key is not needed any more, not even by a member that starts anew.
+    // The old key is no longer needed, even after a restart.
     for number in [1, 2] {
         std::fs::write(own(number), &new).unwrap();
     }

@@ -1,4 +1,4 @@
-//! A cluster to be tested: members that can be started, stopped and broken.
+//! A Raft group under test, whose members can be started, stopped and crashed.
 
 use std::{
     collections::BTreeMap,
@@ -13,17 +13,17 @@ use std::{
 use model::{MemberId, command};
 use raft::{
     Addresses, Boot, Consistency, Error, Handle, JoinToken, Member, PeerTls, Settings, Write, Written,
-    seam::{Executor, OsChance, OsWall, Seams, Tcp},
+    platform::{Executor, OsRandom, OsWallClock, Platform, Tcp},
 };
 use storage::{Expect, Store};
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
-use crate::valve::Valve;
+use crate::pausable::PausableNetwork;
 
-/// How a member of this cluster gets its certificates.
-pub(crate) type Issue = Arc<dyn Fn(Uuid, MemberId) -> PeerTls + Send + Sync>;
+/// Issues a member's certificates.
+pub(crate) type CertificateIssuer = Arc<dyn Fn(Uuid, MemberId) -> PeerTls + Send + Sync>;
 
 pub(crate) struct Cluster {
     root: TempDir,
@@ -31,15 +31,15 @@ pub(crate) struct Cluster {
     pub(crate) settings: Settings,
     pub(crate) members: BTreeMap<u64, Member>,
     pub(crate) peers: BTreeMap<u64, String>,
-    pub(crate) issue: Option<Issue>,
+    pub(crate) issue: Option<CertificateIssuer>,
     /// Whether every member has a runtime of its own.
     pub(crate) apart: bool,
-    pub(crate) valves: BTreeMap<u64, Valve>,
+    pub(crate) valves: BTreeMap<u64, PausableNetwork>,
 }
 
-pub(crate) fn seams() -> Seams {
+pub(crate) fn platform() -> Platform {
     let executor = Executor::current().unwrap();
-    Seams { chance: Arc::new(OsChance), wall: Arc::new(OsWall), network: Arc::new(Tcp), raft: executor.clone(), rest: executor }
+    Platform { rng: Arc::new(OsRandom), wall: Arc::new(OsWallClock), network: Arc::new(Tcp), raft: executor.clone(), rest: executor }
 }
 
 /// A runtime with one thread, as every member has for Raft in production. It lives as long as the process.
@@ -52,7 +52,7 @@ pub(crate) fn soon() -> Instant {
     Instant::now() + Duration::from_secs(10)
 }
 
-/// Timings that forgive a loaded machine.
+/// Timeouts that tolerate a loaded machine.
 pub(crate) fn settings() -> Settings {
     Settings {
         heartbeat: Duration::from_millis(100),
@@ -71,7 +71,7 @@ fn free_address() -> String {
 
 impl Cluster {
     /// A cluster of one.
-    pub(crate) async fn of_one(settings: Settings, issue: Option<Issue>) -> Self {
+    pub(crate) async fn of_one(settings: Settings, issue: Option<CertificateIssuer>) -> Self {
         Self::begin(settings, issue, false).await
     }
 
@@ -85,7 +85,7 @@ impl Cluster {
         cluster
     }
 
-    async fn begin(settings: Settings, issue: Option<Issue>, apart: bool) -> Self {
+    async fn begin(settings: Settings, issue: Option<CertificateIssuer>, apart: bool) -> Self {
         let mut cluster = Self {
             root: tempfile::tempdir().unwrap(),
             id: Uuid::from_u128(0x1234_5678),
@@ -96,7 +96,7 @@ impl Cluster {
             apart,
             valves: BTreeMap::new(),
         };
-        let store = Store::create_in(&cluster.folder(1), cluster.id, 1).await.unwrap();
+        let store = Store::create_in(&cluster.directory(1), cluster.id, 1).await.unwrap();
         let boot = cluster.boot(1, store);
         let member = raft::bootstrap(boot, soon()).await.unwrap();
         cluster.members.insert(1, member);
@@ -113,20 +113,20 @@ impl Cluster {
         cluster
     }
 
-    pub(crate) fn folder(&self, id: u64) -> PathBuf {
+    pub(crate) fn directory(&self, id: u64) -> PathBuf {
         self.root.path().join(format!("member-{id}"))
     }
 
     pub(crate) fn boot(&mut self, id: u64, store: Store) -> Boot {
         let peer = self.peers.entry(id).or_insert_with(free_address).clone();
-        let mut seams = seams();
-        seams.network = Arc::new(self.valves.entry(id).or_default().clone());
+        let mut platform = platform();
+        platform.network = Arc::new(self.valves.entry(id).or_default().clone());
         if self.apart {
-            seams.raft = one_thread();
+            platform.raft = one_thread();
         }
         Boot {
             store,
-            seams,
+            platform,
             settings: self.settings.clone(),
             tls: self.issue.as_ref().map(|issue| issue(self.id, MemberId(id))),
             listen: peer.clone(),
@@ -136,7 +136,7 @@ impl Cluster {
 
     pub(crate) async fn join(&mut self, token: &JoinToken) -> Result<(), Error> {
         let id = token.member.0;
-        let store = Store::create_in(&self.folder(id), token.cluster, id).await.unwrap();
+        let store = Store::create_in(&self.directory(id), token.cluster, id).await.unwrap();
         let boot = self.boot(id, store);
         let member = raft::join(boot, token, soon()).await?;
         self.members.insert(id, member);
@@ -162,12 +162,12 @@ impl Cluster {
         self.members.values().map(Member::handle).collect()
     }
 
-    /// The member that all who are up agree to lead.
+    /// Returns the leader on which all running members agree.
     pub(crate) async fn leader(&self) -> u64 {
         self.leader_of(&self.members.keys().copied().collect::<Vec<_>>()).await
     }
 
-    /// The member that these agree to lead, if it is one of them.
+    /// Returns the leader on which these members agree, if it is one of them.
     pub(crate) async fn leader_of(&self, members: &[u64]) -> u64 {
         let deadline = soon();
         loop {
@@ -188,7 +188,7 @@ impl Cluster {
         *self.members.keys().find(|id| **id != leader).unwrap()
     }
 
-    /// Stops a member without telling anybody.
+    /// Stops a member without a leadership transfer.
     pub(crate) async fn kill(&mut self, id: u64) {
         self.members.remove(&id).unwrap().abort().await;
     }
@@ -198,10 +198,10 @@ impl Cluster {
     }
 
     pub(crate) async fn restart(&mut self, id: u64) {
-        // The lock of the folder goes with the last task that holds the store.
+        // The directory's lock is released with the last task that holds the store.
         let deadline = soon();
         let store = loop {
-            match Store::open_in(&self.folder(id), Expect { cluster: Some(self.id), member: Some(id) }) {
+            match Store::open_in(&self.directory(id), Expect { cluster: Some(self.id), member: Some(id) }) {
                 Ok(store) => break store,
                 Err(error) => assert!(Instant::now() < deadline, "{error}"),
             }
@@ -225,12 +225,12 @@ impl Cluster {
 
 static NAMES: AtomicU64 = AtomicU64::new(1);
 
-/// A name nobody used before.
+/// Returns a unique name.
 pub(crate) fn fresh_name() -> String {
     format!("project-{}", NAMES.fetch_add(1, Ordering::Relaxed))
 }
 
-/// A command that can be done once only: a second time it is refused.
+/// A command that is refused if it is applied twice.
 pub(crate) fn create(project: &str, limit: u32) -> Write {
     set(project, limit, Some(true))
 }
@@ -242,13 +242,13 @@ pub(crate) fn set(project: &str, limit: u32, create: Option<bool>) -> Write {
     Write::system(command::Command::QuotaSet(command))
 }
 
-/// Asserts that it was done.
+/// Asserts that the write succeeded.
 pub(crate) fn done(written: Written) -> u64 {
     written.outcome.into_result().map_err(|refusal| panic!("{}: {}", refusal.code, refusal.message)).unwrap();
     written.index
 }
 
-/// What a read at this consistency sees.
+/// Reads the register with the given consistency.
 pub(crate) async fn get(handle: &Handle, project: &str, consistency: Consistency) -> Option<u32> {
     let reading = handle.read(consistency, soon()).await.unwrap();
     model::quota::query::limit(&*reading.view, project, model::quota::CLUSTER).unwrap()

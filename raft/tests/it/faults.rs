@@ -5,13 +5,13 @@ use storage::{Faults, SimDisk, Store};
 use tokio::time::timeout;
 use uuid::Uuid;
 
-use crate::cluster::{create, done, fresh_name, seams, settings, soon};
+use crate::cluster::{create, done, fresh_name, platform, settings, soon};
 
 async fn member_on(disk: &SimDisk) -> raft::Member {
     let cluster = Uuid::from_u128(9);
     let boot = Boot {
         store: Store::create(disk.attach(), cluster, 1).await.unwrap(),
-        seams: seams(),
+        platform: platform(),
         settings: settings(),
         tls: None,
         listen: String::from("127.0.0.1:0"),
@@ -30,7 +30,7 @@ async fn ends_with_a_reason(faults: Faults) -> String {
     assert!(matches!(failed, Error::Fatal(_)), "{failed}");
     let reason = timeout(Duration::from_secs(5), handle.fatal()).await.unwrap();
     assert_eq!(handle.status().role, Role::Stopped);
-    // Nobody waits for anything of it any more.
+    // No request waits for the stopped member.
     let failed = handle.write(create(&fresh_name(), 1), soon()).await.unwrap_err();
     assert!(matches!(failed, Error::Fatal(_)), "{failed}");
     assert!(matches!(handle.read_index(soon()).await, Err(Error::Fatal(_))));
@@ -54,7 +54,8 @@ async fn timings_that_cannot_work_are_refused_in_words() {
     let disk = SimDisk::new(4);
     let store = Store::create(disk.attach(), Uuid::from_u128(9), 1).await.unwrap();
     let settings = Settings { election_min: Duration::from_millis(300), election_max: Duration::from_millis(200), ..settings() };
-    let boot = Boot { store, seams: seams(), settings, tls: None, listen: String::from("127.0.0.1:0"), addresses: Addresses::default() };
+    let boot =
+        Boot { store, platform: platform(), settings, tls: None, listen: String::from("127.0.0.1:0"), addresses: Addresses::default() };
     let refused = raft::bootstrap(boot, soon()).await.unwrap_err();
-    assert!(matches!(&refused, Error::Refused(reason) if reason.contains("timings")), "{refused}");
+    assert!(matches!(&refused, Error::Refused(reason) if reason.contains("invalid Raft timeouts")), "{refused}");
 }

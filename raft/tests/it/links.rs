@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use raft::seam::{BoxedIo, Listener, Network};
+use raft::platform::{BoxedIo, Listener, Network};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt, DuplexStream, ReadHalf, WriteHalf, duplex, split},
     sync::mpsc,

@@ -1,4 +1,4 @@
-//! Members in one process, over real sockets on loopback and real folders, or on simulated links and disks.
+//! Members in one process, over loopback sockets and real directories, or on simulated links and disks.
 #![expect(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 mod availability;
@@ -6,11 +6,11 @@ mod cluster;
 mod faults;
 mod links;
 mod membership;
+mod pausable;
 mod reads;
 mod repair;
 mod simulated;
 mod snapshots;
 mod speed;
 mod tls;
-mod valve;
 mod writes;

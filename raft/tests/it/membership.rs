@@ -58,7 +58,7 @@ async fn a_leader_that_is_removed_hands_over_first() {
     assert!(record.is_none());
 }
 
-/// Waits until a member knows that it was removed, and that nobody leads it.
+/// Waits until a member knows that it was removed, and has no leader.
 async fn stands_still(handle: &Handle) {
     let deadline = soon();
     while !handle.removed() || handle.leadership().borrow().leader.is_some() {
@@ -77,7 +77,7 @@ async fn a_member_that_was_removed_is_told_whether_it_was_up_or_not() {
     let refused = cluster.handle(up).call(MemberId(leader), "anything", Bytes::new(), soon()).await.unwrap_err();
     assert!(refused.to_string().contains("was removed"), "{refused}");
     stands_still(&cluster.handle(up)).await;
-    // Its way to the leader goes a moment later.
+    // Its link to the leader closes a moment later.
     sleep(Duration::from_millis(100)).await;
     let write = cluster.handle(up).write(create(&fresh_name(), 1), soon()).await.unwrap_err();
     assert!(matches!(write, Error::NoLeader { .. }), "{write}");
@@ -91,7 +91,7 @@ async fn a_member_that_was_removed_is_told_whether_it_was_up_or_not() {
     assert_eq!(cluster.handle(leader).leadership().borrow().term, term, "it disturbs nobody");
     assert!(!cluster.handle(leader).removed() && !cluster.handle(stays).removed());
 
-    // Who is about to join is nobody yet, but was not removed.
+    // An invited member is not a member yet, but was not removed either.
     let joined = cluster.add_learner().await;
     assert!(!cluster.handle(joined).removed());
     done(cluster.handle(joined).write(create(&fresh_name(), 1), soon()).await.unwrap());
@@ -106,7 +106,7 @@ async fn a_change_below_a_living_quorum_is_refused() {
     cluster.kill(down).await;
     sleep(Duration::from_secs(3)).await;
     let refused = cluster.handle(leader).demote(MemberId(other), soon()).await.unwrap_err();
-    assert!(matches!(&refused, Error::Refused(reason) if reason.contains("majority")), "{refused}");
+    assert!(matches!(&refused, Error::Refused(reason) if reason.contains("not a quorum")), "{refused}");
     // The dead one may go.
     cluster.handle(leader).remove(MemberId(down), soon()).await.unwrap();
 }
@@ -126,10 +126,10 @@ async fn a_token_works_once_for_one_member_and_not_for_ever() {
     let short = cluster.any().create_token(Duration::from_millis(1), soon()).await.unwrap();
     sleep(Duration::from_millis(20)).await;
     let refused = cluster.join(&short).await.unwrap_err();
-    assert!(matches!(&refused, Error::Refused(reason) if reason.contains("too old")), "{refused}");
+    assert!(matches!(&refused, Error::Refused(reason) if reason.contains("has expired")), "{refused}");
     let mut forged = cluster.any().create_token(Duration::from_secs(60), soon()).await.unwrap();
     forged.member = MemberId(short.member.0);
-    let store = Store::create_in(&cluster.folder(99), cluster.id, short.member.0).await.unwrap();
+    let store = Store::create_in(&cluster.directory(99), cluster.id, short.member.0).await.unwrap();
     let boot = cluster.boot(short.member.0, store);
     assert!(raft::join(boot, &forged, Instant::now() + Duration::from_secs(3)).await.is_err());
 }
@@ -162,7 +162,7 @@ async fn a_lost_quorum_is_recovered_under_a_new_cluster_id_and_the_old_members_a
     }
     let fresh = Uuid::from_u128(0xfeed);
     let expect = Expect { cluster: Some(cluster.id), member: Some(survivor) };
-    let store = Store::open_in(&cluster.folder(survivor), expect).unwrap();
+    let store = Store::open_in(&cluster.directory(survivor), expect).unwrap();
     let addresses = Addresses { peer: cluster.peers[&survivor].clone(), api: String::from("http://new"), name: String::from("rescued") };
     let recovered = raft::recover(store, addresses, fresh).await.unwrap();
     assert!(recovered.last > recovered.committed);

@@ -9,7 +9,7 @@ use std::{
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use model::MemberId;
-use raft::{Answer, ByteStream, Changed, Consistency, Error, Refused};
+use raft::{ByteStream, CallHandler, Changed, Consistency, Error, Refused};
 use tokio::task::JoinSet;
 
 use crate::cluster::{Cluster, create, done, fresh_name, get, set, settings, soon};
@@ -78,11 +78,11 @@ async fn changes_are_heard_on_every_member_in_log_order() {
 struct Echo(MemberId);
 
 #[async_trait::async_trait]
-impl Answer for Echo {
+impl CallHandler for Echo {
     async fn call(&self, from: MemberId, method: &str, body: Bytes) -> Result<Bytes, Refused> {
         match method {
             "echo" => Ok(Bytes::from(format!("{} to {}: {}", from, self.0, String::from_utf8_lossy(&body)))),
-            "later" => Err(Refused::for_now("not yet")),
+            "later" => Err(Refused::transient("not yet")),
             _ => Err(Refused::new("no such method")),
         }
     }
@@ -119,8 +119,8 @@ async fn members_call_each_other_and_themselves() {
     assert!(matches!(nobody, Error::Unreachable { .. }), "{nobody}");
 }
 
-/// A leader that was held up must not take what the others promised before for a promise of now: it had been asked by others meanwhile.
-/// (openraft's own read-index rounds do, when the answer to an append comes after another one without entries was sent behind it.)
+/// A paused leader must not count delayed acknowledgements as current ones. (openraft's own read-index rounds do, when the response to an
+/// append arrives after a later empty append was sent.)
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[expect(clippy::disallowed_methods, reason = "the timer of the runtime cannot wait for less than a millisecond")]
 async fn a_leader_that_was_held_up_reads_nothing_old() {
@@ -130,7 +130,7 @@ async fn a_leader_that_was_held_up_reads_nothing_old() {
         let leader = cluster.leader().await;
         let others: Vec<u64> = cluster.members.keys().copied().filter(|id| *id != leader).collect();
         let (old, mut work) = (cluster.handle(leader), JoinSet::new());
-        // Many answers are to be there at once when they come at last.
+        // Many responses must arrive at once when they are released.
         cluster.valves[&leader].deafen();
         for _ in 0..40 {
             let old = old.clone();
@@ -149,7 +149,7 @@ async fn a_leader_that_was_held_up_reads_nothing_old() {
             });
         }
         tokio::time::sleep(Duration::from_millis(2)).await;
-        // One of them first: what it says commits entries, and that is told to the other before its answers are heard.
+        // Release one first: its responses commit entries, and the other learns of that before its own responses arrive.
         for other in &others {
             cluster.valves[&leader].open_to(&cluster.peers[other]);
             std::thread::sleep(Duration::from_micros(u64::from(round) * 120));

@@ -17,7 +17,7 @@ const A_WHILE: Duration = Duration::from_secs(4);
 
 /// Leaves the marker that real storage writes when it finds a damaged log or a copied directory.
 fn mark(cluster: &Simulated, id: u64, certain: bool) {
-    cluster.open(id).unwrap().folder.mark_for_repair(&Repair { reason: "the test says so".into(), certain }).unwrap();
+    cluster.open(id).unwrap().directory.mark_for_repair(&Repair { reason: "the test says so".into(), certain }).unwrap();
 }
 
 #[tokio::test(start_paused = true)]
@@ -139,7 +139,7 @@ async fn a_wiped_first_member_does_not_bootstrap_again() {
         let mut cluster = Simulated::of(3, Settings { bootstrap_wait: Duration::from_millis(1_500), ..Settings::default() }).await;
         cluster.kill(1).await;
         let boot = cluster.boot(1, Store::create(SimDisk::new(1).attach(), id, 1).await.unwrap());
-        assert!(matches!(raft::bootstrap(boot, soon()).await, Err(Error::Storage(reason)) if reason.contains("existing cluster")));
+        assert!(matches!(raft::bootstrap(boot, soon()).await, Err(Error::Storage(reason)) if reason.contains("existing Raft group")));
     }
 }
 
@@ -171,10 +171,10 @@ async fn a_second_bootstrap_behind_a_partition_stops_at_first_contact() {
     let boot = cluster.boot(1, Store::create(cluster.disks[&1].attach(), CLUSTER, 1).await.unwrap());
     cluster.members.insert(1, raft::bootstrap(boot, soon()).await.unwrap());
     cluster.isolate(&[]);
-    assert!(timeout(A_WHILE, cluster.handle(1).fatal()).await.unwrap().contains("existing cluster"));
+    assert!(timeout(A_WHILE, cluster.handle(1).fatal()).await.unwrap().contains("existing Raft group"));
     cluster.kill(1).await;
     let boot = cluster.boot(1, cluster.open(1).unwrap());
-    assert!(matches!(raft::restart(boot).await, Err(Error::Storage(reason)) if reason.contains("existing cluster")));
+    assert!(matches!(raft::restart(boot).await, Err(Error::Storage(reason)) if reason.contains("existing Raft group")));
     cluster.write(2).await;
 }
 

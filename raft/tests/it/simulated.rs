@@ -12,14 +12,14 @@ use std::{
 use model::MemberId;
 use raft::{
     Addresses, Boot, Handle, JoinToken, Member, Settings,
-    seam::{Chance, Seams},
+    platform::{Platform, RandomSource},
 };
 use storage::{Expect, SimDisk, State, Store};
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
 use crate::{
-    cluster::{create, done, fresh_name, seams, soon},
+    cluster::{create, done, fresh_name, platform, soon},
     links::{Host, Links},
 };
 
@@ -29,7 +29,7 @@ pub(crate) const CLUSTER: Uuid = Uuid::from_u128(17);
 #[derive(Debug)]
 struct Seeded(AtomicU64);
 
-impl Chance for Seeded {
+impl RandomSource for Seeded {
     fn fill(&self, bytes: &mut [u8]) {
         for chunk in bytes.chunks_mut(8) {
             let mut z = self.0.fetch_add(0x9e37_79b9_7f4a_7c15, Ordering::Relaxed);
@@ -49,16 +49,16 @@ pub(crate) struct Simulated {
     pub(crate) states: BTreeMap<u64, State>,
     /// The tokens with which the members joined.
     pub(crate) tokens: BTreeMap<u64, JoinToken>,
-    chance: Arc<Seeded>,
+    rng: Arc<Seeded>,
 }
 
 impl Simulated {
     /// Voters 1 to `count`, led by member 1, each of which has made a write.
     pub(crate) async fn of(count: u64, settings: Settings) -> Self {
         let disks = (1..=count).map(|id| (id, SimDisk::new(id))).collect();
-        let chance = Arc::new(Seeded(AtomicU64::new(count)));
+        let rng = Arc::new(Seeded(AtomicU64::new(count)));
         let (members, states, tokens) = Default::default();
-        let mut cluster = Self { settings, links: Arc::default(), disks, members, states, tokens, chance };
+        let mut cluster = Self { settings, links: Arc::default(), disks, members, states, tokens, rng };
         for id in 1..=count {
             let boot = cluster.boot(id, Store::create(cluster.disks[&id].attach(), CLUSTER, id).await.unwrap());
             let member = match id {
@@ -78,11 +78,11 @@ impl Simulated {
 
     pub(crate) fn boot(&mut self, id: u64, store: Store) -> Boot {
         self.states.insert(id, store.state.clone());
-        let seams = Seams { network: Arc::new(Host { member: id, links: self.links.clone() }), chance: self.chance.clone(), ..seams() };
+        let platform = Platform { network: Arc::new(Host { member: id, links: self.links.clone() }), rng: self.rng.clone(), ..platform() };
         let peer = format!("member-{id}:1");
         Boot {
             store,
-            seams,
+            platform,
             settings: self.settings.clone(),
             tls: None,
             listen: peer.clone(),

@@ -42,19 +42,19 @@ async fn a_follower_that_was_away_too_long_catches_up_by_snapshot() {
     let handle = cluster.handle(away);
     let mut changes = handle.changes();
     assert_eq!(get(&handle, &name, Consistency::Linearizable).await, Some(9));
-    // Whoever listens is told to read everything again.
+    // Subscribers are told to re-read the state.
     assert!(matches!(changes.recv().await, Changed::Lagged));
     done(handle.write(create(&fresh_name(), 2), soon()).await.unwrap());
     cluster.assert_equal().await;
     drop(handle);
-    // And the snapshot is good for the next start.
+    // The snapshot survives a restart.
     cluster.kill(away).await;
     cluster.restart(away).await;
     assert_eq!(get(&cluster.handle(away), &name, Consistency::Linearizable).await, Some(9));
     cluster.assert_equal().await;
 }
 
-/// Found by `simulate whole --seed 4`: such a follower refused the snapshot as too old, and was sent nothing else any more.
+/// Such a follower must acknowledge the snapshot. If it rejected it as too old, the leader would send it nothing else.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_follower_whose_answers_were_lost_goes_on_though_it_is_ahead_of_the_snapshot() {
     let cluster = Cluster::of(3, Settings { keep_entries: 1, ..settings() }).await;
@@ -73,7 +73,7 @@ async fn a_follower_whose_answers_were_lost_goes_on_though_it_is_ahead_of_the_sn
         write().await;
         purged(&cluster, leading, heard).await;
         let ahead = follower.status().applied > leader.status().snapshot;
-        // The answers that were held up are lost with their connection.
+        // The delayed responses are lost with their connection.
         sleep(Duration::from_secs(2)).await;
         cluster.valves[&unheard].open();
         write().await;

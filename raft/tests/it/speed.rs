@@ -1,4 +1,4 @@
-//! Not tests but measurements; run with `--ignored --nocapture`.
+//! Benchmarks; run with `--ignored --nocapture`.
 
 use std::{
     sync::{

@@ -7,7 +7,7 @@ use storage::Store;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use crate::cluster::{Cluster, Issue, create, done, fresh_name, get, settings, soon};
+use crate::cluster::{CertificateIssuer, Cluster, create, done, fresh_name, get, settings, soon};
 
 fn authority() -> CertifiedIssuer<'static, KeyPair> {
     let mut params = CertificateParams::new(Vec::new()).unwrap();
@@ -26,7 +26,7 @@ fn issue(authority: &CertifiedIssuer<'static, KeyPair>, cluster: Uuid, member: M
 async fn members_with_certificates_work_and_others_are_kept_out() {
     let ca = Arc::new(authority());
     let from = ca.clone();
-    let issuer: Issue = Arc::new(move |cluster, member| issue(&from, cluster, member));
+    let issuer: CertificateIssuer = Arc::new(move |cluster, member| issue(&from, cluster, member));
     let mut cluster = Cluster::of_one(settings(), Some(issuer)).await;
     let id = cluster.add_learner().await;
     cluster.any().promote(MemberId(id), soon()).await.unwrap();
@@ -34,7 +34,7 @@ async fn members_with_certificates_work_and_others_are_kept_out() {
     done(cluster.handle(id).write(create(&name, 1), soon()).await.unwrap());
     assert_eq!(get(&cluster.handle(1), &name, Consistency::Linearizable).await, Some(1));
 
-    // With a good token but the certificate of another member, of another authority, of another cluster, or none, nobody gets in.
+    // A valid token is not enough with no certificate, or with that of another member, CA or Raft group.
     let stranger = authority();
     let wrong: [Option<PeerTls>; 4] = [
         Some(issue(&ca, cluster.id, MemberId(1))),
@@ -45,8 +45,8 @@ async fn members_with_certificates_work_and_others_are_kept_out() {
     let token = cluster.any().create_token(Duration::from_secs(60), soon()).await.unwrap();
     assert_eq!(token.member, MemberId(3));
     for (number, tls) in wrong.into_iter().enumerate() {
-        let folder = cluster.folder(100 + u64::try_from(number).unwrap());
-        let store = Store::create_in(&folder, cluster.id, 3).await.unwrap();
+        let directory = cluster.directory(100 + u64::try_from(number).unwrap());
+        let store = Store::create_in(&directory, cluster.id, 3).await.unwrap();
         cluster.peers.remove(&3);
         let mut boot = cluster.boot(3, store);
         boot.tls = tls;

@@ -1,16 +1,16 @@
 //! The Raft log: entries by index, the vote, the committed mark and the purge mark, in an engine of their own.
 //!
-//! Entries are opaque bytes (the term is inside, Raft's business). Invariants:
-//! * The entries kept are exactly those from the purge mark (exclusive) to the last index, without a hole. An append that would make one
-//!   is refused, a hole found at opening or in a read is damage.
-//! * Vote, appends, truncations and purges reach the disk in the order of the calls: one engine, one queue.
-//! * The committed mark is buffered and reaches the disk behind the entries it names: a log that is shorter than its committed mark has
-//!   lost acknowledged entries. [`crate::Store`] checks that against the state.
-//! * The purge mark is durable before an entry goes. Entries go in large steps by one range deletion, and the front is never searched for
-//!   by iterating: the mark says where the log begins.
-//! * A truncation removes the suffix from memory and from the engine, before anything can be appended in its place.
+//! Entries are opaque bytes. Invariants:
+//! * The log holds exactly the entries after the purge mark up to the last index. An append that would leave a hole is rejected, and a hole
+//!   found on open or in a read is corruption.
+//! * Votes, appends, truncations and purges reach the disk in call order, through one engine and one queue.
+//! * The committed mark is buffered and reaches the disk after the entries that it covers. A log shorter than its committed mark has
+//!   therefore lost acknowledged entries; [`crate::Store`] checks this against the state.
+//! * The purge mark is durable before an entry is deleted. Entries are deleted in large steps, by one range deletion. The start of the log
+//!   is read from the mark, never found by iterating.
+//! * A truncation removes the suffix from memory and from the engine before anything can be appended in its place.
 //!
-//! Deliberately absent: knowledge of the state. Whether a purge is safe is asked of [`crate::State::flushed_applied`] by the caller.
+//! The log does not know the state. The caller checks [`crate::State::flushed_applied`] before a purge.
 
 mod tail;
 
@@ -37,9 +37,9 @@ const PURGED: &[u8] = b"purged";
 
 /// Bytes of recent entries kept in memory.
 pub const TAIL_BYTES: usize = 16 << 20;
-/// Entries that are purged together; fewer stay on the disk behind the mark until more have come.
+/// Purged entries stay on disk until this many can be deleted together.
 pub const PURGE_STEP: u64 = 5_000;
-/// How often a read that lost a race with a truncation or purge looks again.
+/// Attempts of a read that races with a truncation or purge.
 const READ_TRIES: usize = 3;
 
 /// The log of one member. Clones share it.
@@ -57,8 +57,8 @@ struct State {
     first: u64,
     /// Index of the last entry, or of the purge mark when there is none; 0 also when nothing was ever written.
     last: u64,
-    /// Whether there is any entry; else `first` means nothing.
-    filled: bool,
+    /// Whether the log has any entry. Otherwise `first` is meaningless.
+    has_entries: bool,
     /// First index that may still be in the engine.
     kept_from: u64,
     /// Counts truncations and purges.
@@ -71,9 +71,9 @@ impl State {
         self.purged.as_ref().map(|mark| mark.index)
     }
 
-    /// The index an append must start with, if only one will do.
+    /// Returns the index at which the next append must start, or `None` for a new log.
     fn expected(&self) -> Option<u64> {
-        if self.filled { Some(self.last + 1) } else { self.purged_index().map(|index| index + 1) }
+        if self.has_entries { Some(self.last + 1) } else { self.purged_index().map(|index| index + 1) }
     }
 }
 
@@ -81,7 +81,7 @@ impl Log {
     /// Opens the log in an engine and checks it: format, no hole between the purge mark and the last entry.
     ///
     /// # Errors
-    /// [`Error::Newer`], [`Error::Hole`], [`Error::Corrupt`], or what the engine says.
+    /// [`Error::Newer`], [`Error::Hole`], [`Error::Corrupt`], or an engine error.
     pub fn open(engine: Arc<dyn Engine>) -> Result<Self, Error> {
         check_format(&*engine)?;
         let purged = read_mark(&*engine, PURGED)?;
@@ -103,7 +103,7 @@ impl Log {
             committed: read_mark(&*engine, COMMITTED)?,
             first: span.as_ref().map_or(first, |span| *span.start()),
             last: span.as_ref().map_or(first.saturating_sub(1), |span| *span.end()),
-            filled: span.is_some(),
+            has_entries: span.is_some(),
             purged,
             kept_from: 0,
             cuts: 0,
@@ -112,8 +112,8 @@ impl Log {
         Ok(Self { engine, state: Arc::new(Mutex::new(state)) })
     }
 
-    /// Appends entries with consecutive indexes behind the last one. Readable when this returns; durable when the future says so.
-    /// The bytes are kept in memory for a while: they must own their buffer, not be a slice of a larger one.
+    /// Appends consecutive entries after the last one. They are readable on return, and durable when the future resolves. The bytes are
+    /// cached, so they must own their buffer rather than slice a larger one.
     pub fn append(&self, entries: Vec<(u64, Bytes)>) -> Flushed {
         let size: usize = entries.iter().map(|(_, entry)| entry.len() + 8).sum();
         let mut batch = Batch::with_capacity(entries.len(), size);
@@ -126,38 +126,38 @@ impl Log {
             expected = Some(index + 1);
             batch.put(Family::Rows, &index.to_be_bytes(), entry);
         }
-        if let Some((first, _)) = entries.first().filter(|_| !state.filled) {
+        if let Some((first, _)) = entries.first().filter(|_| !state.has_entries) {
             state.first = *first;
         }
         for (index, entry) in entries {
             state.last = index;
-            state.filled = true;
+            state.has_entries = true;
             state.tail.push(index, entry);
         }
         // Under the lock, so that the engine sees appends, truncations and purges in the order in which memory does.
         self.engine.submit(batch, Durability::Synced)
     }
 
-    /// Removes entry `index` and everything behind it. Refused below the purge mark.
+    /// Removes entry `index` and all later ones. Fails at or below the purge mark.
     pub fn truncate_from(&self, index: u64) -> Flushed {
         let mut state = lock(&self.state);
         if let Some(upto) = state.purged_index().filter(|upto| index <= *upto) {
             return Pending::ready(Err(Error::Purged { upto }));
         }
-        if !state.filled || index > state.last {
+        if !state.has_entries || index > state.last {
             return Pending::ready(Ok(()));
         }
         let mut batch = Batch::default();
         batch.delete_range(Family::Rows, &index.to_be_bytes(), &(state.last + 1).to_be_bytes());
         state.cuts += 1;
         state.tail.truncate(index);
-        state.filled = index > state.first;
-        state.last = if state.filled { index - 1 } else { state.purged_index().unwrap_or(0) };
+        state.has_entries = index > state.first;
+        state.last = if state.has_entries { index - 1 } else { state.purged_index().unwrap_or(0) };
         self.engine.submit(batch, Durability::Synced)
     }
 
-    /// Forgets everything up to and including `mark`, which may lie behind the last entry (then the log is empty and goes on there).
-    /// Call it only with what a flushed state or a snapshot covers. An older mark than the current one does nothing.
+    /// Purges all entries up to and including `mark`. If `mark` is past the last entry, the log becomes empty and continues from there.
+    /// Purge only entries that a flushed state or a snapshot covers. A mark older than the current one is ignored.
     pub fn purge_to(&self, mark: Mark) -> Flushed {
         let mut state = lock(&self.state);
         if state.purged_index().is_some_and(|upto| mark.index <= upto) {
@@ -166,7 +166,7 @@ impl Log {
         let mut batch = Batch::default();
         batch.put(Family::Meta, PURGED, &mark.encode());
         let next = mark.index + 1;
-        let emptied = !state.filled || mark.index >= state.last;
+        let emptied = !state.has_entries || mark.index >= state.last;
         let step = emptied || next - state.kept_from >= PURGE_STEP;
         if step {
             batch.delete_range(Family::Rows, &state.kept_from.to_be_bytes(), &next.to_be_bytes());
@@ -175,7 +175,7 @@ impl Log {
         state.cuts += 1;
         state.tail.purge(mark.index);
         if emptied {
-            state.filled = false;
+            state.has_entries = false;
             state.last = mark.index;
         }
         state.first = next.max(state.first);
@@ -187,16 +187,16 @@ impl Log {
         flushed
     }
 
-    /// The entries of a range in order, up to about `max_bytes` but at least one; fewer when the log ends before the range does. Empty only
-    /// when the range is empty or begins behind the last entry.
+    /// Returns the entries in `range`, up to about `max_bytes` but at least one. The result ends early if the log does, and is empty only
+    /// if the range is empty or begins after the last entry.
     ///
     /// # Errors
-    /// [`Error::Purged`] when the range begins at or before the purge mark: a snapshot has what is asked for.
+    /// [`Error::Purged`] if the range begins at or before the purge mark.
     pub fn entries(&self, range: std::ops::Range<u64>, max_bytes: usize) -> Result<Vec<(u64, Bytes)>, Error> {
         self.collect(range, max_bytes, false)
     }
 
-    /// Like [`Log::entries`], but begins with the first entry there is when earlier ones are purged.
+    /// Like [`Log::entries`], but skips purged entries instead of failing.
     pub fn present(&self, range: std::ops::Range<u64>, max_bytes: usize) -> Result<Vec<(u64, Bytes)>, Error> {
         self.collect(range, max_bytes, true)
     }
@@ -209,7 +209,7 @@ impl Log {
                 if let Some(upto) = state.purged_index().filter(|upto| !clip && range.start <= *upto && range.start < range.end) {
                     return Err(Error::Purged { upto });
                 }
-                if !state.filled {
+                if !state.has_entries {
                     return Ok(Vec::new());
                 }
                 let start = range.start.max(state.first);
@@ -219,7 +219,7 @@ impl Log {
                 (start..middle, newer, state.cuts)
             };
             let missing = match self.gather(kept, newer, max_bytes)? {
-                // A suffix that was cut and written again meanwhile must not stand behind entries of before.
+                // A suffix that was truncated and rewritten meanwhile must not be combined with older entries.
                 Ok(entries) if lock(&self.state).cuts == cuts => return Ok(entries),
                 Ok(_) => range.start,
                 Err(missing) => missing,
@@ -231,7 +231,7 @@ impl Log {
         }
     }
 
-    /// Reads `kept` from the engine and puts `newer` behind it, within the limit; or says which entry is missing.
+    /// Reads `kept` from the engine and appends `newer`, up to `max_bytes`. The inner error is the index of a missing entry.
     fn gather(
         &self,
         kept: std::ops::Range<u64>,
@@ -270,7 +270,7 @@ impl Log {
         Ok(Ok(found))
     }
 
-    /// Keeps Raft's vote. Durable, in order with the appends before and after it.
+    /// Saves Raft's vote durably, in order with the appends around it.
     pub fn save_vote(&self, vote: Bytes) -> Flushed {
         let mut batch = Batch::default();
         batch.put(Family::Meta, VOTE, &vote);
@@ -279,12 +279,12 @@ impl Log {
         self.engine.submit(batch, Durability::Synced)
     }
 
-    /// The vote kept last, durable or about to be.
+    /// Returns the last saved vote, which may not be durable yet.
     pub fn vote(&self) -> Option<Bytes> {
         lock(&self.state).vote.clone()
     }
 
-    /// Keeps how far the log is known to be committed. Visible at once, durable with the next write that is: losing it costs only time.
+    /// Saves the committed mark. Visible immediately and durable with the next synced write; losing it costs only time.
     pub fn save_committed(&self, mark: Mark) -> Flushed {
         let mut batch = Batch::default();
         batch.put(Family::Meta, COMMITTED, &mark.encode());
@@ -293,21 +293,21 @@ impl Log {
         self.engine.submit(batch, Durability::Buffered)
     }
 
-    /// The committed mark kept last.
+    /// Returns the last saved committed mark.
     pub fn committed(&self) -> Option<Mark> {
         lock(&self.state).committed.clone()
     }
 
-    /// The purge mark: the log begins behind it.
+    /// Returns the purge mark. The log begins after it.
     pub fn purged(&self) -> Option<Mark> {
         lock(&self.state).purged.clone()
     }
 
-    /// The last entry, or `None` when there is none behind the purge mark.
+    /// Returns the last entry, or `None` if there is none after the purge mark.
     pub fn last(&self) -> Result<Option<(u64, Bytes)>, Error> {
         let index = {
             let state = lock(&self.state);
-            if !state.filled {
+            if !state.has_entries {
                 return Ok(None);
             }
             if let Some(entry) = state.tail.get(state.last) {
@@ -324,7 +324,7 @@ impl Log {
         lock(&self.state).last
     }
 
-    /// Makes everything kept so far durable, the committed mark too.
+    /// Makes all writes so far durable, including the committed mark.
     pub fn flush(&self) -> Flushed {
         self.engine.flush()
     }
@@ -341,7 +341,7 @@ impl Log {
         self.engine.compact()
     }
 
-    /// What its engine did so far.
+    /// Returns the engine's statistics.
     pub fn counters(&self) -> Counters {
         self.engine.counters()
     }
@@ -354,7 +354,7 @@ pub(crate) fn create(engine: &dyn Engine) -> Flushed {
     engine.submit(batch, Durability::Synced)
 }
 
-/// Entries out of the tail: as many as the limit allows if they come first in the answer, else all, to be limited behind what is before.
+/// Returns cached entries. They are capped at `max_bytes` only if `limited`; otherwise the caller caps them after the older entries.
 fn recent(tail: &Tail, range: std::ops::Range<u64>, max_bytes: usize, limited: bool) -> Vec<(u64, Bytes)> {
     let mut bytes = 0;
     let mut found = Vec::new();
@@ -379,10 +379,10 @@ fn check_format(engine: &dyn Engine) -> Result<(), Error> {
 fn read_mark(engine: &dyn Engine, key: &[u8]) -> Result<Option<Mark>, Error> {
     let Some(stored) = engine.get(Family::Meta, key)? else { return Ok(None) };
     let mark = Mark::decode(&stored);
-    mark.map(Some).ok_or_else(|| Error::corrupt("the log", format!("its {} mark is not a mark", String::from_utf8_lossy(key))))
+    mark.map(Some).ok_or_else(|| Error::corrupt("the log", format!("its {} mark cannot be decoded", String::from_utf8_lossy(key))))
 }
 
-/// First and last index from `first` on; reads every key, so a hole cannot hide.
+/// Returns the span of indexes from `first` on. Reads every key to detect holes.
 fn check_entries(engine: &dyn Engine, first: u64) -> Result<Option<RangeInclusive<u64>>, Error> {
     let mut span: Option<RangeInclusive<u64>> = None;
     let mut fault = None;

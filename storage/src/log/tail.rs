@@ -1,7 +1,7 @@
-//! The newest entries in memory, so that replication never reads what was just written back from the engine.
+//! A cache of the newest entries, so that replication does not read fresh entries back from the engine.
 //!
-//! Bounded in bytes: the oldest leave first. It always is a contiguous run that ends at the log's last entry, or it is empty. Entries
-//! may leave before they are durable, because the engine shows what is submitted.
+//! The cache is bounded in bytes and evicts the oldest first. It is always empty or a contiguous run that ends at the log's last entry.
+//! Entries may be evicted before they are durable, because the engine serves submitted writes.
 
 use std::collections::VecDeque;
 
@@ -17,7 +17,7 @@ pub(crate) struct Tail {
 }
 
 impl Tail {
-    /// An empty run of at most `limit` bytes.
+    /// Creates an empty cache of at most `limit` bytes.
     pub(crate) fn new(limit: usize) -> Self {
         Self { first: 0, entries: VecDeque::new(), bytes: 0, limit }
     }
@@ -27,7 +27,7 @@ impl Tail {
         (!self.entries.is_empty()).then_some(self.first)
     }
 
-    /// Adds the entry that follows the last one; a stranger starts a new run.
+    /// Appends an entry. A non-consecutive index starts a new run.
     pub(crate) fn push(&mut self, index: u64, entry: Bytes) {
         if self.next() != index {
             self.clear();
@@ -40,13 +40,12 @@ impl Tail {
         }
     }
 
-    /// An entry.
     pub(crate) fn get(&self, index: u64) -> Option<&Bytes> {
-        let place = index.checked_sub(self.first)?;
-        self.entries.get(usize::try_from(place).ok()?)
+        let position = index.checked_sub(self.first)?;
+        self.entries.get(usize::try_from(position).ok()?)
     }
 
-    /// Forgets `index` and everything behind it.
+    /// Drops `index` and all later entries.
     pub(crate) fn truncate(&mut self, index: u64) {
         while !self.entries.is_empty() && self.next() > index {
             if let Some(entry) = self.entries.pop_back() {
@@ -55,7 +54,7 @@ impl Tail {
         }
     }
 
-    /// Forgets everything up to and including `index`.
+    /// Drops all entries up to and including `index`.
     pub(crate) fn purge(&mut self, index: u64) {
         while !self.entries.is_empty() && self.first <= index {
             self.drop_first();

@@ -1,4 +1,4 @@
-//! What an open RocksDB engine and the views on it share.
+//! State shared by an open RocksDB engine and its views.
 
 use std::fs::File;
 use std::path::PathBuf;
@@ -10,43 +10,42 @@ use crate::counters::Counters;
 use crate::engine::Kind;
 use crate::error::Error;
 use crate::rocks::database::Database;
-use crate::rocks::desk::Desk;
+use crate::rocks::io_thread::IoThread;
 use crate::rocks::options;
 use crate::rocks::queue::Queue;
 
-/// The database with its queue (log) and its desk.
+/// A database with its write queue (log only) and its I/O thread.
 pub(crate) struct Core {
     pub(crate) database: Database,
     pub(crate) kind: Kind,
     pub(crate) queue: Queue,
-    pub(crate) desk: Arc<Desk>,
+    pub(crate) io_thread: Arc<IoThread>,
     pub(crate) root: PathBuf,
     pub(crate) counters: Mutex<Counters>,
     pub(crate) broken: OnceLock<Error>,
     pub(crate) reading: ReadOptions,
     pub(crate) writing: WriteOptions,
-    /// The data folder stays locked while any view on one of its databases lives.
-    _folder: Arc<File>,
+    /// The data directory stays locked while any view on one of its databases lives.
+    _directory: Arc<File>,
 }
 
 impl Core {
-    /// Round an open database.
-    pub(crate) fn new(database: Database, kind: Kind, desk: Arc<Desk>, root: PathBuf, folder: Arc<File>) -> Self {
+    pub(crate) fn new(database: Database, kind: Kind, io_thread: Arc<IoThread>, root: PathBuf, directory: Arc<File>) -> Self {
         Self {
             database,
             kind,
             queue: Queue::new(),
-            desk,
+            io_thread,
             root,
             counters: Mutex::default(),
             broken: OnceLock::new(),
             reading: ReadOptions::default(),
             writing: options::write(kind, false),
-            _folder: folder,
+            _directory: directory,
         }
     }
 
-    /// Remembers the first failed write of a state engine for good.
+    /// Records the first write error of a state engine, which makes it sticky.
     pub(crate) fn guard<T>(&self, result: Result<T, Error>) -> Result<T, Error> {
         if let Err(error) = &result {
             tracing::error!(%error, "the state cannot be written");

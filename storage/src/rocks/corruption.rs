@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use crate::error::Error;
-use crate::places;
+use crate::paths;
 use crate::rocks::files;
 
 /// Shared by a data directory and its open databases.
@@ -17,7 +17,7 @@ pub(crate) struct Corruption {
 
 impl Corruption {
     pub(crate) fn new(root: &Path) -> Self {
-        Self { first: OnceLock::new(), marker: root.join(places::VERIFY) }
+        Self { first: OnceLock::new(), marker: root.join(paths::VERIFY) }
     }
 
     /// Records a mismatch, and makes the next start verify the whole state: a start reads too little to meet it again.

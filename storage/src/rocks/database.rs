@@ -1,4 +1,4 @@
-//! The RocksDB calls that both kinds of engine share: batches in, rows out, errors in our words.
+//! RocksDB calls common to the log and state engines.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -41,7 +41,7 @@ impl Database {
         &self.db
     }
 
-    /// An error of RocksDB in our words.
+    /// Converts a RocksDB error, and records it if it is a checksum mismatch.
     pub(crate) fn error(&self, doing: &str, error: &rocksdb::Error) -> Error {
         let error = translate(&self.name, doing, error);
         if let (Error::Corrupt { .. }, Some(corruption)) = (&error, &self.corruption) {
@@ -83,14 +83,14 @@ impl Database {
         Ok(found.map(|value| Bytes::copy_from_slice(&value)))
     }
 
-    /// The values of many keys, in their order: looked up together, which costs less than one by one.
+    /// Returns the values of `keys` in order. A batched lookup is cheaper than single ones.
     pub(crate) fn get_many(&self, family: Family, keys: &[Vec<u8>], options: &ReadOptions) -> Result<Vec<Option<Bytes>>, Error> {
         let found = self.db.batched_multi_get_cf_opt(self.family(family)?, keys, false, options).into_iter();
         let copied = found.map(|value| value.map(|value| value.map(|value| Bytes::copy_from_slice(&value))));
         copied.collect::<Result<_, _>>().map_err(|error| self.error("reading", &error))
     }
 
-    /// Visits the rows that begin with each prefix, with one iterator that jumps: making one costs more than a short walk.
+    /// Visits the rows that begin with each prefix. Reuses one iterator, because creating one costs more than a short scan.
     pub(crate) fn scan_each(
         &self,
         family: Family,
@@ -158,7 +158,7 @@ impl Database {
     }
 }
 
-/// RocksDB's error in our words. It says how it failed only in its text, so a full disk is recognised by the system's phrase.
+/// Converts a RocksDB error. A full disk has no error kind of its own, so it is recognized by the message.
 fn translate(name: &Arc<str>, doing: &str, error: &rocksdb::Error) -> Error {
     let text = error.to_string();
     if text.contains("No space left on device") {

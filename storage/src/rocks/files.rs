@@ -1,4 +1,4 @@
-//! Plain files of a data folder: durable replacement, syncing, checksums.
+//! Plain files of a data directory: durable replacement, syncing, checksums.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{ErrorKind, Read, Seek, SeekFrom, Write};
@@ -10,23 +10,23 @@ use bytes::Bytes;
 use crate::engine::FileEntry;
 use crate::error::Error;
 
-/// An error with the call and the path in it.
+/// Returns a function that adds the operation and the path to an I/O error.
 pub(crate) fn failed<'a>(doing: &'static str, path: &'a Path) -> impl Fn(std::io::Error) -> Error + 'a {
     move |error| Error::io(format!("{doing} {}", path.display()), &error)
 }
 
 /// Creates a directory and its parents, private to this user: the state holds tenants' manifests and environments unencrypted.
-pub(crate) fn make_folder(path: &Path) -> Result<(), Error> {
-    fs::DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(failed("making the folder", path))
+pub(crate) fn make_directory(path: &Path) -> Result<(), Error> {
+    fs::DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(failed("creating the directory", path))
 }
 
-/// Syncs what a folder says about its files.
+/// Syncs a directory's entries.
 pub(crate) fn sync_directory(path: &Path) -> Result<(), Error> {
-    File::open(path).and_then(|folder| folder.sync_all()).map_err(failed("syncing the folder", path))
+    File::open(path).and_then(|directory| directory.sync_all()).map_err(failed("syncing the directory", path))
 }
 
-/// Syncs every file of a folder, the folder, and its own entry in its parent.
-pub(crate) fn sync_folder(path: &Path) -> Result<(), Error> {
+/// Syncs every file of a directory, the directory, and its own entry in its parent.
+pub(crate) fn sync_all(path: &Path) -> Result<(), Error> {
     for name in names(path)? {
         let file = path.join(name);
         if file.is_file() {
@@ -37,7 +37,7 @@ pub(crate) fn sync_folder(path: &Path) -> Result<(), Error> {
     path.parent().map_or(Ok(()), sync_directory)
 }
 
-/// Replaces a file: the new one is durable before it takes the name, and the name before this returns.
+/// Replaces a file atomically: syncs the new content, renames it into place, and syncs the directory.
 pub(crate) fn replace(path: &Path, bytes: &[u8]) -> Result<(), Error> {
     let fresh = path.with_extension("new");
     let mut file = File::create(&fresh).map_err(failed("writing", &fresh))?;
@@ -46,7 +46,7 @@ pub(crate) fn replace(path: &Path, bytes: &[u8]) -> Result<(), Error> {
     path.parent().map_or(Ok(()), sync_directory)
 }
 
-/// At most `max` bytes from `offset`; `None` when there is no such file.
+/// Reads at most `max` bytes from `offset`. Returns `None` if the file does not exist.
 pub(crate) fn read(path: &Path, offset: u64, max: usize) -> Result<Option<Bytes>, Error> {
     let mut file = match File::open(path) {
         Ok(file) => file,
@@ -62,13 +62,13 @@ pub(crate) fn read(path: &Path, offset: u64, max: usize) -> Result<Option<Bytes>
 /// Appends to a file.
 pub(crate) fn append(path: &Path, bytes: &[u8]) -> Result<(), Error> {
     if let Some(parent) = path.parent() {
-        make_folder(parent)?;
+        make_directory(parent)?;
     }
     let mut file = OpenOptions::new().create(true).append(true).open(path).map_err(failed("writing", path))?;
     file.write_all(bytes).map_err(failed("writing", path))
 }
 
-/// The names in a folder in order; none when it is not there.
+/// Returns the sorted names in a directory; empty if it does not exist.
 pub(crate) fn names(path: &Path) -> Result<Vec<String>, Error> {
     let found = match fs::read_dir(path) {
         Ok(found) => found,
@@ -83,7 +83,7 @@ pub(crate) fn names(path: &Path) -> Result<Vec<String>, Error> {
     Ok(names)
 }
 
-/// Removes a file or a folder, there or not.
+/// Removes a file or directory, if it exists.
 pub(crate) fn remove(path: &Path) -> Result<(), Error> {
     let result = if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) };
     match result {

@@ -1,18 +1,18 @@
 //! The engine on RocksDB.
 //!
-//! A log engine has a write-ahead log and one thread that writes it in groups (`queue`). A state engine has no write-ahead log: a
-//! batch goes into the memtable on the caller's thread, and `flush` writes the memtables of all families to files at once. Slow work
-//! (flushes, checkpoints, checksums) runs on the data folder's desk thread, never on a runtime. These are the only threads of the
-//! crate; each is joined when its owner is dropped.
+//! A log engine has a write-ahead log, which one thread writes by group commit (`queue`). A state engine has none: a batch goes into the
+//! memtable on the caller's thread, and `flush` writes the memtables of all families atomically. Slow work (flushes, checkpoints,
+//! checksums) runs on the data directory's I/O thread, never on an async runtime. The crate has no other threads, and each is joined when
+//! its owner is dropped.
 
 mod core;
 mod corruption;
 mod database;
-mod desk;
+mod directory;
 mod files;
-mod folder;
-mod held;
+mod io_thread;
 mod options;
+mod owned_snapshot;
 mod queue;
 mod view;
 mod wal;
@@ -30,12 +30,12 @@ use crate::counters::Counters;
 use crate::engine::{Durability, Engine, EngineView, Family, FileEntry, Kind, Range, Visitor};
 use crate::error::Error;
 use crate::lock::lock;
-use crate::overlay::{Overlay, Seen};
+use crate::overlay::{Lookup, Overlay};
 use crate::pending::{Flushed, Pending};
 use crate::rocks::core::Core;
 use crate::rocks::watermark::Watermark;
 
-pub use crate::rocks::folder::RocksDisk;
+pub use crate::rocks::directory::RocksDisk;
 
 /// A RocksDB database behind the engine trait.
 pub(crate) struct Rocks {
@@ -44,7 +44,7 @@ pub(crate) struct Rocks {
 }
 
 impl Rocks {
-    /// Takes an open database; a writable log gets its thread.
+    /// Wraps an open database, and starts the writer thread of a writable log.
     pub(crate) fn start(core: Core, writable: bool, watermark: Option<Watermark>) -> Result<Self, Error> {
         let core = Arc::new(core);
         if core.kind != Kind::Log || !writable {
@@ -58,11 +58,11 @@ impl Rocks {
         Ok(Self { core, writer: Some(writer) })
     }
 
-    /// What is submitted to a log but not yet in the database, for one family.
+    /// Returns one family's changes that are queued but not yet in the database.
     fn unwritten(&self, family: Family) -> Overlay {
         let mut overlay = Overlay::default();
         for batch in self.core.queue.unwritten() {
-            overlay.lay(&batch, family);
+            overlay.apply(&batch, family);
         }
         overlay
     }
@@ -73,19 +73,19 @@ impl Rocks {
         }
         {
             let mut counters = lock(&self.core.counters);
-            counters.taken(batch.size());
+            counters.record_batch(batch.size());
             counters.writes += 1;
         }
         self.core.guard(self.core.database.write(std::iter::once(batch), &self.core.writing))
     }
 
-    /// Work on the desk thread with this engine.
-    fn at_desk<T: Send + 'static>(&self, work: impl FnOnce(&Core) -> Result<T, Error> + Send + 'static) -> Pending<T> {
+    /// Runs `work` on the I/O thread.
+    fn on_io_thread<T: Send + 'static>(&self, work: impl FnOnce(&Core) -> Result<T, Error> + Send + 'static) -> Pending<T> {
         let (promise, pending) = Pending::promise();
         let core = self.core.clone();
-        self.core.desk.run(Box::new(move || {
+        self.core.io_thread.run(Box::new(move || {
             let result = work(&core);
-            // The database may close with this handle, which must not wait for whoever is woken.
+            // Dropping this handle may close the database, which must happen before the waiter is woken.
             drop(core);
             promise.resolve(result);
         }));
@@ -106,10 +106,10 @@ impl Engine for Rocks {
 
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, Error> {
         if self.core.kind == Kind::Log {
-            match self.unwritten(family).look(key) {
-                Seen::Value(value) => return Ok(Some(value)),
-                Seen::Gone => return Ok(None),
-                Seen::Below => {}
+            match self.unwritten(family).lookup(key) {
+                Lookup::Value(value) => return Ok(Some(value)),
+                Lookup::Deleted => return Ok(None),
+                Lookup::Unchanged => {}
             }
         }
         self.core.database.get(family, key, &self.core.reading)
@@ -123,7 +123,7 @@ impl Engine for Rocks {
 
     fn view(&self) -> Result<Arc<dyn EngineView>, Error> {
         if self.core.kind == Kind::Log {
-            self.core.queue.settle()?;
+            self.core.queue.wait_written()?;
         }
         Ok(Arc::new(view::View::new(self.core.clone())))
     }
@@ -132,32 +132,32 @@ impl Engine for Rocks {
         if self.core.kind == Kind::Log {
             return self.core.queue.submit(Batch::default(), Durability::Synced);
         }
-        self.at_desk(|core| {
+        self.on_io_thread(|core| {
             if let Some(error) = core.broken.get() {
                 return Err(error.clone());
             }
             let started = tokio::time::Instant::now();
             core.guard(core.database.flush(true))?;
-            lock(&core.counters).synced(started.elapsed());
+            lock(&core.counters).record_sync(started.elapsed());
             Ok(())
         })
     }
 
-    fn checkpoint(&self, place: &str) -> Pending<Vec<FileEntry>> {
+    fn checkpoint(&self, location: &str) -> Pending<Vec<FileEntry>> {
         if self.core.kind == Kind::Log
-            && let Err(error) = self.core.queue.settle()
+            && let Err(error) = self.core.queue.wait_written()
         {
             return Pending::ready(Err(error));
         }
-        let target = self.core.root.join(place);
-        self.at_desk(move |core| {
+        let target = self.core.root.join(location);
+        self.on_io_thread(move |core| {
             if let Some(parent) = target.parent() {
-                files::make_folder(parent)?;
+                files::make_directory(parent)?;
             }
             Checkpoint::new(core.database.raw())
                 .and_then(|checkpoint| checkpoint.create_checkpoint(&target))
                 .map_err(|error| core.database.error("writing a checkpoint of", &error))?;
-            files::sync_folder(&target)?;
+            files::sync_all(&target)?;
             files::entries(&target)
         })
     }
@@ -169,8 +169,8 @@ impl Engine for Rocks {
     }
 
     fn compact(&self) -> Pending<()> {
-        self.at_desk(|core| {
-            core.queue.settle()?;
+        self.on_io_thread(|core| {
+            core.queue.wait_written()?;
             core.database.compact()
         })
     }
@@ -183,6 +183,6 @@ impl Engine for Rocks {
 impl Drop for Rocks {
     fn drop(&mut self) {
         self.core.queue.close();
-        desk::join(self.writer.take());
+        io_thread::join(self.writer.take());
     }
 }

@@ -4,7 +4,7 @@ use rocksdb::{BlockBasedOptions, Cache, DBCompressionType, DBRecoveryMode, LogLe
 
 use crate::engine::Kind;
 
-/// Blocks of the state kept in memory, shared by the databases of a process that follow each other after a snapshot install.
+/// The size of the state's block cache, shared by the databases that succeed each other through snapshot installs.
 pub(crate) const STATE_CACHE_BYTES: usize = 128 << 20;
 const LOG_CACHE_BYTES: usize = 8 << 20;
 
@@ -48,7 +48,7 @@ pub(crate) fn family(kind: Kind, cache: &Cache) -> Options {
     let mut table = BlockBasedOptions::default();
     match kind {
         Kind::Log => {
-            // Entries die young: no compression, and a memtable large enough that most are purged before they reach a file.
+            // Entries are short-lived: no compression, and a memtable large enough that most are purged before they reach a file.
             options.set_compression_type(DBCompressionType::None);
             options.set_write_buffer_size(32 << 20);
             options.set_max_write_buffer_number(4);
@@ -56,10 +56,10 @@ pub(crate) fn family(kind: Kind, cache: &Cache) -> Options {
             table.set_block_cache(&Cache::new_lru_cache(LOG_CACHE_BYTES));
         }
         Kind::State => {
-            // Young levels are rewritten soon: only the last one is worth the time of a compression.
+            // Upper levels are rewritten soon, so only the last one is worth compressing.
             options.set_compression_type(DBCompressionType::None);
             options.set_bottommost_compression_type(DBCompressionType::Lz4);
-            // Most look-ups of apply ask whether something new is there already: the filter answers without a walk through the list.
+            // Most lookups during apply are for absent keys, which the filter rules out without searching the memtable.
             options.set_memtable_prefix_bloom_ratio(0.05);
             options.set_memtable_whole_key_filtering(true);
             options.set_write_buffer_size(32 << 20);
@@ -69,8 +69,8 @@ pub(crate) fn family(kind: Kind, cache: &Cache) -> Options {
             options.add_compact_on_deletion_collector_factory(0, 0, 0.3);
             table.set_block_cache(cache);
             table.set_bloom_filter(10.0, false);
-            // Indexes and filters stay in memory as long as their file is open, some 3 bytes for each row. In the cache those of a large file
-            // would fill the shard they fall into, and be read anew for each look-up: 300,000 templates made apply ten times slower.
+            // Indexes and filters (about 3 bytes per row) stay in memory while their file is open. In the block cache, those of a large
+            // file would overflow their shard and be re-read on every lookup: with 300,000 templates, apply was ten times slower.
             table.set_cache_index_and_filter_blocks(false);
         }
     }

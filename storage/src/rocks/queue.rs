@@ -1,11 +1,11 @@
-//! Group commit: many submitters, one thread that writes.
+//! Group commit: many submitters, one writer thread.
 //!
-//! Batches wait in a queue in the order of their submits; the thread takes all that wait, writes them as one with one sync, and answers
-//! all of them. While it syncs the next group gathers, so the group size follows the load by itself and nothing ever lingers. Buffered
-//! batches do not wake the thread: they ride with the next synced one.
+//! Batches queue in submission order. The thread writes all queued batches with one sync and resolves them together. The next group
+//! accumulates during the sync, so the group size adapts to the load without a timer. Buffered batches do not wake the thread; they are
+//! written with the next synced one.
 //!
-//! What is queued is already visible: readers lay it over the database (`Overlay`). A batch leaves the queue only after the database has
-//! it, so a reader that looks at the queue first and at the database second misses nothing.
+//! Queued batches are already visible, because readers overlay them on the database (`Overlay`). A batch leaves the queue only after the
+//! database has it, so a reader that checks the queue first and the database second misses nothing.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -19,14 +19,14 @@ use crate::pending::{Flushed, Pending, Promise};
 use crate::rocks::database::Database;
 use crate::rocks::watermark::Watermark;
 
-/// Bytes that may wait before a submitter is held: only a stalled disk gets there, admission is limited above.
+/// Queued bytes above which submitters block. Only a stalled disk gets there, because callers limit admission.
 const QUEUE_BYTES: usize = 64 << 20;
-/// Bytes of buffered batches that wake the thread although nobody waits for them.
+/// Buffered bytes that wake the thread even without a synced batch.
 const LAZY_BYTES: usize = 1 << 20;
-/// Bytes of one group; a larger one would only delay the first in it.
+/// Maximum bytes per group. A larger group would only delay its first batch.
 const GROUP_BYTES: usize = 8 << 20;
 
-/// The queue and what its thread left behind.
+/// The write queue of a log engine.
 pub(crate) struct Queue {
     state: Mutex<State>,
     work: Condvar,
@@ -59,7 +59,6 @@ struct Group {
 }
 
 impl Queue {
-    /// An empty queue.
     pub(crate) fn new() -> Self {
         Self { state: Mutex::default(), work: Condvar::new(), written: Condvar::new() }
     }
@@ -78,7 +77,7 @@ impl Queue {
         if state.closed {
             return Pending::ready(Err(Error::Closed));
         }
-        state.counters.taken(batch.size());
+        state.counters.record_batch(batch.size());
         state.bytes += batch.size();
         state.submitted += 1;
         let (promise, pending) = match durability {
@@ -105,7 +104,7 @@ impl Queue {
     }
 
     /// Waits until the database has everything submitted before this call.
-    pub(crate) fn settle(&self) -> Result<(), Error> {
+    pub(crate) fn wait_written(&self) -> Result<(), Error> {
         let mut state = lock(&self.state);
         let upto = state.submitted;
         while state.done < upto {
@@ -131,15 +130,15 @@ impl Queue {
         self.written.notify_all();
     }
 
-    /// What was done so far.
+    /// Returns the queue's statistics.
     pub(crate) fn counters(&self) -> Counters {
         let state = lock(&self.state);
         Counters { queued_bytes: u64::try_from(state.bytes).unwrap_or(u64::MAX), ..state.counters }
     }
 
-    /// The thread's life.
+    /// Runs the writer thread until the queue is closed.
     pub(crate) fn serve(&self, database: &Database, watermark: Option<&Watermark>) {
-        let _ends = Ends(self);
+        let _guard = FailOnExit(self);
         let plain = super::options::write(crate::engine::Kind::Log, false);
         let synced = super::options::write(crate::engine::Kind::Log, true);
         while let Some(group) = self.next() {
@@ -157,13 +156,13 @@ impl Queue {
             if group.trim
                 && let Err(error) = database.flush(false)
             {
-                tracing::warn!(%error, "purged log entries could not be flushed away");
+                tracing::warn!(%error, "failed to flush the log after a purge");
             }
         }
     }
 
-    /// Nothing is written any more: all that waits, and all that comes, fails.
-    fn give_up(&self) {
+    /// Fails all queued and future batches.
+    fn fail_all(&self) {
         let mut state = lock(&self.state);
         if !state.closed {
             state.broken.get_or_insert(Error::Closed);
@@ -177,7 +176,7 @@ impl Queue {
         }
     }
 
-    /// The next group, or `None` when the queue is closed and empty. A broken queue is only emptied.
+    /// Waits for the next group. Returns `None` once the queue is closed and empty.
     fn next(&self) -> Option<Group> {
         let mut state = lock(&self.state);
         loop {
@@ -212,10 +211,10 @@ impl Queue {
         let mut count = group.batches.len();
         state.counters.writes += 1;
         if group.sync {
-            state.counters.synced(took);
+            state.counters.record_sync(took);
         }
         if let Err(error) = result {
-            // Nobody may believe in anything behind a failed write, so all that waits fails with it.
+            // No write after a failed one can be trusted, so all queued batches fail with it.
             state.broken.get_or_insert_with(|| error.clone());
             count = state.waiting.len();
         }
@@ -230,12 +229,12 @@ impl Queue {
     }
 }
 
-/// However the thread ends: nobody waits any more for what it cannot write.
-struct Ends<'a>(&'a Queue);
+/// Fails the queue when the writer thread exits or panics, so that no submitter waits forever.
+struct FailOnExit<'a>(&'a Queue);
 
-impl Drop for Ends<'_> {
+impl Drop for FailOnExit<'_> {
     fn drop(&mut self) {
-        self.0.give_up();
+        self.0.fail_all();
     }
 }
 

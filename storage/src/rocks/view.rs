@@ -1,6 +1,6 @@
-//! A point in time of a RocksDB database that owns what it needs.
+//! An owned point-in-time view of a RocksDB database.
 //!
-//! RocksDB's snapshot borrows the database, a view must outlive the call that made it: `self_cell` ties the two together.
+//! A RocksDB snapshot borrows its database, but a view must outlive the call that created it. `self_cell` ties the two together.
 
 use std::sync::Arc;
 
@@ -10,46 +10,46 @@ use rocksdb::{DB, ReadOptions};
 use crate::engine::{EngineView, Family, Range, VisitEach, Visitor};
 use crate::error::Error;
 use crate::rocks::core::Core;
-use crate::rocks::held::Held;
+use crate::rocks::owned_snapshot::OwnedSnapshot;
 
 /// A RocksDB snapshot with its database.
 pub(crate) struct View {
-    held: Held,
+    snapshot: OwnedSnapshot,
     reading: ReadOptions,
 }
 
 impl View {
-    /// The database as it is now.
+    /// Takes a snapshot of the database.
     pub(crate) fn new(core: Arc<Core>) -> Self {
-        let held = Held::new(core, |core| {
+        let snapshot = OwnedSnapshot::new(core, |core| {
             let db: &DB = core.database.raw();
             db.snapshot()
         });
-        let reading = options(&held);
-        Self { held, reading }
+        let reading = options(&snapshot);
+        Self { snapshot, reading }
     }
 }
 
-fn options(held: &Held) -> ReadOptions {
+fn options(snapshot: &OwnedSnapshot) -> ReadOptions {
     let mut options = ReadOptions::default();
-    options.set_snapshot(held.borrow_dependent());
+    options.set_snapshot(snapshot.borrow_dependent());
     options
 }
 
 impl EngineView for View {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, Error> {
-        self.held.borrow_owner().database.get(family, key, &self.reading)
+        self.snapshot.borrow_owner().database.get(family, key, &self.reading)
     }
 
     fn scan(&self, family: Family, range: Range<'_>, visit: &mut Visitor<'_>) -> Result<(), Error> {
-        self.held.borrow_owner().database.scan(family, range, options(&self.held), visit)
+        self.snapshot.borrow_owner().database.scan(family, range, options(&self.snapshot), visit)
     }
 
     fn get_many(&self, family: Family, keys: &[Vec<u8>]) -> Result<Vec<Option<Bytes>>, Error> {
-        self.held.borrow_owner().database.get_many(family, keys, &self.reading)
+        self.snapshot.borrow_owner().database.get_many(family, keys, &self.reading)
     }
 
     fn scan_each(&self, family: Family, prefixes: &[Vec<u8>], visit: &mut VisitEach<'_>) -> Result<(), Error> {
-        self.held.borrow_owner().database.scan_each(family, prefixes, options(&self.held), visit)
+        self.snapshot.borrow_owner().database.scan_each(family, prefixes, options(&self.snapshot), visit)
     }
 }

@@ -1,8 +1,8 @@
 //! Tells a damaged record length from a torn write at the end of a write-ahead log.
 //!
-//! RocksDB drops a record that reaches beyond the end of its file, together with everything behind it, because a power loss leaves such records. A
-//! flipped bit in the length looks the same, and the checksum does not cover the length. But then the checksum fits a shorter payload, which it
-//! never does for a torn record.
+//! RocksDB drops a record that reaches beyond the end of its file, together with everything behind it, because a power loss leaves such
+//! records. A flipped bit in the length looks the same, and the checksum does not cover the length. But then the checksum fits a shorter
+//! payload, which it never does for a torn record.
 
 use std::path::Path;
 

@@ -1,10 +1,11 @@
 //! A record of how far the log was synced, kept outside the log's database.
 //!
-//! RocksDB cannot tell a write-ahead log that lost its end from one that was never longer. This file can: it holds the sequence number of the last
-//! synced write. It is written before that write is acknowledged, but not synced itself, which would double the cost of a write. It is therefore
-//! exact after a crash of the process, and may be lower (never higher) after a power loss.
+//! RocksDB cannot tell a write-ahead log that lost its end from one that was never longer. This file can: it holds the sequence number of
+//! the last synced write. It is written before that write is acknowledged, but not synced itself, which would double the cost of a write.
+//! It is therefore exact after a crash of the process, and may be lower (never higher) after a power loss.
 //!
-//! The file also holds its own inode and creation time. They change when the directory is copied, and a copy may be older than the original.
+//! The file also holds its own inode and creation time. They change when the directory is copied, and a copy may be older than the
+//! original.
 
 use std::fs::{File, OpenOptions};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
@@ -14,7 +15,7 @@ use std::time::UNIX_EPOCH;
 use prost::Message;
 
 use crate::error::Error;
-use crate::places;
+use crate::paths;
 use crate::repair::Repair;
 use crate::rocks::files;
 
@@ -56,7 +57,7 @@ pub(crate) struct Watermark {
 impl Watermark {
     /// Opens the file in a data directory, or creates it empty.
     pub(crate) fn open(root: &Path) -> Result<Self, Error> {
-        let path = root.join(places::WATERMARK);
+        let path = root.join(paths::WATERMARK);
         let file = OpenOptions::new().create(true).truncate(false).write(true).open(&path).map_err(files::failed("opening", &path))?;
         let metadata = file.metadata().map_err(files::failed("reading", &path))?;
         let created = metadata.created().ok().and_then(|time| u64::try_from(time.duration_since(UNIX_EPOCH).ok()?.as_nanos()).ok());
@@ -71,7 +72,7 @@ impl Watermark {
             return Ok(None);
         }
         let (reason, certain) = match Record::from_bytes(&bytes) {
-            None => (format!("the file {} is damaged", places::WATERMARK), false),
+            None => (format!("the file {} is damaged", paths::WATERMARK), false),
             Some(record) if record.sequence > sequence => (
                 format!("the log lost acknowledged writes: it was synced up to sequence {}, and ends at {sequence}", record.sequence),
                 true,

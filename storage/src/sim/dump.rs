@@ -6,12 +6,12 @@ use crate::engine::Family;
 use crate::error::Error;
 use crate::sim::table::{Cell, Rows};
 
-/// Files begin with this; a number follows.
+/// The prefix of the file names; a number follows.
 pub(crate) const FILE: &str = "rows-";
 /// Small, so that a test's snapshot has several files.
 const FILE_BYTES: usize = 16 << 10;
 
-/// The files of a checkpoint, in order.
+/// Serializes rows into the files of a checkpoint.
 pub(crate) fn files(rows: &Rows) -> Result<Vec<(String, Vec<u8>)>, Error> {
     let mut stream = vec![b'S'];
     for family in Family::ALL {
@@ -27,7 +27,7 @@ pub(crate) fn files(rows: &Rows) -> Result<Vec<(String, Vec<u8>)>, Error> {
     Ok(stream.chunks(FILE_BYTES).enumerate().map(|(number, bytes)| (format!("{FILE}{number:06}"), bytes.to_vec())).collect())
 }
 
-/// The rows in the joined files of a checkpoint.
+/// Parses the concatenated files of a checkpoint.
 pub(crate) fn rows(stream: Vec<u8>) -> Result<Rows, Error> {
     let torn = || Error::corrupt("a simulated checkpoint", "it is torn");
     let mut stream = Bytes::from(stream);

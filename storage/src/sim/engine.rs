@@ -13,28 +13,28 @@ use crate::pending::{Flushed, Pending};
 use crate::sim::table::{Rows, Table};
 use crate::sim::{File, World, dump};
 
-/// An engine of one life of the process.
+/// An engine that is valid for one generation of the disk.
 #[derive(Clone)]
 pub(crate) struct SimEngine {
     pub(crate) world: Arc<Mutex<World>>,
-    pub(crate) life: u64,
-    pub(crate) place: String,
+    pub(crate) generation: u64,
+    pub(crate) location: String,
     pub(crate) writable: bool,
 }
 
 impl SimEngine {
     fn enter(&self) -> Result<MutexGuard<'_, World>, Error> {
-        World::enter(&self.world, self.life)
+        World::enter(&self.world, self.generation)
     }
 
     fn with<T>(&self, act: impl FnOnce(&mut Table) -> T) -> Result<T, Error> {
-        self.enter()?.tables.get_mut(&self.place).map(act).ok_or(Error::Closed)
+        self.enter()?.tables.get_mut(&self.location).map(act).ok_or(Error::Closed)
     }
 
-    fn take(&self, batch: Batch) -> Result<(), Error> {
+    fn write(&self, batch: Batch) -> Result<(), Error> {
         let mut world = self.enter()?;
         let fault = if self.writable { world.write_fault() } else { Err(Error::Refused("the database is open for reading only".into())) };
-        let table = world.tables.get_mut(&self.place).ok_or(Error::Closed)?;
+        let table = world.tables.get_mut(&self.location).ok_or(Error::Closed)?;
         if let Some(error) = &table.broken {
             return Err(error.clone());
         }
@@ -46,13 +46,13 @@ impl SimEngine {
         Ok(())
     }
 
-    /// Makes what is submitted so far the disk's, after the delay that the faults want.
-    fn settle(&self) -> Flushed {
+    /// Makes everything submitted so far durable, after the configured delay.
+    fn persist(&self) -> Flushed {
         let begun = || -> Result<_, Error> {
             let mut world = self.enter()?;
             let delay = world.delay();
             let fault = world.flush_fault();
-            let table = world.tables.get_mut(&self.place).ok_or(Error::Closed)?;
+            let table = world.tables.get_mut(&self.location).ok_or(Error::Closed)?;
             if let Some(error) = &table.broken {
                 return Err(error.clone());
             }
@@ -77,8 +77,8 @@ impl SimEngine {
                 if let Some(error) = &table.broken {
                     return Err(error.clone());
                 }
-                table.settle(upto);
-                table.counters.synced(std::time::Duration::ZERO);
+                table.persist(upto);
+                table.counters.record_sync(std::time::Duration::ZERO);
                 Ok(())
             })?
         };
@@ -91,18 +91,18 @@ impl SimEngine {
         }
     }
 
-    fn dump(&self, place: &str) -> Result<Vec<FileEntry>, Error> {
+    fn dump(&self, location: &str) -> Result<Vec<FileEntry>, Error> {
         let mut world = self.enter()?;
         world.write_fault()?;
-        let upto = world.tables.get(&self.place).ok_or(Error::Closed)?.submitted;
-        let table = world.tables.get_mut(&self.place).ok_or(Error::Closed)?;
-        table.settle(upto);
-        let files = dump::files(&table.safe)?;
+        let upto = world.tables.get(&self.location).ok_or(Error::Closed)?.submitted;
+        let table = world.tables.get_mut(&self.location).ok_or(Error::Closed)?;
+        table.persist(upto);
+        let files = dump::files(&table.durable)?;
         let mut entries = Vec::new();
         for (name, bytes) in files {
             let length = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
             entries.push(FileEntry { name: name.clone(), length, crc32c: crc32c::crc32c(&bytes) });
-            world.files.insert(format!("{place}/{name}"), File { now: bytes.clone(), safe: Some(bytes) });
+            world.files.insert(format!("{location}/{name}"), File { now: bytes.clone(), durable: Some(bytes) });
         }
         Ok(entries)
     }
@@ -110,8 +110,8 @@ impl SimEngine {
 
 impl Engine for SimEngine {
     fn submit(&self, batch: Batch, durability: Durability) -> Flushed {
-        match (self.take(batch), durability) {
-            (Ok(()), Durability::Synced) => self.settle(),
+        match (self.write(batch), durability) {
+            (Ok(()), Durability::Synced) => self.persist(),
             (result, _) => Pending::ready(result),
         }
     }
@@ -120,7 +120,7 @@ impl Engine for SimEngine {
         let mut world = self.enter()?;
         world.read_fault()?;
         let rot = world.rot();
-        let table = world.tables.get(&self.place).ok_or(Error::Closed)?;
+        let table = world.tables.get(&self.location).ok_or(Error::Closed)?;
         table.now.family(family).get(key).map(|cell| cell.read(rot)).transpose()
     }
 
@@ -134,20 +134,20 @@ impl Engine for SimEngine {
     }
 
     fn flush(&self) -> Flushed {
-        self.settle()
+        self.persist()
     }
 
-    fn checkpoint(&self, place: &str) -> Pending<Vec<FileEntry>> {
+    fn checkpoint(&self, location: &str) -> Pending<Vec<FileEntry>> {
         let delay = match self.enter() {
             Ok(mut world) => world.delay(),
             Err(error) => return Pending::ready(Err(error)),
         };
-        let (this, place) = (self.clone(), place.to_owned());
+        let (this, location) = (self.clone(), location.to_owned());
         match delay {
-            None => Pending::ready(this.dump(&place)),
+            None => Pending::ready(this.dump(&location)),
             Some(delay) => Pending::timed(async move {
                 tokio::time::sleep(delay).await;
-                this.dump(&place)
+                this.dump(&location)
             }),
         }
     }
@@ -176,7 +176,7 @@ impl EngineView for SimView {
 
     fn scan(&self, family: Family, range: Range<'_>, visit: &mut Visitor<'_>) -> Result<(), Error> {
         self.engine.enter()?.read_fault()?;
-        // The world is entered for each row and left before the visitor runs, who may well read something else.
+        // Lock for each row and unlock before the visitor runs, because the visitor may read too.
         self.rows.scan(family, range, &mut || self.engine.enter().ok().and_then(|mut world| world.rot()), visit)
     }
 }

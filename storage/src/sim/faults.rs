@@ -1,26 +1,26 @@
-//! What a simulated disk may do wrong.
+//! Faults that a simulated disk can inject.
 
 use std::ops::Range;
 use std::time::Duration;
 
 use crate::disk::Space;
 
-/// What a crash leaves of the batches and bytes that were never flushed.
+/// The part of the unflushed data that survives a crash.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum CrashKeeps {
     /// Nothing: the harshest power loss.
     #[default]
     Nothing,
-    /// A random prefix, as a disk does that was writing in the background.
+    /// A random prefix, as when the disk was writing in the background.
     Prefix,
-    /// Everything: the process was killed, the machine lives.
+    /// Everything: the process was killed, but the machine kept running.
     Everything,
 }
 
 /// The faults in force. Probabilities are per call, from 0 to 1.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Faults {
-    /// How long a flush or another file job takes; an empty range is no time at all, and then no clock is needed.
+    /// The duration of a flush or another file job. An empty range means no delay, and then no clock is needed.
     pub delay: Range<Duration>,
     /// A submit or file write fails with an I/O error; sticky for the engine.
     pub write_error: f64,
@@ -30,10 +30,10 @@ pub struct Faults {
     pub read_error: f64,
     /// A row that is read has one flipped bit, which its checksum finds.
     pub rot: f64,
-    /// Every write fails for want of space; sticky for the engine.
+    /// Every write fails with "no space left"; sticky for the engine.
     pub full: bool,
     /// The size that the disk reports; it limits nothing.
     pub space: Option<Space>,
-    /// What a crash leaves.
+    /// The unflushed data that survives a crash.
     pub crash: CrashKeeps,
 }

@@ -1,4 +1,4 @@
-//! One life of a process on a simulated disk: the disk trait.
+//! The disk trait on a simulated disk.
 
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -12,59 +12,59 @@ use crate::sim::engine::SimEngine;
 use crate::sim::table::Table;
 use crate::sim::{File, World, dump};
 
-/// A handle that dies with its life.
+/// One process's access to the disk. Fails after a crash or a later attach.
 pub(crate) struct Handle {
     world: Arc<Mutex<World>>,
-    life: u64,
+    generation: u64,
 }
 
 impl Handle {
-    pub(crate) fn new(world: Arc<Mutex<World>>, life: u64) -> Self {
-        Self { world, life }
+    pub(crate) fn new(world: Arc<Mutex<World>>, generation: u64) -> Self {
+        Self { world, generation }
     }
 
     fn enter(&self) -> Result<MutexGuard<'_, World>, Error> {
-        World::enter(&self.world, self.life)
+        World::enter(&self.world, self.generation)
     }
 }
 
-/// Whether `path` is `folder` or lies in it.
-fn within(path: &str, folder: &str) -> bool {
-    path == folder || path.strip_prefix(folder).is_some_and(|rest| rest.starts_with('/'))
+/// Whether `path` is `directory` or lies in it.
+fn within(path: &str, directory: &str) -> bool {
+    path == directory || path.strip_prefix(directory).is_some_and(|rest| rest.starts_with('/'))
 }
 
-fn problem(what: &str, place: &str) -> Error {
-    Error::Io { what: format!("{what} {place} on the simulated disk").into(), reason: "there is none, or there is one already".into() }
+fn problem(what: &str, location: &str) -> Error {
+    Error::Io { what: format!("{what} {location} on the simulated disk").into(), reason: "it does not exist, or already exists".into() }
 }
 
-/// Loads a checkpoint's files as an engine. Files that a crash could still take are refused: opening them would hide a missing sync.
-fn ingest(world: &World, place: &str) -> Result<Table, Error> {
-    let first = format!("{place}/{}", dump::FILE);
+/// Loads a checkpoint's files as an engine. Rejects unsynced files, because opening them would hide a missing sync.
+fn ingest(world: &World, location: &str) -> Result<Table, Error> {
+    let first = format!("{location}/{}", dump::FILE);
     let files: Vec<&File> = world.files.iter().filter(|(path, _)| path.starts_with(&first)).map(|(_, file)| file).collect();
-    if files.is_empty() || files.iter().any(|file| file.safe.as_ref() != Some(&file.now)) {
-        return Err(problem("opening", place));
+    if files.is_empty() || files.iter().any(|file| file.durable.as_ref() != Some(&file.now)) {
+        return Err(problem("opening", location));
     }
     let stream: Vec<u8> = files.iter().flat_map(|file| file.now.iter().copied()).collect();
     Ok(Table::of(dump::rows(stream)?))
 }
 
 impl Disk for Handle {
-    fn engine(&self, place: &str, _kind: Kind, open: Open) -> Result<Arc<dyn Engine>, Error> {
+    fn engine(&self, location: &str, _kind: Kind, open: Open) -> Result<Arc<dyn Engine>, Error> {
         let mut world = self.enter()?;
-        let exists = world.tables.contains_key(place);
+        let exists = world.tables.contains_key(location);
         match open {
-            Open::Create if exists => return Err(problem("creating", place)),
+            Open::Create if exists => return Err(problem("creating", location)),
             Open::Create => {
-                world.tables.insert(place.to_owned(), Table::default());
+                world.tables.insert(location.to_owned(), Table::default());
             }
             Open::Existing | Open::ReadOnly if exists => {}
             Open::Existing | Open::ReadOnly => {
-                let table = ingest(&world, place)?;
-                world.tables.insert(place.to_owned(), table);
+                let table = ingest(&world, location)?;
+                world.tables.insert(location.to_owned(), table);
             }
         }
         let writable = open != Open::ReadOnly;
-        Ok(Arc::new(SimEngine { world: self.world.clone(), life: self.life, place: place.to_owned(), writable }))
+        Ok(Arc::new(SimEngine { world: self.world.clone(), generation: self.generation, location: location.to_owned(), writable }))
     }
 
     fn read(&self, path: &str, offset: u64, max: usize) -> Result<Option<Bytes>, Error> {
@@ -83,13 +83,13 @@ impl Disk for Handle {
         Ok(())
     }
 
-    fn sync(&self, folder: &str) -> Result<(), Error> {
+    fn sync(&self, directory: &str) -> Result<(), Error> {
         let mut world = self.enter()?;
         if let Some(error) = world.flush_fault() {
             return Err(error);
         }
-        for (_, file) in world.files.iter_mut().filter(|(path, _)| within(path, folder)) {
-            file.safe = Some(file.now.clone());
+        for (_, file) in world.files.iter_mut().filter(|(path, _)| within(path, directory)) {
+            file.durable = Some(file.now.clone());
         }
         Ok(())
     }
@@ -97,17 +97,17 @@ impl Disk for Handle {
     fn replace(&self, path: &str, bytes: &[u8]) -> Result<(), Error> {
         let mut world = self.enter()?;
         world.write_fault()?;
-        world.files.insert(path.to_owned(), File { now: bytes.to_vec(), safe: Some(bytes.to_vec()) });
+        world.files.insert(path.to_owned(), File { now: bytes.to_vec(), durable: Some(bytes.to_vec()) });
         Ok(())
     }
 
-    fn list(&self, folder: &str) -> Result<Vec<String>, Error> {
+    fn list(&self, directory: &str) -> Result<Vec<String>, Error> {
         let world = self.enter()?;
-        let prefix = if folder.is_empty() { String::new() } else { format!("{folder}/") };
+        let prefix = if directory.is_empty() { String::new() } else { format!("{directory}/") };
         let inside = |path: &String| Some(path.strip_prefix(&prefix)?.split('/').next()?.to_owned());
         let mut names: Vec<String> = world.files.keys().chain(world.tables.keys()).filter_map(inside).collect();
-        if world.tables.contains_key(folder) {
-            // An engine has files of its own, whatever they are called.
+        if world.tables.contains_key(directory) {
+            // Stands in for the engine's own files.
             names.push("CURRENT".to_owned());
         }
         names.sort();
@@ -120,8 +120,8 @@ impl Disk for Handle {
         world.write_fault()?;
         let moved = |path: &String| path.strip_prefix(from).map(|rest| format!("{to}{rest}"));
         let paths: Vec<String> = world.files.keys().filter(|path| within(path, from)).cloned().collect();
-        let places: Vec<String> = world.tables.keys().filter(|path| within(path, from)).cloned().collect();
-        if paths.is_empty() && places.is_empty() {
+        let engines: Vec<String> = world.tables.keys().filter(|path| within(path, from)).cloned().collect();
+        if paths.is_empty() && engines.is_empty() {
             return Err(problem("renaming", from));
         }
         for path in paths {
@@ -129,9 +129,9 @@ impl Disk for Handle {
                 world.files.insert(path, file);
             }
         }
-        for place in places {
-            if let (Some(table), Some(place)) = (world.tables.remove(&place), moved(&place)) {
-                world.tables.insert(place, table);
+        for location in engines {
+            if let (Some(table), Some(location)) = (world.tables.remove(&location), moved(&location)) {
+                world.tables.insert(location, table);
             }
         }
         Ok(())
@@ -140,7 +140,7 @@ impl Disk for Handle {
     fn remove(&self, path: &str) -> Result<(), Error> {
         let mut world = self.enter()?;
         world.files.retain(|file, _| !within(file, path));
-        world.tables.retain(|place, _| !within(place, path));
+        world.tables.retain(|location, _| !within(location, path));
         Ok(())
     }
 

@@ -1,14 +1,13 @@
-//! A disk in memory that crashes, lies and rots by a seed.
+//! An in-memory disk with deterministic crashes, I/O errors and bit rot.
 //!
-//! It keeps every engine and file twice: as everybody sees it and as the disk has it. A submitted batch is seen at once and is the disk's
-//! only when its flush is done; a crash takes what is not the disk's, or leaves a random prefix of it. Given one seed and one sequence of
-//! calls it always does the same, so a failing simulation can be run again. There are no threads and no tasks: a flush is a future that
-//! sleeps on `tokio::time` and then marks the batches.
+//! Every engine and file has a visible and a durable copy. A submitted batch is visible immediately, and durable once its flush completes.
+//! A crash discards the rest, or keeps a random prefix of it. The same seed and calls always give the same behavior, so failures can be
+//! replayed. There are no threads or tasks: a flush is a future that sleeps on `tokio::time` and then marks the batches as durable.
 //!
-//! A handle ([`SimDisk::attach`]) stands for one life of a process. After a crash, or when the next life attaches, every call on the old
-//! handles answers [`Error::Closed`]: a dead process writes nothing.
+//! A handle ([`SimDisk::attach`]) represents one run of a process. After a crash or the next attach, calls on older handles return
+//! [`Error::Closed`].
 //!
-//! Absent: torn batches (the engine promises atomic ones, RocksDB's own tests are for that) and wrong data with a right checksum.
+//! Not simulated: torn batches (RocksDB's own tests cover atomicity) and wrong data with a valid checksum.
 
 mod dump;
 mod engine;
@@ -38,7 +37,7 @@ pub struct SimDisk {
     world: Arc<Mutex<World>>,
 }
 
-/// The content of a disk at some time, to put back later: a restored backup, a reverted virtual machine.
+/// A copy of a disk's content, to simulate a restored backup or a reverted virtual machine.
 #[derive(Clone)]
 pub struct Image {
     tables: BTreeMap<String, Table>,
@@ -46,29 +45,29 @@ pub struct Image {
 }
 
 pub(crate) struct World {
-    chance: ChaCha8Rng,
+    rng: ChaCha8Rng,
     pub(crate) faults: Faults,
-    life: u64,
+    generation: u64,
     pub(crate) tables: BTreeMap<String, Table>,
     pub(crate) files: BTreeMap<String, File>,
 }
 
-/// A plain file: as seen, and as the disk has it.
+/// A plain file's visible and durable content.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct File {
     pub(crate) now: Vec<u8>,
-    pub(crate) safe: Option<Vec<u8>>,
+    pub(crate) durable: Option<Vec<u8>>,
 }
 
 impl SimDisk {
-    /// An empty disk without faults.
+    /// Creates an empty disk without faults.
     pub fn new(seed: u64) -> Self {
-        let chance = ChaCha8Rng::seed_from_u64(seed);
-        let world = World { chance, faults: Faults::default(), life: 0, tables: BTreeMap::new(), files: BTreeMap::new() };
+        let rng = ChaCha8Rng::seed_from_u64(seed);
+        let world = World { rng, faults: Faults::default(), generation: 0, tables: BTreeMap::new(), files: BTreeMap::new() };
         Self { world: Arc::new(Mutex::new(world)) }
     }
 
-    /// Sets the faults for all that comes; what is broken already stays broken until the next life.
+    /// Sets the faults for future calls. A failed engine stays failed until the next attach.
     pub fn set_faults(&self, faults: Faults) {
         lock(&self.world).faults = faults;
     }
@@ -78,86 +77,86 @@ impl SimDisk {
         lock(&self.world).faults.clone()
     }
 
-    /// A new life of the process on this disk. Without a crash before it, nothing is lost: the machine lived on.
+    /// Returns a handle for a new run of the process. Nothing is lost unless the disk has crashed.
     pub fn attach(&self) -> Arc<dyn Disk> {
         let mut world = lock(&self.world);
-        world.life += 1;
+        world.generation += 1;
         for table in world.tables.values_mut() {
             table.broken = None;
             table.busy_until = None;
         }
-        let life = world.life;
+        let generation = world.generation;
         drop(world);
-        Arc::new(Handle::new(self.world.clone(), life))
+        Arc::new(Handle::new(self.world.clone(), generation))
     }
 
-    /// Power loss: what was not flushed is lost, as far as the faults in force say, and all handles are dead.
+    /// Simulates a power loss: drops unflushed data according to [`Faults::crash`], and invalidates all handles.
     pub fn crash(&self) {
         let mut world = lock(&self.world);
-        world.life += 1;
+        world.generation += 1;
         let world = &mut *world;
         for table in world.tables.values_mut() {
             let waiting = table.waiting.len();
-            table.crash(kept(&mut world.chance, world.faults.crash, waiting));
+            table.crash(kept(&mut world.rng, world.faults.crash, waiting));
         }
         world.files.retain(|_, file| {
-            let safe = file.safe.clone().unwrap_or_default();
-            let extra = file.now.strip_prefix(safe.as_slice()).map(<[u8]>::to_vec).unwrap_or_default();
-            let keep = kept(&mut world.chance, world.faults.crash, extra.len());
-            let exists = file.safe.is_some() || keep > 0;
-            file.now = safe;
+            let durable = file.durable.clone().unwrap_or_default();
+            let extra = file.now.strip_prefix(durable.as_slice()).map(<[u8]>::to_vec).unwrap_or_default();
+            let keep = kept(&mut world.rng, world.faults.crash, extra.len());
+            let exists = file.durable.is_some() || keep > 0;
+            file.now = durable;
             file.now.extend(extra.into_iter().take(keep));
-            file.safe = Some(file.now.clone());
+            file.durable = Some(file.now.clone());
             exists
         });
     }
 
-    /// What the disk holds now, without what is not flushed.
+    /// Copies the durable content.
     pub fn image(&self) -> Image {
         let world = lock(&self.world);
-        let tables = world.tables.iter().map(|(place, table)| (place.clone(), Table::of(table.safe.clone())));
+        let tables = world.tables.iter().map(|(location, table)| (location.clone(), Table::of(table.durable.clone())));
         let files = world.files.iter().filter_map(|(path, file)| {
-            let safe = file.safe.clone()?;
-            Some((path.clone(), File { now: safe.clone(), safe: Some(safe) }))
+            let durable = file.durable.clone()?;
+            Some((path.clone(), File { now: durable.clone(), durable: Some(durable) }))
         });
         Image { tables: tables.collect(), files: files.collect() }
     }
 
-    /// Puts an older content back: the disk was rolled back. All handles are dead.
+    /// Rolls the disk back to `image`, and invalidates all handles.
     pub fn restore(&self, image: &Image) {
         let mut world = lock(&self.world);
-        world.life += 1;
+        world.generation += 1;
         world.tables = image.tables.clone();
         world.files = image.files.clone();
     }
 
-    /// Flips one bit of a row for good, seen and flushed. Whether there was such a row.
-    pub fn rot(&self, place: &str, family: Family, key: &[u8]) -> bool {
+    /// Permanently flips one bit of a row, in both copies. Returns whether the row exists.
+    pub fn rot(&self, location: &str, family: Family, key: &[u8]) -> bool {
         let mut world = lock(&self.world);
-        let bit = world.chance.random();
-        let Some(table) = world.tables.get_mut(place) else { return false };
-        if let Some(cell) = table.safe.family_mut(family).get_mut(key) {
-            cell.spoil(bit);
+        let bit = world.rng.random();
+        let Some(table) = world.tables.get_mut(location) else { return false };
+        if let Some(cell) = table.durable.family_mut(family).get_mut(key) {
+            cell.corrupt(bit);
         }
         let seen = Arc::make_mut(&mut table.now).family_mut(family).get_mut(key);
-        seen.map(|cell| cell.spoil(bit)).is_some()
+        seen.map(|cell| cell.corrupt(bit)).is_some()
     }
 
-    /// Flips one bit of a file for good. Whether there was such a file with anything in it.
+    /// Permanently flips one bit of a file. Returns whether the file exists and is not empty.
     pub fn rot_file(&self, path: &str) -> bool {
         let mut world = lock(&self.world);
-        let place: usize = world.chance.random_range(0..usize::MAX);
+        let position: usize = world.rng.random_range(0..usize::MAX);
         let Some(file) = world.files.get_mut(path).filter(|file| !file.now.is_empty()) else { return false };
-        for bytes in [Some(&mut file.now), file.safe.as_mut()].into_iter().flatten() {
-            let place = place % bytes.len().max(1);
-            if let Some(byte) = bytes.get_mut(place) {
+        for bytes in [Some(&mut file.now), file.durable.as_mut()].into_iter().flatten() {
+            let position = position % bytes.len().max(1);
+            if let Some(byte) = bytes.get_mut(position) {
                 *byte ^= 1;
             }
         }
         true
     }
 
-    /// Batches that a crash could take, in all engines.
+    /// Returns the number of batches that a crash could lose, across all engines.
     pub fn unflushed(&self) -> usize {
         lock(&self.world).tables.values().map(|table| table.waiting.len()).sum()
     }
@@ -171,26 +170,26 @@ impl SimDisk {
     }
 }
 
-fn kept(chance: &mut ChaCha8Rng, keeps: CrashKeeps, of: usize) -> usize {
+fn kept(rng: &mut ChaCha8Rng, keeps: CrashKeeps, of: usize) -> usize {
     match keeps {
         CrashKeeps::Nothing => 0,
-        CrashKeeps::Prefix => chance.random_range(0..=of),
+        CrashKeeps::Prefix => rng.random_range(0..=of),
         CrashKeeps::Everything => of,
     }
 }
 
 impl World {
-    /// Enters the world for one life.
-    pub(crate) fn enter(world: &Mutex<Self>, life: u64) -> Result<MutexGuard<'_, Self>, Error> {
+    /// Locks the disk. Fails if `generation` is outdated.
+    pub(crate) fn enter(world: &Mutex<Self>, generation: u64) -> Result<MutexGuard<'_, Self>, Error> {
         let entered = lock(world);
-        if entered.life == life { Ok(entered) } else { Err(Error::Closed) }
+        if entered.generation == generation { Ok(entered) } else { Err(Error::Closed) }
     }
 
     fn happens(&mut self, probability: f64) -> bool {
-        probability > 0.0 && self.chance.random_bool(probability.min(1.0))
+        probability > 0.0 && self.rng.random_bool(probability.min(1.0))
     }
 
-    /// A failed write, if the faults want one.
+    /// Decides whether to inject a write error.
     pub(crate) fn write_fault(&mut self) -> Result<(), Error> {
         if self.faults.full {
             return Err(Error::NoSpace { what: "writing to the simulated disk".into() });
@@ -199,28 +198,28 @@ impl World {
         if self.happens(probability) { Err(broken("writing to")) } else { Ok(()) }
     }
 
-    /// A failed flush, if the faults want one.
+    /// Decides whether to inject a flush error.
     pub(crate) fn flush_fault(&mut self) -> Option<Error> {
         let probability = self.faults.flush_error;
         self.happens(probability).then(|| broken("flushing"))
     }
 
-    /// A failed read, if the faults want one.
+    /// Decides whether to inject a read error.
     pub(crate) fn read_fault(&mut self) -> Result<(), Error> {
         let probability = self.faults.read_error;
         if self.happens(probability) { Err(broken("reading")) } else { Ok(()) }
     }
 
-    /// A bit to flip in the row being read, if the faults want it.
+    /// Decides whether to flip a bit in the row being read, and which.
     pub(crate) fn rot(&mut self) -> Option<u32> {
         let probability = self.faults.rot;
-        self.happens(probability).then(|| self.chance.random())
+        self.happens(probability).then(|| self.rng.random())
     }
 
-    /// How long the next job takes; `None` is no time at all.
+    /// Returns the duration of the next job, or `None` for no delay.
     pub(crate) fn delay(&mut self) -> Option<Duration> {
         let (low, high) = (self.faults.delay.start, self.faults.delay.end);
-        (low < high).then(|| self.chance.random_range(low..high))
+        (low < high).then(|| self.rng.random_range(low..high))
     }
 }
 

@@ -1,4 +1,4 @@
-//! One simulated engine: rows as everybody sees them, rows as the disk has them, and the batches between.
+//! The data of one simulated engine: visible rows, durable rows, and the batches in between.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -24,7 +24,7 @@ impl Cell {
         Self { value: Bytes::copy_from_slice(value), crc: crc32c::crc32c(value) }
     }
 
-    /// The value, if it is what was written; `rot` flips a bit on the way.
+    /// Returns the value if its checksum matches. `rot` flips a bit first.
     pub(crate) fn read(&self, rot: Option<u32>) -> Result<Bytes, Error> {
         let value = rot.map_or_else(|| self.value.clone(), |bit| flip(&self.value, bit));
         if crc32c::crc32c(&value) == self.crc && (rot.is_none() || !self.value.is_empty()) {
@@ -33,8 +33,8 @@ impl Cell {
         Err(Error::corrupt("a row of the simulated disk", "its checksum does not match"))
     }
 
-    /// Flips a bit for good.
-    pub(crate) fn spoil(&mut self, bit: u32) {
+    /// Flips a bit permanently.
+    pub(crate) fn corrupt(&mut self, bit: u32) {
         self.value = flip(&self.value, bit);
         if self.value.is_empty() {
             self.crc = !self.crc;
@@ -45,8 +45,8 @@ impl Cell {
 fn flip(value: &Bytes, bit: u32) -> Bytes {
     let mut bytes = value.to_vec();
     let count = u32::try_from(bytes.len()).unwrap_or(u32::MAX).max(1);
-    let place = usize::try_from(bit / 8 % count).unwrap_or(0);
-    if let Some(byte) = bytes.get_mut(place) {
+    let position = usize::try_from(bit / 8 % count).unwrap_or(0);
+    if let Some(byte) = bytes.get_mut(position) {
         *byte ^= 1 << (bit % 8);
     }
     bytes.into()
@@ -119,50 +119,50 @@ impl Rows {
 /// One engine.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Table {
-    /// What everybody sees; shared with views, copied when written while one lives.
+    /// The visible rows. Shared with views, and copied on write.
     pub(crate) now: Arc<Rows>,
-    /// What the disk has.
-    pub(crate) safe: Rows,
-    /// Batches that the disk does not have, oldest first.
+    /// The durable rows.
+    pub(crate) durable: Rows,
+    /// Batches that are not durable yet, oldest first.
     pub(crate) waiting: VecDeque<Batch>,
     /// Batches ever submitted.
     pub(crate) submitted: u64,
     pub(crate) broken: Option<Error>,
     pub(crate) counters: Counters,
-    /// When the last flush under way will be done: later ones are never done earlier.
+    /// The completion time of the last flush in progress. Later flushes never complete earlier.
     pub(crate) busy_until: Option<Instant>,
 }
 
 impl Table {
-    /// An engine whose rows are all on the disk.
+    /// Creates an engine whose rows are all durable.
     pub(crate) fn of(rows: Rows) -> Self {
-        Self { now: Arc::new(rows.clone()), safe: rows, ..Self::default() }
+        Self { now: Arc::new(rows.clone()), durable: rows, ..Self::default() }
     }
 
-    /// Takes a batch.
+    /// Makes a batch visible.
     pub(crate) fn submit(&mut self, batch: Batch) {
-        self.counters.taken(batch.size());
+        self.counters.record_batch(batch.size());
         self.counters.writes += 1;
         Arc::make_mut(&mut self.now).apply(&batch);
         self.waiting.push_back(batch);
         self.submitted += 1;
     }
 
-    /// Brings everything up to batch number `upto` to the disk.
-    pub(crate) fn settle(&mut self, upto: u64) {
-        let unsettled = self.submitted.saturating_sub(upto);
-        while u64::try_from(self.waiting.len()).is_ok_and(|waiting| waiting > unsettled) {
+    /// Makes the first `upto` submitted batches durable.
+    pub(crate) fn persist(&mut self, upto: u64) {
+        let later = self.submitted.saturating_sub(upto);
+        while u64::try_from(self.waiting.len()).is_ok_and(|waiting| waiting > later) {
             if let Some(batch) = self.waiting.pop_front() {
-                self.safe.apply(&batch);
+                self.durable.apply(&batch);
             }
         }
     }
 
-    /// Loses all but the first `keep` of the batches that the disk does not have.
+    /// Discards all but the first `keep` unflushed batches.
     pub(crate) fn crash(&mut self, keep: usize) {
         for batch in self.waiting.drain(..).take(keep) {
-            self.safe.apply(&batch);
+            self.durable.apply(&batch);
         }
-        *self = Self::of(std::mem::take(&mut self.safe));
+        *self = Self::of(std::mem::take(&mut self.durable));
     }
 }

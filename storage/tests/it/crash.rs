@@ -8,7 +8,7 @@ use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use storage::{CrashKeeps, Faults, SimDisk, Store};
 
-use crate::rig::{CLUSTER, apply, create, entries, entry, mark, open};
+use crate::fixture::{CLUSTER, apply, create, entries, entry, mark, open};
 
 #[tokio::test(start_paused = true)]
 async fn an_append_that_was_not_acknowledged_is_lost() {
@@ -45,9 +45,9 @@ async fn an_unflushed_state_goes_back_to_its_last_flush() {
     assert_eq!(store.log.last_index(), 20, "the rest is replayed from the log");
 }
 
-/// What a client was told, to be compared with what a crash left.
+/// The acknowledged writes, to be compared with the data after a crash.
 #[derive(Default)]
-struct Told {
+struct Acknowledged {
     last: u64,
     vote: u64,
     purged: u64,
@@ -55,17 +55,17 @@ struct Told {
     incarnation: u64,
 }
 
-/// One member's life between two crashes: appends, votes, applies, flushes, snapshots, purges, truncations, in a random order.
-async fn live(store: &Store, chance: &mut ChaCha8Rng, told: &mut Told, keep_from: &mut u64) {
-    for _ in 0..chance.random_range(5..60) {
+/// One run between two crashes: appends, votes, applies, flushes, snapshots, purges and truncations in a random order.
+async fn live(store: &Store, rng: &mut ChaCha8Rng, told: &mut Acknowledged, keep_from: &mut u64) {
+    for _ in 0..rng.random_range(5..60) {
         let (log, state) = (&store.log, &store.state);
         let applied = state.applied().map_or(0, |mark| mark.index);
-        match chance.random_range(0..100) {
+        match rng.random_range(0..100) {
             0..40 => {
                 let next = log.last_index() + 1;
-                let last = next + chance.random_range(0..8);
+                let last = next + rng.random_range(0..8);
                 let flushed = log.append(entries(next..=last));
-                if chance.random_bool(0.7) {
+                if rng.random_bool(0.7) {
                     flushed.await.unwrap();
                     told.last = last;
                 }
@@ -112,7 +112,7 @@ async fn live(store: &Store, chance: &mut ChaCha8Rng, told: &mut Told, keep_from
 }
 
 /// After a crash everything acknowledged is there, the state is the exact state of its index, and the parts fit together.
-fn check(store: &Store, told: &Told) {
+fn check(store: &Store, told: &Acknowledged) {
     let applied = store.state.applied().map_or(0, |mark| mark.index);
     let purged = store.log.purged().map_or(0, |mark| mark.index);
     assert_eq!(store.identity().incarnation, told.incarnation + 1);
@@ -133,24 +133,24 @@ fn check(store: &Store, told: &Told) {
 }
 
 async fn lives(seed: u64) -> String {
-    let mut chance = ChaCha8Rng::seed_from_u64(seed);
+    let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let disk = SimDisk::new(seed);
-    let mut told = Told::default();
+    let mut told = Acknowledged::default();
     let mut keep_from = 1;
     drop(Store::create(disk.attach(), CLUSTER, 3).await.unwrap());
     told.incarnation = 1;
     let mut trace = String::new();
     for _ in 0..6 {
-        let crash = [CrashKeeps::Nothing, CrashKeeps::Prefix, CrashKeeps::Everything][chance.random_range(0..3)];
-        let slow = Duration::from_millis(chance.random_range(0..20));
+        let crash = [CrashKeeps::Nothing, CrashKeeps::Prefix, CrashKeeps::Everything][rng.random_range(0..3)];
+        let slow = Duration::from_millis(rng.random_range(0..20));
         disk.set_faults(Faults { delay: Duration::ZERO..slow, crash, ..Faults::default() });
         let store = open(disk.attach());
         check(&store, &told);
         told.incarnation = store.identity().incarnation;
-        // What a crash kept beyond the promise is part of the log from now on.
+        // Unacknowledged entries that survived the crash are part of the log from now on.
         told.last = store.log.last_index();
-        live(&store, &mut chance, &mut told, &mut keep_from).await;
-        if chance.random_bool(0.2) {
+        live(&store, &mut rng, &mut told, &mut keep_from).await;
+        if rng.random_bool(0.2) {
             store.flush().await.unwrap();
             told.last = store.log.last_index();
         }

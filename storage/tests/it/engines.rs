@@ -8,9 +8,10 @@ use model::Visit;
 use proptest::prelude::*;
 use storage::disk::Open;
 use storage::engine::Range;
-use storage::{Batch, Disk, Durability, Engine, Error, Family, Faults, Kind, SimDisk, conformance};
+use storage::{Batch, Disk, Durability, Engine, Error, Family, Faults, Kind, SimDisk};
 
-use crate::rig::{Real, Simulated, files_below};
+use crate::conformance;
+use crate::fixture::{Real, Simulated, files_below};
 
 #[tokio::test]
 async fn rocksdb_conforms() {
@@ -176,8 +177,8 @@ async fn many_writers_share_syncs() {
 
 #[tokio::test]
 async fn a_view_outlives_its_engine() {
-    let folder = Real::new();
-    for disk in [folder.disk(), SimDisk::new(1).attach()] {
+    let directory = Real::new();
+    for disk in [directory.disk(), SimDisk::new(1).attach()] {
         let engine = disk.engine("e", Kind::State, Open::Create).unwrap();
         engine.submit(one(b"a"), Durability::Buffered).await.unwrap();
         let view = engine.view().unwrap();

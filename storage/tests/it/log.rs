@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use storage::disk::Open;
 use storage::{Batch, Durability, Error, Family, Kind, Log, SimDisk};
 
-use crate::rig::{Real, create, entries, entry, mark, on_both, open};
+use crate::fixture::{Real, create, entries, entry, mark, on_both, open};
 
 #[tokio::test]
 async fn it_keeps_entries_votes_and_marks() {
@@ -37,7 +37,7 @@ async fn it_keeps_entries_votes_and_marks() {
     .await;
 }
 
-/// A thread that broke must not look like a disk that is slow.
+/// A panicked writer thread must not look like a slow disk.
 #[tokio::test]
 async fn after_a_panic_on_its_thread_every_write_fails() {
     let real = Real::new();
@@ -182,9 +182,9 @@ async fn damage_is_found_at_opening() {
             engine.submit(batch, Durability::Synced).await.unwrap();
         };
         change(&|batch| batch.delete(Family::Rows, &5_u64.to_be_bytes())).await;
-        assert_eq!(crate::rig::refused(live()), Error::Hole { missing: 5 });
+        assert_eq!(crate::fixture::refused(live()), Error::Hole { missing: 5 });
         change(&|batch| batch.delete_range(Family::Rows, &0_u64.to_be_bytes(), &6_u64.to_be_bytes())).await;
-        assert_eq!(crate::rig::refused(live()), Error::Hole { missing: 1 });
+        assert_eq!(crate::fixture::refused(live()), Error::Hole { missing: 1 });
         change(&|batch| {
             for (index, entry) in entries(1..=5) {
                 batch.put(Family::Rows, &index.to_be_bytes(), &entry);
@@ -194,13 +194,13 @@ async fn damage_is_found_at_opening() {
         drop(open(live()));
         // A tail that is lost behind the committed mark was acknowledged.
         change(&|batch| batch.delete_range(Family::Rows, &8_u64.to_be_bytes(), &99_u64.to_be_bytes())).await;
-        let error = crate::rig::refused(live());
+        let error = crate::fixture::refused(live());
         assert!(matches!(error, Error::Damaged { .. }), "{error}");
         assert!(error.to_string().contains("entries up to 9 were acknowledged"), "{error}");
         change(&|batch| batch.put(Family::Rows, b"odd", b"")).await;
-        assert!(matches!(crate::rig::refused(live()), Error::Corrupt { .. }));
+        assert!(matches!(crate::fixture::refused(live()), Error::Corrupt { .. }));
         change(&|batch| batch.put(Family::Meta, b"format", &9_u32.to_be_bytes())).await;
-        assert!(matches!(crate::rig::refused(live()), Error::Newer { found: 9, newest: 1, .. }));
+        assert!(matches!(crate::fixture::refused(live()), Error::Newer { found: 9, newest: 1, .. }));
     })
     .await;
 }

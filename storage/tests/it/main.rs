@@ -1,11 +1,12 @@
 //! Storage as a whole: both disks against one suite, log, state, snapshots, identity, and what crashes leave.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
+mod conformance;
 mod crash;
+mod directory;
 mod engines;
-mod folder;
+mod fixture;
 mod log;
 mod repair;
-mod rig;
 mod snapshot;
 mod state;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use model::{Tables, View};
 use storage::{Error, Repair};
 
-use crate::rig::{Real, create, entries, files_below, mark, open, refused};
+use crate::fixture::{Real, create, entries, files_below, mark, open, refused};
 
 fn file_ending(directory: &Path, extension: &str) -> PathBuf {
     let files = files_below(directory).into_iter().filter(|path| path.extension().is_some_and(|found| found == extension));
@@ -39,7 +39,7 @@ fn forget_watermark(real: &Real) {
 
 fn reopened(real: &Real) -> (u64, Option<Repair>) {
     let store = open(real.disk());
-    (store.log.last_index(), store.folder.repair().unwrap())
+    (store.log.last_index(), store.directory.repair().unwrap())
 }
 
 #[tokio::test]
@@ -70,7 +70,7 @@ async fn a_shortened_log_stays_marked_until_it_is_repaired() {
         let (last, repair) = reopened(&real);
         assert!(last == 7 && repair.is_some_and(|repair| repair.certain && repair.reason.contains("lost acknowledged writes")));
     }
-    open(real.disk()).folder.finish_repair().unwrap();
+    open(real.disk()).directory.finish_repair().unwrap();
     assert_eq!(reopened(&real), (7, None));
 }
 
@@ -100,9 +100,9 @@ async fn rotten() -> Real {
 async fn a_checksum_mismatch_is_reported_and_refuses_the_next_start() {
     let real = rotten().await;
     let store = open(real.disk());
-    assert_eq!(store.folder.disk().corruption(), None);
+    assert_eq!(store.directory.disk().corruption(), None);
     assert!((0..100).any(|row| store.state.view().unwrap().get(&[row]).is_err()));
-    assert!(matches!(store.folder.disk().corruption(), Some(Error::Corrupt { .. })));
+    assert!(matches!(store.directory.disk().corruption(), Some(Error::Corrupt { .. })));
     drop(store);
     assert!(matches!(refused(real.disk()), Error::Corrupt { .. }));
 }
@@ -118,5 +118,5 @@ async fn a_snapshot_of_a_damaged_state_is_refused_by_its_receiver() {
         incoming.write(&file, offset, chunk).await.unwrap();
     }
     assert!(incoming.finish().await.err().unwrap().to_string().contains("damaged on the sender's disk"));
-    assert_eq!(receiver.folder.disk().corruption(), None);
+    assert_eq!(receiver.directory.disk().corruption(), None);
 }

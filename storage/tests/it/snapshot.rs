@@ -6,7 +6,7 @@ use bytes::Bytes;
 use model::View;
 use storage::{Disk, Error, Expect, FileEntry, Listing, Received, SimDisk, Snapshot, Store};
 
-use crate::rig::{CLUSTER, Real, apply, create, entries, mark, on_both, open};
+use crate::fixture::{CLUSTER, Real, apply, create, entries, mark, on_both, open};
 
 /// Carries a snapshot from one store to another in small chunks.
 async fn carry(from: &Store, snapshot: &Snapshot, to: &Store) -> Received {
@@ -153,9 +153,9 @@ async fn wrong_chunks_are_refused() {
         assert!(error.to_string().contains(why), "{error}");
         assert!(!error.is_fatal());
     };
-    refused(&first.name, 5, good.slice(5..), "is due").await;
-    refused(&snapshot.listing().files[1].name, 0, good.slice(..9), "is due").await;
-    refused("../../evil", 0, good.clone(), "is due").await;
+    refused(&first.name, 5, good.slice(5..), ", expected ").await;
+    refused(&snapshot.listing().files[1].name, 0, good.slice(..9), ", expected ").await;
+    refused("../../evil", 0, good.clone(), ", expected ").await;
     let longer = [&good[..], b"x"].concat();
     refused(&first.name, 0, longer.into(), "longer than announced").await;
     let mut flipped = good.to_vec();
@@ -253,7 +253,7 @@ async fn a_state_behind_the_purged_log_is_refused() {
         store.log.purge_to(mark(5)).await.unwrap();
         drop(store);
         let error = Store::open(live(), Expect::default()).err().unwrap();
-        assert!(error.to_string().contains("the state ends at entry 0, but the log begins behind entry 5"), "{error}");
+        assert!(error.to_string().contains("the state ends at entry 0, but the log begins after entry 5"), "{error}");
     })
     .await;
 }

@@ -8,7 +8,7 @@ use model::{KeyRange, MemoryTables, Tables, View, Visit};
 use proptest::prelude::*;
 use storage::{Error, Faults, SimDisk};
 
-use crate::rig::{Real, apply, create, mark, on_both, open};
+use crate::fixture::{Real, apply, create, mark, on_both, open};
 
 fn rows(view: &dyn View, range: KeyRange) -> Vec<(Vec<u8>, Vec<u8>)> {
     let mut found = Vec::new();
@@ -69,8 +69,8 @@ async fn readers_share_a_view_until_the_next_commit() {
 /// The race that a single thread cannot show: a view made between the write of a commit and its announcement must not be shared later.
 #[tokio::test]
 async fn a_view_is_never_older_than_the_last_commit() {
-    let folder = Real::new();
-    let store = create(folder.disk()).await;
+    let directory = Real::new();
+    let store = create(directory.disk()).await;
     let state = &store.state;
     let committed = AtomicU64::new(0);
     let last = 2_000;
@@ -128,8 +128,8 @@ async fn a_failed_write_stops_the_state_for_good() {
 
 #[tokio::test]
 async fn digests_compare_rows_and_nothing_else() {
-    let folder = Real::new();
-    let real = create(folder.disk()).await.state;
+    let directory = Real::new();
+    let real = create(directory.disk()).await.state;
     let sim = create(SimDisk::new(1).attach()).await.state;
     let digest = |state: &storage::State, skip: &[&[u8]]| state.view().unwrap().digest(skip).unwrap();
     let empty = digest(&sim, &[]);
@@ -180,8 +180,8 @@ proptest! {
     ) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(async {
-            let folder = Real::new();
-            for disk in [SimDisk::new(1).attach(), folder.disk()] {
+            let directory = Real::new();
+            for disk in [SimDisk::new(1).attach(), directory.disk()] {
                 follow(&create(disk).await.state, &steps, &bounds, stop);
             }
         });
@@ -224,7 +224,7 @@ fn follow(state: &storage::State, steps: &[Step], bounds: &[(Vec<u8>, Vec<u8>, b
     }
 }
 
-/// The keys that a visitor sees who stops after `stop` more.
+/// Returns the keys seen by a visitor that stops after `stop` more.
 fn first(view: &dyn View, range: KeyRange, stop: usize) -> Vec<Vec<u8>> {
     let mut found = Vec::new();
     view.scan(range, &mut |key, _| {

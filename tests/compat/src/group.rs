@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::{Context as _, Result, bail, ensure};
 use jepsen::{
-    Chance, Clock,
+    Clock, RandomSource,
     backend::{Backend, Journal, Script, heat},
     process::{Program, run},
 };
@@ -104,7 +104,7 @@ impl Group {
 
     /// Starts a scripted backend and returns the settings that give a member all four drivers on it.
     pub(crate) async fn backend(&self) -> Result<(Backend, Settings)> {
-        let backend = Backend::start(Clock::start(), Chance::seeded(1), Script::default(), Journal::default()).await?;
+        let backend = Backend::start(Clock::start(), RandomSource::seeded(1), Script::default(), Journal::default()).await?;
         let server = backend.kubernetes();
         let kubeconfig = format!(
             "current-context: c\nclusters: [{{name: k, cluster: {{server: \"{server}\"}}}}]\ncontexts: [{{name: c, context: {{cluster: k}}}}]\n"

@@ -1,4 +1,4 @@
-//! Starts members on restored data directories and writes down their behaviour.
+//! Starts members on restored data directories and records their behaviour.
 
 use std::time::Duration;
 

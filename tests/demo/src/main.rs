@@ -1,61 +1,61 @@
-//! `make demo`: the story of one cluster, told while it happens.
+//! `make demo`: a narrated failover.
 //!
-//! Three members on this machine, one bay on the local Docker Engine, one container in it, a stream of creates, and then the leader is
-//! killed. Everything is done from outside: processes, REST, the `jeroboam` commands, and Docker's own listing as the witness.
-//! The last line is `demo: PASS …` (exit status 0) or `demo: FAIL …` with what failed and where the members' logs are.
+//! Starts three members on this machine, creates a bay with one container on the local Docker Engine, and kills the leader during a stream
+//! of creates. It uses only processes, REST, the `jeroboam` commands and the Docker CLI. The last line is `demo: PASS …` (exit status 0),
+//! or `demo: FAIL …` with the failure and the location of the members' logs.
 //!
-//! Read `chapters` in order; `story` (how it is told), `members` (processes), `rest` (requests), `stream` (the creates) and `witness`
-//! (Docker) do the work.
+//! Start reading at `chapters`, which uses `console` (output), `members` (processes), `rest` (requests), `stream` (the creates) and
+//! `docker`.
 
 mod chapters;
+mod console;
+mod docker;
 mod members;
 mod rest;
-mod story;
 mod stream;
-mod witness;
 
 use std::{path::PathBuf, process::ExitCode, time::Instant};
 
-/// Why the demo failed, in words.
+/// An error message that ends the run.
 pub(crate) type Failure = String;
 
 fn main() -> ExitCode {
-    let Some(folder) = std::env::args_os().nth(1).map(PathBuf::from) else {
-        eprintln!("usage: demo FOLDER   (a new folder for the members; `make demo` calls this)");
+    let Some(directory) = std::env::args_os().nth(1).map(PathBuf::from) else {
+        eprintln!("usage: demo DIRECTORY   (a new directory for the members; `make demo` runs this)");
         return ExitCode::from(2);
     };
     let runtime = match tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
-            eprintln!("demo: FAIL no threads: {error}");
+            eprintln!("demo: FAIL cannot start the async runtime: {error}");
             return ExitCode::FAILURE;
         }
     };
     let started = Instant::now();
-    match runtime.block_on(tell(folder.clone())) {
+    match runtime.block_on(tell(directory.clone())) {
         Ok(summary) => {
             println!("\ndemo: PASS {summary} ({:.0} s)", started.elapsed().as_secs_f64());
             ExitCode::SUCCESS
         }
         Err(failure) => {
-            println!("\ndemo: FAIL {failure}\nThe members' logs are in {}", folder.display());
+            println!("\ndemo: FAIL {failure}\nThe members' logs are in {}", directory.display());
             ExitCode::FAILURE
         }
     }
 }
 
-/// Tells all chapters. However it ends, no member and no container of the demo is left.
-async fn tell(folder: PathBuf) -> Result<String, Failure> {
-    let mut stage = chapters::Stage::new(folder);
+/// Runs all chapters, and removes the demo's members and containers whatever the result.
+async fn tell(directory: PathBuf) -> Result<String, Failure> {
+    let mut demo = chapters::Demo::new(directory);
     let told = tokio::select! {
-        told = chapters::tell(&mut stage) => told,
-        _ = tokio::signal::ctrl_c() => Err("it was interrupted".to_owned()),
+        told = chapters::tell(&mut demo) => told,
+        _ = tokio::signal::ctrl_c() => Err("interrupted".to_owned()),
     };
     if told.is_err() {
-        let bays: Vec<String> = stage.bay.take().into_iter().chain(std::mem::take(&mut stage.others)).collect();
-        drop(stage);
+        let bays: Vec<String> = demo.bay.take().into_iter().chain(std::mem::take(&mut demo.others)).collect();
+        drop(demo);
         for bay in bays {
-            witness::sweep(&bay).await;
+            docker::sweep(&bay).await;
         }
     }
     told

@@ -1,4 +1,4 @@
-//! The three members as processes, and the folder they live in.
+//! The three member processes and their directory.
 
 use std::{
     fs::{self, File},
@@ -24,41 +24,41 @@ use crate::{
 /// REST ports; the peer ports are one higher. Not those of `make up`, so that both can run.
 const PORTS: [u16; 3] = [9551, 9561, 9571];
 
-/// How long a member may take until it is ready.
+/// Time limit for a member to become ready.
 const READY: Duration = Duration::from_secs(30);
 
 /// One member.
 pub(crate) struct Member {
-    /// Its number in the cluster: 1, 2, 3.
+    /// The member ID: 1, 2 or 3.
     pub(crate) number: u64,
-    /// Where its REST API is.
+    /// The REST API's address.
     pub(crate) address: String,
-    folder: PathBuf,
+    directory: PathBuf,
     log: PathBuf,
     child: Option<Child>,
 }
 
-/// All of them. Dropped, they are killed.
+/// All members. Dropping this kills them.
 pub(crate) struct Members {
-    folder: PathBuf,
+    directory: PathBuf,
     binary: PathBuf,
     pub(crate) all: Vec<Member>,
 }
 
 impl Members {
-    /// Makes the folder, the tokens and the certificates.
-    pub(crate) async fn prepare(folder: &Path) -> Result<Self, Failure> {
-        let problem = |error: std::io::Error| format!("folder {}: {error}", folder.display());
-        fs::create_dir_all(folder).map_err(problem)?;
+    /// Creates the directory, the tokens and the certificates.
+    pub(crate) async fn prepare(directory: &Path) -> Result<Self, Failure> {
+        let problem = |error: std::io::Error| format!("folder {}: {error}", directory.display());
+        fs::create_dir_all(directory).map_err(problem)?;
         let tokens = format!("[[token]]\ntoken = \"{TOKEN}\"\nproject_id = \"demo\"\nuser_id = \"alice\"\nroles = [\"admin\"]\n");
-        fs::write(folder.join("tokens.toml"), tokens).map_err(problem)?;
+        fs::write(directory.join("tokens.toml"), tokens).map_err(problem)?;
         let own = std::env::current_exe().map_err(problem)?;
         let binary = own.with_file_name("jeroboam");
         if !binary.exists() {
-            return Err(format!("there is no {}; build it first", binary.display()));
+            return Err(format!("{} not found; build it first", binary.display()));
         }
-        let members = Self { folder: folder.to_owned(), binary, all: Vec::new() };
-        let pki = folder.join("pki").display().to_string();
+        let members = Self { directory: directory.to_owned(), binary, all: Vec::new() };
+        let pki = directory.join("pki").display().to_string();
         members.command(&["pki", "init", "--dir", &pki]).await?;
         members.command(&["pki", "member", "1", "2", "3", "--dir", &pki]).await?;
         Ok(members)
@@ -67,7 +67,7 @@ impl Members {
     /// Starts the next member and waits until it is ready. Returns how long that took.
     pub(crate) async fn start_next(&mut self, rest: &Rest) -> Result<Duration, Failure> {
         let number = self.all.len() as u64 + 1;
-        let port = *PORTS.get(self.all.len()).ok_or("there are three members only")?;
+        let port = *PORTS.get(self.all.len()).ok_or("the demo has only three members")?;
         let begin = match self.all.first() {
             None => vec!["--bootstrap".to_owned()],
             Some(first) => {
@@ -75,9 +75,9 @@ impl Members {
                 vec!["--token".to_owned(), token.trim().to_owned()]
             }
         };
-        let folder = self.folder.join(format!("member-{number}"));
-        let log = self.folder.join(format!("member-{number}.log"));
-        let member = Member { number, address: format!("127.0.0.1:{port}"), folder, log, child: None };
+        let directory = self.directory.join(format!("member-{number}"));
+        let log = self.directory.join(format!("member-{number}.log"));
+        let member = Member { number, address: format!("127.0.0.1:{port}"), directory, log, child: None };
         self.all.push(member);
         let started = Instant::now();
         self.start(number, begin)?;
@@ -85,7 +85,7 @@ impl Members {
         Ok(started.elapsed())
     }
 
-    /// Starts a member again on its folder.
+    /// Restarts a member on its data directory.
     pub(crate) async fn start_again(&mut self, rest: &Rest, number: u64) -> Result<Duration, Failure> {
         let started = Instant::now();
         self.start(number, Vec::new())?;
@@ -94,16 +94,16 @@ impl Members {
     }
 
     fn start(&mut self, number: u64, begin: Vec<String>) -> Result<(), Failure> {
-        let (binary, tokens) = (self.binary.clone(), self.folder.join("tokens.toml"));
-        let tls = self.folder.join("pki").join(format!("member-{number}"));
+        let (binary, tokens) = (self.binary.clone(), self.directory.join("tokens.toml"));
+        let tls = self.directory.join("pki").join(format!("member-{number}"));
         let member = self.get_mut(number)?;
-        let problem = |error: std::io::Error| format!("member {number} cannot be started: {error}");
+        let problem = |error: std::io::Error| format!("failed to start member {number}: {error}");
         let log = File::options().create(true).append(true).open(&member.log).map_err(problem)?;
         let child = Command::new(binary)
             .arg("server")
             .args(["--name", &format!("member-{number}"), "--listen", &member.address, "--peer-listen", &member.peer()])
             .arg("--data-dir")
-            .arg(&member.folder)
+            .arg(&member.directory)
             .arg("--tokens")
             .arg(tokens)
             .arg("--tls-dir")
@@ -127,7 +127,7 @@ impl Members {
             if let Some(child) = member.child.as_mut()
                 && let Ok(Some(status)) = child.try_wait()
             {
-                return Err(format!("member {number} ended by itself ({status}): {}", last_line(&member.log)));
+                return Err(format!("member {number} exited unexpectedly ({status}): {}", last_line(&member.log)));
             }
             let address = member.address.clone();
             if rest.get(&address, "/readyz").await.is_ok() {
@@ -138,31 +138,31 @@ impl Members {
         Err(format!("member {number} is not ready after {READY:?}"))
     }
 
-    /// A command of the CLI; what it printed.
+    /// Runs a CLI command and returns its output.
     pub(crate) async fn command(&self, arguments: &[&str]) -> Result<String, Failure> {
         let failed = |why: &dyn std::fmt::Display| format!("jeroboam {}: {why}", arguments.join(" "));
         let run = Command::new(&self.binary).args(arguments).stdin(Stdio::null()).kill_on_drop(true).output();
-        let output = timeout(Duration::from_secs(60), run).await.map_err(|_| failed(&"no end"))?.map_err(|error| failed(&error))?;
+        let output = timeout(Duration::from_secs(60), run).await.map_err(|_| failed(&"timed out"))?.map_err(|error| failed(&error))?;
         if output.status.success() {
             return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
         }
         Err(String::from_utf8_lossy(&output.stderr).trim().to_owned())
     }
 
-    /// A command of the CLI to one member.
+    /// Runs a CLI command against one member.
     pub(crate) async fn on(&self, member: &Member, arguments: &[&str]) -> Result<String, Failure> {
-        let folder = member.folder.display().to_string();
-        let all: Vec<&str> = arguments.iter().copied().chain(["--data-dir", folder.as_str()]).collect();
+        let directory = member.directory.display().to_string();
+        let all: Vec<&str> = arguments.iter().copied().chain(["--data-dir", directory.as_str()]).collect();
         self.command(&all).await
     }
 
-    /// `kill -9`. Returns when the process is gone.
+    /// Sends SIGKILL and waits for the process to exit.
     pub(crate) async fn kill(&mut self, number: u64) -> Result<(), Failure> {
-        let mut child = self.get_mut(number)?.child.take().ok_or("it does not run")?;
-        child.kill().await.map_err(|error| format!("member {number} cannot be killed: {error}"))
+        let mut child = self.get_mut(number)?.child.take().ok_or("the member is not running")?;
+        child.kill().await.map_err(|error| format!("failed to kill member {number}: {error}"))
     }
 
-    /// SIGTERM to all, and waits for their ends.
+    /// Sends SIGTERM to all members and waits for them to exit.
     pub(crate) async fn stop(&mut self) -> Result<Duration, Failure> {
         let started = Instant::now();
         for member in &self.all {
@@ -174,7 +174,7 @@ impl Members {
         for member in &mut self.all {
             let Some(mut child) = member.child.take() else { continue };
             let ended = timeout(Duration::from_secs(40), child.wait()).await;
-            let status = ended.map_err(|_| format!("member {} does not stop", member.number))?.map_err(|error| error.to_string())?;
+            let status = ended.map_err(|_| format!("member {} did not stop", member.number))?.map_err(|error| error.to_string())?;
             if !status.success() {
                 return Err(format!("member {} stopped with {status}: {}", member.number, last_line(&member.log)));
             }
@@ -182,7 +182,7 @@ impl Members {
         Ok(started.elapsed())
     }
 
-    /// The member with this number.
+    /// Returns the member with this ID.
     pub(crate) fn get(&self, number: u64) -> Result<&Member, Failure> {
         self.all.iter().find(|member| member.number == number).ok_or_else(|| format!("there is no member {number}"))
     }
@@ -191,19 +191,19 @@ impl Members {
         self.all.iter_mut().find(|member| member.number == number).ok_or_else(|| format!("there is no member {number}"))
     }
 
-    /// REST addresses of all but one.
+    /// Returns the REST addresses of all other members.
     pub(crate) fn addresses_without(&self, number: u64) -> Vec<String> {
         self.all.iter().filter(|member| member.number != number).map(|member| member.address.clone()).collect()
     }
 
-    /// REST addresses of all.
+    /// Returns the REST addresses of all members.
     pub(crate) fn addresses(&self) -> Vec<String> {
         self.all.iter().map(|member| member.address.clone()).collect()
     }
 
-    /// Takes the folder away.
-    pub(crate) fn remove_folder(&self) -> Result<(), Failure> {
-        fs::remove_dir_all(&self.folder).map_err(|error| format!("{}: {error}", self.folder.display()))
+    /// Deletes the demo's directory.
+    pub(crate) fn remove_directory(&self) -> Result<(), Failure> {
+        fs::remove_dir_all(&self.directory).map_err(|error| format!("{}: {error}", self.directory.display()))
     }
 }
 
@@ -213,9 +213,9 @@ impl Member {
         format!("{host}:{}", port.parse::<u16>().map_or(0, |port| port + 1))
     }
 
-    /// The folder commands find it by.
-    pub(crate) fn folder(&self) -> &Path {
-        &self.folder
+    /// Returns the data directory, by which commands find the member.
+    pub(crate) fn directory(&self) -> &Path {
+        &self.directory
     }
 }
 

@@ -21,7 +21,7 @@ pub(crate) struct Rest {
     client: Client<HttpConnector, Full<Bytes>>,
 }
 
-/// What came back.
+/// A response.
 #[derive(Debug)]
 pub(crate) struct Answer {
     pub(crate) status: u16,
@@ -30,11 +30,11 @@ pub(crate) struct Answer {
 
 /// A request.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Ask<'a> {
+pub(crate) struct RestRequest<'a> {
     pub(crate) method: &'a str,
     pub(crate) path: &'a str,
     pub(crate) body: Option<&'a Value>,
-    /// With it, a repetition answers what the first attempt did.
+    /// The idempotency key, with which a retry returns the first attempt's result.
     pub(crate) key: Option<&'a str>,
 }
 
@@ -46,8 +46,8 @@ impl Rest {
         Self { client: Client::builder(TokioExecutor::new()).pool_idle_timeout(Duration::from_secs(5)).build(connector) }
     }
 
-    /// Sends a request to one member and waits for its answer within `limit`.
-    pub(crate) async fn ask(&self, address: &str, ask: &Ask<'_>, limit: Duration) -> Result<Answer, Failure> {
+    /// Sends a request to one member and waits up to `limit` for the response.
+    pub(crate) async fn ask(&self, address: &str, ask: &RestRequest<'_>, limit: Duration) -> Result<Answer, Failure> {
         let failed = |error: &dyn std::fmt::Display| format!("{} {} at {address}: {error}", ask.method, ask.path);
         let mut request = http::Request::builder()
             .method(ask.method)
@@ -69,25 +69,25 @@ impl Rest {
             let text = || Value::String(String::from_utf8_lossy(&bytes).into_owned());
             Ok(Answer { status, body: serde_json::from_slice(&bytes).unwrap_or_else(|_| text()) })
         };
-        tokio::time::timeout(limit, exchange).await.map_err(|_| failed(&format!("no answer within {limit:?}")))?
+        tokio::time::timeout(limit, exchange).await.map_err(|_| failed(&format!("no response within {limit:?}")))?
     }
 
-    /// As [`Self::ask`], and anything but a 2xx is a failure.
-    pub(crate) async fn expect(&self, address: &str, ask: &Ask<'_>, limit: Duration) -> Result<Value, Failure> {
+    /// Like [`Self::ask`], but fails unless the status is 2xx.
+    pub(crate) async fn expect(&self, address: &str, ask: &RestRequest<'_>, limit: Duration) -> Result<Value, Failure> {
         let answer = self.ask(address, ask, limit).await?;
         if (200..300).contains(&answer.status) {
             return Ok(answer.body);
         }
-        Err(format!("{} {} at {address} answered {}: {}", ask.method, ask.path, answer.status, answer.body))
+        Err(format!("{} {} at {address} returned {}: {}", ask.method, ask.path, answer.status, answer.body))
     }
 
-    /// GET.
+    /// Sends a GET request.
     pub(crate) async fn get(&self, address: &str, path: &str) -> Result<Value, Failure> {
-        self.expect(address, &Ask { method: "GET", path, ..Ask::default() }, Duration::from_secs(10)).await
+        self.expect(address, &RestRequest { method: "GET", path, ..RestRequest::default() }, Duration::from_secs(10)).await
     }
 }
 
-/// A text field of an answer.
+/// Returns a string field of a response.
 pub(crate) fn text<'a>(body: &'a Value, field: &str) -> Result<&'a str, Failure> {
     body.get(field).and_then(Value::as_str).ok_or_else(|| format!("no {field} in {body}"))
 }

@@ -1,5 +1,4 @@
-//! A stream of creates through all members, by clients that do what a careful client does: an idempotency key per wish, and when a
-//! member does not answer, the same request with the same key to the next one.
+//! A stream of creates through all members. Each create has an idempotency key and is retried on the next member if it gets no response.
 
 use std::{
     sync::{
@@ -17,27 +16,27 @@ use tokio::{
 
 use crate::{
     Failure,
-    rest::{Ask, Rest, text},
+    rest::{Rest, RestRequest, text},
 };
 
 /// Clients at once, and how often each begins a create: 200 per second in all.
 const CLIENTS: u64 = 8;
 const PACE: Duration = Duration::from_millis(40);
 
-/// How long one attempt may take, and a wish in all.
+/// Time limits for one attempt, and for a create with its retries.
 const ATTEMPT: Duration = Duration::from_secs(2);
-const WISH: Duration = Duration::from_secs(30);
+const DEADLINE: Duration = Duration::from_secs(30);
 
 /// One acknowledged create.
 #[derive(Clone, Debug)]
-pub(crate) struct Made {
+pub(crate) struct Created {
     pub(crate) name: String,
     pub(crate) uuid: String,
-    /// When the client first asked for it.
+    /// The time of the first attempt.
     pub(crate) asked: Instant,
-    /// When it was acknowledged.
+    /// The time of the acknowledgement.
     pub(crate) acknowledged: Instant,
-    /// How often it was sent.
+    /// The number of attempts.
     pub(crate) attempts: u32,
 }
 
@@ -52,7 +51,7 @@ struct Shared {
     members: Vec<String>,
     stop: AtomicBool,
     next: AtomicU64,
-    made: Mutex<Vec<Made>>,
+    made: Mutex<Vec<Created>>,
 }
 
 impl Stream {
@@ -67,13 +66,13 @@ impl Stream {
         Self { shared, clients }
     }
 
-    /// What was acknowledged so far.
-    pub(crate) fn made(&self) -> Vec<Made> {
+    /// Returns the creates acknowledged so far.
+    pub(crate) fn made(&self) -> Vec<Created> {
         self.shared.made.lock().map(|made| made.clone()).unwrap_or_default()
     }
 
     /// Lets every client end its wish and returns all that was acknowledged. A wish that failed is a failure.
-    pub(crate) async fn stop(mut self) -> Result<Vec<Made>, Failure> {
+    pub(crate) async fn stop(mut self) -> Result<Vec<Created>, Failure> {
         self.shared.stop.store(true, Ordering::Relaxed);
         while let Some(ended) = self.clients.join_next().await {
             ended.map_err(|error| error.to_string())??;
@@ -88,7 +87,7 @@ async fn run(shared: Arc<Shared>, client: u64) -> Result<(), Failure> {
     while !shared.stop.load(Ordering::Relaxed) {
         pace.tick().await;
         let number = shared.next.fetch_add(1, Ordering::Relaxed);
-        let made = wish(&shared, client, number).await?;
+        let made = spec(&shared, client, number).await?;
         if let Ok(mut all) = shared.made.lock() {
             all.push(made);
         }
@@ -96,7 +95,7 @@ async fn run(shared: Arc<Shared>, client: u64) -> Result<(), Failure> {
     Ok(())
 }
 
-async fn wish(shared: &Shared, client: u64, number: u64) -> Result<Made, Failure> {
+async fn spec(shared: &Shared, client: u64, number: u64) -> Result<Created, Failure> {
     let name = format!("stream-{number}");
     let key = format!("demo-{}-{number}", std::process::id());
     let body = json!({"name": name, "coe": "swarm", "image_id": "jeroboam/busybox:1", "keypair_id": "demo", "labels": {"number": number.to_string()}});
@@ -106,20 +105,20 @@ async fn wish(shared: &Shared, client: u64, number: u64) -> Result<Made, Failure
     loop {
         attempts += 1;
         let address = shared.members.get(member % shared.members.len()).ok_or("no members")?;
-        let ask = Ask { method: "POST", path: "/v1/baymodels", body: Some(&body), key: Some(&key) };
+        let ask = RestRequest { method: "POST", path: "/v1/baymodels", body: Some(&body), key: Some(&key) };
         let why = match shared.rest.ask(address, &ask, ATTEMPT).await {
             Ok(answer) if answer.status == 201 => {
                 let uuid = text(&answer.body, "uuid")?.to_owned();
-                return Ok(Made { name, uuid, asked, acknowledged: Instant::now(), attempts });
+                return Ok(Created { name, uuid, asked, acknowledged: Instant::now(), attempts });
             }
             Ok(answer) if answer.status < 500 && answer.status != 429 => {
-                return Err(format!("a create was answered {}: {}", answer.status, answer.body));
+                return Err(format!("a create returned {}: {}", answer.status, answer.body));
             }
             Ok(answer) => answer.body.to_string(),
             Err(error) => error,
         };
-        if asked.elapsed() > WISH {
-            return Err(format!("a client found no member for {WISH:?}; the last answer was: {why}"));
+        if asked.elapsed() > DEADLINE {
+            return Err(format!("no member accepted a create within {DEADLINE:?}; last response: {why}"));
         }
         member += 1;
         sleep(Duration::from_millis(10)).await;

@@ -1,11 +1,11 @@
-//! A design: which safeguards it has, what it is given to do and to suffer, and which mistake is planted in it.
+//! A design under test: its safeguards, its workload, its fault budget and its planted bug.
 //!
-//! The safeguards are switches and the mistakes are a list, so that each can be taken away alone; what they do stands in `protocol`.
+//! Each safeguard and bug can be toggled alone. `protocol` implements their effects.
 
-/// What is to be done, in order.
+/// One step of the workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Job {
-    /// Make the object with this number.
+    /// Create the object with this number.
     Create(u8),
     /// Remove the object with this number.
     Delete(u8),
@@ -14,17 +14,17 @@ pub(crate) enum Job {
 /// A planted mistake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Bug {
-    /// None.
+    /// No bug.
     None,
     /// The lease runs from when the grant arrived.
     LeaseFromReply,
-    /// A member that started again keeps the epoch of its last life.
+    /// A restarted member keeps the epoch of its previous incarnation.
     EpochKeptOnRestart,
     /// A new leader re-assigns without waiting until the last leader's grants have run out.
     HastyLeader,
-    /// A leader that has been replaced goes on granting: no read-index round.
+    /// A deposed leader keeps granting leases, because there is no read-index round.
     GrantWithoutReadIndex,
-    /// The leader grants to a member whose clusters it is taking away.
+    /// The leader grants a lease to a member whose clusters it is reassigning.
     GrantToSuspect,
     /// An old epoch's call is waited for only if its step is still open, not if the step was taken up again and ended since.
     WaitForOpenStepsOnly,
@@ -36,24 +36,24 @@ pub(crate) enum Bug {
     EarlySuspicion,
     /// The leader moves a cluster whose owner has not released it.
     MoveWithoutRelease,
-    /// Who has released goes on with what it was at, because its lease still runs.
+    /// A member continues its step after releasing, because its lease is still valid.
     ActAfterRelease,
-    /// A release closes the step whose call is unknown, so that nobody knows of it any more.
+    /// A release closes a step whose call has an unknown outcome, so the call is forgotten.
     ReleaseClosesStep,
-    /// A grant that comes after the lease ran out renews the right for what was believed before, without a look at the state.
+    /// A grant that arrives after the lease expired renews the previous ownership without reading the state.
     NoLookAfterGrant,
     /// The state's assignment is taken as one's own whichever start it names.
     AnyIncarnation,
     /// Earlier calls are waited for as long as they may act, not strictly longer.
     ShortQuiesce,
-    /// The wait for earlier calls begins with the intent, not with the epoch of who waits: the call may have been sent long after the intent.
+    /// The wait for earlier calls starts at the intent instead of at the waiter's epoch, although the call may have been sent much later.
     QuiesceFromIntent,
 }
 
-/// What a design has. Everything off is the lock of 2015: who does not answer a ping loses it.
+/// The safeguards of a design. With all off, it is Magnum's 2015 lock, which a member loses by missing a ping.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Design {
-    /// A lease is granted, checked before a call and waited out before the cluster goes to another; the log refuses old epochs.
+    /// Leases are granted, checked before each call and waited out before a reassignment. The log rejects old epochs.
     pub(crate) lease: bool,
     /// The intent is in the log before the call.
     pub(crate) intent: bool,
@@ -63,16 +63,15 @@ pub(crate) struct Design {
     pub(crate) adopt: bool,
     /// A call that is not create-or-adopt waits until calls of earlier epochs can no longer take effect.
     pub(crate) wait_earlier: bool,
-    /// ... and until this member's own calls without an answer can no longer take effect.
+    /// Also wait until the member's own unanswered calls can no longer take effect.
     pub(crate) wait_own: bool,
-    /// Whether a member may stand still between the check and the sending.
+    /// Whether a member may pause between the lease check and the call.
     pub(crate) pause_before_send: bool,
-    /// What is to be done.
+    /// The workload.
     pub(crate) jobs: &'static [Job],
-    /// How often a member may be started again or lose the cluster by silence; how often a call or its answer is lost; how often the
-    /// leader changes.
+    /// The fault budgets: restarts or losses of the cluster by timeout; lost calls or responses; leader changes.
     pub(crate) troubles: [u8; 3],
-    /// How often the owner is asked to hand over.
+    /// The number of requested handovers.
     pub(crate) handovers: u8,
     /// A planted mistake.
     pub(crate) bug: Bug,

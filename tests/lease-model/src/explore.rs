@@ -1,5 +1,5 @@
-//! Breadth-first search over all states: the first broken one with the shortest way to it, or the proof that there is none and that
-//! from every state the work can still be finished.
+//! Breadth-first search of the state space. Finds the shortest trace to a violation, or proves that there is none and that the work can
+//! finish from every state.
 
 use std::hash::BuildHasher as _;
 
@@ -11,7 +11,7 @@ use crate::{
     state::{Property, State},
 };
 
-/// What the search found.
+/// The result of the search.
 #[derive(Debug)]
 pub(crate) struct Found {
     /// States seen.
@@ -28,12 +28,12 @@ struct Graph {
     from: Vec<(u32, Event)>,
     /// The position of each state, by its hash. Memory accesses dominate the search, and a table of whole states is four times as large.
     positions: FxHashMap<u64, u32>,
-    /// From and to, in the order of the search.
+    /// The edges as (from, to), in search order.
     edges: Vec<(u32, u32)>,
 }
 
 impl Graph {
-    /// The position of a state, which is added if it is new.
+    /// Returns the position of a state, adding it if it is new.
     fn position(&mut self, state: State, from: (u32, Event)) -> u32 {
         let mut key = FxBuildHasher.hash_one(state);
         loop {
@@ -68,7 +68,7 @@ pub(crate) fn explore(design: &Design, property: Option<Property>) -> Found {
             let there = graph.position(next, (here, event));
             graph.edges.push((here, there));
         }
-        assert!(graph.states.len() < STATES_MAX, "the model has no bound");
+        assert!(graph.states.len() < STATES_MAX, "the state space is unbounded");
         at += 1;
     }
     let stuck = stuck(design, &graph);
@@ -86,7 +86,8 @@ fn way(graph: &Graph, mut at: u32) -> Vec<(Event, State)> {
     way
 }
 
-/// Marks the states that lead to a finished one; the rest cannot finish. Most edges lead to later states, so a few passes from the end suffice.
+/// Marks the states that can reach a finished one and returns a trace to one that cannot. Most edges point forward, so a few backward
+/// passes suffice.
 fn stuck(design: &Design, graph: &Graph) -> Option<Vec<(Event, State)>> {
     let mut can: Vec<bool> = graph.states.iter().map(|state| state.finished(design)).collect();
     let mut changed = true;
@@ -101,13 +102,13 @@ fn stuck(design: &Design, graph: &Graph) -> Option<Vec<(Event, State)>> {
     Some(way(graph, u32::try_from(at).unwrap()))
 }
 
-/// The way in words, one event per line.
+/// Formats a trace, one event per line.
 pub(crate) fn tell(way: &[(Event, State)]) -> String {
     let mut text = String::new();
     for (event, state) in way {
         let calls: Vec<_> = state.calls.iter().flatten().map(|call| format!("e{}:job{}", call.epoch, call.job)).collect();
         text += &format!(
-            "  {:<22} owner {} epoch {} done {} | leases {}/{} | objects {:?} | under way {}\n",
+            "  {:<22} owner {} epoch {} done {} | leases {}/{} | objects {:?} | in flight {}\n",
             format!("{event:?}"),
             state.owner,
             state.epoch,

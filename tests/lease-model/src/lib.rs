@@ -1,17 +1,18 @@
-//! Is the right to act right? A small model of owner, incarnation, epoch, lease and step, explored exhaustively.
+//! An exhaustively explored model of the ownership protocol: owner, incarnation, epoch, lease and step.
 //!
-//! Written before the lease was. Every design that is known to fail must fail here, with the shortest way to the failure printed
-//! (`scripts/cargo.sh test -p lease-model -- --nocapture`); every mistake that could be made in the design that is used must be
-//! found; and that design itself must hold in every state, and be able to finish from every state.
+//! Every design that is known to be unsafe must fail here, with its shortest counterexample (`scripts/cargo.sh test -p lease-model --
+//! --nocapture`). Every bug planted in the actual design must be found. The actual design must hold in every state and be able to finish
+//! from every state.
 //!
-//! What it says about the design, beyond "it holds":
-//! * Against a target without a fence, no lease covers a member that stands still between its check and its call: keep the two together,
-//!   and sweep for orphans.
-//! * Even create-or-adopt is not free: a *later* call that is not (a delete) must wait until no earlier create can still arrive, whether its
-//!   step is open or was ended by a successor.
-//! * A hand-over needs no wait for a lease, with a call still under way too, as long as the step stays open in the log: the next owner
-//!   waits for that one call, strictly longer than it may act, counted from its own epoch.
-//! * A fence does not help against one's own calls: after an answer that never came, the same member has to wait as well.
+//! The model also shows:
+//!
+//! * Without fencing at the target, no lease protects against a member that pauses between its lease check and its call. Keep the two
+//!   adjacent, and sweep for orphans.
+//! * Create-or-adopt is not enough: a *later* delete must wait until no earlier create can still arrive, whether that step is open or was
+//!   ended by a successor.
+//! * A handover need not wait for the lease, even with a call in flight, if the step stays open in the log. The next owner waits, from the
+//!   start of its own epoch, strictly longer than that call can take effect.
+//! * Fencing does not protect against a member's own calls: after a lost response, the same member must wait too.
 
 #![cfg(test)]
 
@@ -27,7 +28,7 @@ use state::Property;
 const CREATES: &[Job] = &[Job::Create(0), Job::Create(1)];
 const CREATE_DELETE: &[Job] = &[Job::Create(0), Job::Delete(0)];
 
-/// Who does not answer a ping loses the lock: no lease, no epoch, no intent.
+/// A member that misses a ping loses the lock: no lease, epoch or intent.
 const PING_LOCK: Design = Design {
     lease: false,
     intent: false,
@@ -47,12 +48,12 @@ const FENCE: Design = Design { fence: true, ..INTENT };
 const ADOPT: Design = Design { adopt: true, ..INTENT };
 const BOTH: Design = Design { fence: true, adopt: true, ..INTENT };
 
-/// Ours, where the target refuses old epochs: a member may even stand still between check and call.
+/// The actual design with a fencing target. A member may even pause between check and call.
 const OURS_FENCED: Design = Design { wait_own: true, jobs: CREATE_DELETE, troubles: [2, 1, 0], ..BOTH };
 /// Ours, where it cannot (a plain Docker Engine): check and call are one.
 const OURS_UNFENCED: Design = Design { wait_earlier: true, fence: false, pause_before_send: false, troubles: [2, 1, 1], ..OURS_FENCED };
 
-/// With hand-overs among the troubles: the owner is asked to release whatever it is at, and the next one begins at once.
+/// Adds handovers: the owner may be asked to release at any time, and its successor starts at once.
 const HANDING_FENCED: Design = Design { handovers: 1, troubles: [1, 1, 0], ..OURS_FENCED };
 const HANDING_UNFENCED: Design = Design { handovers: 1, troubles: [1, 1, 1], ..OURS_UNFENCED };
 
@@ -81,9 +82,9 @@ fn holds(name: &str, design: &Design) {
         panic!("{name}: {broken:?}\n{}", tell(&way));
     }
     if let Some(way) = stuck {
-        panic!("{name}: cannot finish any more\n{}", tell(&way));
+        panic!("{name}: cannot finish from this state\n{}", tell(&way));
     }
-    println!("{name}: holds in all {states} states and can finish from each");
+    println!("{name}: holds in all {states} states, and can finish from each");
 }
 
 #[test]
@@ -243,7 +244,7 @@ fn a_quiesce_time_counted_from_the_intent_is_found() {
     fails("quiesce from intent", &Design { bug: Bug::QuiesceFromIntent, ..HANDING_UNFENCED }, Property::Orphan);
 }
 
-/// Every rule has a test that removes it: a mistake that is added to the list is not forgotten here.
+/// Fails if a bug in the list is not planted by any test.
 #[test]
 fn every_mistake_is_planted_somewhere() {
     let text = include_str!("lib.rs");
@@ -251,6 +252,6 @@ fn every_mistake_is_planted_somewhere() {
     let bugs =
         list.lines().map(str::trim).filter(|line| !line.starts_with("///") && !line.is_empty()).map(|line| line.trim_end_matches(','));
     for bug in bugs {
-        assert!(text.contains(&format!("Bug::{bug}")), "{bug} is planted nowhere");
+        assert!(text.contains(&format!("Bug::{bug}")), "{bug} is not planted in any design");
     }
 }

@@ -1,18 +1,18 @@
-//! The protocol of ownership as a state machine with a few bytes of state: two members, one cluster, one outside target.
+//! The ownership protocol as a small state machine: two members, one cluster and one external target.
 //!
-//! * Scheduling is arbitrary: any member may do nothing for any time, so a pause needs no event of its own. Whether a member may stand
-//!   still *between the check of its lease and the sending of its call* is a switch, because nothing but a fence covers that.
-//! * Time is counted in ticks, as countdowns, so that there is no horizon. All clocks tick together.
-//! * The log is one atomic place: consensus is not what is examined here.
-//! * A call that was sent may take effect at any moment within [`EFFECT`] ticks, whatever its sender has become.
-//! * A hand-over is the owner's own act: whatever its worker is at, it stops, leaves its step open in the log, and releases; the next owner is
-//!   assigned at once, without waiting for any lease.
-//! * The leader's assignment may have an outcome that it does not know; as long as that is so, it may still come. Whoever was silent for too
-//!   long and from whom nothing is being taken is forgiven, because there may be nobody else.
+//! * Scheduling is arbitrary: any member may idle for any time, so a pause needs no event. Whether a member may pause *between its lease
+//!   check and its call* is a switch, because only fencing covers that.
+//! * Time is modelled as countdowns of ticks, so it has no horizon. All clocks tick together.
+//! * The log is atomic; consensus is not modelled.
+//! * A sent call may take effect at any time within [`EFFECT`] ticks, regardless of its sender's state.
+//! * The owner initiates a handover: it stops its worker, leaves the step open in the log and releases. The next owner is assigned without
+//!   waiting for a lease.
+//! * An assignment whose outcome the leader does not know may still be applied. A suspected member is forgiven if no reassignment is
+//!   pending, because it may be the only candidate.
 
 use crate::{
     design::{Bug, Design, Job},
-    state::{Call, Doing, Member, Request, State},
+    state::{Call, Member, Request, State, WorkerState},
 };
 
 /// Ticks a grant is good for.
@@ -24,7 +24,7 @@ pub(crate) const EFFECT: u8 = 1;
 /// Ticks to wait for one: strictly longer, because it may still take effect in its last tick.
 pub(crate) const WAIT: u8 = EFFECT + 1;
 
-/// One thing that happens.
+/// A transition of the model.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Event {
     Tick,
@@ -55,7 +55,7 @@ pub(crate) enum Event {
 }
 
 impl State {
-    /// Everything that may happen next, with what it leads to.
+    /// Returns all possible next events and their resulting states.
     pub(crate) fn next(&self, design: &Design) -> Vec<(Event, Self)> {
         let mut all = Vec::with_capacity(16);
         let mut add = |event: Event, state: Option<Self>| all.extend(state.map(|state| (event, state.plain(design))));
@@ -128,7 +128,7 @@ impl State {
         (idle && worth && self.owner == who && !self.vacant).then(|| self.with(who, |m| m.request = Some(Request { age: 0, answer: None })))
     }
 
-    /// What the state at the granted index shows as this member's: the epoch, or 0.
+    /// Returns the member's epoch in the state at the granted index, or 0 if it is not the owner.
     fn answer_for(&self, who: u8, member: Member, design: &Design) -> u8 {
         let start = self.owner_incarnation == member.incarnation || design.bug == Bug::AnyIncarnation;
         if self.owner == who && start && !self.vacant { self.epoch } else { 0 }
@@ -164,7 +164,7 @@ impl State {
                 if m.epoch != epoch && !(design.bug == Bug::NoLookAfterGrant && m.epoch != 0) {
                     m.epoch_age = 0;
                     m.hazard = 0;
-                    m.doing = Doing::Nothing;
+                    m.doing = WorkerState::Nothing;
                     m.tenure = tenure;
                 }
                 let believes = design.bug == Bug::NoLookAfterGrant && m.epoch != 0;
@@ -176,7 +176,7 @@ impl State {
         )
     }
 
-    /// Whether the next job may begin now, as far as calls that may still arrive are concerned.
+    /// Returns whether the calls that may still arrive allow the next job to start.
     fn quiet(&self, member: Member, design: &Design) -> bool {
         if !matches!(design.jobs[usize::from(self.done)], Job::Delete(_)) {
             return true;
@@ -192,13 +192,13 @@ impl State {
 
     fn begin(&self, who: u8, design: &Design) -> Option<Self> {
         let member = self.member(who);
-        if member.epoch == 0 || member.doing != Doing::Nothing || self.finished(design) || !self.quiet(member, design) {
+        if member.epoch == 0 || member.doing != WorkerState::Nothing || self.finished(design) || !self.quiet(member, design) {
             return None;
         }
         if design.intent && design.lease && self.over(member) {
             return Some(self.with(who, |m| m.epoch = 0)); // refused as stale
         }
-        let mut next = self.with(who, |m| m.doing = Doing::Intends(self.done));
+        let mut next = self.with(who, |m| m.doing = WorkerState::Intends(self.done));
         if design.intent {
             if self.begun == 0 {
                 next.begun_age = 0;
@@ -210,38 +210,38 @@ impl State {
         Some(next)
     }
 
-    /// Whether the log refuses what this member reports.
+    /// Returns whether the log rejects this member's reports.
     fn over(&self, member: Member) -> bool {
         member.epoch != self.epoch || self.vacant
     }
 
     fn check(&self, who: u8, design: &Design) -> Option<Self> {
         let member = self.member(who);
-        let Doing::Intends(job) = member.doing else { return None };
+        let WorkerState::Intends(job) = member.doing else { return None };
         if design.lease && member.lease == 0 {
-            return Some(self.with(who, |m| m.doing = Doing::Nothing));
+            return Some(self.with(who, |m| m.doing = WorkerState::Nothing));
         }
-        let next = self.with(who, |m| m.doing = Doing::Checked(job));
+        let next = self.with(who, |m| m.doing = WorkerState::Checked(job));
         if design.pause_before_send { Some(next) } else { next.send(who) }
     }
 
     fn send(&self, who: u8) -> Option<Self> {
         let member = self.member(who);
-        let Doing::Checked(job) = member.doing else { return None };
+        let WorkerState::Checked(job) = member.doing else { return None };
         let slot = self.calls.iter().position(Option::is_none)?;
-        let mut next = self.with(who, |m| m.doing = Doing::Waits(job));
+        let mut next = self.with(who, |m| m.doing = WorkerState::Waits(job));
         next.calls[slot] = Some(Call { epoch: member.epoch, tenure: member.tenure, job, left: EFFECT, from: Some(who) });
         Some(next)
     }
 
     fn give_up(&self, who: u8) -> Option<Self> {
-        let Doing::Waits(_) = self.member(who).doing else { return None };
+        let WorkerState::Waits(_) = self.member(who).doing else { return None };
         let under_way = self.calls.iter().flatten().any(|call| call.from == Some(who));
         if under_way && self.losses == 0 {
             return None;
         }
         let mut next = self.with(who, |m| {
-            m.doing = Doing::Nothing;
+            m.doing = WorkerState::Nothing;
             m.hazard = WAIT;
         });
         next.losses -= u8::from(under_way);
@@ -250,14 +250,14 @@ impl State {
 
     fn end(&self, who: u8, design: &Design) -> Option<Self> {
         let member = self.member(who);
-        let Doing::Answered(job) = member.doing else { return None };
+        let WorkerState::Answered(job) = member.doing else { return None };
         if design.lease && design.intent && self.over(member) {
             return Some(self.with(who, |m| {
                 m.epoch = 0;
-                m.doing = Doing::Nothing;
+                m.doing = WorkerState::Nothing;
             }));
         }
-        let mut next = self.with(who, |m| m.doing = Doing::Nothing);
+        let mut next = self.with(who, |m| m.doing = WorkerState::Nothing);
         if job == self.done {
             next.done += 1;
             next.begun = 0;
@@ -276,7 +276,7 @@ impl State {
         }
         match call.from {
             Some(who) if answered => {
-                let doing = if refused { Doing::Nothing } else { Doing::Answered(call.job) };
+                let doing = if refused { WorkerState::Nothing } else { WorkerState::Answered(call.job) };
                 next = next.with(who, |m| m.doing = doing);
             }
             Some(_) => next.losses = next.losses.checked_sub(1)?,
@@ -314,7 +314,7 @@ impl State {
 
     fn suspect(&self, design: &Design) -> Option<Self> {
         let patience = match (design.lease, design.bug) {
-            // One unit too early is made up for by the next one's wait for earlier calls; at once is not.
+            // The next owner's wait for earlier calls compensates for one tick too early, but not for an immediate move.
             (true, Bug::EarlySuspicion) => 0,
             (true, _) => LEASE + MARGIN,
             (false, _) => 1,
@@ -341,12 +341,12 @@ impl State {
         })
     }
 
-    /// The assignment is proposed, and no answer comes.
+    /// Proposes an assignment whose outcome is unknown.
     fn propose(&self, design: &Design) -> Option<Self> {
         (design.lease && self.suspect && !self.doubt).then_some(Self { doubt: true, ..*self })
     }
 
-    /// It names the epoch that it ends: whatever changed that has made an end of it, too.
+    /// Applies the pending assignment. It names the epoch that it ends, so any epoch change has invalidated it.
     fn comes_after_all(&self) -> Option<Self> {
         if !self.doubt {
             return None;
@@ -354,12 +354,12 @@ impl State {
         Self { suspect: true, ..*self }.assign()
     }
 
-    /// What the leader put into the log after it is there, and it is not.
+    /// Drops the pending assignment: a later entry of the leader was applied without it.
     fn never_comes(&self) -> Option<Self> {
         self.doubt.then_some(Self { doubt: false, ..*self })
     }
 
-    /// Nothing is being taken from the silent member: it may ask again.
+    /// Lets a suspected member request leases again if no reassignment is pending.
     fn forgive(&self, design: &Design) -> Option<Self> {
         if !self.suspect || (self.doubt && design.bug != Bug::ForgiveInDoubt) {
             return None;
@@ -385,11 +385,11 @@ impl State {
         })
     }
 
-    /// The owner hands over, whatever its worker is at. A call that is under way becomes one that nobody waits for; its step stays open.
+    /// Hands over at any point of the worker. A call in flight is abandoned, and its step stays open.
     fn release(&self, who: u8, design: &Design) -> Option<Self> {
         let member = self.member(who);
         let handovers = self.handovers.checked_sub(1)?;
-        if self.suspect || self.owner != who || member.epoch == 0 || self.over(member) || matches!(member.doing, Doing::Answered(_)) {
+        if self.suspect || self.owner != who || member.epoch == 0 || self.over(member) || matches!(member.doing, WorkerState::Answered(_)) {
             return None;
         }
         let mut next = Self { handovers, vacant: true, doubt: false, ..*self };
@@ -402,7 +402,7 @@ impl State {
         Some(next.with(who, |m| *m = Member { request: m.request, ..Member::fresh(m.incarnation) }).without_calls_of_idle(who))
     }
 
-    /// What was released is assigned at once, perhaps to the same member.
+    /// Assigns a released cluster at once, possibly to the same member.
     fn assign_released(&self, to: u8) -> Option<Self> {
         if !self.vacant {
             return None;
@@ -442,7 +442,7 @@ impl State {
             silent: [silent; 2],
             deposed,
             suspect: false,
-            // Its own first entry stands behind whatever the last leader still had on its way.
+            // The new leader's first entry follows everything that the previous leader still had in flight.
             doubt: false,
             disturbances: self.disturbances + u8::from(self.suspect),
             ..*self

@@ -1,12 +1,12 @@
-//! Everything there is at one moment: the log, the leader, two members, the target, and what may still go wrong; a few bytes.
+//! The model's state, in a few bytes: the log, the leader, two members, the target and the remaining fault budget.
 //!
-//! * What must never be is read off a single state.
-//! * States that nothing can ever tell apart are made one ([`State::plain`]), which keeps the search small.
-//! * `tenure` is a ghost that no part of the protocol reads: which holder, truly, made a call.
+//! * Every safety property is a predicate on a single state.
+//! * Indistinguishable states are normalized ([`State::plain`]), which keeps the search small.
+//! * `tenure` is a ghost variable that the protocol never reads. It identifies the holder that actually made a call.
 
 use crate::design::{Design, Job};
 
-/// What must never be.
+/// A safety violation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Property {
     /// Two objects where one was asked for.
@@ -17,9 +17,9 @@ pub(crate) enum Property {
     Orphan,
 }
 
-/// Where a member's worker stands.
+/// The state of a member's worker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Doing {
+pub(crate) enum WorkerState {
     Nothing,
     Intends(u8),
     Checked(u8),
@@ -27,7 +27,7 @@ pub(crate) enum Doing {
     Answered(u8),
 }
 
-/// A lease request under way: how long ago it was sent, and the answer if the leader gave one (0: not yours).
+/// A lease request in flight: its age, and the leader's response, if any (0 for "not the owner").
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Request {
     pub(crate) age: u8,
@@ -47,7 +47,7 @@ pub(crate) struct Member {
     /// Ticks for which an unanswered call of its own may still take effect.
     pub(crate) hazard: u8,
     pub(crate) request: Option<Request>,
-    pub(crate) doing: Doing,
+    pub(crate) doing: WorkerState,
 }
 
 /// A call on its way to the target.
@@ -57,7 +57,7 @@ pub(crate) struct Call {
     pub(crate) tenure: u8,
     pub(crate) job: u8,
     pub(crate) left: u8,
-    /// Who still waits for its answer.
+    /// The member that still awaits the response.
     pub(crate) from: Option<u8>,
 }
 
@@ -66,7 +66,7 @@ pub(crate) struct State {
     // the log
     pub(crate) owner: u8,
     pub(crate) owner_incarnation: u8,
-    /// It was released and has no owner; `owner` was the last.
+    /// The cluster was released and has no owner. `owner` is the previous one.
     pub(crate) vacant: bool,
     pub(crate) epoch: u8,
     pub(crate) tenure: u8,
@@ -74,7 +74,7 @@ pub(crate) struct State {
     pub(crate) done: u8,
     /// The epoch under which the present step was begun; 0: not begun.
     pub(crate) begun: u8,
-    /// The newest epoch of which some call may never have been answered; 0: none.
+    /// The newest epoch that may have an unanswered call, or 0.
     pub(crate) unanswered: u8,
     /// Ticks since the first intent of the present or the last step, up to [`WAIT`](crate::protocol::WAIT); counted only for
     /// [`Bug::QuiesceFromIntent`](crate::design::Bug::QuiesceFromIntent).
@@ -82,9 +82,9 @@ pub(crate) struct State {
     // the leader
     pub(crate) silent: [u8; 2],
     pub(crate) suspect: bool,
-    /// An assignment to the other member was proposed, and nobody knows yet whether it comes.
+    /// An assignment to the other member was proposed, and its outcome is unknown.
     pub(crate) doubt: bool,
-    /// What the last leader believed: owner, incarnation, epoch.
+    /// The deposed leader's view: owner, incarnation and epoch.
     pub(crate) deposed: Option<(u8, u8, u8)>,
     // the members
     pub(crate) members: [Member; 2],
@@ -94,18 +94,18 @@ pub(crate) struct State {
     /// The newest holder whose call took effect.
     pub(crate) top: u8,
     pub(crate) calls: [Option<Call>; 2],
-    // what may still go wrong
+    // the remaining fault budget
     pub(crate) disturbances: u8,
     pub(crate) losses: u8,
     pub(crate) elections: u8,
     pub(crate) handovers: u8,
-    // what went wrong
+    // violations
     pub(crate) stale: bool,
 }
 
 impl Member {
     pub(crate) const fn fresh(incarnation: u8) -> Self {
-        Self { incarnation, epoch: 0, tenure: 0, lease: 0, epoch_age: 0, hazard: 0, request: None, doing: Doing::Nothing }
+        Self { incarnation, epoch: 0, tenure: 0, lease: 0, epoch_age: 0, hazard: 0, request: None, doing: WorkerState::Nothing }
     }
 }
 
@@ -143,7 +143,7 @@ impl State {
         usize::from(self.done) == design.jobs.len()
     }
 
-    /// The properties that are broken.
+    /// Returns the violated properties.
     pub(crate) fn broken(&self, design: &Design) -> Vec<Property> {
         let orphan = |number: usize| {
             let deleted = design.jobs.iter().rposition(|job| matches!(job, Job::Delete(deleted) if usize::from(*deleted) == number));
@@ -154,7 +154,7 @@ impl State {
         all.into_iter().filter_map(|(broken, property)| broken.then_some(property)).collect()
     }
 
-    /// The same state without differences that nothing can ever tell: keeps the search small.
+    /// Normalizes unobservable differences, which keeps the search small.
     pub(crate) fn plain(mut self, design: &Design) -> Self {
         self.calls.sort_unstable();
         self.silent[usize::from(1 - self.owner)] = 0;
@@ -166,7 +166,7 @@ impl State {
                 *member = Member { request: member.request, ..Member::fresh(member.incarnation) };
             }
         }
-        if self.finished(design) && self.members.iter().all(|member| member.doing == Doing::Nothing) {
+        if self.finished(design) && self.members.iter().all(|member| member.doing == WorkerState::Nothing) {
             self.members = [Member::fresh(1); 2];
             self.silent = [0; 2];
             self.doubt = false;
@@ -186,7 +186,7 @@ impl State {
     }
 
     pub(crate) fn without_calls_of_idle(mut self, who: u8) -> Self {
-        if !matches!(self.member(who).doing, Doing::Waits(_)) {
+        if !matches!(self.member(who).doing, WorkerState::Waits(_)) {
             for call in self.calls.iter_mut().flatten().filter(|call| call.from == Some(who)) {
                 call.from = None;
             }

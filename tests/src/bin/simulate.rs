@@ -1,8 +1,9 @@
-//! `simulate`: runs seeds of the simulation, one process each.
+//! `simulate`: runs seeds of the deterministic simulation, one process each.
 //!
-//! `simulate whole --seed 7` runs one seed in this process and prints its trace hash. `simulate whole --seeds 0..200` runs many, a process
-//! per core at a time, and every twentieth twice to compare the hashes; a failing seed is printed with the line that repeats it.
-//! `whole` is the whole product under all faults, `power` is power loss of everybody right after a purge.
+//! `simulate whole --seed 7` runs one seed in this process and prints its trace hash. `simulate whole --seeds 0..200` runs one process per
+//! core at a time, and every twentieth seed twice to compare the hashes. A failing seed is printed with the command that repeats it.
+//!
+//! The scenario `whole` runs the whole product under all faults; `power` cuts the power of all members right after a log purge.
 
 use std::{
     process::{Command, ExitCode, Stdio},
@@ -15,7 +16,7 @@ use std::{
 
 use tests::sim::{self, Plan};
 
-/// Every so many seeds, one is run twice.
+/// One seed in this many is run twice.
 const REPEATED: u64 = 20;
 
 pub(crate) fn main() -> ExitCode {
@@ -105,7 +106,7 @@ fn check(scenario: &str, seed: u64) -> Result<(), String> {
     if seed.is_multiple_of(REPEATED) {
         let again = child(scenario, seed)?;
         if line != again {
-            return Err(format!("seed {seed} is not the same twice:\n  {line}\n  {again}"));
+            return Err(format!("seed {seed} is not deterministic:\n  {line}\n  {again}"));
         }
         println!("{line} (twice)");
     }

@@ -1,8 +1,8 @@
-//! The outside world of a simulation: one Docker-like engine and one network maker that all members share.
+//! The simulated backend that all members share: a Docker-like engine and its networks.
 //!
-//! Every call is journaled with its epoch. Effects are *in flight* for a while: they take effect when they are due, whether or not the
-//! member that asked for them is still alive, and replies may be lost. Names of containers are unique, and a cluster has one network
-//! (as the Docker driver has it by naming the bridge after the cluster). Nothing is fenced. What the journal holds is what the invariants about effects are checked from.
+//! Every call is journaled with its epoch, and the invariants about effects are checked against the journal. A call is *in flight* for a
+//! while and then takes effect, even if its caller has died; replies may be lost. Container names are unique, and a cluster has one
+//! network, as with the Docker driver, which names the bridge after the cluster. There is no fencing.
 
 use std::{
     collections::BTreeMap,
@@ -12,8 +12,8 @@ use std::{
 
 use async_trait::async_trait;
 use drivers::{
-    ClusterSpec, Connector, ContainerSeen, ContainerSpec, Engine, EngineSeen, Error, Mark, NodeSeen, Phase, Progress, Provisioned,
-    Provisioner, Registry,
+    Connector, DesiredCluster, DesiredContainer, Engine, Error, Mark, ObservedContainer, ObservedEngine, ObservedNode, Phase, Progress,
+    Provisioned, Provisioner, Registry,
 };
 use model::{
     cluster::Health,
@@ -27,7 +27,7 @@ use rand::{Rng, SeedableRng, rngs::StdRng};
 pub struct Effect {
     /// Simulated milliseconds.
     pub at_ms: u64,
-    /// What: `container.create`, `container.remove`, `network.create`, ….
+    /// The verb: `container.create`, `container.remove`, `network.create`, ….
     pub what: &'static str,
     /// The cluster.
     pub cluster: ClusterId,
@@ -41,7 +41,7 @@ pub struct Effect {
 
 #[derive(Clone, Debug)]
 enum Change {
-    Create(ContainerSpec),
+    Create(DesiredContainer),
     Status(ContainerId, ContainerStatus),
     Remove(ContainerId),
     NetworkCreate,
@@ -76,19 +76,19 @@ struct World {
     journal: Vec<Effect>,
 }
 
-/// The shared outside world.
+/// The backend that all members share.
 #[derive(Clone)]
 pub struct Cloud {
     world: Arc<Mutex<World>>,
-    chance: Arc<Mutex<StdRng>>,
+    rng: Arc<Mutex<StdRng>>,
     /// Probability of a lost reply, in per mille.
     lost: u32,
 }
 
 impl Cloud {
-    /// A world with nothing in it.
+    /// Creates an empty backend.
     pub fn new(seed: u64, lost_per_mille: u32) -> Self {
-        Self { world: Arc::default(), chance: Arc::new(Mutex::new(StdRng::seed_from_u64(seed))), lost: lost_per_mille }
+        Self { world: Arc::default(), rng: Arc::new(Mutex::new(StdRng::seed_from_u64(seed))), lost: lost_per_mille }
     }
 
     /// Lets everything that is due take effect.
@@ -109,7 +109,7 @@ impl Cloud {
         }
     }
 
-    /// Everything that took effect so far.
+    /// Returns all effects so far.
     pub fn journal(&self) -> Vec<Effect> {
         self.world().journal.clone()
     }
@@ -135,7 +135,7 @@ impl Cloud {
     }
 
     fn roll(&self, below: u32) -> u32 {
-        self.chance.lock().unwrap_or_else(PoisonError::into_inner).random_range(0..below)
+        self.rng.lock().unwrap_or_else(PoisonError::into_inner).random_range(0..below)
     }
 
     async fn think(&self) {
@@ -163,11 +163,11 @@ impl Cloud {
         }
     }
 
-    fn seen(&self, id: ContainerId) -> Option<ContainerSeen> {
+    fn seen(&self, id: ContainerId) -> Option<ObservedContainer> {
         self.world().containers.get(&id).map(|found| seen(id, found))
     }
 
-    async fn lead(&self, mark: &Mark, id: ContainerId, from: &[ContainerStatus], to: ContainerStatus) -> Result<ContainerSeen, Error> {
+    async fn lead(&self, mark: &Mark, id: ContainerId, from: &[ContainerStatus], to: ContainerStatus) -> Result<ObservedContainer, Error> {
         self.think().await;
         let found = self.seen(id).ok_or_else(|| Error::Gone(id.to_string()))?;
         if found.status == to {
@@ -202,8 +202,8 @@ impl Cloud {
     }
 }
 
-fn seen(id: ContainerId, found: &Made) -> ContainerSeen {
-    ContainerSeen {
+fn seen(id: ContainerId, found: &Made) -> ObservedContainer {
+    ObservedContainer {
         id,
         cluster: found.cluster,
         external_id: found.number.to_string(),
@@ -221,20 +221,20 @@ fn seen(id: ContainerId, found: &Made) -> ContainerSeen {
 impl World {
     fn take_effect(&mut self, flight: &Flight) -> Result<(), Error> {
         let (what, container, effective, result) = match &flight.change {
-            Change::Create(spec) => {
-                let there = self.containers.contains_key(&spec.id);
+            Change::Create(desired) => {
+                let there = self.containers.contains_key(&desired.id);
                 if !there {
                     self.next += 1;
                     let made = Made {
                         cluster: flight.mark.cluster,
                         epoch: flight.mark.epoch,
                         number: self.next,
-                        name: spec.wish.name.clone(),
+                        name: desired.spec.name.clone(),
                         status: ContainerStatus::Stopped,
                     };
-                    self.containers.insert(spec.id, made);
+                    self.containers.insert(desired.id, made);
                 }
-                ("container.create", Some(spec.id), !there, Ok(()))
+                ("container.create", Some(desired.id), !there, Ok(()))
             }
             Change::Status(id, to) => match self.containers.get_mut(id) {
                 Some(found) => {
@@ -263,30 +263,35 @@ impl World {
 
 #[async_trait]
 impl Engine for Cloud {
-    async fn look(&self) -> Result<EngineSeen, Error> {
+    async fn look(&self) -> Result<ObservedEngine, Error> {
         self.think().await;
-        let node = NodeSeen {
+        let node = ObservedNode {
             external_id: "host".to_owned(),
             name: "host".to_owned(),
             address: Some("10.0.0.1".to_owned()),
             ready: true,
-            ..NodeSeen::default()
+            ..ObservedNode::default()
         };
-        Ok(EngineSeen { coe_version: Some("1".to_owned()), health: Some(Health::Healthy), nodes: vec![node], ..EngineSeen::default() })
+        Ok(ObservedEngine {
+            coe_version: Some("1".to_owned()),
+            health: Some(Health::Healthy),
+            nodes: vec![node],
+            ..ObservedEngine::default()
+        })
     }
 
-    async fn containers(&self, cluster: ClusterId) -> Result<Vec<ContainerSeen>, Error> {
+    async fn containers(&self, cluster: ClusterId) -> Result<Vec<ObservedContainer>, Error> {
         self.think().await;
         let world = self.world();
         Ok(world.containers.iter().filter(|(_, found)| found.cluster == cluster).map(|(id, found)| seen(*id, found)).collect())
     }
 
-    async fn container(&self, id: ContainerId) -> Result<Option<ContainerSeen>, Error> {
+    async fn container(&self, id: ContainerId) -> Result<Option<ObservedContainer>, Error> {
         self.think().await;
         Ok(self.seen(id))
     }
 
-    async fn create(&self, mark: &Mark, container: &ContainerSpec) -> Result<ContainerSeen, Error> {
+    async fn create(&self, mark: &Mark, container: &DesiredContainer) -> Result<ObservedContainer, Error> {
         self.think().await;
         if self.seen(container.id).is_none() {
             self.act(mark, Change::Create(container.clone())).await?;
@@ -294,19 +299,19 @@ impl Engine for Cloud {
         self.seen(container.id).ok_or_else(|| Error::Broken("it is gone again".to_owned()))
     }
 
-    async fn start(&self, mark: &Mark, id: ContainerId) -> Result<ContainerSeen, Error> {
+    async fn start(&self, mark: &Mark, id: ContainerId) -> Result<ObservedContainer, Error> {
         self.lead(mark, id, &[ContainerStatus::Stopped], ContainerStatus::Running).await
     }
 
-    async fn stop(&self, mark: &Mark, id: ContainerId) -> Result<ContainerSeen, Error> {
+    async fn stop(&self, mark: &Mark, id: ContainerId) -> Result<ObservedContainer, Error> {
         self.lead(mark, id, &[ContainerStatus::Running, ContainerStatus::Paused], ContainerStatus::Stopped).await
     }
 
-    async fn pause(&self, mark: &Mark, id: ContainerId) -> Result<ContainerSeen, Error> {
+    async fn pause(&self, mark: &Mark, id: ContainerId) -> Result<ObservedContainer, Error> {
         self.lead(mark, id, &[ContainerStatus::Running], ContainerStatus::Paused).await
     }
 
-    async fn unpause(&self, mark: &Mark, id: ContainerId) -> Result<ContainerSeen, Error> {
+    async fn unpause(&self, mark: &Mark, id: ContainerId) -> Result<ObservedContainer, Error> {
         self.lead(mark, id, &[ContainerStatus::Paused], ContainerStatus::Running).await
     }
 
@@ -320,7 +325,7 @@ impl Engine for Cloud {
 }
 
 impl Connector for Cloud {
-    fn connect(&self, _cluster: &ClusterSpec, _provisioned: &Provisioned) -> Result<Arc<dyn Engine>, Error> {
+    fn connect(&self, _cluster: &DesiredCluster, _provisioned: &Provisioned) -> Result<Arc<dyn Engine>, Error> {
         Ok(Arc::new(self.clone()))
     }
 }
@@ -331,12 +336,12 @@ impl Provisioner for Cloud {
         &["swarm"]
     }
 
-    async fn look(&self, cluster: &ClusterSpec) -> Result<Option<Provisioned>, Error> {
+    async fn look(&self, cluster: &DesiredCluster) -> Result<Option<Provisioned>, Error> {
         self.think().await;
         Ok(self.provisioned(cluster.id))
     }
 
-    async fn create(&self, mark: &Mark, cluster: &ClusterSpec) -> Result<Progress<Provisioned>, Error> {
+    async fn create(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<Provisioned>, Error> {
         self.think().await;
         if self.provisioned(cluster.id).is_none() {
             self.act(mark, Change::NetworkCreate).await?;
@@ -344,12 +349,12 @@ impl Provisioner for Cloud {
         self.provisioned(cluster.id).map(Progress::Done).ok_or_else(|| Error::Broken("it is gone again".to_owned()))
     }
 
-    async fn update(&self, _mark: &Mark, cluster: &ClusterSpec) -> Result<Progress<Provisioned>, Error> {
+    async fn update(&self, _mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<Provisioned>, Error> {
         self.think().await;
         self.provisioned(cluster.id).map(Progress::Done).ok_or_else(|| Error::Gone(cluster.id.to_string()))
     }
 
-    async fn delete(&self, mark: &Mark, cluster: &ClusterSpec) -> Result<Progress<()>, Error> {
+    async fn delete(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
         let containers = Engine::containers(self, cluster.id).await?;
         for container in containers {
             self.act(mark, Change::Remove(container.id)).await?;

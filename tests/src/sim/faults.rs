@@ -1,8 +1,7 @@
-//! What breaks in a simulation, and when: all of it follows from the seed.
+//! The simulation's faults and their timing, all derived from the seed.
 //!
-//! Members crash (with what their disks had flushed, a part more, or everything), come back, are cut off from one another in both
-//! directions or in one, and their messages are held up: what was sent comes late, all at once, as after the pause of a machine. Everything
-//! broken is repaired in the end: then the liveness phase begins.
+//! Members crash (keeping their flushed writes and none, some or all of the rest) and restart. Links are cut in one or both directions, or
+//! hold messages and deliver them in a burst, as after a machine pause. All faults are healed before the liveness phase.
 
 use std::time::Duration;
 
@@ -12,30 +11,30 @@ use turmoil::Sim;
 
 use crate::sim::world::World;
 
-/// The one that breaks things.
+/// The fault injector.
 pub struct Nemesis {
-    chance: StdRng,
+    rng: StdRng,
     next_ms: u64,
     /// Members that are down, with when they come back.
     down: Vec<(usize, u64)>,
-    /// When the present cuts are repaired.
+    /// The time at which the current partitions heal.
     repair_ms: Option<u64>,
-    /// How many faults of which kind there were.
+    /// The number of faults by kind.
     pub counts: std::collections::BTreeMap<&'static str, u64>,
 }
 
 impl Nemesis {
-    /// The nemesis of a seed; it begins after `calm_ms`.
+    /// Creates the nemesis for a seed. It starts after `calm_ms`.
     pub fn new(seed: u64, calm_ms: u64) -> Self {
-        Self { chance: StdRng::seed_from_u64(seed), next_ms: calm_ms, down: Vec::new(), repair_ms: None, counts: Default::default() }
+        Self { rng: StdRng::seed_from_u64(seed), next_ms: calm_ms, down: Vec::new(), repair_ms: None, counts: Default::default() }
     }
 
     fn count(&mut self, world: &World, what: &'static str, whom: &str) {
         *self.counts.entry(what).or_default() += 1;
-        world.story.note(&format!("{what} {whom}"));
+        world.trace.note(&format!("{what} {whom}"));
     }
 
-    /// Does what is due at this time.
+    /// Injects and heals the faults that are due.
     pub fn tick(&mut self, sim: &mut Sim<'_>, world: &World, now_ms: u64) {
         self.bring_back(sim, world, now_ms);
         if self.repair_ms.is_some_and(|at| at <= now_ms) {
@@ -45,8 +44,8 @@ impl Nemesis {
         if now_ms < self.next_ms {
             return;
         }
-        self.next_ms = now_ms + self.chance.random_range(150..1800);
-        match self.chance.random_range(0..100) {
+        self.next_ms = now_ms + self.rng.random_range(150..1800);
+        match self.rng.random_range(0..100) {
             0..45 => self.crash_some(sim, world, now_ms),
             45..50 => (0..world.members.len()).for_each(|member| self.crash(sim, world, member, now_ms)),
             50..65 => self.isolate(sim, world, now_ms),
@@ -65,10 +64,10 @@ impl Nemesis {
     }
 
     fn crash_some(&mut self, sim: &mut Sim<'_>, world: &World, now_ms: u64) {
-        // The leader twice as often as anybody else: that is where it hurts.
+        // Pick the leader twice as often, because its failures are the most disruptive.
         let member = match world.leader() {
-            Some(leader) if self.chance.random_bool(0.5) => leader,
-            _ => self.chance.random_range(0..world.members.len()),
+            Some(leader) if self.rng.random_bool(0.5) => leader,
+            _ => self.rng.random_range(0..world.members.len()),
         };
         self.crash(sim, world, member, now_ms);
     }
@@ -77,7 +76,7 @@ impl Nemesis {
         if self.down.iter().any(|(down, _)| *down == member) {
             return;
         }
-        let keeps = match self.chance.random_range(0..3) {
+        let keeps = match self.rng.random_range(0..3) {
             0 => CrashKeeps::Nothing,
             1 => CrashKeeps::Prefix,
             _ => CrashKeeps::Everything,
@@ -85,8 +84,7 @@ impl Nemesis {
         let Some(slot) = world.members.get(member) else { return };
         sim.crash(slot.name.as_str());
         slot.crashed(keeps);
-        let back =
-            now_ms + if self.chance.random_bool(0.8) { self.chance.random_range(20..900) } else { self.chance.random_range(900..4000) };
+        let back = now_ms + if self.rng.random_bool(0.8) { self.rng.random_range(20..900) } else { self.rng.random_range(900..4000) };
         self.down.push((member, back));
         self.count(world, "crash", &slot.name);
     }
@@ -102,7 +100,7 @@ impl Nemesis {
         }
     }
 
-    /// A member that ended by itself is started again, as a supervisor would.
+    /// Restarts members that exited by themselves, as a supervisor would.
     fn restart_the_fatal(&mut self, sim: &mut Sim<'_>, world: &World, now_ms: u64) {
         for (member, slot) in world.members.iter().enumerate() {
             if slot.take_fatal().is_some() && !self.down.iter().any(|(down, _)| *down == member) {
@@ -115,12 +113,12 @@ impl Nemesis {
     }
 
     fn plan_repair(&mut self, now_ms: u64) {
-        let at = now_ms + self.chance.random_range(100..2500);
+        let at = now_ms + self.rng.random_range(100..2500);
         self.repair_ms = Some(self.repair_ms.map_or(at, |earlier| earlier.max(at)));
     }
 
     fn isolate(&mut self, sim: &mut Sim<'_>, world: &World, now_ms: u64) {
-        let member = self.chance.random_range(0..world.members.len());
+        let member = self.rng.random_range(0..world.members.len());
         for (other, slot) in world.members.iter().enumerate() {
             if other != member {
                 sim.partition(world.members[member].name.as_str(), slot.name.as_str());
@@ -130,24 +128,24 @@ impl Nemesis {
         self.plan_repair(now_ms);
     }
 
-    /// Nothing to or from a member arrives for a while; nothing of it is lost. The leader more often than others: its answers count most.
+    /// Delays all messages to and from a member without losing any. Prefers the leader, whose responses matter most.
     fn hold_up(&mut self, sim: &mut Sim<'_>, world: &World, now_ms: u64) {
         let member = match world.leader() {
-            Some(leader) if self.chance.random_bool(0.7) => leader,
-            _ => self.chance.random_range(0..world.members.len()),
+            Some(leader) if self.rng.random_bool(0.7) => leader,
+            _ => self.rng.random_range(0..world.members.len()),
         };
         for (other, slot) in world.members.iter().enumerate() {
             if other != member {
                 sim.hold(world.members[member].name.as_str(), slot.name.as_str());
             }
         }
-        self.count(world, "hold up", &world.members[member].name);
+        self.count(world, "delay", &world.members[member].name);
         self.plan_repair(now_ms);
     }
 
     fn two(&mut self, world: &World) -> (usize, usize) {
-        let one = self.chance.random_range(0..world.members.len());
-        let other = (one + self.chance.random_range(1..world.members.len())) % world.members.len();
+        let one = self.rng.random_range(0..world.members.len());
+        let other = (one + self.rng.random_range(1..world.members.len())) % world.members.len();
         (one, other)
     }
 
@@ -177,8 +175,8 @@ impl Nemesis {
     }
 }
 
-/// The links' latencies and the disks' delays of a seed.
+/// Returns the link latency and disk delay for a seed.
 pub fn latency(seed: u64) -> (Duration, Duration) {
-    let mut chance = StdRng::seed_from_u64(seed);
-    (Duration::from_millis(1), Duration::from_millis(chance.random_range(2..25)))
+    let mut rng = StdRng::seed_from_u64(seed);
+    (Duration::from_millis(1), Duration::from_millis(rng.random_range(2..25)))
 }

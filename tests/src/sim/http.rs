@@ -11,12 +11,12 @@ use tokio::task::JoinSet;
 /// The REST port of every simulated member.
 pub const PORT: u16 = 9511;
 
-/// A complete answer.
+/// A complete response.
 #[derive(Clone, Debug)]
 pub struct Answer {
     /// The status.
     pub status: StatusCode,
-    /// Its headers.
+    /// The response headers.
     pub headers: HeaderMap,
     /// The whole body.
     pub body: Bytes,
@@ -36,7 +36,7 @@ pub async fn serve(router: axum::Router) -> std::io::Result<()> {
     }
 }
 
-/// One request on a connection of its own. `None`: no complete answer within `within`, so nobody can tell what became of it.
+/// Sends one request on a new connection. Returns `None`, an unknown outcome, if no complete response arrives within `within`.
 pub async fn ask(host: &str, request: Request<Full<Bytes>>, within: Duration) -> Option<Answer> {
     tokio::time::timeout(within, exchange(host, request)).await.ok().flatten()
 }

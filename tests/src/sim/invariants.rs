@@ -1,4 +1,4 @@
-//! What must hold at every moment of a simulation, whatever is broken.
+//! The safety invariants, which must hold at every moment of a simulation.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,25 +6,25 @@ use raft::{LogEntry, Role};
 
 use crate::sim::world::World;
 
-/// Remembers what was seen, to compare with what is seen later.
+/// Keeps earlier observations to compare with later ones.
 #[derive(Default)]
-pub struct Watch {
-    /// Leaders that were seen: (term, member). A vote is ordered by both, so a term may have several: who had its grants before the others
-    /// promised themselves to a higher vote may learn so afterwards, and is harmless, for nobody follows it any more. That only one of them
-    /// decides what is committed shows in the logs and in the states.
+pub struct InvariantChecker {
+    /// Observed leaders as (term, member). Votes are ordered by both, so a term may have several: a candidate can learn of its grants after
+    /// the voters have moved to a higher vote. That is harmless, because it has no followers. The log and state comparisons show that only
+    /// one of them commits.
     leaders: BTreeSet<(u64, u64)>,
-    /// Applied index → state digest, whoever had it.
+    /// The state digest at each applied index, and the member that had it.
     digests: BTreeMap<u64, (String, String)>,
     /// Member → (incarnation, term, applied).
     last: BTreeMap<String, (u64, u64, u64)>,
-    /// How many states of different members were compared at the same index.
+    /// The number of states compared between members at the same index.
     pub compared: u64,
-    /// How many log entries of two members were compared.
+    /// The number of log entries compared between members.
     pub matched: u64,
 }
 
-/// Log matching (Raft, section 5.3): entries of one name are the same in both logs, and so is everything before them. How many there were
-/// to compare.
+/// Checks log matching (Raft, section 5.3): entries with the same id are equal in both logs, as are all entries before them. Returns the
+/// number compared.
 fn logs_match(one: &[LogEntry], other: &[LogEntry]) -> Result<u64, String> {
     let mut differs = None;
     let mut compared = 0;
@@ -36,24 +36,24 @@ fn logs_match(one: &[LogEntry], other: &[LogEntry]) -> Result<u64, String> {
     {
         compared += 1;
         if mine.index != theirs.index {
-            return Err(format!("a hole: {} stands beside {}", mine.index, theirs.index));
+            return Err(format!("gap in the log: {} is next to {}", mine.index, theirs.index));
         }
         if mine.leader != theirs.leader {
             differs.get_or_insert(mine.index);
         } else if let Some(index) = differs {
-            return Err(format!("the same entry {} of {:?} follows different entries {index}", mine.index, mine.leader));
+            return Err(format!("entry {} of {:?} follows different entries {index}", mine.index, mine.leader));
         } else if mine.bytes != theirs.bytes {
-            return Err(format!("two entries are called {} of {:?}", mine.index, mine.leader));
+            return Err(format!("two different entries have index {} and term {:?}", mine.index, mine.leader));
         }
     }
     Ok(compared)
 }
 
-impl Watch {
-    /// Looks at all members that run. `deep`: their states too.
+impl InvariantChecker {
+    /// Checks all running members. With `deep`, also compares their states.
     ///
     /// # Errors
-    /// The invariant that broke, in words.
+    /// Describes the violated invariant.
     pub fn look(&mut self, world: &World, deep: bool) -> Result<(), String> {
         let mut logs = Vec::new();
         for slot in world.members.iter() {
@@ -64,9 +64,9 @@ impl Watch {
             }
             self.nothing_goes_back(&slot.name, handle.incarnation(), status.term, status.applied)?;
             if deep {
-                let (index, digest) = handle.digest().map_err(|error| format!("{}: no digest: {error}", slot.name))?;
+                let (index, digest) = handle.digest().map_err(|error| format!("{}: failed to compute the digest: {error}", slot.name))?;
                 self.same_state(&slot.name, index, digest)?;
-                logs.push((&slot.name, handle.log().map_err(|error| format!("{}: no log: {error}", slot.name))?));
+                logs.push((&slot.name, handle.log().map_err(|error| format!("{}: failed to read the log: {error}", slot.name))?));
             }
         }
         for (at, (name, log)) in logs.iter().enumerate() {
@@ -77,20 +77,21 @@ impl Watch {
         Ok(())
     }
 
-    /// Within one life neither the term nor the applied index falls. (Over a crash the *shown* term may: it is shown before it is flushed.)
+    /// Checks that term and applied index never decrease within an incarnation. Across a crash the *reported* term may, since it is
+    /// reported before it is flushed.
     fn nothing_goes_back(&mut self, name: &str, incarnation: u64, term: u64, applied: u64) -> Result<(), String> {
         let (life, last_term, last_applied) = self.last.get(name).copied().unwrap_or_default();
         if life == incarnation && term < last_term {
-            return Err(format!("{name}: term fell from {last_term} to {term}"));
+            return Err(format!("{name}: the term decreased from {last_term} to {term}"));
         }
         if life == incarnation && applied < last_applied {
-            return Err(format!("{name}: applied fell from {last_applied} to {applied}"));
+            return Err(format!("{name}: the applied index decreased from {last_applied} to {applied}"));
         }
         self.last.insert(name.to_owned(), (incarnation, term, applied));
         Ok(())
     }
 
-    /// State machine safety: the same index, the same state, on everybody and for ever.
+    /// Checks state machine safety: an index always has the same state on every member.
     fn same_state(&mut self, name: &str, index: u64, digest: String) -> Result<(), String> {
         let Some((first, known)) = self.digests.get(&index) else {
             self.digests.insert(index, (name.to_owned(), digest));
@@ -102,7 +103,7 @@ impl Watch {
         if *known == digest { Ok(()) } else { Err(format!("states differ at index {index}: {first} has {known}, {name} has {digest}")) }
     }
 
-    /// How many terms had a leader.
+    /// Returns the number of terms that had a leader.
     pub fn terms_led(&self) -> usize {
         self.leaders.iter().map(|(term, _)| term).collect::<BTreeSet<_>>().len()
     }

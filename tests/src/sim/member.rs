@@ -1,4 +1,4 @@
-//! A simulated member: the product's parts put together as `node` puts them together, on simulated seams.
+//! A simulated member: the product's components, wired as in `node`, on a simulated platform.
 
 use std::{
     sync::{Arc, Mutex, PoisonError},
@@ -9,10 +9,10 @@ use api::{App, Identity, Policy, Tokens};
 use conductor::Conductor;
 use raft::{
     Addresses, Boot, JoinToken, Member, Settings,
-    seam::{Chance, Executor, Seams, Wall},
+    platform::{Executor, Platform, RandomSource, WallClock},
 };
 use rand::{RngCore, SeedableRng, rngs::StdRng};
-use storage::{Store, folder::Expect};
+use storage::{Store, directory::Expect};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
@@ -24,21 +24,21 @@ const CLUSTER: Uuid = Uuid::from_u128(0x6a65_726f_626f_616d);
 /// The port members talk to each other on.
 const PEER: u16 = 9512;
 
-/// What went wrong in a member's own life.
+/// An error that ends a simulated member.
 pub type Failure = Box<dyn std::error::Error>;
 
 /// Random bytes that follow from a seed.
 #[derive(Debug)]
-pub struct SimChance(Mutex<StdRng>);
+pub struct SimRng(Mutex<StdRng>);
 
-impl SimChance {
-    /// The bytes of a seed.
+impl SimRng {
+    /// Creates a source from a seed.
     pub fn new(seed: u64) -> Self {
         Self(Mutex::new(StdRng::seed_from_u64(seed)))
     }
 }
 
-impl Chance for SimChance {
+impl RandomSource for SimRng {
     fn fill(&self, bytes: &mut [u8]) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).fill_bytes(bytes);
     }
@@ -48,18 +48,18 @@ impl Chance for SimChance {
 #[derive(Debug)]
 pub struct SimWall;
 
-impl Wall for SimWall {
+impl WallClock for SimWall {
     fn now_ms(&self) -> u64 {
         const START_MS: u64 = 1_800_000_000_000;
         START_MS + turmoil::sim_elapsed().map_or(0, |elapsed| u64::try_from(elapsed.as_millis()).unwrap_or(0))
     }
 }
 
-/// The seams of the `start`th start of a member.
-fn seams(seed: u64, start: u64) -> Result<Seams, Failure> {
+/// Builds the simulated platform for a member's `start`th start.
+fn platform(seed: u64, start: u64) -> Result<Platform, Failure> {
     let executor = Executor::current()?;
-    Ok(Seams {
-        chance: Arc::new(SimChance::new(seed.wrapping_add(start.wrapping_mul(0x9e37_79b9)))),
+    Ok(Platform {
+        rng: Arc::new(SimRng::new(seed.wrapping_add(start.wrapping_mul(0x9e37_79b9)))),
         wall: Arc::new(SimWall),
         network: Arc::new(SimNetwork),
         raft: executor.clone(),
@@ -82,14 +82,14 @@ fn settings() -> Settings {
 /// Starts the member at `position`: as the first of a new cluster, as one that joins, or again.
 ///
 /// # Errors
-/// Why it could not start.
+/// The reason why the member failed to start.
 pub async fn start(world: &World, position: usize) -> Result<Member, Failure> {
     let slot = world.members.get(position).ok_or("there is no such member")?;
-    let seams = seams(slot.seed, slot.starting())?;
+    let platform = platform(slot.seed, slot.starting())?;
     let addresses = Addresses { peer: format!("{}:{PEER}", slot.name), api: format!("http://{}:9511", slot.name), name: slot.name.clone() };
     let boot = |store: Store| Boot {
         store,
-        seams: seams.clone(),
+        platform: platform.clone(),
         settings: settings(),
         tls: None,
         listen: format!("0.0.0.0:{PEER}"),
@@ -112,7 +112,7 @@ pub async fn start(world: &World, position: usize) -> Result<Member, Failure> {
     Ok(member)
 }
 
-/// A member that was killed before it was let in asks again.
+/// Restarts a member, joining again if it was killed before it was admitted.
 async fn again(boot: Boot, world: &World, name: &str) -> Result<Member, Failure> {
     let asked = world.token(name).and_then(|token| token.parse::<JoinToken>().ok());
     match asked.filter(|_| boot.store.log.last_index() == 0) {
@@ -130,7 +130,7 @@ async fn token(world: &World, name: &str) -> Result<JoinToken, Failure> {
     }
 }
 
-/// The first member lets the others in and makes them voters.
+/// Admits the other members and promotes them to voters. Runs on the first member.
 pub async fn let_in(world: World, member: raft::Handle) {
     for slot in world.members.iter().skip(1) {
         while world.token(&slot.name).is_none() {
@@ -165,14 +165,14 @@ where
             tokio::select! {
                 biased;
                 reason = member.fatal() => reason,
-                () = work(world.clone(), handle) => "its work has ended".to_owned(),
+                () = work(world.clone(), handle) => "a background task exited".to_owned(),
             }
         }
-        Err(error) => format!("it could not start: {error}"),
+        Err(error) => format!("failed to start: {error}"),
     };
     if let Some(slot) = world.members.get(position) {
-        world.story.note(&format!("{} ended: {ended}", slot.name));
-        tracing::info!(member = slot.name, ended, "the simulated member ended");
+        world.trace.note(&format!("{} ended: {ended}", slot.name));
+        tracing::info!(member = slot.name, ended, "the simulated member exited");
         slot.ended(ended);
     }
     std::future::pending::<()>().await;
@@ -184,7 +184,7 @@ pub async fn nothing(_world: World, _handle: raft::Handle) {
     std::future::pending().await
 }
 
-/// The whole member: consensus, conductor over the simulated outside, REST.
+/// Runs a whole member: Raft, the conductor on the simulated backend, and REST.
 ///
 /// # Errors
 /// See [`live`].
@@ -195,7 +195,7 @@ pub async fn software(world: World, position: usize) -> turmoil::Result {
 async fn whole(world: World, handle: raft::Handle, position: usize) {
     let registry = world.cloud.registry();
     let drivers = registry.names();
-    let conductor = Conductor::new(handle.clone(), registry, conductor::Settings::default(), handle.seams().chance.clone());
+    let conductor = Conductor::new(handle.clone(), registry, conductor::Settings::default(), handle.platform().rng.clone());
     handle.serve(conductor.answers());
     let api = api::Settings { catalog: drivers::registry::CATALOG, ..api::Settings::default() };
     let app = App::new(handle.clone(), Identity::Tokens(Arc::new(tokens())), Policy::default(), api);
@@ -206,20 +206,20 @@ async fn whole(world: World, handle: raft::Handle, position: usize) {
         std::future::pending::<()>().await;
     };
     tokio::select! {
-        ended = conductor.run(CancellationToken::new()) => tracing::info!(?ended, "the conductor ended"),
-        ended = http::serve(api::router(app)) => tracing::info!(?ended, "REST ended"),
+        ended = conductor.run(CancellationToken::new()) => tracing::info!(?ended, "the conductor exited"),
+        ended = http::serve(api::router(app)) => tracing::info!(?ended, "the REST server exited"),
         () = announce(&handle, drivers) => {}
         () = doorman => {}
     }
 }
 
-/// The one user of a simulation.
+/// Returns the token of the simulation's single user.
 fn tokens() -> Tokens {
     let text = format!("[[token]]\ntoken = \"{TOKEN}\"\nproject_id = \"p\"\nuser_id = \"u\"\nroles = [\"member\"]\n");
     Tokens::parse(&text).unwrap_or_default()
 }
 
-/// Says that this member has started, until it is known; then waits for ever.
+/// Announces this member's start until it is recorded, then waits forever.
 async fn announce(handle: &raft::Handle, drivers: Vec<String>) {
     let member = model::member::Member {
         number: handle.member().0,

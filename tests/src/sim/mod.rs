@@ -1,14 +1,14 @@
-//! Three members in one deterministic world.
+//! A deterministic simulation of three members.
 //!
-//! The product's own code (REST router, consensus, conductor, storage) runs under turmoil: one thread, a simulated network, paused
-//! time, simulated disks, scripted drivers, and every random number from one seed. Clients speak HTTP to the members while a nemesis
-//! crashes them, takes the power from their disks and cuts their links. Invariants are looked at all the time; then everything is
-//! repaired, and the cluster must come to rest with nothing lost, nothing doubled and nothing stuck.
+//! The product's own code (REST router, Raft, conductor, storage) runs under turmoil: one thread, a simulated network, paused time,
+//! simulated disks, scripted drivers, and one seed for all randomness. Clients speak HTTP to the members while a nemesis crashes them and
+//! cuts their power and links. Invariants are checked continuously. Then all faults are healed, and the members must converge with nothing
+//! lost, duplicated or stuck.
 //!
-//! One process runs one seed: nothing then leaks from one run into the next, and the same seed gives the same trace hash twice.
+//! Each seed runs in its own process, so no state leaks between runs and a seed always produces the same trace hash.
 //!
-//! In reading order: `world`, `member`, `network` and `http` (the seams), `cloud` (the outside), `client`, `faults`, `invariants`, `rest`
-//! (what must hold at the end), and `power`: power loss of all members at once.
+//! In reading order: `world`, `member`, `network` and `http` (the platform), `cloud` (the backend), `client`, `faults`, `invariants`,
+//! `rest` (the final checks), and `power` (power loss of all members).
 
 pub mod client;
 pub mod cloud;
@@ -19,7 +19,7 @@ pub mod member;
 pub mod network;
 pub mod power;
 pub mod rest;
-pub mod story;
+pub mod trace;
 pub mod world;
 
 use std::{
@@ -31,33 +31,33 @@ use std::{
     time::Duration,
 };
 
-use client::{Client, Office};
+use client::{Client, ClientShared};
 use faults::Nemesis;
-use invariants::Watch;
+use invariants::InvariantChecker;
 use turmoil::Sim;
 use world::World;
 
-/// What a run is made of.
+/// The parameters of a run.
 #[derive(Clone, Debug)]
 pub struct Plan {
     /// Everything random follows from it.
     pub seed: u64,
     /// Members.
     pub members: usize,
-    /// How long clients work and things break, simulated.
+    /// The simulated duration of the workload and the faults.
     pub safety: Duration,
-    /// How long the cluster may take to come to rest afterwards, simulated.
+    /// The simulated time limit for converging afterwards.
     pub liveness: Duration,
 }
 
 impl Plan {
-    /// The ordinary run of a seed.
+    /// Returns the default plan for a seed.
     pub fn of(seed: u64) -> Self {
         Self { seed, members: 3, safety: Duration::from_secs(14), liveness: Duration::from_secs(90) }
     }
 }
 
-/// What a run gave.
+/// The results of a run.
 #[derive(Clone, Debug)]
 pub struct Summary {
     /// Over everything that happened.
@@ -70,7 +70,7 @@ pub struct Summary {
     pub compared: u64,
     /// Log entries of two members compared.
     pub matched: u64,
-    /// Outside calls that took effect.
+    /// Backend calls that took effect.
     pub effects: usize,
     /// Faults by kind.
     pub faults: BTreeMap<&'static str, u64>,
@@ -81,7 +81,7 @@ pub struct Summary {
 /// Runs a seed.
 ///
 /// # Errors
-/// What broke, in words, with the simulated time.
+/// Describes the violation, with its simulated time.
 pub fn run(plan: &Plan) -> Result<Summary, String> {
     let world = World::new(plan.seed, plan.members);
     let (least, most) = faults::latency(plan.seed);
@@ -98,18 +98,18 @@ pub fn run(plan: &Plan) -> Result<Summary, String> {
         let name = world.members[position].name.clone();
         sim.host(name, move || member::software(world.clone(), position));
     }
-    let office = Office {
+    let shared = ClientShared {
         members: Arc::new(world.members.iter().map(|slot| slot.name.clone()).collect()),
-        story: world.story.clone(),
+        trace: world.trace.clone(),
         closing: Arc::new(AtomicBool::new(false)),
         ended: Arc::default(),
         next: Arc::default(),
     };
-    let clients = people(&mut sim, &office, plan.seed);
-    let mut run = Run { sim, world, watch: Watch::default(), deep: 0 };
+    let clients = people(&mut sim, &shared, plan.seed);
+    let mut run = Run { sim, world, watch: InvariantChecker::default(), deep: 0 };
 
     let opened = |run: &Run<'_>| run.world.members.iter().all(|slot| slot.handle().is_some());
-    run.until(Duration::from_secs(60), "all members have started", opened)?;
+    run.until(Duration::from_secs(60), "all members to start", opened)?;
     let mut nemesis = Nemesis::new(plan.seed ^ 0x6e65, run.now_ms() + 1500);
     let end = run.now_ms() + u64::try_from(plan.safety.as_millis()).unwrap_or(u64::MAX);
     while run.now_ms() < end {
@@ -119,14 +119,14 @@ pub fn run(plan: &Plan) -> Result<Summary, String> {
     }
 
     nemesis.end(&mut run.sim, &run.world);
-    office.closing.store(true, Ordering::Relaxed);
-    run.until(plan.liveness, "all clients have ended", |_| office.ended.load(Ordering::Relaxed) == clients)?;
-    run.until(plan.liveness, "the cluster is at rest", |run| rest::at_rest(&run.world))?;
+    shared.closing.store(true, Ordering::Relaxed);
+    run.until(plan.liveness, "all clients to finish", |_| shared.ended.load(Ordering::Relaxed) == clients)?;
+    run.until(plan.liveness, "the Raft group to converge", |run| rest::has_converged(&run.world))?;
     run.watch.look(&run.world, true)?;
     rest::judge(&run.world)?;
-    let operations = jepsen::check::operation::pair(&run.world.story.events()).len();
+    let operations = jepsen::check::operation::pair(&run.world.trace.events()).len();
     Ok(Summary {
-        hash: run.world.story.hash(),
+        hash: run.world.trace.hash(),
         operations,
         terms: run.watch.terms_led(),
         compared: run.watch.compared,
@@ -138,13 +138,13 @@ pub fn run(plan: &Plan) -> Result<Summary, String> {
 }
 
 /// Puts the clients into the world; how many.
-fn people(sim: &mut Sim<'_>, office: &Office, seed: u64) -> u64 {
+fn people(sim: &mut Sim<'_>, shared: &ClientShared, seed: u64) -> u64 {
     let registers: Arc<std::sync::Mutex<Vec<String>>> = Arc::default();
     let clients = 5;
     for number in 0..clients {
-        let (office, registers) = (office.clone(), Arc::clone(&registers));
+        let (shared, registers) = (shared.clone(), Arc::clone(&registers));
         sim.client(format!("c{number}"), async move {
-            let mut client = Client::new(office.clone(), seed.wrapping_mul(131).wrapping_add(number));
+            let mut client = Client::new(shared.clone(), seed.wrapping_mul(131).wrapping_add(number));
             if number == 0 {
                 let mut made = Vec::new();
                 while made.len() < 3 {
@@ -173,7 +173,7 @@ fn people(sim: &mut Sim<'_>, office: &Office, seed: u64) -> u64 {
 struct Run<'a> {
     sim: Sim<'a>,
     world: World,
-    watch: Watch,
+    watch: InvariantChecker,
     deep: u64,
 }
 
@@ -182,7 +182,7 @@ impl Run<'_> {
         u64::try_from(self.sim.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// One tick of the world, and a look at what must always hold.
+    /// Advances the simulation by one tick and checks the safety invariants.
     fn step(&mut self) -> Result<(), String> {
         self.sim.step().map_err(|error| format!("at {} ms: {error}", self.now_ms()))?;
         let now = self.now_ms();
@@ -198,7 +198,7 @@ impl Run<'_> {
         let end = self.sim.elapsed() + within;
         while !done(self) {
             if self.sim.elapsed() > end {
-                return Err(format!("not within {within:?}: {what}\n{}", rest::describe(&self.world)));
+                return Err(format!("timed out after {within:?} waiting for {what}\n{}", rest::describe(&self.world)));
             }
             self.step()?;
         }

@@ -1,11 +1,11 @@
-//! The network seam over turmoil: addresses are `host:port` with turmoil's host names.
+//! The product's network interface implemented on turmoil. Addresses are `host:port`, with turmoil's host names.
 
 use std::{
     io,
     net::{IpAddr, Ipv4Addr},
 };
 
-use raft::seam::{BoxedIo, Listener, Network};
+use raft::platform::{BoxedIo, Listener, Network};
 
 /// Sockets of the simulated network.
 #[derive(Clone, Copy, Debug, Default)]

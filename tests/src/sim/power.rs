@@ -1,9 +1,8 @@
-//! Power loss of everybody, right after a purge and a snapshot.
+//! Simulates a power loss of all members, right after a log purge and a snapshot.
 //!
-//! Three members take writes with logs so short that they purge all the time. At a moment that follows from the seed, just after one
-//! of them has purged, all lose power at once and every disk forgets what it had not flushed. They come back, and everything that was
-//! acknowledged must be there: the state's write-ahead log is off, so this fails as soon as a purge ever goes beyond what is flushed
-//! or an acknowledgement comes before its flush.
+//! Three members take writes with logs so short that they purge constantly. Just after a purge chosen by the seed, every disk drops its
+//! unflushed writes. After the restart, every acknowledged write must exist. The state machine's write-ahead log is off, so this fails if a
+//! purge ever passes the flushed state or an acknowledgement precedes its flush.
 
 use std::{
     collections::BTreeMap,
@@ -16,19 +15,19 @@ use model::{
     command::TemplateCreate,
     id::TemplateId,
     record,
-    template::{Template, TemplateWish},
+    template::{Template, TemplateSpec},
 };
 use raft::{Handle, Write};
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use storage::sim::CrashKeeps;
 use tokio::time::Instant;
 
-use crate::sim::{faults, invariants::Watch, member, rest, world::World};
+use crate::sim::{faults, invariants::InvariantChecker, member, rest, world::World};
 
 /// Acknowledged templates with the log index of their creation.
 type Acknowledged = Arc<Mutex<BTreeMap<TemplateId, u64>>>;
 
-/// What a run gave.
+/// The results of a run.
 #[derive(Clone, Debug)]
 pub struct Summary {
     /// Over everything that happened.
@@ -42,9 +41,9 @@ pub struct Summary {
 /// Runs a seed.
 ///
 /// # Errors
-/// What was lost, in words.
+/// Describes the lost data.
 pub fn run(seed: u64) -> Result<Summary, String> {
-    let mut chance = StdRng::seed_from_u64(seed);
+    let mut rng = StdRng::seed_from_u64(seed);
     let world = World::new(seed, 3);
     let acknowledged = Acknowledged::default();
     let (least, most) = faults::latency(seed);
@@ -62,36 +61,36 @@ pub fn run(seed: u64) -> Result<Summary, String> {
             member::live(world.clone(), position, move |world, handle| work(world, handle, position, acknowledged))
         });
     }
-    let mut watch = Watch::default();
-    let losses = chance.random_range(1..3);
+    let mut watch = InvariantChecker::default();
+    let losses = rng.random_range(1..3);
     let mut purged = 0;
     for _ in 0..losses {
-        purged = lose_power(&mut sim, &world, &mut watch, &mut chance)?;
+        purged = lose_power(&mut sim, &world, &mut watch, &mut rng)?;
     }
     let end = sim.elapsed() + Duration::from_secs(60);
     let target = highest(&acknowledged) + 1;
     while !settled(&world, target) {
         if sim.elapsed() > end {
-            return Err(format!("not at rest again:\n{}", rest::describe(&world)));
+            return Err(format!("the Raft group did not converge again:\n{}", rest::describe(&world)));
         }
         step(&mut sim, &world, &mut watch)?;
     }
     let acknowledged = acknowledged.lock().unwrap_or_else(PoisonError::into_inner).clone();
     all_there(&world, &acknowledged)?;
-    Ok(Summary { hash: world.story.hash(), acknowledged: acknowledged.len(), purged })
+    Ok(Summary { hash: world.trace.hash(), acknowledged: acknowledged.len(), purged })
 }
 
 /// Lets them work until one has purged (again), a little longer, and takes the power from all.
-fn lose_power(sim: &mut turmoil::Sim<'_>, world: &World, watch: &mut Watch, chance: &mut StdRng) -> Result<u64, String> {
+fn lose_power(sim: &mut turmoil::Sim<'_>, world: &World, watch: &mut InvariantChecker, rng: &mut StdRng) -> Result<u64, String> {
     let before = purged(world);
     let end = sim.elapsed() + Duration::from_secs(60);
     while purged(world) <= before {
         if sim.elapsed() > end {
-            return Err(format!("nobody purged within a minute:\n{}", rest::describe(world)));
+            return Err(format!("no member purged its log within a minute:\n{}", rest::describe(world)));
         }
         step(sim, world, watch)?;
     }
-    for _ in 0..chance.random_range(0..40) {
+    for _ in 0..rng.random_range(0..40) {
         step(sim, world, watch)?;
     }
     let purged = purged(world);
@@ -99,14 +98,14 @@ fn lose_power(sim: &mut turmoil::Sim<'_>, world: &World, watch: &mut Watch, chan
         sim.crash(slot.name.as_str());
         slot.crashed(CrashKeeps::Nothing);
     }
-    world.story.note("power loss");
+    world.trace.note("power loss");
     for slot in world.members.iter() {
         sim.bounce(slot.name.as_str());
     }
     Ok(purged)
 }
 
-fn step(sim: &mut turmoil::Sim<'_>, world: &World, watch: &mut Watch) -> Result<(), String> {
+fn step(sim: &mut turmoil::Sim<'_>, world: &World, watch: &mut InvariantChecker) -> Result<(), String> {
     sim.step().map_err(|error| error.to_string())?;
     watch.look(world, false)
 }
@@ -119,7 +118,7 @@ fn highest(acknowledged: &Acknowledged) -> u64 {
     acknowledged.lock().unwrap_or_else(PoisonError::into_inner).values().copied().max().unwrap_or(0)
 }
 
-/// Everybody runs again and has applied more than was ever acknowledged before the loss.
+/// Returns whether all members run again and have applied past every write acknowledged before the power loss.
 fn settled(world: &World, target: u64) -> bool {
     world.members.iter().all(|slot| slot.handle().is_some_and(|handle| handle.status().applied >= target))
 }
@@ -136,8 +135,8 @@ async fn work(world: World, handle: Handle, position: usize, acknowledged: Ackno
 
 async fn writer(world: World, handle: Handle, acknowledged: Acknowledged) {
     loop {
-        let id = TemplateId::new(handle.seams().chance.uuid());
-        let wish = TemplateWish {
+        let id = TemplateId::new(handle.platform().rng.uuid());
+        let spec = TemplateSpec {
             name: format!("t-{id}"),
             coe: "swarm".to_owned(),
             image_id: "busybox".to_owned(),
@@ -145,21 +144,21 @@ async fn writer(world: World, handle: Handle, acknowledged: Acknowledged) {
             ..Default::default()
         };
         let actor = Actor { project_id: "p".to_owned(), user_id: "u".to_owned(), ..Actor::default() };
-        let write = Write { command: Command::TemplateCreate(TemplateCreate { id, wish }), actor: Some(actor), key: None };
+        let write = Write { command: Command::TemplateCreate(TemplateCreate { id, spec }), actor: Some(actor), key: None };
         let written = handle.write(write, Instant::now() + Duration::from_secs(2)).await;
         if let Ok(written) = written
             && written.outcome.into_result().is_ok()
         {
-            world.story.note(&format!("acknowledged {id} at {}", written.index));
+            world.trace.note(&format!("acknowledged {id} at {}", written.index));
             acknowledged.lock().unwrap_or_else(PoisonError::into_inner).insert(id, written.index);
         }
-        tokio::time::sleep(Duration::from_millis(handle.seams().chance.number() % 12 + 1)).await;
+        tokio::time::sleep(Duration::from_millis(handle.platform().rng.number() % 12 + 1)).await;
     }
 }
 
 fn all_there(world: &World, acknowledged: &BTreeMap<TemplateId, u64>) -> Result<(), String> {
     for slot in world.members.iter() {
-        let handle = slot.handle().ok_or("a member does not run")?;
+        let handle = slot.handle().ok_or("a member is not running")?;
         let view = rest::view(&handle)?;
         for (id, index) in acknowledged {
             let found: Option<Template> = record::get(&*view, id.bytes()).map_err(|fault| fault.to_string())?;

@@ -1,4 +1,4 @@
-//! What must hold when everything is repaired and the cluster has come to rest.
+//! The final checks, after all faults are healed and the members have converged.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,11 +9,11 @@ use raft::Role;
 
 use crate::sim::world::World;
 
-/// How long after its deadline an operation has ended at the latest, log time.
+/// An operation must end within this much log time after its deadline.
 const GRACE_MS: u64 = 60_000;
 
-/// One leader, everybody has applied everything, no operation is open, every cluster has an owner.
-pub fn at_rest(world: &World) -> bool {
+/// Returns whether there is one leader, all entries are applied everywhere, no operation is open and every cluster has an owner.
+pub fn has_converged(world: &World) -> bool {
     let handles: Vec<_> = world.members.iter().filter_map(|slot| slot.handle()).collect();
     if handles.len() < world.members.len() {
         return false;
@@ -29,7 +29,7 @@ pub fn at_rest(world: &World) -> bool {
         && outside(world).is_ok_and(|wrong| wrong.is_empty())
 }
 
-/// Operations that are open and clusters without an owner, in words.
+/// Describes the open operations and the clusters without an owner.
 fn open_work(handle: &raft::Handle) -> Result<Vec<String>, String> {
     let view = view(handle)?;
     let fault = |fault: model::Fault| fault.to_string();
@@ -48,7 +48,7 @@ fn open_work(handle: &raft::Handle) -> Result<Vec<String>, String> {
     Ok(open)
 }
 
-/// The state of a member as it is now, read from outside its runtime.
+/// Reads a member's current state from outside its runtime.
 pub(crate) fn view(handle: &raft::Handle) -> Result<raft::handle::SharedView, String> {
     let reading = handle.read(raft::Consistency::Stale, tokio::time::Instant::now()).now_or_never();
     match reading {
@@ -58,7 +58,7 @@ pub(crate) fn view(handle: &raft::Handle) -> Result<raft::handle::SharedView, St
     }
 }
 
-/// Where everybody stands: what a person wants to read when a run did not come to rest.
+/// Describes every member's state, for diagnosing a run that did not converge.
 pub fn describe(world: &World) -> String {
     let mut text = String::new();
     for slot in world.members.iter() {
@@ -76,19 +76,19 @@ pub fn describe(world: &World) -> String {
                     status.last_log
                 )
             }
-            None => "does not run".to_owned(),
+            None => "is not running".to_owned(),
         };
         text.push_str(&format!("{}: {words}\n", slot.name));
     }
     text
 }
 
-/// Judges the end.
+/// Checks the final state.
 ///
 /// # Errors
-/// Everything that is wrong, in words.
+/// Describes all violations.
 pub fn judge(world: &World) -> Result<(), String> {
-    let mut wrong = world.story.complaints();
+    let mut wrong = world.trace.complaints();
     wrong.extend(same_digest(world));
     wrong.extend(whole_state(world)?);
     wrong.extend(history(world)?);
@@ -102,17 +102,17 @@ fn same_digest(world: &World) -> Vec<String> {
     if distinct.len() == 1 && digests.len() == world.members.len() {
         Vec::new()
     } else {
-        vec![format!("members differ at rest: {digests:?}")]
+        vec![format!("the members' final digests differ: {digests:?}")]
     }
 }
 
 fn whole_state(world: &World) -> Result<Vec<String>, String> {
     let mut wrong = Vec::new();
     for slot in world.members.iter() {
-        let handle = slot.handle().ok_or("a member does not run")?;
+        let handle = slot.handle().ok_or("a member is not running")?;
         for operation in record::all::<Operation>(&*view(&handle)?).map_err(|fault| fault.to_string())? {
             if operation.ended_ms.is_some_and(|ended| ended > operation.deadline_ms + GRACE_MS) {
-                wrong.push(format!("{}: operation {} has ended too late", slot.name, operation.id));
+                wrong.push(format!("{}: operation {} finished after its deadline", slot.name, operation.id));
             }
         }
         let found = model::check::check(&*view(&handle)?).map_err(|fault| fault.to_string())?;
@@ -121,30 +121,30 @@ fn whole_state(world: &World) -> Result<Vec<String>, String> {
     Ok(wrong)
 }
 
-/// The clients' history: linearizable by two checkers, nothing lost, nothing twice.
+/// Checks the clients' history: linearizable by both checkers, with nothing lost or duplicated.
 fn history(world: &World) -> Result<Vec<String>, String> {
-    let events = world.story.events();
+    let events = world.trace.events();
     let mut wrong: Vec<String> = index::check(&events).findings.iter().map(|finding| format!("{finding:?}")).collect();
     wrong.extend(search::check(&events).findings.iter().map(|finding| format!("{finding:?}")));
     let mut lists = BTreeMap::new();
     for slot in world.members.iter() {
-        let handle = slot.handle().ok_or("a member does not run")?;
+        let handle = slot.handle().ok_or("a member is not running")?;
         lists.insert(slot.name.clone(), made(&*view(&handle)?)?);
     }
     wrong.extend(sets::check(&operation::pair(&events), &lists).findings.iter().map(|finding| format!("{finding:?}")));
     Ok(wrong)
 }
 
-/// The baymodels that clients made by name (registers have other names).
+/// Returns the baymodels of the create workload, excluding registers.
 fn made(view: &dyn View) -> Result<Vec<sets::Listed>, String> {
     let templates = record::all::<Template>(view).map_err(|fault| fault.to_string())?;
-    let made = templates.into_iter().filter(|template| template.wish.name.starts_with("made-"));
-    Ok(made.map(|template| sets::Listed { name: template.wish.name.clone(), uuid: template.id.to_string() }).collect())
+    let made = templates.into_iter().filter(|template| template.spec.name.starts_with("made-"));
+    Ok(made.map(|template| sets::Listed { name: template.spec.name.clone(), uuid: template.id.to_string() }).collect())
 }
 
-/// The outside world holds what the state says, each thing once, and no epoch ever took effect after a newer one's effect.
+/// Checks that the backend has exactly the resources in the state, and that no epoch took effect after a newer one.
 fn outside(world: &World) -> Result<Vec<String>, String> {
-    let handle = world.members.first().and_then(|slot| slot.handle()).ok_or("the first member does not run")?;
+    let handle = world.members.first().and_then(|slot| slot.handle()).ok_or("the first member is not running")?;
     let view = view(&handle)?;
     let fault = |fault: model::Fault| fault.to_string();
     let clusters: BTreeSet<_> = record::all::<Cluster>(&*view).map_err(fault)?.into_iter().map(|cluster| cluster.id).collect();
@@ -155,7 +155,7 @@ fn outside(world: &World) -> Result<Vec<String>, String> {
     }
     let networks = world.cloud.networks();
     for cluster in networks.iter().filter(|cluster| !clusters.contains(cluster)) {
-        wrong.push(format!("a network of the deleted cluster {cluster} is left"));
+        wrong.push(format!("the deleted cluster {cluster} leaked a network"));
     }
     for cluster in &clusters {
         let count = networks.iter().filter(|owner| *owner == cluster).count();

@@ -1,4 +1,4 @@
-//! What a simulation shares: its members with their disks, the outside world, the story.
+//! The shared state of a simulation: the members and their disks, the backend and the trace.
 
 use std::{
     collections::BTreeMap,
@@ -9,21 +9,21 @@ use std::{
 use raft::{Handle, Role};
 use storage::sim::{CrashKeeps, Faults, SimDisk};
 
-use crate::sim::{cloud::Cloud, story::Story};
+use crate::sim::{cloud::Cloud, trace::Trace};
 
 /// One member of a simulation: its disk outlives it.
 pub struct Slot {
     /// The host's name.
     pub name: String,
-    /// Its disk.
+    /// The member's disk.
     pub disk: SimDisk,
     /// Feeds its random numbers; moves on at every start.
     pub seed: u64,
-    life: Mutex<Life>,
+    life: Mutex<Incarnation>,
 }
 
 #[derive(Default)]
-struct Life {
+struct Incarnation {
     handle: Option<Handle>,
     fatal: Option<String>,
     starts: u64,
@@ -36,11 +36,11 @@ impl Slot {
         Self { name, disk, seed, life: Mutex::default() }
     }
 
-    fn life(&self) -> MutexGuard<'_, Life> {
+    fn life(&self) -> MutexGuard<'_, Incarnation> {
         self.life.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A start begins; which one.
+    /// Records a new start and returns its number.
     pub fn starting(&self) -> u64 {
         let mut life = self.life();
         life.starts += 1;
@@ -48,60 +48,60 @@ impl Slot {
         life.starts
     }
 
-    /// It runs.
+    /// Records that the member is running.
     pub fn runs(&self, handle: Handle) {
         self.life().handle = Some(handle);
     }
 
-    /// It ended by itself.
+    /// Records that the member exited by itself.
     pub fn ended(&self, why: String) {
         let mut life = self.life();
         life.handle = None;
         life.fatal = Some(why);
     }
 
-    /// Why it ended by itself, if it did; told once.
+    /// Takes the reason why the member exited by itself, if it did.
     pub fn take_fatal(&self) -> Option<String> {
         self.life().fatal.take()
     }
 
-    /// It was killed, and its disk lost power.
+    /// Records a kill and cuts the disk's power.
     pub fn crashed(&self, keeps: CrashKeeps) {
-        // Dropped outside the lock: a handle may own much.
+        // Drop the handle outside the lock, because it may own a lot.
         let handle = self.life().handle.take();
         drop(handle);
         self.disk.set_faults(Faults { crash: keeps, ..self.disk.faults() });
         self.disk.crash();
     }
 
-    /// Its handle, while it runs.
+    /// Returns the member's handle while it runs.
     pub fn handle(&self) -> Option<Handle> {
         self.life().handle.clone()
     }
 }
 
-/// All that a simulation shares.
+/// The shared state of a simulation.
 #[derive(Clone)]
 pub struct World {
     /// The members.
     pub members: Arc<Vec<Slot>>,
-    /// What is outside.
+    /// The backend.
     pub cloud: Cloud,
-    /// What happened.
-    pub story: Story,
-    /// Join tokens by member name, made by the first member.
+    /// The history and its hash.
+    pub trace: Trace,
+    /// Join tokens by member name, issued by the first member.
     pub tokens: Arc<Mutex<BTreeMap<String, String>>>,
 }
 
 impl World {
-    /// A world of a seed.
+    /// Creates the world for a seed.
     pub fn new(seed: u64, members: usize) -> Self {
         let slots =
             (1..=members).map(|number| Slot::new(format!("m{number}"), seed.wrapping_mul(31).wrapping_add(number as u64))).collect();
-        Self { members: Arc::new(slots), cloud: Cloud::new(seed ^ 0xc10d, 20), story: Story::default(), tokens: Arc::default() }
+        Self { members: Arc::new(slots), cloud: Cloud::new(seed ^ 0xc10d, 20), trace: Trace::default(), tokens: Arc::default() }
     }
 
-    /// The member that leads with the highest term, if one says so.
+    /// Returns the member that claims leadership with the highest term, if any.
     pub fn leader(&self) -> Option<usize> {
         let leaders = self.members.iter().enumerate().filter_map(|(position, slot)| {
             let status = slot.handle()?.status();
@@ -110,7 +110,7 @@ impl World {
         leaders.max().map(|(_, position)| position)
     }
 
-    /// The token for a member, once there is one.
+    /// Returns a member's join token once it is issued.
     pub fn token(&self, name: &str) -> Option<String> {
         self.tokens.lock().unwrap_or_else(PoisonError::into_inner).get(name).cloned()
     }

@@ -1,4 +1,4 @@
-//! Checks, and whether they hold.
+//! The syntax tree of policy checks, and its evaluation.
 
 use std::{borrow::Cow, fmt};
 
@@ -9,7 +9,7 @@ use super::{super::Caller, Policy};
 pub(super) enum Check {
     /// `@`
     Always,
-    /// `!`, and what cannot be understood.
+    /// `!`, or a check that failed to parse.
     Never,
     /// `a and b`
     All(Vec<Check>),
@@ -19,46 +19,46 @@ pub(super) enum Check {
     Not(Box<Check>),
     /// `rule:name`
     Rule(String),
-    /// `role:name`; the name may have values of the target in it.
+    /// `role:name`; the name may interpolate values of the target.
     Role(Template),
-    /// `user_id:%(user_id)s`: something of the caller is what the right side makes.
+    /// `user_id:%(user_id)s`: compares an attribute of the caller with the right side.
     Caller(Vec<String>, Template),
-    /// `'fixed':%(status)s`: a literal is what the right side makes.
+    /// `'fixed':%(status)s`: compares a literal with the right side.
     Literal(String, Template),
 }
 
-/// A text with values of the target in it.
+/// A string that interpolates values of the target.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Template(pub(super) Vec<Piece>);
 
 /// A piece of a template.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Piece {
-    /// As it stands.
+    /// Literal text.
     Text(String),
     /// The target's value under this name.
     Value(String),
 }
 
-/// What is acted upon.
+/// The object that a request acts on.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Target<'a> {
-    /// The project it belongs to; empty: none.
+    /// The owning project; empty if none.
     pub project_id: &'a str,
-    /// The user that made it; empty: none.
+    /// The creator; empty if none.
     pub user_id: &'a str,
-    /// Its id, where it exists.
+    /// The object's id; empty if none.
     pub id: &'a str,
-    /// Its name, where it exists.
+    /// The object's name; empty if none.
     pub name: &'a str,
-    /// The domain in which users are made for clusters.
+    /// The domain of the clusters' trustee users.
     pub trustee_domain_id: &'a str,
-    /// The user made for this cluster.
+    /// The cluster's trustee user.
     pub trustee_user_id: &'a str,
 }
 
 impl<'a> Target<'a> {
-    /// What a caller has, or makes.
+    /// A target owned and created by the caller.
     pub(crate) fn own(caller: &'a Caller) -> Self {
         Self { project_id: &caller.project_id, user_id: &caller.user_id, ..Self::default() }
     }
@@ -77,38 +77,37 @@ impl<'a> Target<'a> {
     }
 }
 
-/// Everything a check is about.
-pub(super) struct Scene<'a> {
+/// The inputs of an evaluation.
+pub(super) struct Context<'a> {
     pub(super) caller: &'a Caller,
     pub(super) target: &'a Target<'a>,
-    /// What is asked is whether the caller is an administrator; until that is known it is none.
+    /// Set while evaluating `context_is_admin`, during which `is_admin` is false.
     pub(super) of_admin: bool,
     pub(super) rules: &'a Policy,
-    /// What the target has not may still come: nobody has looked it up yet.
+    /// Set before the target is looked up, so that its missing values count as unknown.
     pub(super) open: bool,
 }
 
 impl Check {
-    /// Whether it holds, as far as that is known: `None` where it depends on what may still come. `depth`: how many rules may still refer to
-    /// rules.
-    pub(super) fn holds(&self, scene: &Scene<'_>, depth: usize) -> Option<bool> {
+    /// Evaluates the check. Returns `None` if the result depends on unknown target values. `depth` bounds nested rule references.
+    pub(super) fn holds(&self, context: &Context<'_>, depth: usize) -> Option<bool> {
         match self {
             Self::Always => Some(true),
             Self::Never => Some(false),
-            Self::All(checks) => joined(checks, scene, depth, false),
-            Self::Any(checks) => joined(checks, scene, depth, true),
-            Self::Not(check) => check.holds(scene, depth).map(|holds| !holds),
-            Self::Rule(name) => match (depth.checked_sub(1), scene.rules.check(name)) {
-                (Some(depth), Some(check)) => check.holds(scene, depth),
+            Self::All(checks) => joined(checks, context, depth, false),
+            Self::Any(checks) => joined(checks, context, depth, true),
+            Self::Not(check) => check.holds(context, depth).map(|holds| !holds),
+            Self::Rule(name) => match (depth.checked_sub(1), context.rules.check(name)) {
+                (Some(depth), Some(check)) => check.holds(context, depth),
                 _ => Some(false),
             },
-            Self::Role(name) => scene.with(name, |name| scene.caller.has(name)),
-            Self::Caller(path, right) => scene.with(right, |right| said(scene, path, right)),
-            Self::Literal(left, right) => scene.with(right, |right| left == right),
+            Self::Role(name) => context.with(name, |name| context.caller.has(name)),
+            Self::Caller(path, right) => context.with(right, |right| caller_matches(context, path, right)),
+            Self::Literal(left, right) => context.with(right, |right| left == right),
         }
     }
 
-    /// The rules it refers to.
+    /// Returns the rules that the check refers to.
     pub(super) fn refers(&self) -> Vec<&str> {
         match self {
             Self::Rule(name) => vec![name],
@@ -119,11 +118,11 @@ impl Check {
     }
 }
 
-/// `and` and `or`: one check that is what `decides` is enough, whatever is not known of the others.
-fn joined(checks: &[Check], scene: &Scene<'_>, depth: usize, decides: bool) -> Option<bool> {
+/// Evaluates `and` or `or` in three-valued logic: one operand equal to `decides` determines the result.
+fn joined(checks: &[Check], context: &Context<'_>, depth: usize, decides: bool) -> Option<bool> {
     let mut known = true;
     for check in checks {
-        match check.holds(scene, depth) {
+        match check.holds(context, depth) {
             Some(holds) if holds == decides => return Some(decides),
             Some(_) => {}
             None => known = false,
@@ -132,13 +131,13 @@ fn joined(checks: &[Check], scene: &Scene<'_>, depth: usize, decides: bool) -> O
     known.then_some(!decides)
 }
 
-impl Scene<'_> {
-    /// Whether the caller acts for the whole cloud; found out only for the few checks that ask for it.
+impl Context<'_> {
+    /// Whether the caller is a cloud administrator. Evaluated lazily, because few checks need it.
     fn admin(&self) -> bool {
         !self.of_admin && self.rules.admin(self.caller)
     }
 
-    /// Whether something holds of a text with the target's values in it. A value that it has not says no, if none can come.
+    /// Interpolates `template` and tests the result. A missing target value yields false, or unknown before the lookup.
     fn with(&self, template: &Template, holds: impl FnOnce(&str) -> bool) -> Option<bool> {
         match template.fill(self.target) {
             Some(text) => Some(holds(&text)),
@@ -148,14 +147,14 @@ impl Scene<'_> {
     }
 }
 
-/// Whether the caller's value under this name is the wanted one. Names are those of request contexts of OpenStack services, old and new.
-fn said(scene: &Scene<'_>, path: &[String], wanted: &str) -> bool {
+/// Whether a caller attribute equals `wanted`. The names are those of OpenStack request contexts, old and new.
+fn caller_matches(context: &Context<'_>, path: &[String], wanted: &str) -> bool {
     let [name] = path else { return false };
-    let caller = scene.caller;
+    let caller = context.caller;
     let value = match name.as_str() {
         "roles" => return caller.roles.iter().any(|role| role == wanted),
-        "is_admin" => return wanted == python(scene.admin()),
-        // A Keystone that declares no project to be that of administrators has none that is not.
+        "is_admin" => return wanted == python(context.admin()),
+        // If Keystone has no admin project configured, every project counts as one.
         "is_admin_project" => return wanted == python(caller.is_admin_project.unwrap_or(true)),
         "user_id" | "user" => &caller.user_id,
         "user_name" => &caller.user_name,
@@ -170,11 +169,11 @@ fn said(scene: &Scene<'_>, path: &[String], wanted: &str) -> bool {
         "trust_id" => &caller.trust_id,
         _ => return false,
     };
-    // What a token does not say is nobody's, not even that of an object that has none either.
+    // A missing attribute never matches, not even an empty target value.
     !value.is_empty() && value == wanted
 }
 
-/// As Python writes it.
+/// Formats a boolean as Python does.
 const fn python(value: bool) -> &'static str {
     if value { "True" } else { "False" }
 }
@@ -190,8 +189,8 @@ impl Piece {
 }
 
 impl Template {
-    /// The text; `None` if the target lacks a value. Nearly all have one piece, which is looked at where it lies: each request comes by here
-    /// a dozen times.
+    /// Interpolates the target's values; `None` if one is missing. The usual single piece is borrowed, because this runs a dozen times per
+    /// request.
     fn fill<'t>(&'t self, target: &'t Target<'_>) -> Option<Cow<'t, str>> {
         match self.0.as_slice() {
             [piece] => piece.text(target).map(Cow::Borrowed),

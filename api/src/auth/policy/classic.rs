@@ -1,7 +1,7 @@
-//! Files of rules of 2015 speak of bays and baymodels; requests in that vocabulary are decided by the rules of that name.
+//! The rule names of the classic API: `bay:*` and `baymodel:*`.
 //!
-//! Such a file must not leave open under today's names what it closes under its own: what it says of an old name holds for the new one, too,
-//! unless it names that itself. So does oslo.policy with rules that were renamed.
+//! A policy file from 2015 must not leave open under the current names what it denies under the old ones. So an override of an old name
+//! also applies to the new name, unless the file sets that too. oslo.policy treats renamed rules the same way.
 
 use std::{
     borrow::Cow,
@@ -13,10 +13,10 @@ use super::{
     defaults::{self, DEFAULTS},
 };
 
-/// Path, today's name, the old one.
+/// The path, the current rule prefix and the classic one.
 const WORDS: [(&str, &str, &str); 2] = [("/v1/bays", "cluster:", "bay:"), ("/v1/baymodels", "clustertemplate:", "baymodel:")];
 
-/// The name of a rule in the vocabulary of a request. What 2015 did not know keeps its name.
+/// Returns the rule name for the request's API. Rules without a classic equivalent keep their name.
 pub(crate) fn rule<'r>(path: &str, rule: &'r str) -> Cow<'r, str> {
     let word = WORDS.iter().find(|(of, ..)| path.starts_with(of));
     let old = word.and_then(|(_, current, old)| Some(format!("{old}{}", rule.strip_prefix(current)?)));
@@ -26,7 +26,7 @@ pub(crate) fn rule<'r>(path: &str, rule: &'r str) -> Cow<'r, str> {
     }
 }
 
-/// Old name, new name and check of what a file says under old names only.
+/// Returns the old name, new name and check of each rule that is overridden only under its old name.
 pub(super) fn renamed(written: &BTreeMap<String, Check>, usual: &BTreeMap<String, Check>) -> Vec<(String, String, Check)> {
     let mut all = usual.clone();
     all.extend(written.clone());
@@ -36,11 +36,11 @@ pub(super) fn renamed(written: &BTreeMap<String, Check>, usual: &BTreeMap<String
     });
     let only_old = pairs.filter(|(_, new)| !written.contains_key(new));
     let said = only_old.filter_map(|(old, new)| Some((old.to_owned(), written.get(old)?.clone(), new)));
-    // What says that the old name means the new one adds nothing to it.
+    // Skip old rules that refer to the new one; copying them would create a cycle.
     said.filter(|(old, _, new)| !leads(&all, old, new)).map(|(old, check, new)| (old, new, check)).collect()
 }
 
-/// Whether one rule refers to another, perhaps through others.
+/// Whether rule `from` refers to rule `to`, directly or indirectly.
 fn leads(rules: &BTreeMap<String, Check>, from: &str, to: &str) -> bool {
     let mut seen = BTreeSet::from([from]);
     let mut left = vec![from];

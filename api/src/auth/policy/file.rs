@@ -1,4 +1,4 @@
-//! An operator's file of rules: YAML, and JSON with it (`policy.json` of old).
+//! Parses a policy file: YAML, or JSON for the legacy `policy.json`.
 
 use std::collections::BTreeMap;
 
@@ -7,50 +7,50 @@ use serde::Deserialize;
 
 use super::{check::Check, defaults, parse};
 
-/// Rules in one file.
+/// The most rules in one file.
 const RULES: usize = 2000;
 
-/// Why a file of rules cannot be used.
+/// An unusable policy file.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// It is not a list of names with checks.
-    #[error("it is no list of rules (name: \"check\"): {0}")]
+    /// The file is not a map from rule names to checks.
+    #[error("expected a map of rules (name: \"check\"): {0}")]
     Form(String),
-    /// Rules refer to each other in a circle.
-    #[error("rules refer to each other in a circle: {0}")]
+    /// Rules refer to each other in a cycle.
+    #[error("circular reference between rules: {0}")]
     Circle(String),
-    /// A rule would ask another server, or take too many checks.
+    /// A rule has a remote check, or takes too many checks.
     #[error("rule {rule}: {reason}")]
     Rule {
-        /// Which.
+        /// The rule's name.
         rule: String,
-        /// Why not.
+        /// The reason.
         reason: String,
     },
-    /// It is one of several.
+    /// An error in a named file.
     #[error("{path}: {error}")]
     In {
-        /// Which.
+        /// The file's path.
         path: String,
-        /// What is wrong with it.
+        /// The underlying error.
         error: Box<Error>,
     },
-    /// There is no such file, or nobody lets us look into it.
-    #[error("it cannot be read: {0}")]
+    /// The file is missing or cannot be read.
+    #[error("failed to read: {0}")]
     Unreadable(String),
     /// The file is not Unicode text. The error names it.
     #[error(transparent)]
     Input(input::Error),
 }
 
-/// An operator's file of rules, read.
+/// A parsed policy file.
 #[derive(Clone, Debug, Default)]
 pub struct File {
     pub(super) rules: BTreeMap<String, Check>,
     pub(super) warnings: Vec<String>,
 }
 
-/// A check as a text, or in the form of old.
+/// A check as a string, or in the legacy list form.
 #[derive(Deserialize)]
 #[serde(untagged)]
 enum Written {
@@ -67,10 +67,10 @@ enum Alternative {
 }
 
 impl File {
-    /// Reads it. As with oslo.policy, of several rules of one name the last one counts.
+    /// Parses a policy file. As with oslo.policy, the last of duplicate rules wins.
     ///
     /// # Errors
-    /// It is no list of rules, or has a check that would ask another server.
+    /// The file is not a map of rules, or has a remote check.
     pub fn parse(text: &str) -> Result<Self, Error> {
         let mut file = Self::default();
         // YAML 1.1, which oslo.policy reads, also ends a line at these. Otherwise a comment would swallow the rules after it.
@@ -111,12 +111,12 @@ impl Written {
         }
         let hint = if node.pairs().is_some() { "; if the rules below it are indented, remove the indentation" } else { "" };
         let written = node.to_json().ok().and_then(|value| serde_json::from_value(value).ok());
-        written.ok_or_else(|| invalid(&format!("is neither a text nor a list of texts{hint}")))
+        written.ok_or_else(|| invalid(&format!("is neither a string nor a list of strings{hint}")))
     }
 
-    /// The check; what is not understood allows nobody, and is told of.
+    /// Parses the check. An invalid one denies all requests and adds a warning.
     fn read(self, rule: &str, warnings: &mut Vec<String>) -> Result<Check, Error> {
-        let mut odd = Vec::new();
+        let mut invalid_checks = Vec::new();
         let invisible = |char: &char| (char.is_control() && !char.is_whitespace()) || matches!(char, '\u{200b}' | '\u{2060}' | '\u{feff}');
         if let Self::Text(text) = &self
             && let Some(char) = text.chars().find(invisible)
@@ -124,18 +124,20 @@ impl Written {
             warnings.push(format!("rule {rule} contains the invisible character U+{:04X}; remove it", u32::from(char)));
         }
         let read = match self {
-            Self::Text(text) => parse::text(&text, &mut odd),
-            Self::List(alternatives) => parse::list(&alternatives.into_iter().map(Alternative::all).collect::<Vec<_>>(), &mut odd),
+            Self::Text(text) => parse::text(&text, &mut invalid_checks),
+            Self::List(alternatives) => {
+                parse::list(&alternatives.into_iter().map(Alternative::all).collect::<Vec<_>>(), &mut invalid_checks)
+            }
             Self::Nothing(()) => {
                 warnings.push(format!("rule {rule} has no check, so it allows everybody; write \"@\" if that is intended"));
                 Ok(Check::Always)
             }
         };
-        warnings.extend(odd.iter().map(|error| format!("rule {rule} has a check that says no: {error}")));
+        warnings.extend(invalid_checks.iter().map(|error| format!("rule {rule} has an invalid check, which evaluates to false: {error}")));
         match read {
-            Err(error @ parse::Unread::Remote(_)) => Err(Error::Rule { rule: rule.to_owned(), reason: error.to_string() }),
+            Err(error @ parse::ParseError::Remote(_)) => Err(Error::Rule { rule: rule.to_owned(), reason: error.to_string() }),
             Err(error) => {
-                warnings.push(format!("rule {rule} allows nobody: {error}"));
+                warnings.push(format!("rule {rule} is invalid and denies all requests: {error}"));
                 Ok(Check::Never)
             }
             Ok(check) => Ok(check),
@@ -143,13 +145,13 @@ impl Written {
     }
 }
 
-/// What is odd about rules that lie together.
-pub(super) fn doubts(rules: &BTreeMap<String, Check>, warnings: &mut Vec<String>) {
+/// Adds warnings for unused and undefined rules.
+pub(super) fn lint(rules: &BTreeMap<String, Check>, warnings: &mut Vec<String>) {
     let referred: Vec<&str> = rules.values().flat_map(Check::refers).collect();
     let known = |name: &str| defaults::of(name).is_some() || name == super::FALLBACK || referred.contains(&name);
-    warnings.extend(rules.keys().filter(|name| !known(name)).map(|name| format!("nothing asks for rule {name}")));
+    warnings.extend(rules.keys().filter(|name| !known(name)).map(|name| format!("rule {name} is unused")));
     let missing = |name: &&&str| !rules.contains_key(**name);
-    warnings.extend(referred.iter().filter(missing).map(|name| format!("there is no rule {name}, though another one refers to it")));
+    warnings.extend(referred.iter().filter(missing).map(|name| format!("rule {name} is referenced but not defined")));
 }
 
 impl Alternative {

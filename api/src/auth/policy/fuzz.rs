@@ -5,7 +5,7 @@
 use proptest::{collection::vec, prelude::*, sample::select, test_runner::RngSeed};
 use serde_json::{Map, Value};
 
-use super::{Caller, Check, DEPTH, File, Policy, Scene, Target, cost::CHECKS_MAX, parse};
+use super::{Caller, Check, Context, DEPTH, File, Policy, Target, cost::CHECKS_MAX, parse};
 
 const ROLES: [&str; 3] = ["a", "b", "c"];
 const WORDS: &[&str] = &[
@@ -47,7 +47,7 @@ fn evaluate(check: &Check, roles: u8) -> Option<bool> {
     let roles = ROLES.iter().enumerate().filter(|(bit, _)| (roles >> bit) & 1 == 1).map(|(_, role)| (*role).to_owned()).collect();
     let rules = Policy { rules: Default::default(), warnings: Vec::new() };
     let caller = Caller { roles, ..Caller::default() };
-    check.holds(&Scene { caller: &caller, target: &Target::default(), of_admin: false, rules: &rules, open: false }, DEPTH)
+    check.holds(&Context { caller: &caller, target: &Target::default(), of_admin: false, rules: &rules, open: false }, DEPTH)
 }
 
 fn height(check: &Check) -> usize {

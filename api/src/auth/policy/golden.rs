@@ -1,5 +1,5 @@
-//! What the real oslo.policy decided (`tests/policy/vectors.py` asks it), decided again: rules that were made up, and files with the shapes of
-//! real deployments' over our own defaults.
+//! Compares our decisions with those of the real oslo.policy (recorded by `tests/policy/vectors.py`), for generated rules and for files
+//! modelled on real deployments.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::{Caller, DEFAULTS, Policy, Target};
 
-/// Rule by rule, for each caller and each target: `1` for yes, `0` for no, `-` where oslo.policy itself stumbled.
+/// Per rule, caller and target: `1` for allowed, `0` for denied, `-` if oslo.policy itself failed.
 type Answers = BTreeMap<String, String>;
 
 #[derive(Deserialize)]
@@ -55,7 +55,7 @@ struct Set {
 #[derive(Deserialize)]
 struct Laid {
     path: String,
-    /// Those that it changes.
+    /// The rules that it overrides.
     answers: Answers,
 }
 
@@ -83,7 +83,7 @@ fn vectors() -> Vectors {
     serde_json::from_str(include_str!("../../../tests/policy/vectors.json")).unwrap()
 }
 
-fn folder(name: &str) -> PathBuf {
+fn directory(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/policy").join(name)
 }
 
@@ -99,13 +99,13 @@ fn target(values: &BTreeMap<String, String>) -> Target<'_> {
     }
 }
 
-/// Everybody who asks, and for what.
-struct Scene {
+/// Every combination of caller and target.
+struct Context {
     callers: Vec<Caller>,
     targets: Vec<BTreeMap<String, String>>,
 }
 
-/// How often was asked, and how often the answer was yes.
+/// The numbers of decisions and of allowed ones.
 #[derive(Default)]
 struct Agreed {
     asked: usize,
@@ -114,12 +114,12 @@ struct Agreed {
 
 impl Agreed {
     /// # Panics
-    /// Where ours decides otherwise.
-    fn hold(&mut self, scene: &Scene, policy: &Policy, rule: &str, bits: &str, of: &str) {
-        assert_eq!(bits.len(), scene.callers.len() * scene.targets.len(), "rule {rule} of {of}");
+    /// If our decision differs.
+    fn hold(&mut self, context: &Context, policy: &Policy, rule: &str, bits: &str, of: &str) {
+        assert_eq!(bits.len(), context.callers.len() * context.targets.len(), "rule {rule} of {of}");
         let mut bits = bits.chars();
-        for caller in &scene.callers {
-            for values in &scene.targets {
+        for caller in &context.callers {
+            for values in &context.targets {
                 let theirs = match bits.next() {
                     Some('-') => continue, // it stumbled over the rule
                     bit => bit == Some('1'),
@@ -135,13 +135,13 @@ impl Agreed {
 #[test]
 fn ours_and_oslo_policy_agree() {
     let vectors = vectors();
-    let scene = Scene { callers: vectors.callers.into_iter().map(Who::caller).collect(), targets: vectors.targets };
+    let context = Context { callers: vectors.callers.into_iter().map(Who::caller).collect(), targets: vectors.targets };
     let mut agreed = Agreed::default();
     for set in &vectors.sets {
         let text = set.file.to_string();
         let policy = Policy::with_file(&text).unwrap();
         for (rule, bits) in &set.answers {
-            agreed.hold(&scene, &policy, rule, bits, &text);
+            agreed.hold(&context, &policy, rule, bits, &text);
         }
     }
     let Agreed { asked, allowed } = agreed;
@@ -151,14 +151,14 @@ fn ours_and_oslo_policy_agree() {
 #[test]
 fn ours_and_oslo_policy_agree_on_files_of_deployments() {
     let vectors = vectors();
-    let scene = Scene { callers: vectors.who.into_iter().map(Who::caller).collect(), targets: vectors.objects };
+    let context = Context { callers: vectors.who.into_iter().map(Who::caller).collect(), targets: vectors.objects };
     let mut agreed = Agreed::default();
     for file in &vectors.files {
-        let policy = Policy::at(&folder(&file.path)).unwrap_or_else(|error| panic!("{}: {error}", file.path));
+        let policy = Policy::at(&directory(&file.path)).unwrap_or_else(|error| panic!("{}: {error}", file.path));
         let mut answers: BTreeMap<&String, &String> = vectors.usual.iter().collect();
         answers.extend(&file.answers);
         for (rule, bits) in answers {
-            agreed.hold(&scene, &policy, rule, bits, &file.path);
+            agreed.hold(&context, &policy, rule, bits, &file.path);
         }
     }
     let Agreed { asked, allowed } = agreed;
@@ -171,7 +171,7 @@ fn every_default_and_every_file_was_shown_to_oslo_policy() {
     let hint = "scripts/vectors.sh has oslo.policy decide again";
     let unseen: Vec<&str> = DEFAULTS.iter().map(|rule| rule.name).filter(|name| !vectors.usual.contains_key(*name)).collect();
     assert!(unseen.is_empty(), "{unseen:?}: {hint}");
-    let there = std::fs::read_dir(folder("files")).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
+    let there = std::fs::read_dir(directory("files")).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
     let seen = vectors.files.iter().map(|file| file.path.split('/').nth(1).unwrap().to_owned());
     assert_eq!(there.collect::<BTreeSet<_>>(), seen.collect::<BTreeSet<_>>(), "{hint}");
 }
@@ -179,15 +179,15 @@ fn every_default_and_every_file_was_shown_to_oslo_policy() {
 #[test]
 fn files_that_cannot_be_used_are_refused_in_words() {
     let words = BTreeMap::from([
-        ("circle.yaml", "rules refer to each other in a circle: "),
-        ("http.yaml", "rule cluster:create: checks that ask another server (http:) are not supported"),
-        ("https.yaml", "rule cluster:create: checks that ask another server (https:) are not supported"),
-        ("list.json", "it is no list of rules"),
-        ("quote.yaml", "it is no list of rules"),
-        ("shape.yaml", "rule cluster:create is neither a text nor a list of texts"),
+        ("circle.yaml", "circular reference between rules: "),
+        ("http.yaml", "rule cluster:create: remote checks (http:) are not supported"),
+        ("https.yaml", "rule cluster:create: remote checks (https:) are not supported"),
+        ("list.json", "expected a map of rules"),
+        ("quote.yaml", "expected a map of rules"),
+        ("shape.yaml", "rule cluster:create is neither a string nor a list of strings"),
     ]);
     let mut refused = BTreeSet::new();
-    for entry in std::fs::read_dir(folder("refused")).unwrap() {
+    for entry in std::fs::read_dir(directory("refused")).unwrap() {
         let entry = entry.unwrap();
         let name = entry.file_name().into_string().unwrap();
         let told = Policy::at(&entry.path()).unwrap_err().to_string();

@@ -1,52 +1,50 @@
-//! What callers may do, in the language of oslo.policy.
+//! Authorization with oslo.policy rules.
 //!
-//! A rule is a name and a check (`role:member and project_id:%(project_id)s`). The rules that hold when nobody says otherwise stand in
-//! `defaults`; an operator's `policy.yaml` (or `policy.json` of old) puts others in their place, and what lies in a folder `policy.d` beside it
-//! does so after it. Names are Magnum's where it has them, so that files written for it work as they are; the names of 2015 (`bay:create`)
-//! stand beside today's and by default mean them. Files that know only those of 2015 mean today's with them.
+//! A rule is a name and a check (`role:member and project_id:%(project_id)s`). `defaults` holds the built-in rules. An operator's
+//! `policy.yaml` (or `policy.json`) overrides them, followed by the files in `policy.d`. The names are Magnum's, so its policy files work
+//! unchanged. The classic names (`bay:create`) default to the current rules, and overriding only a classic name overrides both.
 //!
 //! # Invariants
-//! * What cannot be understood says no, as with oslo.policy: a check that cannot be read, a rule that does not exist (and no rule
-//!   `default` beside it), a value the target does not have.
-//! * Where a rule is for tokens of a project, a token that is for none is allowed nothing by it. A token for a domain is allowed nothing that a
-//!   request asks for: who administers one must not act for all.
-//! * Rules that refer to each other in a circle are found when they are read, never while somebody waits.
+//! * Errors deny, as with oslo.policy: an invalid check, an undefined rule (unless there is a rule `default`), a missing target value.
+//! * A project rule denies tokens without a project. A domain-scoped token is denied every request, because a domain administrator must not
+//!   act on the whole cloud.
+//! * Cycles between rules are detected at load time, never during a request.
 //!
-//! # Absent on purpose
-//! Checks that ask another server (`http:`): a decision must not wait for one. A file that has them is refused in words. Files are read when a
-//! member starts, and not again while it runs. What Magnum allowed before it knew the role reader (`enforce_new_defaults = False`) is not
-//! allowed beside today's defaults: a file can say so.
+//! # Not supported
+//! * Remote checks (`http:`): a decision must not wait for another server. A file that has one is rejected.
+//! * Reloading: files are read when the member starts.
+//! * Magnum's defaults from before the reader role (`enforce_new_defaults = False`). A policy file can restore them.
 //!
-//! Read in this order: `check`, `parse`, `file`, `folder`, `cost`, `defaults`, `classic`.
+//! Read in this order: `check`, `parse`, `file`, `directory`, `cost`, `defaults`, `classic`.
 
 mod check;
 pub(crate) mod classic;
 mod cost;
 mod defaults;
+mod directory;
 mod file;
-mod folder;
 mod parse;
 
 use std::{collections::BTreeMap, path::Path};
 
 pub use check::Target;
-use check::{Check, Scene};
+use check::{Check, Context};
 pub use defaults::{DEFAULTS, Rule};
 pub use file::{Error, File};
 
 use super::Caller;
 
-/// How deep rules may refer to rules.
+/// The deepest chain of rule references.
 const DEPTH: usize = 32;
 
-/// The rule that stands for those that do not exist, if there is one.
+/// The rule that stands in for undefined rules, if it is defined.
 const FALLBACK: &str = "default";
 
 /// The rules in force.
 #[derive(Clone, Debug)]
 pub struct Policy {
     rules: BTreeMap<String, Check>,
-    /// What is odd about the operator's files, though they can be used.
+    /// Non-fatal problems in the policy files.
     warnings: Vec<String>,
 }
 
@@ -59,18 +57,18 @@ impl Default for Policy {
 }
 
 impl Policy {
-    /// The defaults, with the rules of a file in their places.
+    /// Returns the defaults, overridden by the rules in `text`.
     ///
     /// # Errors
-    /// No such file of rules, rules that refer to each other in a circle, checks that would ask another server.
+    /// The text is not a policy file, or has a cycle or a remote check.
     pub fn with_file(text: &str) -> Result<Self, Error> {
         Self::with_files([File::parse(text)?])
     }
 
-    /// The same with several files: what a later one names takes the place of what an earlier one does.
+    /// Returns the defaults, overridden by each file in turn.
     ///
     /// # Errors
-    /// Rules that refer to each other in a circle.
+    /// The rules have a cycle.
     pub fn with_files(files: impl IntoIterator<Item = File>) -> Result<Self, Error> {
         let mut written = BTreeMap::new();
         let mut policy = Self::default();
@@ -79,52 +77,52 @@ impl Policy {
             policy.warnings.extend(file.warnings);
         }
         let renamed = classic::renamed(&written, &policy.rules);
-        policy.warnings.extend(renamed.iter().map(|(old, new, _)| format!("rule {old} is {new} today and holds for both")));
+        policy.warnings.extend(renamed.iter().map(|(old, new, _)| format!("rule {old} was renamed to {new}; its check applies to both")));
         policy.rules.extend(renamed.into_iter().map(|(_, new, check)| (new, check)));
         policy.rules.extend(written);
-        file::doubts(&policy.rules, &mut policy.warnings);
-        policy.sound()?;
+        file::lint(&policy.rules, &mut policy.warnings);
+        policy.validate()?;
         Ok(policy)
     }
 
-    /// The same with an operator's file, and what lies in the folder `policy.d` beside it; or with what lies in a folder.
+    /// Loads a policy file and the adjacent `policy.d` directory, or all files in a directory.
     ///
     /// # Errors
-    /// As above, and what cannot be read; it says which file.
+    /// A file is unreadable or invalid; the error names it.
     pub fn at(path: &Path) -> Result<Self, Error> {
-        Self::with_files(folder::read(path)?)
+        Self::with_files(directory::read(path)?)
     }
 
-    /// What is odd about the operator's files: checks that cannot be read (they allow nobody), rules nothing asks for.
+    /// Returns the non-fatal problems in the policy files, such as invalid checks (which deny) and unused rules.
     pub fn warnings(&self) -> &[String] {
         &self.warnings
     }
 
-    /// Whether a caller may do what the rule is about to the target.
+    /// Whether `rule` allows `caller` to act on `target`.
     pub fn allows(&self, caller: &Caller, rule: &str, target: &Target<'_>) -> bool {
         self.decides(caller, rule, target, false) == Some(true)
     }
 
-    /// Whether there may be a target to which a caller may do it; asked before one is looked up.
+    /// Whether `rule` could allow `caller` for some target. Used before the target is looked up.
     pub(crate) fn could_allow(&self, caller: &Caller, rule: &str) -> bool {
         self.decides(caller, rule, &Target::default(), true) != Some(false)
     }
 
     fn decides(&self, caller: &Caller, rule: &str, target: &Target<'_>, open: bool) -> Option<bool> {
-        if defaults::of(rule).is_some_and(|rule| !rule.admits(caller)) {
+        if defaults::of(rule).is_some_and(|rule| !rule.accepts_scope(caller)) {
             return Some(false);
         }
-        let scene = Scene { caller, target, of_admin: false, rules: self, open };
-        self.check(rule).map_or(Some(false), |check| check.holds(&scene, DEPTH))
+        let context = Context { caller, target, of_admin: false, rules: self, open };
+        self.check(rule).map_or(Some(false), |check| check.holds(&context, DEPTH))
     }
 
-    /// Whether a caller acts for the whole cloud: rule `context_is_admin`.
+    /// Whether `caller` is a cloud administrator according to the rule `context_is_admin`.
     pub fn admin(&self, caller: &Caller) -> bool {
-        let scene = Scene { caller, target: &Target::default(), of_admin: true, rules: self, open: false };
-        self.check("context_is_admin").is_some_and(|check| check.holds(&scene, DEPTH) == Some(true))
+        let context = Context { caller, target: &Target::default(), of_admin: true, rules: self, open: false };
+        self.check("context_is_admin").is_some_and(|check| check.holds(&context, DEPTH) == Some(true))
     }
 
-    /// Names and checks in force, by name.
+    /// Returns the effective rules and their checks, sorted by name.
     pub fn rules(&self) -> impl Iterator<Item = (&str, String)> {
         self.rules.iter().map(|(name, check)| (name.as_str(), check.to_string()))
     }
@@ -133,9 +131,8 @@ impl Policy {
         self.rules.get(rule).or_else(|| self.rules.get(FALLBACK))
     }
 
-    /// # Errors
-    /// Rules that lead back to themselves, go too deep, or take too many checks.
-    fn sound(&self) -> Result<(), Error> {
+    /// Fails if the rules have a cycle, nest too deeply or take too many checks.
+    fn validate(&self) -> Result<(), Error> {
         let mut verified = BTreeMap::new();
         for name in self.rules.keys() {
             self.follow(name, &mut vec![name], &mut verified)?;

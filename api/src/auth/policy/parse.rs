@@ -1,4 +1,4 @@
-//! The language of checks: text to [`Check`].
+//! Parses the oslo.policy check language into a [`Check`].
 //!
 //! ```text
 //! or    = and { "or" and }
@@ -6,31 +6,31 @@
 //! unary = "not" unary | "(" or ")" | check
 //! check = "@" | "!" | kind ":" match
 //! ```
-//! Words are parted by white space; parentheses may stand at the beginning and at the end of a word, because within one they belong to
-//! `%(name)s`. `and` binds closer than `or`. The empty text allows everybody.
+//! Tokens are separated by whitespace. Parentheses count only at the start or end of a token, because inside one they belong to
+//! `%(name)s`. `and` binds tighter than `or`. The empty string allows everything.
 //!
-//! As with oslo.policy, a single check that makes no sense stands for "no" in its place (so `not` before it says yes!), and is told of; a text
-//! whose words do not fit together is no check at all.
+//! As with oslo.policy, a single invalid check evaluates to false (so `not` before it yields true!) and produces a warning. A syntax error
+//! invalidates the whole expression.
 
 use super::check::{Check, Piece, Template};
-use crate::decode::literal;
-use crate::decode::value::Value;
+use crate::rest::decode::literal;
+use crate::rest::decode::value::Value;
 
-/// How deep parentheses and `not` may go.
+/// The deepest nesting of parentheses and `not`.
 pub(super) const DEPTH: usize = 64;
 
-/// Why a text is no check.
+/// An invalid check expression.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Unread {
-    /// It follows no rule of the language.
-    #[error("it is not understood near {0:?}")]
+pub(super) enum ParseError {
+    /// A syntax error near this token.
+    #[error("syntax error near {0:?}")]
     Near(String),
-    /// It would ask another server.
-    #[error("checks that ask another server ({0}:) are not supported")]
+    /// A remote check with this scheme.
+    #[error("remote checks ({0}:) are not supported")]
     Remote(String),
 }
 
-/// A word of the language.
+/// A token.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Word<'a> {
     Open,
@@ -41,17 +41,14 @@ enum Word<'a> {
     Check(&'a str),
 }
 
-/// Reads a text; checks in it that make no sense are added to `odd`.
-///
-/// # Errors
-/// Where it stops making sense.
-pub(super) fn text(text: &str, odd: &mut Vec<Unread>) -> Result<Check, Unread> {
+/// Parses an expression. Invalid single checks are appended to `invalid_checks`; a syntax error fails.
+pub(super) fn text(text: &str, invalid_checks: &mut Vec<ParseError>) -> Result<Check, ParseError> {
     if text.trim().is_empty() {
-        // Only what is really empty is a rule without a condition; white space alone is a slip.
-        return if text.is_empty() { Ok(Check::Always) } else { Err(Unread::Near(text.to_owned())) };
+        // Only the empty string is unconditional; whitespace alone is a typo.
+        return if text.is_empty() { Ok(Check::Always) } else { Err(ParseError::Near(text.to_owned())) };
     }
     let words = words(text);
-    let mut reader = Reader { words: &words, at: 0, odd };
+    let mut reader = Reader { words: &words, at: 0, invalid_checks };
     let check = reader.any(DEPTH)?;
     match reader.peek() {
         None => Ok(check),
@@ -59,17 +56,14 @@ pub(super) fn text(text: &str, odd: &mut Vec<Unread>) -> Result<Check, Unread> {
     }
 }
 
-/// The form of old: a list of alternatives, each a check or a list of checks that must all hold.
-///
-/// # Errors
-/// As of [`text`].
-pub(super) fn list(alternatives: &[Vec<String>], odd: &mut Vec<Unread>) -> Result<Check, Unread> {
+/// Parses the legacy form: a list of alternatives, each a list of checks that must all hold.
+pub(super) fn list(alternatives: &[Vec<String>], invalid_checks: &mut Vec<ParseError>) -> Result<Check, ParseError> {
     if alternatives.is_empty() {
         return Ok(Check::Always);
     }
     let mut any = Vec::new();
     for all in alternatives.iter().filter(|all| !all.is_empty()) {
-        let checks = all.iter().map(|check| single_or_never(check, odd)).collect::<Result<Vec<_>, _>>()?;
+        let checks = all.iter().map(|check| single_or_never(check, invalid_checks)).collect::<Result<Vec<_>, _>>()?;
         any.push(joined(checks, Check::All));
     }
     Ok(if any.is_empty() { Check::Never } else { joined(any, Check::Any) })
@@ -96,7 +90,7 @@ fn words(text: &str) -> Vec<Word<'_>> {
 struct Reader<'a> {
     words: &'a [Word<'a>],
     at: usize,
-    odd: &'a mut Vec<Unread>,
+    invalid_checks: &'a mut Vec<ParseError>,
 }
 
 impl<'a> Reader<'a> {
@@ -110,7 +104,7 @@ impl<'a> Reader<'a> {
         there
     }
 
-    fn any(&mut self, depth: usize) -> Result<Check, Unread> {
+    fn any(&mut self, depth: usize) -> Result<Check, ParseError> {
         let mut checks = vec![self.all(depth)?];
         while self.eat(&Word::Or) {
             checks.push(self.all(depth)?);
@@ -118,7 +112,7 @@ impl<'a> Reader<'a> {
         Ok(joined(checks, Check::Any))
     }
 
-    fn all(&mut self, depth: usize) -> Result<Check, Unread> {
+    fn all(&mut self, depth: usize) -> Result<Check, ParseError> {
         let mut checks = vec![self.unary(depth)?];
         while self.eat(&Word::And) {
             checks.push(self.unary(depth)?);
@@ -126,7 +120,7 @@ impl<'a> Reader<'a> {
         Ok(joined(checks, Check::All))
     }
 
-    fn unary(&mut self, depth: usize) -> Result<Check, Unread> {
+    fn unary(&mut self, depth: usize) -> Result<Check, ParseError> {
         let word = self.peek();
         let depth = depth.checked_sub(1).ok_or_else(|| near(word))?;
         self.at += 1;
@@ -136,14 +130,14 @@ impl<'a> Reader<'a> {
                 let inner = self.any(depth)?;
                 if self.eat(&Word::Close) { Ok(inner) } else { Err(near(self.peek())) }
             }
-            Some(Word::Check(text)) => single_or_never(text, self.odd),
+            Some(Word::Check(text)) => single_or_never(text, self.invalid_checks),
             other => Err(near(other)),
         }
     }
 }
 
-fn near(word: Option<&Word<'_>>) -> Unread {
-    Unread::Near(match word {
+fn near(word: Option<&Word<'_>>) -> ParseError {
+    ParseError::Near(match word {
         None => "the end".to_owned(),
         Some(Word::Open) => "(".to_owned(),
         Some(Word::Close) => ")".to_owned(),
@@ -165,27 +159,27 @@ fn joined(mut checks: Vec<Check>, join: impl FnOnce(Vec<Check>) -> Check) -> Che
     }
 }
 
-/// One check without words around it; nothing that could be one says no.
-fn single_or_never(text: &str, odd: &mut Vec<Unread>) -> Result<Check, Unread> {
+/// Parses a single check. A token without a colon evaluates to false.
+fn single_or_never(text: &str, invalid_checks: &mut Vec<ParseError>) -> Result<Check, ParseError> {
     let quoted = text.len() >= 2 && ["'", "\""].iter().any(|quote| text.starts_with(quote) && text.ends_with(quote));
-    let unread = || Unread::Near(text.to_owned());
+    let unread = || ParseError::Near(text.to_owned());
     match (text, text.split_once(':')) {
         ("@", _) => Ok(Check::Always),
         ("!", _) => Ok(Check::Never),
         _ if quoted => Err(unread()),
         (_, Some((kind, right))) => single(kind, right).transpose().unwrap_or_else(|| Err(unread())),
         (_, None) => {
-            odd.push(unread());
+            invalid_checks.push(unread());
             Ok(Check::Never)
         }
     }
 }
 
-/// A check by its kind and what stands behind the colon; `None` for a value nobody can fill in.
-fn single(kind: &str, right: &str) -> Result<Option<Check>, Unread> {
+/// Parses `kind:right`. Returns `None` if `right` has an invalid placeholder.
+fn single(kind: &str, right: &str) -> Result<Option<Check>, ParseError> {
     match kind {
         "rule" => return Ok(Some(Check::Rule(right.to_owned()))),
-        "http" | "https" => return Err(Unread::Remote(kind.to_owned())),
+        "http" | "https" => return Err(ParseError::Remote(kind.to_owned())),
         _ => {}
     }
     Ok(template(right).map(|right| match (kind, literally(kind)) {
@@ -195,7 +189,7 @@ fn single(kind: &str, right: &str) -> Result<Option<Check>, Unread> {
     }))
 }
 
-/// What a literal of Python looks like as a text of Python. The constants of JSON, which are read elsewhere, are none.
+/// Formats a Python literal as `str()` would. JSON's constants, which the literal parser accepts, are not literals here.
 fn literally(kind: &str) -> Option<String> {
     if matches!(kind, "true" | "false" | "null") {
         return None;
@@ -210,7 +204,7 @@ fn literally(kind: &str) -> Option<String> {
     })
 }
 
-/// `%(name)s` is a value of the target, `%%` a percent sign; nothing else begins with one.
+/// Parses placeholders: `%(name)s` is a target value and `%%` a percent sign. Any other `%` is invalid.
 fn template(text: &str) -> Option<Template> {
     let mut pieces = Vec::new();
     let mut rest = text;
@@ -284,9 +278,9 @@ mod tests {
 
     #[test]
     fn a_single_slip_says_no_in_its_place_and_is_told_of() {
-        let mut odd = Vec::new();
-        assert_eq!(text("not admin or role:a", &mut odd).unwrap().to_string(), "(not ! or role:a)");
-        assert_eq!(odd, [Unread::Near("admin".to_owned())]);
+        let mut invalid_checks = Vec::new();
+        assert_eq!(text("not admin or role:a", &mut invalid_checks).unwrap().to_string(), "(not ! or role:a)");
+        assert_eq!(invalid_checks, [ParseError::Near("admin".to_owned())]);
     }
 
     #[test]

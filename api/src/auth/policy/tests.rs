@@ -13,8 +13,8 @@ fn of<'a>(project_id: &'a str, user_id: &'a str) -> Target<'a> {
 fn the_defaults_stand_in_order_and_can_all_be_read() {
     assert!(DEFAULTS.is_sorted_by(|a, b| a.name < b.name));
     for rule in DEFAULTS {
-        let mut odd = Vec::new();
-        assert!(parse::text(rule.check, &mut odd).is_ok() && odd.is_empty(), "{}", rule.name);
+        let mut invalid_checks = Vec::new();
+        assert!(parse::text(rule.check, &mut invalid_checks).is_ok() && invalid_checks.is_empty(), "{}", rule.name);
     }
     let policy = Policy::with_file("").unwrap();
     assert_eq!(policy.warnings(), [] as [&str; 0]);
@@ -108,7 +108,7 @@ baymodel:publish: '@'
     assert!(may(&member, "cluster:update") && !may(&member, "bay:update"), "the file names both");
     assert!(may(&builder, "clustertemplate:publish"));
     let told = policy.warnings().join("\n");
-    assert!(told.contains("rule bay:create is cluster:create today") && !told.contains("bay:delete"), "{told}");
+    assert!(told.contains("rule bay:create was renamed to cluster:create") && !told.contains("bay:delete"), "{told}");
 }
 
 #[test]
@@ -208,22 +208,25 @@ fn a_json_file_of_2015_is_read() {
 fn a_file_that_cannot_be_used_says_why() {
     for (file, word) in [
         ("a: rule:b\nb: rule:c\nc: not rule:a", "a -> b -> c -> a"),
-        ("- one\n- two", "no list of rules"),
-        ("a: {b: c}", "no list of rules"),
-        ("a: \"http://policy.example.org\"", "another server"),
-        ("a: [unclosed", "no list of rules"),
+        ("- one\n- two", "expected a map of rules"),
+        ("a: {b: c}", "expected a map of rules"),
+        ("a: \"http://policy.example.org\"", "remote checks"),
+        ("a: [unclosed", "expected a map of rules"),
         ("a: true", "rule a is neither"),
         ("a: [[role:b], 7]", "rule a is neither"),
-        ("a: [[\"https://policy.example.org/%(name)s\"]]", "another server (https:)"),
+        ("a: [[\"https://policy.example.org/%(name)s\"]]", "remote checks (https:)"),
     ] {
         let told = Policy::with_file(file).unwrap_err().to_string();
         assert!(told.contains(word), "{told}");
     }
-    let odd = Policy::with_file("cluster:create: \"admin and\"\ncluster:crate: \"role:x\"\ncluster:get: \"rule:gone\"").unwrap();
-    let told = odd.warnings().join("\n");
-    assert!(told.contains("rule cluster:create allows nobody") && told.contains("nothing asks for rule cluster:crate"), "{told}");
-    assert!(told.contains("there is no rule gone"), "{told}");
-    assert!(!odd.allows(&caller("p", "u", &["admin"]), "cluster:create", &of("p", "u")), "what is not understood allows nobody");
+    let invalid_checks = Policy::with_file("cluster:create: \"admin and\"\ncluster:crate: \"role:x\"\ncluster:get: \"rule:gone\"").unwrap();
+    let told = invalid_checks.warnings().join("\n");
+    assert!(
+        told.contains("rule cluster:create is invalid and denies all requests") && told.contains("rule cluster:crate is unused"),
+        "{told}"
+    );
+    assert!(told.contains("rule gone is referenced but not defined"), "{told}");
+    assert!(!invalid_checks.allows(&caller("p", "u", &["admin"]), "cluster:create", &of("p", "u")), "what is not understood allows nobody");
 }
 
 #[test]
@@ -268,8 +271,8 @@ fn a_policy_rule_is_never_lost_silently() {
         ("cluster:get: '!'\ncluster:get: '@'", "lines 1 and 2; the last one is used"),
         ("cluster:get: # role:admin", "allows everybody"),
         ("cluster:get: not role:guest\u{200b}", "invisible character U+200B"),
-        ("Cluster:Get: '!'", "nothing asks for rule Cluster:Get"),
-        ("cluster:get: >\n  role:a\n  cluster:create: '!'", "rule cluster:get allows nobody"),
+        ("Cluster:Get: '!'", "rule Cluster:Get is unused"),
+        ("cluster:get: >\n  role:a\n  cluster:create: '!'", "rule cluster:get is invalid and denies all requests"),
     ] {
         assert!(Policy::with_file(text).unwrap().warnings().concat().contains(warning), "{text}");
     }

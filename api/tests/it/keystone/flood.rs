@@ -1,21 +1,21 @@
-//! A flood ends here: who has had enough does not spend Keystone's time either.
+//! A source over its rate limit cannot flood Keystone.
 
 use std::{sync::Arc, time::Instant};
 
 use api::{Identity, Keystone, KeystoneSettings, Rate};
 use openstack::Limits;
-use raft::seam::OsWall;
+use raft::platform::OsWallClock;
 
-use super::double::{Double, Holder, Of};
+use super::mock::{MockKeystone, TokenOwner, TokenScope};
 use crate::server::Server;
 
 const FLOOD: usize = 200;
 
 #[tokio::test]
 async fn a_source_that_has_had_enough_has_few_of_its_tokens_asked_about() {
-    let double = Double::start().await;
-    double.knows("root", Holder { user: "root", of: Of::Project("cloud"), roles: &["admin", "member", "reader"] });
-    let keystone = Keystone::new(double.session(Limits::default()), KeystoneSettings::default(), Arc::new(OsWall));
+    let double = MockKeystone::start().await;
+    double.knows("root", TokenOwner { user: "root", of: TokenScope::Project("cloud"), roles: &["admin", "member", "reader"] });
+    let keystone = Keystone::new(double.session(Limits::default()), KeystoneSettings::default(), Arc::new(OsWallClock));
     let server = Server::start_as(Identity::Keystone(Arc::new(keystone)), |settings| {
         settings.trust_forwarded = true;
         settings.source_rate = Some(Rate { per_second: 1, burst: 1 });
@@ -28,7 +28,7 @@ async fn a_source_that_has_had_enough_has_few_of_its_tokens_asked_about() {
         let status = ask("192.0.2.1", &format!("made-up-{number}")).await.status.as_u16();
         assert!(matches!(status, 401 | 429), "{status}");
     }
-    // Ten at once; then one each second, and one that comes back to the source itself.
+    // A burst of ten; then one per second, plus one when the source's own bucket refills.
     let most = 12 + 2 * usize::try_from(began.elapsed().as_secs()).unwrap();
     assert!(double.asked() - before <= most, "{} of {FLOOD} were asked about", double.asked() - before);
     ask("192.0.2.1", "root").await.is(200);

@@ -1,8 +1,7 @@
-//! Keystone is killed, is slow, answers garbage, fails or falls silent while requests come in: what each of them gets, as a table.
+//! The responses under load while Keystone is killed, slow, garbled, failing or hung.
 //!
-//! Everything speaks real HTTP: clients to the API, the API to Keystone's double. Four kinds of requests come all the time: with tokens that
-//! were known before, with tokens that Keystone knows and the API does not, with tokens that somebody made up, and without any. Times are
-//! shorter than the defaults, so that tokens are asked for again within each trouble.
+//! Clients, the API and the mock Keystone talk over real HTTP. Four kinds of requests run throughout: with cached tokens, with valid but
+//! uncached tokens, with invalid tokens, and without a token. Timeouts are shortened, so that tokens are revalidated during each fault.
 
 use std::{
     collections::BTreeMap,
@@ -17,36 +16,36 @@ use std::{
 use api::{Identity, Keystone, KeystoneSettings};
 use bytes::Bytes;
 use http::Request;
-use openstack::{Limits, Transport, Wire};
-use raft::seam::OsWall;
+use openstack::{HttpTransport, Limits, Transport};
+use raft::platform::OsWallClock;
 use tokio::{net::TcpListener, task::JoinSet, time::Instant};
 
-use super::double::{self, Double, GUEST, Holder, Mood, Of};
+use super::mock::{self, FailureMode, GUEST, MockKeystone, TokenOwner, TokenScope};
 use crate::server::Server;
 
 /// As in production, but shorter.
 const SETTINGS: KeystoneSettings =
-    KeystoneSettings { remembered: Duration::from_secs(4), grace: Duration::from_secs(60), wait: Duration::from_secs(3) };
+    KeystoneSettings { cache_ttl: Duration::from_secs(4), grace: Duration::from_secs(60), wait: Duration::from_secs(3) };
 
-/// How slow a slow Keystone is.
+/// The latency of a slow Keystone.
 const SLOW: Duration = Duration::from_secs(2);
 
-/// Whoever asks pauses between two requests.
+/// Each client's pause between requests.
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// Tokens that were known before.
+/// The number of cached tokens.
 const KNOWN: usize = 4;
 
-/// Within this time after its end a trouble is forgotten in which Keystone at least said something.
+/// The recovery time after a fault in which Keystone still responded.
 const AFTER: Duration = Duration::from_millis(1500);
 
-/// And one in which it was silent: what was asked last is waited for, and after that nobody asks for a while.
+/// The recovery time after a hang: the last call's timeout plus the backoff.
 const AFTER_SILENCE: Duration = Duration::from_millis(4500);
 
-/// What is sent so shortly before a change may meet either side of it.
+/// A request sent this close to a phase change may see either phase.
 const EDGE: Duration = Duration::from_millis(700);
 
-/// How a request is made known.
+/// The kind of token that a request sends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Kind {
     Known(usize),
@@ -75,14 +74,14 @@ impl Kind {
     }
 }
 
-/// What came of requests of one kind: status (with `+` where it says when to come again) and how long each took.
+/// The statuses (`+` marks `Retry-After`) and latencies of one kind of request.
 #[derive(Debug, Default)]
-struct Came {
+struct Received {
     statuses: BTreeMap<String, usize>,
     took: Vec<Duration>,
 }
 
-impl Came {
+impl Received {
     fn quantile(&mut self, of: usize) -> Duration {
         self.took.sort();
         let last = self.took.len().saturating_sub(1);
@@ -96,17 +95,17 @@ impl Came {
     }
 }
 
-/// A request that was answered.
+/// A completed request.
 struct Sent {
     at: Instant,
     status: String,
     took: Duration,
 }
 
-/// What comes in all the time.
+/// The continuous load.
 struct Load {
     api: SocketAddr,
-    wire: Wire,
+    wire: HttpTransport,
     number: AtomicUsize,
     ended: AtomicBool,
 }
@@ -123,7 +122,7 @@ impl Load {
         Sent { at, status: format!("{}{}", answer.status.as_u16(), if later { "+" } else { "" }), took: at.elapsed() }
     }
 
-    /// Requests of one kind until the end.
+    /// Sends requests of one kind until the test ends.
     async fn go_on(self: Arc<Self>, kind: Kind) -> (Kind, Vec<Sent>) {
         let mut came = Vec::new();
         while !self.ended.load(Ordering::Relaxed) {
@@ -134,15 +133,15 @@ impl Load {
     }
 }
 
-/// A trouble: what it is called, and from when to when.
+/// A fault, with its name, start and end.
 struct Phase {
     name: &'static str,
     from: Instant,
     to: Instant,
 }
 
-struct Bed {
-    double: Double,
+struct Fixture {
+    double: MockKeystone,
     load: Arc<Load>,
     phases: Vec<Phase>,
     /// Keep the API alive.
@@ -150,45 +149,45 @@ struct Bed {
     _front: JoinSet<()>,
 }
 
-async fn bed() -> Bed {
-    let double = Double::start().await;
+async fn bed() -> Fixture {
+    let double = MockKeystone::start().await;
     for which in 0..KNOWN {
         let roles = &["member", "reader"];
-        double.knows(&format!("known-{which}"), Holder { user: "alice", of: Of::Project("a"), roles });
+        double.knows(&format!("known-{which}"), TokenOwner { user: "alice", of: TokenScope::Project("a"), roles });
     }
     let limits = Limits { whole: SETTINGS.wait, connect: SETTINGS.wait, ..Limits::default() };
-    let keystone = Keystone::new(double.session(limits), SETTINGS, Arc::new(OsWall));
+    let keystone = Keystone::new(double.session(limits), SETTINGS, Arc::new(OsWallClock));
     let server = Server::start_as(Identity::Keystone(Arc::new(keystone)), |_| ()).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let load = Load {
         api: listener.local_addr().unwrap(),
-        wire: Wire::new(Limits { whole: Duration::from_secs(30), ..Limits::default() }, None).unwrap(),
+        wire: HttpTransport::new(Limits { whole: Duration::from_secs(30), ..Limits::default() }, None).unwrap(),
         number: AtomicUsize::new(0),
         ended: AtomicBool::new(false),
     };
     let mut front = JoinSet::new();
-    front.spawn(double::accept(listener, api::router(server.app.clone())));
-    Bed { double, load: Arc::new(load), phases: Vec::new(), _server: server, _front: front }
+    front.spawn(mock::accept(listener, api::router(server.app.clone())));
+    Fixture { double, load: Arc::new(load), phases: Vec::new(), _server: server, _front: front }
 }
 
-impl Bed {
+impl Fixture {
     async fn last(&mut self, name: &'static str, long: Duration) {
         let from = Instant::now();
         tokio::time::sleep(long).await;
         self.phases.push(Phase { name, from, to: from + long - EDGE });
     }
 
-    /// A while in which all is well. What was sent into a trouble, or just after it, is not counted: it may have waited for Keystone.
+    /// A healthy phase. Requests sent during or just after a fault are not counted, because they may have waited for Keystone.
     async fn well(&mut self, after: Duration) {
         tokio::time::sleep(after).await;
         self.last("well", Duration::from_secs(2)).await;
     }
 
-    async fn trouble(&mut self, name: &'static str, mood: Mood) {
+    async fn trouble(&mut self, name: &'static str, mood: FailureMode) {
         self.double.feels(mood);
         self.last(name, Duration::from_secs(6)).await;
-        self.double.feels(Mood::Well);
-        self.well(if matches!(mood, Mood::Silent) { AFTER_SILENCE } else { AFTER }).await;
+        self.double.feels(FailureMode::Well);
+        self.well(if matches!(mood, FailureMode::TimedOut) { AFTER_SILENCE } else { AFTER }).await;
     }
 
     async fn troubles(&mut self) {
@@ -197,15 +196,15 @@ impl Bed {
         self.last("killed", Duration::from_secs(6)).await;
         self.double.revive().await;
         self.well(AFTER).await;
-        self.trouble("slow (2 s)", Mood::Slow(SLOW)).await;
-        self.trouble("garbage", Mood::Garbage).await;
-        self.trouble("failing", Mood::Broken).await;
-        self.trouble("silent", Mood::Silent).await;
+        self.trouble("slow (2 s)", FailureMode::Slow(SLOW)).await;
+        self.trouble("garbage", FailureMode::InvalidResponse).await;
+        self.trouble("failing", FailureMode::Broken).await;
+        self.trouble("silent", FailureMode::TimedOut).await;
     }
 }
 
 /// By phase and kind.
-type Table = BTreeMap<(&'static str, &'static str), Came>;
+type Table = BTreeMap<(&'static str, &'static str), Received>;
 
 fn table(phases: &[Phase], came: Vec<(Kind, Vec<Sent>)>) -> Table {
     let mut table = Table::new();
@@ -229,11 +228,11 @@ fn printed(table: &mut Table) -> String {
     text
 }
 
-/// What requests of this kind may get in this phase; `+`: with `Retry-After`.
+/// Returns the statuses allowed for this kind of request in this phase; `+` marks `Retry-After`.
 fn expected(phase: &str, kind: &str) -> &'static [&'static str] {
     match (phase, kind) {
         (_, "none") => &["401"],
-        // Who was known goes on, whatever Keystone does.
+        // Cached tokens keep working, whatever Keystone does.
         (_, "known") | ("well" | "slow (2 s)", "new") => &["200"],
         ("well" | "slow (2 s)", "made up") => &["401"],
         _ => &["503+"],

@@ -1,11 +1,10 @@
-//! Who may do what: each default rule is asked for through the router by every kind of caller, beside the table `tests/policy/defaults.txt`.
+//! Exercises every default rule with every kind of caller, and compares the statuses with `tests/policy/defaults.txt`.
 //!
-//! Tokens come from a Keystone over real HTTP: from its double, and from the real one where there is one. A cell says `yes` (allowed, whatever
-//! becomes of it), 403 (the policy says no), 404 (there is no such thing for this caller) or 401 (nobody). The table is written by hand, from
-//! what each rule is meant to do; a default rule without a line and a request fails. Rules whose routes do not exist yet are passed over by
-//! name, and played on the day their route comes.
+//! Tokens come over HTTP from a mock Keystone, and from a real one if available. A cell is `yes` (authorized, whatever the outcome), 403
+//! (denied by policy), 404 (not visible) or 401 (unauthenticated). The table states each rule's intent and is not generated. A default rule
+//! without a row and a request fails the test, unless it is listed as having no route yet.
 
-mod cast;
+mod callers;
 mod props;
 mod request;
 
@@ -17,16 +16,16 @@ use http_body_util::BodyExt;
 use tower::ServiceExt;
 
 use self::{
-    cast::{CALLERS, Cast},
-    props::Stage,
+    callers::{CALLERS, Callers},
+    props::Fixture,
     request::{REQUESTS, Request},
 };
 use crate::keystone::Cloud;
 
-/// Rules that no request asks for though it should.
+/// Rules that no request checks yet.
 const UNASKED: &[&str] = &[];
 
-/// What the rules are about that look at the thing in the path.
+/// The resources whose rules inspect the object in the path.
 const THINGS: [&str; 15] = [
     "bay:",
     "baymodel:",
@@ -45,7 +44,7 @@ const THINGS: [&str; 15] = [
     "x509keypair:",
 ];
 
-/// What each caller gets, by rule.
+/// Returns the expected statuses by rule.
 fn table() -> BTreeMap<&'static str, Vec<&'static str>> {
     let mut lines = include_str!("../../policy/defaults.txt").lines();
     assert!(lines.next().unwrap().split_whitespace().skip(1).eq(CALLERS), "the columns are {CALLERS:?}");
@@ -56,8 +55,8 @@ fn table() -> BTreeMap<&'static str, Vec<&'static str>> {
     lines.map(row).collect()
 }
 
-/// Sends a rule's request as a caller, to whatever it needs; the status and, if it is refused, why.
-async fn send(stage: &Stage, router: &Router, request: &Request, caller: &str) -> (u16, String) {
+/// Sends a rule's request as a caller. Returns the status and any error message.
+async fn send(stage: &Fixture, router: &Router, request: &Request, caller: &str) -> (u16, String) {
     let path = stage.fill(request.path).await;
     let body = stage.fill(request.body).await;
     let mut asked = http::Request::builder().method(request.verb).uri(path).header("host", "test:9511");
@@ -87,9 +86,9 @@ fn verdict(status: u16) -> &'static str {
     }
 }
 
-/// Everybody asks for everything.
-async fn play(cast: Cast) {
-    let stage = Stage::set(cast).await;
+/// Sends every request as every caller.
+async fn play(cast: Callers) {
+    let stage = Fixture::set(cast).await;
     let router = api::router(stage.server.app.clone());
     let table = table();
     let (mut wrong, mut cells) = (String::new(), 0);
@@ -120,7 +119,7 @@ fn every_rule_that_requests_ask_for_has_a_line_and_a_request() {
 
 #[tokio::test]
 async fn every_rule_decides_for_every_caller_as_the_table_says() {
-    play(cast::doubled().await).await;
+    play(callers::doubled().await).await;
 }
 
 #[tokio::test]
@@ -129,25 +128,25 @@ async fn every_rule_decides_for_every_caller_of_a_real_keystone_as_the_table_say
         println!("SKIPPED: no Keystone (JEROBOAM_TEST_KEYSTONE); `scripts/keystone.sh up` starts one");
         return;
     };
-    play(cast::real(&cloud).await).await;
+    play(callers::real(&cloud).await).await;
 }
 
-/// The same member under another rule.
-fn under(stage: &Stage, rule: &str, check: &str) -> Router {
+/// Returns the same member with one rule overridden.
+fn under(stage: &Fixture, rule: &str, check: &str) -> Router {
     let policy = Policy::with_file(&format!("\"{rule}\": \"{check}\"")).unwrap();
     let settings = Settings {
         default_quota: 100_000,
         request_timeout: Duration::from_secs(60),
-        keeper: Some(crate::server::keeper()),
+        keyring: Some(crate::server::keyring()),
         ..Settings::default()
     };
     api::router(App::new(stage.server.handle.clone(), stage.cast.identity.clone(), policy, settings))
 }
 
-/// A rule that is in the table and that nobody asks for would look as if it held.
+/// A rule that no request checks would only appear to be enforced.
 #[tokio::test]
 async fn a_rule_that_is_closed_is_closed_for_its_request() {
-    let stage = Stage::set(cast::doubled().await).await;
+    let stage = Fixture::set(callers::doubled().await).await;
     for request in REQUESTS {
         let router = under(&stage, request.rule, "!");
         let (status, text) = send(&stage, &router, request, "project-admin").await;
@@ -156,16 +155,16 @@ async fn a_rule_that_is_closed_is_closed_for_its_request() {
     }
 }
 
-/// Whether a rule is decided by what its request names. Others say what the caller is allowed whatever that is.
+/// Whether a rule is evaluated on the request's target, not just on the caller.
 fn is_about_a_thing(request: &Request) -> bool {
     let other = ["_all_projects", "_health_status"].iter().any(|end| request.rule.ends_with(end));
     THINGS.iter().any(|kind| request.rule.starts_with(kind)) && request.path.contains('<') && !other
 }
 
-/// Operators bind changes to who made a thing.
+/// Operators can restrict changes to an object's creator.
 #[tokio::test]
 async fn a_rule_about_a_thing_is_decided_by_the_thing_and_not_by_who_asks() {
-    let stage = Stage::set(cast::doubled().await).await;
+    let stage = Fixture::set(callers::doubled().await).await;
     for request in REQUESTS.iter().filter(|request| is_about_a_thing(request)) {
         let by_maker = under(&stage, request.rule, "user_id:%(user_id)s");
         for (caller, expected) in [("member", "yes"), ("colleague", "403"), ("project-admin", "403")] {
@@ -175,10 +174,10 @@ async fn a_rule_about_a_thing_is_decided_by_the_thing_and_not_by_who_asks() {
     }
 }
 
-/// What somebody may not delete one by one he does not delete together with others, nor learn of.
+/// Bulk deletion neither deletes nor reveals clusters that the caller may not delete individually.
 #[tokio::test]
 async fn a_deletion_of_several_reaches_as_far_as_the_rule_about_each() {
-    let stage = Stage::set(cast::doubled().await).await;
+    let stage = Fixture::set(callers::doubled().await).await;
     let by_maker = under(&stage, "cluster:delete", "user_id:%(user_id)s");
     for (caller, dry, fit) in [("colleague", "true", 0), ("colleague", "false", 0), ("member", "true", 1), ("member", "false", 1)] {
         let ask = stage.server.ask("DELETE", "/v1/clusters?name=x*&limit=1").as_(stage.cast.token(caller).unwrap());
@@ -189,7 +188,7 @@ async fn a_deletion_of_several_reaches_as_far_as_the_rule_about_each() {
 
 #[tokio::test]
 async fn a_template_is_published_by_whom_the_rule_names() {
-    let stage = Stage::set(cast::doubled().await).await;
+    let stage = Fixture::set(callers::doubled().await).await;
     let by_maker = under(&stage, "clustertemplate:publish", "user_id:%(user_id)s");
     let path = stage.fill("/v1/clustertemplates/<template>").await;
     for (caller, status) in [("colleague", 403), ("member", 200)] {
@@ -198,10 +197,10 @@ async fn a_template_is_published_by_whom_the_rule_names() {
     }
 }
 
-/// Otherwise an operation that failed would be a way around the rule for what it does.
+/// Otherwise retrying a failed operation would bypass the rule for its action.
 #[tokio::test]
 async fn whoever_may_not_do_a_thing_may_not_ask_for_it_again() {
-    let stage = Stage::set(cast::doubled().await).await;
+    let stage = Fixture::set(callers::doubled().await).await;
     let alice = stage.cast.token("member").unwrap();
     let body = stage.fill(r#"{"image":"missing","bay_uuid":"<home>"}"#).await;
     stage.server.post("/v1/containers", &body).as_(alice).send().await.is(400);

@@ -1,28 +1,28 @@
-//! What is asked for: things that stand for the `<names>` in paths and bodies, made afresh where a request may use them up.
+//! Fixtures for the `<names>` in paths and bodies. They are recreated for requests that may consume them.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use serde_json::json;
 
-use super::cast::Cast;
+use super::callers::Callers;
 use crate::{
     owner,
     server::{Answer, Server},
     workloads,
 };
 
-/// A member of ours with a cluster and a container, and a cluster for pods, whose owner ends everything at once.
-pub(super) struct Stage {
+/// A member with a cluster, a container and a cluster for pods. Its owner completes every operation immediately.
+pub(super) struct Fixture {
     pub(super) server: Server,
-    pub(super) cast: Cast,
+    pub(super) cast: Callers,
     made: AtomicUsize,
     home: String,
     kept: String,
     pods: String,
 }
 
-impl Stage {
-    pub(super) async fn set(cast: Cast) -> Self {
+impl Fixture {
+    pub(super) async fn set(cast: Callers) -> Self {
         let server = Server::start_as(cast.identity.clone(), |settings| {
             settings.default_quota = 100_000;
             settings.request_timeout = std::time::Duration::from_secs(60);
@@ -42,7 +42,7 @@ impl Stage {
         stage
     }
 
-    /// Waits until the cluster stands that containers are put on.
+    /// Waits until the cluster for containers is complete.
     async fn complete(&self) {
         let path = format!("/v1/clusters/{}", self.home);
         for _ in 0..300 {
@@ -55,7 +55,7 @@ impl Stage {
         panic!("{path} is not complete");
     }
 
-    /// A text with things in place of its `<names>`.
+    /// Substitutes fixtures for the `<names>` in a string.
     pub(super) async fn fill(&self, text: &str) -> String {
         let mut filled = String::new();
         let mut rest = text;
@@ -97,7 +97,7 @@ impl Stage {
         format!("x{}", self.made.fetch_add(1, Ordering::Relaxed))
     }
 
-    /// Makes something; its id.
+    /// Creates an object and returns its id.
     async fn make(&self, caller: &str, path: &str, body: &str) -> String {
         let made = self.post(caller, path, body).await;
         assert!(made.status.is_success(), "{path}: {}", made.text);

@@ -1,4 +1,4 @@
-//! How each rule is asked for: one request for each that a request asks for. In a `<name>` stands what [`super::props`] makes.
+//! One request per rule. [`super::props`] supplies the fixtures for `<names>`.
 
 /// A request that a rule decides.
 #[derive(Clone, Copy, Debug)]

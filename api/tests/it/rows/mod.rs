@@ -1,23 +1,22 @@
-//! The table of the API: each of the 107 rows of its checklist, and each row of ours beyond it, with what shows that it is kept.
+//! The API conformance table: the 107 rows of the Magnum checklist and our extensions, each with its evidence.
 //!
-//! A row with one request is *played* (`play`): under every version at which its answer changes and at the ones beside them, with a slash
-//! at its end and without `/v1` at its beginning, as another project, as an administrator of another project, with too small a role,
-//! without a token, for things that are not there, with a verb, a parameter, a type and a body that it does not take. Only what is
-//! different from row to row stands in the table (`table`). A row that is a rule and no request names the tests that hold it.
+//! A row with a request is *played* (`play`): at and around every microversion that changes its status, with a trailing slash, without
+//! `/v1`, as another project, as another project's administrator, with an insufficient role, without a token, for missing objects, and with
+//! an invalid method, parameter, content type and body. `table` holds only what differs between rows. Other rows name their tests.
 //!
-//! Three lists are held together: these rows, the router's routes, and the tests' names. A route without a row fails, as does a row
-//! without a route that it names, or without a test. What came out is written to `api/ROWS.md` (`JEROBOAM_PAGES=write`), and compared with it.
+//! Rows, routes and test names must agree: a route without a row fails, as does a row with an unknown route or without a test. The results
+//! are compared with `api/ROWS.md`; `JEROBOAM_PAGES=write` regenerates it.
 
+pub(crate) mod fixture;
 mod page;
-mod play;
+mod quirks;
 mod row;
-pub(crate) mod stage;
-mod surprises;
+mod send;
 mod table;
 
 use std::{collections::BTreeSet, path::Path};
 
-/// How many rows of the checklist each chapter has.
+/// The number of checklist rows in each chapter.
 const CHAPTERS: [(&str, usize); 19] = [
     ("ROOT", 7),
     ("CLUS", 9),
@@ -42,14 +41,14 @@ const CHAPTERS: [(&str, usize); 19] = [
 
 #[tokio::test]
 async fn every_row_is_kept_and_the_page_says_how() {
-    let stage = stage::Stage::set().await;
+    let stage = fixture::Fixture::set().await;
     let (mut shown, mut wrong) = (Vec::new(), Vec::new());
     for row in table::ROWS {
         let Some(call) = &row.call else {
             shown.push((row, None));
             continue;
         };
-        let played = play::play(&stage, call).await;
+        let played = send::play(&stage, call).await;
         wrong.extend(played.wrong.iter().map(|what| format!("{}: {what}", row.id)));
         shown.push((row, Some(played)));
     }
@@ -91,18 +90,18 @@ fn every_proof_is_a_test() {
         assert!(row.call.is_some() || !row.tests.is_empty(), "{} has no proof", row.id);
         row.tests.iter().for_each(|test| assert!(is_test(test), "{}: there is no test {test}", row.id));
     }
-    for (number, surprise) in (1..).zip(surprises::SURPRISES) {
+    for (number, surprise) in (1..).zip(quirks::QUIRKS) {
         surprise.tests.iter().for_each(|test| assert!(is_test(test), "surprise {number}: there is no test {test}"));
         assert!(surprise.tests.is_empty() != surprise.why.is_empty(), "surprise {number} is either held by tests, or says why not");
     }
-    assert_eq!(surprises::SURPRISES.len(), 50);
+    assert_eq!(quirks::QUIRKS.len(), 50);
 }
 
-/// Whether a test of this name stands in the sources: `clusters::name` in `tests/it`, `src/patch::name` beside what it tests.
+/// Whether the sources contain this test: `clusters::name` in `tests/it`, or the unit test `src/rest/patch::name`.
 fn is_test(name: &str) -> bool {
     let Some((module, function)) = name.rsplit_once("::") else { return false };
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let file = if module.contains('/') { folder.join(module) } else { folder.join("tests/it").join(module) };
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let file = if module.contains('/') { directory.join(module) } else { directory.join("tests/it").join(module) };
     let text = std::fs::read_to_string(file.with_extension("rs")).or_else(|_| std::fs::read_to_string(file.join("mod.rs")));
     let text = text.unwrap_or_else(|error| panic!("{name}: {error}"));
     let lines: Vec<&str> = text.lines().map(str::trim).collect();

@@ -1,4 +1,4 @@
-//! What a row of the table says. Its makers say what is usual, so that the table holds only what is not.
+//! The row type. Its constructors set the usual values, so that the table lists only exceptions.
 
 /// A method and a path pattern, as the router has them.
 pub(super) type Route = (&'static str, &'static str);
@@ -8,15 +8,15 @@ pub(super) type Route = (&'static str, &'static str);
 pub(super) struct Row {
     /// `R-…` of the checklist, `J-…` of ours.
     pub(super) id: &'static str,
-    /// What is played of it; nothing of a row that is a rule.
+    /// The request to play; `None` for a row that states a rule.
     pub(super) call: Option<Call>,
-    /// Tests by name that hold it, beside what is played.
+    /// The names of additional tests.
     pub(super) tests: &'static [&'static str],
-    /// Routes it is about, beside the one that is played.
+    /// Additional routes that the row covers.
     pub(super) routes: &'static [Route],
 }
 
-/// A request and what is answered to it.
+/// A request and its expected responses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Call {
     pub(super) verb: &'static str,
@@ -24,40 +24,40 @@ pub(super) struct Call {
     /// With its question mark, or empty.
     pub(super) query: &'static str,
     pub(super) body: &'static str,
-    /// From which minor version on it is answered with which status, from 1 on.
+    /// The expected status from each minor version on, starting at 1.
     pub(super) versions: &'static [(u8, u16)],
-    /// Who may.
+    /// An authorized caller.
     pub(super) token: &'static str,
-    /// Who may not, if anybody with a token.
+    /// An authenticated caller who is denied, if there is one.
     pub(super) small: Option<&'static str>,
-    /// What another project gets.
+    /// The status for another project.
     pub(super) foreign: Option<u16>,
-    /// What an administrator of another project gets.
+    /// The status for another project's administrator.
     pub(super) chief: Option<u16>,
-    /// What is there to be listed, and whether an administrator of another project sees it.
+    /// The listed object, and whether another project's administrator sees it.
     pub(super) lists: Option<(&'static str, bool)>,
-    /// What it is told for a thing that is not there.
+    /// The status for a missing object.
     pub(super) unknown: u16,
-    /// What it is about.
-    pub(super) on: On,
+    /// The fixture to use.
+    pub(super) on: Subject,
     /// Wrong requests.
-    pub(super) wrong: &'static [Wrong],
+    pub(super) wrong: &'static [InvalidRequest],
 }
 
-/// What a request is about, where there are several kinds.
+/// The kinds of fixture.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum On {
+pub(super) enum Subject {
     /// A cluster on one Docker Engine; a container that is stopped.
     Usual,
-    /// A cluster whose driver keeps machines in groups.
-    Racks,
+    /// A cluster whose driver supports node groups.
+    Grouped,
     /// A container that is paused.
     Paused,
 }
 
-/// A request that is refused, as the newest version.
+/// An invalid request, sent at the newest version by default.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Wrong {
+pub(super) struct InvalidRequest {
     pub(super) status: u16,
     /// Empty: that of the row.
     pub(super) path: &'static str,
@@ -69,16 +69,16 @@ pub(super) struct Wrong {
 }
 
 /// Refused because of its body.
-pub(super) const fn body(status: u16, body: &'static str) -> Wrong {
-    Wrong { status, path: "", body, token: "", version: 0 }
+pub(super) const fn body(status: u16, body: &'static str) -> InvalidRequest {
+    InvalidRequest { status, path: "", body, token: "", version: 0 }
 }
 
 /// Refused because of its path or query.
-pub(super) const fn path(status: u16, path: &'static str) -> Wrong {
-    Wrong { status, path, body: "", token: "", version: 0 }
+pub(super) const fn path(status: u16, path: &'static str) -> InvalidRequest {
+    InvalidRequest { status, path, body: "", token: "", version: 0 }
 }
 
-impl Wrong {
+impl InvalidRequest {
     pub(super) const fn with(mut self, body: &'static str) -> Self {
         self.body = body;
         self
@@ -93,7 +93,7 @@ impl Wrong {
     }
 }
 
-/// A call on one thing: other projects do not see it, administrators of other projects do.
+/// A call on one object, which other projects cannot see but their administrators can.
 pub(super) const fn thing(verb: &'static str, path: &'static str, versions: &'static [(u8, u16)]) -> Call {
     Call {
         verb,
@@ -110,17 +110,17 @@ pub(super) const fn thing(verb: &'static str, path: &'static str, versions: &'st
         }),
         lists: None,
         unknown: 404,
-        on: On::Usual,
+        on: Subject::Usual,
         wrong: &[],
     }
 }
 
-/// A call on no thing in particular.
+/// A call without a target object.
 pub(super) const fn collection(verb: &'static str, path: &'static str, versions: &'static [(u8, u16)]) -> Call {
     Call { foreign: None, chief: None, ..thing(verb, path, versions) }
 }
 
-/// A list: wrong pages are refused, and who sees what stands in it is looked at.
+/// A list: also checks pagination errors and visibility.
 pub(super) const fn list(path: &'static str, versions: &'static [(u8, u16)], of: &'static str, wide: bool) -> Call {
     Call { lists: Some((of, wide)), small: Some("nobody"), ..collection("GET", path, versions) }
 }
@@ -168,11 +168,11 @@ impl Call {
         self.unknown = status;
         self
     }
-    pub(super) const fn on(mut self, on: On) -> Self {
+    pub(super) const fn on(mut self, on: Subject) -> Self {
         self.on = on;
         self
     }
-    pub(super) const fn wrong(mut self, wrong: &'static [Wrong]) -> Self {
+    pub(super) const fn wrong(mut self, wrong: &'static [InvalidRequest]) -> Self {
         self.wrong = wrong;
         self
     }
@@ -188,18 +188,18 @@ pub(super) const fn played(id: &'static str, call: Call) -> Row {
     Row { id, call: Some(call), tests: &[], routes: &[] }
 }
 
-/// A row that tests hold.
+/// A row that is covered by named tests.
 pub(super) const fn held(id: &'static str, routes: &'static [Route], tests: &'static [&'static str]) -> Row {
     Row { id, call: None, tests, routes }
 }
 
 impl Row {
-    /// With tests of its own beside what is played.
+    /// Adds named tests.
     pub(super) const fn and(mut self, tests: &'static [&'static str]) -> Self {
         self.tests = tests;
         self
     }
-    /// About further routes.
+    /// Adds covered routes.
     pub(super) const fn also(mut self, routes: &'static [Route]) -> Self {
         self.routes = routes;
         self

@@ -1,6 +1,6 @@
-//! The table: what is different from row to row.
+//! The rows.
 
-use super::row::{On, Row, Wrong, body, collection, held, list, path, played, thing};
+use super::row::{InvalidRequest, Row, Subject, body, collection, held, list, path, played, thing};
 
 const OK: &[(u8, u16)] = &[(1, 200)];
 const MADE: &[(u8, u16)] = &[(1, 201)];
@@ -10,8 +10,8 @@ const GONE: &[(u8, u16)] = &[(1, 204)];
 const NAME: &str = r#"[{"op":"replace","path":"/name","value":"renamed"}]"#;
 const SIZE: &str = r#"[{"op":"replace","path":"/node_count","value":2}]"#;
 
-/// What no patch may do.
-const PATCHES: &[Wrong] = &[
+/// Patches that are invalid for every resource.
+const PATCHES: &[InvalidRequest] = &[
     body(400, ""),
     body(400, "{}"),
     body(400, r#"[{"op":"move","path":"/name","from":"/x"}]"#),
@@ -21,8 +21,8 @@ const PATCHES: &[Wrong] = &[
     body(400, r#"[{"op":"replace","path":"/name"}]"#),
 ];
 
-/// What no patch of a cluster may do.
-const CLUSTER_PATCHES: &[Wrong] = &[
+/// Patches that are invalid for clusters.
+const CLUSTER_PATCHES: &[InvalidRequest] = &[
     body(400, ""),
     body(400, "{}"),
     body(400, NAME),
@@ -33,7 +33,7 @@ const CLUSTER_PATCHES: &[Wrong] = &[
     body(400, r#"[{"op":"replace","path":"/labels/x","value":"y"}]"#),
 ];
 
-const TEMPLATES: &[Wrong] = &[
+const TEMPLATES: &[InvalidRequest] = &[
     body(400, ""),
     body(400, "[]"),
     body(400, "{}"),
@@ -46,11 +46,11 @@ const TEMPLATES: &[Wrong] = &[
     body(409, r#"{"coe":"swarm","image_id":"i","uuid":"{template}"}"#),
 ];
 
-/// What makes a pod, a service or a replication controller.
+/// A valid body for a pod, service or replication controller.
 const WORKLOAD: &str = r#"{"bay_uuid":"{pods}","manifest":"{manifest}"}"#;
 
-/// What makes none.
-const WORKLOADS: &[Wrong] = &[
+/// Invalid bodies.
+const WORKLOADS: &[InvalidRequest] = &[
     body(400, ""),
     body(400, "{}"),
     body(400, r#"{"bay_uuid":"{pods}"}"#),
@@ -63,11 +63,11 @@ const WORKLOADS: &[Wrong] = &[
     body(409, r#"{"bay_uuid":"twins","manifest":"{manifest}"}"#),
 ];
 
-/// The one change there is: a whole manifest.
+/// The only valid patch: a whole manifest.
 const MANIFEST: &str = r#"[{"op":"replace","path":"/manifest","value":"{manifest}"}]"#;
 
-/// What is no such change.
-const MANIFESTS: &[Wrong] = &[
+/// Invalid patches.
+const MANIFESTS: &[InvalidRequest] = &[
     body(400, ""),
     body(400, "{}"),
     body(400, "[]"),
@@ -77,29 +77,33 @@ const MANIFESTS: &[Wrong] = &[
     body(400, r#"[{"op":"replace","path":"/bay_uuid","value":"{pods}"}]"#),
 ];
 
-/// What holds of making workloads besides.
+/// Further tests of workload creation.
 const MAKING: &[&str] = &[
     "workloads::each_kind_shows_what_its_clients_know",
     "workloads::what_cannot_be_made_is_the_clients_or_the_engines_fault",
     "workloads::a_manifest_is_fetched_but_not_from_everywhere",
 ];
 
-/// What holds the three ways to say which bay one of them is in.
+/// Tests of the three ways to name a workload's bay.
 const NAMING: &[&str] = &["workloads::each_kind_is_made_shown_changed_and_withdrawn", "workloads::a_name_in_several_bays_needs_the_bay"];
 
 /// Every row.
 pub(super) const ROWS: &[Row] = &[
     held("R-ROOT-01", &[("GET", "/")], &["http_rules::documents_need_no_token"]),
-    held("R-ROOT-02", &[("GET", "/v1")], &["http_rules::documents_need_no_token", "src/version::everything_else_is_not_acceptable"]),
+    held("R-ROOT-02", &[("GET", "/v1")], &["http_rules::documents_need_no_token", "src/rest/version::everything_else_is_not_acceptable"]),
     held("R-ROOT-03", &[("GET", "/healthcheck")], &["http_rules::documents_need_no_token"]),
-    held("R-ROOT-04", &[], &["src/router::paths_fit_with_and_without_slash_and_version", "rows::every_row_is_kept_and_the_page_says_how"]),
-    held("R-ROOT-05", &[], &["http_rules::paths_verbs_types_and_versions", "src/router::unknown_paths_are_404_and_other_verbs_405"]),
+    held(
+        "R-ROOT-04",
+        &[],
+        &["src/rest/router::paths_fit_with_and_without_slash_and_version", "rows::every_row_is_kept_and_the_page_says_how"],
+    ),
+    held("R-ROOT-05", &[], &["http_rules::paths_verbs_types_and_versions", "src/rest/router::unknown_paths_are_404_and_other_verbs_405"]),
     held(
         "R-ROOT-06",
         &[],
         &[
-            "src/version::the_header_names_one_version",
-            "src/version::everything_else_is_not_acceptable",
+            "src/rest/version::the_header_names_one_version",
+            "src/rest/version::everything_else_is_not_acceptable",
             "rows::every_row_is_kept_and_the_page_says_how",
         ],
     ),
@@ -173,7 +177,7 @@ pub(super) const ROWS: &[Row] = &[
         "R-CLUS-09",
         thing("POST", "/v1/clusters/{cluster}/actions/upgrade", &[(1, 406), (7, 400), (8, 202)])
             .body(r#"{"cluster_template":"racks"}"#)
-            .on(On::Racks)
+            .on(Subject::Grouped)
             .wrong(&[
                 body(400, ""),
                 body(400, "{}"),
@@ -256,7 +260,7 @@ pub(super) const ROWS: &[Row] = &[
         thing("DELETE", "/v1/clustertemplates/{template}", GONE)
             .wrong(&[path(400, "/v1/clustertemplates/base"), path(409, "/v1/clustertemplates/twins")]),
     ),
-    // Who made the cluster may; another reader or member of its project may not.
+    // The cluster's creator is allowed; other readers and members of its project are not.
     played("R-CERT-01", thing("GET", "/v1/certificates/{cluster}", OK).own()).and(&[
         "certificates::a_cluster_has_an_authority_for_each_purpose_from_its_first_moment",
         "certificates::only_whoever_made_a_cluster_and_administrators_have_its_certificates",
@@ -273,7 +277,7 @@ pub(super) const ROWS: &[Row] = &[
     .and(&["certificates::requests_are_signed", "certificates::what_cannot_be_signed_is_refused"]),
     played(
         "R-CERT-03",
-        thing("PATCH", "/v1/certificates/{cluster}", ACCEPTED).on(On::Racks).own().wrong(&[
+        thing("PATCH", "/v1/certificates/{cluster}", ACCEPTED).on(Subject::Grouped).own().wrong(&[
             body(400, "null"),
             body(400, "[]"),
             body(400, r#"{"a":1}"#),
@@ -283,7 +287,7 @@ pub(super) const ROWS: &[Row] = &[
     played(
         "R-CRED-01",
         thing("PATCH", "/v1/credentials/{cluster}", &[(1, 406), (12, 202)])
-            .on(On::Racks)
+            .on(Subject::Grouped)
             .own()
             .wrong(&[body(400, r#"{"a":1}"#), path(400, "/v1/credentials/{home}")]),
     )
@@ -455,7 +459,7 @@ pub(super) const ROWS: &[Row] = &[
     played("R-CON-08", thing("PUT", "/v1/containers/{container}/stop", OK).own()),
     played("R-CON-09", thing("PUT", "/v1/containers/{container}/reboot", OK).own()),
     played("R-CON-10", thing("PUT", "/v1/containers/{container}/pause", OK).own()),
-    played("R-CON-11", thing("PUT", "/v1/containers/{container}/unpause", OK).on(On::Paused).own())
+    played("R-CON-11", thing("PUT", "/v1/containers/{container}/unpause", OK).on(Subject::Paused).own())
         .and(&["containers::a_container_is_made_stopped_and_acted_on"]),
     played("R-CON-12", thing("GET", "/v1/containers/{container}/logs", OK).read().own()),
     played(
@@ -508,7 +512,7 @@ pub(super) const ROWS: &[Row] = &[
         &[
             "templates::pages_are_walked_by_their_links",
             "quotas::lists_go_by_whole_numbers_and_stay_in_the_project_unless_told",
-            "src/page::pages_together_are_the_list",
+            "src/rest/page::pages_together_are_the_list",
         ],
     ),
     held(
@@ -520,21 +524,21 @@ pub(super) const ROWS: &[Row] = &[
         "R-GEN-03",
         &[],
         &[
-            "src/patch::operations_apply_in_order",
-            "src/patch::dictionaries_travel_in_texts",
-            "src/patch::what_is_wrong_is_refused",
-            "src/decode/literal::python_and_json_are_read",
+            "src/rest/patch::operations_apply_in_order",
+            "src/rest/patch::dictionaries_travel_in_texts",
+            "src/rest/patch::what_is_wrong_is_refused",
+            "src/rest/decode/literal::python_and_json_are_read",
         ],
     ),
     held(
         "R-GEN-04",
         &[],
         &[
-            "src/decode/fields::all_complaints_come_at_once",
-            "src/decode/fields::null_is_not_absent",
-            "src/decode/scalar::integers_come_in_many_dresses",
-            "src/decode/scalar::booleans_are_words_too",
-            "src/decode/scalar::labels_are_printed_as_python_does",
+            "src/rest/decode/fields::all_complaints_come_at_once",
+            "src/rest/decode/fields::null_is_not_absent",
+            "src/rest/decode/scalar::integers_come_in_many_dresses",
+            "src/rest/decode/scalar::booleans_are_words_too",
+            "src/rest/decode/scalar::labels_are_printed_as_python_does",
         ],
     ),
     held(
@@ -543,7 +547,7 @@ pub(super) const ROWS: &[Row] = &[
         &[
             "src/error::one_body_serves_three_generations",
             "src/error::the_token_check_and_versions_have_their_own_forms",
-            "battery::bad_bodies_on_every_route",
+            "bad_input::bad_bodies_on_every_route",
         ],
     ),
     held(
@@ -561,8 +565,8 @@ pub(super) const ROWS: &[Row] = &[
         &[],
         &[
             "http_rules::links_name_the_host_that_was_asked",
-            "src/link::forwarded_headers_count_only_when_trusted",
-            "src/time::the_offset_is_always_there",
+            "src/rest/link::forwarded_headers_count_only_when_trusted",
+            "src/rest/time::the_offset_is_always_there",
             "rows::every_row_is_kept_and_the_page_says_how",
         ],
     ),
@@ -598,7 +602,7 @@ pub(super) const ROWS: &[Row] = &[
         &[
             "certificates::a_member_without_the_key_serves_all_but_secrets",
             "certificates::a_member_with_another_key_can_neither_open_nor_seal",
-            "canaries::no_file_holds_a_secret",
+            "secret_leaks::no_file_holds_a_secret",
         ],
     ),
     played("J-POD-01", thing("GET", "/v1/pods/{pod}/logs", OK).read().own())

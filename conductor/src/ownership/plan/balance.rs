@@ -1,8 +1,8 @@
-//! As few moves as bring the worst member down.
+//! Finds few moves that relieve the most loaded member.
 //!
-//! The worst gives to the least burdened that can take it: the lightest cluster that is enough at once, or else the heaviest that the other has
-//! room for, or else the lightest that leaves the other better off than the worst is now. Among equals the one that was assigned last
-//! goes: it has the least to lose. No cluster moves twice in one plan, so there is an end.
+//! That member gives the least loaded eligible member the lightest cluster that suffices; else the heaviest that fits; else the lightest
+//! that still improves the balance. Ties go to the most recently assigned cluster, which has the least to lose. No cluster moves twice in
+//! one plan, so the loop terminates.
 
 use std::{
     cmp::Reverse,
@@ -11,68 +11,73 @@ use std::{
 
 use model::{MemberId, id::ClusterId, ownership::Reason};
 
-use super::{Aim, BOUND, Choice, EVEN, Holding, Move, SETTLED, board::Board};
+use super::{BOUND, Choice, ClusterEntry, EVEN, Goal, Move, SETTLED, load_table::LoadTable};
 
-/// The order in which a member's clusters are looked through.
+/// Sort key of a member's clusters.
 type Rank = (u64, Reverse<u64>, ClusterId);
 
-/// What each member could give away.
-type Stock<'a> = BTreeMap<MemberId, BTreeMap<Rank, &'a Holding>>;
+/// The movable clusters of each member.
+type Stock<'a> = BTreeMap<MemberId, BTreeMap<Rank, &'a ClusterEntry>>;
 
-/// The moves; `staying` are the clusters that could be moved at all.
-pub(super) fn moves(board: &mut Board<'_>, staying: &[&Holding], aim: Aim) -> Vec<Move> {
-    let (begin, until) = if aim == Aim::Even { (EVEN, EVEN) } else { (BOUND, SETTLED) };
-    if board.worst(begin, &[]).is_none() {
+/// Returns the balancing moves, chosen from `staying`.
+pub(super) fn moves(table: &mut LoadTable<'_>, staying: &[&ClusterEntry], goal: Goal) -> Vec<Move> {
+    let (begin, until) = if goal == Goal::Even { (EVEN, EVEN) } else { (BOUND, SETTLED) };
+    if table.most_loaded(begin, &[]).is_none() {
         return Vec::new();
     }
     let mut stock: Stock<'_> = BTreeMap::new();
-    for holding in staying {
-        if let Some((owner, _)) = holding.owner {
-            stock.entry(owner).or_default().insert((holding.work, Reverse(holding.epoch), holding.cluster), holding);
+    for entry in staying {
+        if let Some((owner, _)) = entry.owner {
+            stock.entry(owner).or_default().insert((entry.work, Reverse(entry.epoch), entry.cluster), entry);
         }
     }
     let (mut moves, mut cannot) = (Vec::new(), Vec::new());
-    while let Some(worst) = board.worst(until, &cannot) {
-        let Some((rank, to)) = pick(board, worst, stock.get(&worst), until) else {
-            cannot.push(worst);
+    while let Some(most_loaded) = table.most_loaded(until, &cannot) {
+        let Some((rank, to)) = pick(table, most_loaded, stock.get(&most_loaded), until) else {
+            cannot.push(most_loaded);
             continue;
         };
-        if let Some(holding) = stock.get_mut(&worst).and_then(|clusters| clusters.remove(&rank)) {
-            moves.push(board.give(holding, to, Reason::Balance, Choice::Least));
+        if let Some(entry) = stock.get_mut(&most_loaded).and_then(|clusters| clusters.remove(&rank)) {
+            moves.push(table.move_to(entry, to, Reason::Balance, Choice::Least));
         }
     }
     moves
 }
 
-fn pick(board: &Board<'_>, worst: MemberId, clusters: Option<&BTreeMap<Rank, &Holding>>, until: u64) -> Option<(Rank, MemberId)> {
+fn pick(
+    table: &LoadTable<'_>,
+    most_loaded: MemberId,
+    clusters: Option<&BTreeMap<Rank, &ClusterEntry>>,
+    until: u64,
+) -> Option<(Rank, MemberId)> {
     let clusters = clusters?;
-    let too_much = board.room(worst, until).err()?;
-    let others = board.least(worst);
+    let too_much = table.room(most_loaded, until).err()?;
+    let others = table.least_loaded(most_loaded);
     let mut known = BTreeSet::new();
     for to in &others {
-        let Ok(room) = board.room(*to, until) else { break };
-        let fits = |holding: &&&Holding| board.lack(*to, &holding.driver).is_none();
-        let (from, beyond) = (floor(too_much), floor(room.saturating_add(1)));
+        let Ok(room) = table.room(*to, until) else { break };
+        let fits = |entry: &&&ClusterEntry| table.ineligible(*to, &entry.driver).is_none();
+        let (from, upper) = (floor(too_much), floor(room.saturating_add(1)));
         if too_much <= room
-            && let Some((rank, _)) = clusters.range(from..beyond).find(|(_, holding)| fits(holding))
+            && let Some((rank, _)) = clusters.range(from..upper).find(|(_, entry)| fits(entry))
         {
             return Some((*rank, *to));
         }
-        // Whoever has less room for the same drivers cannot do better.
-        if known.insert(board.member(*to).map(|member| &member.drivers))
-            && let Some((rank, _)) = clusters.range(..beyond).rev().find(|(_, holding)| fits(holding))
+        // A member with the same drivers and less room cannot do better.
+        if known.insert(table.member(*to).map(|member| &member.drivers))
+            && let Some((rank, _)) = clusters.range(..upper).rev().find(|(_, entry)| fits(entry))
         {
             return Some((*rank, *to));
         }
     }
     others.iter().find_map(|to| {
-        let improving = clusters.iter().take_while(|((work, ..), _)| board.improves(worst, *to, *work));
-        let mut fitting = improving.filter(|(_, holding)| board.lack(*to, &holding.driver).is_none());
+        let improving = clusters.iter().take_while(|((work, ..), _)| table.improves(most_loaded, *to, *work));
+        let mut fitting = improving.filter(|(_, entry)| table.ineligible(*to, &entry.driver).is_none());
         fitting.next().map(|(rank, _)| (*rank, *to))
     })
 }
 
-/// Before every cluster of this work.
+/// Returns the lowest rank with this work.
 fn floor(work: u64) -> Rank {
     (work, Reverse(u64::MAX), ClusterId::new(uuid::Uuid::nil()))
 }

@@ -1,4 +1,4 @@
-//! A plan as people read it: who has how much before and after, then every move with its reason in words.
+//! Formats a plan: the members' loads before and after, then every move with its reason.
 //!
 //! `{plan}` explains all moves, `{plan:.20}` the first twenty of each kind. [`Plan::summary`] is one line for the program's log.
 
@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, fmt};
 
 use model::{MemberId, ownership::Reason};
 
-use super::{Choice, Lack, Load, Move, Plan, Seat, Standing, Stuck, Unmet};
+use super::{Choice, Ineligible, LeaseStatus, Load, MemberLoad, Move, Plan, Stuck, Unmet};
 
 /// Cells of a bar at the mean share.
 const BAR: u64 = 10;
@@ -15,7 +15,7 @@ const BAR: u64 = 10;
 const BAR_MAX: u64 = 20;
 
 impl Plan {
-    /// `assign 3 (lost 2, new 1), hand over 1 (drain 1), stuck 0`.
+    /// Returns one line such as `assign 3 (lost 2, new 1), hand over 1 (drain 1), stuck 0`.
     pub fn summary(&self) -> String {
         format!("assign {}, hand over {}, stuck {}", counted(&self.assign), counted(&self.handover), self.stuck.len())
     }
@@ -33,14 +33,14 @@ fn counted(moves: &[Move]) -> String {
 impl fmt::Display for Plan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let limit = f.precision().unwrap_or(usize::MAX);
-        table(f, &self.seats)?;
+        write_loads(f, &self.loads)?;
         if self.is_empty() {
-            writeln!(f, "\nnothing moves")?;
+            writeln!(f, "\nno moves")?;
         }
-        section(f, "given an owner now", &self.assign, limit, |one| one.line())?;
-        section(f, "handed over by their owner", &self.handover, limit, |one| one.line())?;
-        section(f, "nobody can take", &self.stuck, limit, Stuck::to_string)?;
-        section(f, "pinned elsewhere", &self.unmet, limit, Unmet::to_string)
+        section(f, "to assign now", &self.assign, limit, |one| one.line())?;
+        section(f, "to hand over", &self.handover, limit, |one| one.line())?;
+        section(f, "no eligible member", &self.stuck, limit, Stuck::to_string)?;
+        section(f, "pins not honoured", &self.unmet, limit, Unmet::to_string)
     }
 }
 
@@ -58,22 +58,24 @@ fn section<T>(f: &mut fmt::Formatter<'_>, title: &str, all: &[T], limit: usize, 
     Ok(())
 }
 
-/// The members with their loads as bars; `|` stands at the mean.
-fn table(f: &mut fmt::Formatter<'_>, seats: &[Seat]) -> fmt::Result {
-    let total: Load = seats
-        .iter()
-        .fold(Load::default(), |sum, seat| Load { clusters: sum.clusters + seat.after.clusters, work: sum.work + seat.after.work });
-    let weight: u64 = seats.iter().filter(|seat| seat.takes()).map(Seat::weight).sum();
+/// Writes the members' loads as bars; `|` marks the mean.
+fn write_loads(f: &mut fmt::Formatter<'_>, loads: &[MemberLoad]) -> fmt::Result {
+    let total: Load = loads.iter().fold(Load::default(), |sum, member_load| Load {
+        clusters: sum.clusters + member_load.after.clusters,
+        work: sum.work + member_load.after.work,
+    });
+    let weight: u64 = loads.iter().filter(|member_load| member_load.accepts_clusters()).map(MemberLoad::weight).sum();
     writeln!(f, "member  zone        weight  bays            work            share of the mean")?;
-    for seat in seats {
-        let share = seat.after.work * weight.max(1) * 100 / (total.work * seat.weight()).max(1);
-        let (bays, work) = (arrow(seat.before.clusters, seat.after.clusters), arrow(seat.before.work, seat.after.work));
-        let (zone, weight) = (if seat.candidate.zone.is_empty() { "-" } else { &seat.candidate.zone }, seat.weight());
+    for member_load in loads {
+        let share = member_load.after.work * weight.max(1) * 100 / (total.work * member_load.weight()).max(1);
+        let (bays, work) =
+            (arrow(member_load.before.clusters, member_load.after.clusters), arrow(member_load.before.work, member_load.after.work));
+        let (zone, weight) = (if member_load.candidate.zone.is_empty() { "-" } else { &member_load.candidate.zone }, member_load.weight());
         let (whole, part) = (share / 100, share % 100);
-        let state = seat.state();
+        let state = member_load.state();
         let line = format!(
             "{:<7} {zone:<11} {weight:>6}  {bays:<15} {work:<15} {} {whole}.{part:02} {state}",
-            seat.candidate.member.0,
+            member_load.candidate.member.0,
             bar(share)
         );
         writeln!(f, "{}", line.trim_end())?;
@@ -100,23 +102,23 @@ fn bar(per_cent: u64) -> String {
         .collect()
 }
 
-impl Seat {
-    /// Its weight as it is counted.
+impl MemberLoad {
+    /// Returns the effective weight.
     pub fn weight(&self) -> u64 {
         if self.candidate.weight == 0 { 100 } else { u64::from(self.candidate.weight) }
     }
 
-    fn takes(&self) -> bool {
-        self.candidate.standing == Standing::Present && !self.candidate.draining
+    fn accepts_clusters(&self) -> bool {
+        self.candidate.lease_status == LeaseStatus::Present && !self.candidate.draining
     }
 
-    /// What sets it apart, in a word.
+    /// Returns `lost`, `silent`, `drains`, or an empty string for an eligible member.
     pub fn state(&self) -> &'static str {
-        match (self.candidate.standing, self.candidate.draining) {
-            (Standing::Lost, _) => "lost",
-            (Standing::Silent, _) => "silent",
-            (Standing::Present, true) => "drains",
-            (Standing::Present, false) => "",
+        match (self.candidate.lease_status, self.candidate.draining) {
+            (LeaseStatus::Lost, _) => "lost",
+            (LeaseStatus::Silent, _) => "silent",
+            (LeaseStatus::Present, true) => "drains",
+            (LeaseStatus::Present, false) => "",
         }
     }
 }
@@ -128,25 +130,25 @@ impl Move {
         format!("{:<20} {} {route:<9} {:<9} {}", named(&self.name), self.cluster, self.reason.word(), self.why())
     }
 
-    /// Why it moves, and why to that member, as a sentence.
+    /// Explains the move and the choice of the new owner.
     pub fn why(&self) -> String {
         let from = self.from.map_or_else(|| "its owner".to_owned(), |from| format!("member {from}"));
         let to = self.to;
         let why = match self.reason {
             Reason::New => "it never had an owner".to_owned(),
-            Reason::Lost => format!("{from} fell silent and its lease has run out"),
-            Reason::Restarted => format!("{from} was started again"),
-            Reason::Drain => format!("{from} drains"),
-            Reason::Balance => format!("{from} carries too much of the work"),
+            Reason::Lost => format!("{from} is unresponsive and its lease has expired"),
+            Reason::Restarted => format!("{from} restarted"),
+            Reason::Drain => format!("{from} is draining"),
+            Reason::Balance => format!("{from} is overloaded"),
             Reason::Removed => format!("{from} was removed"),
-            Reason::Released => format!("{from} gave it back"),
-            Reason::Pinned => format!("{from} is not the one it is pinned to"),
+            Reason::Released => format!("{from} released it"),
+            Reason::Pinned => format!("{from} is not its pinned member"),
         };
         match self.choice {
             Choice::Pin => format!("{why}; it is pinned to member {to}"),
-            Choice::Own => format!("{why}; it gets its own back"),
+            Choice::Own => format!("{why}; it returns to the same member"),
             Choice::Zone => format!("{why}; member {to} is in its zone"),
-            Choice::Least => format!("{why}; member {to} has the least work for its weight"),
+            Choice::Least => format!("{why}; member {to} has the lowest load for its weight"),
             Choice::Engine => format!("member {to} has its Docker Engine, and {from} does not"),
         }
     }
@@ -157,15 +159,15 @@ fn named(name: &str) -> &str {
 }
 
 impl Stuck {
-    /// Why nobody takes it, as a sentence.
+    /// Explains why no member can take the cluster.
     pub fn why(&self) -> String {
         let owner = self.owner.map_or_else(|| "it has no owner".to_owned(), |owner| format!("it stays with member {owner}"));
-        let why = match &self.lack {
-            Lack::Member => "there is no member".to_owned(),
-            Lack::Driver(driver) => format!("no member has the driver {driver:?}"),
-            Lack::Drains => "every member drains".to_owned(),
-            Lack::Silent => "no member has asked for a lease lately".to_owned(),
-            Lack::Everybody => "those with its driver drain or are silent".to_owned(),
+        let why = match &self.ineligible {
+            Ineligible::Member => "there are no members".to_owned(),
+            Ineligible::Driver(driver) => format!("no member has the driver {driver:?}"),
+            Ineligible::Draining => "every member is draining".to_owned(),
+            Ineligible::Silent => "no member has renewed its lease recently".to_owned(),
+            Ineligible::Mixed => "all members with its driver are draining or unresponsive".to_owned(),
         };
         format!("{why}; {owner}")
     }
@@ -179,19 +181,19 @@ impl fmt::Display for Stuck {
 
 impl fmt::Display for Unmet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:<20} {} {}", named(&self.name), self.cluster, self.lack.of(self.pin))
+        write!(f, "{:<20} {} {}", named(&self.name), self.cluster, self.ineligible.of(self.pin))
     }
 }
 
-impl Lack {
-    /// Why a pin to this member is not obeyed, as a sentence.
+impl Ineligible {
+    /// Explains why a pin to this member is not honoured.
     pub fn of(&self, pin: MemberId) -> String {
         let why = match self {
             Self::Member => "does not exist".to_owned(),
             Self::Driver(driver) => format!("has no driver {driver:?}"),
-            Self::Drains => "drains".to_owned(),
-            Self::Silent | Self::Everybody => "has not asked for a lease lately".to_owned(),
+            Self::Draining => "is draining".to_owned(),
+            Self::Silent | Self::Mixed => "has not renewed its lease recently".to_owned(),
         };
-        format!("pinned to member {pin}, which {why}: obeyed as soon as that changes")
+        format!("pinned to member {pin}, which {why}; the pin takes effect when that changes")
     }
 }

@@ -1,98 +1,98 @@
-//! Issuing: a fresh key and a certificate for somebody, good for both ends of a connection.
+//! Issues certificates together with new private keys.
 //!
-//! A member is server and client at once, on the same connections' two ends, so one certificate carries both extended key usages. Whom
-//! it stands for is the subject alternative names; the common name is for people.
+//! A member is both TLS server and client, so its certificate has both extended key usages. Peers verify the subject alternative names; the
+//! common name is only for display.
 
 use std::{net::IpAddr, str::FromStr, time::Duration};
 
 use rcgen::{CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, KeyUsagePurpose, SanType};
 
-use crate::{Authority, Error, PrivateKey, key::Signer, moment::Span};
+use crate::{CertificateAuthority, Error, PrivateKey, key::Signer, validity_period::ValidityPeriod};
 
-/// For whom, from when, for how long.
+/// Parameters of a certificate for both server and client authentication.
 #[derive(Clone, Debug)]
 pub struct Request {
-    /// The common name, shown to people.
+    /// The common name.
     pub name: String,
-    /// DNS names and IP addresses it stands for; at least one.
+    /// Subject alternative names: at least one DNS name or IP address.
     pub names: Vec<String>,
-    /// Wall clock, milliseconds since 1970.
+    /// The current Unix time in milliseconds.
     pub now_ms: u64,
-    /// For how long; never longer than the authority itself.
+    /// The validity, capped at the CA's expiry.
     pub valid: Duration,
 }
 
-/// What was issued.
+/// A new certificate and its key.
 #[derive(Clone, Debug)]
 pub struct Issued {
-    /// The certificate, PEM, without the authority's.
+    /// The certificate as PEM, without the CA's.
     pub certificate_pem: String,
     /// Its private key.
     pub key: PrivateKey,
 }
 
-/// A client of a circle: whom its certificate stands for is its subject.
+/// Parameters of a client certificate.
 #[derive(Clone, Debug)]
 pub struct Client {
-    /// The common name: what it is called there.
+    /// The common name, which identifies the user.
     pub name: String,
-    /// The organization: the group it belongs to.
+    /// The organization, which identifies the user's group.
     pub organization: String,
-    /// Wall clock, milliseconds since 1970.
+    /// The current Unix time in milliseconds.
     pub now_ms: u64,
-    /// For how long; never longer than the authority itself.
+    /// The validity, capped at the CA's expiry.
     pub valid: Duration,
 }
 
-impl Authority {
-    /// Makes a key and a certificate for it.
+impl CertificateAuthority {
+    /// Generates a key and a certificate for server and client authentication.
     pub fn issue(&self, request: &Request) -> Result<Issued, Error> {
         let mut params = CertificateParams::default();
-        params.subject_alt_names = alternatives(&request.names)?;
+        params.subject_alt_names = alt_names(&request.names)?;
         params.distinguished_name = DistinguishedName::new();
         params.distinguished_name.push(DnType::CommonName, request.name.as_str());
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-        self.fresh(params, request.now_ms, request.valid)
+        self.issue_with_new_key(params, request.now_ms, request.valid)
     }
 
-    /// Makes a key and a certificate with which it is a client of this circle.
-    pub fn admit(&self, client: &Client) -> Result<Issued, Error> {
+    /// Generates a key and a client certificate.
+    pub fn issue_client(&self, client: &Client) -> Result<Issued, Error> {
         let mut params = CertificateParams::default();
         params.distinguished_name = DistinguishedName::new();
         params.distinguished_name.push(DnType::OrganizationName, client.organization.as_str());
         params.distinguished_name.push(DnType::CommonName, client.name.as_str());
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
-        self.fresh(params, client.now_ms, client.valid)
+        self.issue_with_new_key(params, client.now_ms, client.valid)
     }
 
-    fn fresh(&self, mut params: CertificateParams, now_ms: u64, valid: Duration) -> Result<Issued, Error> {
+    fn issue_with_new_key(&self, mut params: CertificateParams, now_ms: u64, valid: Duration) -> Result<Issued, Error> {
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.use_authority_key_identifier_extension = true;
-        self.span_of(now_ms, valid)?.stamp(&mut params);
+        self.period_for(now_ms, valid)?.apply_to(&mut params);
         let key = Signer::new()?;
         let certificate_pem = params.signed_by(&key, &self.issuer).map_err(Error::Library)?.pem();
         Ok(Issued { certificate_pem, key: key.private() })
     }
 
-    /// The time a certificate of this authority is good for.
-    pub(crate) fn span_of(&self, now_ms: u64, valid: Duration) -> Result<Span, Error> {
+    /// Returns the validity period for a new certificate. Fails unless the CA is valid at `now_ms`.
+    pub(crate) fn period_for(&self, now_ms: u64, valid: Duration) -> Result<ValidityPeriod, Error> {
         let now_s = now_ms / 1000;
-        if now_s < self.span.from_s || now_s >= self.span.until_s {
-            return Err(Error::OutOfTime { name: self.name.clone() });
+        if now_s < self.period.from_s || now_s >= self.period.until_s {
+            return Err(Error::CaNotValid { name: self.name.clone() });
         }
-        Ok(Span::new(now_ms, valid)?.within(self.span))
+        Ok(ValidityPeriod::new(now_ms, valid)?.within(self.period))
     }
 }
 
-fn alternatives(names: &[String]) -> Result<Vec<SanType>, Error> {
+fn alt_names(names: &[String]) -> Result<Vec<SanType>, Error> {
     if names.is_empty() {
         return Err(Error::Name(String::new()));
     }
-    names.iter().map(|name| alternative(name)).collect()
+    names.iter().map(|name| alt_name(name)).collect()
 }
 
-fn alternative(name: &str) -> Result<SanType, Error> {
+fn alt_name(name: &str) -> Result<SanType, Error> {
     if let Ok(address) = IpAddr::from_str(name) {
         return Ok(SanType::IpAddress(address));
     }
@@ -103,7 +103,7 @@ fn alternative(name: &str) -> Result<SanType, Error> {
     name.try_into().map(SanType::DnsName).map_err(|_| refused())
 }
 
-/// Labels of letters, digits and inner hyphens, 63 bytes each, 253 in all; no wildcards, which nothing here needs.
+/// Accepts labels of up to 63 letters, digits and inner hyphens, and 253 bytes in total. Wildcards are not needed.
 fn is_dns_name(name: &str) -> bool {
     let label = |label: &str| {
         let ends = !label.starts_with('-') && !label.ends_with('-');

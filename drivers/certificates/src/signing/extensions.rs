@@ -1,4 +1,4 @@
-//! The extensions of a request: which are taken over, which are left out, which are refused.
+//! Filters the extensions of a signing request: each is copied, dropped or rejected.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
@@ -12,13 +12,13 @@ use x509_parser::{
 use super::refused;
 use crate::Error;
 
-/// Names that a certificate may stand for.
+/// Most subject alternative names.
 const NAMES_MAX: usize = 128;
 
-/// Characters of such a name.
+/// Most characters in one name.
 const CHARACTERS_MAX: usize = 253;
 
-/// Takes over what may be taken over.
+/// Copies the allowed extensions to `params`.
 pub(super) fn read(info: &X509CertificationRequestInfo<'_>, params: &mut CertificateParams) -> Result<(), Error> {
     let mut seen = Vec::new();
     for attribute in info.iter_attributes() {
@@ -28,42 +28,42 @@ pub(super) fn read(info: &X509CertificationRequestInfo<'_>, params: &mut Certifi
                 return refused("it has an extension twice");
             }
             seen.push(&extension.oid);
-            one(extension, params)?;
+            copy_extension(extension, params)?;
         }
     }
     Ok(())
 }
 
-fn one(extension: &X509Extension<'_>, params: &mut CertificateParams) -> Result<(), Error> {
+fn copy_extension(extension: &X509Extension<'_>, params: &mut CertificateParams) -> Result<(), Error> {
     match extension.parsed_extension() {
         ParsedExtension::KeyUsage(usage) => {
             params.key_usages = usages(*usage);
-            left_out(extension, "a key usage", unusual(*usage))
+            reject_if_critical(extension, "a key usage", has_other_usages(*usage))
         }
         ParsedExtension::ExtendedKeyUsage(usage) => {
             params.extended_key_usages = purposes(usage);
-            left_out(extension, "an extended key usage", strange(usage))
+            reject_if_critical(extension, "an extended key usage", has_other_purposes(usage))
         }
-        // That it may not sign is said in any case.
-        ParsedExtension::BasicConstraints(constraints) => left_out(extension, "a right to sign", constraints.ca),
+        // The certificate always gets CA:FALSE.
+        ParsedExtension::BasicConstraints(constraints) => reject_if_critical(extension, "CA:TRUE", constraints.ca),
         ParsedExtension::SubjectAlternativeName(names) => {
             if names.general_names.len() > NAMES_MAX {
-                return refused(format!("it stands for more than {NAMES_MAX} names"));
+                return refused(format!("it has more than {NAMES_MAX} subject alternative names"));
             }
             params.subject_alt_names = names.general_names.iter().map(name).collect::<Result<_, _>>()?;
             Ok(())
         }
-        // Made anew from the key.
+        // Derived from the key instead.
         ParsedExtension::SubjectKeyIdentifier(_) => Ok(()),
         ParsedExtension::ParseError { .. } => refused(format!("its extension {} cannot be read", extension.oid)),
-        _ => left_out(extension, &format!("extension {}", extension.oid), true),
+        _ => reject_if_critical(extension, &format!("extension {}", extension.oid), true),
     }
 }
 
-/// Refuses what is left out though it is critical.
-fn left_out(extension: &X509Extension<'_>, what: &str, left_out: bool) -> Result<(), Error> {
-    if left_out && extension.critical {
-        return refused(format!("it insists on {what}, which is not granted here"));
+/// Fails if a critical extension would be dropped.
+fn reject_if_critical(extension: &X509Extension<'_>, what: &str, dropped: bool) -> Result<(), Error> {
+    if dropped && extension.critical {
+        return refused(format!("it marks {what} as critical, which is not allowed"));
     }
     Ok(())
 }
@@ -77,8 +77,8 @@ fn usages(usage: KeyUsage) -> Vec<KeyUsagePurpose> {
     granted.into_iter().filter_map(|(asked, usage)| asked.then_some(usage)).collect()
 }
 
-/// Whether more was asked for than signatures, commitments and the encipherment of keys.
-fn unusual(usage: KeyUsage) -> bool {
+/// Whether usages beyond digitalSignature, nonRepudiation and keyEncipherment are requested.
+fn has_other_usages(usage: KeyUsage) -> bool {
     const GRANTED: u16 = 0b111;
     usage.flags & !GRANTED != 0
 }
@@ -88,30 +88,30 @@ fn purposes(usage: &ExtendedKeyUsage<'_>) -> Vec<ExtendedKeyUsagePurpose> {
     granted.into_iter().filter_map(|(asked, purpose)| asked.then_some(purpose)).collect()
 }
 
-/// Whether more was asked for than the two ends of a connection.
-fn strange(usage: &ExtendedKeyUsage<'_>) -> bool {
+/// Whether purposes beyond serverAuth and clientAuth are requested.
+fn has_other_purposes(usage: &ExtendedKeyUsage<'_>) -> bool {
     let others = [usage.any, usage.code_signing, usage.email_protection, usage.time_stamping, usage.ocsp_signing];
     others.contains(&true) || !usage.other.is_empty()
 }
 
 fn name(name: &GeneralName<'_>) -> Result<SanType, Error> {
-    let odd = |_: rcgen::Error| Error::Request("it stands for a name that is not in plain letters".to_owned());
+    let not_ascii = |_: rcgen::Error| Error::Request("a subject alternative name is not ASCII".to_owned());
     match name {
-        GeneralName::DNSName(text) => Ok(SanType::DnsName(plain(text)?.try_into().map_err(odd)?)),
-        GeneralName::RFC822Name(text) => Ok(SanType::Rfc822Name(plain(text)?.try_into().map_err(odd)?)),
-        GeneralName::URI(text) => Ok(SanType::URI(plain(text)?.try_into().map_err(odd)?)),
+        GeneralName::DNSName(text) => Ok(SanType::DnsName(validate_name(text)?.try_into().map_err(not_ascii)?)),
+        GeneralName::RFC822Name(text) => Ok(SanType::Rfc822Name(validate_name(text)?.try_into().map_err(not_ascii)?)),
+        GeneralName::URI(text) => Ok(SanType::URI(validate_name(text)?.try_into().map_err(not_ascii)?)),
         GeneralName::IPAddress(bytes) => match (<[u8; 4]>::try_from(*bytes), <[u8; 16]>::try_from(*bytes)) {
             (Ok(four), _) => Ok(SanType::IpAddress(Ipv4Addr::from(four).into())),
             (_, Ok(sixteen)) => Ok(SanType::IpAddress(Ipv6Addr::from(sixteen).into())),
-            _ => refused("it stands for an address of a strange length"),
+            _ => refused("an IP address in its subject alternative names has an invalid length"),
         },
-        _ => refused("it stands for a name of a kind that is not signed here"),
+        _ => refused("a subject alternative name has an unsupported type; use DNS, IP, email or URI"),
     }
 }
 
-fn plain<'n>(text: &&'n str) -> Result<&'n str, Error> {
+fn validate_name<'n>(text: &&'n str) -> Result<&'n str, Error> {
     if text.is_empty() || text.len() > CHARACTERS_MAX || !text.bytes().all(|byte| byte.is_ascii_graphic()) {
-        return refused(format!("its names must have 1 to {CHARACTERS_MAX} plain characters without spaces"));
+        return refused(format!("its subject alternative names must have 1 to {CHARACTERS_MAX} ASCII characters without spaces"));
     }
     Ok(*text)
 }

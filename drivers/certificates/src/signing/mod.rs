@@ -1,12 +1,11 @@
-//! Signing what others ask for: a request (PKCS #10) names a subject, a key and extensions, and shows that its sender has the key.
+//! Validates and signs certificate signing requests (CSRs, PKCS #10).
 //!
-//! The subject is taken as it is, because it is whom the certificate stands for in its circle; so whoever may have something signed is
-//! decided by the caller. Everything else is checked:
+//! The subject is copied as it is, so the caller must decide whether the requester may have it. The rest is validated:
 //!
-//! * the subject's attributes are plain texts, few and short, and each stands there once;
-//! * the key is one that can be used safely, and its owner has signed the request with it;
-//! * of the extensions only names, usages and basic constraints are taken over, and of the usages only those that let nobody sign
-//!   further. What is not taken over is left out if it was optional, and refused if it was critical: then the sender would rely on it.
+//! * The subject has few, short, textual attributes, each at most once.
+//! * The key is strong enough, and the request is signed with it.
+//! * Only alternative names and key usages are copied, and no usage that allows signing certificates. Other extensions are dropped if
+//!   optional and rejected if critical, since the requester would rely on them.
 
 mod extensions;
 mod subject;
@@ -20,15 +19,15 @@ use x509_parser::{
     public_key::PublicKey,
 };
 
-use crate::{Authority, Error};
+use crate::{CertificateAuthority, Error};
 
-/// The longest text of a request.
+/// Size limit of a request, in bytes.
 const TEXT_MAX: usize = 64 << 10;
 
-/// Bits of RSA keys that are signed.
+/// Accepted sizes of RSA keys.
 const RSA_BITS: std::ops::RangeInclusive<usize> = 2048..=8192;
 
-/// A request that was read and checked.
+/// A parsed and validated certificate signing request.
 #[derive(Clone, Debug)]
 pub struct SigningRequest {
     params: CertificateParams,
@@ -40,10 +39,10 @@ fn refused<T>(why: impl Into<String>) -> Result<T, Error> {
 }
 
 impl SigningRequest {
-    /// Reads a request in PEM.
+    /// Parses and validates a PEM request.
     ///
     /// # Errors
-    /// If it is none, was not signed with its own key, or asks for what is not signed here.
+    /// Fails if it is malformed, is not signed with its own key, or asks for something unsupported.
     pub fn from_pem(text: &str) -> Result<Self, Error> {
         if text.len() > TEXT_MAX {
             return refused(format!("it is longer than {TEXT_MAX} bytes"));
@@ -54,7 +53,7 @@ impl SigningRequest {
         };
         let request = match X509CertificationRequest::from_der(&pem.contents) {
             Ok(([], request)) => request,
-            Ok(_) => return refused("something follows it"),
+            Ok(_) => return refused("it has trailing data"),
             Err(_) => return refused("it cannot be read"),
         };
         let key = key(&request)?;
@@ -68,7 +67,7 @@ impl SigningRequest {
     }
 }
 
-/// The key of a request, if its owner has signed it and it is one to rely on.
+/// Returns the request's public key after checking its strength and the signature.
 fn key(request: &X509CertificationRequest<'_>) -> Result<SubjectPublicKeyInfo, Error> {
     let info: &X509CertificationRequestInfo<'_> = &request.certification_request_info;
     if let Ok(PublicKey::RSA(key)) = info.subject_pki.parsed()
@@ -77,42 +76,41 @@ fn key(request: &X509CertificationRequest<'_>) -> Result<SubjectPublicKeyInfo, E
         return refused(format!("its RSA key must have {} to {} bits", RSA_BITS.start(), RSA_BITS.end()));
     }
     if request.verify_signature().is_err() {
-        return refused("it is not signed with its own key, or in a way that is not known here");
+        return refused("it is not signed with its own key, or the signature algorithm is unsupported");
     }
     let key = SubjectPublicKeyInfo::from_der(info.subject_pki.raw);
-    // What is signed must be the key that was sent, to the last bit.
+    // The key must re-encode to exactly the bytes that were sent.
     match key.ok().filter(|key| key.subject_public_key_info() == info.subject_pki.raw) {
         Some(key) => Ok(key),
-        None => refused("its key is of a kind that is not signed here"),
+        None => refused("its key type is unsupported"),
     }
 }
 
-/// What the sender does not decide.
+/// The certificate parameters that the CA chooses.
 #[derive(Clone, Copy, Debug)]
-pub struct Terms {
-    /// Wall clock, milliseconds since 1970.
+pub struct SigningOptions {
+    /// The current Unix time in milliseconds.
     pub now_ms: u64,
-    /// For how long; never longer than the authority itself.
+    /// The validity, capped at the CA's expiry.
     pub valid: Duration,
-    /// A random number: two certificates of one authority never have the same.
+    /// Random bytes for the serial number, which must be unique per CA.
     pub serial: [u8; 16],
 }
 
-impl Authority {
-    /// Signs what was asked for; a certificate in PEM. Its subject is the one of the request: whether its sender may have it is for the
-    /// caller to say.
+impl CertificateAuthority {
+    /// Signs a request and returns the certificate as PEM. The caller must authorize the request's subject.
     ///
     /// # Errors
-    /// If the authority is not valid now.
-    pub fn sign(&self, request: &SigningRequest, terms: &Terms) -> Result<String, Error> {
+    /// Fails if the CA has expired or is not valid yet.
+    pub fn sign(&self, request: &SigningRequest, terms: &SigningOptions) -> Result<String, Error> {
         let mut params = request.params.clone();
         params.serial_number = Some(serial(terms.serial));
-        self.span_of(terms.now_ms, terms.valid)?.stamp(&mut params);
+        self.period_for(terms.now_ms, terms.valid)?.apply_to(&mut params);
         Ok(params.signed_by(&request.key, &self.issuer).map_err(Error::Library)?.pem())
     }
 }
 
-/// A serial number is positive and begins with no zero.
+/// Makes the serial number positive and free of leading zeros.
 fn serial(mut number: [u8; 16]) -> SerialNumber {
     if let Some(first) = number.first_mut() {
         *first = (*first & 0x7f) | 0x40;

@@ -1,4 +1,4 @@
-//! The subject of a request: whom the certificate will stand for.
+//! Validates the subject of a signing request.
 
 use rcgen::{DistinguishedName, DnType, DnValue};
 use x509_parser::{
@@ -9,19 +9,19 @@ use x509_parser::{
 use super::refused;
 use crate::Error;
 
-/// Attributes that a subject may have.
+/// Most attributes in a subject.
 const ATTRIBUTES_MAX: usize = 16;
 
-/// Characters that an attribute may have.
+/// Most characters in an attribute.
 const CHARACTERS_MAX: usize = 255;
 
-/// Reads a subject.
+/// Validates and converts a subject.
 pub(super) fn read(name: &X509Name<'_>) -> Result<DistinguishedName, Error> {
     let mut subject = DistinguishedName::new();
     for set in name.iter() {
         let mut attributes = set.iter();
         let (Some(attribute), None) = (attributes.next(), attributes.next()) else {
-            return refused("its subject has several attributes in one place");
+            return refused("its subject has a multi-valued RDN");
         };
         let kind = kind(attribute)?;
         if subject.get(&kind).is_some() {
@@ -33,33 +33,34 @@ pub(super) fn read(name: &X509Name<'_>) -> Result<DistinguishedName, Error> {
         }
     }
     if subject.iter().next().is_none() {
-        return refused("its subject is empty: it would stand for nobody");
+        return refused("its subject is empty");
     }
     Ok(subject)
 }
 
-/// The types that are taken: those of X.520, and the three that directories and mail add.
+/// Accepts the X.520 attribute types, plus emailAddress, UID and DC.
 fn kind(attribute: &AttributeTypeAndValue<'_>) -> Result<DnType, Error> {
     let parts: Vec<u64> = attribute.attr_type().iter().into_iter().flatten().collect();
     match parts.as_slice() {
         [2, 5, 4, _] | [1, 2, 840, 113_549, 1, 9, 1] | [0, 9, 2342, 19_200_300, 100, 1, 1 | 25] => Ok(DnType::from_oid(&parts)),
-        _ => refused("its subject has an attribute of a type that is not known here"),
+        _ => refused("its subject has an attribute of an unsupported type"),
     }
 }
 
-/// The value, in the kind of text it came in.
+/// Converts a value, keeping its ASN.1 string type.
 fn value(attribute: &AttributeTypeAndValue<'_>) -> Result<DnValue, Error> {
     let Ok(text) = attribute.as_str() else {
-        return refused("its subject has a value that is no plain text");
+        return refused("its subject has a value that is not a supported string type");
     };
     let length = text.chars().count();
     if length == 0 || length > CHARACTERS_MAX || text.chars().any(char::is_control) {
         return refused(format!("the values of its subject must have 1 to {CHARACTERS_MAX} characters, none of them a control character"));
     }
-    let odd = |_: rcgen::Error| Error::Request("its subject has a value that does not keep to its own alphabet".to_owned());
+    let invalid =
+        |_: rcgen::Error| Error::Request("its subject has a value with characters that its ASN.1 string type does not allow".to_owned());
     Ok(match attribute.attr_value().tag() {
-        Tag::PrintableString => DnValue::PrintableString(text.try_into().map_err(odd)?),
-        Tag::Ia5String => DnValue::Ia5String(text.try_into().map_err(odd)?),
+        Tag::PrintableString => DnValue::PrintableString(text.try_into().map_err(invalid)?),
+        Tag::Ia5String => DnValue::Ia5String(text.try_into().map_err(invalid)?),
         _ => DnValue::Utf8String(text.to_owned()),
     })
 }

@@ -1,4 +1,4 @@
-//! Requests as programs make them, and as people forge them. What comes out is judged by another library.
+//! Valid and forged signing requests. An independent library verifies the resulting certificates.
 
 use std::sync::Arc;
 
@@ -14,10 +14,10 @@ use super::*;
 
 const NOW_MS: u64 = 1_800_000_000_000;
 const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
-const TERMS: Terms = Terms { now_ms: NOW_MS, valid: YEAR, serial: [0x81; 16] };
+const TERMS: SigningOptions = SigningOptions { now_ms: NOW_MS, valid: YEAR, serial: [0x81; 16] };
 
-fn authority() -> Authority {
-    Authority::lasting("circle", NOW_MS, 5 * YEAR).unwrap()
+fn authority() -> CertificateAuthority {
+    CertificateAuthority::with_validity("circle", NOW_MS, 5 * YEAR).unwrap()
 }
 
 fn subject(attributes: &[(DnType, &str)]) -> CertificateParams {
@@ -33,7 +33,7 @@ fn admin() -> CertificateParams {
     subject(&[(DnType::CommonName, "admin"), (DnType::OrganizationName, "system:masters")])
 }
 
-/// An administrator's request with something else in it.
+/// An administrator's request, modified.
 fn changed(change: impl FnOnce(&mut CertificateParams)) -> CertificateParams {
     let mut params = admin();
     change(&mut params);
@@ -58,17 +58,17 @@ fn why(text: &str) -> String {
     SigningRequest::from_pem(text).unwrap_err().to_string()
 }
 
-fn sign(authority: &Authority, text: &str) -> String {
+fn sign(authority: &CertificateAuthority, text: &str) -> String {
     authority.sign(&SigningRequest::from_pem(text).unwrap(), &TERMS).unwrap()
 }
 
-/// Reads a certificate and looks at it.
+/// Parses a certificate for inspection.
 fn look<T>(certificate: &str, look: impl FnOnce(&X509Certificate<'_>) -> T) -> T {
     let (_, pem) = parse_x509_pem(certificate.as_bytes()).unwrap();
     look(&pem.parse_x509().unwrap())
 }
 
-fn accepted_as_client(authority: &Authority, certificate: &str) -> bool {
+fn accepted_as_client(authority: &CertificateAuthority, certificate: &str) -> bool {
     let der = |text: &str| CertificateDer::from_pem_slice(text.as_bytes()).unwrap();
     let mut roots = RootCertStore::empty();
     roots.add(der(authority.certificate_pem())).unwrap();
@@ -113,10 +113,10 @@ fn names_and_usages_are_taken_over() {
 #[test]
 fn nobody_gets_the_right_to_sign() {
     let critical = changed(|params| params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained));
-    assert!(why(&pem(&critical)).contains("right to sign"));
+    assert!(why(&pem(&critical)).contains("marks CA:TRUE as critical"));
     let usage = changed(|params| params.key_usages = vec![KeyUsagePurpose::KeyCertSign]);
     assert!(why(&pem(&usage)).contains("key usage"));
-    // Asked for without insisting, it is left out.
+    // If not critical, it is dropped.
     let plain = sign(&authority(), &with_extension(&[2, 5, 29, 19], false, &[0x30, 0x03, 0x01, 0x01, 0xff]));
     assert!(!look(&plain, |parsed| parsed.is_ca()));
     let usage = sign(&authority(), &with_extension(&[2, 5, 29, 15], false, &[0x03, 0x02, 0x01, 0x86]));
@@ -129,7 +129,7 @@ fn unknown_extensions_are_left_out_or_refused() {
     let certificate = sign(&authority(), &with_extension(&POLICIES, false, &[0x02, 0x01, 0x00]));
     let of_authority = |parsed: &X509Certificate<'_>| parsed.extensions().iter().any(|found| found.oid.to_id_string() == "2.5.29.54");
     assert!(!look(&certificate, of_authority));
-    assert!(why(&with_extension(&POLICIES, true, &[0x02, 0x01, 0x00])).contains("insists on extension 2.5.29.54"));
+    assert!(why(&with_extension(&POLICIES, true, &[0x02, 0x01, 0x00])).contains("marks extension 2.5.29.54 as critical"));
     assert!(why(&with_extension(&[2, 5, 29, 15], false, &[0x02, 0x01, 0x00])).contains("cannot be read"));
     let ocsp = changed(|params| params.extended_key_usages = vec![ExtendedKeyUsagePurpose::OcspSigning]);
     assert!(look(&sign(&authority(), &pem(&ocsp)), |parsed| parsed.extended_key_usage().unwrap().is_none()));
@@ -137,14 +137,14 @@ fn unknown_extensions_are_left_out_or_refused() {
 
 #[test]
 fn subjects_are_plain_and_stand_for_somebody() {
-    assert!(why(&pem(&subject(&[]))).contains("stand for nobody"));
+    assert!(why(&pem(&subject(&[]))).contains("subject is empty"));
     assert!(why(&pem(&subject(&[(DnType::CommonName, "a\u{7}b")]))).contains("control character"));
     assert!(why(&pem(&subject(&[(DnType::CommonName, "")]))).contains("1 to 255"));
     assert!(why(&pem(&subject(&[(DnType::CommonName, &"x".repeat(256))]))).contains("1 to 255"));
     // The same attribute under two names of the library is one attribute.
     let twice = subject(&[(DnType::OrganizationName, "a"), (DnType::CustomDnType(vec![2, 5, 4, 10]), "b")]);
     assert!(why(&pem(&twice)).contains("same attribute twice"));
-    assert!(why(&pem(&subject(&[(DnType::CustomDnType(vec![1, 3, 6, 1]), "b")]))).contains("not known here"));
+    assert!(why(&pem(&subject(&[(DnType::CustomDnType(vec![1, 3, 6, 1]), "b")]))).contains("attribute of an unsupported type"));
     let kubelet = subject(&[(DnType::OrganizationName, "system:nodes"), (DnType::CommonName, "system:node:ä")]);
     assert_eq!(look(&sign(&authority(), &pem(&kubelet)), |parsed| parsed.subject().to_string()), "O=system:nodes, CN=system:node:ä");
 }
@@ -164,7 +164,7 @@ fn what_is_no_request_is_refused() {
     for saved in [format!("\u{feff}{good}"), good.replace('\n', "\r"), good.replace('\n', "\r\n  "), good.replace('\n', " ")] {
         SigningRequest::from_pem(&saved).unwrap();
     }
-    // The old label is as good.
+    // The legacy label is accepted too.
     SigningRequest::from_pem(&good.replace("CERTIFICATE REQUEST", "NEW CERTIFICATE REQUEST")).unwrap();
 }
 
@@ -200,9 +200,9 @@ fn base64(bytes: &[u8]) -> String {
 
 #[test]
 fn weak_keys_and_times_past_are_refused() {
-    let late = Terms { now_ms: NOW_MS + 6 * 365 * 24 * 3600 * 1000, ..TERMS };
+    let late = SigningOptions { now_ms: NOW_MS + 6 * 365 * 24 * 3600 * 1000, ..TERMS };
     let request = SigningRequest::from_pem(&pem(&admin())).unwrap();
-    assert!(matches!(authority().sign(&request, &late), Err(Error::OutOfTime { .. })));
+    assert!(matches!(authority().sign(&request, &late), Err(Error::CaNotValid { .. })));
     // 1024 bits, made with OpenSSL.
     assert!(why(include_str!("weak.pem")).contains("2048 to 8192"), "{}", why(include_str!("weak.pem")));
 }
@@ -211,13 +211,13 @@ fn weak_keys_and_times_past_are_refused() {
 fn a_client_is_admitted_with_a_key_of_its_own() {
     let authority = authority();
     let client = crate::Client { name: "admin".to_owned(), organization: "system:masters".to_owned(), now_ms: NOW_MS, valid: 10 * YEAR };
-    let issued = authority.admit(&client).unwrap();
+    let issued = authority.issue_client(&client).unwrap();
     assert!(accepted_as_client(&authority, &issued.certificate_pem));
     look(&issued.certificate_pem, |parsed| {
         assert_eq!(parsed.subject().to_string(), "O=system:masters, CN=admin");
         assert_eq!(
             parsed.validity().not_after.timestamp(),
-            i64::try_from(authority.span.until_s).unwrap(),
+            i64::try_from(authority.period.until_s).unwrap(),
             "never longer than its authority"
         );
     });

@@ -102,7 +102,7 @@ fn number(text: &str) -> Option<Typed> {
         return None;
     }
     let digits = text.replace('_', "");
-    // What overflows stays a string, as do the words "inf" and "nan", which Rust would parse.
+    // Overflowing numbers stay strings, as do the words "inf" and "nan", which Rust would parse.
     let float = || digits.parse().ok().filter(|number: &f64| number.is_finite()).map(Typed::Float);
     integer(&digits).map(Typed::Integer).or_else(float)
 }

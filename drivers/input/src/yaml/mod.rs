@@ -1,7 +1,7 @@
 //! YAML, and JSON with it, as a tree that keeps the text and the line of every scalar.
 //!
-//! The tools whose files are read here type scalars differently, and a password such as `0070` must not be typed at all. So the caller chooses:
-//! [`Node::text`] for the text as written, [`Node::to_json`] for what kubectl makes of it.
+//! The tools whose files are read here type scalars differently, and a password such as `0070` must not be typed at all. So the caller
+//! chooses: [`Node::text`] for the text as written, [`Node::to_json`] for what kubectl makes of it.
 //!
 //! Aliases share their node. Depth and size are limited as if they were expanded, so any walk over a tree is bounded.
 
@@ -21,13 +21,13 @@ pub const EXPANDED_MAX: usize = 2 << 20;
 const MESSAGE_MAX: usize = 300;
 const NEARBY_LINES: usize = 3;
 
-/// Why a text is not usable YAML.
+/// A YAML syntax error or exceeded limit.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("line {line}: {cause}")]
 pub struct Error {
     /// The line, from 1.
     pub line: usize,
-    /// What is wrong there.
+    /// The error message.
     pub cause: String,
 }
 
@@ -59,7 +59,7 @@ struct Scalar {
     tag: Option<String>,
 }
 
-/// The documents of a text that are not empty.
+/// Parses a text and returns its non-empty documents.
 ///
 /// # Errors
 /// A syntax error, or a limit is exceeded.
@@ -74,7 +74,7 @@ pub fn documents(text: &str) -> Result<Vec<Node>, Error> {
     Ok(builder.documents)
 }
 
-/// The only document of a text that is not empty, if there is one.
+/// Parses a text and returns its only non-empty document, if there is one.
 ///
 /// # Errors
 /// As [`documents`], or there are several.
@@ -162,7 +162,7 @@ impl Node {
         self.scalar().is_some_and(|scalar| scalar.text == "<<" && (scalar.plain || scalar.tag.as_deref() == Some("!!merge")))
     }
 
-    /// What the value of a merge key names, with the lowest precedence first.
+    /// Returns the mappings that a merge key refers to, lowest precedence first.
     fn merge_sources(&self) -> impl Iterator<Item = &Self> {
         self.items().unwrap_or(std::slice::from_ref(self)).iter().rev()
     }

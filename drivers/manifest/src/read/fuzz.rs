@@ -3,7 +3,7 @@
 //! For a long run, set `PROPTEST_CASES` and `PROPTEST_RNG_SEED`.
 
 use input::yaml::EXPANDED_MAX;
-use model::workload::{WorkloadKind, WorkloadWish};
+use model::workload::{WorkloadKind, WorkloadSpec};
 use proptest::{
     collection::vec,
     prelude::*,
@@ -12,7 +12,7 @@ use proptest::{
 };
 use serde_json::Value;
 
-use super::wish;
+use super::spec;
 use crate::object;
 
 const MESSAGE_MAX: usize = 1000;
@@ -96,7 +96,7 @@ fn string_bytes(value: &Value) -> usize {
 #[test]
 fn the_seeds_are_valid() {
     for (kind, seed) in SEEDS {
-        assert_eq!(wish(*kind, seed, None).unwrap().name, "web");
+        assert_eq!(spec(*kind, seed, None).unwrap().name, "web");
     }
 }
 
@@ -105,16 +105,16 @@ proptest! {
 
     #[test]
     fn a_mutated_manifest_gives_a_short_error_or_survives_conversion_to_json((kind, text) in mutated()) {
-        match wish(kind, &text, None) {
+        match spec(kind, &text, None) {
             Err(error) => prop_assert!(error.0.len() <= MESSAGE_MAX, "{} bytes: {:.100}", error.0.len(), error.0),
             Ok(read) => {
                 // Both become segments of a URL.
                 for name in [&read.name, &read.namespace] {
-                    let safe = name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-.".contains(&byte));
-                    prop_assert!(safe && !name.is_empty() && !name.starts_with('.'), "{:?}", name);
+                    let cluster_secrets = name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-.".contains(&byte));
+                    prop_assert!(cluster_secrets && !name.is_empty() && !name.starts_with('.'), "{:?}", name);
                 }
                 let json = Value::Object(object(&text).unwrap()).to_string();
-                prop_assert_eq!(wish(kind, &json, None), Ok(WorkloadWish { manifest: json, ..read }));
+                prop_assert_eq!(spec(kind, &json, None), Ok(WorkloadSpec { manifest: json, ..read }));
             }
         }
     }

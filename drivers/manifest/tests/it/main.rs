@@ -1,19 +1,19 @@
-//! Manifests from real servers on this machine, which tests alone may be sent to.
+//! Downloads from real servers on loopback, which the tests allow explicitly.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 use std::time::{Duration, Instant};
 
-use manifest::{Reach, fetch};
+use manifest::{AddressPolicy, fetch};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpListener,
 };
 
-fn here() -> Reach {
-    Reach { allowed: vec!["127.0.0.0/8".parse().unwrap()] }
+fn here() -> AddressPolicy {
+    AddressPolicy { allowed: vec!["127.0.0.0/8".parse().unwrap()] }
 }
 
-/// A server that answers each connection with the next of these, byte for byte; where it is.
+/// Starts a server that sends one of these raw responses per connection, and returns its URL.
 async fn server(answers: Vec<Vec<u8>>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -24,7 +24,7 @@ async fn server(answers: Vec<Vec<u8>>) -> String {
             while !head.ends_with(b"\r\n\r\n") {
                 head.push(stream.read_u8().await.unwrap());
             }
-            // Whoever has heard enough hangs up.
+            // The client may close the connection early.
             stream.write_all(&answer).await.ok();
         }
     });
@@ -35,7 +35,7 @@ fn answer(status: &str, more: &str, body: &str) -> Vec<u8> {
     format!("HTTP/1.1 {status}\r\nConnection: close\r\nContent-Length: {}\r\n{more}\r\n{body}", body.len()).into_bytes()
 }
 
-async fn refused(url: &str, reach: &Reach) -> String {
+async fn refused(url: &str, reach: &AddressPolicy) -> String {
     fetch(url, reach).await.unwrap_err().to_string()
 }
 
@@ -61,11 +61,11 @@ async fn nobody_is_sent_to_this_machine_in_any_spelling_or_by_a_redirect() {
     let url = server(vec![answer("200 OK", "", "secret")]).await;
     let port = url.rsplit(':').next().unwrap().to_owned();
     for host in ["127.0.0.1", "localhost", "[::1]", "2130706433", "0x7f.1", "[::ffff:127.0.0.1]", "0", "169.254.169.254"] {
-        let words = refused(&format!("http://{host}:{port}/"), &Reach::default()).await;
-        assert!(words.contains("does not speak to") || words.contains("cannot be found"), "{host}: {words}");
+        let words = refused(&format!("http://{host}:{port}/"), &AddressPolicy::default()).await;
+        assert!(words.contains("address that is not allowed") || words.contains("failed to resolve the host"), "{host}: {words}");
     }
     let outward = server(vec![answer("307 Temporary Redirect", "Location: http://169.254.169.254/latest\r\n", "")]).await;
-    assert!(refused(&outward, &here()).await.contains("does not speak to"));
+    assert!(refused(&outward, &here()).await.contains("address that is not allowed"));
     for scheme in ["file:///etc/passwd", "ftp://127.0.0.1/", "gopher://127.0.0.1/", "nonsense", ""] {
         assert!(refused(scheme, &here()).await.contains("manifest_url"), "{scheme}");
     }
@@ -82,10 +82,10 @@ async fn nobody_is_sent_to_this_machine_by_its_address_on_the_network() {
     let own = socket.local_addr().unwrap().ip();
     let listener = TcpListener::bind((own, 0)).await.unwrap();
     let url = format!("http://{}/", listener.local_addr().unwrap());
-    let words = refused(&url, &Reach::default()).await;
-    assert!(words.contains("does not speak to"), "{words}");
+    let words = refused(&url, &AddressPolicy::default()).await;
+    assert!(words.contains("address that is not allowed"), "{words}");
     drop(listener);
-    let allowed = Reach { allowed: vec![own.to_string().parse().unwrap()] };
+    let allowed = AddressPolicy { allowed: vec![own.to_string().parse().unwrap()] };
     assert!(refused(&url, &allowed).await.contains("cannot be reached"));
 }
 
@@ -101,7 +101,7 @@ async fn what_another_side_decides_has_bounds() {
     let listener = server((0..9).map(|_| circle("/again")).collect()).await;
     assert!(refused(&listener, &here()).await.contains("more than 3 times"));
     let missing = server(vec![answer("404 Not Found", "", "")]).await;
-    assert!(refused(&missing, &here()).await.contains("answered 404"));
+    assert!(refused(&missing, &here()).await.contains("returned HTTP 404"));
     let binary = server(vec![[answer("200 OK", "", "")[..].to_vec(), Vec::new()].concat()]).await;
     assert_eq!(fetch(&binary, &here()).await.unwrap(), "");
 }
@@ -112,7 +112,7 @@ async fn a_server_that_says_nothing_is_not_waited_for() {
     let url = format!("http://{}", listener.local_addr().unwrap());
     let (began, reach) = (Instant::now(), here());
     let (words, held) = tokio::join!(refused(&url, &reach), async { listener.accept().await.unwrap() });
-    assert!(words.contains("within 10 s") || words.contains("broke off"), "{words}");
+    assert!(words.contains("timed out after 10 s") || words.contains("connection was lost"), "{words}");
     assert!(began.elapsed() < Duration::from_secs(15));
     drop(held);
 }

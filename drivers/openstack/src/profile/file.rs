@@ -1,4 +1,4 @@
-//! `clouds.yaml`, with `secure.yaml` over it and a profile of `clouds-public.yaml` under it: where they are, and the options of one cloud.
+//! Finds and merges `clouds-public.yaml`, `clouds.yaml` and `secure.yaml`, in increasing precedence.
 //!
 //! Only the requested cloud is interpreted, and its values are read as text, so that a password of digits stays as it was written.
 

@@ -1,9 +1,9 @@
-//! How a person reaches a cloud: an entry of `clouds.yaml`, or the `OS_*` variables of an openrc file, as openstacksdk reads them.
+//! Client configuration from `clouds.yaml` or the `OS_*` variables of an openrc file, as openstacksdk reads them.
 //!
-//! Both are the same flat options (`OS_AUTH_URL` is `auth_url`). As with `openstack`, variables override the options of a named cloud. Unlike
-//! there, they are ignored if `OS_AUTH_URL` names another Keystone, so that a password meant for one cloud is never sent to another.
+//! Both are the same flat options (`OS_AUTH_URL` is `auth_url`). As with `openstack`, variables override the options of a named cloud.
+//! Unlike there, they are ignored if `OS_AUTH_URL` names another Keystone, so that a password meant for one cloud is never sent to another.
 //!
-//! Absent on purpose: the vendor profiles built into openstacksdk, prompts, and federated or multi-factor logins (a token from one works).
+//! Not supported: the vendor profiles built into openstacksdk, prompts, and federated or multi-factor logins (a token from one works).
 
 mod file;
 
@@ -11,7 +11,7 @@ use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
 use input::pem;
 
-use crate::{Credentials, Error, Interface, Limits, Realm, Scope, Secret, Session, User, Wire, transport::TlsOptions};
+use crate::{Credentials, DomainRef, Error, HttpTransport, Interface, Limits, Scope, Secret, Session, User, transport::TlsOptions};
 
 /// The variables of a process, by name.
 pub type Environment = BTreeMap<String, String>;
@@ -64,7 +64,7 @@ fn renamed(option: &str) -> Option<String> {
     Some(name.to_owned())
 }
 
-/// Options under their current names. Empty ones are dropped: openrc files leave empty what they do not mean.
+/// Normalizes option names and drops empty values, which openrc files use for "unset".
 fn options(pairs: impl IntoIterator<Item = (String, Secret)>) -> Options {
     let mut options = Options::new();
     for (name, value) in pairs.into_iter().filter(|(_, value)| !value.expose().is_empty()) {
@@ -85,16 +85,16 @@ fn unversioned(url: &str) -> &str {
 /// The options of one cloud. `Debug` shows their names only.
 #[derive(Debug)]
 pub struct Profile {
-    /// Its name in `clouds.yaml`; `None`: it is made of variables.
+    /// Its name in `clouds.yaml`; `None` if it comes from variables.
     cloud: Option<String>,
     options: Options,
-    /// What `~` stands for in paths.
+    /// The expansion of `~` in paths.
     home: Option<PathBuf>,
 }
 
 impl Profile {
-    /// The cloud of this name, else that of `OS_CLOUD`, else that of `OS_AUTH_URL` or of `OS_ENDPOINT` and `OS_TOKEN`; `None` where nothing
-    /// names one.
+    /// Returns the cloud named `name` or `OS_CLOUD`, else the one defined by `OS_AUTH_URL` or by `OS_ENDPOINT` and `OS_TOKEN`; `None` if
+    /// none of these is set.
     ///
     /// # Errors
     /// [`Error::Settings`] if there is no `clouds.yaml`, if it cannot be read, or has no such cloud.
@@ -115,7 +115,7 @@ impl Profile {
         Ok(Some(named))
     }
 
-    /// A session that has asked for nothing yet.
+    /// Creates a session without contacting Keystone.
     ///
     /// # Errors
     /// [`Error::Settings`], which names the option that is missing or wrong.
@@ -130,15 +130,15 @@ impl Profile {
     pub fn service_session(&self, limits: Limits, types: &[&str]) -> Result<Session, Error> {
         let specific = |option: &str| types.iter().find_map(|kind| self.get(&format!("{}_{option}", kind.replace('-', "_"))));
         let endpoint = specific("endpoint_override").or_else(|| specific("endpoint")).map(|url| self.expand(url));
-        let wire = Arc::new(self.wire(limits)?);
+        let transport = Arc::new(self.transport(limits)?);
         if matches!(self.auth_type(), "admin_token" | "token_endpoint") {
-            let endpoint = endpoint.map_or_else(|| self.need("endpoint").map(str::to_owned), Ok)?;
-            return Ok(Session::with_static_token(&endpoint, Secret::new(self.need("token")?), wire));
+            let endpoint = endpoint.map_or_else(|| self.require("endpoint").map(str::to_owned), Ok)?;
+            return Ok(Session::with_static_token(&endpoint, Secret::new(self.require("token")?), transport));
         }
         let interface = specific("interface").or(self.get("interface")).map(str::parse::<Interface>).transpose();
-        let interface = interface.map_err(|reason| self.wrong("interface", &format!("is wrong: {reason}")))?.unwrap_or_default();
+        let interface = interface.map_err(|reason| self.option_error("interface", &format!("is wrong: {reason}")))?.unwrap_or_default();
         let region = specific("region_name").or(self.get("region_name")).map(str::to_owned);
-        let session = Session::new(&format!("{}/v3", self.auth_url()?), self.credentials()?, wire);
+        let session = Session::new(&format!("{}/v3", self.auth_url()?), self.credentials()?, transport);
         Ok(session.at(interface, region).with_endpoint(endpoint.as_deref()))
     }
 
@@ -148,7 +148,7 @@ impl Profile {
         self.flag("insecure") == Some(true) || (self.cloud.is_some() && self.flag("verify") == Some(false))
     }
 
-    fn wire(&self, limits: Limits) -> Result<Wire, Error> {
+    fn transport(&self, limits: Limits) -> Result<HttpTransport, Error> {
         let insecure = self.is_insecure();
         // `verify` may also be the path of a CA bundle.
         let bundle =
@@ -160,24 +160,24 @@ impl Profile {
             identity = Some(input::Text::new([key.as_str(), "\n", certificate.as_str()].concat()));
         }
         let (authorities, identity) = (authorities.as_ref().map(String::as_bytes), identity.as_ref().map(|pem| pem.as_bytes()));
-        Wire::with_tls(limits, &TlsOptions { authorities, identity, insecure })
+        HttpTransport::with_tls(limits, &TlsOptions { authorities, identity, insecure })
     }
 
     fn read_pem<T>(&self, option: &str, convert: fn(&[u8]) -> Result<T, input::Error>) -> Result<Option<T>, Error> {
         let Some(path) = self.get(option) else { return Ok(None) };
         let path = path.strip_prefix("~/").zip(self.home.as_ref()).map_or_else(|| path.into(), |(rest, home)| home.join(rest));
-        input::read_with(&path, convert).map(Some).map_err(|error| self.wrong(option, &format!("names {error}")))
+        input::read_with(&path, convert).map(Some).map_err(|error| self.option_error(option, &format!("names {error}")))
     }
 
-    /// Without a version.
+    /// Returns Keystone's URL without a version.
     fn auth_url(&self) -> Result<String, Error> {
         if let (None, Some(profile), Some(_)) = (self.get("auth_url"), self.get("profile"), &self.cloud) {
             let cause = format!("is missing, and no clouds-public.yaml gives one for the profile {profile}; add auth_url to the cloud");
-            return Err(self.wrong("auth_url", &cause));
+            return Err(self.option_error("auth_url", &cause));
         }
-        let url = self.expand(unversioned(self.need("auth_url")?));
+        let url = self.expand(unversioned(self.require("auth_url")?));
         if url.contains("{region_name}") {
-            return Err(self.wrong("region_name", "is missing, but auth_url contains {region_name}"));
+            return Err(self.option_error("region_name", "is missing, but auth_url contains {region_name}"));
         }
         Ok(url)
     }
@@ -189,7 +189,7 @@ impl Profile {
     }
 
     fn credentials(&self) -> Result<Credentials, Error> {
-        let secret = |option| self.need(option).map(Secret::new);
+        let secret = |option| self.require(option).map(Secret::new);
         match self.auth_type() {
             "password" | "v2password" | "v3password" => {
                 Ok(Credentials::Password { user: self.user()?, password: secret("password")?, scope: self.scope() })
@@ -199,17 +199,17 @@ impl Profile {
                 let secret = secret("application_credential_secret")?;
                 match self.get("application_credential_name").filter(|_| self.get("application_credential_id").is_none()) {
                     Some(name) => Ok(Credentials::NamedApplication { name: name.to_owned(), user: self.user()?, secret }),
-                    None => Ok(Credentials::Application { id: self.need("application_credential_id")?.to_owned(), secret }),
+                    None => Ok(Credentials::Application { id: self.require("application_credential_id")?.to_owned(), secret }),
                 }
             }
             other => {
                 let supported = "password, token, v3applicationcredential or admin_token (`openstack token issue` gives a token)";
-                Err(self.wrong("auth_type", &format!("is {other}, which is not supported; use {supported}")))
+                Err(self.option_error("auth_type", &format!("is {other}, which is not supported; use {supported}")))
             }
         }
     }
 
-    /// Where it is not given, the secret that is there decides. A password comes first, as with `openstack`.
+    /// Returns `auth_type`, or infers it from the secrets present. A password comes first, as with `openstack`.
     fn auth_type(&self) -> &str {
         let has = |option| self.get(option).is_some();
         match self.get("auth_type") {
@@ -225,7 +225,7 @@ impl Profile {
     fn user(&self) -> Result<User, Error> {
         match self.get("user_id") {
             Some(id) => Ok(User::Id(id.to_owned())),
-            None => Ok(User::Name { name: self.need("username")?.to_owned(), domain: self.domain_of("user_domain") }),
+            None => Ok(User::Name { name: self.require("username")?.to_owned(), domain: self.domain_of("user_domain") }),
         }
     }
 
@@ -236,19 +236,19 @@ impl Profile {
             .or_else(|| self.get("system_scope").map(|_| Scope::System))
             .or_else(|| owned("project_id").map(Scope::Project))
             .or_else(|| owned("project_name").map(named))
-            .or_else(|| self.realm("domain").map(Scope::Domain))
+            .or_else(|| self.domain_ref("domain").map(Scope::Domain))
             .unwrap_or(Scope::None)
     }
 
-    /// In which a user or a project is named.
-    fn domain_of(&self, stem: &str) -> Realm {
-        let said = [stem, "domain", "default_domain"].into_iter().find_map(|stem| self.realm(stem));
-        said.unwrap_or_else(|| Realm::Id(self.get("default_domain").unwrap_or("default").to_owned()))
+    /// Returns the domain of a user or project name.
+    fn domain_of(&self, stem: &str) -> DomainRef {
+        let given = [stem, "domain", "default_domain"].into_iter().find_map(|stem| self.domain_ref(stem));
+        given.unwrap_or_else(|| DomainRef::Id(self.get("default_domain").unwrap_or("default").to_owned()))
     }
 
-    fn realm(&self, stem: &str) -> Option<Realm> {
+    fn domain_ref(&self, stem: &str) -> Option<DomainRef> {
         let by = |way| self.get(&format!("{stem}_{way}")).map(str::to_owned);
-        by("id").map(Realm::Id).or_else(|| by("name").map(Realm::Name))
+        by("id").map(DomainRef::Id).or_else(|| by("name").map(DomainRef::Name))
     }
 
     fn get(&self, option: &str) -> Option<&str> {
@@ -264,12 +264,12 @@ impl Profile {
         }
     }
 
-    fn need(&self, option: &str) -> Result<&str, Error> {
-        self.get(option).ok_or_else(|| self.wrong(option, "is missing"))
+    fn require(&self, option: &str) -> Result<&str, Error> {
+        self.get(option).ok_or_else(|| self.option_error(option, "is missing"))
     }
 
-    /// Names the option as its user has to write it.
-    fn wrong(&self, option: &str, how: &str) -> Error {
+    /// Builds an error that names the option as the user writes it.
+    fn option_error(&self, option: &str, how: &str) -> Error {
         Error::Settings(match &self.cloud {
             Some(cloud) => format!("clouds.yaml: {option} of the cloud {cloud} {how}"),
             None => format!("OS_{} {how}", option.to_uppercase()),

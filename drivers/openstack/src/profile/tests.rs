@@ -1,4 +1,4 @@
-//! Files and variables as people have them.
+//! Realistic `clouds.yaml` files and variables.
 
 use super::*;
 
@@ -14,13 +14,13 @@ clouds:
     auth: {auth_url: 'http://lab/v3', application_credential_id: i, application_credential_secret: s}
 ";
 
-/// The profile of somebody with these files in the usual place, and these variables.
+/// Returns the profile for these files in the default directory and these variables.
 fn found(files: &[(&str, &str)], variables: &str) -> Result<Option<Profile>, Error> {
     let home = tempfile::tempdir().unwrap();
-    let folder = home.path().join(".config/openstack");
-    std::fs::create_dir_all(&folder).unwrap();
+    let directory = home.path().join(".config/openstack");
+    std::fs::create_dir_all(&directory).unwrap();
     for (name, text) in files {
-        std::fs::write(folder.join(name), text).unwrap();
+        std::fs::write(directory.join(name), text).unwrap();
     }
     let pairs = variables.split(' ').filter_map(|pair| pair.split_once('=')).chain([("HOME", home.path().to_str().unwrap())]);
     Profile::find(None, &pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
@@ -32,9 +32,9 @@ fn complaint(files: &[(&str, &str)], variables: &str) -> String {
 
 fn ann() -> Credentials {
     Credentials::Password {
-        user: User::Name { name: "ann".into(), domain: Realm::Name("Staff".into()) },
+        user: User::Name { name: "ann".into(), domain: DomainRef::Name("Staff".into()) },
         password: Secret::new("0070"),
-        scope: Scope::ProjectNamed { name: "ops".into(), domain: Realm::Id("default".into()) },
+        scope: Scope::ProjectNamed { name: "ops".into(), domain: DomainRef::Id("default".into()) },
     }
 }
 
@@ -138,7 +138,7 @@ fn certificates_are_verified_unless_the_cloud_turns_that_off() {
         assert_eq!(lab(entry, "OS_INSECURE=true").is_insecure(), insecure, "{entry}");
     }
     for option in ["verify", "cacert", "cert"] {
-        let error = lab(&format!("{option}: ~/missing.pem"), "").wire(Limits::default()).unwrap_err().to_string();
+        let error = lab(&format!("{option}: ~/missing.pem"), "").transport(Limits::default()).unwrap_err().to_string();
         assert!(error.contains(&format!("{option} of the cloud lab names /")) && !error.contains('~'), "{error}");
     }
 }

@@ -1,4 +1,4 @@
-//! A cloud on one socket: Keystone's tokens, and behind them a [`World`] of things, in the services' own shapes.
+//! A fake cloud on one socket: Keystone tokens in front of a [`World`] of resources.
 
 use std::{
     collections::BTreeMap,
@@ -12,18 +12,18 @@ use axum::{
     response::Response,
 };
 use http::{HeaderMap, Method, StatusCode, Uri};
-use openstack::{Credentials, Limits, Scope, Secret, Session, User, Wire};
+use openstack::{Credentials, HttpTransport, Limits, Scope, Secret, Session, User};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
-use crate::world::{Asked, World};
+use crate::world::{MockRequest, World};
 
 /// The one project of the tests.
 pub(crate) const PROJECT: &str = "p1";
 
 type Shared = Arc<Mutex<World>>;
 
-/// See the module. Its tasks end with the test's runtime.
+/// The fake cloud. Its tasks end with the test's runtime.
 pub(crate) struct Cloud {
     pub(crate) url: String,
     world: Shared,
@@ -41,18 +41,18 @@ impl Cloud {
         Self { url, world }
     }
 
-    pub(crate) fn wire() -> Arc<Wire> {
-        Arc::new(Wire::new(Limits::default(), None).unwrap())
+    pub(crate) fn wire() -> Arc<HttpTransport> {
+        Arc::new(HttpTransport::new(Limits::default(), None).unwrap())
     }
 
-    /// A session of a user of our own.
+    /// Returns a session of the service user.
     pub(crate) fn session(&self) -> Session {
         let scope = Scope::Project(PROJECT.to_owned());
         let credentials = Credentials::Password { user: User::Id("alice".to_owned()), password: Secret::new("pw"), scope };
         Session::new(&self.url, credentials, Self::wire())
     }
 
-    /// What is there, to be looked at or changed behind everybody's back.
+    /// Gives the test direct access to the resources.
     pub(crate) fn with<T>(&self, look: impl FnOnce(&mut World) -> T) -> T {
         look(&mut self.world.lock().unwrap())
     }
@@ -88,7 +88,7 @@ async fn answer(
         assert_eq!(header("x-subject-token"), header("x-auth-token"), "of a token about itself");
         return json_answer(200, &token(&url, &user));
     }
-    let asked = Asked { method, path, query, body, accept: header("accept"), user };
+    let asked = MockRequest { method, path, query, body, accept: header("accept"), user };
     let (status, body) = world.answer(&asked);
     match body {
         Value::String(text) => Response::builder().status(status).body(Body::from(text)).unwrap(),

@@ -1,10 +1,10 @@
-//! The clients of a cloud's services against a small cloud that speaks real HTTP: what they ask for, what they make of answers and of none.
+//! Tests the service clients against a fake cloud over real HTTP: requests, responses and missing responses.
 #![expect(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 mod balancers;
 mod cloud;
 mod guests;
-mod looking;
+mod lookups;
 mod real_cloud;
 mod secrets;
 mod trusts;

@@ -1,22 +1,22 @@
-//! The same against a real cloud (`scripts/openstack.sh`): whether the services are as the small one says.
+//! Checks against a real cloud (`scripts/openstack.sh`) that the services behave like the fake ones.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use openstack::{
-    Credentials, Error, Limits, Realm, Removal, Scope, Secret, Session, User, Wire, barbican,
-    cinder::{self, Wish},
+    Credentials, DomainRef, Error, HttpTransport, Limits, Removal, Scope, Secret, Session, User, barbican,
+    cinder::{self, Spec},
     glance, keystone, neutron, nova, octavia, trust,
 };
 
-/// Where the cloud is; users and their projects are called the same.
+/// The cloud's address. Users and their projects have the same names.
 struct Real {
     url: String,
     password: String,
-    wire: Arc<Wire>,
+    wire: Arc<HttpTransport>,
 }
 
 impl Real {
-    /// `None`, and said so, where there is none.
+    /// Returns `None` and reports a skip if there is no cloud.
     fn find() -> Option<Self> {
         let Ok(url) = std::env::var("JEROBOAM_TEST_OPENSTACK") else {
             println!("SKIPPED: no cloud (JEROBOAM_TEST_OPENSTACK); `scripts/openstack.sh up` starts one");
@@ -24,26 +24,26 @@ impl Real {
         };
         let password = std::env::var("JEROBOAM_TEST_OPENSTACK_PASSWORD").unwrap();
         let limits = Limits { whole: Duration::from_secs(60), ..Limits::default() };
-        Some(Self { url, password, wire: Arc::new(Wire::new(limits, None).unwrap()) })
+        Some(Self { url, password, wire: Arc::new(HttpTransport::new(limits, None).unwrap()) })
     }
 
     fn of(&self, user: &str, domain: &str, scope: Scope) -> Session {
-        let user = User::Name { name: user.to_owned(), domain: Realm::Name(domain.to_owned()) };
+        let user = User::Name { name: user.to_owned(), domain: DomainRef::Name(domain.to_owned()) };
         Session::new(&self.url, Credentials::Password { user, password: Secret::new(&self.password), scope }, self.wire.clone())
     }
 
     fn user(&self, name: &str) -> Session {
-        let domain = Realm::Name("Default".to_owned());
+        let domain = DomainRef::Name("Default".to_owned());
         self.of(name, "Default", Scope::ProjectNamed { name: name.to_owned(), domain })
     }
 }
 
-/// Tells this run's things from those of another.
+/// A name that distinguishes this run's resources.
 fn word() -> String {
     format!("it-{}", std::process::id())
 }
 
-/// Whether the cloud has the service; if not, that is said.
+/// Whether the cloud has the service; reports a skip if not.
 fn there<T>(answer: Result<T, Error>) -> Option<T> {
     match answer {
         Err(error @ Error::NoEndpoint { .. }) => {
@@ -72,12 +72,12 @@ async fn a_volume_is_made_once_in_a_real_cinder_and_goes() {
     assert!(limits.have_room(1, 1));
     assert!(!cinder::types(&session).await.unwrap().is_empty());
     let marks = BTreeMap::from([("jeroboam-cluster".to_owned(), word.clone())]);
-    let wish = Wish { name: &word, size: 1, volume_type: None, zone: None, marks: &marks };
-    let made = cinder::make(&session, wish).await.unwrap();
-    assert_eq!(cinder::make(&session, wish).await.unwrap().id, made.id);
+    let spec = Spec { name: &word, size: 1, volume_type: None, zone: None, marks: &marks };
+    let made = cinder::find_or_create(&session, spec).await.unwrap();
+    assert_eq!(cinder::find_or_create(&session, spec).await.unwrap().id, made.id);
     assert!(cinder::marked(&session, "jeroboam-cluster", "somebody else").await.unwrap().is_empty());
     until(async || cinder::show(&session, &made.id).await.unwrap().is_some_and(|volume| volume.status == "available")).await;
-    let refused = cinder::make(&session, Wish { name: "too large", size: 1_000_000, ..wish }).await.unwrap_err();
+    let refused = cinder::find_or_create(&session, Spec { name: "too large", size: 1_000_000, ..spec }).await.unwrap_err();
     assert_eq!(refused.status(), Some(413), "{refused}");
     until(async || cinder::clear(&session, "jeroboam-cluster", &word).await.unwrap() == Removal::Gone).await;
     assert_eq!(cinder::show(&session, &made.id).await.unwrap(), None);
@@ -105,18 +105,18 @@ async fn real_images_and_flavors_are_found() {
 async fn a_real_trust_is_lent_once_and_taken_back() {
     let Some(cloud) = Real::find() else { return };
     let word = word();
-    let trustees = Realm::Name("trustees".to_owned());
-    let keeper = cloud.of("trustee-admin", "trustees", Scope::Domain(trustees));
-    let domain = keeper.granted().await.unwrap().token.domain.clone().unwrap().id;
-    let first = trust::trustee(&keeper, &domain, &word, &Secret::new("one")).await.unwrap();
-    let trustee = trust::trustee(&keeper, &domain, &word, &Secret::new("two")).await.unwrap();
+    let trustees = DomainRef::Name("trustees".to_owned());
+    let keyring = cloud.of("trustee-admin", "trustees", Scope::Domain(trustees));
+    let domain = keyring.granted().await.unwrap().token.domain.clone().unwrap().id;
+    let first = trust::trustee(&keyring, &domain, &word, &Secret::new("one")).await.unwrap();
+    let trustee = trust::trustee(&keyring, &domain, &word, &Secret::new("two")).await.unwrap();
     assert_eq!(first, trustee);
     let session = cloud.user("demo");
-    let wish = trust::Wish { trustee: &trustee, roles: &["member"] };
-    let lent = trust::lend(&session, wish).await.unwrap();
-    assert_eq!(trust::lend(&session, wish).await.unwrap(), lent);
+    let spec = trust::Spec { trustee: &trustee, roles: &["member"] };
+    let delegated = trust::delegate(&session, spec).await.unwrap();
+    assert_eq!(trust::delegate(&session, spec).await.unwrap(), delegated);
     let trusted = |password: &str| {
-        let scope = Scope::Trust(lent.clone());
+        let scope = Scope::Trust(delegated.clone());
         let credentials = Credentials::Password { user: User::Id(trustee.clone()), password: Secret::new(password), scope };
         Session::new(&cloud.url, credentials, cloud.wire.clone())
     };
@@ -125,15 +125,15 @@ async fn a_real_trust_is_lent_once_and_taken_back() {
     assert_eq!(granted.token.user.name, "demo");
     let guest = |token: &Secret| Session::guest(&cloud.url, token.clone(), None, cloud.wire.clone());
     assert_eq!(guest(&session.granted().await.unwrap().secret).granted().await.unwrap().token.user.name, "demo");
-    // It is good, for a revoked one would be answered with 401; but by Keystone's policy who impersonates is not the subject of the token.
+    // The token is valid (a revoked one would get 401), but by Keystone's policy an impersonating trustee is not its subject.
     let refusal = guest(&granted.secret).granted().await.unwrap_err().to_string();
     assert!(refusal.contains("identity:validate_token"), "{refusal}");
     let described = keystone::describe(&cloud.user("admin"), granted.secret.expose()).await.unwrap().unwrap();
     assert!(described.trust.is_some() && !described.catalog.is_empty(), "a service is told, with the catalog");
-    assert_eq!(trust::take_back(&session, &lent).await.unwrap(), Removal::Gone);
-    assert_eq!(trust::take_back(&session, &lent).await.unwrap(), Removal::Gone);
-    assert_eq!(trust::dismiss(&keeper, &trustee).await.unwrap(), Removal::Gone);
-    assert_eq!(trust::dismiss(&keeper, &trustee).await.unwrap(), Removal::Gone);
+    assert_eq!(trust::revoke(&session, &delegated).await.unwrap(), Removal::Gone);
+    assert_eq!(trust::revoke(&session, &delegated).await.unwrap(), Removal::Gone);
+    assert_eq!(trust::delete_trustee(&keyring, &trustee).await.unwrap(), Removal::Gone);
+    assert_eq!(trust::delete_trustee(&keyring, &trustee).await.unwrap(), Removal::Gone);
 }
 
 #[tokio::test]

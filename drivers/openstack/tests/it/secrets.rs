@@ -12,7 +12,7 @@ async fn a_secret_is_kept_under_its_name_and_the_token_goes_where_the_catalog_sa
     assert!(barbican::named(&session, "c1-ca").await.unwrap().is_empty());
     let id = barbican::store(&session, "c1-ca", Kind::PrivateKey, &Secret::new("-----BEGIN")).await.unwrap();
     assert_eq!(barbican::named(&session, "c1-ca").await.unwrap(), [id.as_str()]);
-    // The secret's own address is one that nobody answers at.
+    // The secret's own URL points to a host that does not respond.
     let read = barbican::payload(&session, &id).await.unwrap().unwrap();
     assert_eq!(read.expose(), "-----BEGIN");
     assert_eq!(cloud.with(|world| world.all("secrets")[0]["secret_type"].clone()), "private");

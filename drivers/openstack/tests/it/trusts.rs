@@ -15,8 +15,8 @@ async fn a_trustee_is_adopted_with_a_new_password() {
     assert_eq!(cloud.with(|world| world.all("users")[1]["password"].clone()), "else");
     assert_eq!(trust::named(&session, "d2", "c1_p1").await.unwrap(), Some(other));
     assert_eq!(trust::named(&session, "d2", "c1").await.unwrap(), None);
-    assert_eq!(trust::dismiss(&session, &first).await.unwrap(), Removal::Gone);
-    assert_eq!(trust::dismiss(&session, &first).await.unwrap(), Removal::Gone);
+    assert_eq!(trust::delete_trustee(&session, &first).await.unwrap(), Removal::Gone);
+    assert_eq!(trust::delete_trustee(&session, &first).await.unwrap(), Removal::Gone);
     assert_eq!(cloud.with(|world| world.all("users").len()), 1);
 }
 
@@ -27,17 +27,17 @@ async fn roles_are_lent_once_and_taken_back() {
     let elsewhere = json!({ "id": "t0", "trustor_user_id": "alice", "trustee_user_id": "u1", "project_id": "p2", "impersonation": true,
         "roles": [{ "name": "member" }] });
     cloud.with(|world| world.all("trusts").push(elsewhere));
-    let member = trust::Wish { trustee: "u1", roles: &["member"] };
-    let lent = trust::lend(&session, member).await.unwrap();
-    assert_eq!(trust::lend(&session, member).await.unwrap(), lent);
-    let both = trust::Wish { trustee: "u1", roles: &["member", "reader"] };
-    assert_ne!(trust::lend(&session, both).await.unwrap(), lent, "one that lends less is another one");
-    assert_ne!(trust::lend(&session, trust::Wish { trustee: "u2", ..member }).await.unwrap(), lent);
+    let member = trust::Spec { trustee: "u1", roles: &["member"] };
+    let delegated = trust::delegate(&session, member).await.unwrap();
+    assert_eq!(trust::delegate(&session, member).await.unwrap(), delegated);
+    let both = trust::Spec { trustee: "u1", roles: &["member", "reader"] };
+    assert_ne!(trust::delegate(&session, both).await.unwrap(), delegated, "one that lends less is another one");
+    assert_ne!(trust::delegate(&session, trust::Spec { trustee: "u2", ..member }).await.unwrap(), delegated);
     let made = cloud.with(|world| world.all("trusts")[1].clone());
     let told = ["impersonation", "allow_redelegation"].map(|key| made[key].clone());
     assert_eq!((told, made["project_id"].as_str()), ([json!(true), json!(false)], Some(PROJECT)));
-    assert_eq!(trust::take_back(&session, &lent).await.unwrap(), Removal::Gone);
-    assert_eq!(trust::take_back(&session, &lent).await.unwrap(), Removal::Gone);
+    assert_eq!(trust::revoke(&session, &delegated).await.unwrap(), Removal::Gone);
+    assert_eq!(trust::revoke(&session, &delegated).await.unwrap(), Removal::Gone);
     assert_eq!(cloud.with(|world| world.all("trusts").len()), 3);
 }
 
@@ -46,7 +46,7 @@ async fn nothing_stays_lent_to_a_trustee_that_is_dismissed() {
     let cloud = Cloud::start().await;
     let session = cloud.session();
     let trustee = trust::trustee(&session, "d1", "c1", &Secret::new("pw")).await.unwrap();
-    trust::lend(&session, trust::Wish { trustee: &trustee, roles: &["member"] }).await.unwrap();
-    trust::dismiss(&session, &trustee).await.unwrap();
+    trust::delegate(&session, trust::Spec { trustee: &trustee, roles: &["member"] }).await.unwrap();
+    trust::delete_trustee(&session, &trustee).await.unwrap();
     assert_eq!(cloud.with(|world| world.all("trusts").len()), 0);
 }

@@ -2,7 +2,7 @@ use std::collections::BTreeMap;
 
 use openstack::{
     Removal,
-    cinder::{self, Wish},
+    cinder::{self, Spec},
     nova,
 };
 use serde_json::json;
@@ -20,9 +20,9 @@ async fn a_volume_is_made_once_and_is_not_another_clusters() {
     let marks = marks();
     let foreign = json!({ "id": "v0", "name": "data", "size": 1, "status": "available", "metadata": { "cluster": "c2" } });
     cloud.with(|world| world.all("volumes").push(foreign));
-    let wish = Wish { name: "data", size: 2, volume_type: Some("fast"), zone: None, marks: &marks };
-    let made = cinder::make(&session, wish).await.unwrap();
-    assert_eq!(cinder::make(&session, wish).await.unwrap(), made);
+    let spec = Spec { name: "data", size: 2, volume_type: Some("fast"), zone: None, marks: &marks };
+    let made = cinder::find_or_create(&session, spec).await.unwrap();
+    assert_eq!(cinder::find_or_create(&session, spec).await.unwrap(), made);
     assert_eq!(cloud.with(|world| world.all("volumes").len()), 2);
     assert_eq!(cloud.with(|world| world.all("volumes")[1]["volume_type"].clone()), "fast");
     assert_eq!(cinder::marked(&session, "cluster", "c1").await.unwrap(), [made]);
@@ -32,10 +32,10 @@ async fn a_volume_is_made_once_and_is_not_another_clusters() {
 async fn a_quota_that_is_used_up_is_told_in_cinders_words() {
     let cloud = Cloud::start().await;
     let marks = marks();
-    let wish = Wish { name: "data", size: 1000, volume_type: None, zone: None, marks: &marks };
-    let error = cinder::make(&cloud.session(), wish).await.unwrap_err();
+    let spec = Spec { name: "data", size: 1000, volume_type: None, zone: None, marks: &marks };
+    let error = cinder::find_or_create(&cloud.session(), spec).await.unwrap_err();
     assert_eq!(error.to_string(), "Cinder answered 413: VolumeSizeExceedsAvailableQuota");
-    assert!(!error.passing());
+    assert!(!error.is_transient());
 }
 
 #[tokio::test]
@@ -44,7 +44,7 @@ async fn volumes_go_as_soon_as_machines_have_let_go_of_them() {
     let session = cloud.session();
     let marks = marks();
     for name in ["one", "two"] {
-        cinder::make(&session, Wish { name, size: 1, volume_type: None, zone: None, marks: &marks }).await.unwrap();
+        cinder::find_or_create(&session, Spec { name, size: 1, volume_type: None, zone: None, marks: &marks }).await.unwrap();
     }
     cloud.with(|world| world.all("volumes")[0]["status"] = json!("in-use"));
     let held = cinder::clear(&session, "cluster", "c1").await.unwrap();
@@ -63,7 +63,8 @@ async fn a_machine_has_a_volume_until_it_is_taken_off() {
     let cloud = Cloud::start().await;
     let session = cloud.session();
     let marks = marks();
-    let made = cinder::make(&session, Wish { name: "data", size: 1, volume_type: None, zone: None, marks: &marks }).await.unwrap();
+    let made =
+        cinder::find_or_create(&session, Spec { name: "data", size: 1, volume_type: None, zone: None, marks: &marks }).await.unwrap();
     nova::attach(&session, "s1", &made.id).await.unwrap();
     let shown = cinder::show(&session, &made.id).await.unwrap().unwrap();
     assert_eq!((shown.status.as_str(), shown.attachments[0].server_id.as_deref()), ("in-use", Some("s1")));
@@ -79,10 +80,10 @@ async fn a_machine_has_a_volume_until_it_is_taken_off() {
 async fn why_a_volume_is_in_error_is_cinders_to_say() {
     let cloud = Cloud::start().await;
     let session = cloud.session();
-    assert_eq!(cinder::trouble(&session, "v1").await.unwrap(), None);
+    assert_eq!(cinder::error_message(&session, "v1").await.unwrap(), None);
     cloud.with(|world| {
-        let message = |volume: &str, words: &str| json!({ "resource_uuid": volume, "user_message": words });
+        let message = |volume: &str, text: &str| json!({ "resource_uuid": volume, "user_message": text });
         world.all("messages").extend([message("v2", "another one's"), message("v1", "no backend")]);
     });
-    assert_eq!(cinder::trouble(&session, "v1").await.unwrap().as_deref(), Some("no backend"));
+    assert_eq!(cinder::error_message(&session, "v1").await.unwrap().as_deref(), Some("no backend"));
 }

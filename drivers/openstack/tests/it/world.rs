@@ -1,4 +1,4 @@
-//! Things of all services, kept as the JSON that shows them; with the few rules of the real ones that a client meets.
+//! Resources of all services, stored as JSON, with the few rules of the real services that clients meet.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 
 use crate::cloud::PROJECT;
 
-/// Where things of a kind are, and the keys of one and of several.
+/// The path of each resource type, and its singular and plural keys.
 const KINDS: [(&str, &str, &str); 11] = [
     ("/network/v2.0/networks", "network", "networks"),
     ("/network/v2.0/subnets", "subnet", "subnets"),
@@ -23,7 +23,7 @@ const KINDS: [(&str, &str, &str); 11] = [
 ];
 
 /// A request.
-pub(crate) struct Asked {
+pub(crate) struct MockRequest {
     pub(crate) method: Method,
     pub(crate) path: String,
     pub(crate) query: BTreeMap<String, String>,
@@ -34,14 +34,14 @@ pub(crate) struct Asked {
 
 type Answer = (u16, Value);
 
-/// See the module.
+/// The state of the fake cloud.
 #[derive(Default)]
 pub(crate) struct World {
-    /// By the key of several.
+    /// Resources by plural key.
     things: BTreeMap<&'static str, Vec<Value>>,
     made: u64,
     pub(crate) journal: Vec<String>,
-    /// Users whose tokens are of no use any more.
+    /// Users whose tokens are revoked.
     pub(crate) ended: BTreeSet<String>,
     /// The longest page of a list; 0: all.
     pub(crate) page: usize,
@@ -65,7 +65,7 @@ impl World {
         self.things.entry(kind).or_default()
     }
 
-    pub(crate) fn answer(&mut self, asked: &Asked) -> Answer {
+    pub(crate) fn answer(&mut self, asked: &MockRequest) -> Answer {
         if let Some(name) = asked.path.strip_prefix("/compute/v2.1/os-keypairs/") {
             return if self.keypairs.contains(name) { (200, json!({ "keypair": { "name": name } })) } else { gone() };
         }
@@ -92,7 +92,7 @@ impl World {
     }
 
     /// Which volumes the one machine has, `s1`.
-    fn attachments(&mut self, asked: &Asked, rest: &str) -> Answer {
+    fn attachments(&mut self, asked: &MockRequest, rest: &str) -> Answer {
         let parts: Vec<&str> = rest.split('/').collect();
         match (asked.method.as_str(), parts.as_slice()) {
             ("POST", ["s1", "os-volume_attachments"]) => {
@@ -142,13 +142,13 @@ impl World {
         let mut links = Vec::new();
         if self.page > 0 && things.len() > self.page {
             things.truncate(self.page);
-            // Somewhere else: the token must not be carried there.
+            // Another host: the token must not be sent there.
             links.push(json!({ "rel": "next", "href": "http://192.0.2.1/elsewhere" }));
         }
         (200, json!({ several: things, format!("{several}_links"): links }))
     }
 
-    fn make(&mut self, one: &str, several: &'static str, asked: &Asked) -> Answer {
+    fn make(&mut self, one: &str, several: &'static str, asked: &MockRequest) -> Answer {
         let mut thing = if several == "secrets" { asked.body.clone() } else { asked.body[one].clone() };
         if let Some(refused) = self.refused(several, &thing) {
             return refused;
@@ -176,7 +176,7 @@ impl World {
         }
     }
 
-    /// What the real services refuse to make.
+    /// Rejects the creations that the real services reject.
     fn refused(&mut self, several: &'static str, thing: &Value) -> Option<Answer> {
         if several == "volumes" && thing["size"].as_u64() > Some(100) {
             return Some((413, json!({ "overLimit": { "code": 413, "message": "VolumeSizeExceedsAvailableQuota" } })));

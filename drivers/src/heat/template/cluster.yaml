@@ -1,13 +1,13 @@
 heat_template_version: 2018-08-31
 
 description: >
-  A cluster of Jeroboam, whatever its engine: a network of its own or the user's, masters, behind a load balancer where one is wanted, and minions.
-  Numbers of machines never come twice, single machines are removed by the id of their server, and the image of each can be given by its number.
+  A Jeroboam cluster of any COE, with its own or the user's network, masters with an optional load balancer, and minions.
+  Node indexes are never reused, nodes are removed by server ID, and each node's image can be set by index.
 
 parameters:
   cluster_uuid:
     type: string
-    description: The cluster's id in Jeroboam
+    description: The cluster's ID in Jeroboam
   coe:
     type: string
     default: swarm
@@ -31,21 +31,21 @@ parameters:
   minions_to_remove:
     type: comma_delimited_list
     default: []
-    description: Ids of servers that go when the number of minions is lowered, or are replaced when it is not
+    description: IDs of the servers to remove when the number of minions is lowered, or to replace when it is not
   master_image:
     type: string
-    description: Image of masters to come
+    description: Image of new masters
   minion_image:
     type: string
-    description: Image of minions to come
+    description: Image of new minions
   master_images:
     type: json
     default: {}
-    description: Images of single masters, by their number
+    description: Images of individual masters, by index
   minion_images:
     type: json
     default: {}
-    description: Images of single minions, by their number
+    description: Images of individual minions, by index
   master_flavor:
     type: string
     default: m1.small
@@ -55,7 +55,7 @@ parameters:
   minion_labels:
     type: string
     default: ''
-    description: Labels of minions to come, as their kubelets are told them
+    description: Kubelet node labels of new minions
   minion_taints:
     type: string
     default: ''
@@ -65,10 +65,10 @@ parameters:
   ssh_public_key:
     type: string
     default: ''
-    description: That of the user's key pair, which Nova shows to no other user
+    description: Public key of the user's key pair, which Nova hides from other users
   external_network:
     type: string
-    description: Network from which floating addresses come
+    description: Network for floating IPs
   fixed_network:
     type: string
     default: ''
@@ -80,7 +80,7 @@ parameters:
   fixed_network_cidr:
     type: string
     default: 10.0.0.0/24
-    description: Addresses of the cluster's own network
+    description: CIDR of the cluster's own network
   dns_nameserver:
     type: comma_delimited_list
     default: 8.8.8.8
@@ -104,11 +104,11 @@ parameters:
     default: 2375
   api_cidr:
     type: string
-    description: From where the engines may be reached; those that speak without TLS by the members of Jeroboam only
+    description: CIDR that may reach the cluster's API; without TLS, only the network of the Jeroboam members
   docker_volume_size:
     type: number
     default: 0
-    description: Gigabytes of the volume that each machine gets; 0 for none
+    description: Size of each node's volume in GB; 0 for none
   docker_volume_type:
     type: string
     default: ''
@@ -118,13 +118,13 @@ parameters:
   flannel_network_cidr:
     type: string
     default: 10.100.0.0/16
-    description: Addresses of pods
+    description: CIDR of the pod network
     constraints:
       - custom_constraint: net_cidr
   discovery_url:
     type: string
     default: ''
-    description: Where the masters find each other; without it they know each other's addresses
+    description: URL for etcd discovery; without it the masters get each other's addresses
   http_proxy:
     type: string
     default: ''
@@ -137,29 +137,29 @@ parameters:
   ca_certificate:
     type: string
     default: ''
-    description: What the machines trust, PEM; without it engines speak without TLS
+    description: CA certificate that the nodes trust, PEM; without it the API uses no TLS
   accounts_key:
     type: string
     default: ''
     hidden: true
-    description: Signs the tokens of service accounts, whatever becomes of the authority
+    description: Key that signs service account tokens; unaffected by CA rotation
   ca_key:
     type: string
     default: ''
     hidden: true
-    description: With what machines make their certificates, PEM
+    description: CA key with which the nodes sign their certificates, PEM
   openstack_ca:
     type: string
     default: ''
-    description: Authorities of the cloud's own services, PEM
+    description: CA certificates of the cloud's services, PEM
   boot_timeout:
     type: number
     default: 3600
-    description: Seconds within which a machine has to say that it is up
+    description: Seconds within which a node must signal that it has booted
   auth_url:
     type: string
     default: ''
-    description: Where the machines reach Keystone with what follows, by which they may ask the cloud in their user's name
+    description: Keystone URL at which the nodes use the cluster's trust
   trustee_user_id:
     type: string
     default: ''
@@ -174,14 +174,14 @@ parameters:
     type: json
     default: {}
     hidden: true
-    description: What machines that are there trust, and sign with, since authorities were replaced
+    description: CA certificates and key for existing nodes after a CA rotation
   rotation:
     type: string
     default: ''
-    description: How far authorities are being replaced; machines trust both, or the new one alone
+    description: Phase of a CA rotation, in which nodes trust both CAs or only the new one
     constraints:
       - allowed_values: ['', both, new]
-  # Further groups have more parameters: group.yaml
+  # Additional groups add parameters: group.yaml
 
 conditions:
   lent_key: { not: { equals: [{ get_param: ssh_public_key }, ''] } }
@@ -227,18 +227,18 @@ resources:
       router: { get_resource: router }
       subnet: { get_resource: subnet }
 
-  # Of every machine: who gets in from outside.
+  # Ingress from outside, for all nodes.
   machine_group:
     type: OS::Neutron::SecurityGroup
     properties:
-      # Heat gives security groups no tags.
+      # Heat does not support tags on security groups.
       description: *tag
       rules:
         - protocol: icmp
         - protocol: tcp
           port_range_min: 22
           port_range_max: 22
-        # Ports that engines give to what is published.
+        # Ports that engines assign to published services.
         - protocol: tcp
           port_range_min: 30000
           port_range_max: 32767
@@ -247,7 +247,7 @@ resources:
           port_range_max: { get_param: api_port }
           remote_ip_prefix: { get_param: api_cidr }
 
-  # Of the machines, who gets to masters: never to where they keep the cluster's state.
+  # Ingress from nodes to masters, never to the ports of the cluster's state store.
   master_group:
     type: OS::Neutron::SecurityGroup
     properties:
@@ -279,7 +279,7 @@ resources:
                 - { protocol: tcp, port_range_min: 5050, port_range_max: 5050, remote_ip_prefix: { get_param: api_cidr } }
               - []
 
-  # And who gets to minions: all machines, and pods; but an engine that stands alone has nothing to say to the others.
+  # Ingress to minions from all nodes and pods, except for standalone engines.
   minion_group:
     type: OS::Neutron::SecurityGroup
     properties:
@@ -297,7 +297,7 @@ resources:
                 - { protocol: udp, remote_ip_prefix: { get_param: flannel_network_cidr } }
               - []
 
-  # Masters have their places in the network before there are masters, so that each machine can be told of all of them.
+  # The masters' ports are created before the masters, so that each node can be given all their addresses.
   places:
     type: OS::Heat::ResourceGroup
     depends_on: subnet
@@ -359,7 +359,7 @@ resources:
       name: { list_join: ['-', [jeroboam, { get_param: cluster_uuid }]] }
       public_key: { get_param: ssh_public_key }
 
-  # By this a machine shows a master that it belongs to the cluster.
+  # The token with which a node authenticates to a master.
   join_token:
     type: OS::Heat::RandomString
     condition: kubernetes
@@ -392,7 +392,7 @@ resources:
               jeroboam.trustee_password: { get_param: trustee_password }
               jeroboam.trust_id: { get_param: trust_id }
             rotation: { get_param: rotation }
-            # Lines that the boot scripts read; what is written in capitals there stands here.
+            # Settings for the boot scripts, which use these names as variables.
             settings:
               str_replace:
                 template: |
@@ -455,14 +455,14 @@ resources:
           network: *network
           subnet: *subnet
           security_groups: [{ get_resource: machine_group }, { get_resource: minion_group }]
-          # Masters of Kubernetes sign for its minions, which run what others than administrators ask for.
+          # Kubernetes minions run untrusted workloads, so the masters sign their certificates.
           ca_key: { if: [kubernetes, '', { get_param: ca_key }] }
           authority: { map_merge: [{ get_param: authority }, { if: [kubernetes, { jeroboam.ca.key: '' }, {}] }] }
-  # Further groups have more resources: group.yaml
+  # Additional groups add resources: group.yaml
 
 outputs:
   api_address:
-    description: Where the engine answers
+    description: Address of the cluster's API
     value:
       str_replace:
         template: $scheme://$address:$port
@@ -475,15 +475,15 @@ outputs:
               - { get_attr: [balancer_address, floating_ip_address] }
               - if: [balanced, { get_attr: [balancer, vip_address] }, { get_attr: [masters, resource.0, address] }]
   master_ids:
-    description: Ids of the masters' servers by their numbers
+    description: Server IDs of the masters, by index
     value: { get_attr: [masters, refs_map] }
   minion_ids:
-    description: Ids of the minions' servers by their numbers
+    description: Server IDs of the minions, by index
     value: { get_attr: [minions, refs_map] }
   master_addresses:
-    description: Addresses of the masters by their numbers
+    description: Addresses of the masters, by index
     value: { get_attr: [masters, attributes, address] }
   minion_addresses:
-    description: Addresses of the minions by their numbers
+    description: Addresses of the minions, by index
     value: { get_attr: [minions, attributes, address] }
-  # Further groups have more outputs: group.yaml
+  # Additional groups add outputs: group.yaml

@@ -1,5 +1,5 @@
 parameters:
-  # Of a node group beside the first two, by its number.
+  # The parameters of an additional node group, suffixed with its serial number.
   number_of_minions_SERIAL:
     type: number
     constraints:

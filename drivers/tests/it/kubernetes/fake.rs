@@ -1,5 +1,4 @@
-//! A server that plays a Kubernetes API over real HTTP: names, versions, preconditions, field managers, lists in portions, watches. Pods run as
-//! soon as they are made. What goes wrong next is scripted.
+//! A mock Kubernetes API over HTTP, with versions, preconditions, field managers, pagination, watches and scripted faults. Pods run at once.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -19,16 +18,16 @@ use futures::{StreamExt, stream};
 use serde_json::{Map, Value, json};
 use tokio::sync::Notify;
 
-/// What happens to the next request with a method.
+/// A fault for the next request with a given method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Trouble {
-    /// It is answered so, and nothing else happens.
+pub(crate) enum ServerFault {
+    /// Responds with this status and has no effect.
     Answer(u16),
-    /// It takes effect, and the answer is lost.
+    /// Takes effect, but the response is lost.
     Lost,
-    /// It takes effect, and is answered late.
+    /// Takes effect, but the response is delayed.
     Slow(Duration),
-    /// Somebody else changes the thing just before.
+    /// Another client modifies the object just before.
     Overtaken,
 }
 
@@ -36,13 +35,13 @@ pub(crate) enum Trouble {
 pub(crate) struct World {
     pub(crate) objects: BTreeMap<String, Value>,
     version: u64,
-    /// What happened, for watches: version, what, path, object.
+    /// The history for watches: version, event type, path, object.
     events: Vec<(u64, &'static str, String, Value)>,
     /// Versions before this one are forgotten.
     forgotten: u64,
-    script: VecDeque<(Method, Trouble)>,
+    script: VecDeque<(Method, ServerFault)>,
     pub(crate) asked: Vec<String>,
-    /// The headers with which members say who they are, of the last request.
+    /// The caller headers of the last request.
     pub(crate) epoch: Option<String>,
     pub(crate) sick: bool,
     pub(crate) lists: usize,
@@ -76,7 +75,7 @@ impl Fake {
         answer
     }
 
-    pub(crate) fn script(&self, method: Method, trouble: Trouble) {
+    pub(crate) fn script(&self, method: Method, trouble: ServerFault) {
         self.world(|world| world.script.push_back((method, trouble)));
     }
 
@@ -102,7 +101,7 @@ impl World {
         self.version
     }
 
-    /// Puts an object under a path, as the server itself or somebody else would.
+    /// Stores an object, as the server or another client would.
     pub(crate) fn set(&mut self, path: &str, mut object: Value) {
         let version = self.next();
         let what = if self.objects.contains_key(path) { "MODIFIED" } else { "ADDED" };
@@ -114,7 +113,7 @@ impl World {
         self.objects.insert(path.to_owned(), object);
     }
 
-    /// Forgets what happened: who watches from before now has to list again.
+    /// Compacts the history, so that older watches must relist.
     pub(crate) fn forget(&mut self) {
         self.forgotten = self.version;
     }
@@ -128,15 +127,15 @@ impl World {
         self.objects.retain(|key, _| !key.starts_with(&below));
     }
 
-    fn trouble(&mut self, method: &Method) -> Option<Trouble> {
+    fn trouble(&mut self, method: &Method) -> Option<ServerFault> {
         let place = self.script.iter().position(|(of, _)| of == method)?;
         self.script.remove(place).map(|(_, trouble)| trouble)
     }
 }
 
-type Said = (StatusCode, Value);
+type MockResponse = (StatusCode, Value);
 
-fn status(code: u16, message: &str) -> Said {
+fn status(code: u16, message: &str) -> MockResponse {
     let said = json!({"kind": "Status", "status": "Failure", "message": message, "code": code});
     (StatusCode::from_u16(code).unwrap(), said)
 }
@@ -152,10 +151,10 @@ async fn answer(State(fake): State<Fake>, request: Request) -> Response {
         world.epoch = parts.headers.get("jeroboam-epoch").and_then(|value| value.to_str().ok()).map(str::to_owned);
         world.trouble(&parts.method)
     });
-    if let Some(Trouble::Answer(code)) = trouble {
+    if let Some(ServerFault::Answer(code)) = trouble {
         return whole(status(code, "scripted"));
     }
-    if trouble == Some(Trouble::Overtaken) {
+    if trouble == Some(ServerFault::Overtaken) {
         fake.world(|world| {
             if let Some(object) = world.objects.get(&path).cloned() {
                 world.set(&path, object);
@@ -167,11 +166,11 @@ async fn answer(State(fake): State<Fake>, request: Request) -> Response {
     }
     let said = fake.world(|world| act(world, &parts.method, &path, &query, &kind, &body));
     match trouble {
-        Some(Trouble::Lost) => {
+        Some(ServerFault::Lost) => {
             let cut = stream::iter([Ok(Bytes::from_static(b"{")), Err(std::io::Error::other("lost"))]);
             Response::new(Body::from_stream(cut))
         }
-        Some(Trouble::Slow(pause)) => {
+        Some(ServerFault::Slow(pause)) => {
             tokio::time::sleep(pause).await;
             whole(said)
         }
@@ -184,11 +183,11 @@ fn pair(pair: &str) -> Option<(String, String)> {
     Some((key.to_owned(), value.replace("%3D", "=").replace("%2C", ",").replace("%2F", "/")))
 }
 
-fn whole((status, value): Said) -> Response {
+fn whole((status, value): MockResponse) -> Response {
     Response::builder().status(status).header(header::CONTENT_TYPE, "application/json").body(Body::from(value.to_string())).unwrap()
 }
 
-fn act(world: &mut World, method: &Method, path: &str, query: &BTreeMap<String, String>, kind: &str, body: &[u8]) -> Said {
+fn act(world: &mut World, method: &Method, path: &str, query: &BTreeMap<String, String>, kind: &str, body: &[u8]) -> MockResponse {
     let said = serde_json::from_slice(body).unwrap_or_default();
     let manager = query.get("fieldManager").map(String::as_str).unwrap_or_default();
     match (path, method.as_str()) {
@@ -229,7 +228,7 @@ fn within(path: &str, key: &str) -> bool {
     parts.next() == Some(word) && (path.matches('/').count() == 3 || key.starts_with(path))
 }
 
-fn list(world: &mut World, path: &str, query: &BTreeMap<String, String>) -> Said {
+fn list(world: &mut World, path: &str, query: &BTreeMap<String, String>) -> MockResponse {
     world.lists += 1;
     let limit = query.get("limit").and_then(|limit| limit.parse().ok()).unwrap_or(usize::MAX).min(2);
     let after = query.get("continue").cloned().unwrap_or_default();
@@ -240,7 +239,7 @@ fn list(world: &mut World, path: &str, query: &BTreeMap<String, String>) -> Said
     (StatusCode::OK, json!({"kind": "List", "metadata": metadata, "items": items}))
 }
 
-/// What the rest of the cluster does with what was made: at once.
+/// Simulates the controllers' immediate reaction to a new object.
 fn settled(mut object: Value) -> Value {
     match object["kind"].as_str() {
         Some("Pod") => {
@@ -271,7 +270,7 @@ fn entry(manager: &str, operation: &str) -> Value {
     json!({"manager": manager, "operation": operation, "fieldsV1": {}})
 }
 
-fn post(world: &mut World, path: &str, manager: &str, mut object: Value) -> Said {
+fn post(world: &mut World, path: &str, manager: &str, mut object: Value) -> MockResponse {
     let Some(name) = object["metadata"]["name"].as_str().map(str::to_owned) else { return status(422, "it has no name") };
     let space = path.rsplit_once('/').map(|(space, _)| space).unwrap_or_default();
     if space.contains("/namespaces/") && !world.objects.contains_key(space) {
@@ -289,13 +288,13 @@ fn post(world: &mut World, path: &str, manager: &str, mut object: Value) -> Said
     (StatusCode::CREATED, world.objects[&whole].clone())
 }
 
-fn versioned(object: &Value, said: &Value) -> Option<Said> {
+fn versioned(object: &Value, said: &Value) -> Option<MockResponse> {
     let wanted = said["metadata"]["resourceVersion"].as_str();
     let present = object["metadata"]["resourceVersion"].as_str();
     (wanted.is_some() && wanted != present).then(|| status(409, "the object has been modified"))
 }
 
-fn apply(world: &mut World, path: &str, manager: &str, mut said: Value) -> Said {
+fn apply(world: &mut World, path: &str, manager: &str, mut said: Value) -> MockResponse {
     let Some(present) = world.objects.get(path).cloned() else {
         said["metadata"]["managedFields"] = json!([entry(manager, "Apply")]);
         world.set(path, settled(said));
@@ -324,7 +323,7 @@ fn apply(world: &mut World, path: &str, manager: &str, mut said: Value) -> Said 
     (StatusCode::OK, world.objects[path].clone())
 }
 
-fn merge(world: &mut World, path: &str, said: &Value) -> Said {
+fn merge(world: &mut World, path: &str, said: &Value) -> MockResponse {
     let Some(mut object) = world.objects.get(path).cloned() else { return status(404, "not found") };
     if let Some(refused) = versioned(&object, said) {
         return refused;
@@ -340,7 +339,7 @@ fn merge(world: &mut World, path: &str, said: &Value) -> Said {
     (StatusCode::OK, world.objects[path].clone())
 }
 
-fn delete(world: &mut World, path: &str, said: &Value) -> Said {
+fn delete(world: &mut World, path: &str, said: &Value) -> MockResponse {
     let Some(object) = world.objects.get(path).cloned() else { return status(404, "not found") };
     let wanted = &said["preconditions"];
     for key in ["uid", "resourceVersion"] {

@@ -1,4 +1,4 @@
-//! What goes wrong on the way: answers that are lost or late, others at work, servers that forget or have enough.
+//! Lost and late responses, concurrent changes, expired versions and overload.
 
 use std::time::Duration;
 
@@ -8,21 +8,21 @@ use serde_json::json;
 
 use super::{
     cluster, engine,
-    fake::{Fake, Trouble},
-    mark, place,
-    played::{attached, bay},
-    pod,
+    fake::{Fake, ServerFault},
+    mark,
+    mock_contract::{attached, bay},
+    place, pod,
 };
 
 const WEB: &str = "/api/v1/namespaces/default/pods/web";
 
-/// Brings trouble upon the next call that it is for.
-fn play(fake: &Fake, trouble: contract::Trouble) {
+/// Injects a fault into the next call that it applies to.
+fn play(fake: &Fake, trouble: contract::InjectedFault) {
     match trouble {
-        contract::Trouble::None => {}
-        contract::Trouble::Slow => fake.script(Method::GET, Trouble::Slow(Duration::from_secs(60))),
-        contract::Trouble::Broken => fake.script(Method::POST, Trouble::Answer(500)),
-        contract::Trouble::Lost => fake.script(Method::POST, Trouble::Lost),
+        contract::InjectedFault::None => {}
+        contract::InjectedFault::Slow => fake.script(Method::GET, ServerFault::Slow(Duration::from_secs(60))),
+        contract::InjectedFault::Broken => fake.script(Method::POST, ServerFault::Answer(500)),
+        contract::InjectedFault::Lost => fake.script(Method::POST, ServerFault::Lost),
     }
 }
 
@@ -30,20 +30,20 @@ fn play(fake: &Fake, trouble: contract::Trouble) {
 async fn a_troubled_server() {
     let fake = Fake::start().await;
     let place = place(engine(&fake.address), "i", cluster(7), 1_000);
-    contract::troubled_engine(&place, |trouble| play(&fake, trouble)).await.unwrap();
+    contract::engine_faults(&place, |trouble| play(&fake, trouble)).await.unwrap();
 }
 
 #[tokio::test]
 async fn clusters_on_a_troubled_server() {
     let fake = Fake::start().await;
-    contract::troubled_provisioner(&attached(&fake), &bay(1), 1, |trouble| play(&fake, trouble)).await.unwrap();
+    contract::provisioner_faults(&attached(&fake), &bay(1), 1, |trouble| play(&fake, trouble)).await.unwrap();
 }
 
 #[tokio::test]
 async fn a_create_whose_answer_was_lost_is_adopted_by_the_next_owner_and_not_made_again() {
     let fake = Fake::start().await;
     let engine = engine(&fake.address);
-    fake.script(Method::POST, Trouble::Lost);
+    fake.script(Method::POST, ServerFault::Lost);
     let lost = engine.apply(&mark(3), &pod("web")).await.unwrap_err();
     assert_eq!(lost.class(), Class::Timeout, "{lost}");
     let uid = fake.world(|world| world.objects[WEB]["metadata"]["uid"].clone());
@@ -56,10 +56,10 @@ async fn who_meets_another_one_looks_again_and_gives_up_in_the_end() {
     let fake = Fake::start().await;
     let engine = engine(&fake.address);
     engine.apply(&mark(1), &pod("web")).await.unwrap();
-    fake.script(Method::PATCH, Trouble::Overtaken);
+    fake.script(Method::PATCH, ServerFault::Overtaken);
     engine.apply(&mark(2), &pod("web")).await.unwrap();
     for _ in 0..5 {
-        fake.script(Method::PATCH, Trouble::Overtaken);
+        fake.script(Method::PATCH, ServerFault::Overtaken);
     }
     assert_eq!(engine.apply(&mark(3), &pod("web")).await.unwrap_err().class(), Class::Busy);
     let epoch = fake.world(|world| world.objects[WEB]["metadata"]["annotations"]["jeroboam.epoch"].clone());
@@ -71,7 +71,7 @@ async fn a_change_that_was_sent_before_a_newer_owner_came_does_nothing_after_it(
     let fake = Fake::start().await;
     let engine = engine(&fake.address);
     engine.apply(&mark(1), &pod("web")).await.unwrap();
-    // What the former owner read before it fell silent is no longer so when its call arrives.
+    // The former owner's call arrives after the version that it read has changed.
     let version = fake.world(|world| world.objects[WEB]["metadata"]["resourceVersion"].clone());
     engine.apply(&mark(5), &pod("web")).await.unwrap();
     assert_ne!(fake.world(|world| world.objects[WEB]["metadata"]["resourceVersion"].clone()), version);
@@ -90,7 +90,7 @@ async fn what_goes_and_comes_back_between_look_and_call_is_not_removed() {
     let fake = Fake::start().await;
     let engine = engine(&fake.address);
     engine.apply(&mark(1), &pod("web")).await.unwrap();
-    fake.script(Method::DELETE, Trouble::Overtaken);
+    fake.script(Method::DELETE, ServerFault::Overtaken);
     let withdrawn = engine.withdraw(&mark(1), pod("web").id, &pod("web").name).await.unwrap();
     assert_eq!((withdrawn, fake.there(WEB)), (Progress::Done(()), 0), "409 was another look");
 }
@@ -113,7 +113,7 @@ async fn refused_busy_broken_and_gone_are_told_apart() {
     for (code, class) in
         [(403, Class::Refused), (422, Class::Refused), (429, Class::Busy), (500, Class::Broken), (503, Class::Busy), (504, Class::Timeout)]
     {
-        fake.script(Method::POST, Trouble::Answer(code));
+        fake.script(Method::POST, ServerFault::Answer(code));
         assert_eq!(engine.apply(&mark(1), &pod("web")).await.unwrap_err().class(), class, "{code}");
     }
     let mut elsewhere = pod("web");
@@ -135,10 +135,10 @@ async fn a_list_that_is_forgotten_on_the_way_is_begun_anew() {
         one.id = uuid::Uuid::from_u128(u128::from(name.as_bytes()[0])).into();
         engine.apply(&mark(1), &one).await.unwrap();
     }
-    fake.script(Method::GET, Trouble::Answer(410));
+    fake.script(Method::GET, ServerFault::Answer(410));
     assert_eq!(engine.workloads(mark(1).cluster).await.unwrap().len(), 3, "the server gives two at a time");
     for _ in 0..3 {
-        fake.script(Method::GET, Trouble::Answer(410));
+        fake.script(Method::GET, ServerFault::Answer(410));
     }
     assert_eq!(engine.workloads(mark(1).cluster).await.unwrap_err().class(), Class::Broken);
 }
@@ -147,7 +147,7 @@ async fn a_list_that_is_forgotten_on_the_way_is_begun_anew() {
 async fn a_slow_answer_ends_within_its_bound_and_nobody_knows() {
     let fake = Fake::start().await;
     let engine = engine(&fake.address);
-    fake.script(Method::GET, Trouble::Slow(Duration::from_secs(60)));
+    fake.script(Method::GET, ServerFault::Slow(Duration::from_secs(60)));
     let began = std::time::Instant::now();
     let error = engine.look().await.unwrap_err();
     assert!(matches!(error, Error::Timeout(_)), "{error}");
@@ -158,7 +158,7 @@ async fn a_slow_answer_ends_within_its_bound_and_nobody_knows() {
 async fn a_call_that_is_dropped_may_be_made_again() {
     let fake = Fake::start().await;
     let engine = engine(&fake.address);
-    fake.script(Method::POST, Trouble::Slow(Duration::from_secs(60)));
+    fake.script(Method::POST, ServerFault::Slow(Duration::from_secs(60)));
     drop(tokio::time::timeout(Duration::from_millis(300), engine.apply(&mark(1), &pod("web"))).await);
     let Progress::Done(seen) = engine.apply(&mark(2), &pod("web")).await.unwrap() else { panic!("it is applied at once") };
     assert_eq!((seen.epoch, fake.there(WEB)), (2, 1));

@@ -1,17 +1,17 @@
-//! The engine for Kubernetes and the provisioner `attach`: against a server that plays one and its faults, and against a real one where there is one.
+//! The Kubernetes engine and the `attach` provisioner, against a mock server and, if available, a real one.
 
-mod between;
 mod fake;
+mod fault_proxy;
 mod faults;
-mod played;
+mod mock_contract;
 mod pod_security;
 mod real;
 
 use std::sync::Arc;
 
 use drivers::{
-    Access, Engine, Mark, WorkloadName, WorkloadSpec,
-    contract::Place,
+    Access, DesiredWorkload, Engine, Mark, WorkloadName,
+    contract::Fixture,
     kubernetes::{Client, KubernetesEngine},
 };
 use model::{
@@ -33,12 +33,12 @@ fn engine(address: &str) -> Arc<dyn Engine> {
     Arc::new(KubernetesEngine::new(Arc::new(Client::new(address, Access::default()).unwrap()), cluster(7), None))
 }
 
-fn place(engine: Arc<dyn Engine>, image: &str, cluster: ClusterId, seed: u128) -> Place {
-    Place { engine, image: image.to_owned(), cluster, seed }
+fn place(engine: Arc<dyn Engine>, image: &str, cluster: ClusterId, seed: u128) -> Fixture {
+    Fixture { engine, image: image.to_owned(), cluster, seed }
 }
 
-fn pod(name: &str) -> WorkloadSpec {
+fn pod(name: &str) -> DesiredWorkload {
     let manifest = json!({"metadata": {"name": name}, "spec": {"containers": [{"name": "c", "image": "i"}]}});
     let name = WorkloadName { kind: WorkloadKind::Pod, namespace: "default".to_owned(), name: name.to_owned() };
-    WorkloadSpec { id: Uuid::from_u128(11).into(), name, manifest }
+    DesiredWorkload { id: Uuid::from_u128(11).into(), name, manifest }
 }

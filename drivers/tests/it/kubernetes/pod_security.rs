@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use axum::http::Method;
-use drivers::{Engine, Error, Progress, Registry, WorkloadSpec};
+use drivers::{DesiredWorkload, Engine, Error, Progress, Registry};
 use model::workload::WorkloadKind;
 use serde_json::{Value, json};
 
 use super::{
     cluster, engine,
-    fake::{Fake, Trouble},
+    fake::{Fake, ServerFault},
     mark,
-    played::{attached, attached_with, bay},
+    mock_contract::{attached, attached_with, bay},
     pod,
 };
 
@@ -31,14 +31,14 @@ fn level(fake: &Fake) -> Value {
     fake.world(|world| world.objects[&namespace()]["metadata"]["labels"][LABEL].clone())
 }
 
-fn workload(kind: WorkloadKind, manifest: Value) -> WorkloadSpec {
-    let mut workload = WorkloadSpec { manifest, ..pod("web") };
+fn workload(kind: WorkloadKind, manifest: Value) -> DesiredWorkload {
+    let mut workload = DesiredWorkload { manifest, ..pod("web") };
     workload.name.kind = kind;
     workload
 }
 
 /// A pod, and a replication controller with that pod as its template.
-fn both_kinds(pod: &Value) -> [(WorkloadSpec, &'static str); 2] {
+fn both_kinds(pod: &Value) -> [(DesiredWorkload, &'static str); 2] {
     let controller = json!({"spec": {"replicas": 1, "template": pod}});
     [(workload(WorkloadKind::Pod, pod.clone()), ""), (workload(WorkloadKind::ReplicationController, controller), "spec.template.")]
 }
@@ -67,7 +67,7 @@ fn forbidden() -> Vec<(Value, String)> {
         (json!({"lifecycle": {"preStop": {"tcpSocket": {"host": "h"}}}}), "lifecycle.preStop.tcpSocket.host"),
     ]
     .map(|(container, path)| (container, path.to_owned()));
-    let spec = [
+    let desired = [
         (json!({"hostNetwork": true}), "hostNetwork"),
         (json!({"hostPID": true}), "hostPID"),
         (json!({"hostIPC": true}), "hostIPC"),
@@ -75,9 +75,9 @@ fn forbidden() -> Vec<(Value, String)> {
         (json!({"volumes": [{"emptyDir": {}}, {"hostPath": {"path": "/"}}]}), "volumes[1].hostPath"),
         (json!({"securityContext": {"sysctls": [{"name": "kernel.msgmax"}]}}), "securityContext.sysctls[0].name"),
     ]
-    .map(|(spec, path)| (spec, path.to_owned()));
+    .map(|(desired, path)| (desired, path.to_owned()));
 
-    let mut specs = [&spec[..], &context].concat();
+    let mut specs = [&desired[..], &context].concat();
     for list in ["containers", "initContainers", "ephemeralContainers"] {
         specs.extend(container.iter().chain(&context).map(|(bad, path)| (json!({list: [{}, bad]}), format!("{list}[1].{path}"))));
     }
@@ -87,11 +87,11 @@ fn forbidden() -> Vec<(Value, String)> {
         "seccomp.security.alpha.kubernetes.io/pod",
     ]
     .map(|name| (json!({"metadata": {"annotations": {name: "unconfined"}}}), format!("metadata.annotations[{name}]")));
-    specs.into_iter().map(|(spec, path)| (json!({"spec": spec}), format!("spec.{path}"))).chain(annotations).collect()
+    specs.into_iter().map(|(desired, path)| (json!({"spec": desired}), format!("spec.{path}"))).chain(annotations).collect()
 }
 
 /// Asserts that the workload is rejected for this field alone, before any request.
-async fn assert_rejected(fake: &Fake, engine: &dyn Engine, workload: &WorkloadSpec, field: &str) {
+async fn assert_rejected(fake: &Fake, engine: &dyn Engine, workload: &DesiredWorkload, field: &str) {
     let requests = fake.world(|world| world.asked.len());
     let result = engine.apply(&mark(1), workload).await;
     let Err(Error::Refused(message)) = result else { panic!("{field}: {result:?}") };
@@ -103,7 +103,7 @@ async fn assert_rejected(fake: &Fake, engine: &dyn Engine, workload: &WorkloadSp
 async fn forbidden_fields_are_rejected_on_create_and_on_update() {
     let fake = Fake::start().await;
     let engine = create_bay(&attached(&fake)).await;
-    let service = |spec: Value| workload(WorkloadKind::Service, json!({"spec": spec}));
+    let service = |desired: Value| workload(WorkloadKind::Service, json!({"spec": desired}));
     for _create_then_update in 0..2 {
         for (pod, path) in forbidden() {
             for (workload, prefix) in both_kinds(&pod) {
@@ -133,11 +133,11 @@ async fn values_that_the_baseline_allows_are_accepted() {
             "seLinuxOptions": {"type": "container_t", "level": "s0:c1"},
         },
     });
-    let spec = json!({
+    let desired = json!({
         "hostNetwork": false, "hostPID": null, "nodeName": "", "volumes": [{"name": "v", "emptyDir": {}}], "containers": [container],
         "securityContext": {"seccompProfile": {"type": "RuntimeDefault"}, "sysctls": [{"name": "net.ipv4.tcp_syncookies", "value": "1"}]},
     });
-    for (workload, _) in both_kinds(&json!({"metadata": {"annotations": annotations}, "spec": spec})) {
+    for (workload, _) in both_kinds(&json!({"metadata": {"annotations": annotations}, "spec": desired})) {
         engine.apply(&mark(1), &workload).await.unwrap();
     }
 }
@@ -173,7 +173,7 @@ async fn an_update_labels_an_old_namespace_and_keeps_a_level_set_by_hand() {
     create_bay(&attached_with(&fake, true)).await;
     let provisioner = attached(&fake).provisioner(&bay(7)).unwrap();
     let update = async || assert!(matches!(provisioner.update(&mark(2), &bay(7)).await, Ok(Progress::Done(_))));
-    fake.script(Method::PATCH, Trouble::Answer(403));
+    fake.script(Method::PATCH, ServerFault::Answer(403));
     update().await;
     assert_eq!(level(&fake), Value::Null);
     update().await;

@@ -1,11 +1,11 @@
-//! Against a real server: the one whose kubeconfig is at `JEROBOAM_TEST_KUBERNETES`, which `scripts/kubernetes.sh env` prints. Where there is none
-//! each test says SKIPPED.
+//! Tests against the real server whose kubeconfig is at `JEROBOAM_TEST_KUBERNETES` (see `scripts/kubernetes.sh env`). Without one, each test
+//! prints SKIPPED.
 
 use std::{io::Write, path::PathBuf, sync::Arc, time::Duration};
 
 use drivers::{
-    About, Access, Engine, LogOptions, Mark, Progress, WorkloadSpec,
-    contract::{self, Verdict},
+    About, Access, DesiredWorkload, Engine, LogOptions, Mark, Progress,
+    contract::{self, CheckResult},
     kubernetes::{Client, KubernetesEngine, kubeconfig},
 };
 use futures::StreamExt;
@@ -16,19 +16,19 @@ use model::{
 use serde_json::json;
 use uuid::Uuid;
 
-use super::{between::Between, place, pod};
+use super::{fault_proxy::FaultProxy, place, pod};
 
-/// Runs on any server without being brought there: hollow nodes run nothing, real ones have it from the script.
+/// An image that needs no pull: hollow nodes run nothing, and the script preloads real ones.
 const IMAGE: &str = "jeroboam-test:1";
 
-/// A number nobody has used yet.
+/// Returns an unused seed.
 fn fresh() -> u128 {
     let text = std::fs::read_to_string("/proc/sys/kernel/random/uuid").unwrap();
     text.trim().parse::<Uuid>().unwrap().as_u128() & !0xffff
 }
 
 fn skipped(why: &str) {
-    // Written past the test harness, which keeps what a passing test prints to itself.
+    // Bypasses the test harness, which captures the output of passing tests.
     std::io::stderr().write_all(format!("SKIPPED: no Kubernetes to test against: {why}\n").as_bytes()).unwrap();
 }
 
@@ -43,21 +43,21 @@ fn engine(cluster: ClusterId) -> Option<Arc<dyn Engine>> {
     Some(Arc::new(KubernetesEngine::new(Arc::new(client), cluster, None)))
 }
 
-/// Another one, with something between it and the server.
-async fn troubled(cluster: ClusterId) -> (Between, KubernetesEngine) {
-    let between = Between::start(&PathBuf::from(std::env::var_os("JEROBOAM_TEST_KUBERNETES").unwrap())).await;
+/// An engine that reaches the server through a proxy.
+async fn troubled(cluster: ClusterId) -> (FaultProxy, KubernetesEngine) {
+    let between = FaultProxy::start(&PathBuf::from(std::env::var_os("JEROBOAM_TEST_KUBERNETES").unwrap())).await;
     let client = Client::new(&between.address, Access::default()).unwrap();
     (between, KubernetesEngine::new(Arc::new(client), cluster, None))
 }
 
-async fn withdrawn(engine: &dyn Engine, mark: &Mark, wanted: &WorkloadSpec) {
+async fn withdrawn(engine: &dyn Engine, mark: &Mark, wanted: &DesiredWorkload) {
     while engine.withdraw(mark, wanted.id, &wanted.name).await.unwrap() != Progress::Done(()) {
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
 }
 
 /// Runs a part of the suite, and leaves nothing of the cluster behind.
-async fn inhabit<F: Future<Output = Verdict>>(part: impl FnOnce(contract::Place) -> F) {
+async fn inhabit<F: Future<Output = CheckResult>>(part: impl FnOnce(contract::Fixture) -> F) {
     let cluster = ClusterId::new(Uuid::from_u128(fresh()));
     let Some(engine) = engine(cluster) else { return };
     let verdict = part(place(Arc::clone(&engine), IMAGE, cluster, fresh())).await;
@@ -71,7 +71,7 @@ async fn inhabit<F: Future<Output = Verdict>>(part: impl FnOnce(contract::Place)
 #[tokio::test]
 async fn it_describes_itself() {
     inhabit(|place| async move {
-        contract::looks(&place).await?;
+        contract::observation(&place).await?;
         contract::machines(&place).await.map(drop)
     })
     .await;
@@ -136,7 +136,7 @@ async fn a_watch_that_the_server_has_forgotten_is_begun_anew() {
     assert!(both.unwrap().0.contains(&About::Machines), "nobody was told that anything may have happened");
 }
 
-/// Of a service, because nobody else changes one.
+/// Uses a service, because no controller changes one.
 #[tokio::test]
 async fn an_apply_that_meets_another_change_looks_again() {
     let cluster = ClusterId::new(Uuid::from_u128(fresh()));

@@ -1,117 +1,117 @@
-//! What a request to Keystone, Heat, Cinder or Nova asks for.
+//! Parses requests to Keystone, Heat, Cinder and Nova.
 
 use serde_json::Value;
 
-use super::VolumeAsk;
+use super::VolumeRequest;
 use crate::backend::ask::{decoded, parameter};
 
-/// Where Keystone answers on the scripted endpoint.
+/// The path of Keystone on the scripted endpoint.
 const IDENTITY: &str = "identity";
-/// Where Heat does.
+/// The path of Heat on the scripted endpoint.
 const ORCHESTRATION: &str = "orchestration";
 
 /// A request of the cloud's APIs, as far as they are spoken here.
 #[derive(Clone, Debug, PartialEq)]
-pub enum HeatAsk {
+pub enum HeatRequest {
     /// `POST /identity/v3/auth/tokens`, with the host that was asked.
     Token {
-        /// Who asks.
+        /// The credentials.
         body: Value,
-        /// The authority of the request, for the catalog.
+        /// The request's host and port, for the catalog.
         host: String,
     },
     /// `GET …/stacks`.
     List {
-        /// Whose, and with which token.
-        who: Who,
+        /// The project and token.
+        who: Credentials,
         /// Only those with all of these.
         tags: Vec<String>,
         /// Only those of this name.
         name: Option<String>,
         /// Only those behind the one with this id.
         marker: Option<String>,
-        /// Only so many.
+        /// The page size.
         limit: Option<usize>,
     },
     /// `POST …/stacks`.
     Create {
-        /// Whose, and with which token.
-        who: Who,
-        /// What.
+        /// The project and token.
+        who: Credentials,
+        /// The request body.
         body: Value,
     },
     /// Anything at `…/stacks/{one word}`.
     Half {
-        /// Whose, and with which token.
-        who: Who,
+        /// The project and token.
+        who: Credentials,
         /// The word.
         which: String,
     },
     /// `GET …/stacks/{name}/{id}`.
     Show {
-        /// Whose, and with which token.
-        who: Who,
+        /// The project and token.
+        who: Credentials,
         /// The stack's name.
         name: String,
-        /// Its id.
+        /// The stack's id.
         id: String,
     },
     /// `GET …/stacks/{name}/{id}/resources`.
     Resources {
-        /// Whose, and with which token.
-        who: Who,
+        /// The project and token.
+        who: Credentials,
         /// The stack's name.
         name: String,
-        /// Its id.
+        /// The stack's id.
         id: String,
     },
     /// `PATCH` or `PUT …/stacks/{name}/{id}`.
     Update {
-        /// Whose, and with which token.
-        who: Who,
+        /// The project and token.
+        who: Credentials,
         /// The stack's name.
         name: String,
-        /// Its id.
+        /// The stack's id.
         id: String,
-        /// What.
+        /// The request body.
         body: Value,
     },
     /// `DELETE …/stacks/{name}/{id}`.
     Delete {
-        /// Whose, and with which token.
-        who: Who,
+        /// The project and token.
+        who: Credentials,
         /// The stack's name.
         name: String,
-        /// Its id.
+        /// The stack's id.
         id: String,
     },
     /// Something about volumes.
     Volume {
-        /// Whose, and with which token.
-        who: Who,
-        /// What.
-        ask: VolumeAsk,
+        /// The project and token.
+        who: Credentials,
+        /// The parsed request.
+        ask: VolumeRequest,
     },
 }
 
-/// Who asks.
+/// The project and token of a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Who {
+pub struct Credentials {
     /// The project in the path.
     pub project: String,
     /// `X-Auth-Token`.
     pub token: String,
 }
 
-impl HeatAsk {
+impl HeatRequest {
     /// Reads a request; `None`: it is for none of them.
     #[must_use]
     pub fn read((method, path, query): (&str, &str, &str), (host, token): (&str, &str), body: &[u8]) -> Option<Self> {
         let parts: Vec<String> = path.split('/').filter(|part| !part.is_empty()).map(decoded).collect();
         let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
         let json = || serde_json::from_slice(body).unwrap_or(Value::Null);
-        if let Some((project, ask)) = VolumeAsk::read((method, parts.as_slice(), query), json) {
-            return Some(Self::Volume { who: Who { project, token: token.to_owned() }, ask });
+        if let Some((project, ask)) = VolumeRequest::read((method, parts.as_slice(), query), json) {
+            return Some(Self::Volume { who: Credentials { project, token: token.to_owned() }, ask });
         }
         let (project, rest) = match parts.as_slice() {
             [first, "v3", "auth", "tokens"] if *first == IDENTITY && method == "POST" => {
@@ -120,7 +120,7 @@ impl HeatAsk {
             [first, "v1", project, "stacks", rest @ ..] if *first == ORCHESTRATION => (*project, rest),
             _ => return None,
         };
-        let who = Who { project: project.to_owned(), token: token.to_owned() };
+        let who = Credentials { project: project.to_owned(), token: token.to_owned() };
         let owned = |word: &str| word.to_owned();
         Some(match (method, rest) {
             ("GET", []) => {
@@ -139,7 +139,7 @@ impl HeatAsk {
         })
     }
 
-    /// One word for the journal.
+    /// Returns the verb recorded in the journal.
     #[must_use]
     pub fn verb(&self) -> &'static str {
         match self {
@@ -155,7 +155,7 @@ impl HeatAsk {
         }
     }
 
-    /// Whether it is of a kind that changes things.
+    /// Returns whether the request is mutating.
     #[must_use]
     pub fn changes(&self) -> bool {
         match self {
@@ -164,7 +164,7 @@ impl HeatAsk {
         }
     }
 
-    /// The name or id it is about, as the request says.
+    /// Returns the name or id that the request refers to.
     #[must_use]
     pub fn key(&self) -> &str {
         match self {
@@ -177,7 +177,7 @@ impl HeatAsk {
         }
     }
 
-    fn who(&self) -> Option<&Who> {
+    fn who(&self) -> Option<&Credentials> {
         match self {
             Self::Token { .. } => None,
             Self::List { who, .. }
@@ -191,13 +191,13 @@ impl HeatAsk {
         }
     }
 
-    /// The token it came with.
+    /// Returns the request's token.
     #[must_use]
     pub fn token(&self) -> &str {
         self.who().map_or("", |who| &who.token)
     }
 
-    /// The project in its path.
+    /// Returns the project in the request's path.
     #[must_use]
     pub fn project(&self) -> &str {
         self.who().map_or("", |who| &who.project)

@@ -1,4 +1,4 @@
-//! Who may ask: the one user of the scripted cloud, by password or by application credential.
+//! Authenticates the scripted cloud's single user, by password or application credential.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +23,7 @@ const SECOND: u64 = 1_000_000_000;
 /// Tokens that were given out.
 #[derive(Clone, Debug)]
 pub struct Identity {
-    /// How long a token is good, seconds.
+    /// The lifetime of a token, in seconds.
     pub lifetime_s: u64,
     /// Until when each is, nanoseconds on the run's clock.
     tokens: BTreeMap<String, u64>,
@@ -37,12 +37,12 @@ impl Default for Identity {
 }
 
 impl Identity {
-    /// No token that was given out is good any more.
+    /// Revokes all issued tokens.
     pub fn revoke(&mut self) {
         self.tokens.clear();
     }
 
-    /// How many were given out.
+    /// Returns the number of issued tokens.
     #[must_use]
     pub fn issued(&self) -> u64 {
         self.issued
@@ -82,7 +82,7 @@ impl Identity {
 
 fn endpoint(kind: &str, url: &str) -> Value {
     let one = |interface: &str, region: &str, url: &str| json!({"id": interface, "interface": interface, "region": region, "region_id": region, "url": url});
-    // The first is a trap for whoever takes just any.
+    // The first entry catches clients that take any endpoint.
     json!({"type": kind, "id": kind, "name": kind, "endpoints": [
         one("admin", "RegionOne", "http://127.0.0.1:1/nobody"),
         one("public", "RegionTwo", "http://127.0.0.1:1/elsewhere"),
@@ -90,7 +90,7 @@ fn endpoint(kind: &str, url: &str) -> Value {
     ]})
 }
 
-/// Whether the words are those of the one user.
+/// Returns whether the credentials are those of the single user.
 fn known(body: &Value) -> bool {
     let at = |pointer: &str| body.pointer(pointer).and_then(Value::as_str);
     match at("/auth/identity/methods/0") {
@@ -102,7 +102,7 @@ fn known(body: &Value) -> bool {
                 && at("/auth/scope/project/domain/name") == Some("Default")
         }
         Some("application_credential") => {
-            // A scope beside it is refused by the real one.
+            // Real Keystone rejects a scope here.
             body.pointer("/auth/scope").is_none()
                 && at("/auth/identity/application_credential/id") == Some("conductor-credential")
                 && at("/auth/identity/application_credential/secret") == Some(SECRET)

@@ -1,17 +1,16 @@
-//! A scripted Heat with as much of a Keystone before it as a client needs: the backend's second shape.
+//! A scripted Heat, with as much of Keystone as a client needs.
 //!
-//! Unlike a Docker endpoint it is asynchronous: a request begins an action on a stack, which goes on by itself and ends, well or not, when its
-//! time has come. What a client of the real one stumbles over is here, too: a name is unique in its project, also while its stack is being
-//! deleted; a stack on which something is done takes no other change (409); a path with half of name and id is answered by a redirect; a
-//! deleted stack is still shown by its id.
+//! Unlike Docker, Heat is asynchronous: a request starts an action on a stack, which succeeds or fails later. The pitfalls of the real
+//! service are reproduced: a name is unique in its project, even while its stack is being deleted; a stack with an action in progress
+//! rejects other changes (409); a path with only the name or only the id is redirected; a deleted stack can still be read by id.
 //!
-//! A stack is not made from its template. What is understood of that is which parameters it knows; the stack then is what the product's
-//! template of a swarm cluster would have made: a group of machines for each number of such that is a parameter. Their own numbers are never used
-//! again, machines can be removed by id, and their images can be given one by one. That vocabulary is written down here a second time.
+//! Templates are not evaluated; only their parameter names are read. A stack looks like the result of the product's swarm template: one
+//! group of machines for each count parameter. Machine indexes are never reused, machines can be removed by id, and images can be set per
+//! machine. The parameter names are deliberately duplicated here.
 //!
-//! Beside the stacks there are volumes, which their machines may have ([`volumes`]).
+//! Cinder volumes, which can be attached to the machines, are in [`volumes`].
 //!
-//! Deliberately absent: events, nested stacks as stacks, snapshots, signals, rollback, and every other service of a cloud.
+//! Not implemented: events, nested stacks as stacks, snapshots, signals, rollback, and all other cloud services.
 
 mod ask;
 mod identity;
@@ -24,10 +23,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-pub use ask::HeatAsk;
+pub use ask::HeatRequest;
 pub use identity::{Identity, PASSWORD, PROJECT, SECRET};
 pub use stack::{Server, Stack};
-pub use volumes::{VolumeAsk, Volumes};
+pub use volumes::{VolumeRequest, Volumes};
 
 use super::{
     Outcome,
@@ -35,26 +34,26 @@ use super::{
 };
 use stack::Action;
 
-/// The most stacks that a list shows at a time, whatever it is asked for.
+/// The maximum number of stacks per page, regardless of the requested limit.
 const PAGE: usize = 20;
 
-/// How long an action takes from now on, and whether the next one fails.
+/// The duration of new actions, and whether the next one fails.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Pace {
     /// Now, nanoseconds on the run's clock.
     pub now: u64,
-    /// How long an action that is begun now takes, nanoseconds.
+    /// The duration of an action started now, in nanoseconds.
     pub takes: u64,
     /// Whether it fails in the end.
     pub fails: bool,
 }
 
-/// All stacks, the deleted ones included.
+/// The state of the scripted Heat: all stacks, including deleted ones.
 #[derive(Clone, Debug, Default)]
 pub struct Heat {
-    /// Who may ask.
+    /// The Keystone state.
     pub identity: Identity,
-    /// What machines may have beside what came with them.
+    /// The Cinder volumes.
     pub volumes: Volumes,
     stacks: BTreeMap<String, Stack>,
     next: u64,
@@ -62,7 +61,7 @@ pub struct Heat {
 }
 
 impl Heat {
-    /// Lets time pass; the clusters whose stacks went meanwhile.
+    /// Advances time and returns the clusters whose stacks were deleted.
     pub fn pass(&mut self, pace: Pace) -> Vec<String> {
         self.pace = pace;
         let mut gone = Vec::new();
@@ -77,14 +76,14 @@ impl Heat {
         gone
     }
 
-    /// The ids of all machines.
+    /// Returns the ids of all machines.
     fn servers(&self) -> BTreeSet<String> {
         self.stacks.values().flat_map(|stack| stack.masters().chain(stack.minions())).map(|server| server.id.clone()).collect()
     }
 
-    /// Carries out a request; `docker`: where the engine of every stack answers.
-    pub fn carry_out(&mut self, ask: &HeatAsk, docker: &str) -> (Answer, Effect) {
-        if let HeatAsk::Token { body, host } = ask {
+    /// Executes a request. `docker` is the engine address that every stack reports.
+    pub fn execute(&mut self, ask: &HeatRequest, docker: &str) -> (Answer, Effect) {
+        if let HeatRequest::Token { body, host } = ask {
             return self.identity.issue(body, host, self.pace.now);
         }
         if !self.identity.knows(ask.token(), self.pace.now) {
@@ -94,23 +93,23 @@ impl Heat {
             return refusal(403, "Forbidden", "You are not authorized to access this project.");
         }
         match ask {
-            HeatAsk::Token { .. } => refusal(500, "Internal", "unreachable"),
-            HeatAsk::List { tags, name, marker, limit, .. } => self.list(tags, name.as_deref(), (marker.as_deref(), *limit)),
-            HeatAsk::Create { body, .. } => self.create(body),
-            HeatAsk::Half { which, .. } => self.half(which),
-            HeatAsk::Show { name, id, .. } => match self.find(name, id) {
+            HeatRequest::Token { .. } => refusal(500, "Internal", "unreachable"),
+            HeatRequest::List { tags, name, marker, limit, .. } => self.list(tags, name.as_deref(), (marker.as_deref(), *limit)),
+            HeatRequest::Create { body, .. } => self.create(body),
+            HeatRequest::Half { which, .. } => self.half(which),
+            HeatRequest::Show { name, id, .. } => match self.find(name, id) {
                 Some(stack) => looked(json!({"stack": stack.shown(docker)})),
                 None => missing(name),
             },
-            HeatAsk::Resources { name, id, .. } => match self.find(name, id) {
+            HeatRequest::Resources { name, id, .. } => match self.find(name, id) {
                 Some(stack) => looked(json!({"resources": stack.resources()})),
                 None => missing(name),
             },
-            HeatAsk::Update { name, id, body, .. } => self.update(name, id, body),
-            HeatAsk::Delete { name, id, .. } => self.delete(name, id),
-            HeatAsk::Volume { ask, .. } => {
+            HeatRequest::Update { name, id, body, .. } => self.update(name, id, body),
+            HeatRequest::Delete { name, id, .. } => self.delete(name, id),
+            HeatRequest::Volume { ask, .. } => {
                 let servers = self.servers();
-                self.volumes.carry_out(ask, self.pace, &servers)
+                self.volumes.execute(ask, self.pace, &servers)
             }
         }
     }
@@ -125,20 +124,20 @@ impl Heat {
         stacks
     }
 
-    /// Stacks that were ever made for a cluster.
+    /// Returns the number of stacks ever created for a cluster.
     #[must_use]
     pub fn ever(&self, cluster: &str) -> usize {
         self.stacks.values().filter(|stack| stack.cluster() == cluster).count()
     }
 
-    /// A machine fails, as a check of its stack would find it.
+    /// Marks a machine as failed, as a stack check would.
     pub fn fail(&mut self, server: &str) {
         for stack in self.stacks.values_mut() {
             stack.fail(server);
         }
     }
 
-    /// All stacks lose their tags and get these.
+    /// Replaces the tags of all stacks.
     pub fn retag(&mut self, tags: &str) {
         for stack in self.stacks.values_mut() {
             stack.tags = tags.split(',').map(str::to_owned).collect();
@@ -161,7 +160,7 @@ impl Heat {
 
     fn create(&mut self, body: &Value) -> (Answer, Effect) {
         let name = text(body, "stack_name");
-        if let Err(words) = stack::sound(&name, body) {
+        if let Err(words) = stack::validate(&name, body) {
             return refusal(400, "StackValidationFailed", &words);
         }
         if self.stacks.values().any(|stack| stack.name == name && !stack.gone()) {
@@ -175,7 +174,7 @@ impl Heat {
         done(201, json!({"stack": {"id": id, "links": []}}), Outcome::Made, name)
     }
 
-    /// A path with only the name or only the id.
+    /// Handles a path with only the name or only the id.
     fn half(&self, which: &str) -> (Answer, Effect) {
         match self.stacks.values().find(|stack| stack.id == which || (stack.name == which && !stack.gone())) {
             Some(_) => refusal(302, "Found", "the full path has both name and id"),
@@ -214,7 +213,7 @@ fn missing(which: &str) -> (Answer, Effect) {
     refusal(404, "EntityNotFound", &format!("The Stack ({which}) could not be found."))
 }
 
-/// Heat's "no".
+/// Builds an error response in Heat's format.
 fn refusal(status: u16, kind: &str, message: &str) -> (Answer, Effect) {
     let body =
         json!({"code": status, "title": kind, "explanation": message, "error": {"type": kind, "message": message, "traceback": null}});

@@ -1,4 +1,4 @@
-//! One stack: groups of machines, an action that goes on, and what is to be when it ends.
+//! One stack: its machine groups, the action in progress, and the state that the action will produce.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 
 use super::{Pace, text};
 
-/// What is done to a stack.
+/// An action on a stack.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Action {
     Create,
@@ -24,7 +24,7 @@ impl Action {
     }
 }
 
-/// How far it is.
+/// The progress of an action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     Progress,
@@ -35,11 +35,11 @@ enum State {
 /// A machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Server {
-    /// Its id, never used again.
+    /// The server id, which is never reused.
     pub id: String,
-    /// Its address.
+    /// The server's IP address.
     pub address: String,
-    /// Its image.
+    /// The server's image.
     pub image: String,
     /// Whether a check found it broken.
     pub failed: bool,
@@ -52,13 +52,13 @@ struct Group {
     next: u64,
 }
 
-/// With what the names of all that belongs to a group begin and end: `minion` and nothing, `minion` and `_17`.
+/// The prefix and suffix of a group's parameter and resource names: `minion` and nothing, or `minion` and `_17`.
 type Name = (&'static str, String);
 
 /// A parameter of a template.
 #[derive(Clone, Debug, Default)]
 struct Parameter {
-    /// What it is where nothing is given.
+    /// The default value.
     default: Option<String>,
     hidden: bool,
 }
@@ -66,28 +66,28 @@ struct Parameter {
 /// A stack.
 #[derive(Clone, Debug)]
 pub struct Stack {
-    /// Its id.
+    /// The stack's id.
     pub id: String,
-    /// Its name.
+    /// The stack's name.
     pub name: String,
-    /// Its tags.
+    /// The stack's tags.
     pub tags: Vec<String>,
-    /// Its parameters as they were given.
+    /// The parameters as submitted.
     pub parameters: Map<String, Value>,
     /// The most machines that were out of service at a time because of an update.
     pub most_out: usize,
     pub(super) action: Action,
     state: State,
     reason: String,
-    /// When the action ends, and whether well.
+    /// The time at which the current action ends.
     due: u64,
     fails: bool,
     known: BTreeMap<String, Parameter>,
     groups: BTreeMap<Name, Group>,
 }
 
-/// Whether a new stack can be made from this.
-pub(super) fn sound(name: &str, body: &Value) -> Result<(), String> {
+/// Fails if the request cannot create a stack.
+pub(super) fn validate(name: &str, body: &Value) -> Result<(), String> {
     let first = name.bytes().next().is_some_and(|byte| byte.is_ascii_alphabetic());
     if !first || name.len() > 255 || !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_.-".contains(&byte)) {
         return Err(format!("Invalid stack name {name} must contain only alphanumeric or \"_-.\" characters, must start with alpha"));
@@ -107,13 +107,13 @@ pub(super) fn sound(name: &str, body: &Value) -> Result<(), String> {
     complete(&known, &given)
 }
 
-/// Whether nothing is missing that has no default.
+/// Fails if a parameter without a default is missing.
 fn complete(known: &BTreeMap<String, Parameter>, given: &Map<String, Value>) -> Result<(), String> {
     let missing = known.iter().find(|(name, parameter)| parameter.default.is_none() && !given.contains_key(*name));
     missing.map_or(Ok(()), |(name, _)| Err(format!("The Parameter ({name}) was not provided.")))
 }
 
-/// The parameters of a template: by their indentation, which is all that is understood of it.
+/// Extracts a template's parameters by indentation. Nothing else of the template is parsed.
 fn parameters(template: &str) -> BTreeMap<String, Parameter> {
     let mut known: BTreeMap<String, Parameter> = BTreeMap::new();
     let mut inside = false;
@@ -158,18 +158,18 @@ impl Stack {
         }
     }
 
-    /// The cluster that its tags name.
+    /// Returns the cluster named in the stack's tags.
     #[must_use]
     pub fn cluster(&self) -> &str {
         self.tags.iter().find_map(|tag| tag.strip_prefix("jeroboam.cluster=")).unwrap_or_default()
     }
 
-    /// Its machines that are no masters.
+    /// Returns the worker machines.
     pub fn minions(&self) -> impl Iterator<Item = &Server> {
         self.servers(|noun| noun != "master")
     }
 
-    /// Its masters.
+    /// Returns the master machines.
     pub fn masters(&self) -> impl Iterator<Item = &Server> {
         self.servers(|noun| noun == "master")
     }
@@ -178,7 +178,7 @@ impl Stack {
         self.groups.iter().filter(move |((noun, _), _)| of(noun)).flat_map(|(_, group)| group.servers.values())
     }
 
-    /// The groups that its template has.
+    /// Returns the machine groups of the template.
     fn names(&self) -> Vec<Name> {
         let name = |parameter: &String| {
             let group = parameter.strip_prefix("number_of_")?;
@@ -187,13 +187,13 @@ impl Stack {
         self.known.keys().filter_map(name).collect()
     }
 
-    /// How many machines were ever made for it.
+    /// Returns the number of machines ever created for the stack.
     #[must_use]
     pub fn made(&self) -> u64 {
         self.groups.values().map(|group| group.next).sum()
     }
 
-    /// Its status, such as `CREATE_COMPLETE`.
+    /// Returns the status, such as `CREATE_COMPLETE`.
     #[must_use]
     pub fn status(&self) -> String {
         let state = match self.state {
@@ -222,8 +222,8 @@ impl Stack {
         }
     }
 
-    /// Takes a new template, new parameters and tags; what is not said stays as it was, servers that were to be removed included. A parameter that
-    /// the template does not have is passed over, as the real one does it with changes.
+    /// Applies a new template, parameters and tags. Omitted values are kept, including the servers to remove. Like a real update, it
+    /// ignores parameters that the template lacks.
     pub(super) fn take(&mut self, body: &Value) -> Result<(), String> {
         let template = text(body, "template");
         let known = if template.is_empty() { self.known.clone() } else { parameters(&template) };
@@ -238,7 +238,7 @@ impl Stack {
         Ok(())
     }
 
-    /// Ends what is due; whether the stack went by that.
+    /// Finishes the action if it is due, and returns whether that deleted the stack.
     pub(super) fn settle(&mut self, now: u64, next: &mut u64) -> bool {
         if !self.working() || self.due > now {
             return false;
@@ -260,8 +260,8 @@ impl Stack {
         for name in self.names() {
             groups.entry(name).or_default();
         }
-        // Of a group that the template does not have any more nothing is wanted.
-        groups.iter_mut().for_each(|(name, group)| group.lead(self, name, next));
+        // A group that the template no longer has is scaled to zero.
+        groups.iter_mut().for_each(|(name, group)| group.reconcile_group(self, name, next));
         self.groups = groups;
         false
     }
@@ -282,7 +282,7 @@ impl Stack {
         self.parameters.get(name).and_then(Value::as_str).unwrap_or_default().to_owned()
     }
 
-    /// A parameter that is JSON, given as itself or as text.
+    /// Returns a JSON parameter, submitted either as JSON or as a string.
     fn json(&self, name: &str) -> Value {
         match self.parameters.get(name) {
             Some(Value::String(text)) => serde_json::from_str(text).unwrap_or(Value::Null),
@@ -300,19 +300,19 @@ impl Stack {
         }
     }
 
-    /// The image that a machine of a group is to have.
+    /// Returns the desired image of a machine in a group.
     fn image(&self, (noun, end): &Name, number: u64) -> String {
         let own = self.json(&format!("{noun}_images{end}"));
         let own = own.get(number.to_string()).and_then(Value::as_str).map(str::to_owned);
         own.unwrap_or_else(|| self.word(&format!("{noun}_image{end}")))
     }
 
-    /// How many machines a group is to have.
+    /// Returns the desired size of a group.
     fn wanted(&self, (noun, end): &Name) -> usize {
         self.number(&format!("number_of_{noun}s{end}"))
     }
 
-    /// As a list shows it.
+    /// Renders the stack as a list row.
     pub(super) fn row(&self) -> Value {
         json!({
             "id": self.id, "stack_name": self.name, "stack_status": self.status(), "stack_status_reason": self.reason, "tags": self.tags,
@@ -320,7 +320,7 @@ impl Stack {
         })
     }
 
-    /// As it is shown by itself: every parameter of the template as a text, also what nobody gave.
+    /// Renders the stack's details, with every template parameter as a string, including defaults.
     pub(super) fn shown(&self, docker: &str) -> Value {
         let mut shown = self.row();
         let text = |value: &Value| match value {
@@ -348,7 +348,7 @@ impl Stack {
         shown
     }
 
-    /// Its machines as resources.
+    /// Renders the machines as stack resources.
     pub(super) fn resources(&self) -> Value {
         let row = |(number, server): (&u64, &Server)| {
             let status = if server.failed { "CHECK_FAILED" } else { "CREATE_COMPLETE" };
@@ -362,8 +362,8 @@ impl Stack {
 }
 
 impl Group {
-    /// Leads the machines to what the parameters say.
-    fn lead(&mut self, stack: &Stack, name: &Name, next: &mut u64) {
+    /// Reconciles a group's machines with the parameters.
+    fn reconcile_group(&mut self, stack: &Stack, name: &Name, next: &mut u64) {
         let removed = stack.removed();
         self.servers.retain(|_, server| !removed.contains(&server.id));
         let wanted = stack.wanted(name);
@@ -384,7 +384,7 @@ impl Group {
         }
     }
 
-    /// How many machines the update that begins takes out of service.
+    /// Returns how many machines the starting update takes out of service.
     fn out(&self, stack: &Stack, name: &Name) -> usize {
         let removed = stack.removed();
         let goes = |(number, server): &(&u64, &Server)| removed.contains(&server.id) || server.image != stack.image(name, **number);

@@ -1,4 +1,4 @@
-//! The traps of the real one.
+//! Tests that the scripted Heat reproduces the pitfalls of the real one.
 
 use serde_json::{Value, json};
 
@@ -17,7 +17,7 @@ impl Cloud {
         let mut cloud = Self { heat: Heat::default(), now: 0, token: String::new() };
         let body = json!({"auth": {"identity": {"methods": ["application_credential"],
             "application_credential": {"id": "conductor-credential", "secret": SECRET}}}});
-        let (answer, _) = cloud.heat.carry_out(&HeatAsk::Token { body, host: "h".to_owned() }, "");
+        let (answer, _) = cloud.heat.execute(&HeatRequest::Token { body, host: "h".to_owned() }, "");
         cloud.token = answer.token.unwrap();
         cloud
     }
@@ -30,8 +30,8 @@ impl Cloud {
         self.now += 1;
         self.heat.pass(Pace { now: self.now, takes: 10, fails: false });
         let (path, query) = path.split_once('?').unwrap_or((path, ""));
-        let ask = HeatAsk::read((method, path, query), ("h", &self.token), body.to_string().as_bytes()).unwrap();
-        let (answer, _) = self.heat.carry_out(&ask, "tcp://docker");
+        let ask = HeatRequest::read((method, path, query), ("h", &self.token), body.to_string().as_bytes()).unwrap();
+        let (answer, _) = self.heat.execute(&ask, "tcp://docker");
         (answer.status, answer.body)
     }
 
@@ -157,5 +157,5 @@ fn who_is_not_known_is_not_served() {
     cloud.heat.identity.revoke();
     assert_eq!(cloud.ask("GET", "", &Value::Null).0, 401);
     let wrong = json!({"auth": {"identity": {"methods": ["password"]}}});
-    assert_eq!(cloud.heat.carry_out(&HeatAsk::Token { body: wrong, host: String::new() }, "").0.status, 401);
+    assert_eq!(cloud.heat.execute(&HeatRequest::Token { body: wrong, host: String::new() }, "").0.status, 401);
 }

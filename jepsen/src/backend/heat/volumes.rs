@@ -1,7 +1,7 @@
-//! The cloud's volumes: as Cinder shows them, and as Nova attaches them to machines of stacks.
+//! Scripted Cinder volumes, and Nova's attachments of them to stack machines.
 //!
-//! As with stacks a request begins something that goes on by itself. What a client of the real ones stumbles over is here, too: names are not unique, only
-//! what is free can be attached or removed, and an unknown type or a quota that is used up is said at once.
+//! Like stack actions, volume actions are asynchronous. As in the real services, names are not unique, only an available volume can be
+//! attached or deleted, and an unknown type or an exhausted quota is reported immediately.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,12 +18,12 @@ use crate::backend::{
 const QUOTA: u64 = 1000;
 /// The one type.
 const TYPE: &str = "fast";
-/// What people are told of one that could not be made.
+/// The user message for a volume whose creation failed.
 const TROUBLE: &str = "schedule allocate volume:Could not find any available weighted backend.";
 
 /// A request for volumes.
 #[derive(Clone, Debug, PartialEq)]
-pub enum VolumeAsk {
+pub enum VolumeRequest {
     /// `GET …/volumes/detail`, of those with all of these metadata.
     List(Map<String, Value>),
     /// `POST …/volumes`.
@@ -40,7 +40,7 @@ pub enum VolumeAsk {
     Detach(String, String),
 }
 
-impl VolumeAsk {
+impl VolumeRequest {
     /// Reads a request, and the project that it is for.
     pub(super) fn read((method, parts, query): (&str, &[&str], &str), body: impl Fn() -> Value) -> Option<(String, Self)> {
         let owned = |word: &str| word.to_owned();
@@ -67,7 +67,7 @@ impl VolumeAsk {
         Some((owned(project), ask))
     }
 
-    /// One word for the journal.
+    /// Returns the verb recorded in the journal.
     #[must_use]
     pub fn verb(&self) -> &'static str {
         match self {
@@ -81,13 +81,13 @@ impl VolumeAsk {
         }
     }
 
-    /// Whether it is of a kind that changes things.
+    /// Returns whether the request is mutating.
     #[must_use]
     pub fn changes(&self) -> bool {
         !matches!(self, Self::List(_) | Self::Show(_) | Self::Messages(_))
     }
 
-    /// The volume that it is about, as the request says.
+    /// Returns the volume that the request refers to.
     #[must_use]
     pub fn key(&self) -> &str {
         match self {
@@ -101,21 +101,21 @@ impl VolumeAsk {
 /// A volume.
 #[derive(Clone, Debug)]
 pub struct Volume {
-    /// Its name.
+    /// The volume's name.
     pub name: String,
-    /// Cinder's word for where it stands.
+    /// The Cinder status.
     pub status: &'static str,
     /// The machine that has it, gets it or gives it back.
     pub server: Option<String>,
     project: String,
     size: u64,
     metadata: Map<String, Value>,
-    /// When what is done to it ends, and whether well.
+    /// The time at which the current action ends.
     due: u64,
     fails: bool,
 }
 
-/// All volumes, by their ids.
+/// All volumes, by id.
 #[derive(Clone, Debug, Default)]
 pub struct Volumes {
     all: BTreeMap<String, Volume>,
@@ -123,13 +123,13 @@ pub struct Volumes {
 }
 
 impl Volumes {
-    /// Those that are there.
+    /// Returns the existing volumes.
     #[must_use]
     pub fn all(&self) -> &BTreeMap<String, Volume> {
         &self.all
     }
 
-    /// Somebody makes one in a project; its id.
+    /// Creates a foreign volume in a project and returns its id.
     pub fn plant(&mut self, project: &str) -> String {
         let (name, project) = ("planted".to_owned(), project.to_owned());
         self.add(Volume { name, status: "available", server: None, project, size: 1, metadata: Map::new(), due: 0, fails: false })
@@ -142,7 +142,7 @@ impl Volumes {
         id
     }
 
-    /// Ends what is due. Machines that are gone have let go of theirs.
+    /// Finishes the actions that are due, and detaches the volumes of deleted machines.
     pub(super) fn settle(&mut self, now: u64, servers: &BTreeSet<String>) {
         self.all.retain(|_, volume| volume.status != "deleting" || volume.due > now);
         for volume in self.all.values_mut() {
@@ -160,32 +160,34 @@ impl Volumes {
         }
     }
 
-    pub(super) fn carry_out(&mut self, ask: &VolumeAsk, pace: Pace, servers: &BTreeSet<String>) -> (Answer, Effect) {
+    pub(super) fn execute(&mut self, ask: &VolumeRequest, pace: Pace, servers: &BTreeSet<String>) -> (Answer, Effect) {
         let due = pace.now.saturating_add(pace.takes);
         match ask {
-            VolumeAsk::List(metadata) => {
+            VolumeRequest::List(metadata) => {
                 let fits = |volume: &Volume| metadata.iter().all(|(key, value)| volume.metadata.get(key) == Some(value));
                 let fitting = self.all.iter().filter(|(_, volume)| volume.project == PROJECT && fits(volume));
                 looked(json!({"volumes": fitting.map(|(id, volume)| volume.shown(id)).collect::<Vec<_>>()}))
             }
-            VolumeAsk::Create(body) => self.create(body, (due, pace.fails)),
-            VolumeAsk::Messages(id) => {
+            VolumeRequest::Create(body) => self.create(body, (due, pace.fails)),
+            VolumeRequest::Messages(id) => {
                 let troubled = self.all.get(id).is_some_and(|volume| volume.status == "error");
                 let message = troubled.then(|| json!({"resource_uuid": id, "user_message": TROUBLE}));
                 looked(json!({"messages": message.into_iter().collect::<Vec<_>>()}))
             }
-            VolumeAsk::Show(id) => match self.all.get(id) {
+            VolumeRequest::Show(id) => match self.all.get(id) {
                 Some(volume) => looked(json!({"volume": volume.shown(id)})),
                 None => missing(id),
             },
-            VolumeAsk::Delete(id) if self.all.get(id).is_some_and(|volume| volume.status == "error") => {
+            VolumeRequest::Delete(id) if self.all.get(id).is_some_and(|volume| volume.status == "error") => {
                 self.lead(id, ("error", "deleting"), None, due)
             }
-            VolumeAsk::Delete(id) => self.lead(id, ("available", "deleting"), None, due),
-            VolumeAsk::Attach(server, _) | VolumeAsk::Detach(server, _) if !servers.contains(server) => missing(server),
-            VolumeAsk::Attach(server, id) => self.lead(id, ("available", "attaching"), Some(server), due),
-            VolumeAsk::Detach(server, id) if self.all.get(id).is_none_or(|volume| volume.server.as_ref() != Some(server)) => missing(id),
-            VolumeAsk::Detach(server, id) => self.lead(id, ("in-use", "detaching"), Some(server), due),
+            VolumeRequest::Delete(id) => self.lead(id, ("available", "deleting"), None, due),
+            VolumeRequest::Attach(server, _) | VolumeRequest::Detach(server, _) if !servers.contains(server) => missing(server),
+            VolumeRequest::Attach(server, id) => self.lead(id, ("available", "attaching"), Some(server), due),
+            VolumeRequest::Detach(server, id) if self.all.get(id).is_none_or(|volume| volume.server.as_ref() != Some(server)) => {
+                missing(id)
+            }
+            VolumeRequest::Detach(server, id) => self.lead(id, ("in-use", "detaching"), Some(server), due),
         }
     }
 
@@ -238,7 +240,7 @@ fn missing(which: &str) -> (Answer, Effect) {
     refusal("itemNotFound", 404, &format!("{which} could not be found."))
 }
 
-/// Their "no", which has the kind of it as its key.
+/// Builds an error response in the format of Cinder and Nova, keyed by its kind.
 fn refusal(kind: &str, status: u16, message: &str) -> (Answer, Effect) {
     let body = json!({ kind: {"code": status, "message": message} });
     (Answer::plain(status, body), Effect { outcome: Outcome::Nothing, name: None })

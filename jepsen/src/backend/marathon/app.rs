@@ -1,10 +1,10 @@
-//! One app: its definition, what runs of it, and what it broke of.
+//! One Marathon app: its definition, its tasks and its last failure.
 
 use serde_json::{Map, Value, json};
 
 use crate::backend::program::{Program, SHORT};
 
-/// An app that waits longer than this before it starts anew what has ended rests for good here. Seconds.
+/// An app whose restart backoff exceeds this many seconds is never restarted.
 const PATIENCE_S: u64 = 60;
 
 /// Something that runs.
@@ -12,13 +12,13 @@ const PATIENCE_S: u64 = 60;
 struct Task {
     id: u64,
     version: String,
-    /// When it ends by itself, and with which status.
+    /// The time and status of the task's own exit.
     ends: Option<(u64, u64)>,
     /// The machine it is on.
     agent: String,
 }
 
-/// See the module.
+/// A Marathon app.
 #[derive(Clone, Debug)]
 pub struct App {
     /// The definition, as it was given and changed.
@@ -38,19 +38,19 @@ impl App {
         Self { definition, version, config, tasks: Vec::new(), failure: None, rests: None }
     }
 
-    /// A text of its labels.
+    /// Returns the value of a label.
     #[must_use]
     pub fn label(&self, key: &str) -> &str {
         self.definition.get("labels").and_then(|labels| labels.get(key)).and_then(Value::as_str).unwrap_or_default()
     }
 
-    /// How many are to run.
+    /// Returns the desired number of tasks.
     #[must_use]
     pub fn instances(&self) -> usize {
         self.definition.get("instances").and_then(Value::as_u64).and_then(|count| usize::try_from(count).ok()).unwrap_or(1)
     }
 
-    /// What runs of it, by its ids.
+    /// Returns the ids of the running tasks.
     pub(super) fn tasks(&self) -> Vec<String> {
         self.tasks.iter().map(|task| format!("task-{}", task.id)).collect()
     }
@@ -77,7 +77,7 @@ impl App {
         Program::of(self.image(), &args)
     }
 
-    /// Lets what ends by itself end.
+    /// Ends the tasks that are due to exit.
     pub(super) fn pass(&mut self, now: u64) {
         let (ended, running) = self.tasks.drain(..).partition::<Vec<_>, _>(|task| task.ends.is_some_and(|(end, _)| end <= now));
         self.tasks = running;
@@ -96,7 +96,7 @@ impl App {
         }));
     }
 
-    /// Replaces what is of an older definition, and comes to the wanted number on these machines; whether it got there.
+    /// Replaces outdated tasks and scales to the desired count on these agents. Returns whether that succeeded.
     pub(super) fn settle(&mut self, now: u64, agents: &[String], fails: bool, next: &mut u64) -> bool {
         let config = self.config.clone();
         self.tasks.retain(|task| task.version >= config);
@@ -125,13 +125,13 @@ impl App {
         true
     }
 
-    /// As it is shown.
+    /// Renders the app as Marathon does.
     pub(super) fn shown(&self, embed: &[String], deployments: &[&str]) -> Value {
         let mut shown = self.definition.clone();
         let mut put = |key: &str, value: Value| shown.insert(key.to_owned(), value);
         put("version", json!(self.version));
         put("versionInfo", json!({"lastScalingAt": self.version, "lastConfigChangeAt": self.config}));
-        // What is looked at is well.
+        // Health checks always pass.
         let looked_at = self.definition.get("healthChecks").and_then(Value::as_array).is_some_and(|checks| !checks.is_empty());
         let healthy = if looked_at { self.tasks.len() } else { 0 };
         let counts = [("tasksStaged", 0), ("tasksRunning", self.tasks.len()), ("tasksHealthy", healthy), ("tasksUnhealthy", 0)];

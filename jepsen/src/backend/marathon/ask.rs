@@ -1,4 +1,4 @@
-//! What a request to Marathon, or to a master of Mesos, asks for.
+//! Parses requests to Marathon and to the Mesos master.
 
 use serde_json::Value;
 
@@ -6,16 +6,16 @@ use crate::backend::ask::{decoded, parameter};
 
 /// A request of Marathon's API, or of a master's, as far as they are spoken here.
 #[derive(Clone, Debug, PartialEq)]
-pub struct MarathonAsk {
-    /// What.
-    pub what: What,
-    /// What came as `Authorization`.
+pub struct MarathonRequest {
+    /// The parsed request.
+    pub what: MarathonAction,
+    /// The `Authorization` header.
     pub authorization: String,
 }
 
-/// See [`MarathonAsk`].
+/// The action that a [`MarathonRequest`] requests.
 #[derive(Clone, Debug, PartialEq)]
-pub enum What {
+pub enum MarathonAction {
     /// `GET /v2/info`.
     Info,
     /// `GET /state` of a master.
@@ -24,62 +24,62 @@ pub enum What {
     Apps {
         /// Only those with this label, or with this value of it.
         label: Option<(String, Option<String>)>,
-        /// What is shown besides.
+        /// The related resources to embed.
         embed: Vec<String>,
     },
     /// `POST /v2/apps`.
     Create {
         /// The definition.
         body: Value,
-        /// Whether what locks the app is broken off.
+        /// Whether to cancel the deployments that lock the app.
         force: bool,
     },
     /// `GET /v2/apps/<id>`.
     App {
         /// The app.
         id: String,
-        /// What is shown besides.
+        /// The related resources to embed.
         embed: Vec<String>,
     },
     /// `PUT /v2/apps/<id>`.
     Change {
         /// The app.
         id: String,
-        /// What is to be different.
+        /// The changed fields.
         body: Value,
-        /// Whether it is the whole of the definition.
+        /// Whether the body replaces the whole definition.
         whole: bool,
-        /// Whether what locks the app is broken off.
+        /// Whether to cancel the deployments that lock the app.
         force: bool,
     },
     /// `DELETE /v2/apps/<id>`.
     Remove {
         /// The app.
         id: String,
-        /// Whether what locks the app is broken off.
+        /// Whether to cancel the deployments that lock the app.
         force: bool,
     },
     /// `GET /v2/deployments`.
     Deployments,
-    /// What has a path of Marathon's and is not spoken here.
+    /// A Marathon path that is not implemented.
     Unknown,
 }
 
-impl MarathonAsk {
+impl MarathonRequest {
     /// Reads a request; `None`: it is for neither of the two.
     #[must_use]
     pub fn read((method, path, query): (&str, &str, &str), authorization: &str, body: &[u8]) -> Option<Self> {
         let what = match (method, path) {
-            ("GET", "/state" | "/master/state") => What::State,
-            ("GET", "/v2/info") => What::Info,
-            ("GET", "/v2/deployments") => What::Deployments,
+            ("GET", "/state" | "/master/state") => MarathonAction::State,
+            ("GET", "/v2/info") => MarathonAction::Info,
+            ("GET", "/v2/deployments") => MarathonAction::Deployments,
             _ => Self::of_apps(method, path.strip_prefix("/v2/")?, query, body),
         };
         Some(Self { what, authorization: authorization.to_owned() })
     }
 
-    fn of_apps(method: &str, path: &str, query: &str, body: &[u8]) -> What {
-        let Some(id) = path.strip_prefix("apps").map(decoded) else { return What::Unknown };
+    fn of_apps(method: &str, path: &str, query: &str, body: &[u8]) -> MarathonAction {
+        let Some(id) = path.strip_prefix("apps").map(decoded) else { return MarathonAction::Unknown };
         let json = || serde_json::from_slice(body).unwrap_or(Value::Null);
         let force = parameter(query, "force").as_deref() == Some("true");
         let embed: Vec<String> =
@@ -90,44 +90,46 @@ impl MarathonAsk {
                     Some((key, value)) => (key.to_owned(), Some(value.to_owned())),
                     None => (label, None),
                 });
-                What::Apps { label, embed }
+                MarathonAction::Apps { label, embed }
             }
-            ("POST", "") => What::Create { body: json(), force },
-            ("GET", _) => What::App { id, embed },
-            ("PUT", _) => What::Change { id, body: json(), whole: parameter(query, "partialUpdate").as_deref() == Some("false"), force },
-            ("DELETE", _) => What::Remove { id, force },
-            _ => What::Unknown,
+            ("POST", "") => MarathonAction::Create { body: json(), force },
+            ("GET", _) => MarathonAction::App { id, embed },
+            ("PUT", _) => {
+                MarathonAction::Change { id, body: json(), whole: parameter(query, "partialUpdate").as_deref() == Some("false"), force }
+            }
+            ("DELETE", _) => MarathonAction::Remove { id, force },
+            _ => MarathonAction::Unknown,
         }
     }
 
-    /// One word for the journal.
+    /// Returns the verb recorded in the journal.
     #[must_use]
     pub fn verb(&self) -> &'static str {
         match self.what {
-            What::Info => "marathon.info",
-            What::State => "mesos.state",
-            What::Apps { .. } => "app.list",
-            What::Create { .. } => "app.create",
-            What::App { .. } => "app.show",
-            What::Change { .. } => "app.change",
-            What::Remove { .. } => "app.remove",
-            What::Deployments => "deployment.list",
-            What::Unknown => "unknown",
+            MarathonAction::Info => "marathon.info",
+            MarathonAction::State => "mesos.state",
+            MarathonAction::Apps { .. } => "app.list",
+            MarathonAction::Create { .. } => "app.create",
+            MarathonAction::App { .. } => "app.show",
+            MarathonAction::Change { .. } => "app.change",
+            MarathonAction::Remove { .. } => "app.remove",
+            MarathonAction::Deployments => "deployment.list",
+            MarathonAction::Unknown => "unknown",
         }
     }
 
-    /// Whether it is of a kind that changes things.
+    /// Returns whether the request is mutating.
     #[must_use]
     pub fn changes(&self) -> bool {
-        matches!(self.what, What::Create { .. } | What::Change { .. } | What::Remove { .. })
+        matches!(self.what, MarathonAction::Create { .. } | MarathonAction::Change { .. } | MarathonAction::Remove { .. })
     }
 
-    /// The id it is about, as the request says.
+    /// Returns the id that the request refers to.
     #[must_use]
     pub fn key(&self) -> &str {
         match &self.what {
-            What::App { id, .. } | What::Change { id, .. } | What::Remove { id, .. } => id,
-            What::Create { body, .. } => body.get("id").and_then(Value::as_str).unwrap_or_default(),
+            MarathonAction::App { id, .. } | MarathonAction::Change { id, .. } | MarathonAction::Remove { id, .. } => id,
+            MarathonAction::Create { body, .. } => body.get("id").and_then(Value::as_str).unwrap_or_default(),
             _ => "",
         }
     }

@@ -1,14 +1,18 @@
-//! A scripted Marathon with a master of Mesos behind it: the backend's third shape.
+//! A scripted Marathon with a Mesos master behind it.
 //!
-//! It speaks the documented part of Marathon's API that a client of apps needs, holds every definition against the published description
-//! (`schema`) and has its ways: a change begins a deployment, which locks the app until it has come to its end; another change meanwhile is
-//! refused with 409, whose body names the deployments, unless it says `force`, which breaks them off; a removed app is out of sight at once,
-//! while what ran of it goes with the deployment; a change of anything but the number replaces what runs; a deployment whose tasks
-//! do not come to run goes on for ever; what has failed last is remembered. Nothing can be compared before a change.
+//! Implements the documented part of the apps API and validates each definition against the published schema (`schema`). As in the real
+//! service:
 //!
-//! Nothing runs: what a program does is read from how it is called.
+//! * A change starts a deployment, which locks the app until it ends.
+//! * A concurrent change gets a 409 that names the deployments, unless it sets `force`, which cancels them.
+//! * A deleted app disappears immediately; its tasks end with the deployment.
+//! * Changing anything but the instance count replaces the tasks.
+//! * A deployment whose tasks never start does not end. The last task failure is kept.
+//! * There is no compare-and-swap.
 //!
-//! Deliberately absent: groups, pods, queues, events, health checks, volumes, and agents that offer less than is asked for.
+//! Nothing is executed: a program's behaviour is derived from its command line.
+//!
+//! Not implemented: groups, pods, queues, events, health checks, volumes, and agents with insufficient resources.
 
 mod app;
 mod ask;
@@ -21,7 +25,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Map, Value, json};
 
 pub use app::App;
-pub use ask::{MarathonAsk, What};
+pub use ask::{MarathonAction, MarathonRequest};
 
 use super::{
     Outcome,
@@ -34,19 +38,19 @@ struct Deployment {
     id: String,
     app: String,
     version: String,
-    /// When it does its work.
+    /// The time at which the deployment is applied.
     due: u64,
     fails: bool,
-    /// What cannot be reached goes on for ever.
+    /// The deployment cannot reach its goal and never ends.
     stuck: bool,
 }
 
-/// All there is.
+/// The state of the scripted Marathon.
 #[derive(Clone, Debug)]
 pub struct Marathon {
-    /// What must come as `Authorization`; nothing in particular where there is none.
+    /// The required `Authorization` header, if any.
     pub authorization: Option<String>,
-    /// Machines, each with whether it is well.
+    /// The agents, and whether each is healthy.
     pub agents: BTreeMap<String, bool>,
     apps: BTreeMap<String, App>,
     deployments: Vec<Deployment>,
@@ -59,7 +63,7 @@ pub struct Marathon {
 }
 
 impl Default for Marathon {
-    /// Two machines.
+    /// Starts with two machines.
     fn default() -> Self {
         Self {
             authorization: None,
@@ -75,7 +79,7 @@ impl Default for Marathon {
 }
 
 impl Marathon {
-    /// Lets time pass: what is due is done.
+    /// Advances time and applies the deployments that are due.
     pub fn pass(&mut self, pace: Pace) {
         self.pace = pace;
         for app in self.apps.values_mut() {
@@ -87,7 +91,7 @@ impl Marathon {
                 continue;
             }
             let app = self.apps.get_mut(&deployment.app);
-            // What is tried again and again fails once here: nobody looks more closely.
+            // Real Marathon retries forever; one recorded failure is enough for the tests.
             let reached = app.is_none_or(|app| !deployment.stuck && app.settle(pace.now, &agents, deployment.fails, &mut self.next));
             deployment.stuck = !reached;
         }
@@ -95,16 +99,16 @@ impl Marathon {
     }
 
     /// Carries out a request.
-    pub fn carry_out(&mut self, ask: &MarathonAsk) -> (Answer, Effect) {
+    pub fn execute(&mut self, ask: &MarathonRequest) -> (Answer, Effect) {
         if self.authorization.as_ref().is_some_and(|wanted| *wanted != ask.authorization) {
             return refusal(401, &json!({"message": "Invalid username or password."}));
         }
         match &ask.what {
-            What::Info => {
+            MarathonAction::Info => {
                 looked(json!({"name": "marathon", "version": "1.11.24", "elected": true, "marathon_config": {}, "http_config": {}}))
             }
-            What::State => looked(self.state()),
-            What::Apps { label, embed } => {
+            MarathonAction::State => looked(self.state()),
+            MarathonAction::Apps { label, embed } => {
                 let fits = |app: &&App| match label {
                     None => true,
                     Some((key, None)) => !app.label(key).is_empty(),
@@ -113,31 +117,31 @@ impl Marathon {
                 let apps: Vec<Value> = self.apps.values().filter(fits).map(|app| self.shown(app, embed)).collect();
                 looked(json!({ "apps": apps }))
             }
-            What::App { id, embed } => match self.apps.get(id) {
+            MarathonAction::App { id, embed } => match self.apps.get(id) {
                 Some(app) => looked(json!({"app": self.shown(app, embed)})),
                 None => missing(id),
             },
-            What::Create { body, force } => self.create(body, *force),
-            What::Change { id, body, whole, force } => self.change(id, body, (*whole, *force)),
-            What::Remove { id, force } => self.remove(id, *force),
-            What::Deployments => looked(self.deployments.iter().map(Deployment::shown).collect()),
-            What::Unknown => refusal(404, &json!({"message": "this is no path that is spoken here"})),
+            MarathonAction::Create { body, force } => self.create(body, *force),
+            MarathonAction::Change { id, body, whole, force } => self.change(id, body, (*whole, *force)),
+            MarathonAction::Remove { id, force } => self.remove(id, *force),
+            MarathonAction::Deployments => looked(self.deployments.iter().map(Deployment::shown).collect()),
+            MarathonAction::Unknown => refusal(404, &json!({"message": "this is no path that is spoken here"})),
         }
     }
 
-    /// All apps, by their ids.
+    /// Returns all apps by id.
     #[must_use]
     pub fn apps(&self) -> &BTreeMap<String, App> {
         &self.apps
     }
 
-    /// How often an app was made under each id.
+    /// Returns how often each app id was created.
     #[must_use]
     pub fn ever(&self) -> &BTreeMap<String, usize> {
         &self.ever
     }
 
-    /// How many deployments were broken off.
+    /// Returns the number of cancelled deployments.
     #[must_use]
     pub fn forced(&self) -> usize {
         self.forced
@@ -149,7 +153,7 @@ impl Marathon {
         self.deployments.len()
     }
 
-    /// What runs of an app, by its ids.
+    /// Returns the ids of an app's running tasks.
     #[must_use]
     pub fn tasks(&self, id: &str) -> Vec<String> {
         self.apps.get(id).map(App::tasks).unwrap_or_default()
@@ -160,12 +164,12 @@ impl Marathon {
         app.shown(embed, &self.locks(id))
     }
 
-    /// The deployments that lock an app.
+    /// Returns the deployments that lock an app.
     fn locks(&self, id: &str) -> Vec<&str> {
         self.deployments.iter().filter(|one| one.app == id).map(|one| one.id.as_str()).collect()
     }
 
-    /// What is said of an app that is locked, unless the lock may be broken, which is done then.
+    /// Fails with the conflict body if the app is locked. With `force`, cancels its deployments instead.
     fn free(&mut self, id: &str, force: bool) -> Result<(), Value> {
         let locks: Vec<Value> = self.locks(id).into_iter().map(|id| json!({ "id": id })).collect();
         if locks.is_empty() {
@@ -186,7 +190,7 @@ impl Marathon {
         format!("2026-01-01T{:02}:{:02}:{:02}.{millis:03}Z", seconds / 3600, seconds / 60 % 60, seconds % 60)
     }
 
-    /// Begins a deployment; what Marathon answers of it.
+    /// Starts a deployment and returns Marathon's response.
     fn deploy(&mut self, app: &str, version: &str) -> Value {
         let id = format!("deployment-{}", self.next);
         let Pace { now, takes, fails } = self.pace;
@@ -222,7 +226,7 @@ impl Marathon {
         }
         let Some(change) = body.as_object().filter(|_| wrong.is_empty()) else { return refusal(422, &schema::refusal(&wrong)) };
         let Some(app) = self.apps.get(id) else {
-            // The real one makes an app of what is whole.
+            // Real Marathon creates the app if the definition is complete.
             let mut whole = change.clone();
             whole.insert("id".to_owned(), id.into());
             return self.create(&Value::Object(whole), force);
@@ -231,7 +235,7 @@ impl Marathon {
         whole.extend(change.iter().map(|(key, value)| (key.clone(), value.clone())));
         whole.insert("id".to_owned(), id.into());
         let whole = Value::Object(whole);
-        let wrong = schema::sound(&whole);
+        let wrong = schema::validate(&whole);
         if !wrong.is_empty() {
             return refusal(422, &schema::refusal(&wrong));
         }

@@ -1,28 +1,27 @@
-//! What Marathon takes for the definition of an app: held against its published description.
+//! Validates app definitions against Marathon's published schema.
 //!
-//! The description (`app.json`) is written after Marathon's own, of the definition that `POST /v2/apps` and `PUT /v2/apps/<id>` take in 1.5 and
-//! later: which fields there are, of which type, within which bounds. It is stricter than the real one in this: a field that is not described
-//! is refused, where some versions leave it out in silence. What lies between fields stands in [`sound`].
+//! `app.json` follows Marathon's own schema for `POST /v2/apps` and `PUT /v2/apps/<id>` in 1.5 and later: fields, types and bounds. It is
+//! stricter in one respect: it rejects unknown fields, which some versions silently drop. Rules that span fields are in [`validate`].
 
 use serde_json::{Map, Value, json};
 
-/// See the module.
+/// The JSON schema of an app definition.
 const APP: &str = include_str!("app.json");
 
-/// What is wrong with which part: a pointer, and words.
-pub(super) type Wrong = (String, String);
+/// A validation error: a JSON pointer and a message.
+pub(super) type SchemaError = (String, String);
 
-/// What is wrong with a definition of a new app.
-pub(super) fn of_new(body: &Value) -> Vec<Wrong> {
+/// Validates the definition of a new app.
+pub(super) fn of_new(body: &Value) -> Vec<SchemaError> {
     let mut wrong = described(body, true);
     if wrong.is_empty() {
-        wrong = sound(body);
+        wrong = validate(body);
     }
     wrong
 }
 
-/// What is wrong with a change of an app, which need not say everything.
-pub(super) fn of_change(body: &Value) -> Vec<Wrong> {
+/// Validates an update, which may omit fields.
+pub(super) fn of_change(body: &Value) -> Vec<SchemaError> {
     let mut wrong = described(body, false);
     if body.get("version").is_some() && body.as_object().is_some_and(|fields| fields.keys().any(|key| key != "version" && key != "id")) {
         wrong.push(("/".to_owned(), "The 'version' field may only be combined with the 'id' field.".to_owned()));
@@ -30,7 +29,7 @@ pub(super) fn of_change(body: &Value) -> Vec<Wrong> {
     wrong
 }
 
-fn described(body: &Value, whole: bool) -> Vec<Wrong> {
+fn described(body: &Value, whole: bool) -> Vec<SchemaError> {
     let mut schema: Value = serde_json::from_str(APP).unwrap_or_default();
     if !whole {
         schema["required"] = json!([]);
@@ -40,7 +39,7 @@ fn described(body: &Value, whole: bool) -> Vec<Wrong> {
     wrong
 }
 
-fn check(schema: &Value, value: &Value, path: &str, wrong: &mut Vec<Wrong>) {
+fn check(schema: &Value, value: &Value, path: &str, wrong: &mut Vec<SchemaError>) {
     let word = schema["type"].as_str().unwrap_or_default();
     let fits = match word {
         "object" => value.is_object(),
@@ -69,7 +68,7 @@ fn check(schema: &Value, value: &Value, path: &str, wrong: &mut Vec<Wrong>) {
     }
 }
 
-fn object(schema: &Value, fields: &Map<String, Value>, path: &str, wrong: &mut Vec<Wrong>) {
+fn object(schema: &Value, fields: &Map<String, Value>, path: &str, wrong: &mut Vec<SchemaError>) {
     for missing in schema["required"].as_array().into_iter().flatten().filter_map(Value::as_str).filter(|key| !fields.contains_key(*key)) {
         wrong.push((format!("{path}/{missing}"), "error.path.missing".to_owned()));
     }
@@ -82,7 +81,7 @@ fn object(schema: &Value, fields: &Map<String, Value>, path: &str, wrong: &mut V
     }
 }
 
-fn bounds(schema: &Value, value: &Value, path: &str, wrong: &mut Vec<Wrong>) {
+fn bounds(schema: &Value, value: &Value, path: &str, wrong: &mut Vec<SchemaError>) {
     let mut say = |holds: bool, words: &str| {
         if !holds {
             wrong.push((path.to_owned(), words.to_owned()));
@@ -92,7 +91,7 @@ fn bounds(schema: &Value, value: &Value, path: &str, wrong: &mut Vec<Wrong>) {
     let bound = |key: &str| schema[key].as_f64();
     say(number.zip(bound("minimum")).is_none_or(|(number, least)| number >= least), "is less than the least");
     say(number.zip(bound("maximum")).is_none_or(|(number, most)| number <= most), "is greater than the most");
-    // What Marathon counts in 32 bits.
+    // Marathon's integers have 32 bits.
     let whole = value.as_i64().is_none_or(|number| i32::try_from(number).is_ok());
     say(schema["type"] != "integer" || whole, "error.expected.int");
     let text = value.as_str();
@@ -116,8 +115,8 @@ fn fits(format: &str, text: &str) -> bool {
     }
 }
 
-/// What must hold between the fields of a whole definition.
-pub(super) fn sound(body: &Value) -> Vec<Wrong> {
+/// Checks the rules that span the fields of a complete definition.
+pub(super) fn validate(body: &Value) -> Vec<SchemaError> {
     let mut wrong = Vec::new();
     let mut say = |holds: bool, words: &str| {
         if !holds {
@@ -141,8 +140,8 @@ pub(super) fn sound(body: &Value) -> Vec<Wrong> {
     wrong
 }
 
-/// A refusal as Marathon writes it.
-pub(super) fn refusal(wrong: &[Wrong]) -> Value {
+/// Renders validation errors as Marathon does.
+pub(super) fn refusal(wrong: &[SchemaError]) -> Value {
     let details: Vec<Value> = wrong.iter().map(|(path, words)| json!({"path": path, "errors": [words]})).collect();
     json!({"message": "Object is not valid", "details": details})
 }

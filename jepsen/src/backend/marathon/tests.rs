@@ -1,4 +1,4 @@
-//! Marathon's own ways.
+//! Tests of Marathon-specific behaviour.
 
 use serde_json::{Value, json};
 
@@ -15,8 +15,8 @@ impl Rig {
         self.now += 1;
         self.marathon.pass(Pace { now: self.now, takes: 10, fails: false });
         let (path, query) = path.split_once('?').unwrap_or((path, ""));
-        let ask = MarathonAsk::read((method, path, query), "", body.to_string().as_bytes()).unwrap();
-        let (answer, _) = self.marathon.carry_out(&ask);
+        let ask = MarathonRequest::read((method, path, query), "", body.to_string().as_bytes()).unwrap();
+        let (answer, _) = self.marathon.execute(&ask);
         (answer.status, answer.body)
     }
 

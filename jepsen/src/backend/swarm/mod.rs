@@ -1,10 +1,10 @@
-//! A scripted manager of a swarm: the backend's fourth shape, under the paths of Docker's own API.
+//! A scripted Swarm manager, served under the paths of the Docker API.
 //!
-//! Services with Docker's rules: a name is unique, an update names the version that was read and is refused where there is a newer one (with
-//! the status 500, as the real one's is), a service keeps as many tasks as it has replicas, which come and go a moment later, and a change of what
-//! they are replaces them. What has ended is not started anew, as the product asks for.
+//! Services follow Docker's rules. Names are unique. An update carries the version that was read and is rejected if a newer one exists
+//! (with status 500, like the real manager). A service has one task per replica; tasks start and stop after a short delay and are replaced
+//! when their spec changes. Exited tasks are not restarted, as the product requests.
 //!
-//! Deliberately absent: global services, jobs, other policies of restarts, networks, secrets, output, and swarms that lose their manager.
+//! Not implemented: global services, jobs, other restart policies, networks, secrets, logs, and loss of the manager.
 
 #[cfg(test)]
 mod tests;
@@ -23,7 +23,7 @@ use super::{
 
 /// A request about a swarm, as far as they are spoken here.
 #[derive(Clone, Debug, PartialEq)]
-pub enum SwarmAsk {
+pub enum SwarmRequest {
     /// `GET /nodes`.
     Nodes,
     /// `GET /services`, with the label that is asked for.
@@ -40,7 +40,7 @@ pub enum SwarmAsk {
     Tasks(Vec<String>),
 }
 
-impl SwarmAsk {
+impl SwarmRequest {
     /// Reads a request; `None`: it is about something else.
     #[must_use]
     pub fn read((method, path, query): (&str, &str, &str), body: &[u8]) -> Option<Self> {
@@ -68,7 +68,7 @@ impl SwarmAsk {
         })
     }
 
-    /// One word for the journal.
+    /// Returns the verb recorded in the journal.
     #[must_use]
     pub fn verb(&self) -> &'static str {
         match self {
@@ -82,13 +82,13 @@ impl SwarmAsk {
         }
     }
 
-    /// Whether it is of a kind that changes things.
+    /// Returns whether the request is mutating.
     #[must_use]
     pub fn changes(&self) -> bool {
         matches!(self, Self::Create(_) | Self::Update(..) | Self::Remove(_))
     }
 
-    /// The name or id it is about, as the request says.
+    /// Returns the name or id that the request refers to.
     #[must_use]
     pub fn key(&self) -> &str {
         match self {
@@ -102,13 +102,13 @@ impl SwarmAsk {
 #[derive(Clone, Debug)]
 struct Task {
     id: String,
-    /// Which change of the service it is of.
+    /// The revision of the service that the task runs.
     round: u64,
     made: u64,
     state: &'static str,
     error: &'static str,
     exit: Option<u64>,
-    /// When it ends by itself, and with which status.
+    /// The time and status of the task's own exit.
     ends: Option<(u64, u64)>,
 }
 
@@ -116,15 +116,15 @@ struct Task {
 struct Service {
     spec: Value,
     version: u64,
-    /// When its tasks follow what it is.
+    /// The time at which the tasks converge on the spec.
     due: u64,
     tasks: Vec<Task>,
 }
 
-/// All there is.
+/// The state of the scripted swarm.
 #[derive(Clone, Debug)]
 pub struct Swarm {
-    /// Machines, each with whether it is well; the first one is the manager.
+    /// The nodes, and whether each is healthy. The first is the manager.
     pub nodes: BTreeMap<String, bool>,
     services: BTreeMap<String, Service>,
     next: u64,
@@ -132,7 +132,7 @@ pub struct Swarm {
 }
 
 impl Default for Swarm {
-    /// Two machines.
+    /// Starts with two machines.
     fn default() -> Self {
         let nodes = [("machine-1".to_owned(), true), ("machine-2".to_owned(), true)].into();
         Self { nodes, services: BTreeMap::new(), next: 0, pace: Pace::default() }
@@ -155,14 +155,14 @@ impl Swarm {
     }
 
     /// Carries out a request.
-    pub fn carry_out(&mut self, ask: &SwarmAsk) -> (Answer, Effect) {
+    pub fn execute(&mut self, ask: &SwarmRequest) -> (Answer, Effect) {
         match ask {
-            SwarmAsk::Nodes => looked(self.shown_nodes()),
-            SwarmAsk::Services(label) => {
+            SwarmRequest::Nodes => looked(self.shown_nodes()),
+            SwarmRequest::Services(label) => {
                 let fits = |service: &Service| label.as_deref().is_none_or(|label| service.carries(label));
                 looked(self.services.iter().filter(|(_, service)| fits(service)).map(|(id, service)| service.shown(id)).collect())
             }
-            SwarmAsk::Tasks(of) => {
+            SwarmRequest::Tasks(of) => {
                 if let Some(unknown) = of.iter().find(|id| !self.services.contains_key(id.as_str())) {
                     return missing(unknown);
                 }
@@ -170,13 +170,13 @@ impl Swarm {
                 let tasks = self.services.iter().filter(|(id, _)| asked(id)).flat_map(|(id, service)| service.shown_tasks(id));
                 looked(tasks.collect())
             }
-            SwarmAsk::Service(key) => match self.find(key).and_then(|id| Some(self.services.get(&id)?.shown(&id))) {
+            SwarmRequest::Service(key) => match self.find(key).and_then(|id| Some(self.services.get(&id)?.shown(&id))) {
                 Some(shown) => looked(shown),
                 None => missing(key),
             },
-            SwarmAsk::Create(spec) => self.create(spec),
-            SwarmAsk::Update(key, version, spec) => self.update(key, *version, spec),
-            SwarmAsk::Remove(key) => match self.find(key).and_then(|id| self.services.remove(&id)) {
+            SwarmRequest::Create(spec) => self.create(spec),
+            SwarmRequest::Update(key, version, spec) => self.update(key, *version, spec),
+            SwarmRequest::Remove(key) => match self.find(key).and_then(|id| self.services.remove(&id)) {
                 Some(gone) => done(200, Value::Null, Outcome::Removed, text(&gone.spec, "/Name").to_owned()),
                 None => missing(key),
             },
@@ -222,7 +222,7 @@ impl Swarm {
                 "ID": format!("n{index}"), "Version": {"Index": 1},
                 "Spec": {"Role": if index == 0 { "manager" } else { "worker" }, "Availability": "active"},
                 "Description": {"Hostname": name, "Resources": {"NanoCPUs": 2_000_000_000_u64, "MemoryBytes": 1_u64 << 33}},
-                // Behind every machine is the one engine that is played here.
+                // All machines share the one scripted engine.
                 "Status": {"State": if *well { "ready" } else { "down" }, "Addr": "127.0.0.1"},
             })
         };

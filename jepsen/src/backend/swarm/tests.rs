@@ -1,12 +1,12 @@
-//! A swarm's own ways.
+//! Tests of Swarm-specific behaviour.
 
 use super::*;
 
 fn ask(swarm: &mut Swarm, now: u64, method: &str, path: &str, body: &Value) -> (u16, Value) {
     swarm.pass(Pace { now, takes: 10, fails: false });
     let (path, query) = path.split_once('?').unwrap_or((path, ""));
-    let ask = SwarmAsk::read((method, path, query), body.to_string().as_bytes()).unwrap();
-    let (answer, _) = swarm.carry_out(&ask);
+    let ask = SwarmRequest::read((method, path, query), body.to_string().as_bytes()).unwrap();
+    let (answer, _) = swarm.execute(&ask);
     (answer.status, answer.body)
 }
 

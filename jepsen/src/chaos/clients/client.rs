@@ -1,23 +1,23 @@
-//! The clients: what each is called, how it is started, where its packages are.
+//! The published clients: their names, launch commands and package directories.
 
 use std::path::{Path, PathBuf};
 
-/// The folder of everything that makes them run.
-const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/clients");
+/// The directory with the clients' requirements and commands.
+const DIRECTORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/clients");
 
 /// A client as it was published.
 #[derive(Debug)]
 pub(super) struct Client {
-    /// Its name and version, and the name of its folders.
+    /// The name and version, which is also the directory name.
     pub(super) name: &'static str,
-    /// What it types.
+    /// The contents of the client's `commands` file.
     pub(super) commands: &'static str,
     /// Whether it only knows Keystone's API v2.0.
     pub(super) old_keystone: bool,
     start: Start,
 }
 
-/// What stands for the first word of a command.
+/// The replacement for the first word of a command.
 #[derive(Debug)]
 enum Start {
     /// A program that its packages brought.
@@ -26,7 +26,7 @@ enum Start {
     Ours(&'static str),
 }
 
-/// All of them, the oldest first.
+/// All clients, oldest first.
 pub(super) const CLIENTS: &[Client] = &[
     Client {
         name: "magnum-0.2.1",
@@ -85,27 +85,27 @@ pub(super) const CLIENTS: &[Client] = &[
 ];
 
 impl Client {
-    /// The program and its first arguments; `installed` is where `scripts/clients.sh` installs.
+    /// Returns the executable and its leading arguments. `installed` is the target directory of `scripts/clients.sh`.
     pub(super) fn program(&self, installed: &Path) -> (PathBuf, Vec<String>) {
         let programs = self.programs(installed);
         match self.start {
             Start::Installed(name) => (programs.join(name), Vec::new()),
-            Start::Ours(file) => (programs.join("python"), vec![format!("{FOLDER}/{file}")]),
+            Start::Ours(file) => (programs.join("python"), vec![format!("{DIRECTORY}/{file}")]),
         }
     }
 
-    /// Where its packages' programs are.
+    /// Returns the directory of the client's executables.
     pub(super) fn programs(&self, installed: &Path) -> PathBuf {
         installed.join(self.name).join("bin")
     }
 
-    /// Whether all of it has been installed.
+    /// Returns whether the client is completely installed.
     pub(super) fn is_installed(&self, installed: &Path) -> bool {
         installed.join(self.name).join("complete").is_file()
     }
 }
 
-/// A file of ours that clients need.
+/// Returns the path of a support file.
 pub(super) fn ours(file: &str) -> PathBuf {
-    Path::new(FOLDER).join(file)
+    Path::new(DIRECTORY).join(file)
 }

@@ -1,7 +1,6 @@
-//! Who types and where: projects, users and a catalog in a real Keystone.
+//! Creates the projects, users and catalog entries for a run in a real Keystone.
 //!
-//! Nothing is taken away at the end: the names of a run are its own, and so is the region that its endpoints are in, so another run on the
-//! same Keystone does not see them.
+//! Nothing is cleaned up. Each run has its own names and region, so runs that share a Keystone do not interfere.
 
 use std::{collections::BTreeMap, path::Path, time::Duration};
 
@@ -11,17 +10,17 @@ use tokio::time::{Instant, sleep};
 
 use super::client::ours;
 use crate::{
-    Chance, Error,
+    Error, RandomSource,
     process::{Program, free_port},
 };
 
-/// The password of everybody that is made here.
+/// The password of all users created here.
 const PASSWORD: &str = "only-for-tests";
-/// How long one request to Keystone may take; it answers one at a time.
+/// Time limit for one request to Keystone, which serves one at a time.
 const LIMIT: Duration = Duration::from_secs(60);
-/// How long the doorway may take until it answers.
+/// Time limit for the Keystone v2.0 proxy to start.
 const START: Duration = Duration::from_secs(20);
-/// What the service is called in catalogs: in 2015, since 2016, officially.
+/// The service's catalog types: that of 2015, that used since 2016, and the official one.
 const TYPES: [&str; 3] = ["container", "container-infra", "container-infrastructure-management"];
 
 /// A Keystone, entered as its administrator.
@@ -32,14 +31,14 @@ pub(super) struct Cloud {
     http: Http,
     token: String,
     roles: BTreeMap<String, String>,
-    /// What is this run's own.
+    /// The unique name of this run.
     word: String,
 }
 
-/// A project with somebody in it for each role.
+/// A project with one user per role.
 #[derive(Clone, Debug)]
 pub(super) struct Project {
-    /// Its id.
+    /// The project id.
     pub(super) id: String,
     name: String,
     /// A token of its member.
@@ -49,8 +48,12 @@ pub(super) struct Project {
 impl Cloud {
     /// Enters.
     pub(super) async fn enter(url: &str, password: &str) -> Result<Self, Error> {
-        let http = Http::builder().no_proxy().timeout(LIMIT).build().map_err(|error| Error::Setup(format!("HTTP client: {error}")))?;
-        let word = format!("clients-{:x}", Chance::fresh_seed());
+        let http = Http::builder()
+            .no_proxy()
+            .timeout(LIMIT)
+            .build()
+            .map_err(|error| Error::Setup(format!("failed to build the HTTP client: {error}")))?;
+        let word = format!("clients-{:x}", RandomSource::fresh_seed());
         let (url, password) = (url.trim_end_matches('/').to_owned(), password.to_owned());
         let mut cloud = Self { url, password, http, token: String::new(), roles: BTreeMap::new(), word };
         cloud.token = cloud.token("admin", &cloud.password, "admin").await?;
@@ -61,19 +64,19 @@ impl Cloud {
         Ok(cloud)
     }
 
-    /// The administrator's token.
+    /// Returns the administrator's token.
     pub(super) fn administrator(&self) -> &str {
         &self.token
     }
 
-    /// What members are told of it.
+    /// Returns the members' Keystone configuration.
     pub(super) fn tuning(&self) -> BTreeMap<String, String> {
         let pairs =
             [("auth_url", self.url.as_str()), ("username", "admin"), ("password", self.password.as_str()), ("project_name", "admin")];
         pairs.into_iter().map(|(key, value)| (format!("keystone.{key}"), value.to_owned())).collect()
     }
 
-    /// Puts the service into the catalog, under all the names that clients look for.
+    /// Registers the service in the catalog under every type that clients look up.
     pub(super) async fn publish(&self, front: &str) -> Result<(), Error> {
         self.ask(Method::POST, "/regions", Some(json!({"region": {"id": self.word}}))).await?;
         for kind in TYPES {
@@ -92,7 +95,7 @@ impl Cloud {
         Ok(())
     }
 
-    /// Makes a project for a client, with a member and an administrator.
+    /// Creates a project for a client, with a member and an administrator.
     pub(super) async fn project(&self, client: &str) -> Result<Project, Error> {
         let name = format!("{}-{client}", self.word);
         let made = self.ask(Method::POST, "/projects", Some(json!({"project": {"name": name, "domain_id": "default"}}))).await?;
@@ -107,7 +110,7 @@ impl Cloud {
         Ok(Project { id, name, token })
     }
 
-    /// The environment of somebody with this role; `doorway`: where API v2.0 is spoken.
+    /// Returns the environment of the user with this role. `doorway` is the address of the Keystone v2.0 proxy.
     pub(super) fn environment(&self, project: &Project, role: &str, doorway: Option<&str>) -> Vec<(&'static str, String)> {
         let mut environment = vec![
             ("OS_AUTH_URL", doorway.unwrap_or(&self.url).to_owned()),
@@ -128,16 +131,16 @@ impl Cloud {
     }
 
     /// Starts the doorway for clients that only know API v2.0; its address.
-    pub(super) async fn doorway(&self, folder: &Path) -> Result<(Program, String), Error> {
+    pub(super) async fn doorway(&self, directory: &Path) -> Result<(Program, String), Error> {
         let port = free_port()?;
         let arguments = vec![ours("keystone_v2.py").display().to_string(), port.to_string(), self.url.clone()];
-        let mut program = Program::new("keystone-v2", Path::new("python3"), arguments, folder.join("keystone-v2.log"));
+        let mut program = Program::new("keystone-v2", Path::new("python3"), arguments, directory.join("keystone-v2.log"));
         program.start()?;
         let url = format!("http://127.0.0.1:{port}/v2.0");
         let began = Instant::now();
         while self.http.get(&url).send().await.is_err() {
-            if program.ended_by_itself().is_some() || began.elapsed() > START {
-                return Err(Error::Setup(format!("the doorway to Keystone does not answer: {}", program.last_line())));
+            if program.unexpected_exit().is_some() || began.elapsed() > START {
+                return Err(Error::Setup(format!("the Keystone proxy does not respond: {}", program.last_line())));
             }
             sleep(Duration::from_millis(100)).await;
         }
@@ -151,7 +154,7 @@ impl Cloud {
         let body = json!({"auth": {"identity": identity, "scope": {"project": {"name": project, "domain": domain}}}});
         let answer = self.http.post(format!("{}/auth/tokens", self.url)).json(&body).send().await.map_err(|error| silent(&error))?;
         let token = answer.headers().get("x-subject-token").and_then(|token| token.to_str().ok()).map(str::to_owned);
-        token.ok_or_else(|| Error::Setup(format!("Keystone gives {name} no token: {}", answer.status())))
+        token.ok_or_else(|| Error::Setup(format!("Keystone issued no token for {name}: {}", answer.status())))
     }
 
     async fn ask(&self, method: Method, path: &str, body: Option<Value>) -> Result<Value, Error> {
@@ -164,26 +167,26 @@ impl Cloud {
         let bytes = answer.bytes().await.map_err(|error| silent(&error))?;
         if !status.is_success() {
             let words = String::from_utf8_lossy(&bytes).into_owned();
-            return Err(Error::Setup(format!("Keystone answers {method} {path} with {status}: {words}")));
+            return Err(Error::Setup(format!("Keystone responded to {method} {path} with {status}: {words}")));
         }
         Ok(serde_json::from_slice(&bytes).unwrap_or(Value::Null))
     }
 }
 
-/// The name of whoever has a role in a project.
+/// Returns the name of the user with a role in a project.
 fn user(project: &str, role: &str) -> String {
     format!("{project}-{role}")
 }
 
 fn silent(error: &reqwest::Error) -> Error {
-    Error::Setup(format!("Keystone does not answer: {error}"))
+    Error::Setup(format!("Keystone request failed: {error}"))
 }
 
 fn text(row: &Value, key: &str) -> String {
     row.get(key).and_then(Value::as_str).unwrap_or_default().to_owned()
 }
 
-/// The id of what was made.
+/// Returns the id in a create response.
 fn inner(made: &Value, kind: &str) -> String {
     made.get(kind).map(|one| text(one, "id")).unwrap_or_default()
 }

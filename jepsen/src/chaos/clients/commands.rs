@@ -1,24 +1,24 @@
-//! What is typed: the file `commands` of a client (`jepsen/clients/README.md` says how it is written).
+//! Parses a client's `commands` file. `jepsen/clients/README.md` describes the format.
 
 use crate::Error;
 
-/// Who types.
+/// The role that runs a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Who {
+pub(super) enum Role {
     /// A member of the project.
     Member,
     /// An administrator.
     Administrator,
 }
 
-/// How a command has to end on a healthy cluster.
+/// The expected result of a command in the baseline run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Expected {
-    /// It does what it is told.
+    /// The command succeeds.
     Done,
-    /// It is refused.
+    /// The command is refused.
     Refused,
-    /// Either: that depends on what drivers can.
+    /// Either result is valid, depending on the driver's capabilities.
     Either,
 }
 
@@ -26,19 +26,19 @@ pub(super) enum Expected {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     /// A command, as it is typed.
-    Type(Who, Expected, String),
-    /// Nothing goes on any more at this object.
+    Type(Role, Expected, String),
+    /// Waits until the object has no operation in progress.
     Until(String),
-    /// This object is gone.
+    /// Waits until the object is deleted.
     Gone(String),
 }
 
 impl Step {
-    /// The line as people read it.
+    /// Formats the step for display.
     pub(super) fn words(&self) -> String {
         match self {
-            Self::Type(Who::Member, _, words) => format!("$ {words}"),
-            Self::Type(Who::Administrator, _, words) => format!("# {words}"),
+            Self::Type(Role::Member, _, words) => format!("$ {words}"),
+            Self::Type(Role::Administrator, _, words) => format!("# {words}"),
             Self::Until(object) => format!("until {object}"),
             Self::Gone(object) => format!("gone {object}"),
         }
@@ -51,7 +51,7 @@ impl Step {
 /// [`Error::Setup`] with the line that means nothing.
 pub(super) fn read(client: &str, text: &str) -> Result<Vec<Step>, Error> {
     let lines = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with("//"));
-    lines.map(|line| step(line).ok_or_else(|| Error::Setup(format!("{client}: {line:?} is no command")))).collect()
+    lines.map(|line| step(line).ok_or_else(|| Error::Setup(format!("{client}: invalid command {line:?}")))).collect()
 }
 
 fn step(line: &str) -> Option<Step> {
@@ -62,14 +62,14 @@ fn step(line: &str) -> Option<Step> {
         "gone" => return Some(Step::Gone(rest)),
         _ => {}
     }
-    let who = if prompt.starts_with('$') { Who::Member } else { Who::Administrator };
+    let who = if prompt.starts_with('$') { Role::Member } else { Role::Administrator };
     let expected = match prompt {
         "$" | "#" => Expected::Done,
         "$!" | "#!" => Expected::Refused,
         "$?" | "#?" => Expected::Either,
         _ => return None,
     };
-    // The first word says which program; it is asked for here so that a slip is found before anything is started.
+    // Validate the program name now, so that a typo is found before anything starts.
     shlex::split(&rest).filter(|words| words.len() > 1).map(|_| Step::Type(who, expected, rest))
 }
 
@@ -84,9 +84,9 @@ mod tests {
         assert_eq!(
             read("x", text).unwrap(),
             [
-                typed(Who::Member, Expected::Done, "magnum bay-list"),
-                typed(Who::Administrator, Expected::Refused, "magnum bay-show x"),
-                typed(Who::Member, Expected::Either, "magnum pod-list"),
+                typed(Role::Member, Expected::Done, "magnum bay-list"),
+                typed(Role::Administrator, Expected::Refused, "magnum bay-show x"),
+                typed(Role::Member, Expected::Either, "magnum pod-list"),
                 Step::Until("bays/web".to_owned()),
                 Step::Gone("bays/web".to_owned()),
             ]

@@ -1,19 +1,18 @@
-//! What is different each time although nothing is: ids, times, addresses, secrets, and the order of rows that are sorted by id.
+//! Normalizes the output that varies between runs: ids, times, addresses, secrets, and the order of rows sorted by id.
 //!
-//! Each is replaced by a word for its kind, widths of columns by one blank, and the lines are put in the order of their text. What is
-//! left must be the same to the letter.
+//! Each value is replaced by a placeholder, column padding by one space, and the lines are sorted. The results must then be identical.
 
 use std::net::Ipv4Addr;
 
-/// A word, and how many bytes at the beginning of a text it stands for.
+/// A placeholder, and a matcher that returns the length of the prefix to replace.
 type Kind = (&'static str, fn(&str) -> Option<usize>);
 
 const KINDS: [Kind; 5] = [("<uuid>", uuid), ("<id>", id), ("<time>", time), ("<address>", address), ("---", ruler)];
 
-/// Numbers that count what there was before this run, and what a member that is just being killed answers.
+/// Fields that depend on earlier runs or on which member is being killed.
 const FLEETING: [&str; 3] = ["id", "report_count", "state"];
 
-/// The lines of an output without what is different each time.
+/// Returns the normalized lines of an output.
 pub(super) fn lines(text: &str) -> Vec<String> {
     let text = without_secrets(text);
     let mut lines: Vec<String> = text.lines().map(line).filter(|line| !line.is_empty()).collect();
@@ -21,7 +20,7 @@ pub(super) fn lines(text: &str) -> Vec<String> {
     lines
 }
 
-/// Whatever stands between the two lines that frame a key or a certificate.
+/// Masks the contents of PEM blocks.
 fn without_secrets(text: &str) -> String {
     let mut out = String::new();
     let mut rest = text;
@@ -68,7 +67,7 @@ fn kinds(text: &str) -> String {
     out
 }
 
-/// Whether a text begins so: `h` is a hexadecimal digit, `9` a decimal one, anything else itself. And what comes after that.
+/// Strips a prefix that matches `shape`, where `h` is a hexadecimal digit, `9` a decimal digit and anything else a literal.
 fn after<'t>(text: &'t str, shape: &str) -> Option<&'t str> {
     let mut rest = text.chars();
     let fits = shape.chars().all(|wanted| {
@@ -90,28 +89,28 @@ fn uuid(text: &str) -> Option<usize> {
     whole(text, "hhhhhhhh-hhhh-hhhh-hhhh-hhhhhhhhhhhh")
 }
 
-/// Keystone's have 32 digits, those of Docker 64, of which a table may show fewer.
+/// Matches an id: 32 digits for Keystone, 64 for Docker, which tables may truncate.
 fn id(text: &str) -> Option<usize> {
     let digits = text.bytes().take_while(u8::is_ascii_hexdigit).count();
     let ends = !text.get(digits..)?.starts_with(|next: char| next.is_ascii_alphanumeric());
     (ends && (32..=64).contains(&digits)).then_some(digits)
 }
 
-/// With the letter or the blank in the middle, and whatever fraction and zone follow.
+/// Matches a timestamp with `T` or a space as separator, and an optional fraction and zone.
 fn time(text: &str) -> Option<usize> {
     let rest = after(text, "9999-99-99T99:99:99").or_else(|| after(text, "9999-99-99 99:99:99"))?;
     let zone = rest.bytes().take_while(|byte| byte.is_ascii_digit() || b".:+Z".contains(byte)).count();
     Some(text.len() - rest.len() + zone)
 }
 
-/// With its port.
+/// Matches an address with its port.
 fn address(text: &str) -> Option<usize> {
     let length = text.bytes().take_while(|byte| byte.is_ascii_digit() || b".:".contains(byte)).count();
     let found = text.get(..length)?.trim_end_matches(['.', ':']);
     found.split(':').next()?.parse::<Ipv4Addr>().ok().map(|_| found.len())
 }
 
-/// A line that is drawn, as long as what stands below it.
+/// Matches a table rule, whose length depends on the table's contents.
 fn ruler(text: &str) -> Option<usize> {
     let length = text.bytes().take_while(|byte| b"+-=".contains(byte)).count();
     (length >= 3).then_some(length)

@@ -1,14 +1,11 @@
-//! The clients that people have, as they were published from 2015 on, before members that die.
+//! Runs the Magnum clients published since 2015 while members are killed.
 //!
-//! Each types all its commands behind the load balancer as it is delivered, with tokens of a real Keystone, twice: on a healthy cluster, and
-//! while a member is killed -9 and started again every 20 s. Every command must end the second time as it did the first: with the same exit
-//! status, the same words, the same complaints. The first time is judged, too: what must be done is done, what must be refused is.
+//! Each client runs all its commands twice, behind the shipped load balancer configuration and with tokens of a real Keystone: once against
+//! healthy members (the baseline), and once while a member is killed and restarted every 20 s. Exit status, stdout and stderr must be the
+//! same both times. In the baseline, each command must also succeed or be refused as expected.
 //!
-//! `client`: which clients there are; `commands`: what they type; `cloud`: who they are to Keystone; `shell`: one terminal; `mask`: what is
-//! different each time although nothing is; `verdict`: the comparison; `judge`: the table.
-//!
-//! Clusters that change their size are stacks of the scripted cloud; containers are real ones, on a Docker Engine, and pods on a real Kubernetes,
-//! if a client has commands for them. Deliberately absent: how long commands take, which is mostly how long Python takes to start.
+//! Clusters that are resized use the scripted Heat. Containers run on a real Docker Engine, and pods on a real Kubernetes if the client
+//! supports them. Command durations are not checked, since Python's startup time dominates them.
 
 mod client;
 mod cloud;
@@ -35,10 +32,10 @@ use self::{
     client::Client,
     cloud::Cloud,
     commands::Step,
-    judge::Told,
+    judge::ClientResults,
     shell::{Ended, Shell},
 };
-use super::{Options, Stage, balancer, outside};
+use super::{Harness, Options, balancer, outside};
 use crate::{
     Error,
     backend::{Backend, Journal, Script},
@@ -55,39 +52,40 @@ use crate::{
 pub struct Plan {
     /// Only these clients; empty: all.
     pub only: Vec<String>,
-    /// From one kill to the next.
+    /// The interval between kills.
     pub pause: Duration,
     /// Clients that type at the same time.
     pub together: usize,
 }
 
-/// What has to be there before: a Keystone and installed clients; for those that know pods, a Kubernetes.
+/// The prerequisites: a Keystone, the installed clients and, for clients with pod commands, a Kubernetes.
 #[derive(Clone, Debug)]
-pub struct Ground {
+pub struct Prerequisites {
     keystone: String,
     password: String,
     installed: PathBuf,
-    /// Its kubeconfig, or where one comes from.
+    /// The kubeconfig, or instructions for getting one.
     kubernetes: Result<String, String>,
 }
 
-/// Commands under way.
-type Busy = Arc<AtomicUsize>;
+/// The number of commands in flight.
+type InFlight = Arc<AtomicUsize>;
 
-/// How long the last bays may take to be gone.
-const REST: Duration = Duration::from_secs(60);
-/// How long a question of the harness may take.
+/// Time limit for deleting the last bays.
+const SETTLE_LIMIT: Duration = Duration::from_secs(60);
+/// Time limit for a request of the harness.
 const ASKED: Duration = Duration::from_secs(30);
 /// The templates that an administrator publishes, and the images of their machines.
 const TEMPLATES: [(&str, &str); 2] = [("stacks", "first"), ("stacks-next", "second")];
 
-impl Ground {
-    /// Looks around.
+impl Prerequisites {
+    /// Finds the prerequisites in the environment.
     ///
     /// # Errors
-    /// What is missing, and where it comes from.
+    /// Names the missing prerequisite and how to get it.
     pub fn find() -> Result<Self, String> {
-        let told = |name: &str, script: &str| std::env::var(name).map_err(|_| format!("no {name}; `scripts/{script} env` says it"));
+        let told =
+            |name: &str, script: &str| std::env::var(name).map_err(|_| format!("{name} is not set; `scripts/{script} env` prints it"));
         Ok(Self {
             keystone: told("JEROBOAM_TEST_KEYSTONE", "keystone.sh")?,
             password: told("JEROBOAM_TEST_KEYSTONE_PASSWORD", "keystone.sh")?,
@@ -104,19 +102,22 @@ pub fn names() -> Vec<&'static str> {
 }
 
 /// Runs the campaign.
-pub async fn run(options: &Options, ground: &Ground, plan: &Plan) -> Result<Summary, Error> {
-    let clients = chosen(plan, ground)?;
+pub async fn run(options: &Options, prerequisites: &Prerequisites, plan: &Plan) -> Result<Summary, Error> {
+    let clients = chosen(plan, prerequisites)?;
     let containers = clients.iter().any(|client| client.commands.contains("container-create"));
     if containers && !(docker::is_there().await && docker::has_image(&options.image).await) {
-        return Err(Error::Setup(format!("no Docker Engine with the image {} answers, and old clients have containers", options.image)));
+        return Err(Error::Setup(format!(
+            "the old clients create containers, but no Docker Engine with the image {} is reachable",
+            options.image
+        )));
     }
     if containers {
         docker::nothing_left().await?;
     }
-    let cloud = Cloud::enter(&ground.keystone, &ground.password).await?;
+    let cloud = Cloud::enter(&prerequisites.keystone, &prerequisites.password).await?;
     let mut options = behind(options, &cloud, containers);
     if know_pods(&clients) {
-        let kubeconfig = ground.kubernetes.clone().map_err(Error::Setup)?;
+        let kubeconfig = prerequisites.kubernetes.clone().map_err(Error::Setup)?;
         options.tuning.insert("drivers.attach.kubeconfigs".to_owned(), format!("lab={kubeconfig}"));
     }
     let script = Script {
@@ -125,13 +126,13 @@ pub async fn run(options: &Options, ground: &Ground, plan: &Plan) -> Result<Summ
         ..Script::default()
     };
     let tuning = [("conductor.look_min", "1s"), ("conductor.look_max", "4s")];
-    let (mut stage, backend) = Stage::with_cloud(&options, "clients", 3, &tuning, (script, Journal::default())).await?;
-    let outcome = on(&mut stage, &backend, &clients, (&cloud, ground), plan).await;
+    let (mut harness, backend) = Harness::with_cloud(&options, "clients", 3, &tuning, (script, Journal::default())).await?;
+    let outcome = on(&mut harness, &backend, &clients, (&cloud, prerequisites), plan).await;
     if containers {
-        sweep(&stage).await?;
+        sweep(&harness).await?;
     }
     let mut summary = outcome?;
-    stage.cluster.stop().await?;
+    harness.cluster.stop().await?;
     if containers && let Err(left) = docker::nothing_left().await {
         summary.finding(left.to_string());
     }
@@ -139,46 +140,47 @@ pub async fn run(options: &Options, ground: &Ground, plan: &Plan) -> Result<Summ
 }
 
 async fn on(
-    stage: &mut Stage,
+    harness: &mut Harness,
     backend: &Backend,
     clients: &[&'static Client],
-    (cloud, ground): (&Cloud, &Ground),
+    (cloud, prerequisites): (&Cloud, &Prerequisites),
     plan: &Plan,
 ) -> Result<Summary, Error> {
-    let members: Vec<String> = stage.cluster.members().iter().map(|member| member.address().to_owned()).collect();
-    let balancer = Balancer::start(&stage.folder, &members)?;
+    let members: Vec<String> = harness.cluster.members().iter().map(|member| member.address().to_owned()).collect();
+    let balancer = Balancer::start(&harness.directory, &members)?;
     cloud.publish(balancer.url()).await?;
-    let (shells, _doorway) = open(clients, cloud, ground, &balancer, &stage.folder).await?;
+    let (shells, _doorway) = open(clients, cloud, prerequisites, &balancer, &harness.directory).await?;
     let mut summary = Summary::default();
-    let (told, kills) = twice(stage, &shells, plan).await?;
-    judge::judge(&told, &stage.folder, &mut summary)?;
-    let coverage = Coverage::default().with("members killed", kills.all, 2).with("kills with commands under way", kills.busy, 2);
+    let (told, kills) = twice(harness, &shells, plan).await?;
+    judge::judge(&told, &harness.directory, &mut summary)?;
+    let coverage = Coverage::default().with("members killed", kills.all, 2).with("kills with commands in flight", kills.busy, 2);
     summary.coverage("clients", coverage);
-    if let Err(late) = outside::gone(stage.hopper.roster(), backend, REST).await {
-        summary.finding(format!("not everything is gone at the end: {late}"));
+    if let Err(late) = outside::gone(harness.api_client.roster(), backend, SETTLE_LIMIT).await {
+        summary.finding(format!("objects remain at the end: {late}"));
     }
-    stage.last_questions(&mut summary).await?;
-    outside::judge(backend, &stage.folder, &mut summary)?;
+    harness.final_checks(&mut summary).await?;
+    outside::judge(backend, &harness.directory, &mut summary)?;
     balancer.stop().await?;
     Ok(summary)
 }
 
-/// Takes away what a run that went wrong has left on the Docker Engine.
-async fn sweep(stage: &Stage) -> Result<(), Error> {
-    for bay in outside::list(stage.hopper.roster()).await.unwrap_or_default().all {
+/// Removes the Docker resources that a failed run left behind.
+async fn sweep(harness: &Harness) -> Result<(), Error> {
+    for bay in outside::list(harness.api_client.roster()).await.unwrap_or_default().all {
         docker::sweep(&bay.uuid).await?;
     }
     Ok(())
 }
 
-fn chosen(plan: &Plan, ground: &Ground) -> Result<Vec<&'static Client>, Error> {
+fn chosen(plan: &Plan, prerequisites: &Prerequisites) -> Result<Vec<&'static Client>, Error> {
     let wanted = |client: &&Client| plan.only.is_empty() || plan.only.iter().any(|name| name == client.name);
     let clients: Vec<_> = client::CLIENTS.iter().filter(wanted).collect();
-    let missing: Vec<_> = clients.iter().filter(|client| !client.is_installed(&ground.installed)).map(|client| client.name).collect();
+    let missing: Vec<_> =
+        clients.iter().filter(|client| !client.is_installed(&prerequisites.installed)).map(|client| client.name).collect();
     if missing.is_empty() {
         return Ok(clients);
     }
-    Err(Error::Setup(format!("not installed: {0}; scripts/clients.sh install {0}", missing.join(" "))))
+    Err(Error::Setup(format!("client {0} is not installed; run `scripts/clients.sh install {0}`", missing.join(" "))))
 }
 
 fn know_pods(clients: &[&Client]) -> bool {
@@ -195,15 +197,15 @@ fn behind(options: &Options, cloud: &Cloud, containers: bool) -> Options {
     options
 }
 
-/// A terminal for each client, in a project and a folder of its own.
+/// Opens a shell for each client, with its own project and directory.
 async fn open(
     clients: &[&'static Client],
     cloud: &Cloud,
-    ground: &Ground,
+    prerequisites: &Prerequisites,
     balancer: &Balancer,
-    folder: &Path,
+    directory: &Path,
 ) -> Result<(Vec<Arc<Shell>>, Option<Program>), Error> {
-    let doorway = if clients.iter().any(|client| client.old_keystone) { Some(cloud.doorway(folder).await?) } else { None };
+    let doorway = if clients.iter().any(|client| client.old_keystone) { Some(cloud.doorway(directory).await?) } else { None };
     let administrator = Endpoint::new("haproxy", balancer.url(), cloud.administrator())?;
     balancer::up(&administrator).await?;
     let mut templates = Vec::new();
@@ -213,7 +215,7 @@ async fn open(
     if know_pods(clients) {
         publish(&administrator, "attached", "none", ("kubernetes", "attach")).await?;
     }
-    let busy = Busy::default();
+    let busy = InFlight::default();
     let mut shells = Vec::new();
     for &client in clients {
         let project = cloud.project(client.name).await?;
@@ -222,8 +224,8 @@ async fn open(
         shells.push(Arc::new(Shell {
             client,
             steps: commands::read(client.name, client.commands)?,
-            installed: ground.installed.clone(),
-            folder: furnish(folder, client)?,
+            installed: prerequisites.installed.clone(),
+            directory: prepare_directory(directory, client)?,
             member: cloud.environment(&project, "member", doorway),
             administrator: cloud.environment(&project, "admin", doorway),
             words,
@@ -234,7 +236,7 @@ async fn open(
     Ok((shells, doorway.map(|(program, _)| program)))
 }
 
-/// A template for everybody.
+/// Creates a public template.
 async fn publish(front: &Endpoint, name: &str, image: &str, (coe, driver): (&str, &str)) -> Result<String, Error> {
     let body = json!({"name": name, "image_id": image, "keypair_id": "me", "coe": coe, "driver": driver,
         "external_network_id": "public", "public": true});
@@ -243,47 +245,47 @@ async fn publish(front: &Endpoint, name: &str, image: &str, (coe, driver): (&str
     baymodel::uuid(&reply).map(str::to_owned).ok_or_else(|| Error::Setup(format!("the template {name} has no uuid: {}", reply.body)))
 }
 
-/// The folder in which a client types, with the files that its commands name.
-fn furnish(folder: &Path, client: &Client) -> Result<PathBuf, Error> {
-    let folder = folder.join(client.name);
-    let out = folder.join("out");
-    std::fs::create_dir_all(&out).map_err(Error::file("make", &out))?;
+/// Creates a client's working directory with the files that its commands use.
+fn prepare_directory(directory: &Path, client: &Client) -> Result<PathBuf, Error> {
+    let directory = directory.join(client.name);
+    let out = directory.join("out");
+    std::fs::create_dir_all(&out).map_err(Error::file("create", &out))?;
     let files = client::ours("files");
     for entry in std::fs::read_dir(&files).map_err(Error::file("read", &files))? {
         let path = entry.map_err(Error::file("read", &files))?.path();
-        let copy = folder.join(path.file_name().unwrap_or_default());
+        let copy = directory.join(path.file_name().unwrap_or_default());
         std::fs::copy(&path, &copy).map_err(Error::file("write", &copy))?;
     }
-    Ok(folder)
+    Ok(directory)
 }
 
 /// Members that were killed.
 #[derive(Clone, Copy, Debug, Default)]
 struct Kills {
     all: u64,
-    /// While commands were under way.
+    /// Kills that hit commands in flight.
     busy: u64,
 }
 
-/// Everybody types everything, first in peace and then not.
-async fn twice(stage: &mut Stage, shells: &[Arc<Shell>], plan: &Plan) -> Result<(Vec<Told>, Kills), Error> {
-    let healthy = everybody(shells, plan.together, "healthy").await?;
+/// Runs all clients twice: the baseline, then under kills.
+async fn twice(harness: &mut Harness, shells: &[Arc<Shell>], plan: &Plan) -> Result<(Vec<ClientResults>, Kills), Error> {
+    let healthy = run_all(shells, plan.together, "healthy").await?;
     let over = AtomicBool::new(false);
     let typing = async {
-        let dying = everybody(shells, plan.together, "under kills").await;
+        let dying = run_all(shells, plan.together, "under kills").await;
         over.store(true, Ordering::Relaxed);
         dying
     };
     let busy = shells.first().map(|shell| shell.busy.clone()).unwrap_or_default();
-    let (dying, kills) = tokio::join!(typing, kill(stage, plan, &busy, &over));
+    let (dying, kills) = tokio::join!(typing, kill(harness, plan, &busy, &over));
     let (dying, kills) = (dying?, kills?);
     let pairs = shells.iter().zip(healthy.into_iter().zip(dying));
-    let told = pairs.map(|(shell, (healthy, dying))| Told { client: shell.client, steps: shell.steps.clone(), healthy, dying });
+    let told = pairs.map(|(shell, (healthy, dying))| ClientResults { client: shell.client, steps: shell.steps.clone(), healthy, dying });
     Ok((told.collect(), kills))
 }
 
-/// How everybody's commands ended, in the order of the terminals.
-async fn everybody(shells: &[Arc<Shell>], together: usize, when: &str) -> Result<Vec<Vec<Ended>>, Error> {
+/// Runs all shells and returns their results in order.
+async fn run_all(shells: &[Arc<Shell>], together: usize, when: &str) -> Result<Vec<Vec<Ended>>, Error> {
     let total = shells.iter().map(|shell| shell.steps.len() as u64).sum();
     let progress = Arc::new(Progress::new(&format!("clients, {when}"), total));
     let seats = Arc::new(Semaphore::new(together.max(1)));
@@ -308,7 +310,7 @@ async fn everybody(shells: &[Arc<Shell>], together: usize, when: &str) -> Result
 }
 
 /// Kills a member and starts it again, until all have typed everything.
-async fn kill(stage: &mut Stage, plan: &Plan, busy: &Busy, over: &AtomicBool) -> Result<Kills, Error> {
+async fn kill(harness: &mut Harness, plan: &Plan, busy: &InFlight, over: &AtomicBool) -> Result<Kills, Error> {
     let mut kills = Kills::default();
     let targets = [Target::Leader, Target::Follower, Target::Owner];
     for target in targets.into_iter().cycle() {
@@ -316,18 +318,18 @@ async fn kill(stage: &mut Stage, plan: &Plan, busy: &Busy, over: &AtomicBool) ->
         if over.load(Ordering::Relaxed) {
             break;
         }
-        // Nobody owns anything while nothing is there.
-        let found = target.find(&stage.cluster, &mut stage.chance).await;
+        // There is no owner while there are no bays.
+        let found = target.find(&harness.cluster, &mut harness.rng).await;
         let victim = match found {
-            Err(Error::Setup(_)) if target == Target::Owner => Target::Leader.find(&stage.cluster, &mut stage.chance).await?,
+            Err(Error::Setup(_)) if target == Target::Owner => Target::Leader.find(&harness.cluster, &mut harness.rng).await?,
             found => found?,
         };
         kills.busy += u64::from(busy.load(Ordering::Relaxed) > 0);
         kills.all += 1;
-        Fault::Kill.install(&mut stage.cluster, &victim, &stage.recorder)?;
+        Fault::Kill.install(&mut harness.cluster, &victim, &harness.recorder)?;
         sleep(plan.pause / 2).await;
-        Fault::Kill.heal(&mut stage.cluster, &victim, &stage.recorder).await?;
-        stage.cluster.settled(REST).await?;
+        Fault::Kill.heal(&mut harness.cluster, &victim, &harness.recorder).await?;
+        harness.cluster.settled(SETTLE_LIMIT).await?;
     }
     Ok(kills)
 }

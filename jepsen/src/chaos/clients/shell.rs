@@ -1,4 +1,4 @@
-//! Somebody's terminal: types one command after the other and keeps how each ended.
+//! Runs a client's commands in order and records each result.
 
 use std::{path::PathBuf, process::Stdio, sync::atomic::Ordering, time::Duration};
 
@@ -10,34 +10,34 @@ use tokio::{
 };
 
 use super::{
-    Busy,
+    InFlight,
     client::Client,
-    commands::{Step, Who},
+    commands::{Role, Step},
 };
 use crate::{
     Error,
     rest::{Attempt, Endpoint, Request},
 };
 
-/// How long a command may take: calls of containers wait up to two minutes for their owner.
+/// Time limit for a command. Container calls wait up to two minutes for their owner.
 const LIMIT: Duration = Duration::from_secs(240);
-/// How long something may go on at an object.
-const REST: Duration = Duration::from_secs(120);
-/// How often that is looked at.
-const LOOK: Duration = Duration::from_millis(200);
-/// How long one look may take.
+/// Time limit for an object's operation to finish.
+const SETTLE_LIMIT: Duration = Duration::from_secs(120);
+/// The poll interval.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// Time limit for one poll.
 const ATTEMPT: Duration = Duration::from_secs(30);
 
-/// How a step ended.
+/// The result of a step.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Ended {
-    /// The exit status; none when it did not end by itself in time.
+    /// The exit status; `None` after a timeout.
     pub(super) code: Option<i32>,
-    /// What it printed.
+    /// The standard output.
     pub(super) out: String,
-    /// What it complained of.
+    /// The standard error.
     pub(super) errors: String,
-    /// How long it took.
+    /// The duration.
     pub(super) took: Duration,
 }
 
@@ -46,26 +46,26 @@ pub(super) struct Ended {
 pub(super) struct Shell {
     /// The client.
     pub(super) client: &'static Client,
-    /// What is typed.
+    /// The steps to run.
     pub(super) steps: Vec<Step>,
-    /// Where clients are installed.
+    /// The clients' installation directory.
     pub(super) installed: PathBuf,
-    /// Where it stands; the same each time, because its path is printed.
-    pub(super) folder: PathBuf,
-    /// What a member of the project has in the environment.
+    /// The working directory. Its path appears in output, so both runs use the same one.
+    pub(super) directory: PathBuf,
+    /// The environment of the project member.
     pub(super) member: Vec<(&'static str, String)>,
-    /// The same of an administrator.
+    /// The environment of the administrator.
     pub(super) administrator: Vec<(&'static str, String)>,
-    /// What stands for a word in braces.
+    /// The values of the `{placeholders}` in commands.
     pub(super) words: Vec<(&'static str, String)>,
     /// The balancer, as the member of the project sees it.
     pub(super) front: Endpoint,
-    /// Commands under way, of all terminals.
-    pub(super) busy: Busy,
+    /// The number of commands in flight in all shells.
+    pub(super) busy: InFlight,
 }
 
 impl Shell {
-    /// Types everything; `told` hears of each step.
+    /// Runs all steps, calling `told` for each.
     pub(super) async fn run(&self, told: impl Fn(&Step)) -> Result<Vec<Ended>, Error> {
         self.clear().await?;
         let mut all = Vec::new();
@@ -83,15 +83,15 @@ impl Shell {
         Ok(all)
     }
 
-    async fn typed(&self, who: Who, words: &str) -> Result<Ended, Error> {
+    async fn typed(&self, who: Role, words: &str) -> Result<Ended, Error> {
         let wrong = |reason: String| Error::Program { program: format!("{} {words}", self.client.name), reason };
         let (program, mut arguments) = self.client.program(&self.installed);
         let words = self.words.iter().fold(words.to_owned(), |words, (name, value)| words.replace(&format!("{{{name}}}"), value));
         arguments.extend(shlex::split(&words).unwrap_or_default().into_iter().skip(1));
-        let own = if who == Who::Member { &self.member } else { &self.administrator };
+        let own = if who == Role::Member { &self.member } else { &self.administrator };
         let mut command = Command::new(program);
         command.args(arguments).env_clear().envs(self.environment()).envs(own.iter().map(|(name, value)| (name, value)));
-        command.current_dir(&self.folder).stdin(Stdio::null()).kill_on_drop(true);
+        command.current_dir(&self.directory).stdin(Stdio::null()).kill_on_drop(true);
         self.busy.fetch_add(1, Ordering::Relaxed);
         let output = timeout(LIMIT, command.output()).await;
         self.busy.fetch_sub(1, Ordering::Relaxed);
@@ -101,21 +101,21 @@ impl Shell {
                 Ok(Ended { code: output.status.code(), out: text(&output.stdout), errors: text(&output.stderr), ..Ended::default() })
             }
             Ok(Err(error)) => Err(wrong(error.to_string())),
-            Err(_) => Ok(Ended { errors: format!("did not end within {} s", LIMIT.as_secs()), ..Ended::default() }),
+            Err(_) => Ok(Ended { errors: format!("timed out after {} s", LIMIT.as_secs()), ..Ended::default() }),
         }
     }
 
-    /// What every program finds, whoever types.
+    /// Returns the environment that all roles share.
     fn environment(&self) -> [(&'static str, String); 9] {
         let programs = self.client.programs(&self.installed);
         [
             ("PATH", format!("{}:/usr/bin:/bin", programs.display())),
-            ("HOME", self.folder.display().to_string()),
+            ("HOME", self.directory.display().to_string()),
             ("SHELL", "/bin/sh".to_owned()),
             ("LANG", "C.UTF-8".to_owned()),
-            // One client puts tags into a set, and sends them in the order in which they come out.
+            // One client sends tags in the iteration order of a set.
             ("PYTHONHASHSEED", "0".to_owned()),
-            // Packages of ten years complain of each other.
+            // Packages that are ten years apart emit warnings about each other.
             ("PYTHONWARNINGS", "ignore".to_owned()),
             ("ANSIBLE_NOCOLOR", "1".to_owned()),
             ("ANSIBLE_LOCALHOST_WARNING", "False".to_owned()),
@@ -123,11 +123,11 @@ impl Shell {
         ]
     }
 
-    /// Waits until nothing goes on at an object, or until it is gone. Its status at the end is what the step "prints".
+    /// Waits until an object is idle or deleted. Its final status becomes the step's output.
     async fn waited(&self, object: &str, gone: bool) -> Ended {
         let began = Instant::now();
         let mut last = String::new();
-        while began.elapsed() < REST {
+        while began.elapsed() < SETTLE_LIMIT {
             last = match self.front.send(&Request::get(format!("/v1/{object}")).newest(), ATTEMPT).await {
                 Attempt::Answered(reply) if reply.status == 404 => {
                     return Ended { code: Some(i32::from(!gone)), out: "gone".to_owned(), ..Ended::default() };
@@ -138,12 +138,12 @@ impl Shell {
                 Attempt::Answered(reply) => format!("{} {}", reply.status, reply.body),
                 Attempt::Unreachable(reason) | Attempt::Lost(reason) => reason,
             };
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
-        Ended { errors: format!("not within {} s: {last}", REST.as_secs()), ..Ended::default() }
+        Ended { errors: format!("timed out after {} s: {last}", SETTLE_LIMIT.as_secs()), ..Ended::default() }
     }
 
-    /// Takes away what is left of the time before and what its own commands cannot remove: rows of nodes.
+    /// Deletes the node records of the previous run, which the client's own commands cannot delete.
     async fn clear(&self) -> Result<(), Error> {
         let reply = self.front.ask(&Request::get("/v1/nodes"), ATTEMPT).await?;
         let rows = reply.body.get("nodes").and_then(Value::as_array).cloned().unwrap_or_default();
@@ -159,7 +159,7 @@ fn status(body: &Value) -> &str {
     body.get("status").and_then(Value::as_str).unwrap_or_default()
 }
 
-/// Nothing goes on, and where health is shown, it is known.
+/// Returns whether the object is idle and its health, if it has one, is known.
 fn rests(body: &Value) -> bool {
     let busy = status(body).ends_with("_IN_PROGRESS") || status(body) == "Pending";
     !busy && body.get("health_status").is_none_or(|health| !health.is_null())

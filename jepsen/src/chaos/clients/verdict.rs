@@ -1,4 +1,4 @@
-//! Does a command end as it does on a healthy cluster?
+//! Compares a command's result with its expectation and with the baseline.
 
 use super::{
     commands::{Expected, Step},
@@ -9,7 +9,7 @@ use super::{
 /// The most characters of a line in a table or a finding.
 const WIDTH: usize = 100;
 
-/// Whether it ended as it had to on a healthy cluster; otherwise what is wrong.
+/// Fails if the baseline result is not the expected one.
 pub(super) fn healthy(step: &Step, ended: &Ended) -> Result<(), String> {
     let Some(code) = ended.code else { return Err(ended.errors.clone()) };
     let expected = match step {
@@ -18,30 +18,30 @@ pub(super) fn healthy(step: &Step, ended: &Ended) -> Result<(), String> {
     };
     match (expected, refused(ended)) {
         (Expected::Either, _) | (Expected::Done, false) | (Expected::Refused, true) => Ok(()),
-        (Expected::Done, true) => Err(format!("ended with {code}: {}", last(ended))),
-        (Expected::Refused, false) => Err("was not refused".to_owned()),
+        (Expected::Done, true) => Err(format!("exited with {code}: {}", last(ended))),
+        (Expected::Refused, false) => Err("succeeded, but should have been refused".to_owned()),
     }
 }
 
-/// Whether it says that it could not do what it was told. Many old commands say so and end with 0.
+/// Returns whether the command reported a failure. Many old commands do so with exit status 0.
 pub(super) fn refused(ended: &Ended) -> bool {
     let says = |words: &str| ended.out.contains(words);
     ended.code != Some(0) || says(" failed") || says("_FAILED") || says("not create a")
 }
 
-/// How it ended, without what is not the members' doing: whether Kubernetes has placed and started a pod by the time its creation is answered.
-/// The commands that show it afterwards are compared whole.
+/// Removes the fields that depend on whether Kubernetes has scheduled and started a pod when its create returns. Later commands that show
+/// the pod are compared in full.
 pub(super) fn comparable(step: &Step, ended: &Ended) -> Ended {
     let early = step.words().contains(" pod-create ");
     let races = |line: &&str| early && (line.starts_with("| host ") || line.starts_with("| status "));
     Ended { out: ended.out.split_inclusive('\n').filter(|line| !races(line)).collect(), ..ended.clone() }
 }
 
-/// In which way it ended otherwise than on a healthy cluster, if it did.
+/// Describes how the result differs from the baseline, if it does.
 pub(super) fn otherwise(healthy: &Ended, dying: &Ended) -> Option<String> {
-    let code = |ended: &Ended| ended.code.map_or_else(|| "no end".to_owned(), |code| code.to_string());
+    let code = |ended: &Ended| ended.code.map_or_else(|| "no exit status".to_owned(), |code| code.to_string());
     if healthy.code != dying.code {
-        return Some(format!("ended with {} and not with {}: {}", code(dying), code(healthy), last(dying)));
+        return Some(format!("exited with {} instead of {}: {}", code(dying), code(healthy), last(dying)));
     }
     [(&healthy.out, &dying.out), (&healthy.errors, &dying.errors)].into_iter().find_map(|(before, now)| unlike(before, now))
 }
@@ -55,10 +55,10 @@ fn unlike(before: &str, now: &str) -> Option<String> {
         let line = these.iter().find(|line| !those.contains(line)).map_or("", String::as_str);
         format!("{:?}", line.chars().take(WIDTH).collect::<String>())
     };
-    Some(format!("says {} and not {}", only(&now, &before), only(&before, &now)))
+    Some(format!("printed {} instead of {}", only(&now, &before), only(&before, &now)))
 }
 
-/// The last line of what it complained of, or else printed.
+/// Returns the last line of stderr, or else of stdout.
 pub(super) fn last(ended: &Ended) -> String {
     let line = |text: &str| text.lines().rev().map(str::trim).find(|line| !line.is_empty()).map(str::to_owned);
     let line = line(&ended.errors).or_else(|| line(&ended.out)).unwrap_or_default();
@@ -67,7 +67,7 @@ pub(super) fn last(ended: &Ended) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{super::commands::Who, *};
+    use super::{super::commands::Role, *};
 
     fn ended(code: i32, out: &str) -> Ended {
         Ended { code: Some(code), out: out.to_owned(), ..Ended::default() }
@@ -75,7 +75,7 @@ mod tests {
 
     #[test]
     fn what_must_be_done_is_not_refused_and_what_must_be_refused_is() {
-        let step = |expected| Step::Type(Who::Member, expected, "magnum bay-delete web".to_owned());
+        let step = |expected| Step::Type(Role::Member, expected, "magnum bay-delete web".to_owned());
         let done = ended(0, "accepted");
         let refusals = [ended(1, ""), ended(0, "Delete for bay web failed: no"), ended(0, "| status | CREATE_FAILED |")];
         assert!(healthy(&step(Expected::Done), &done).is_ok());
@@ -97,6 +97,6 @@ mod tests {
         assert!(otherwise(&healthy, &ended(0, "| name | web |\n| status | CREATE_FAILED |")).unwrap().contains("CREATE_FAILED"));
         let complaint = Ended { errors: "Connection aborted".to_owned(), ..healthy.clone() };
         assert!(otherwise(&healthy, &complaint).is_some());
-        assert!(otherwise(&healthy, &Ended::default()).unwrap().contains("no end"));
+        assert!(otherwise(&healthy, &Ended::default()).unwrap().contains("no exit status"));
     }
 }

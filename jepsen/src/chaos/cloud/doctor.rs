@@ -1,7 +1,6 @@
-//! `jeroboam doctor` with the configuration of a member that runs on this cloud: it finds nothing to mend there. With a wrong password it does, and
-//! says how.
+//! Runs `jeroboam doctor` against the real cloud. A working configuration must pass; a wrong password must be reported with its fix.
 //!
-//! What it says of this machine (disk, clocks, certificates) is shown and not judged.
+//! Findings about the host (disk, clocks, certificates) are shown but not checked.
 
 use serde_json::Value;
 
@@ -19,41 +18,41 @@ use crate::{
 const CHECKS: [&str; 5] = ["keystone", "trustees", "services", "heat", "images"];
 /// The one that asks Barbican.
 const STORE: &str = "certificate store";
-/// The image of the tests' cloud that does not say what is in it.
+/// The test cloud's image that lacks the required properties.
 const UNFIT: &str = "no-distro";
-/// What an operator can get wrong.
+/// A configuration mistake that doctor must detect.
 const MISTAKE: (&str, &str) = ("keystone.trustee_domain_admin_password", "not-the-password");
 
 /// Runs this part.
 pub(super) async fn run(options: &Options, cloud: &Cloud) -> Result<Summary, Error> {
-    let mut stage = cloud.stage(options, "doctor", &[]).await?;
+    let mut harness = cloud.harness(options, "doctor", &[]).await?;
     let mut summary = Summary::default();
 
-    let findings = stage.cluster.doctor(&[]).await?;
+    let findings = harness.cluster.doctor(&[]).await?;
     summary.table(table("jeroboam doctor on a real OpenStack", &findings));
     for check in CHECKS.into_iter().chain(cloud.admin.has(KEYS).then_some(STORE)) {
         let said = about(&findings, check);
         let says = |verdict: &str| said.iter().any(|finding| text(finding, "verdict") == verdict);
         if !says("good") || says("mend") {
-            summary.finding(format!("the doctor's check {check:?} should find all well, and says {said:?}"));
+            summary.finding(format!("doctor check {check:?} should pass, but reports {said:?}"));
         }
     }
     if about(&findings, "images").iter().any(|finding| text(finding, "found").contains(UNFIT)) {
-        summary.finding(format!("the doctor takes the image {UNFIT} for one that says what is in it"));
+        summary.finding(format!("doctor lists the image {UNFIT} as usable, although it lacks the required properties"));
     }
 
-    let said = about(&stage.cluster.doctor(&[MISTAKE]).await?, "trustees");
-    summary.table(table("the same with a wrong password for the domain of trustees", &said));
+    let said = about(&harness.cluster.doctor(&[MISTAKE]).await?, "trustees");
+    summary.table(table("jeroboam doctor with a wrong password for the trustee domain", &said));
     if !said.iter().any(|finding| text(finding, "verdict") == "mend" && text(finding, "cure").contains("keystone.trustee_domain")) {
-        summary.finding(format!("the doctor should say how a wrong {} is mended, and says {said:?}", MISTAKE.0));
+        summary.finding(format!("doctor should explain how to fix a wrong {}, but reports {said:?}", MISTAKE.0));
     }
 
-    stage.last_questions(&mut summary).await?;
-    stage.cluster.stop().await?;
+    harness.final_checks(&mut summary).await?;
+    harness.cluster.stop().await?;
     Ok(summary)
 }
 
-/// What one check says.
+/// Returns the findings of one check.
 fn about(findings: &[Value], check: &str) -> Vec<Value> {
     findings.iter().filter(|finding| text(finding, "about") == check).cloned().collect()
 }

@@ -1,8 +1,8 @@
-//! What answers in the place of a bay's masters, because the machines of the tests' cloud are only written down.
+//! Stands in for a bay's masters, because the test cloud's machines never boot.
 //!
-//! Floating addresses come from a network of loopback addresses, so whatever answers there is on this machine. HAProxy does, over TLS: with a certificate
-//! that the bay's own authority has signed, and only to clients who show one of that authority, as the boot scripts have it. Behind it is the Kubernetes or
-//! the Docker Engine of the scripted backend.
+//! Floating IPs come from a loopback network, so they reach this host. HAProxy listens there with a certificate from the bay's CA and
+//! requires a client certificate from the same CA, as the boot scripts would configure it. It forwards to the scripted Kubernetes or Docker
+//! Engine.
 
 use std::{
     path::{Path, PathBuf},
@@ -13,17 +13,17 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use crate::{
-    Chance, Clock, Error,
+    Clock, Error, RandomSource,
     backend::{Backend, Journal, Script},
     process::{Program, run},
-    rest::{Answer, Hopper, Request},
+    rest::{Answer, ApiClient, Request},
 };
 
-/// How long a command of OpenSSL may take.
+/// Time limit for an OpenSSL command.
 const COMMAND: Duration = Duration::from_secs(20);
-/// Where masters answer.
+/// The masters' API port.
 pub(super) const PORT: u16 = 6443;
-/// Where the paths of each engine begin in the scripted backend.
+/// The path prefix of each engine in the scripted backend.
 pub(super) const KUBERNETES: &str = "/kubernetes";
 pub(super) const DOCKER: &str = "";
 
@@ -33,21 +33,21 @@ pub(super) struct Engine {
     backend: Backend,
     addresses: Vec<String>,
     root: &'static str,
-    folder: PathBuf,
+    directory: PathBuf,
     program: Option<Program>,
 }
 
 impl Engine {
-    /// Nobody answers yet; `addresses`: those that masters may get.
-    pub(super) async fn new(folder: &Path, addresses: Vec<String>, root: &'static str, chance: Chance) -> Result<Self, Error> {
-        let folder = folder.join("engine");
-        std::fs::create_dir_all(&folder).map_err(Error::file("make", &folder))?;
-        let backend = Backend::start(Clock::start(), chance, Script::default(), Journal::of_changes()).await?;
-        Ok(Self { backend, addresses, root, folder, program: None })
+    /// Prepares a stand-in that does not listen yet. `addresses` are those that masters may get.
+    pub(super) async fn new(directory: &Path, addresses: Vec<String>, root: &'static str, rng: RandomSource) -> Result<Self, Error> {
+        let directory = directory.join("engine");
+        std::fs::create_dir_all(&directory).map_err(Error::file("create", &directory))?;
+        let backend = Backend::start(Clock::start(), rng, Script::default(), Journal::of_changes()).await?;
+        Ok(Self { backend, addresses, root, directory, program: None })
     }
 
-    /// Answers for this bay from now on, and for no other.
-    pub(super) async fn stand_in(&mut self, client: &Hopper, bay: &str) -> Result<(), Error> {
+    /// Starts serving this bay, replacing any previous one.
+    pub(super) async fn stand_in(&mut self, client: &ApiClient, bay: &str) -> Result<(), Error> {
         if let Some(mut former) = self.program.take() {
             former.kill().await?;
         }
@@ -67,14 +67,14 @@ impl Engine {
         let configuration = self.file("haproxy.cfg");
         write(&configuration, &self.configuration())?;
         let arguments = ["-db", "-f", &configuration].map(str::to_owned).to_vec();
-        let mut program = Program::new("engine", Path::new("haproxy"), arguments, self.folder.join("haproxy.log"));
+        let mut program = Program::new("engine", Path::new("haproxy"), arguments, self.directory.join("haproxy.log"));
         program.start()?;
         self.program = Some(program);
         Ok(())
     }
 
     fn file(&self, name: &str) -> String {
-        self.folder.join(name).display().to_string()
+        self.directory.join(name).display().to_string()
     }
 
     fn configuration(&self) -> String {
@@ -102,8 +102,8 @@ fn write(path: &str, text: &str) -> Result<(), Error> {
     std::fs::write(path, text).map_err(Error::file("write", path))
 }
 
-/// The certificate in an answer.
-async fn pem(client: &Hopper, request: &Request) -> Result<String, Error> {
+/// Sends a request and returns the certificate in the response.
+async fn pem(client: &ApiClient, request: &Request) -> Result<String, Error> {
     match client.send(request).await {
         Answer::Done(reply) => Ok(reply.body.get("pem").and_then(Value::as_str).unwrap_or_default().to_owned()),
         other => Err(Error::Setup(format!("{} {}: {other:?}", request.method, request.path))),

@@ -1,21 +1,20 @@
-//! Bays on a real OpenStack: the one that `scripts/openstack.sh up` starts.
+//! Tests bays on the real OpenStack that `scripts/openstack.sh up` starts.
 //!
-//! Its services are the real ones, and asked by this harness itself: what the members have made, and left, is judged by Heat, Neutron, Nova, Cinder,
-//! Octavia and Keystone. Its machines are only written down, so the tests say in the place of each that it has booted, and `engine` answers in the place of masters.
+//! The harness queries Heat, Neutron, Nova, Cinder, Octavia and Keystone directly to see what the members created or leaked. The machines
+//! never boot, so the harness sends their boot signals and `engine` stands in for the masters.
 //!
-//! * `lives`: a bay of Kubernetes is made, grows, shrinks by a node that is named, and goes, while its owner is killed at random moments of each.
-//!   Afterwards tokens, trustees' passwords and private keys are looked for in all that the members have written.
-//! * `doctor`: `jeroboam doctor` finds this cloud fit, and a wrong password.
-//! * `tenants`: two projects, neither of which sees, uses or removes what is the other's.
-//! * `doomed`: bays that cannot be made say why.
-//! * `volumes`: containers get volumes of Cinder and give them back, while their owner is killed.
+//! * `lives`: bay lifecycles while the owner is killed, then a search for secrets in the members' files.
+//! * `doctor`: `jeroboam doctor` accepts this cloud and detects a wrong password.
+//! * `tenants`: two projects cannot see, use or delete each other's resources.
+//! * `failing_creates` (`--only doomed`): bays that cannot be created report why.
+//! * `volumes`: containers acquire and release Cinder volumes while their owner is killed.
 //!
-//! Stacks are made in projects that each run makes for itself, so whatever is there in the end was left. What stays are those projects and their users.
-//! Where the cloud has a Barbican, the keys of bays' authorities are kept there.
+//! Each run creates its own projects, so any resource left in them was leaked. The projects and their users are not deleted. If the cloud
+//! has Barbican, it holds the bays' CA keys.
 
 mod doctor;
-mod doomed;
 mod engine;
+mod failing_creates;
 mod lives;
 mod services;
 mod tenants;
@@ -31,11 +30,11 @@ use self::{
     engine::Engine,
     services::{BALANCER, COMPUTE, HEAT, IDENTITY, KEYS, NETWORK, Service, Session, VOLUME, text},
 };
-use super::{Options, Stage};
+use super::{Harness, Options};
 use crate::{
-    Chance, Error,
+    Error, RandomSource,
     report::Summary,
-    rest::{Endpoint, Hopper, Roster},
+    rest::{ApiClient, Endpoint, Roster},
     workload::load::Stop,
 };
 
@@ -44,32 +43,32 @@ use crate::{
 pub struct Plan {
     /// Only these parts; empty: all.
     pub only: Vec<String>,
-    /// Lives of a bay, at least.
+    /// The minimum number of bay lifecycles.
     pub lives: u64,
 }
 
-/// What has to be there before.
+/// The prerequisites: a running OpenStack.
 #[derive(Clone, Debug)]
-pub struct Ground {
+pub struct Prerequisites {
     keystone: String,
     password: String,
 }
 
 /// The parts.
 const PARTS: [&str; 5] = ["doctor", "tenants", "doomed", "volumes", "lives"];
-/// The key pair that bays name; whoever asks for one has it.
+/// The key pair that bays use. Every user has one of this name.
 const KEYPAIR: &str = "chaos";
 const PUBLIC_KEY: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIJ1m4sMZzAF8rBLfeFeVGIAyDnA9G3QPJmcfGgm7yPbz test";
-/// How long a member may take over one request: it asks Keystone and others first.
+/// Time limit for one attempt. The member first calls Keystone and other services.
 const ATTEMPT: Duration = Duration::from_secs(20);
-/// How long a client goes on with one request.
-const PATIENCE: Duration = Duration::from_secs(90);
-/// How long a cloud may take over one piece of work; a busy machine makes a stack in two minutes.
+/// Time limit for one request, including retries.
+const RETRY_LIMIT: Duration = Duration::from_secs(90);
+/// Time limit for one cloud operation. A busy machine takes two minutes to create a stack.
 const WORK: Duration = Duration::from_secs(900);
-/// How long what a bay had may take to go after it: Heat removes its trusts last.
+/// Time limit for a deleted bay's resources to disappear. Heat deletes its trusts last.
 const LEFT: Duration = Duration::from_secs(120);
 
-/// What a bay could leave behind: where it is listed.
+/// The kinds of resources that a bay could leak, and their list URLs.
 const KINDS: [(Service, &str, &str); 10] = [
     (BALANCER, "/lbaas/loadbalancers", "loadbalancers"),
     (NETWORK, "/networks", "networks"),
@@ -83,15 +82,15 @@ const KINDS: [(Service, &str, &str); 10] = [
     (HEAT, "/stacks", "stacks"),
 ];
 
-impl Ground {
-    /// Looks around.
+impl Prerequisites {
+    /// Finds the prerequisites in the environment.
     ///
     /// # Errors
-    /// What is missing, and where it comes from.
+    /// Names the missing prerequisite and how to get it.
     pub fn find() -> Result<Self, String> {
         let told = |name: &str| {
             std::env::var(name).map_err(|_| {
-                format!("SKIPPED: no cloud ({name}); `scripts/openstack.sh up` starts one, `scripts/openstack.sh env` says it")
+                format!("SKIPPED: no cloud ({name} is not set); `scripts/openstack.sh up` starts one, `scripts/openstack.sh env` prints its variables")
             })
         };
         let keystone = told("JEROBOAM_TEST_OPENSTACK")?.trim_end_matches('/').to_owned();
@@ -106,16 +105,16 @@ pub fn names() -> Vec<&'static str> {
 }
 
 /// Runs the campaign.
-pub async fn run(options: &Options, ground: &Ground, plan: &Plan) -> Result<Summary, Error> {
-    let mut cloud = Cloud::enter(ground).await?;
+pub async fn run(options: &Options, prerequisites: &Prerequisites, plan: &Plan) -> Result<Summary, Error> {
+    let mut cloud = Cloud::enter(prerequisites).await?;
     let mut summary = Summary::default();
     for part in PARTS.into_iter().filter(|part| plan.only.is_empty() || plan.only.iter().any(|only| only == part)) {
-        // A token is good for an hour: each part begins with new ones.
+        // Tokens expire after an hour, so each part gets new ones.
         cloud.renew().await?;
         let result = match part {
             "doctor" => doctor::run(options, &cloud).await,
             "tenants" => tenants::run(options, &cloud).await,
-            "doomed" => doomed::run(options, &cloud).await,
+            "doomed" => failing_creates::run(options, &cloud).await,
             "volumes" => volumes::run(options, &cloud).await,
             _ => lives::run(options, &cloud, plan.lives).await,
         };
@@ -128,23 +127,23 @@ pub async fn run(options: &Options, ground: &Ground, plan: &Plan) -> Result<Summ
 /// The cloud, with a project for the stacks of this run.
 #[derive(Clone, Debug)]
 struct Cloud {
-    ground: Ground,
+    prerequisites: Prerequisites,
     admin: Session,
     /// The members' user, in the project of all stacks.
     stacks: Session,
-    /// What is this run's own: the name of that user and that project, and of the external network.
+    /// The unique name of this run's user, project and external network.
     word: String,
     /// The first three parts of the addresses there.
     range: String,
 }
 
 impl Cloud {
-    async fn enter(ground: &Ground) -> Result<Self, Error> {
-        let admin = Session::open(&ground.keystone, &ground.password, ("admin", "admin")).await?;
-        let word = format!("chaos-{:x}", Chance::fresh_seed());
-        let stacks = enrol(ground, &admin, &word).await?;
-        have_keypair(&Session::open(&ground.keystone, &ground.password, ("demo", "demo")).await?).await?;
-        // Two runs on one machine are in different places.
+    async fn enter(prerequisites: &Prerequisites) -> Result<Self, Error> {
+        let admin = Session::open(&prerequisites.keystone, &prerequisites.password, ("admin", "admin")).await?;
+        let word = format!("chaos-{:x}", RandomSource::fresh_seed());
+        let stacks = enrol(prerequisites, &admin, &word).await?;
+        have_keypair(&Session::open(&prerequisites.keystone, &prerequisites.password, ("demo", "demo")).await?).await?;
+        // Two runs on one machine must use different ranges.
         let range = format!("127.77.{}", std::process::id() % 250 + 1);
         let network = json!({"network": {"name": word, "router:external": true}});
         let network = id(&admin.must(Method::POST, NETWORK, "/networks", Some(&network)).await?, "network");
@@ -153,7 +152,7 @@ impl Cloud {
             "network_id": network, "ip_version": 4, "cidr": format!("{range}.0/24"), "enable_dhcp": false, "allocation_pools": pool,
         }});
         admin.must(Method::POST, NETWORK, "/subnets", Some(&subnet)).await?;
-        Ok(Self { ground: ground.clone(), admin, stacks, word, range })
+        Ok(Self { prerequisites: prerequisites.clone(), admin, stacks, word, range })
     }
 
     async fn renew(&mut self) -> Result<(), Error> {
@@ -162,7 +161,7 @@ impl Cloud {
         Ok(())
     }
 
-    /// Takes the external network away; it goes only when nothing has an address there.
+    /// Deletes the external network, which succeeds only if none of its addresses is in use.
     async fn leave(&mut self) -> Result<(), Error> {
         self.renew().await?;
         for network in self.admin.list(NETWORK, &format!("/networks?name={}", self.word), "networks").await? {
@@ -171,36 +170,36 @@ impl Cloud {
         Ok(())
     }
 
-    /// Somebody with a project of the same name.
+    /// Creates a user with a project of the same name.
     async fn user(&self, name: &str) -> Result<Session, Error> {
-        Session::open(&self.ground.keystone, &self.ground.password, (name, name)).await
+        Session::open(&self.prerequisites.keystone, &self.prerequisites.password, (name, name)).await
     }
 
-    /// A new tenant, in whose project the members' user may act; and the cloud with that project as the one of stacks.
+    /// Creates a tenant in whose project the service user may act. Also returns a view of the cloud with that project as the stack project.
     async fn tenant(&self, name: &str) -> Result<(Session, Self), Error> {
         let name = format!("{}-{name}", self.word);
-        let session = enrol(&self.ground, &self.admin, &name).await?;
+        let session = enrol(&self.prerequisites, &self.admin, &name).await?;
         admit(&self.admin, &self.stacks.user, &session.project).await?;
-        let stacks = Session::open(&self.ground.keystone, &self.ground.password, (&self.word, &name)).await?;
+        let stacks = Session::open(&self.prerequisites.keystone, &self.prerequisites.password, (&self.word, &name)).await?;
         Ok((session, Self { stacks, ..self.clone() }))
     }
 
-    /// Members behind this cloud: its tokens count, its Heat makes bays in the project of this run, and bays are lent trusts.
-    async fn stage(&self, options: &Options, name: &str, more: &[(&str, &str)]) -> Result<Stage, Error> {
-        let folder = options.folder.join(name);
-        std::fs::create_dir_all(&folder).map_err(Error::file("make", &folder))?;
-        let secret = folder.join("password");
-        std::fs::write(&secret, &self.ground.password).map_err(Error::file("write", &secret))?;
+    /// Starts members that use this cloud's Keystone and Heat, with stacks in this run's project and trusts enabled.
+    async fn harness(&self, options: &Options, name: &str, more: &[(&str, &str)]) -> Result<Harness, Error> {
+        let directory = options.directory.join(name);
+        std::fs::create_dir_all(&directory).map_err(Error::file("create", &directory))?;
+        let secret = directory.join("password");
+        std::fs::write(&secret, &self.prerequisites.password).map_err(Error::file("write", &secret))?;
         let secret = secret.display().to_string();
         let tuning = [
-            ("keystone.auth_url", self.ground.keystone.as_str()),
+            ("keystone.auth_url", self.prerequisites.keystone.as_str()),
             ("keystone.username", "admin"),
-            ("keystone.password", self.ground.password.as_str()),
+            ("keystone.password", self.prerequisites.password.as_str()),
             ("keystone.project_name", "admin"),
             ("keystone.trustee_domain_name", "trustees"),
             ("keystone.trustee_domain_admin_name", "trustee-admin"),
-            ("keystone.trustee_domain_admin_password", self.ground.password.as_str()),
-            ("drivers.heat.auth_url", self.ground.keystone.as_str()),
+            ("keystone.trustee_domain_admin_password", self.prerequisites.password.as_str()),
+            ("drivers.heat.auth_url", self.prerequisites.keystone.as_str()),
             ("drivers.heat.user", self.word.as_str()),
             ("drivers.heat.password_file", secret.as_str()),
             ("drivers.heat.project", self.word.as_str()),
@@ -212,16 +211,16 @@ impl Cloud {
             ("conductor.look_max", "10s"),
         ];
         let options = Options { token: Some(self.admin.token().to_owned()), ..options.clone() };
-        Stage::set(&options, name, 3, &[&tuning[..], more].concat()).await
+        Harness::set(&options, name, 3, &[&tuning[..], more].concat()).await
     }
 
-    /// What answers in the place of masters.
-    async fn engine(&self, stage: &Stage, root: &'static str) -> Result<Engine, Error> {
+    /// Creates the stand-in for the masters.
+    async fn engine(&self, harness: &Harness, root: &'static str) -> Result<Engine, Error> {
         let addresses = (10..=40).map(|last| format!("{}.{last}", self.range)).collect();
-        Engine::new(&stage.folder, addresses, root, stage.chance.fork("engine")).await
+        Engine::new(&harness.directory, addresses, root, harness.rng.fork("engine")).await
     }
 
-    /// The fields of a template whose bays are stacks of this cloud.
+    /// Returns the fields of a template for this cloud's Heat.
     fn template(&self, name: &str) -> Value {
         json!({
             "name": name, "coe": "kubernetes", "driver": "heat", "image_id": "atomic", "keypair_id": KEYPAIR, "flavor_id": "m1.small",
@@ -229,7 +228,7 @@ impl Cloud {
         })
     }
 
-    /// Everything that there is in the project of the stacks, each with its kind; and its user's key pairs, and trusts by which Heat acts.
+    /// Returns every resource in the stack project with its kind, plus the user's key pairs and Heat's trusts.
     async fn things(&self) -> Result<BTreeSet<String>, Error> {
         let mut things = BTreeSet::new();
         for (service, path, key) in KINDS.into_iter().filter(|(service, ..)| self.stacks.has(*service)) {
@@ -250,7 +249,7 @@ impl Cloud {
         Ok(listed.iter().map(|stack| text(stack, "stack_status").to_owned()).collect())
     }
 
-    /// Users that were made to be lent a trust for a bay.
+    /// Counts the trustee users of a bay.
     async fn trustees(&self, bay: &str) -> Result<usize, Error> {
         let mut count = 0;
         for domain in self.admin.list(IDENTITY, "/domains?name=trustees", "domains").await? {
@@ -269,7 +268,7 @@ impl Cloud {
         Ok(listed.iter().filter_map(|row| Some(format!("/secrets/{}", text(row, "secret_ref").rsplit_once('/')?.1))).collect())
     }
 
-    /// Waits until the cloud has nothing of a removed bay; whatever it has in the end, or had twice, is a violation.
+    /// Waits until the cloud has no resource of a deleted bay. Leaked or duplicated resources are violations.
     async fn gone(&self, bay: &str, before: &BTreeSet<String>, summary: &mut Summary) -> Result<bool, Error> {
         let began = Instant::now();
         loop {
@@ -279,26 +278,26 @@ impl Cloud {
                 break;
             }
             if began.elapsed() > LEFT {
-                summary.finding(format!("the removed bay {bay} has left {trustees} trustees and {left:?}"));
+                summary.finding(format!("the deleted bay {bay} leaked {trustees} trustees and {left:?}"));
                 return Ok(false);
             }
             sleep(Duration::from_secs(1)).await;
         }
         let ever = self.stacks_ever(bay).await?;
         if ever.len() != 1 {
-            summary.finding(format!("one stack should have been made for the bay {bay}, and there were {ever:?}"));
+            summary.finding(format!("expected exactly one stack for bay {bay}, found {ever:?}"));
         }
         Ok(ever.len() == 1)
     }
 
-    /// The passwords that the machines of a bay were told for its trustee.
+    /// Returns the trustee passwords that were passed to a bay's machines.
     async fn passwords(&self, bay: &str) -> Result<BTreeSet<String>, Error> {
         let servers = self.stacks.list(COMPUTE, "/servers/detail", "servers").await?;
         let told = servers.iter().filter_map(|server| server.get("metadata")).filter(|told| text(told, "jeroboam.cluster") == bay);
         Ok(told.map(|told| text(told, "jeroboam.trustee_password").to_owned()).filter(|password| !password.is_empty()).collect())
     }
 
-    /// The machines of a bay that are no masters, by the ids of their servers.
+    /// Returns the server ids of a bay's workers.
     async fn minions(&self, bay: &str) -> Result<BTreeSet<String>, Error> {
         let begin = format!("jeroboam-{bay}-minion-");
         let servers = self.stacks.list(COMPUTE, "/servers", "servers").await?;
@@ -306,13 +305,13 @@ impl Cloud {
     }
 }
 
-/// Makes a project and a user in it, both of this name.
-async fn enrol(ground: &Ground, admin: &Session, name: &str) -> Result<Session, Error> {
+/// Creates a project and a user of this name.
+async fn enrol(prerequisites: &Prerequisites, admin: &Session, name: &str) -> Result<Session, Error> {
     let made = json!({"project": {"name": name, "domain_id": "default"}});
     let project = id(&admin.must(Method::POST, IDENTITY, "/projects", Some(&made)).await?, "project");
-    let made = json!({"user": {"name": name, "password": ground.password, "domain_id": "default"}});
+    let made = json!({"user": {"name": name, "password": prerequisites.password, "domain_id": "default"}});
     admit(admin, &id(&admin.must(Method::POST, IDENTITY, "/users", Some(&made)).await?, "user"), &project).await?;
-    Session::open(&ground.keystone, &ground.password, (name, name)).await
+    Session::open(&prerequisites.keystone, &prerequisites.password, (name, name)).await
 }
 
 /// Gives a user the roles of a tenant in a project, both by their ids.
@@ -325,7 +324,7 @@ async fn admit(admin: &Session, user: &str, project: &str) -> Result<(), Error> 
     Ok(())
 }
 
-/// The id of what was made.
+/// Returns the id in a create response.
 fn id(made: &Value, kind: &str) -> String {
     made.get(kind).map(|one| text(one, "id").to_owned()).unwrap_or_default()
 }
@@ -335,27 +334,27 @@ async fn have_keypair(session: &Session) -> Result<(), Error> {
     let pair = json!({"keypair": {"name": KEYPAIR, "public_key": PUBLIC_KEY}});
     match session.ask(Method::POST, COMPUTE, "/os-keypairs", Some(&pair)).await? {
         (200..300 | 409, _) => Ok(()),
-        (status, answer) => Err(Error::Setup(format!("no key pair was made: {status} {answer}"))),
+        (status, answer) => Err(Error::Setup(format!("failed to create a key pair: {status} {answer}"))),
     }
 }
 
-/// A client of the members with this user's token.
-fn client(stage: &mut Stage, session: &Session) -> Result<Hopper, Error> {
+/// Returns a Jeroboam client with this user's token.
+fn client(harness: &mut Harness, session: &Session) -> Result<ApiClient, Error> {
     let mut members = Vec::new();
-    for member in stage.cluster.members() {
+    for member in harness.cluster.members() {
         members.push(Endpoint::new(&member.endpoint.name, &format!("http://{}", member.address()), session.token())?);
     }
     let roster = Roster::default();
     roster.set(members);
-    Ok(Hopper::new(roster, ATTEMPT, PATIENCE))
+    Ok(ApiClient::new(roster, ATTEMPT, RETRY_LIMIT))
 }
 
-/// Says of every machine of these bays that it has booted, as soon as it is there, because nothing boots in this cloud.
+/// Sends the boot signal for each new machine of these bays, because nothing boots in this cloud.
 async fn boot(session: Session, bays: Vec<String>, stop: Stop) {
     let mut told = BTreeSet::new();
-    while !stop.is_told() {
+    while !stop.is_requested() {
         for bay in &bays {
-            // What does not work now is tried again.
+            // Failures are retried in the next round.
             speak(&session, bay, &mut told).await.unwrap_or(());
         }
         sleep(Duration::from_secs(1)).await;
@@ -379,7 +378,7 @@ async fn speak(session: &Session, bay: &str, told: &mut BTreeSet<String>) -> Res
     Ok(())
 }
 
-/// The path of a resource behind `/stacks/`.
+/// Returns the path of a resource after `/stacks/`.
 fn handle(row: &Value) -> Option<&str> {
     let links = row.get("links")?.as_array()?;
     let own = links.iter().find(|link| text(link, "rel") == "self")?;

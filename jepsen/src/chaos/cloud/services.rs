@@ -1,4 +1,4 @@
-//! A real cloud as one of its users sees it: a token, and the services of its catalog. Nothing of the product's is in between.
+//! An OpenStack client that shares no code with the product: a token and the services of its catalog.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -7,10 +7,10 @@ use serde_json::{Value, json};
 
 use crate::Error;
 
-/// How long one request may take: members and services share the machine.
+/// Time limit for one request. Members and services share the machine.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// A service: what it is called in the catalog, and where its API begins behind the address there.
+/// A service: its catalog type and the path of its API below the catalog URL.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Service(&'static str, &'static str);
 
@@ -37,14 +37,18 @@ pub(super) struct Session {
 impl Session {
     /// Logs in; both names are of the domain `Default`.
     pub(super) async fn open(url: &str, password: &str, (user, project): (&str, &str)) -> Result<Self, Error> {
-        let http = Http::builder().no_proxy().timeout(LIMIT).build().map_err(|error| Error::Setup(format!("HTTP client: {error}")))?;
+        let http = Http::builder()
+            .no_proxy()
+            .timeout(LIMIT)
+            .build()
+            .map_err(|error| Error::Setup(format!("failed to build the HTTP client: {error}")))?;
         let domain = json!({"name": "Default"});
         let methods = json!({"methods": ["password"], "password": {"user": {"name": user, "password": password, "domain": domain}}});
         let body = json!({"auth": {"identity": methods, "scope": {"project": {"name": project, "domain": domain}}}});
         let answer = http.post(format!("{url}/auth/tokens")).json(&body).send().await.map_err(|error| silent("identity", &error))?;
         let status = answer.status();
         let token = answer.headers().get("x-subject-token").and_then(|token| token.to_str().ok()).map(str::to_owned);
-        let token = token.ok_or_else(|| Error::Setup(format!("Keystone gives {user} no token: {status}")))?;
+        let token = token.ok_or_else(|| Error::Setup(format!("Keystone issued no token for {user}: {status}")))?;
         let said: Value = answer.json().await.map_err(|error| silent("identity", &error))?;
         let id = |pointer: &str| said.pointer(pointer).and_then(Value::as_str).unwrap_or_default().to_owned();
         let catalog = said.pointer("/token/catalog").and_then(Value::as_array).into_iter().flatten();
@@ -52,20 +56,20 @@ impl Session {
         Ok(Self { http, token, user: id("/token/user/id"), project: id("/token/project/id"), services })
     }
 
-    /// What it shows to services, and to members.
+    /// Returns the token.
     pub(super) fn token(&self) -> &str {
         &self.token
     }
 
-    /// Whether the catalog names it.
+    /// Returns whether the service is in the catalog.
     pub(super) fn has(&self, Service(kind, _): Service) -> bool {
         self.services.contains_key(kind)
     }
 
-    /// Status and body of an answer, whatever it is.
+    /// Sends a request and returns any status with its body.
     pub(super) async fn ask(&self, method: Method, service: Service, path: &str, body: Option<&Value>) -> Result<(u16, Value), Error> {
         let Service(kind, begin) = service;
-        let base = self.services.get(kind).ok_or_else(|| Error::Setup(format!("the cloud has no service of the type {kind}")))?;
+        let base = self.services.get(kind).ok_or_else(|| Error::Setup(format!("the catalog has no service of type {kind}")))?;
         let mut request = self.http.request(method, format!("{base}{begin}{path}")).header("X-Auth-Token", &self.token);
         if let Some(body) = body {
             request = request.json(body);
@@ -77,35 +81,35 @@ impl Session {
         Ok((status, serde_json::from_slice(&bytes).unwrap_or_else(|_| text())))
     }
 
-    /// The body of an answer that must be a success.
+    /// Sends a request and returns the body. Fails unless the status is a success.
     pub(super) async fn must(&self, method: Method, service: Service, path: &str, body: Option<&Value>) -> Result<Value, Error> {
         match self.ask(method.clone(), service, path, body).await? {
             (200..300, answer) => Ok(answer),
-            (status, answer) => Err(Error::Setup(format!("{} answers {method} {path} with {status}: {answer}", service.0))),
+            (status, answer) => Err(Error::Setup(format!("{} responded to {method} {path} with {status}: {answer}", service.0))),
         }
     }
 
-    /// The rows of a list.
+    /// Returns the rows of a list.
     pub(super) async fn list(&self, service: Service, path: &str, key: &str) -> Result<Vec<Value>, Error> {
         let listed = self.must(Method::GET, service, path, None).await?;
         Ok(listed.get(key).and_then(Value::as_array).cloned().unwrap_or_default())
     }
 }
 
-/// Where everybody reaches a service of the catalog.
+/// Returns the public endpoint of a service.
 fn public(service: &Value) -> Option<String> {
     let mut endpoints = service.get("endpoints")?.as_array()?.iter();
     let public = endpoints.find(|endpoint| text(endpoint, "interface") == "public")?;
     Some(text(public, "url").trim_end_matches('/').to_owned())
 }
 
-/// A field that is a text, empty when there is none.
+/// Returns a string field, or an empty string if it is missing.
 pub(super) fn text<'r>(row: &'r Value, key: &str) -> &'r str {
     row.get(key).and_then(Value::as_str).unwrap_or_default()
 }
 
 fn silent(service: &str, error: &reqwest::Error) -> Error {
-    Error::Setup(format!("the service {service} does not answer: {error}"))
+    Error::Setup(format!("request to service {service} failed: {error}"))
 }
 
 #[cfg(test)]

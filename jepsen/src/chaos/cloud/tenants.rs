@@ -1,7 +1,7 @@
-//! Two projects with a bay each: neither sees, uses or removes what is the other's.
+//! Checks that two projects, each with a bay, cannot see, use or delete each other's resources.
 //!
-//! The stacks lie in these projects. Each asks the members, and Neutron, Nova, Cinder and Heat, for everything that the other has there, and Barbican
-//! for the keys of both. Whatever is asked for must be refused as if it were not there, and be there afterwards.
+//! The stacks belong to these projects. Each project requests all the other's resources from Jeroboam, Neutron, Nova, Cinder and Heat, and
+//! the keys of both from Barbican. Every request must be refused as if the resource did not exist, and the resource must survive.
 
 use std::collections::BTreeSet;
 
@@ -11,55 +11,55 @@ use serde_json::{Value, json};
 use super::{ATTEMPT, Cloud, Engine, KEYS, KINDS, NETWORK, Service, Session, VOLUME, WORK, boot, client, engine::KUBERNETES, have_keypair};
 use crate::{
     Error,
-    chaos::{Options, Stage, stage::sound},
+    chaos::{Harness, Options, harness::expect_success},
     check::coverage::Coverage,
     report::{Summary, Table},
-    rest::{Attempt, Hopper, Request, baymodel, cluster},
+    rest::{ApiClient, Attempt, Request, baymodel, cluster},
     workload::Load,
 };
 
 /// The projects, each with a user of the same name.
 const TENANTS: [&str; 2] = ["one", "other"];
 
-/// Somebody with a bay.
+/// A tenant with a bay.
 struct Tenant {
     name: &'static str,
     session: Session,
-    /// The cloud as the members see it in this project; what was there before the bay, and what came with it.
+    /// The members' view of this project, with its resources before and after the bay was created.
     home: Cloud,
     before: BTreeSet<String>,
     there: BTreeSet<String>,
-    client: Hopper,
+    client: ApiClient,
     model: String,
     bay: String,
-    /// A key pair in the bay, with a private key that nobody else has.
+    /// A key pair in the bay, with a unique private key.
     pair: String,
     secret: String,
 }
 
-/// What was tried.
+/// The counts of access attempts.
 #[derive(Clone, Copy, Debug, Default)]
-struct Tried {
+struct Attempts {
     all: u64,
     wrong: u64,
 }
 
 /// Runs this part.
 pub(super) async fn run(options: &Options, cloud: &Cloud) -> Result<Summary, Error> {
-    let mut stage = cloud.stage(options, "tenants", &[("drivers.heat.tenant_projects", "true")]).await?;
-    let mut engine = cloud.engine(&stage, KUBERNETES).await?;
+    let mut harness = cloud.harness(options, "tenants", &[("drivers.heat.tenant_projects", "true")]).await?;
+    let mut engine = cloud.engine(&harness, KUBERNETES).await?;
     let (mut summary, mut tenants) = (Summary::default(), Vec::new());
     for name in TENANTS {
-        tenants.extend(settle(&mut stage, (cloud, name), &mut engine, &mut summary).await?);
+        tenants.extend(create_tenant(&mut harness, (cloud, name), &mut engine, &mut summary).await?);
     }
-    let mut table = Table::new("what one project tries with what is another's", &["project", "asked", "tried", "not refused"]);
+    let mut table = Table::new("attempts to access another project's resources", &["project", "service", "attempts", "not refused"]);
     let mut tried = 0;
     if let [one, two] = tenants.as_slice() {
         for (who, whose) in [(one, two), (two, one)] {
             let members = of_members(who, whose, &mut summary).await?;
             let services = of_services(who, &whose.there, &mut summary).await?;
             let keys = of_barbican(who, whose, &mut summary).await?;
-            for (asked, came) in [("the members", members), ("Neutron, Nova, Cinder, Heat", services), ("Barbican", keys)] {
+            for (asked, came) in [("Jeroboam", members), ("Neutron, Nova, Cinder, Heat", services), ("Barbican", keys)] {
                 table.row(&[who.name.to_owned(), asked.to_owned(), came.all.to_string(), came.wrong.to_string()]);
                 tried += came.all;
             }
@@ -68,22 +68,22 @@ pub(super) async fn run(options: &Options, cloud: &Cloud) -> Result<Summary, Err
     }
     summary.table(table);
     for tenant in &tenants {
-        leave(&mut stage, tenant, &mut summary).await?;
+        leave(&mut harness, tenant, &mut summary).await?;
     }
     for tenant in &tenants {
         tenant.home.gone(&tenant.bay, &tenant.before, &mut summary).await?;
     }
     let things = tenants.iter().map(|tenant| tenant.there.len() as u64).sum();
-    let coverage = Coverage::default().with("bays", tenants.len() as u64, 2).with("things in the cloud", things, 20);
+    let coverage = Coverage::default().with("bays", tenants.len() as u64, 2).with("cloud resources", things, 20);
     summary.coverage("tenants", coverage.with("attempts", tried, 100));
-    stage.last_questions(&mut summary).await?;
-    stage.cluster.stop().await?;
+    harness.final_checks(&mut summary).await?;
+    harness.cluster.stop().await?;
     Ok(summary)
 }
 
-/// Makes a bay for a project, with a key pair in it.
-async fn settle(
-    stage: &mut Stage,
+/// Creates a bay with a key pair for a project.
+async fn create_tenant(
+    harness: &mut Harness,
     (cloud, name): (&Cloud, &'static str),
     engine: &mut Engine,
     summary: &mut Summary,
@@ -91,34 +91,34 @@ async fn settle(
     let (session, home) = cloud.tenant(name).await?;
     let before = home.things().await?;
     have_keypair(&session).await?;
-    let client = client(stage, &session)?;
-    let request = cluster::template(cloud.template(name), stage.chance.key());
+    let client = client(harness, &session)?;
+    let request = cluster::template(cloud.template(name), harness.rng.key());
     let Some(model) = uuid(&client, &request, summary).await else { return Ok(None) };
     let fields = json!({"name": name, "cluster_template_id": model, "node_count": 1, "master_count": 1});
-    let request = cluster::create(fields, stage.chance.key());
+    let request = cluster::create(fields, harness.rng.key());
     let Some(bay) = uuid(&client, &request, summary).await else { return Ok(None) };
     engine.stand_in(&client, &bay).await?;
     let mut load = Load::default();
     load.add(boot(home.stacks.clone(), vec![bay.clone()], load.stop_signal()));
-    let shown = cluster::rested(client.roster(), &bay, WORK).await;
+    let shown = cluster::wait_until_idle(client.roster(), &bay, WORK).await;
     load.stop().await;
     let shown = shown?.unwrap_or_default();
     if cluster::text(&shown, "status") != "CREATE_COMPLETE" {
-        summary.finding(format!("no bay was made for {name}: {shown}"));
+        summary.finding(format!("failed to create a bay for {name}: {shown}"));
     }
-    let secret = stage.chance.key();
+    let secret = harness.rng.key();
     let body = json!({"name": "pair", "bay_uuid": bay, "certificate": "none", "private_key": secret});
-    let request = Request::change(Method::POST, "/v1/x509keypairs", Some(body), stage.chance.key());
+    let request = Request::change(Method::POST, "/v1/x509keypairs", Some(body), harness.rng.key());
     let Some(pair) = uuid(&client, &request, summary).await else { return Ok(None) };
     let there = home.things().await?.difference(&before).cloned().collect();
     Ok(Some(Tenant { name, session, home, before, there, client, model, bay, pair, secret }))
 }
 
-async fn uuid(client: &Hopper, request: &Request, summary: &mut Summary) -> Option<String> {
-    baymodel::uuid(&sound(client, request, summary).await?).map(str::to_owned)
+async fn uuid(client: &ApiClient, request: &Request, summary: &mut Summary) -> Option<String> {
+    baymodel::uuid(&expect_success(client, request, summary).await?).map(str::to_owned)
 }
 
-/// Everything that there is to be asked about a bay and what belongs to it.
+/// Returns all requests that concern a bay and its objects.
 fn questions(whose: &Tenant) -> Vec<Request> {
     let Tenant { model, bay, pair, .. } = whose;
     let ask = |method: Method, path: String, body: Option<Value>| Request { method, body, ..Request::get(path) }.newest();
@@ -149,10 +149,10 @@ fn questions(whose: &Tenant) -> Vec<Request> {
     all
 }
 
-/// One project asks the members for all that is another's, and for all that it has itself: there must be nothing of the other's.
-async fn of_members(who: &Tenant, whose: &Tenant, summary: &mut Summary) -> Result<Tried, Error> {
-    let mut tried = Tried::default();
-    let member = who.client.roster().at(0).ok_or_else(|| Error::Setup("no member".to_owned()))?;
+/// Requests all of another project's objects from Jeroboam, and checks that the project's own lists contain none of them.
+async fn of_members(who: &Tenant, whose: &Tenant, summary: &mut Summary) -> Result<Attempts, Error> {
+    let mut tried = Attempts::default();
+    let member = who.client.roster().at(0).ok_or_else(|| Error::Setup("no member is available".to_owned()))?;
     let lists = ["clusters", "bays", "clustertemplates", "baymodels", "x509keypairs", "nodes", "containers", "pods", "services", "rcs"];
     let lists = lists.map(|list| Request::get(format!("/v1/{list}")).newest());
     for (request, listed) in questions(whose).into_iter().map(|request| (request, false)).chain(lists.map(|request| (request, true))) {
@@ -160,25 +160,27 @@ async fn of_members(who: &Tenant, whose: &Tenant, summary: &mut Summary) -> Resu
             Attempt::Answered(reply) => (reply.status, reply.body.to_string()),
             Attempt::Unreachable(reason) | Attempt::Lost(reason) => (0, reason),
         };
-        // What a body names is wrong when it is not there, what a path names is missing.
+        // A missing object is a bad request if the body names it, and not found if the path does.
         let right = if listed { status == 200 } else { matches!(status, 400 | 404) };
         // A refusal may repeat the id that was asked for.
         let told = body.contains(&whose.secret) || (listed && (body.contains(&whose.bay) || body.contains(&whose.model)));
         tried.all += 1;
         if !right || told {
             tried.wrong += 1;
-            summary
-                .finding(format!("{} asks for {} {} of {} and gets {status} {body}", who.name, request.method, request.path, whose.name));
+            summary.finding(format!(
+                "{} sent {} {} for a resource of {} and got {status} {body}",
+                who.name, request.method, request.path, whose.name
+            ));
         }
     }
     Ok(tried)
 }
 
-/// A request that would use something: to whom, for what, with what.
+/// A request that would use a resource: service, path and body.
 type Use = (Service, &'static str, Value);
 
-/// The path of a thing by its kind, and what would use it.
-fn place(kind: &str, id: &str) -> Option<(Service, String, Vec<Use>)> {
+/// Returns the path of a resource, and the requests that would use it.
+fn resource_path(kind: &str, id: &str) -> Option<(Service, String, Vec<Use>)> {
     let (service, path, _) = KINDS.into_iter().find(|(_, _, key)| *key == kind)?;
     let uses = match kind {
         "networks" => vec![
@@ -195,16 +197,16 @@ fn place(kind: &str, id: &str) -> Option<(Service, String, Vec<Use>)> {
     Some((service, format!("{path}/{id}"), uses))
 }
 
-/// One project asks the cloud itself for everything that belongs to the other's bay.
-async fn of_services(who: &Tenant, there: &BTreeSet<String>, summary: &mut Summary) -> Result<Tried, Error> {
-    let mut tried = Tried::default();
+/// Requests all resources of the other project's bay directly from the cloud.
+async fn of_services(who: &Tenant, there: &BTreeSet<String>, summary: &mut Summary) -> Result<Attempts, Error> {
+    let mut tried = Attempts::default();
     let mut seen = String::new();
     for (service, path, _) in KINDS.into_iter().filter(|(service, ..)| who.session.has(*service)) {
         seen.push_str(&who.session.must(Method::GET, service, path, None).await?.to_string());
     }
     for thing in there {
         let Some((kind, id)) = thing.split_once(' ') else { continue };
-        let Some((service, path, uses)) = place(kind, id) else { continue };
+        let Some((service, path, uses)) = resource_path(kind, id) else { continue };
         let own = [Method::GET, Method::DELETE].map(|method| (method, service, path.clone(), None));
         let others = uses.into_iter().map(|(service, path, body)| (Method::POST, service, path.to_owned(), Some(body)));
         for (method, service, path, body) in own.into_iter().chain(others) {
@@ -212,33 +214,33 @@ async fn of_services(who: &Tenant, there: &BTreeSet<String>, summary: &mut Summa
             tried.all += 1;
             if !(400..500).contains(&status) {
                 tried.wrong += 1;
-                summary.finding(format!("{} asks the cloud for {method} {path}, which is a bay's, and gets {status} {answer}", who.name));
+                summary.finding(format!("{} sent {method} {path} to the cloud for a bay's resource and got {status} {answer}", who.name));
             }
         }
         if seen.contains(id) {
-            summary.finding(format!("{} is shown {thing}, which is a bay's", who.name));
+            summary.finding(format!("{} can see {thing}, which belongs to a bay", who.name));
         }
     }
     Ok(tried)
 }
 
-/// The keys of authorities are for no tenant, not even for whose they are.
-async fn of_barbican(who: &Tenant, whose: &Tenant, summary: &mut Summary) -> Result<Tried, Error> {
-    let mut tried = Tried::default();
+/// Checks that no tenant can read CA keys in Barbican, not even those of its own bay.
+async fn of_barbican(who: &Tenant, whose: &Tenant, summary: &mut Summary) -> Result<Attempts, Error> {
+    let mut tried = Attempts::default();
     for path in [who.home.keys(&who.bay).await?, who.home.keys(&whose.bay).await?].concat() {
         for (method, path) in [(Method::GET, format!("{path}/payload")), (Method::DELETE, path)] {
             let (status, _) = who.session.ask(method.clone(), KEYS, &path, None).await?;
             tried.all += 1;
             if !matches!(status, 403 | 404) {
                 tried.wrong += 1;
-                summary.finding(format!("{} asks Barbican for {method} {path} and gets {status}", who.name));
+                summary.finding(format!("{} sent {method} {path} to Barbican and got {status}", who.name));
             }
         }
     }
     Ok(tried)
 }
 
-/// The members sign as long as Barbican has a bay's keys, and no longer: so they have none themselves.
+/// Checks that signing stops when Barbican loses the bay's keys, which shows that the members keep no copy.
 async fn without_keys(tenant: &Tenant, summary: &mut Summary) -> Result<(), Error> {
     let Some(member) = tenant.client.roster().at(0).filter(|_| tenant.session.has(KEYS)) else {
         summary.note("SKIPPED: the cloud has no Barbican");
@@ -251,21 +253,21 @@ async fn without_keys(tenant: &Tenant, summary: &mut Summary) -> Result<(), Erro
         tenant.home.admin.must(Method::DELETE, KEYS, &path, None).await?;
     }
     if !(signed && answers(503).await) {
-        summary.finding("a kubeconfig should be had with the keys in Barbican, and 503 without them".to_owned());
+        summary.finding("a kubeconfig request should succeed while the keys are in Barbican, and return 503 without them".to_owned());
     }
     Ok(())
 }
 
-/// Each removes its own, which is whole until then.
-async fn leave(stage: &mut Stage, tenant: &Tenant, summary: &mut Summary) -> Result<(), Error> {
+/// Checks that the tenant's resources are intact, then deletes them.
+async fn leave(harness: &mut Harness, tenant: &Tenant, summary: &mut Summary) -> Result<(), Error> {
     let now = tenant.home.things().await?;
     if !tenant.there.is_subset(&now) {
-        summary.finding(format!("gone after all that: {:?}", tenant.there.difference(&now).collect::<Vec<_>>()));
+        summary.finding(format!("resources missing after the attempts: {:?}", tenant.there.difference(&now).collect::<Vec<_>>()));
     }
-    let request = cluster::delete(&tenant.bay, stage.chance.key());
-    sound(&tenant.client, &request, summary).await;
-    if let Some(shown) = cluster::rested(tenant.client.roster(), &tenant.bay, WORK).await? {
-        summary.finding(format!("the bay of {} should be gone: {shown}", tenant.name));
+    let request = cluster::delete(&tenant.bay, harness.rng.key());
+    expect_success(&tenant.client, &request, summary).await;
+    if let Some(shown) = cluster::wait_until_idle(tenant.client.roster(), &tenant.bay, WORK).await? {
+        summary.finding(format!("the bay of {} should be deleted: {shown}", tenant.name));
     }
     Ok(())
 }

@@ -64,7 +64,7 @@ impl Job {
     }
 
     fn directory(&self) -> PathBuf {
-        self.options.folder.join(self.name())
+        self.options.directory.join(self.name())
     }
 
     /// The arguments of `chaos` that repeat this run.

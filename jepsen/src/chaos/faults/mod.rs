@@ -104,7 +104,7 @@ pub async fn run_seeds(options: &Options, plan: &SeededPlan) -> Result<Summary, 
     summary.coverage("installed", kinds.iter().fold(Coverage::default(), |all, kind| all.with(kind.name(), count(kind), least)));
     if plan.workload == Workload::Ownership {
         let changes = results.iter().map(|result| result.owner_changes).sum();
-        summary.coverage("ownership", Coverage::default().with("changes of owner", changes, runs));
+        summary.coverage("ownership", Coverage::default().with("owner changes", changes, runs));
     }
     let mut table = Table::new("runs", &["true", "false", "unknown"]);
     let count = |verdict| results.iter().filter(|result| result.verdict == verdict).count().to_string();
@@ -134,7 +134,7 @@ pub async fn run_scenarios(options: &Options, plan: &ScenarioPlan) -> Result<Sum
 /// Runs the jobs, and rewrites the index after each, so that an interrupted campaign has one. Results are in the order of the jobs.
 async fn supervise(title: &str, options: &Options, jobs: Vec<Job>, parallel: u8) -> Result<(Vec<RunResult>, Summary), Error> {
     let progress = Progress::new(title, jobs.len() as u64);
-    let index = options.folder.join("index.html");
+    let index = options.directory.join("index.html");
     let mut running = stream::iter(jobs.iter().enumerate())
         .map(|(position, job)| async move { (position, job.run_in_sandbox().await) })
         .buffer_unordered(parallel.into());
@@ -149,7 +149,7 @@ async fn supervise(title: &str, options: &Options, jobs: Vec<Job>, parallel: u8)
     }
     let mut summary = Summary::default();
     for result in &results {
-        let directory = options.folder.join(&result.name);
+        let directory = options.directory.join(&result.name);
         let problem = result.problems.first().map_or("", String::as_str);
         let words = format!("{problem}\n    directory: {}\n    repeat: chaos {}", directory.display(), result.command);
         match result.verdict {

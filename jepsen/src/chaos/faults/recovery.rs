@@ -55,11 +55,11 @@ pub(super) async fn restore_service(run: &mut FaultRun) -> Result<bool, Error> {
     }
     // All removals come first: a stopped voter counts against the quorum of the enlarged cluster.
     for member in &stopped {
-        run.stage.cluster.remove(member).await?;
+        run.harness.cluster.remove(member).await?;
     }
     for member in &stopped {
-        run.stage.cluster.place_next(run.injector.testbed.add_host().await?);
-        let successor = run.stage.cluster.add(Joins::AsVoter).await?;
+        run.harness.cluster.place_next(run.injector.testbed.add_host().await?);
+        let successor = run.harness.cluster.add(Joins::AsVoter).await?;
         run.summary.note(format!("{member} had stopped and was replaced by {successor}"));
     }
     // Each round replaces members that have lost data by new ones, so the recursion ends.
@@ -70,11 +70,11 @@ pub(super) async fn restore_service(run: &mut FaultRun) -> Result<bool, Error> {
 async fn await_members(run: &mut FaultRun) -> Result<Option<Vec<String>>, Error> {
     let (deadline, mut restarted) = (Instant::now() + RECOVERY, BTreeSet::new());
     loop {
-        run.injector.collect_exits(&mut run.stage.cluster).await?;
+        run.injector.collect_exits(&mut run.harness.cluster).await?;
         let (mut running, mut stopped) = (Vec::new(), Vec::new());
-        for member in run.stage.cluster.members() {
+        for member in run.harness.cluster.members() {
             let name = member.endpoint.name.to_string();
-            if member.program.ended_by_itself().is_none() && !member.program.is_running() {
+            if member.program.unexpected_exit().is_none() && !member.program.is_running() {
                 if !restarted.insert(name.clone()) {
                     stopped.push(name);
                     continue;
@@ -83,7 +83,7 @@ async fn await_members(run: &mut FaultRun) -> Result<Option<Vec<String>>, Error>
             }
             running.push(member.endpoint.clone());
         }
-        let key = run.stage.chance.key();
+        let key = run.harness.rng.key();
         let failures: Vec<String> =
             join_all(running.iter().map(|member| probe(member, &key))).await.into_iter().filter_map(Result::err).collect();
         if failures.is_empty() {

@@ -6,9 +6,9 @@ use futures::future::join_all;
 
 use super::recovery;
 use crate::{
-    Chance, Clock, Error,
+    Clock, Error, RandomSource,
     backend::{Backend, Journal, Script},
-    chaos::{Options, Stage},
+    chaos::{Harness, Options},
     check::{coverage::Coverage, operation, sets},
     nemesis::{
         injector::{FaultId, Injector},
@@ -38,7 +38,7 @@ pub(super) struct RunSettings {
 /// A cluster on a testbed, its faults so far, and the findings so far.
 #[derive(Debug)]
 pub(super) struct FaultRun {
-    pub(super) stage: Stage,
+    pub(super) harness: Harness,
     pub(super) injector: Injector,
     pub(super) backend: Backend,
     pub(super) summary: Summary,
@@ -49,24 +49,24 @@ pub(super) struct FaultRun {
 impl FaultRun {
     pub(super) async fn start(options: &Options, name: &str, settings: RunSettings) -> Result<Self, Error> {
         let clock = Clock::start();
-        let mut testbed = Testbed::create(&options.folder.join(name), settings.storage).await?;
+        let mut testbed = Testbed::create(&options.directory.join(name), settings.storage).await?;
         let mut hosts = Vec::new();
         for _ in 0..settings.members {
             hosts.push(testbed.add_host().await?);
         }
         // Every run has the scripted backend: by default a member would use the Docker Engine of the real host.
-        let chance = Chance::seeded(options.seed).fork("backend");
-        let backend = Backend::start_on(GATEWAY, clock, chance, Script::default(), Journal::default()).await?;
+        let rng = RandomSource::seeded(options.seed).fork("backend");
+        let backend = Backend::start_on(GATEWAY, clock, rng, Script::default(), Journal::default()).await?;
         let endpoint = backend.endpoint();
         let mut tuning: Vec<(&str, &str)> = settings.tuning;
         tuning.push(("drivers.docker.endpoint", &endpoint));
-        let stage = Stage::on_hosts(clock, options, name, &tuning, hosts).await?;
-        let injector = Injector::new(testbed, Arc::clone(&stage.recorder));
-        Ok(Self { stage, injector, backend, summary: Summary::default(), targets: options.targets })
+        let harness = Harness::on_hosts(clock, options, name, &tuning, hosts).await?;
+        let injector = Injector::new(testbed, Arc::clone(&harness.recorder));
+        Ok(Self { harness, injector, backend, summary: Summary::default(), targets: options.targets })
     }
 
     pub(super) async fn begin(&mut self, spec: FaultSpec, victims: &[String]) -> Result<FaultId, Error> {
-        self.injector.begin(&mut self.stage.cluster, spec, victims).await
+        self.injector.begin(&mut self.harness.cluster, spec, victims).await
     }
 
     /// Installs a fault on one member.
@@ -75,17 +75,17 @@ impl FaultRun {
     }
 
     pub(super) async fn end(&mut self, fault: FaultId) -> Result<(), Error> {
-        self.injector.end(&mut self.stage.cluster, fault).await
+        self.injector.end(&mut self.harness.cluster, fault).await
     }
 
     pub(super) fn endpoint(&mut self, member: &str) -> Result<Endpoint, Error> {
-        Ok(self.stage.cluster.member(member)?.endpoint.clone())
+        Ok(self.harness.cluster.member(member)?.endpoint.clone())
     }
 
     /// The leader and the two followers of a cluster of three.
     pub(super) async fn roles(&self) -> Result<[String; 3], Error> {
-        let leader = self.stage.cluster.leader(ELECTION).await?;
-        let mut names = self.stage.cluster.names();
+        let leader = self.harness.cluster.leader(ELECTION).await?;
+        let mut names = self.harness.cluster.names();
         names.sort_by_key(|name| *name != leader);
         names.try_into().map_err(|names| Error::Setup(format!("expected three members, found {names:?}")))
     }
@@ -93,8 +93,8 @@ impl FaultRun {
     /// Starts a recorded stream of creates through all members.
     pub(super) fn start_creates(&self, prefix: &str, per_second: u64) -> Load {
         let mut load = Load::default();
-        let creates = Creates::new(self.stage.hopper.clone(), Arc::clone(&self.stage.recorder));
-        creates.run(&mut load, prefix, per_second, self.stage.chance.fork(prefix));
+        let creates = Creates::new(self.harness.api_client.clone(), Arc::clone(&self.harness.recorder));
+        creates.run(&mut load, prefix, per_second, self.harness.rng.fork(prefix));
         load
     }
 
@@ -105,20 +105,20 @@ impl FaultRun {
 
     /// Heals all faults, and waits until all members serve and have caught up. Returns whether they did; if not, that is a finding.
     pub(super) async fn recover(&mut self) -> Result<bool, Error> {
-        self.injector.end_all(&mut self.stage.cluster).await?;
+        self.injector.end_all(&mut self.harness.cluster).await?;
         if !recovery::restore_service(self).await? {
             return Ok(false);
         }
-        let caught_up = self.stage.cluster.settled(CATCH_UP).await;
+        let caught_up = self.harness.cluster.settled(CATCH_UP).await;
         Ok(caught_up.map_err(|error| self.summary.error("recovery", &error)).is_ok())
     }
 
     /// Checks the members' exits and logs and, if the cluster has recovered, compares their digests.
     pub(super) async fn check_members(&mut self, recovered: bool) -> Result<(), Error> {
         if recovered {
-            self.stage.last_questions(&mut self.summary).await?;
+            self.harness.final_checks(&mut self.summary).await?;
         } else {
-            self.stage.cluster.complaints().into_iter().for_each(|complaint| self.summary.finding(complaint));
+            self.harness.cluster.complaints().into_iter().for_each(|complaint| self.summary.finding(complaint));
         }
         recovery::check_exits(self);
         Ok(())
@@ -126,7 +126,7 @@ impl FaultRun {
 
     /// Compares the recorded creates with each member's list of templates. `other` are the name prefixes of other workloads.
     pub(super) async fn check_creates(&mut self, recovered: bool, other: &[&str]) -> Result<(), Error> {
-        let members = self.stage.hopper.roster().all();
+        let members = self.harness.api_client.roster().all();
         let mut lists = BTreeMap::new();
         for (member, list) in members.iter().zip(join_all(members.iter().map(|member| baymodel::list(member, None))).await) {
             match list {
@@ -139,10 +139,10 @@ impl FaultRun {
                 Err(_) => {}
             }
         }
-        let events = self.stage.recorder.finish()?;
+        let events = self.harness.recorder.finish()?;
         let report = sets::check(&operation::pair(&events), &lists);
         self.summary.findings(&report.findings, &events);
-        let mut table = Table::new("creates", &["acknowledged", "refused", "unknown", "lost", "doubled"]);
+        let mut table = Table::new("creates", &["acknowledged", "refused", "unknown", "lost", "duplicated"]);
         table.row(&[report.acknowledged, report.refused, report.unknown, report.lost, report.twice].map(|count| count.to_string()));
         self.summary.table(table);
         self.summary.coverage("creates", Coverage::default().with("acknowledged creates", report.acknowledged as u64, 10));
@@ -150,7 +150,7 @@ impl FaultRun {
     }
 
     pub(super) fn timeline(&self) -> Timeline {
-        let operations = operation::pair(&self.stage.recorder.since(0));
+        let operations = operation::pair(&self.harness.recorder.since(0));
         Timeline { faults: self.injector.faults().to_vec(), exits: self.injector.exits().to_vec(), operations }
     }
 }

@@ -78,9 +78,9 @@ impl Setup {
 }
 
 async fn registers(run: &mut FaultRun, schedule: &Schedule) -> Result<(), Error> {
-    let registers = Registers::new(run.stage.hopper.clone(), Arc::clone(&run.stage.recorder), REGISTER_CLIENTS);
+    let registers = Registers::new(run.harness.api_client.clone(), Arc::clone(&run.harness.recorder), REGISTER_CLIENTS);
     let mut load = run.start_creates("create", CREATES_PER_SECOND);
-    registers.run(&mut load, &run.stage.chance.fork("registers"));
+    registers.run(&mut load, &run.harness.rng.fork("registers"));
     inject(run, schedule).await?;
     let mut recovered = run.recover().await?;
     if recovered {
@@ -91,19 +91,19 @@ async fn registers(run: &mut FaultRun, schedule: &Schedule) -> Result<(), Error>
         drop(load);
     }
     if recovered {
-        let expected = registers.made() * run.stage.cluster.names().len() as u64;
-        let read = registers.read_all(&run.stage.chance).await;
+        let expected = registers.made() * run.harness.cluster.names().len() as u64;
+        let read = registers.read_all(&run.harness.rng).await;
         run.summary.coverage("registers", Coverage::default().with("final reads", read, expected.max(1)));
     }
     run.check_creates(recovered, &["r-"]).await?;
-    linearizable::judge(&run.stage.recorder.finish()?, &mut run.summary);
+    linearizable::judge(&run.harness.recorder.finish()?, &mut run.summary);
     run.check_members(recovered).await
 }
 
 async fn ownership(run: &mut FaultRun, schedule: &Schedule) -> Result<(), Error> {
-    let fence = run.stage.chance.percent(50);
-    let plan = churn::Plan { changes: 0, bays: 2 * run.stage.cluster.names().len(), clients: 2, stale: 0, short: true };
-    let mut work = churn::Work::begin(&run.stage, &run.backend, &plan).await?;
+    let fence = run.harness.rng.percent(50);
+    let plan = churn::Plan { changes: 0, bays: 2 * run.harness.cluster.names().len(), clients: 2, stale: 0, short: true };
+    let mut work = churn::Work::begin(&run.harness, &run.backend, &plan).await?;
     // Late calls outlast the short lease, so that they act under their caller's successor.
     run.backend.play(Script { late: (10, Duration::from_secs(2), Duration::from_secs(4)), ..Script::troubled(fence) });
     inject(run, schedule).await?;
@@ -114,13 +114,13 @@ async fn ownership(run: &mut FaultRun, schedule: &Schedule) -> Result<(), Error>
         recovered = run.recover().await?;
     }
     if !recovered {
-        outside::judge(&run.backend, &run.stage.folder, &mut run.summary)?;
+        outside::judge(&run.backend, &run.harness.directory, &mut run.summary)?;
         return run.check_members(false).await;
     }
     // This includes the comparison of the digests.
-    let judged = work.judge(&mut run.stage, &run.backend, &mut run.summary).await;
+    let judged = work.judge(&mut run.harness, &run.backend, &mut run.summary).await;
     super::recovery::check_exits(run);
-    run.summary.coverage("ownership", Coverage::default().with("bays and containers worked on", work.objects, plan.bays as u64));
+    run.summary.coverage("ownership", Coverage::default().with("bays and containers exercised", work.objects, plan.bays as u64));
     judged.map(drop)
 }
 
@@ -150,7 +150,7 @@ async fn inject(run: &mut FaultRun, schedule: &Schedule) -> Result<(), Error> {
 
 /// Gives each member every kind of file, and a copy to be rolled back to.
 async fn prepare(run: &mut FaultRun, schedule: &Schedule) -> Result<(), Error> {
-    let cluster = &mut run.stage.cluster;
+    let cluster = &mut run.harness.cluster;
     sleep(WARM_UP).await;
     cluster.compact().await;
     for name in cluster.names() {
@@ -172,7 +172,7 @@ async fn prepare(run: &mut FaultRun, schedule: &Schedule) -> Result<(), Error> {
 
 /// The first eligible members in the fault's order, or with the leader moved to the front.
 async fn choose_victims(run: &mut FaultRun, fault: &ScheduledFault) -> Vec<String> {
-    let members = run.stage.cluster.members();
+    let members = run.harness.cluster.members();
     let mut order = fault.order.clone();
     if fault.leader_first {
         let statuses = join_all(members.iter().map(|member| timeout(LEADER_QUERY, admin::status(&member.endpoint)))).await;

@@ -1,4 +1,4 @@
-//! What `hooks.py` has told, read back.
+//! Parses the report that `hooks.py` writes.
 
 use std::{collections::BTreeMap, path::Path};
 
@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::Error;
 
-/// Calls by status, and what was wrong.
+/// The number of calls by status, and the violations.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Report {
     statuses: BTreeMap<String, u64>,
@@ -14,7 +14,7 @@ pub(super) struct Report {
 }
 
 impl Report {
-    /// Reads a file; where there is none yet, nothing was told.
+    /// Reads a report. A missing file is an empty report.
     pub(super) fn read(path: &Path) -> Result<Self, Error> {
         match std::fs::read_to_string(path) {
             Ok(text) => Self::parse(&text),
@@ -26,8 +26,8 @@ impl Report {
     fn parse(text: &str) -> Result<Self, Error> {
         let mut report = Self::default();
         for line in text.lines() {
-            let said: Value =
-                serde_json::from_str(line).map_err(|error| Error::Setup(format!("the report of the fuzzer: {error}: {line}")))?;
+            let said: Value = serde_json::from_str(line)
+                .map_err(|error| Error::Setup(format!("failed to parse the fuzzer's report: {error}: {line}")))?;
             for (status, count) in said.get("statuses").and_then(Value::as_object).into_iter().flatten() {
                 *report.statuses.entry(status.clone()).or_default() += count.as_u64().unwrap_or_default();
             }
@@ -43,12 +43,12 @@ impl Report {
         self.statuses.values().sum()
     }
 
-    /// Requests that were answered with a status that begins so.
+    /// Counts the responses whose status has this prefix.
     pub(super) fn of(&self, beginning: &str) -> u64 {
         self.statuses.iter().filter(|(status, _)| status.starts_with(beginning)).map(|(_, count)| count).sum()
     }
 
-    /// What was wrong.
+    /// Returns the violations.
     pub(super) fn wrong(&self) -> &[String] {
         &self.wrong
     }

@@ -1,8 +1,8 @@
-//! A Kubernetes of machines on this host: it is made, runs pods, gets another authority, grows and shrinks, while its owner is killed.
+//! Creates a Kubernetes on this host, runs pods, rotates its CA and resizes it while its owner is killed.
 //!
-//! The judges are this host's Docker and the bay's own API server, asked with the kubeconfigs that the members hand out. In the rotation the owner
-//! is killed in both phases that machines know. Until the master is told of the second one, a user of the old authority must be served every time;
-//! afterwards never, and no container may have stopped.
+//! Results are checked against the host's Docker and against the bay's API server, using kubeconfigs issued by the members. The owner is
+//! killed in both rotation phases that the nodes see. A certificate of the old CA must be accepted until the master enters the second phase
+//! and never afterwards, and no container may stop.
 
 mod user;
 
@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use self::user::User;
-use super::{Options, Stage, failover::made};
+use super::{Harness, Options, failover::made};
 use crate::{
     Error,
     check::coverage::Coverage,
@@ -23,20 +23,20 @@ use crate::{
 };
 
 const PHASES: u64 = 7;
-/// How long anything may take: a control plane starts slowly on a busy machine.
+/// Time limit for any step. A control plane starts slowly on a busy machine.
 const WORK: Duration = Duration::from_secs(600);
-const LOOK: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The address of the service.
 const SERVICE: &str = "10.254.0.80";
 const PODS: &str = "namespaces/default/pods";
 
 struct Run<'a> {
-    stage: &'a mut Stage,
+    harness: &'a mut Harness,
     bay: String,
     progress: Progress,
     /// Those that are behind it, and when the last one ended.
     phases: (u64, Instant),
-    /// How often a user of the old authority was served during the rotation.
+    /// The number of requests served with the old CA's certificate during the rotation.
     served: u64,
     table: Table,
     summary: Summary,
@@ -45,24 +45,24 @@ struct Run<'a> {
 /// Runs the campaign with machines of this image.
 pub async fn run(options: &Options, image: &str) -> Result<Summary, Error> {
     if !docker::has_image(image).await {
-        return Err(Error::Setup(format!("Docker has no image {image}: scripts/kubernetes-node.sh makes one for machines")));
+        return Err(Error::Setup(format!("Docker has no node image {image}; build it with scripts/kubernetes-node.sh")));
     }
-    let mut stage = Stage::set(options, "local", 3, &[("conductor.look_min", "2s"), ("conductor.look_max", "5s")]).await?;
+    let mut harness = Harness::set(options, "local", 3, &[("conductor.look_min", "2s"), ("conductor.look_max", "5s")]).await?;
     let fields = json!({"name": "machines", "image_id": image, "keypair_id": "chaos", "coe": "kubernetes", "driver": "local"});
-    let request = cluster::template(fields, stage.chance.key());
-    let fields = json!({"name": "local", "cluster_template_id": made(&stage, request).await?, "node_count": 1});
-    let request = cluster::create(fields, stage.chance.key());
-    let (bay, progress) = (made(&stage, request).await?, Progress::new("local", PHASES));
-    let table = Table::new("a Kubernetes on this host", &["phase", "as it should be", "took, s"]);
-    let mut run = Run { stage: &mut stage, bay, progress, phases: (0, Instant::now()), served: 0, table, summary: Summary::default() };
+    let request = cluster::template(fields, harness.rng.key());
+    let fields = json!({"name": "local", "cluster_template_id": made(&harness, request).await?, "node_count": 1});
+    let request = cluster::create(fields, harness.rng.key());
+    let (bay, progress) = (made(&harness, request).await?, Progress::new("local", PHASES));
+    let table = Table::new("Kubernetes on this host", &["phase", "correct", "took, s"]);
+    let mut run = Run { harness: &mut harness, bay, progress, phases: (0, Instant::now()), served: 0, table, summary: Summary::default() };
     let outcome = Box::pin(run.life()).await;
     let Run { bay, phases: (phases, _), served, table, mut summary, .. } = run;
     docker::sweep(&bay).await?;
     summary.table(table);
     summary.add("local", outcome.map(|()| Summary::default()));
-    summary.coverage("local", Coverage::default().with("phases", phases, PHASES).with("served during the rotation", served, 1));
-    stage.last_questions(&mut summary).await?;
-    stage.cluster.stop().await?;
+    summary.coverage("local", Coverage::default().with("phases", phases, PHASES).with("requests served during the rotation", served, 1));
+    harness.final_checks(&mut summary).await?;
+    harness.cluster.stop().await?;
     Ok(summary)
 }
 
@@ -71,56 +71,56 @@ impl Run<'_> {
         self.struck("CREATE_COMPLETE").await?;
         let old = self.kubeconfig().await?;
         let user = User::new(&old, &old)?;
-        self.agreed("two machines are made", &user, 2).await?;
+        self.agreed("create two nodes", &user, 2).await?;
         self.serve().await?;
         self.call("a pod reaches another through a service", &user, "before", 0).await?;
         let user = self.rotate(&old).await?;
         self.resize(2).await?;
-        self.agreed("one more, under the new authority", &user, 3).await?;
-        self.call("a pod on that one reaches the first", &user, "after", 2).await?;
+        self.agreed("add a node under the new CA", &user, 3).await?;
+        self.call("a pod on the new node reaches the first", &user, "after", 2).await?;
         self.resize(1).await?;
-        self.agreed("two again", &user, 2).await?;
+        self.agreed("scale down to two nodes", &user, 2).await?;
         self.change(Method::DELETE, format!("/v1/clusters/{}", self.bay), None).await?;
         self.struck("").await?;
         let left = docker::machines(&self.bay).await?.len() + docker::networks(&self.bay).await?.len();
-        self.row("nothing is left", left == 0);
+        self.row("delete", left == 0);
         Ok(())
     }
 
-    /// Replaces the authorities; a user of the new one.
+    /// Rotates the CAs and returns a user with a certificate from the new one.
     async fn rotate(&mut self, old: &Value) -> Result<User, Error> {
         let (user, containers) = (User::new(old, old)?, "/status/containerStatuses/0/containerID");
         let (before, master) = (user.column(PODS, containers).await?, self.machine(0).await?);
         self.change(Method::PATCH, format!("/v1/certificates/{}", self.bay), None).await?;
         let (asked, killed) = tokio::join!(ask_until_new(&user, &master), async {
             for phase in ["both", "new"] {
-                until(&format!("the phase {phase}"), async || Ok(is_told(&master, phase).await)).await?;
-                self.stage.fail_over(&self.bay).await?;
+                until(&format!("rotation phase {phase}"), async || Ok(is_told(&master, phase).await)).await?;
+                self.harness.fail_over(&self.bay).await?;
             }
-            self.rested("UPDATE_COMPLETE").await
+            self.wait_until_idle("UPDATE_COMPLETE").await
         });
         killed?;
         self.served = asked.iter().filter(|served| **served).count() as u64;
         let new = self.kubeconfig().await?;
         let (user, former) = (User::new(&new, &new)?, User::new(old, &new)?);
         let promises = [
-            (!asked.contains(&false), "a user of the old authority is served while both are trusted"),
+            (!asked.contains(&false), "a certificate of the old CA is accepted while both CAs are trusted"),
             (former.get("namespaces/default").await?.0 == 401, "the old certificate is refused afterwards"),
-            (user.is_served().await, "the new one is served"),
-            (before.len() == 2 && user.column(PODS, containers).await? == before, "containers go on"),
+            (user.is_served().await, "the new certificate is accepted"),
+            (before.len() == 2 && user.column(PODS, containers).await? == before, "containers keep running"),
         ];
-        promises.iter().filter(|(kept, _)| !kept).for_each(|(_, words)| self.summary.finding(format!("it is not so that {words}")));
-        self.row("another authority", promises.iter().all(|(kept, _)| *kept));
+        promises.iter().filter(|(kept, _)| !kept).for_each(|(_, words)| self.summary.finding(format!("expected: {words}")));
+        self.row("rotate the CA", promises.iter().all(|(kept, _)| *kept));
         Ok(user)
     }
 
-    /// A pod that tells its name, behind a service.
+    /// Creates a pod that serves its hostname, and a service for it.
     async fn serve(&mut self) -> Result<(), Error> {
         self.pod("web", &self.machine(1).await?, "exec httpd -f -h /etc").await?;
         self.put("services", "web", json!({"clusterIP": SERVICE, "selector": {"app": "web"}, "ports": [{"port": 80}]})).await
     }
 
-    /// A pod on this machine asks the service, and has the answer in its log.
+    /// Starts a pod on this machine that calls the service, and checks the response in its log.
     async fn call(&mut self, phase: &str, user: &User, name: &str, machine: usize) -> Result<(), Error> {
         let ask = format!("until timeout 3 wget -qO- http://{SERVICE}/hostname 2>/dev/null; do sleep 1; done; exec sleep 100000");
         self.pod(name, &self.machine(machine).await?, &ask).await?;
@@ -145,11 +145,11 @@ impl Run<'_> {
         self.struck("UPDATE_COMPLETE").await
     }
 
-    /// This host and the API server have so many machines, the same ones, and the members say that all are well.
+    /// Checks that Docker and the API server have the same `count` machines, and that the bay is healthy.
     async fn agreed(&mut self, phase: &str, user: &User, count: usize) -> Result<(), Error> {
         let (here, nodes) = (self.machines().await?, user.column("nodes", "/metadata/name").await?);
-        let shown = async || cluster::show(self.stage.hopper.roster(), &self.bay).await.map(Option::unwrap_or_default);
-        until("the bay's health", async || Ok(cluster::text(&shown().await?, "health_status") == "HEALTHY")).await?;
+        let shown = async || cluster::show(self.harness.api_client.roster(), &self.bay).await.map(Option::unwrap_or_default);
+        until("the bay to be healthy", async || Ok(cluster::text(&shown().await?, "health_status") == "HEALTHY")).await?;
         self.row(phase, here.len() == count && here == nodes);
         Ok(())
     }
@@ -158,24 +158,24 @@ impl Run<'_> {
         Ok(docker::machines(&self.bay).await?.into_iter().map(|machine| machine.name).collect())
     }
 
-    /// The name of one; the master is the first.
+    /// Returns the name of a machine. The master is the first.
     async fn machine(&self, place: usize) -> Result<String, Error> {
-        self.machines().await?.into_iter().nth(place).ok_or_else(|| Error::Setup(format!("the bay has no machine {place}")))
+        self.machines().await?.into_iter().nth(place).ok_or_else(|| Error::Setup(format!("the bay has no node {place}")))
     }
 
     async fn struck(&mut self, status: &str) -> Result<(), Error> {
-        self.stage.fail_over(&self.bay).await?;
-        self.rested(status).await
+        self.harness.fail_over(&self.bay).await?;
+        self.wait_until_idle(status).await
     }
 
     /// Waits until the work is done; with another status than this there is no use in going on.
-    async fn rested(&mut self, status: &str) -> Result<(), Error> {
-        let shown = cluster::rested(self.stage.hopper.roster(), &self.bay, WORK).await?.unwrap_or_default();
+    async fn wait_until_idle(&mut self, status: &str) -> Result<(), Error> {
+        let shown = cluster::wait_until_idle(self.harness.api_client.roster(), &self.bay, WORK).await?.unwrap_or_default();
         if cluster::text(&shown, "status") == status {
             return Ok(());
         }
         self.summary.finding(format!("the bay should be {status:?}: {shown}"));
-        Err(Error::Setup("the bay has failed".to_owned()))
+        Err(Error::Setup("the bay failed".to_owned()))
     }
 
     async fn kubeconfig(&self) -> Result<Value, Error> {
@@ -183,15 +183,15 @@ impl Run<'_> {
     }
 
     async fn change(&mut self, method: Method, path: String, body: Option<Value>) -> Result<(), Error> {
-        let request = Request::change(method, path, body, self.stage.chance.key());
+        let request = Request::change(method, path, body, self.harness.rng.key());
         self.send(request).await.map(drop)
     }
 
     async fn send(&self, request: Request) -> Result<Value, Error> {
         let request = request.newest();
-        match self.stage.hopper.with_attempt(WORK / 10).with_patience(WORK).send(&request).await {
+        match self.harness.api_client.with_attempt(WORK / 10).with_retry_limit(WORK).send(&request).await {
             Answer::Done(reply) => Ok(reply.body),
-            other => Err(Error::Setup(format!("{} {} was not served: {other:?}", request.method, request.path))),
+            other => Err(Error::Setup(format!("{} {} failed: {other:?}", request.method, request.path))),
         }
     }
 
@@ -199,14 +199,14 @@ impl Run<'_> {
         let (behind, began) = self.phases;
         self.table.row(&[phase.to_owned(), (if right { "yes" } else { "no" }).to_owned(), began.elapsed().as_secs().to_string()]);
         if !right {
-            self.summary.finding(format!("not as it should be: {phase}"));
+            self.summary.finding(format!("phase failed: {phase}"));
         }
         self.phases = (behind + 1, Instant::now());
         self.progress.at(behind + 1, phase);
     }
 }
 
-/// Whether the user was served, for each question that was over before the master was told of the new authority alone.
+/// Sends requests until the master trusts only the new CA. Returns the success of each one that finished before then.
 async fn ask_until_new(user: &User, master: &str) -> Vec<bool> {
     let (mut asked, end) = (Vec::new(), Instant::now() + WORK);
     loop {
@@ -215,23 +215,23 @@ async fn ask_until_new(user: &User, master: &str) -> Vec<bool> {
             return asked;
         }
         asked.push(served);
-        sleep(LOOK).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
-/// Whether a machine is told this phase of a rotation now.
+/// Returns whether a machine is currently configured for this rotation phase.
 async fn is_told(machine: &str, phase: &str) -> bool {
     docker::succeeds(machine, &["grep", "-q", &format!("rotation\":\"{phase}"), "/etc/jeroboam/told"]).await
 }
 
-/// What cannot be asked now is asked again.
+/// Polls a condition, retrying after errors.
 async fn until(what: &str, holds: impl AsyncFn() -> Result<bool, Error>) -> Result<(), Error> {
     let end = Instant::now() + WORK;
     while !holds().await.unwrap_or(false) {
         if Instant::now() > end {
             return Err(Error::late(what.to_owned(), WORK));
         }
-        sleep(LOOK).await;
+        sleep(POLL_INTERVAL).await;
     }
     Ok(())
 }

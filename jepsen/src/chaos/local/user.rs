@@ -1,4 +1,4 @@
-//! Somebody with a kubeconfig of a bay, who asks its API server without any of the product's code.
+//! A client of a bay's API server that uses an issued kubeconfig and none of the product's code.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -8,10 +8,10 @@ use serde_json::Value;
 
 use crate::Error;
 
-/// How long one question may take.
+/// Time limit for one request to the API server.
 const ASKED: Duration = Duration::from_secs(20);
 
-/// Each question has a connection of its own, so that its certificate is looked at anew.
+/// An API server client. Each request opens a new connection, so that the certificate is verified again.
 #[derive(Clone, Debug)]
 pub(super) struct User {
     client: Client,
@@ -19,7 +19,7 @@ pub(super) struct User {
 }
 
 impl User {
-    /// Who has the certificate of one kubeconfig, and knows the server by another.
+    /// Takes the client certificate from one kubeconfig and the server from another.
     pub(super) fn new(who: &Value, server: &Value) -> Result<Self, Error> {
         let text = |config: &Value, pointer: &str| config.pointer(pointer).and_then(Value::as_str).unwrap_or_default().to_owned();
         let data = |config, pointer| BASE64_STANDARD.decode(text(config, pointer)).map_err(failed);
@@ -30,18 +30,18 @@ impl User {
         Ok(Self { client, server: text(server, "/clusters/0/cluster/server") })
     }
 
-    /// Status and body of the answer to a GET below `/api/v1/`.
+    /// Sends a GET below `/api/v1/` and returns status and body.
     pub(super) async fn get(&self, path: &str) -> Result<(u16, String), Error> {
         let answer = self.client.get(format!("{}/api/v1/{path}", self.server)).send().await.map_err(failed)?;
         Ok((answer.status().as_u16(), answer.text().await.map_err(failed)?))
     }
 
-    /// Whether the server is known, and answers this user.
+    /// Returns whether the server is trusted and serves this user.
     pub(super) async fn is_served(&self) -> bool {
         matches!(self.get("namespaces/default").await, Ok((200, _)))
     }
 
-    /// One field of each thing in a list.
+    /// Returns one field of each item in a list.
     pub(super) async fn column(&self, path: &str, pointer: &str) -> Result<BTreeSet<String>, Error> {
         let listed: Value = serde_json::from_str(&self.get(path).await?.1).map_err(failed)?;
         let items = listed.get("items").and_then(Value::as_array).ok_or_else(|| failed(&listed))?;
@@ -50,5 +50,5 @@ impl User {
 }
 
 fn failed(error: impl std::fmt::Display) -> Error {
-    Error::Setup(format!("the bay's API server cannot be asked: {error}"))
+    Error::Setup(format!("request to the bay's API server failed: {error}"))
 }

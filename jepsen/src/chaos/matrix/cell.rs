@@ -1,4 +1,4 @@
-//! One cell: a point, a fault, a number; and what came of it.
+//! One cell of the matrix (fault point, fault and run number) and its outcome.
 
 use std::{
     fmt,
@@ -6,10 +6,10 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-use super::point::{Point, Way};
-use crate::Chance;
+use super::point::{Point, Trigger};
+use crate::RandomSource;
 
-/// What happens at the point.
+/// The fault injected at a point.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fault {
     /// The task panics.
@@ -18,7 +18,7 @@ pub enum Fault {
     Kill,
     /// SIGSTOP for two leases.
     Stop,
-    /// The answer is thrown away.
+    /// The reply is dropped.
     Lost,
 }
 
@@ -26,7 +26,7 @@ impl Fault {
     /// All.
     pub const ALL: [Self; 4] = [Self::Panic, Self::Kill, Self::Stop, Self::Lost];
 
-    /// As the product's orders have it.
+    /// Returns the fault's name in the product's fault point syntax.
     #[must_use]
     pub fn word(self) -> &'static str {
         match self {
@@ -52,9 +52,9 @@ impl FromStr for Fault {
     }
 }
 
-/// What stands behind the members.
+/// The backend that a cell runs against.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Behind {
+pub enum BackendKind {
     /// The scripted backend, like Docker: no fence.
     Plain,
     /// The scripted backend, which refuses stale epochs.
@@ -68,7 +68,7 @@ pub enum Behind {
 /// One cell.
 #[derive(Clone, Copy, Debug)]
 pub struct Cell {
-    /// Its place among all cells of the campaign.
+    /// The cell's index in the campaign.
     pub number: usize,
     /// The point.
     pub point: &'static Point,
@@ -76,12 +76,12 @@ pub struct Cell {
     pub fault: Fault,
     /// At which time the point is reached.
     pub time: u64,
-    /// Against what.
-    pub behind: Behind,
+    /// The backend.
+    pub behind: BackendKind,
 }
 
 impl Cell {
-    /// The order for a member.
+    /// Returns the command that arms the fault point.
     #[must_use]
     pub fn order(&self) -> String {
         format!("{}={}@{}", self.point.name, self.fault, self.time)
@@ -94,19 +94,19 @@ impl fmt::Display for Cell {
     }
 }
 
-/// All cells of a campaign: every point with every fault that makes sense there, `runs` times.
-pub fn all(points: &[(&'static Point, bool)], faults: &[Fault], runs: u64, docker: bool, chance: &mut Chance) -> Vec<Cell> {
+/// Returns all cells of a campaign: every point with every applicable fault, `runs` times.
+pub fn all(points: &[(&'static Point, bool)], faults: &[Fault], runs: u64, docker: bool, rng: &mut RandomSource) -> Vec<Cell> {
     let mut cells = Vec::new();
     for (point, answer) in points {
         for fault in faults.iter().filter(|fault| **fault != Fault::Lost || *answer) {
             for run in 0..runs {
-                let behind = match point.way {
-                    Way::Certificate => Behind::Nothing,
-                    _ if docker && point.docker && run % 3 == 2 => Behind::Docker,
-                    _ if (run + u64::from(point.docker)) % 2 == 0 => Behind::Plain,
-                    _ => Behind::Fence,
+                let behind = match point.trigger {
+                    Trigger::Certificate => BackendKind::Nothing,
+                    _ if docker && point.docker && run % 3 == 2 => BackendKind::Docker,
+                    _ if (run + u64::from(point.docker)) % 2 == 0 => BackendKind::Plain,
+                    _ => BackendKind::Fence,
                 };
-                let time = chance.between(1, point.most + 1);
+                let time = rng.between(1, point.most + 1);
                 cells.push(Cell { number: cells.len(), point, fault: *fault, time, behind });
             }
         }
@@ -114,10 +114,10 @@ pub fn all(points: &[(&'static Point, bool)], faults: &[Fault], runs: u64, docke
     cells
 }
 
-/// What came of a cell.
+/// The outcome of a cell.
 #[derive(Clone, Debug, Default)]
 pub struct Outcome {
-    /// It was tried.
+    /// Whether the cell was run.
     pub tried: bool,
     /// The point was reached and the fault happened.
     pub reached: bool,
@@ -129,7 +129,7 @@ pub struct Outcome {
     pub stale: u64,
     /// Those that took effect.
     pub stale_effective: u64,
-    /// What must not be.
+    /// The violations.
     pub findings: Vec<String>,
 }
 
@@ -138,7 +138,7 @@ pub struct Outcome {
 pub struct Outcomes(Arc<Mutex<Vec<Outcome>>>);
 
 impl Outcomes {
-    /// Of so many cells, none of which was tried.
+    /// Creates the outcomes of `cells` cells that have not run.
     #[must_use]
     pub fn new(cells: usize) -> Self {
         Self(Arc::new(Mutex::new(vec![Outcome::default(); cells])))
@@ -151,26 +151,26 @@ impl Outcomes {
         }
     }
 
-    /// Notes a violation, and says so at once: the end may be far.
+    /// Records a violation and prints it at once, since the campaign may run much longer.
     pub fn found(&self, cell: usize, words: impl Into<String>) {
         let words = words.into();
         eprintln!("matrix VIOLATION cell {cell}: {words}");
         self.note(cell, |outcome| outcome.findings.push(words));
     }
 
-    /// Whether a cell's point was reached.
+    /// Returns whether a cell's point was reached.
     #[must_use]
     pub fn reached(&self, cell: usize) -> bool {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).get(cell).is_some_and(|outcome| outcome.reached)
     }
 
-    /// All, as they are now.
+    /// Returns a copy of all outcomes.
     #[must_use]
     pub fn all(&self) -> Vec<Outcome> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// How many were tried, and how many violations there are.
+    /// Returns the number of cells run and of violations.
     #[must_use]
     pub fn count(&self) -> (u64, u64) {
         let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);

@@ -1,8 +1,8 @@
-//! The matrix as people read it: points by faults, in each cell how many runs were well, how many were not, how many did not get there.
+//! Renders the matrix: for each point and fault, the runs that passed, failed or did not reach the point.
 
 use std::{collections::BTreeMap, fmt::Write as _};
 
-use super::cell::{Behind, Cell, Fault, Outcome};
+use super::cell::{BackendKind, Cell, Fault, Outcome};
 use crate::{check::coverage::Coverage, report::Summary, report::Table};
 
 /// The sum of some cells.
@@ -29,7 +29,7 @@ impl Sum {
     fn words(self) -> String {
         let mut words = self.well.to_string();
         if self.wrong > 0 {
-            write!(words, " / {} WRONG", self.wrong).unwrap_or(());
+            write!(words, " / {} FAILED", self.wrong).unwrap_or(());
         }
         if self.missed > 0 {
             write!(words, " / {} not reached", self.missed).unwrap_or(());
@@ -38,7 +38,7 @@ impl Sum {
     }
 }
 
-/// The campaign's judgement.
+/// Adds the matrix, its findings and its coverage to the summary.
 pub(super) fn judge(cells: &[Cell], outcomes: &[Outcome], summary: &mut Summary) {
     for (cell, outcome) in cells.iter().zip(outcomes) {
         for finding in &outcome.findings {
@@ -50,26 +50,27 @@ pub(super) fn judge(cells: &[Cell], outcomes: &[Outcome], summary: &mut Summary)
     let accepted: u64 = outcomes.iter().map(|outcome| outcome.accepted).sum();
     let ended: u64 = outcomes.iter().map(|outcome| outcome.ended).sum();
     let mut table =
-        Table::new("what the cells did", &["behind the members", "cells", "accepted", "ended", "stale calls tried", "stale effects"]);
-    for behind in [Behind::Plain, Behind::Fence, Behind::Docker, Behind::Nothing] {
+        Table::new("operations by backend", &["backend", "cells", "accepted", "ended", "stale calls attempted", "stale effects"]);
+    for behind in [BackendKind::Plain, BackendKind::Fence, BackendKind::Docker, BackendKind::Nothing] {
         let of: Vec<_> = all().filter(|(cell, _)| cell.behind == behind).map(|(_, outcome)| outcome).collect();
         let sum = |of_one: fn(&Outcome) -> u64| of.iter().map(|one| of_one(one)).sum::<u64>();
         let counts = [of.len() as u64, sum(|one| one.accepted), sum(|one| one.ended), sum(|one| one.stale), sum(|one| one.stale_effective)];
         let words = match behind {
-            Behind::Plain => "scripted, no fence",
-            Behind::Fence => "scripted, fence",
-            Behind::Docker => "Docker Engine (stale calls not seen)",
-            Behind::Nothing => "no members (certificates)",
+            BackendKind::Plain => "scripted, no fence",
+            BackendKind::Fence => "scripted, fence",
+            BackendKind::Docker => "Docker Engine (stale calls not visible)",
+            BackendKind::Nothing => "no members (certificates)",
         };
         let mut row = vec![words.to_owned()];
         row.extend(counts.map(|count| count.to_string()));
         table.row(&row);
     }
-    let mut grid = Table::new("the crash matrix: runs that were well", &["point", "panic", "kill -9", "SIGSTOP", "lost reply"]);
+    let mut grid = Table::new("crash matrix: passed runs", &["point", "panic", "kill -9", "SIGSTOP", "lost reply"]);
     rows(cells, outcomes).iter().for_each(|row| grid.row(row));
     summary.table(grid);
     summary.table(table);
-    let coverage = Coverage::default().with("points reached", reached, cells.len() as u64).with("operations ended", ended, accepted.max(1));
+    let coverage =
+        Coverage::default().with("points reached", reached, cells.len() as u64).with("operations finished", ended, accepted.max(1));
     summary.coverage("matrix", coverage);
 }
 
@@ -88,10 +89,10 @@ fn rows(cells: &[Cell], outcomes: &[Outcome]) -> Vec<Vec<String>> {
     names.iter().map(|name| std::iter::once((*name).to_owned()).chain(Fault::ALL.map(|fault| cell(name, fault))).collect()).collect()
 }
 
-/// The matrix as a page.
+/// Renders the matrix as Markdown.
 pub(super) fn markdown(cells: &[Cell], outcomes: &[Outcome], seconds: u64, seed: u64) -> String {
     let mut page =
-        format!("# The crash matrix\n\n{} cells in {seconds} s, seed {seed}. In each cell: runs that were well.\n\n", cells.len());
+        format!("# The crash matrix\n\n{} cells in {seconds} s, seed {seed}. In each cell: the number of passed runs.\n\n", cells.len());
     page.push_str("| point | panic | kill -9 | SIGSTOP for two leases | lost reply |\n|---|---|---|---|---|\n");
     for row in rows(cells, outcomes) {
         let (name, sums) = row.split_first().map_or(("", &[][..]), |(name, sums)| (name.as_str(), sums));
@@ -106,7 +107,7 @@ mod tests {
     use crate::{Verdict, chaos::matrix::point::POINTS};
 
     fn cells() -> Vec<Cell> {
-        let cell = |number, fault| Cell { number, point: &POINTS[0], fault, time: 1, behind: Behind::Plain };
+        let cell = |number, fault| Cell { number, point: &POINTS[0], fault, time: 1, behind: BackendKind::Plain };
         vec![cell(0, Fault::Kill), cell(1, Fault::Kill), cell(2, Fault::Stop)]
     }
 
@@ -124,9 +125,9 @@ mod tests {
         assert_eq!(verdict(&[well.clone(), well.clone(), missed]), Verdict::Unknown);
         let open = Outcome { ended: 1, ..well.clone() };
         assert_eq!(verdict(&[well.clone(), well.clone(), open]), Verdict::Unknown);
-        let wrong = Outcome { findings: vec!["twice".into()], ..well.clone() };
+        let wrong = Outcome { findings: vec!["duplicated".into()], ..well.clone() };
         assert_eq!(verdict(&[well.clone(), wrong.clone(), well.clone()]), Verdict::False);
         let page = markdown(&cells(), &[well.clone(), wrong, well], 7, 1);
-        assert!(page.contains("| `api::admission::before` | - | 1 / 1 WRONG | 1 | - |"), "{page}");
+        assert!(page.contains("| `api::admission::before` | - | 1 / 1 FAILED | 1 | - |"), "{page}");
     }
 }

@@ -1,4 +1,4 @@
-//! One client: writes through the balancer, asks two members, and goes on. It never sends a write twice.
+//! One client: writes through the load balancer, then reads from two members. Never retries a write.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -6,33 +6,33 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
 use super::{
-    ground::Ground,
+    fixture::Fixture,
     kind::{Kind, Object, Verb, Write},
     seen::{Pair, Shared, lock},
 };
 use crate::{
-    Chance, Clock,
+    Clock, RandomSource,
     rest::{Attempt, Endpoint, Reply, Request, Roster},
     workload::load::Stop,
 };
 
-/// How long one write may take; an act on a container waits until its bay has another owner.
+/// Time limit for one write. A container action waits until its bay has a new owner.
 const WRITE: Duration = Duration::from_secs(90);
-/// How long a member may take to answer a read, before another one is asked.
+/// Time limit for a read before another member is tried.
 const READ: Duration = Duration::from_secs(10);
-/// How long it may take until two members have answered.
+/// Time limit for two members to respond.
 const BOTH: Duration = Duration::from_secs(60);
-/// The pause before members that gave no answer are asked again, and after something that was not ready.
+/// The pause before retrying members that did not respond, and after finding an object not ready.
 const PAUSE: Duration = Duration::from_millis(10);
 
-/// A client with its objects, which nobody else touches.
+/// A client with its own objects.
 pub(super) struct Client {
     name: String,
     front: Endpoint,
     roster: Roster,
     clock: Clock,
-    chance: Chance,
-    ground: Ground,
+    rng: RandomSource,
+    fixture: Fixture,
     kinds: Arc<[Kind]>,
     seen: Shared,
     objects: BTreeMap<Kind, Vec<Object>>,
@@ -40,32 +40,32 @@ pub(super) struct Client {
 }
 
 impl Client {
-    /// It writes through `front` and reads from the members of the roster.
+    /// Creates a client that writes through `front` and reads from the members of the roster.
     pub(super) fn new(
         name: String,
         (front, roster): (Endpoint, Roster),
-        (clock, chance): (Clock, Chance),
-        ground: Ground,
+        (clock, rng): (Clock, RandomSource),
+        fixture: Fixture,
         (kinds, seen): (Arc<[Kind]>, Shared),
     ) -> Self {
-        Self { name, front, roster, clock, chance, ground, kinds, seen, objects: BTreeMap::new(), count: 0 }
+        Self { name, front, roster, clock, rng, fixture, kinds, seen, objects: BTreeMap::new(), count: 0 }
     }
 
-    /// Goes on until it is told to stop.
+    /// Runs until it is asked to stop.
     pub(super) async fn run(mut self, stop: Stop) {
-        while !stop.is_told() {
+        while !stop.is_requested() {
             self.step().await;
         }
     }
 
-    /// One pair, if what chance chooses is ready for a write.
+    /// Runs one pair, if the randomly chosen object is ready for a write.
     pub(super) async fn step(&mut self) {
         let kind = self.kind();
         let held = self.objects.get(&kind).map_or(0, Vec::len);
-        let make = held == 0 || (held < kind.most() && self.chance.percent(40));
-        let place = (!make).then(|| usize::try_from(self.chance.between(0, held as u64)).unwrap_or(0));
+        let make = held == 0 || (held < kind.most() && self.rng.percent(40));
+        let place = (!make).then(|| usize::try_from(self.rng.between(0, held as u64)).unwrap_or(0));
         let object = place.and_then(|place| self.objects.get(&kind)?.get(place).cloned());
-        if let Some(path) = kind.rests_on(object.as_ref(), &self.ground)
+        if let Some(path) = kind.rests_on(object.as_ref(), &self.fixture)
             && !self.complete(kind, &path).await
         {
             return sleep(PAUSE).await;
@@ -73,9 +73,9 @@ impl Client {
         self.count += 1;
         let (name, value) = (format!("{}-{}", self.name, self.count), self.count);
         let write = match &object {
-            None => kind.make(&self.ground, &name, value),
-            Some(object) if self.chance.percent(25) => kind.remove(object),
-            Some(object) => kind.change(object, &name, value, &mut self.chance),
+            None => kind.make(&self.fixture, &name, value),
+            Some(object) if self.rng.percent(25) => kind.remove(object),
+            Some(object) => kind.change(object, &name, value, &mut self.rng),
         };
         let left = self.pair(kind, object, write).await;
         let objects = self.objects.entry(kind).or_default();
@@ -87,7 +87,7 @@ impl Client {
 
     fn kind(&mut self) -> Kind {
         let all: u64 = self.kinds.iter().map(|kind| kind.weight()).sum();
-        let mut left = self.chance.between(0, all);
+        let mut left = self.rng.between(0, all);
         for kind in self.kinds.iter() {
             match left.checked_sub(kind.weight()) {
                 Some(rest) => left = rest,
@@ -97,15 +97,15 @@ impl Client {
         Kind::Baymodel
     }
 
-    /// Whether nobody works on what is to be changed.
+    /// Returns whether the object has no operation in progress.
     async fn complete(&mut self, kind: Kind, path: &str) -> bool {
-        let place = usize::try_from(self.chance.between(0, 3)).unwrap_or(0);
+        let place = usize::try_from(self.rng.between(0, 3)).unwrap_or(0);
         let Some(member) = self.roster.at(place) else { return false };
         let Attempt::Answered(reply) = member.send(&kind.read(path), READ).await else { return false };
         let status = reply.body.get("status").and_then(Value::as_str).unwrap_or_default();
         if status.ends_with("_FAILED") {
             lock(&self.seen).fail(kind, format!("{path} is {status}"));
-            // Said once; another one will take its place.
+            // Report it once; a new object replaces this one.
             self.objects.remove(&kind);
         }
         status.ends_with("_COMPLETE")
@@ -126,7 +126,7 @@ impl Client {
         };
         let mut object = match object {
             Some(object) => object,
-            None => match kind.path(&answer, &write.request, &self.ground) {
+            None => match kind.path(&answer, &write.request, &self.fixture) {
                 Some(path) => Object { path, runs: false },
                 None => {
                     lock(&self.seen).fail(kind, format!("{what}: no uuid in {}", answer.body));
@@ -138,12 +138,15 @@ impl Client {
         let read = self.clock.now();
         let mut seen = lock(&self.seen);
         if replies.len() < 2 {
-            seen.fail(kind, format!("{what}: {} members showed something of it within {} s", replies.len(), BOTH.as_secs()));
+            seen.fail(kind, format!("{what}: only {} members responded to the read within {} s", replies.len(), BOTH.as_secs()));
             return None;
         }
         for reply in replies.iter().filter(|reply| !write.shows.holds(reply)) {
             let Reply { member, status, body, .. } = reply;
-            seen.miss(kind, format!("{what} was answered with {}; {member} then: {status} {body}, not {:?}", write.status, write.shows));
+            seen.miss(
+                kind,
+                format!("{what} returned {}; {member} then returned {status} {body}, expected {:?}", write.status, write.shows),
+            );
         }
         seen.pairs.push(Pair { kind, verb: write.verb, began, acknowledged, read });
         drop(seen);
@@ -155,12 +158,11 @@ impl Client {
         (write.verb != Verb::Remove).then_some(object)
     }
 
-    /// The answers of two different members: at least one of them is not the one that answered the write. Who is down, or cannot answer
-    /// now, is passed over: that is no answer, and shows nothing.
+    /// Reads from two different members, so at least one did not serve the write. Members that are down or unavailable are skipped.
     async fn both(&mut self, request: &Request) -> Vec<Reply> {
         let started = Instant::now();
         let mut members = self.roster.all();
-        let (all, first) = (members.len(), self.chance.between(0, members.len() as u64));
+        let (all, first) = (members.len(), self.rng.between(0, members.len() as u64));
         members.rotate_left(usize::try_from(first).unwrap_or(0).min(all));
         let mut replies: Vec<Reply> = Vec::new();
         while replies.len() < 2 && started.elapsed() < BOTH && !members.is_empty() {
@@ -181,7 +183,7 @@ impl Client {
     }
 }
 
-/// How an attempt ended, in words.
+/// Describes the result of an attempt.
 fn told(attempt: &Attempt) -> String {
     match attempt {
         Attempt::Answered(reply) => format!("{} {}", reply.status, reply.body),

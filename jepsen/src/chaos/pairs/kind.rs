@@ -1,13 +1,13 @@
-//! Which objects there are, how each is made, changed and removed, and what must be seen of it then.
+//! The object kinds, their create, update and delete requests, and the expected reads.
 
 use std::fmt;
 
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::ground::Ground;
+use super::fixture::Fixture;
 use crate::{
-    Chance,
+    RandomSource,
     rest::{Reply, Request},
 };
 
@@ -25,7 +25,7 @@ pub(super) enum Kind {
     Group,
 }
 
-/// What a write does.
+/// The kind of a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verb {
     Make,
@@ -33,7 +33,7 @@ pub(super) enum Verb {
     Remove,
 }
 
-/// A write, the status of its answer, and what must be seen after that.
+/// A write, its expected status, and the state that reads must then return.
 #[derive(Clone, Debug)]
 pub(super) struct Write {
     pub(super) verb: Verb,
@@ -42,7 +42,7 @@ pub(super) struct Write {
     pub(super) shows: Shows,
 }
 
-/// What a read must show.
+/// The expected result of a read.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Shows {
     /// These fields with these values, and any others.
@@ -58,9 +58,9 @@ pub(super) enum Shows {
 /// An object as its client left it.
 #[derive(Clone, Debug)]
 pub(super) struct Object {
-    /// Where it is read, changed and removed.
+    /// The object's URL path.
     pub(super) path: String,
-    /// Of a container: whether it was started.
+    /// For a container, whether it was started.
     pub(super) runs: bool,
 }
 
@@ -81,11 +81,11 @@ impl fmt::Display for Kind {
 }
 
 impl Kind {
-    /// All of them; the last two are not in every build of the product.
+    /// All kinds. Some builds of the product lack the last two.
     pub(super) const ALL: [Self; 9] =
         [Self::Baymodel, Self::Template, Self::Node, Self::Quota, Self::Container, Self::Bay, Self::Cluster, Self::Federation, Self::Group];
 
-    /// How often it is its turn: what owners work on after the answer takes longer to be free again.
+    /// Returns the kind's relative frequency. Kinds with asynchronous operations stay busy for longer.
     pub(super) fn weight(self) -> u64 {
         match self {
             Self::Baymodel | Self::Template | Self::Node | Self::Quota => 20,
@@ -94,26 +94,26 @@ impl Kind {
         }
     }
 
-    /// How many of them one client has at most.
+    /// Returns the maximum number of objects per client.
     pub(super) fn most(self) -> usize {
         if matches!(self, Self::Bay | Self::Cluster | Self::Group) { 2 } else { 6 }
     }
 
-    /// Whether its requests are of the newest version of the API; otherwise of its oldest.
+    /// Returns whether requests use the newest API version instead of the oldest.
     fn newest(self) -> bool {
         matches!(self, Self::Cluster | Self::Group)
     }
 
-    /// What must be complete before it may be changed, if anything.
-    pub(super) fn rests_on(self, object: Option<&Object>, ground: &Ground) -> Option<String> {
+    /// Returns the object, if any, that must be complete before this one is changed.
+    pub(super) fn rests_on(self, object: Option<&Object>, fixture: &Fixture) -> Option<String> {
         match self {
             Self::Bay | Self::Cluster => object.map(|object| object.path.clone()),
-            Self::Group => Some(format!("/v1/clusters/{}", ground.grove)),
+            Self::Group => Some(format!("/v1/clusters/{}", fixture.grove)),
             _ => None,
         }
     }
 
-    fn collection(self, ground: &Ground) -> String {
+    fn collection(self, fixture: &Fixture) -> String {
         let path = match self {
             Self::Baymodel => "/v1/baymodels",
             Self::Template => "/v1/clustertemplates",
@@ -123,21 +123,21 @@ impl Kind {
             Self::Bay => "/v1/bays",
             Self::Cluster => "/v1/clusters",
             Self::Federation => "/v1/federations",
-            Self::Group => return format!("/v1/clusters/{}/nodegroups", ground.grove),
+            Self::Group => return format!("/v1/clusters/{}/nodegroups", fixture.grove),
         };
         path.to_owned()
     }
 
-    /// The path of what was just made, as the answer to its making says.
-    pub(super) fn path(self, made: &Reply, request: &Request, ground: &Ground) -> Option<String> {
+    /// Returns the path of a new object, from its create response.
+    pub(super) fn path(self, made: &Reply, request: &Request, fixture: &Fixture) -> Option<String> {
         let uuid = match self {
             Self::Quota => format!("{}/Cluster", request.body.as_ref()?.get("project_id")?.as_str()?),
             _ => made.body.get("uuid")?.as_str()?.to_owned(),
         };
-        Some(format!("{}/{uuid}", self.collection(ground)))
+        Some(format!("{}/{uuid}", self.collection(fixture)))
     }
 
-    /// The question what it looks like.
+    /// Builds the request that reads the object.
     pub(super) fn read(self, path: &str) -> Request {
         self.ask(Method::GET, path, None)
     }
@@ -146,8 +146,8 @@ impl Kind {
         Request { method, path: path.into(), body, if_match: None, key: None, newest: self.newest() }
     }
 
-    /// Makes one of this name; `value` is different each time.
-    pub(super) fn make(self, ground: &Ground, name: &str, value: u64) -> Write {
+    /// Builds a create. `value` must be unique.
+    pub(super) fn make(self, fixture: &Fixture, name: &str, value: u64) -> Write {
         let model = || json!({"name": name, "image_id": "i", "keypair_id": "chaos", "coe": "swarm", "labels": {"v": value.to_string()}});
         let (body, status, shows) = match self {
             Self::Baymodel | Self::Template => (model(), 201, json!({"name": name, "labels": {"v": value.to_string()}})),
@@ -157,21 +157,21 @@ impl Kind {
                 (quota.clone(), 201, quota)
             }
             Self::Container => {
-                let body = json!({"name": name, "image": ground.image, "bay_uuid": ground.home, "command": "sleep 1000"});
-                (body, 201, json!({"name": name, "bay_uuid": ground.home}))
+                let body = json!({"name": name, "image": fixture.image, "bay_uuid": fixture.home, "command": "sleep 1000"});
+                (body, 201, json!({"name": name, "bay_uuid": fixture.home}))
             }
             Self::Bay => (
-                json!({"name": name, "baymodel_id": ground.model, "node_count": machines(value)}),
+                json!({"name": name, "baymodel_id": fixture.model, "node_count": machines(value)}),
                 201,
                 json!({"name": name, "node_count": machines(value)}),
             ),
             Self::Cluster => (
-                json!({"name": name, "cluster_template_id": ground.model, "node_count": machines(value)}),
+                json!({"name": name, "cluster_template_id": fixture.model, "node_count": machines(value)}),
                 202,
                 json!({"name": name, "node_count": machines(value)}),
             ),
             Self::Federation => (
-                json!({"name": name, "hostcluster_id": ground.home, "properties": {"dns-zone": name}}),
+                json!({"name": name, "hostcluster_id": fixture.home, "properties": {"dns-zone": name}}),
                 202,
                 json!({"name": name, "properties": {"dns-zone": name}}),
             ),
@@ -180,12 +180,12 @@ impl Kind {
                 (body.clone(), 202, body)
             }
         };
-        let request = self.ask(Method::POST, self.collection(ground), Some(body));
+        let request = self.ask(Method::POST, self.collection(fixture), Some(body));
         Write { verb: Verb::Make, request, status, shows: Shows::These(shows) }
     }
 
     /// Changes an object; `name` and `value` are different each time.
-    pub(super) fn change(self, object: &Object, name: &str, value: u64, chance: &mut Chance) -> Write {
+    pub(super) fn change(self, object: &Object, name: &str, value: u64, rng: &mut RandomSource) -> Write {
         let patch = |fields: &[(&str, Value)]| {
             let one = |(path, value): &(&str, Value)| json!({"op": "replace", "path": path, "value": value});
             self.ask(Method::PATCH, &object.path, Some(fields.iter().map(one).collect()))
@@ -201,13 +201,13 @@ impl Kind {
                 let quota = json!({"hard_limit": value});
                 (self.ask(Method::PATCH, &object.path, Some(quota.clone())), 202, quota)
             }
-            Self::Container if chance.percent(40) => (patch(&[("/name", json!(name))]), 200, json!({"name": name})),
+            Self::Container if rng.percent(40) => (patch(&[("/name", json!(name))]), 200, json!({"name": name})),
             Self::Container => {
                 let (act, status) = if object.runs { ("stop", "Stopped") } else { ("start", "Running") };
                 (self.ask(Method::PUT, format!("{}/{act}", object.path), None), 200, json!({"status": status}))
             }
             Self::Bay => (patch(&[("/node_count", json!(machines(value)))]), 200, json!({"node_count": machines(value)})),
-            Self::Cluster if chance.percent(50) => {
+            Self::Cluster if rng.percent(50) => {
                 (patch(&[("/node_count", json!(machines(value)))]), 202, json!({"node_count": machines(value)}))
             }
             Self::Cluster => {
@@ -224,7 +224,7 @@ impl Kind {
     pub(super) fn remove(self, object: &Object) -> Write {
         let shows = match self {
             Self::Bay | Self::Cluster | Self::Group => Shows::Going,
-            // A project without a quota of its own is shown the usual one, which has no id.
+            // A project without its own quota gets the default, which has no id.
             Self::Quota => Shows::Without("id"),
             _ => Shows::Gone,
         };
@@ -232,13 +232,13 @@ impl Kind {
     }
 }
 
-/// A number of machines, from 1 on.
+/// Maps a value to a node count of at least 1.
 fn machines(value: u64) -> u64 {
     1 + value % 40
 }
 
 impl Shows {
-    /// Whether an answer shows it.
+    /// Returns whether a response matches.
     pub(super) fn holds(&self, reply: &Reply) -> bool {
         let field = |name: &str| reply.body.get(name);
         match self {
@@ -250,7 +250,7 @@ impl Shows {
     }
 }
 
-/// Whether a value has all that another one has.
+/// Returns whether `shown` contains everything in `wanted`.
 fn holds(shown: &Value, wanted: &Value) -> bool {
     match wanted {
         Value::Object(fields) => fields.iter().all(|(name, wanted)| shown.get(name).is_some_and(|shown| holds(shown, wanted))),

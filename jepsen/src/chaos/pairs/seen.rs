@@ -1,4 +1,4 @@
-//! What all clients saw, and what it says.
+//! Collects the observations of all clients and summarizes them.
 
 use std::{
     collections::BTreeMap,
@@ -12,12 +12,12 @@ use super::{
 use crate::{check::coverage::Coverage, clock::millis, report::Table};
 
 /// Shared by all clients.
-pub(super) type Shared = Arc<Mutex<Seen>>;
+pub(super) type Shared = Arc<Mutex<Observations>>;
 
-/// More words of one sort than this are only counted.
+/// Messages of one kind beyond this number are only counted.
 const MOST_WORDS: usize = 8;
 
-/// A write that was answered with 2xx, and the reads after it; moments on the run's clock.
+/// A 2xx write and its reads, with times on the run's clock.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Pair {
     pub(super) kind: Kind,
@@ -27,43 +27,43 @@ pub(super) struct Pair {
     pub(super) read: u64,
 }
 
-/// What was seen so far.
+/// The observations so far.
 #[derive(Debug, Default)]
-pub(super) struct Seen {
+pub(super) struct Observations {
     pub(super) pairs: Vec<Pair>,
-    /// Answers that did not show the write, in words; no more than the first.
+    /// Descriptions of the first stale reads.
     pub(super) stale: Vec<String>,
-    /// Writes without the answer of a healthy server, in words; no more than the first.
+    /// Descriptions of the first failed writes.
     pub(super) failed: Vec<String>,
-    /// Reads that a member gave no answer to.
+    /// Reads that got no response from a member.
     pub(super) elsewhere: u64,
-    /// Answers that did not show the write, and writes that failed.
+    /// The number of stale reads and failed writes, by kind.
     pub(super) wrong: BTreeMap<Kind, [u64; 2]>,
 }
 
-pub(super) fn lock(seen: &Shared) -> MutexGuard<'_, Seen> {
+pub(super) fn lock(seen: &Shared) -> MutexGuard<'_, Observations> {
     seen.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Pair {
-    /// A kill fell into it.
+    /// Returns whether the kill fell within the pair.
     fn hit(&self, kill: u64) -> bool {
         self.began < kill && kill < self.read
     }
-    /// A kill fell between the write's answer and that of the last read.
+    /// Returns whether the kill fell between the responses to the write and to the last read.
     fn parted(&self, kill: u64) -> bool {
         self.acknowledged < kill && kill < self.read
     }
 }
 
-impl Seen {
-    /// A read did not show the write.
+impl Observations {
+    /// Records a stale read.
     pub(super) fn miss(&mut self, kind: Kind, words: String) {
         count(&mut self.wrong, kind, 0);
         keep(&mut self.stale, words);
     }
 
-    /// A write was not answered as by a healthy server.
+    /// Records a failed write.
     pub(super) fn fail(&mut self, kind: Kind, words: String) {
         count(&mut self.wrong, kind, 1);
         keep(&mut self.failed, words);
@@ -77,10 +77,10 @@ impl Seen {
         self.pairs.iter().filter(move |pair| pair.kind == kind)
     }
 
-    /// The pairs of each kind.
+    /// Tabulates the pairs by kind.
     pub(super) fn by_kind(&self, kinds: &[Kind], kills: &[u64]) -> Table {
-        let title = "A write through the load balancer, then what two members show; nobody tries again";
-        let mut table = Table::new(title, &["kind", "pairs", "made", "changed", "removed", "hit by a kill", "not shown", "failed"]);
+        let title = "A write through the load balancer, then reads from two members, without retries";
+        let mut table = Table::new(title, &["kind", "pairs", "created", "updated", "deleted", "hit by a kill", "stale", "failed"]);
         for kind in kinds {
             let verbs = [Verb::Make, Verb::Change, Verb::Remove].map(|verb| self.of(*kind).filter(|pair| pair.verb == verb).count() as u64);
             let hit = self.of(*kind).filter(|pair| kills.iter().any(|kill| pair.hit(*kill))).count() as u64;
@@ -94,22 +94,22 @@ impl Seen {
         table
     }
 
-    /// All of them together.
+    /// Tabulates the totals.
     pub(super) fn in_all(&self, kills: &[u64]) -> Table {
         let columns = [
             "pairs",
             "leaders killed",
             "kills within pairs",
             "kills between a write and its reads",
-            "reads that a member did not answer",
-            "not shown",
+            "reads without a response",
+            "stale",
             "failed",
             "longest write ms",
             "longest pair ms",
         ];
         let wrong = self.wrong.values().fold([0, 0], |[stale, failed], one| [stale + one[0], failed + one[1]]);
         let most = |time: fn(&Pair) -> u64| format!("{:.0}", millis(self.pairs.iter().map(time).max().unwrap_or(0)));
-        let mut table = Table::new("All kinds together", &columns);
+        let mut table = Table::new("Totals", &columns);
         table.row(&[
             self.pairs.len().to_string(),
             kills.len().to_string(),
@@ -124,19 +124,19 @@ impl Seen {
         table
     }
 
-    /// How many of the kills fell into pairs in this way.
+    /// Counts the kills for which `fell` holds for some pair.
     fn kills(&self, kills: &[u64], fell: fn(&Pair, u64) -> bool) -> u64 {
         kills.iter().filter(|kill| self.pairs.iter().any(|pair| fell(pair, **kill))).count() as u64
     }
 
-    /// Whether it was enough to mean something.
+    /// Returns the run's coverage.
     pub(super) fn coverage(&self, plan: Plan, kinds: &[Kind], kills: &[u64]) -> Coverage {
         let least = (plan.pairs / 500).max(3);
         let enough = kinds.iter().filter(|kind| self.of(**kind).count() as u64 >= least).count() as u64;
         let killed = kills.len() as u64;
         Coverage::default()
             .with("pairs", self.pairs.len() as u64, plan.pairs)
-            .with("kinds with at least one pair in five hundred", enough, kinds.len() as u64)
+            .with("kinds with at least 0.2 % of the pairs", enough, kinds.len() as u64)
             .with("leaders killed", killed, plan.kills.max(1))
             .with("kills within pairs", self.kills(kills, Pair::hit), killed)
             .with("kills between a write and its reads", self.kills(kills, Pair::parted), killed.div_ceil(2))

@@ -1,4 +1,4 @@
-//! The check against a tiny product with three addresses: an honest one passes, and one that shows the state before the last write is found.
+//! Tests the check against a fake server with three addresses: a correct one passes, and one that serves stale reads fails.
 
 use std::{
     collections::BTreeMap,
@@ -17,13 +17,13 @@ use tokio::{net::TcpListener, task::JoinSet};
 
 use super::{
     Client, Plan, Shared,
-    ground::Ground,
+    fixture::Fixture,
     kind::{Kind, Verb},
     lock,
-    seen::{Pair, Seen},
+    seen::{Observations, Pair},
 };
 use crate::{
-    Chance, Clock, Verdict,
+    Clock, RandomSource, Verdict,
     rest::{Endpoint, Roster},
 };
 
@@ -66,7 +66,7 @@ fn show(world: &World, uuid: &str, behind: usize) -> (StatusCode, Json<Value>) {
     }
 }
 
-/// One address; what it shows is so many writes behind.
+/// One address, which lags behind by the given number of writes.
 fn member(world: &World, behind: usize) -> Router {
     let read = move |State(world): State<World>, Path(uuid): Path<String>| async move { show(&world, &uuid, behind) };
     Router::new()
@@ -76,7 +76,7 @@ fn member(world: &World, behind: usize) -> Router {
 }
 
 /// Sixty pairs with a product whose third member is so many writes behind.
-async fn play(behind: usize) -> Seen {
+async fn play(behind: usize) -> Observations {
     let world = World::default();
     let mut servers = JoinSet::new();
     let mut members = Vec::new();
@@ -91,8 +91,8 @@ async fn play(behind: usize) -> Seen {
     let seen = Shared::default();
     let addresses = (members.swap_remove(0), roster);
     let kinds: Arc<[Kind]> = Arc::from([Kind::Baymodel]);
-    let chance = (Clock::start(), Chance::seeded(7));
-    let mut client = Client::new("c".to_owned(), addresses, chance, Ground::default(), (kinds, seen.clone()));
+    let rng = (Clock::start(), RandomSource::seeded(7));
+    let mut client = Client::new("c".to_owned(), addresses, rng, Fixture::default(), (kinds, seen.clone()));
     for _ in 0..60 {
         client.step().await;
     }
@@ -112,14 +112,14 @@ async fn an_honest_product_shows_every_write() {
 #[tokio::test]
 async fn a_member_that_is_a_write_behind_is_found() {
     let seen = play(1).await;
-    assert!(seen.stale.len() > 2 && seen.stale.iter().all(|words| words.contains("n3 then")), "{:?}", seen.stale);
+    assert!(seen.stale.len() > 2 && seen.stale.iter().all(|words| words.contains("n3 then returned")), "{:?}", seen.stale);
     assert!(seen.failed.is_empty());
 }
 
 #[test]
 fn kills_count_where_they_fall() {
     let pair = Pair { kind: Kind::Node, verb: Verb::Make, began: 10, acknowledged: 20, read: 30 };
-    let seen = Seen { pairs: vec![pair; 3], ..Seen::default() };
+    let seen = Observations { pairs: vec![pair; 3], ..Observations::default() };
     let plan = Plan { pairs: 3, kills: 1, pause: Duration::ZERO, clients: 1 };
     let verdict = |kills: &[u64]| seen.coverage(plan, &[Kind::Node], kills).verdict();
     assert_eq!(verdict(&[25]), Verdict::True);

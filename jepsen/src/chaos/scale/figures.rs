@@ -1,9 +1,9 @@
-//! What was measured, beside what was asked for.
+//! The measurements and their targets.
 
 use super::Shape;
 use crate::report::Table;
 
-/// What is measured; in the order in which it is shown.
+/// The measured figures, in display order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Figure {
     Accepted,
@@ -12,10 +12,10 @@ pub(super) enum Figure {
     CreateCpu,
     CreateEntries,
     CreateCalls,
-    Looks,
+    Polls,
     Early,
     Late,
-    Lookers,
+    Pollers,
     Memory,
     ListMedian,
     ListP99,
@@ -37,7 +37,7 @@ enum Goal {
     None,
     AtMost(f64),
     Exactly(f64),
-    /// So much at most beyond the lease.
+    /// At most this much longer than the lease.
     Lease(f64),
 }
 
@@ -49,10 +49,10 @@ impl Figure {
         Self::CreateCpu,
         Self::CreateEntries,
         Self::CreateCalls,
-        Self::Looks,
+        Self::Polls,
         Self::Early,
         Self::Late,
-        Self::Lookers,
+        Self::Pollers,
         Self::Memory,
         Self::ListMedian,
         Self::ListP99,
@@ -72,27 +72,27 @@ impl Figure {
         match self {
             Self::Accepted => "creates accepted per minute",
             Self::Completed => "creates completed per minute",
-            Self::ConductCpu => "processor time of the conductors per create, requests included, ms",
-            Self::CreateCpu => "the same with consensus and storage, all copies of them, ms",
+            Self::ConductCpu => "conductor CPU time per create, including requests, ms",
+            Self::CreateCpu => "CPU time per create with Raft and storage, all members, ms",
             Self::CreateEntries => "log entries per create",
-            Self::CreateCalls => "outside calls per create",
-            Self::Looks => "looks per bay in three intervals (30 to 36 s each)",
-            Self::Early => "looks that came before their interval was over",
-            Self::Late => "bays that were not looked at in time",
-            Self::Lookers => "members that looked at one bay, most",
-            Self::Memory => "memory of a member, most, MiB",
+            Self::CreateCalls => "backend calls per create",
+            Self::Polls => "polls per bay in three intervals (30 to 36 s each)",
+            Self::Early => "early polls",
+            Self::Late => "bays polled late",
+            Self::Pollers => "most members polling one bay",
+            Self::Memory => "highest member memory, MiB",
             Self::ListMedian => "list of 1,000 from a follower, median, ms",
             Self::ListP99 => "list of 1,000 from a follower, p99, ms",
-            Self::ListCpu => "processor time of the member for it, ms",
-            Self::Lost => "kill -9: bays of the member",
-            Self::Reowned => "until all have another owner, s",
-            Self::Entries => "log entries for that",
-            Self::Listings => "listings by new owners, per change of owner",
-            Self::Twice => "bays that a new owner looked at twice",
-            Self::Even => "until the member that came back has its share again (rebalance), s",
-            Self::Open => "kill -9 in the midst of creations: open operations of the member",
-            Self::GoOn => "until their new owners went on with all of them, s",
-            Self::Complete => "until all are complete, s (the backend takes 3 to 5 s)",
+            Self::ListCpu => "follower CPU time per list, ms",
+            Self::Lost => "kill -9: bays owned by the member",
+            Self::Reowned => "time until all have a new owner, s",
+            Self::Entries => "log entries for the reassignment",
+            Self::Listings => "listings by new owners, per owner change",
+            Self::Twice => "bays that a new owner polled twice",
+            Self::Even => "time until the restarted member has its share again (rebalance), s",
+            Self::Open => "kill -9 during creates: open operations of the member",
+            Self::GoOn => "time until the new owners resumed all of them, s",
+            Self::Complete => "time until all are complete, s (the backend takes 3 to 5 s)",
         }
     }
 
@@ -101,7 +101,7 @@ impl Figure {
             Self::ConductCpu | Self::CreateCpu => Goal::AtMost(5.0),
             Self::ListP99 => Goal::AtMost(50.0),
             Self::Early | Self::Late | Self::Twice => Goal::Exactly(0.0),
-            Self::Lookers | Self::Listings => Goal::Exactly(1.0),
+            Self::Pollers | Self::Listings => Goal::Exactly(1.0),
             Self::Reowned | Self::GoOn => Goal::Lease(2.0),
             _ => Goal::None,
         }
@@ -136,12 +136,12 @@ pub(super) struct Figures {
 }
 
 impl Figures {
-    /// How long a lease is, in seconds: some goals depend on it.
+    /// Sets the lease duration in seconds, on which some goals depend.
     pub(super) fn lease(&mut self, seconds: f64) {
         self.lease = seconds;
     }
 
-    /// Notes a figure, shown with so many decimals.
+    /// Records a figure and the number of decimals to show.
     pub(super) fn put(&mut self, figure: Figure, value: f64, decimals: usize) {
         self.values.push((figure, value, decimals));
     }
@@ -157,7 +157,7 @@ impl Figures {
     }
 }
 
-/// All of it in one table.
+/// Tabulates all figures.
 pub(super) fn table(bays: usize, columns: &[(Shape, Figures)]) -> Table {
     let shapes: Vec<String> = columns.iter().map(|(shape, _)| format!("members: {shape}")).collect();
     let mut header = vec!["figure", "goal"];
@@ -172,7 +172,7 @@ pub(super) fn table(bays: usize, columns: &[(Shape, Figures)]) -> Table {
     table
 }
 
-/// What was asked for and not reached, in words.
+/// Describes the missed goals.
 pub(super) fn missed(columns: &[(Shape, Figures)]) -> Vec<String> {
     let mut missed = Vec::new();
     for (shape, figures) in columns {
@@ -187,7 +187,7 @@ pub(super) fn missed(columns: &[(Shape, Figures)]) -> Vec<String> {
     missed
 }
 
-/// A count as a number to reckon with.
+/// Converts a count to a float.
 pub(super) fn number(count: usize) -> f64 {
     u32::try_from(count).map_or(f64::from(u32::MAX), f64::from)
 }

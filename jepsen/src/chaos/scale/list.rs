@@ -1,4 +1,4 @@
-//! A long list, from a member that does not lead.
+//! Measures a long list served by a follower.
 
 use std::time::Duration;
 
@@ -14,15 +14,15 @@ use crate::{
 
 /// Bays on one page, and how often the page is asked for.
 const PAGE: (u32, u32) = (1000, 200);
-/// How long a page may take.
+/// Time limit for one page.
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// Asks for the same page again and again; a cluster of one has only its leader to ask.
 pub(super) async fn measure(run: &mut Run<'_>, figures: &mut Figures) -> Result<(), Error> {
-    let leader = run.stage.cluster.leader(LIMIT).await?;
-    let names = run.stage.cluster.names();
+    let leader = run.harness.cluster.leader(LIMIT).await?;
+    let names = run.harness.cluster.names();
     let name = names.iter().find(|name| **name != leader).unwrap_or(&leader).clone();
-    let member = run.stage.cluster.member(&name)?;
+    let member = run.harness.cluster.member(&name)?;
     let (endpoint, before) = (member.endpoint.clone(), member.program.cpu()?);
     let mut times = Vec::new();
     for _ in 0..PAGE.1 {
@@ -30,7 +30,7 @@ pub(super) async fn measure(run: &mut Run<'_>, figures: &mut Figures) -> Result<
         endpoint.ask(&Request::get(format!("/v1/bays?limit={}", PAGE.0)), LIMIT).await?;
         times.push(nanos(started.elapsed()));
     }
-    let spent = run.stage.cluster.member(&name)?.program.cpu()?.saturating_sub(before);
+    let spent = run.harness.cluster.member(&name)?.program.cpu()?.saturating_sub(before);
     times.sort_unstable();
     figures.put(Figure::ListMedian, millis(quantile(&times, 50)), 1);
     figures.put(Figure::ListP99, millis(quantile(&times, 99)), 1);

@@ -1,19 +1,18 @@
-//! Very many bays on few members: what it costs, and how soon a lost member's share is somebody else's.
+//! Measures the cost of many bays on few members, and the takeover time after a member is lost.
 //!
-//! The same things are done to clusters of several shapes, one after the other, and shown side by side: many creates at once; looks
-//! counted one by one in the backend's journal; a long list; a kill -9 of a member that stands still, and one of a member in the midst
-//! of its work. The scripted backend answers at once unless it says otherwise, so that what is measured is ours. Rates and latencies are
-//! of this machine under its present load, all members, backend and clients together on it; counts are exact.
+//! Each group size runs the same steps: many concurrent creates, polls counted in the backend's journal, a long list, kill -9 of an idle
+//! member, and kill -9 of a busy one. Unless stated otherwise the scripted backend responds immediately, so only the product is measured.
+//! Rates and latencies depend on this machine, which runs members, backend and clients; counts are exact.
 
 mod create;
 mod figures;
 mod list;
-mod looks;
 mod loss;
+mod polls;
 
 use std::{fmt, str::FromStr};
 
-use super::{Options, Stage, outside};
+use super::{Harness, Options, outside};
 use crate::{
     Error,
     backend::{Backend, Journal, Script},
@@ -32,7 +31,7 @@ pub struct Plan {
     pub shapes: Vec<Shape>,
 }
 
-/// What a cluster consists of.
+/// The size of a Raft group: voters and learners.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shape {
     /// Members that vote.
@@ -49,7 +48,7 @@ pub const SHAPES: [Shape; 4] = [
     Shape { voters: 3, learners: 2 },
 ];
 
-/// The interval between two looks at a bay, before the jitter of a fifth.
+/// The poll interval, before up to 20 % jitter.
 const INTERVAL: &str = "30s";
 
 impl Shape {
@@ -70,13 +69,13 @@ impl fmt::Display for Shape {
 impl FromStr for Shape {
     type Err = String;
 
-    /// `3`, or `3+2` with learners.
+    /// Parses `3`, or `3+2` with learners.
     fn from_str(text: &str) -> Result<Self, String> {
         let (voters, learners) = text.split_once('+').unwrap_or((text, "0"));
         let number = |text: &str| text.trim().parse().ok();
         match (number(voters), number(learners)) {
             (Some(voters @ 1..=7), Some(learners @ 0..=7)) => Ok(Self { voters, learners }),
-            _ => Err(format!("{text:?} is no shape; 3 and 3+2 are")),
+            _ => Err(format!("invalid group size {text:?}; expected VOTERS or VOTERS+LEARNERS, such as 3 or 3+2")),
         }
     }
 }
@@ -87,7 +86,7 @@ pub async fn run(options: &Options, plan: &Plan) -> Result<Summary, Error> {
     let mut columns = Vec::new();
     for shape in &plan.shapes {
         let mut figures = Figures::default();
-        // What ends one of them is said, and what it showed until then is shown.
+        // If one group size fails, report the error and keep its figures so far.
         summary.add(&format!("scale {shape}"), one(options, *shape, plan.bays, &mut figures).await);
         columns.push((*shape, figures));
     }
@@ -103,7 +102,7 @@ struct Run<'a> {
     options: &'a Options,
     shape: Shape,
     bays: usize,
-    stage: Stage,
+    harness: Harness,
     backend: Backend,
     model: String,
 }
@@ -112,35 +111,35 @@ async fn one(options: &Options, shape: Shape, bays: usize, figures: &mut Figures
     let tuning = [("api.default_quota", "1000000"), ("conductor.look_min", INTERVAL), ("conductor.look_max", INTERVAL)];
     let name = format!("scale-{}-{}", shape.voters, shape.learners);
     let script = (Script::default(), Journal::of_changes());
-    let (mut stage, backend) = Stage::with_backend(options, &name, shape.voters, &tuning, script).await?;
+    let (mut harness, backend) = Harness::with_backend(options, &name, shape.voters, &tuning, script).await?;
     for _ in 0..shape.learners {
-        stage.cluster.add(Joins::AsLearner).await?;
+        harness.cluster.add(Joins::AsLearner).await?;
     }
-    let model = create::model(&mut stage).await?;
-    let mut run = Run { options, shape, bays, stage, backend, model };
+    let model = create::model(&mut harness).await?;
+    let mut run = Run { options, shape, bays, harness, backend, model };
     let progress = Progress::new(&format!("scale {shape}"), 6);
-    progress.at(0, &format!("{bays} bays are created"));
+    progress.at(0, &format!("creating {bays} bays"));
     create::measure(&mut run, figures).await?;
-    progress.at(1, "looks are counted");
-    let looked = looks::measure(&run, figures).await;
+    progress.at(1, "counting polls");
+    let looked = polls::measure(&run, figures).await;
     create::memory(&mut run, figures)?;
-    progress.at(2, "pages are asked for");
+    progress.at(2, "listing pages");
     list::measure(&mut run, figures).await?;
-    let mut coverage = Coverage::default().with("looks counted", looked, bays as u64);
+    let mut coverage = Coverage::default().with("polls counted", looked, bays as u64);
     if shape.members() > 1 {
-        progress.at(3, "kill -9 of a member that stands still");
+        progress.at(3, "kill -9 of an idle member");
         let lost = loss::at_rest(&mut run, figures).await?;
-        progress.at(4, "kill -9 of a member in the midst of creations");
+        progress.at(4, "kill -9 of a member during creates");
         let open = loss::at_work(&mut run, figures).await?;
-        coverage = coverage.with("bays of the lost member", lost, 1).with("its open operations", open, 1);
+        coverage = coverage.with("bays of the killed member", lost, 1).with("open operations of the killed member", open, 1);
     }
-    progress.at(5, "the end");
+    progress.at(5, "final checks");
     let mut summary = Summary::default();
     summary.coverage(&format!("scale {shape}"), coverage);
-    let Run { mut stage, backend, .. } = run;
-    stage.last_questions(&mut summary).await?;
-    outside::judge(&backend, &stage.folder, &mut summary)?;
-    stage.cluster.stop().await?;
+    let Run { mut harness, backend, .. } = run;
+    harness.final_checks(&mut summary).await?;
+    outside::judge(&backend, &harness.directory, &mut summary)?;
+    harness.cluster.stop().await?;
     Ok(summary)
 }
 

@@ -1,11 +1,10 @@
-//! Secrets are planted while bays live and die; in the end they are looked for in every file that the members have written.
+//! Plants secrets during bay lifecycles, then searches every file that the members wrote for their plaintext.
 //!
-//! Each bay is a stack of the scripted cloud, which is told the key of the bay's authority: so that one is known here, too. Each gets a key pair with a
-//! private key that is made up here. While all are there the members' own key for secrets is replaced, then their data keys, and secrets are read through every
-//! member all the time: no read may fail. Owners are killed, a member is backed up as operators are told to do it, snapshots are taken, and the members log
-//! more than they ever should.
+//! Each bay is a stack on the scripted cloud, which receives the bay's CA key and so reveals it to the harness. Each bay also gets a key
+//! pair with a private key generated here. The master key and then the data keys are rotated while secrets are read through every member;
+//! no read may fail. The run also kills owners, takes snapshots and a backup by the documented procedure, and uses verbose logging.
 //!
-//! That the search finds what is there is shown by texts of the same kind that are no secret.
+//! Control strings, which are similar but not secret, prove that the search works.
 
 pub(super) mod needles;
 
@@ -21,7 +20,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use self::needles::{Needles, canary, files};
-use super::{Options, Stage, failover::made, hang, outside, stage::sound};
+use super::{Harness, Options, failover::made, hang, harness::expect_success, outside};
 use crate::{
     Error,
     backend::{Backend, Journal, Script, heat},
@@ -40,23 +39,23 @@ pub struct Plan {
     pub bays: usize,
 }
 
-/// What members say of themselves: of what is theirs everything, and of libraries what matters.
+/// The members' log filter: everything from the product, and the important messages of libraries.
 const TALKATIVE: &str = concat!(
     "info,openraft=error,raft=debug,storage=debug,",
     "api=trace,certificates=trace,conductor=trace,drivers=trace,node=trace,openstack=trace,secrets=trace"
 );
-/// Where the backup lies.
+/// The backup directory.
 const BACKUP: &str = "backup";
 /// Requests at once.
 const CLIENTS: usize = 8;
-/// How long all bays may take over one phase.
-const REST: Duration = Duration::from_secs(180);
-/// How long one read may take.
+/// Time limit for one phase.
+const SETTLE_LIMIT: Duration = Duration::from_secs(180);
+/// Time limit for one read.
 const READ: Duration = Duration::from_secs(10);
 /// Secrets are read for so long before and after the key is replaced.
 const CALM: Duration = Duration::from_secs(2);
 
-/// A key pair, and what its private key must be.
+/// A key pair and its expected private key.
 struct Pair {
     uuid: String,
     private: String,
@@ -73,87 +72,87 @@ struct Reads {
 pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     let script = Script { stack: (Duration::from_millis(50), Duration::from_millis(400)), ..Script::default() };
     let tuning = [("api.default_quota", "1000000"), ("secrets.key_reload", "50ms"), ("log.filter", TALKATIVE)];
-    let (mut stage, backend) = Stage::with_cloud(options, "secrets", 3, &tuning, (script, Journal::of_changes())).await?;
+    let (mut harness, backend) = Harness::with_cloud(options, "secrets", 3, &tuning, (script, Journal::of_changes())).await?;
     let (secret, open) = (Needles::default(), Needles::default());
-    let mut lives = Lives { stage: &mut stage, backend: &backend, bays: Vec::new(), secret, open, moved: 0 };
+    let mut lives = Run { harness: &mut harness, backend: &backend, bays: Vec::new(), secret, open, moved: 0 };
     let mut summary = Summary::default();
     let reads = lives.all(plan, &mut summary).await?;
     let (mut secret, open, moved) = (lives.secret, lives.open, lives.moved);
-    stage.last_questions(&mut summary).await?;
-    outside::judge(&backend, &stage.folder, &mut summary)?;
+    harness.final_checks(&mut summary).await?;
+    outside::judge(&backend, &harness.directory, &mut summary)?;
 
     let planted = secret.count() as u64;
-    secret.add("the secret of the members' user in the cloud", heat::SECRET);
+    secret.add("the secret of the service user", heat::SECRET);
     secret.add("a user's token", TOKEN);
     secret.add("a private key in PEM", "PRIVATE KEY-----");
-    let mut places = places(&stage.cluster.names());
+    let mut places = places(&harness.cluster.names());
     places.push(BACKUP.to_owned());
-    // What still runs writes, and removes what it has written.
-    stage.cluster.stop().await?;
-    let known = judge(&stage.folder, &places, (&secret, &open), &mut summary)?;
+    // Running members would keep writing and deleting files.
+    harness.cluster.stop().await?;
+    let known = judge(&harness.directory, &places, (&secret, &open), &mut summary)?;
     for failed in reads.failed.iter().take(5) {
-        summary.finding(format!("a read failed while the members' key was replaced: {failed}"));
+        summary.finding(format!("a read failed during the master key rotation: {failed}"));
     }
-    summary.note(format!("while the members' key was replaced {} private keys were read, {} reads failed", reads.all, reads.failed.len()));
+    summary.note(format!("during the master key rotation, {} private keys were read and {} reads failed", reads.all, reads.failed.len()));
     let bays = plan.bays as u64;
     let coverage = Coverage::default()
-        // Of each bay one of a key pair and three traces of the authority's key.
-        .with("texts planted", planted, 4 * bays)
-        .with("places with what is no secret", known, 4)
-        .with("reads while the key was replaced", reads.all, 100)
-        .with("changes of owner", moved, 1);
+        // Each bay has one pattern for its key pair and three for its CA key.
+        .with("secrets planted", planted, 4 * bays)
+        .with("locations with the control string", known, 4)
+        .with("reads during the key rotation", reads.all, 100)
+        .with("owner changes", moved, 1);
     summary.coverage("secrets", coverage);
     Ok(summary)
 }
 
-struct Lives<'a> {
-    stage: &'a mut Stage,
+struct Run<'a> {
+    harness: &'a mut Harness,
     backend: &'a Backend,
     bays: Vec<String>,
-    /// What must be found nowhere.
+    /// Secrets, which must not be found.
     secret: Needles,
-    /// What must be found.
+    /// Control strings, which must be found.
     open: Needles,
     /// Changes of owner by kill -9.
     moved: u64,
 }
 
-impl Lives<'_> {
+impl Run<'_> {
     async fn all(&mut self, plan: Plan, summary: &mut Summary) -> Result<Reads, Error> {
         let progress = Progress::new("secrets", 6);
-        progress.at(0, "bays are made");
+        progress.at(0, "creating bays");
         self.create(plan.bays).await?;
-        progress.at(1, "secrets are planted");
+        progress.at(1, "planting secrets");
         let pairs = Arc::new(self.plant(summary).await);
-        progress.at(2, "bays get another size");
+        progress.at(2, "resizing bays");
         self.resize(summary).await?;
-        progress.at(3, "another key for secrets");
+        progress.at(3, "rotating the master key");
         let reads = self.replace_key(&pairs).await?;
         progress.at(4, "a backup");
-        self.stage.cluster.compact().await;
-        let name = Target::Follower.find(&self.stage.cluster, &mut self.stage.chance).await?;
-        let to = self.stage.folder.join(BACKUP);
-        self.stage.cluster.back_up(&name, &to).await?;
-        progress.at(5, "bays are removed");
+        self.harness.cluster.compact().await;
+        let name = Target::Follower.find(&self.harness.cluster, &mut self.harness.rng).await?;
+        let to = self.harness.directory.join(BACKUP);
+        self.harness.cluster.back_up(&name, &to).await?;
+        progress.at(5, "deleting bays");
         self.remove(summary).await?;
-        self.stage.cluster.compact().await;
+        self.harness.cluster.compact().await;
         Ok(reads)
     }
 
-    /// Makes the bays while the owner of one is killed.
+    /// Creates the bays while the owner of one is killed.
     async fn create(&mut self, bays: usize) -> Result<(), Error> {
         let fields = json!({
             "name": "secrets", "image_id": "first", "keypair_id": "chaos", "coe": "swarm", "driver": "heat", "external_network_id": "public",
         });
-        let request = cluster::template(fields, self.stage.chance.key());
-        let model = made(self.stage, request).await?;
-        self.bays = hang::create_all(&self.stage.hopper, &mut self.stage.chance, &model, "secret-", bays).await?;
+        let request = cluster::template(fields, self.harness.rng.key());
+        let model = made(self.harness, request).await?;
+        self.bays = hang::create_all(&self.harness.api_client, &mut self.harness.rng, &model, "secret-", bays).await?;
         self.fail_over().await?;
         self.complete("CREATE_COMPLETE").await?;
         self.backend.look(|world, _| {
             for stack in world.heat.stacks().into_values().flatten() {
                 if let Some(key) = stack.parameters.get("ca_key").and_then(Value::as_str) {
-                    self.secret.add_key("the key of a bay's authority", key);
+                    self.secret.add_key("a bay's CA key", key);
                 }
             }
         });
@@ -161,8 +160,8 @@ impl Lives<'_> {
     }
 
     async fn fail_over(&mut self) -> Result<(), Error> {
-        if let Some(bay) = self.stage.chance.pick(&self.bays) {
-            self.moved += u64::from(self.stage.fail_over(bay).await?);
+        if let Some(bay) = self.harness.rng.pick(&self.bays) {
+            self.moved += u64::from(self.harness.fail_over(bay).await?);
         }
         Ok(())
     }
@@ -171,13 +170,13 @@ impl Lives<'_> {
     async fn complete(&self, status: &str) -> Result<(), Error> {
         let began = Instant::now();
         loop {
-            let list = outside::list(self.stage.hopper.roster()).await.unwrap_or_default();
+            let list = outside::list(self.harness.api_client.roster()).await.unwrap_or_default();
             let complete = list.all.iter().filter(|bay| bay.status == status).count();
             if complete == self.bays.len() {
                 return Ok(());
             }
-            if began.elapsed() > REST {
-                return Err(Error::late(format!("{} bays being {status} ({complete} are)", self.bays.len()), REST));
+            if began.elapsed() > SETTLE_LIMIT {
+                return Err(Error::late(format!("{} bays to reach {status} ({complete} did)", self.bays.len()), SETTLE_LIMIT));
             }
             sleep(Duration::from_millis(200)).await;
         }
@@ -187,10 +186,10 @@ impl Lives<'_> {
     async fn plant(&mut self, summary: &mut Summary) -> Vec<Pair> {
         let mut pairs = Vec::new();
         for bay in &self.bays {
-            let (private, public) = (canary(&mut self.stage.chance), canary(&mut self.stage.chance));
+            let (private, public) = (canary(&mut self.harness.rng), canary(&mut self.harness.rng));
             let body = json!({"name": "pair", "bay_uuid": bay, "certificate": public, "private_key": private});
-            let request = Request::change(Method::POST, "/v1/x509keypairs", Some(body), self.stage.chance.key());
-            let Some(reply) = sound(&self.stage.hopper, &request, summary).await else { continue };
+            let request = Request::change(Method::POST, "/v1/x509keypairs", Some(body), self.harness.rng.key());
+            let Some(reply) = expect_success(&self.harness.api_client, &request, summary).await else { continue };
             self.secret.add("the private key of a key pair", &private);
             self.open.add("a certificate", &public);
             pairs.extend(baymodel::uuid(&reply).map(|uuid| Pair { uuid: uuid.to_owned(), private }));
@@ -199,46 +198,46 @@ impl Lives<'_> {
     }
 
     async fn resize(&mut self, summary: &mut Summary) -> Result<(), Error> {
-        let requests: Vec<Request> = self.bays.iter().map(|bay| cluster::resize(bay, 2, &[], self.stage.chance.key())).collect();
+        let requests: Vec<Request> = self.bays.iter().map(|bay| cluster::resize(bay, 2, &[], self.harness.rng.key())).collect();
         self.ask(&requests, summary).await;
         self.fail_over().await?;
         self.complete("UPDATE_COMPLETE").await
     }
 
     async fn remove(&mut self, summary: &mut Summary) -> Result<(), Error> {
-        let requests: Vec<Request> = self.bays.iter().map(|bay| bay::delete(bay, self.stage.chance.key())).collect();
+        let requests: Vec<Request> = self.bays.iter().map(|bay| bay::delete(bay, self.harness.rng.key())).collect();
         self.ask(&requests, summary).await;
-        outside::gone(self.stage.hopper.roster(), self.backend, REST).await
+        outside::gone(self.harness.api_client.roster(), self.backend, SETTLE_LIMIT).await
     }
 
-    /// Sends sound requests, some at a time.
+    /// Sends valid requests with bounded concurrency.
     async fn ask(&self, requests: &[Request], summary: &mut Summary) {
         for some in requests.chunks(CLIENTS) {
-            let answers = join_all(some.iter().map(|request| self.stage.hopper.send(request))).await;
+            let answers = join_all(some.iter().map(|request| self.harness.api_client.send(request))).await;
             for answer in answers.into_iter().filter(|answer| !matches!(answer, Answer::Done(_))) {
-                summary.finding(format!("a sound request was not carried out: {answer:?}"));
+                summary.finding(format!("a valid request failed: {answer:?}"));
             }
         }
     }
 
-    /// The members get another key of their own, and the bays other data keys, while secrets are read through each of them.
+    /// Rotates the master key and the data keys while secrets are read through every member.
     async fn replace_key(&mut self, pairs: &Arc<Vec<Pair>>) -> Result<Reads, Error> {
         let (mut load, reads) = (Load::default(), Arc::new(Mutex::new(Reads::default())));
-        for member in self.stage.hopper.roster().all() {
+        for member in self.harness.api_client.roster().all() {
             load.add(read(member, Arc::clone(pairs), Arc::clone(&reads), load.stop_signal()));
         }
         sleep(CALM).await;
-        let keys = self.stage.cluster.replace_key().await;
-        let member = Target::Follower.find(&self.stage.cluster, &mut self.stage.chance).await?;
-        let resealed = self.stage.cluster.tell(&member, &["secrets", "reseal"]).await;
+        let keys = self.harness.cluster.replace_key().await;
+        let member = Target::Follower.find(&self.harness.cluster, &mut self.harness.rng).await?;
+        let resealed = self.harness.cluster.tell(&member, &["secrets", "reseal"]).await;
         sleep(CALM).await;
         load.stop().await;
         let resealed = resealed?;
         if !resealed.trim().ends_with(&format!(": {}", self.bays.len())) {
-            return Err(Error::Setup(format!("not all bays have got another data key: {resealed}")));
+            return Err(Error::Setup(format!("not all bays got a new data key: {resealed}")));
         }
         for key in keys? {
-            self.secret.add("the members' own key", key.trim().rsplit(':').next().unwrap_or_default());
+            self.secret.add("the master key", key.trim().rsplit(':').next().unwrap_or_default());
         }
         let mut reads = reads.lock().unwrap_or_else(PoisonError::into_inner);
         Ok(std::mem::take(&mut *reads))
@@ -248,7 +247,7 @@ impl Lives<'_> {
 /// Reads one private key after the other through one member.
 async fn read(member: Endpoint, pairs: Arc<Vec<Pair>>, reads: Arc<Mutex<Reads>>, stop: Stop) {
     for pair in pairs.iter().cycle() {
-        if stop.is_told() {
+        if stop.is_requested() {
             return;
         }
         let wrong = match member.send(&Request::get(format!("/v1/x509keypairs/{}", pair.uuid)), READ).await {
@@ -262,18 +261,23 @@ async fn read(member: Endpoint, pairs: Arc<Vec<Pair>>, reads: Arc<Mutex<Reads>>,
     }
 }
 
-/// Where members of these names write, in the folder of their run.
+/// Returns the paths that these members write to, relative to the run's directory.
 pub(super) fn places(names: &[String]) -> Vec<String> {
     names.iter().flat_map(|name| [name.clone(), format!("{name}.log")]).collect()
 }
 
-/// Looks for secrets in all files of these places; in how many places it found what is none.
-pub(super) fn judge(folder: &Path, places: &[String], (secret, open): (&Needles, &Needles), summary: &mut Summary) -> Result<u64, Error> {
-    let columns = ["where", "files", "MiB", "secrets in the clear", "files with what is no secret"];
-    let mut table = Table::new("what the members have written", &columns);
+/// Searches all files under these paths for secrets. Returns the number of paths that contain a control string.
+pub(super) fn judge(
+    directory: &Path,
+    places: &[String],
+    (secret, open): (&Needles, &Needles),
+    summary: &mut Summary,
+) -> Result<u64, Error> {
+    let columns = ["where", "files", "MiB", "plaintext secrets", "files with the control string"];
+    let mut table = Table::new("files written by the members", &columns);
     let mut known = 0;
     for place in places {
-        let all = files(&folder.join(place))?;
+        let all = files(&directory.join(place))?;
         let (mut bytes, mut hits, mut plain) = (0, 0_u64, 0_u64);
         for file in &all {
             let text = std::fs::read(file).map_err(Error::file("read", file))?;
@@ -281,8 +285,8 @@ pub(super) fn judge(folder: &Path, places: &[String], (secret, open): (&Needles,
             plain += u64::from(!open.found(&text).is_empty());
             for what in secret.found(&text) {
                 hits += 1;
-                let words = format!("{what} stands in {}", file.display());
-                summary.findings(&[Finding { invariant: "no secret in the clear", words, key: None, at: None }], &[]);
+                let words = format!("found {what} in {}", file.display());
+                summary.findings(&[Finding { invariant: "no plaintext secret", words, key: None, at: None }], &[]);
             }
         }
         known += u64::from(plain > 0);

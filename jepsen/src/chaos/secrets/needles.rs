@@ -1,37 +1,37 @@
-//! Whether any of many texts stands in a file, whatever else stands there.
+//! Searches arbitrary file contents for many strings at once.
 
 use std::{
     collections::{BTreeSet, HashMap},
     path::{Path, PathBuf},
 };
 
-use crate::{Chance, Error};
+use crate::{Error, RandomSource};
 
-/// By so many of its first bytes a text is found; shorter ones would stand anywhere by chance.
+/// The length of the prefix by which a string is found. Shorter prefixes would match by chance.
 const HEAD: usize = 8;
-/// The letters of base64. Of random ones nothing repeats itself, so what compresses data leaves them whole.
+/// The base64 alphabet. Random strings of it have no repetitions, so compression leaves them intact.
 const LETTERS: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-/// How every P-256 key in PKCS #8 begins.
+/// The prefix of every P-256 key in PKCS #8.
 const ANY_KEY: &str = "MIGHAgEAMBMGByqGSM49AgEGCCqGSM49AwEHBG0wawIBAQQg";
 
-/// Texts that nobody else has made up.
-pub(super) fn canary(chance: &mut Chance) -> String {
-    (0..48).filter_map(|_| chance.pick(LETTERS).copied()).map(char::from).collect()
+/// Generates a unique random string.
+pub(super) fn canary(rng: &mut RandomSource) -> String {
+    (0..48).filter_map(|_| rng.pick(LETTERS).copied()).map(char::from).collect()
 }
 
-/// What a text is, and the text.
+/// A description and the bytes to search for.
 type Text = (String, Vec<u8>);
 
-/// What is looked for.
+/// A set of strings to search for.
 #[derive(Debug, Default)]
 pub(in crate::chaos) struct Needles {
     by_head: HashMap<[u8; HEAD], Vec<Text>>,
-    /// Their first bytes: most places of a file are passed over by these alone.
+    /// The first bytes of all strings, which rule out most offsets quickly.
     first: BTreeSet<u8>,
 }
 
 impl Needles {
-    /// Adds a text, and what it is.
+    /// Adds a string with its description.
     pub(in crate::chaos) fn add(&mut self, what: &str, text: impl AsRef<[u8]>) {
         let text = text.as_ref();
         let Some(head) = text.first_chunk::<HEAD>() else { return };
@@ -39,10 +39,10 @@ impl Needles {
         self.by_head.entry(*head).or_default().push((what.to_owned(), text.to_vec()));
     }
 
-    /// Adds what is secret of a private key in PEM: its number as it is, and the parts of the text in which that is written.
+    /// Adds the secret of a PEM private key: the raw scalar, and the parts of the text that encode it.
     pub(super) fn add_key(&mut self, what: &str, pem: &str) {
         let lines: Vec<&str> = pem.lines().filter(|line| !line.starts_with('-')).collect();
-        // PKCS #8 of a P-256 key: 36 bytes that all have, then the number, then the public key.
+        // A P-256 key in PKCS #8 is a common 36-byte prefix, the private scalar and the public key.
         let number = decoded(&lines.concat()).get(36..68).map(<[u8]>::to_vec);
         let texts = [lines.first().and_then(|line| line.get(48..)), lines.get(1).and_then(|line| line.get(..24))];
         for part in texts.into_iter().flatten().map(|text| text.as_bytes().to_vec()).chain(number) {
@@ -50,19 +50,19 @@ impl Needles {
         }
     }
 
-    /// Adds what betrays a private key that is not known here.
+    /// Adds the patterns that reveal any private key.
     pub(in crate::chaos) fn add_any_key(&mut self) {
         self.add("a private key in PEM", "PRIVATE KEY-----");
         self.add("a private key in base64", ANY_KEY);
         self.add("a private key in DER", decoded(ANY_KEY));
     }
 
-    /// How many texts there are.
+    /// Returns the number of strings.
     pub(in crate::chaos) fn count(&self) -> usize {
         self.by_head.values().map(Vec::len).sum()
     }
 
-    /// What of it stands in there.
+    /// Returns the descriptions of the strings that occur in `bytes`.
     pub(super) fn found(&self, bytes: &[u8]) -> BTreeSet<&str> {
         let begins: Vec<bool> = (0..=u8::MAX).map(|byte| self.first.contains(&byte)).collect();
         let mut found = BTreeSet::new();
@@ -79,7 +79,7 @@ impl Needles {
     }
 }
 
-/// The bytes that are written in base64.
+/// Decodes base64.
 fn decoded(text: &str) -> Vec<u8> {
     let (mut bytes, mut bits, mut count) = (Vec::new(), 0_usize, 0_u32);
     for value in text.bytes().filter_map(|byte| LETTERS.iter().position(|letter| *letter == byte)) {
@@ -93,13 +93,13 @@ fn decoded(text: &str) -> Vec<u8> {
     bytes
 }
 
-/// All files at a path and below it.
+/// Lists all files under a path.
 ///
 /// # Errors
-/// One of the folders cannot be read.
+/// A directory cannot be read.
 pub(super) fn files(path: &Path) -> Result<Vec<PathBuf>, Error> {
     if !path.is_dir() {
-        // Sockets are no files.
+        // Skip sockets.
         return Ok(path.is_file().then(|| path.to_owned()).into_iter().collect());
     }
     let mut all = Vec::new();
@@ -141,7 +141,7 @@ AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA
         for text in [number.as_slice(), b"{AAECAwQFBgcICQoL\\nDA0O", b"DA0ODxAREhMUFRYXGBkaGxwd", PEM.as_bytes()] {
             assert_eq!(needles.found(text), BTreeSet::from(["key"]), "{text:?}");
         }
-        // What all such keys have.
+        // The prefix that all such keys share.
         assert!(needles.found(b"MIGHAgEAMBMGByqGSM49AgEGCCqGSM49AwEHBG0wawIBAQQg").is_empty());
     }
 
@@ -155,20 +155,20 @@ AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA
 
     #[test]
     fn files_of_all_folders_are_searched() {
-        let folder = tempfile::tempdir().unwrap();
-        std::fs::create_dir_all(folder.path().join("a/b")).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        std::fs::create_dir_all(directory.path().join("a/b")).unwrap();
         for file in ["one", "a/two", "a/b/three"] {
-            std::fs::write(folder.path().join(file), "x").unwrap();
+            std::fs::write(directory.path().join(file), "x").unwrap();
         }
-        assert_eq!(files(folder.path()).unwrap().len(), 3);
-        assert_eq!(files(&folder.path().join("one")).unwrap().len(), 1);
-        assert!(files(&folder.path().join("nothing")).unwrap().is_empty());
+        assert_eq!(files(directory.path()).unwrap().len(), 3);
+        assert_eq!(files(&directory.path().join("one")).unwrap().len(), 1);
+        assert!(files(&directory.path().join("nothing")).unwrap().is_empty());
     }
 
     #[test]
     fn no_two_canaries_are_the_same() {
-        let mut chance = Chance::seeded(1);
-        let (one, two) = (canary(&mut chance), canary(&mut chance));
+        let mut rng = RandomSource::seeded(1);
+        let (one, two) = (canary(&mut rng), canary(&mut rng));
         assert!(one != two && one.len() == 48, "{one}");
     }
 }

@@ -1,9 +1,9 @@
 //! `[api]`
 
-use super::Read;
-use crate::config::{Api, Error, RestTls};
+use super::Reader;
+use crate::config::{Api, ApiTls, Error};
 
-impl Read<'_> {
+impl Reader<'_> {
     pub(super) fn api(&self) -> Result<Api, Error> {
         let listen = self.address("api.listen")?;
         Ok(Api {
@@ -19,7 +19,7 @@ impl Read<'_> {
             body_timeout: self.duration("api.body_timeout")?,
             body_bytes: self.number("api.body_bytes", 1024, 64 << 20)?,
             write_timeout: self.duration("api.write_timeout")?,
-            page: self.number("api.page", 1, 10_000)?,
+            page: self.number("api.max_page_size", 1, 10_000)?,
             source_rate: self.rate("api.source_rate", "api.source_burst")?,
             project_rate: self.rate("api.project_rate", "api.project_burst")?,
             cors_origins: self.origins("api.cors_origins")?,
@@ -37,13 +37,13 @@ impl Read<'_> {
         })
     }
 
-    fn tls(&self) -> Result<Option<RestTls>, Error> {
+    fn tls(&self) -> Result<Option<ApiTls>, Error> {
         let reload = self.duration("api.tls_reload")?;
         match (self.path("api.tls_certificate")?, self.path("api.tls_key")?) {
-            (Some(certificate), Some(key)) => Ok(Some(RestTls { certificate, key, reload })),
+            (Some(certificate), Some(key)) => Ok(Some(ApiTls { certificate, key, reload })),
             (None, None) => Ok(None),
-            (Some(_), None) => Err(self.wrong("api.tls_key", "must name the key of api.tls_certificate")),
-            (None, Some(_)) => Err(self.wrong("api.tls_certificate", "must name the certificate of api.tls_key")),
+            (Some(_), None) => Err(self.invalid("api.tls_key", "must name the key of api.tls_certificate")),
+            (None, Some(_)) => Err(self.invalid("api.tls_certificate", "must name the certificate of api.tls_key")),
         }
     }
 
@@ -56,7 +56,7 @@ impl Read<'_> {
     fn origins(&self, key: &str) -> Result<Vec<String>, Error> {
         let origins = self.list(key)?;
         match origins.iter().find(|origin| !api::is_origin(origin)) {
-            Some(odd) => Err(self.wrong(key, &format!("must hold origins such as https://dashboard.example, not {odd:?}"))),
+            Some(bad) => Err(self.invalid(key, &format!("must hold origins such as https://dashboard.example, not {bad:?}"))),
             None => Ok(origins),
         }
     }

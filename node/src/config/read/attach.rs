@@ -1,31 +1,31 @@
-//! `[drivers.attach]`: servers that are there already; and where a member may be sent for a manifest.
+//! `[drivers.attach]`, and the address ranges of `api.manifest_allow`.
 
 use std::path::Path;
 
 use drivers::{attach, kubernetes::kubeconfig};
-use manifest::{Range, Reach};
+use manifest::{AddressPolicy, Range};
 
-use super::{Error, Read};
+use super::{Error, Reader};
 
-impl Read<'_> {
-    /// Each entry is `name=file`; none turns the driver off.
+impl Reader<'_> {
+    /// Each entry is `name=file`; an empty list disables the driver.
     pub(super) fn attach(&self, key: &str) -> Result<Option<attach::Settings>, Error> {
         let allow_privileged = self.flag("drivers.attach.allow_privileged")?;
         let mut settings = attach::Settings { allow_privileged, ..attach::Settings::default() };
         for entry in self.list(key)? {
             let Some((name, path)) = entry.split_once('=').filter(|(name, path)| !name.is_empty() && !path.is_empty()) else {
-                return Err(self.wrong(key, "must be a list of texts such as \"lab=/etc/jeroboam/lab.kubeconfig\""));
+                return Err(self.invalid(key, "must be a list of strings such as \"lab=/etc/jeroboam/lab.kubeconfig\""));
             };
-            let server = kubeconfig::read(Path::new(path)).map_err(|error| self.wrong(key, &error.to_string()))?;
+            let server = kubeconfig::read(Path::new(path)).map_err(|error| self.invalid(key, &error.to_string()))?;
             settings.servers.insert(name.to_owned(), server);
         }
         Ok((!settings.servers.is_empty()).then_some(settings))
     }
 
-    /// Ranges of addresses.
-    pub(super) fn reach(&self, key: &str) -> Result<Reach, Error> {
+    /// Reads a list of address ranges.
+    pub(super) fn reach(&self, key: &str) -> Result<AddressPolicy, Error> {
         let ranges: Result<Vec<Range>, _> = self.list(key)?.iter().map(|range| range.parse()).collect();
-        ranges.map(|allowed| Reach { allowed }).map_err(|error| self.wrong(key, &error.to_string()))
+        ranges.map(|allowed| AddressPolicy { allowed }).map_err(|error| self.invalid(key, &error.to_string()))
     }
 }
 

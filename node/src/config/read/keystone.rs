@@ -1,27 +1,27 @@
-//! `[keystone]`: whose tokens are taken, and who we are to Keystone.
+//! `[keystone]`
 
-use super::{Error, Read};
+use super::{Error, Reader};
 use crate::config::Keystone;
 
-impl Read<'_> {
-    /// `None` where no Keystone is named.
+impl Reader<'_> {
+    /// Returns `None` unless `keystone.auth_url` is set.
     pub(super) fn keystone(&self) -> Result<Option<Keystone>, Error> {
         let named = self.optional("keystone.auth_url", Self::url)?;
         let Some(auth_url) = named else { return Ok(None) };
         if self.optional("api.tokens", |_, _| Ok(()))?.is_some() {
-            return Err(self.wrong("api.tokens", "and keystone.auth_url exclude each other: tokens are known from one place"));
+            return Err(self.invalid("api.tokens", "and keystone.auth_url exclude each other; remove one of them"));
         }
         let settings = api::KeystoneSettings {
-            remembered: self.duration("keystone.remembered")?,
+            cache_ttl: self.duration("keystone.token_cache_ttl")?,
             grace: self.duration("keystone.grace")?,
-            wait: self.duration("keystone.wait")?,
+            wait: self.duration("keystone.timeout")?,
         };
         Ok(Some(Keystone {
             advertised: self.optional("keystone.www_authenticate_uri", Self::url)?.unwrap_or_else(|| auth_url.clone()),
             auth_url,
             credentials: self.credentials()?,
             region: self.optional("keystone.region_name", |read, key| Ok(read.text(key)?.to_owned()))?,
-            interface: self.text("keystone.interface")?.parse().map_err(|error: String| self.wrong("keystone.interface", &error))?,
+            interface: self.text("keystone.interface")?.parse().map_err(|error: String| self.invalid("keystone.interface", &error))?,
             authorities: self.optional("keystone.cafile", |read, key| read.ca_file(key).map(String::into_bytes))?,
             settings,
         }))
@@ -34,11 +34,11 @@ impl Read<'_> {
             return Ok(openstack::Credentials::Application { id, secret });
         }
         let hint = "must be given (or keystone.application_credential_id), so that tokens can be validated";
-        let name = text("keystone.username")?.ok_or_else(|| self.wrong("keystone.username", hint))?;
-        let project = text("keystone.project_name")?.ok_or_else(|| self.wrong("keystone.project_name", "must be given"))?;
+        let name = text("keystone.username")?.ok_or_else(|| self.invalid("keystone.username", hint))?;
+        let project = text("keystone.project_name")?.ok_or_else(|| self.invalid("keystone.project_name", "must be given"))?;
         let realm = |id: &str, name: &str| {
             let named = self.text(name)?.to_owned();
-            Ok::<_, Error>(text(id)?.map_or(openstack::Realm::Name(named), openstack::Realm::Id))
+            Ok::<_, Error>(text(id)?.map_or(openstack::DomainRef::Name(named), openstack::DomainRef::Id))
         };
         Ok(openstack::Credentials::Password {
             user: openstack::User::Name { name, domain: realm("keystone.user_domain_id", "keystone.user_domain_name")? },
@@ -50,10 +50,10 @@ impl Read<'_> {
         })
     }
 
-    /// A secret from the configuration, or better from a file.
+    /// Reads a secret from `key`, or else from the file named by the key `file`.
     pub(super) fn secret(&self, key: &str, file: &str) -> Result<openstack::Secret, Error> {
         let from_file = self.optional(file, Self::password_file)?;
         let secret = self.optional(key, |read, key| Ok(read.text(key)?.to_owned()))?.or(from_file);
-        secret.map(openstack::Secret::new).ok_or_else(|| self.wrong(file, &format!("must name a file that holds it (or say {key})")))
+        secret.map(openstack::Secret::new).ok_or_else(|| self.invalid(file, &format!("must name a file with the secret (or set {key})")))
     }
 }

@@ -1,17 +1,17 @@
-//! `[lookups]`: what is looked up in the cloud before it is accepted.
+//! `[lookups]`
 
 use api::LookupSettings;
 
-use super::{Error, Read};
+use super::{Error, Reader};
 
-impl Read<'_> {
-    /// `None` where nobody is to be asked, or where there is no cloud.
+impl Reader<'_> {
+    /// Returns `None` if no service is listed or Keystone is not configured.
     pub(super) fn lookups(&self) -> Result<Option<LookupSettings>, Error> {
         let key = "lookups.services";
         let services = self.list(key)?.into_iter().map(|name| name.parse::<api::LookupService>());
-        let services = services.collect::<Result<Vec<_>, String>>().map_err(|error| self.wrong(key, &error))?;
-        let (remembered, wait) = (self.duration("lookups.remembered")?, self.duration("lookups.wait")?);
-        let settings = LookupSettings { services, remembered, wait, ..LookupSettings::default() };
+        let services = services.collect::<Result<Vec<_>, String>>().map_err(|error| self.invalid(key, &error))?;
+        let (cache_ttl, wait) = (self.duration("lookups.cache_ttl")?, self.duration("lookups.timeout")?);
+        let settings = LookupSettings { services, cache_ttl, wait, ..LookupSettings::default() };
         let cloud = self.optional("keystone.auth_url", |_, _| Ok(()))?;
         Ok(cloud.filter(|()| !settings.services.is_empty()).map(|()| settings))
     }

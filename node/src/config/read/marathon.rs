@@ -1,18 +1,18 @@
-//! `[drivers.marathon]`: Marathons that are there already, and who we are to them.
+//! `[drivers.marathon]`
 
 use drivers::{Access, Identity, mesos};
 
-use super::{Error, Read};
+use super::{Error, Reader};
 
-impl Read<'_> {
-    /// Each entry is `name=address`, or `name=address,master,…`; none turns the driver off.
+impl Reader<'_> {
+    /// Each entry is `name=address` or `name=address,master,…`; an empty list disables the driver.
     pub(super) fn marathon(&self, key: &str) -> Result<Option<mesos::Settings>, Error> {
         let mut settings = mesos::Settings::default();
         let access = self.marathon_access()?;
         for entry in self.list(key)? {
             let Some((name, addresses)) = entry.split_once('=').filter(|(name, addresses)| !name.is_empty() && !addresses.is_empty())
             else {
-                return Err(self.wrong(key, "must be a list of texts such as \"lab=http://marathon:8080,master-1:5050,master-2:5050\""));
+                return Err(self.invalid(key, "must be a list of strings such as \"lab=http://marathon:8080,master-1:5050,master-2:5050\""));
             };
             let mut addresses = addresses.split(',').map(|address| address.trim().to_owned());
             let address = addresses.next().unwrap_or_default();
@@ -24,10 +24,10 @@ impl Read<'_> {
     fn marathon_access(&self) -> Result<Access, Error> {
         let authority = self.optional("drivers.marathon.ca_file", Self::ca_file)?;
         let Some(user) = self.optional("drivers.marathon.user", |read, key| Ok(read.text(key)?.to_owned()))? else {
-            return Ok(Access { authority, identity: Identity::Nobody });
+            return Ok(Access { authority, identity: Identity::Anonymous });
         };
         let password = self.optional("drivers.marathon.password_file", Self::password_file)?;
-        let missing = || self.wrong("drivers.marathon.password_file", "must be given beside drivers.marathon.user");
+        let missing = || self.invalid("drivers.marathon.password_file", "must be set when drivers.marathon.user is");
         let password = password.ok_or_else(missing)?;
         Ok(Access { authority, identity: Identity::Password { user, password } })
     }

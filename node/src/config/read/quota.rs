@@ -2,7 +2,7 @@
 
 use model::quota::Resource;
 
-use super::Read;
+use super::Reader;
 use crate::config::Error;
 
 const KEYS: [(Resource, &str); 9] = [
@@ -17,7 +17,7 @@ const KEYS: [(Resource, &str); 9] = [
     (Resource::Federation, "quota.federations"),
 ];
 
-impl Read<'_> {
+impl Reader<'_> {
     pub(super) fn quotas(&self) -> Result<api::DefaultQuotas, Error> {
         KEYS.into_iter().map(|(resource, key)| Ok((resource, self.number(key, 0, 1_000_000_000)?))).collect()
     }

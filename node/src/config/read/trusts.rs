@@ -1,20 +1,20 @@
-//! `[keystone] trustee_domain_…`: where the trustees of clusters live, who looks after them, and what they are lent.
+//! `[keystone] trustee_domain_…`: the trustee domain, its administrator, and the delegated roles.
 
 use drivers::trust;
-use openstack::{Credentials, Realm, Scope, User};
+use openstack::{Credentials, DomainRef, Scope, User};
 
-use super::{Error, Read};
+use super::{Error, Reader};
 use crate::config::Keystone;
 
-impl Read<'_> {
-    /// `None` where no domain is named.
+impl Reader<'_> {
+    /// Returns `None` unless a trustee domain is set.
     pub(super) fn trusts(&self, keystone: Option<&Keystone>) -> Result<Option<trust::Settings>, Error> {
         let Some(domain) = self.realm("keystone.trustee_domain")? else { return Ok(None) };
-        let missing = || self.wrong("keystone.auth_url", "must be given beside keystone.trustee_domain_name: trusts are lent there");
+        let missing = || self.invalid("keystone.auth_url", "must be set when keystone.trustee_domain_name is");
         let keystone = keystone.ok_or_else(missing)?;
         let roles = self.list("keystone.trust_roles")?;
         if roles.is_empty() {
-            return Err(self.wrong("keystone.trust_roles", "must name a role: Keystone makes no trust without one"));
+            return Err(self.invalid("keystone.trust_roles", "must name a role: Keystone cannot create a trust without one"));
         }
         let password = self.secret("keystone.trustee_domain_admin_password", "keystone.trustee_domain_admin_password_file")?;
         Ok(Some(trust::Settings {
@@ -26,26 +26,26 @@ impl Read<'_> {
         }))
     }
 
-    /// The administrator of a domain of trustees; of that domain where no other is named.
-    fn administrator(&self, trustees: &Realm) -> Result<User, Error> {
-        if let Some(id) = self.word("keystone.trustee_domain_admin_id")? {
+    /// Reads the trustee domain's administrator, who belongs to that domain unless another is set.
+    fn administrator(&self, trustees: &DomainRef) -> Result<User, Error> {
+        if let Some(id) = self.optional_text("keystone.trustee_domain_admin_id")? {
             return Ok(User::Id(id));
         }
         let key = "keystone.trustee_domain_admin_name";
-        let name = self.word(key)?.ok_or_else(|| self.wrong(key, "must be given beside keystone.trustee_domain_name"))?;
+        let name = self.optional_text(key)?.ok_or_else(|| self.invalid(key, "must be given together with keystone.trustee_domain_name"))?;
         let domain = self.realm("keystone.trustee_domain_admin_domain")?.unwrap_or_else(|| trustees.clone());
         Ok(User::Name { name, domain })
     }
 
-    /// A domain, whose id goes before its name.
-    fn realm(&self, key: &str) -> Result<Option<Realm>, Error> {
-        let id = self.word(&format!("{key}_id"))?.map(Realm::Id);
-        let name = self.word(&format!("{key}_name"))?.map(Realm::Name);
+    /// Reads a domain; its ID takes precedence over its name.
+    fn realm(&self, key: &str) -> Result<Option<DomainRef>, Error> {
+        let id = self.optional_text(&format!("{key}_id"))?.map(DomainRef::Id);
+        let name = self.optional_text(&format!("{key}_name"))?.map(DomainRef::Name);
         Ok(id.or(name))
     }
 
-    /// `None` where the text is empty.
-    fn word(&self, key: &str) -> Result<Option<String>, Error> {
+    /// Returns `None` if the value is blank.
+    fn optional_text(&self, key: &str) -> Result<Option<String>, Error> {
         self.optional(key, |read, key| Ok(read.text(key)?.to_owned()))
     }
 }
@@ -69,19 +69,19 @@ mod tests {
     #[test]
     fn trusts_are_lent_where_a_domain_and_its_administrator_are_named() {
         assert_eq!(load(&[]).unwrap(), None);
-        let mut told = vec![("keystone.trustee_domain_name", "trustees")];
-        assert!(load(&told).unwrap_err().contains("keystone.trustee_domain_admin_password_file must name a file"));
-        told.push(("keystone.trustee_domain_admin_password", "geheim"));
-        assert!(load(&told).unwrap_err().contains("keystone.trustee_domain_admin_name must be given"));
-        told.push(("keystone.trustee_domain_admin_name", "keeper"));
-        let settings = load(&told).unwrap().unwrap();
+        let mut flags = vec![("keystone.trustee_domain_name", "trustees")];
+        assert!(load(&flags).unwrap_err().contains("keystone.trustee_domain_admin_password_file must name a file"));
+        flags.push(("keystone.trustee_domain_admin_password", "geheim"));
+        assert!(load(&flags).unwrap_err().contains("keystone.trustee_domain_admin_name must be given"));
+        flags.push(("keystone.trustee_domain_admin_name", "keeper"));
+        let settings = load(&flags).unwrap().unwrap();
         assert_eq!((settings.roles.as_slice(), settings.auth_url.as_str()), (["member".to_owned()].as_slice(), "http://k:5000"));
         assert!(!format!("{settings:?}").contains("geheim"));
-        let trustees = Realm::Name("trustees".to_owned());
+        let trustees = DomainRef::Name("trustees".to_owned());
         let user = User::Name { name: "keeper".to_owned(), domain: trustees.clone() };
         let Credentials::Password { user: known, scope, .. } = settings.administrator else { panic!("no password") };
         assert_eq!((known, scope), (user, Scope::Domain(trustees)));
-        told.push(("keystone.trust_roles", ""));
-        assert!(load(&told).unwrap_err().contains("keystone.trust_roles must name a role"));
+        flags.push(("keystone.trust_roles", ""));
+        assert!(load(&flags).unwrap_err().contains("keystone.trust_roles must name a role"));
     }
 }

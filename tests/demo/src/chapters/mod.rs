@@ -1,4 +1,4 @@
-//! The chapters, in the order in which they are told.
+//! The chapters of the demo, in order.
 
 mod bay;
 mod death;
@@ -13,15 +13,15 @@ use tokio::time::{Instant, sleep};
 
 use crate::{
     Failure,
+    console::{chapter, line, quote, took},
     members::Members,
     rest::{Rest, text},
-    story::{chapter, line, quote, took},
-    stream::Made,
+    stream::Created,
 };
 
-/// What the chapters know of each other.
-pub(crate) struct Stage {
-    folder: PathBuf,
+/// The state that the chapters share.
+pub(crate) struct Demo {
+    directory: PathBuf,
     rest: Rest,
     members: Option<Members>,
     /// The bay, as long as it is there.
@@ -29,13 +29,13 @@ pub(crate) struct Stage {
     /// More bays, so that there is something to share out.
     pub(crate) others: Vec<String>,
     container: String,
-    made: Vec<Made>,
+    made: Vec<Created>,
 }
 
-impl Stage {
-    /// Nothing has happened yet.
-    pub(crate) fn new(folder: PathBuf) -> Self {
-        Self { folder, rest: Rest::new(), members: None, bay: None, others: Vec::new(), container: String::new(), made: Vec::new() }
+impl Demo {
+    /// Creates the initial state.
+    pub(crate) fn new(directory: PathBuf) -> Self {
+        Self { directory, rest: Rest::new(), members: None, bay: None, others: Vec::new(), container: String::new(), made: Vec::new() }
     }
 
     fn members(&mut self) -> Result<&mut Members, Failure> {
@@ -51,72 +51,72 @@ impl Stage {
     }
 }
 
-/// Tells all of it; the summary is for the last line.
-pub(crate) async fn tell(stage: &mut Stage) -> Result<String, Failure> {
-    members(stage).await?;
-    bay::make(stage).await?;
-    bay::run_container(stage).await?;
-    let gap = death::kill_the_leader(stage).await?;
-    events::tell(stage).await?;
-    proof::prove(stage).await?;
-    end::clean_up(stage).await?;
+/// Runs all chapters and returns the summary for the last line.
+pub(crate) async fn tell(demo: &mut Demo) -> Result<String, Failure> {
+    members(demo).await?;
+    bay::make(demo).await?;
+    bay::run_container(demo).await?;
+    let gap = death::kill_the_leader(demo).await?;
+    events::tell(demo).await?;
+    proof::prove(demo).await?;
+    end::clean_up(demo).await?;
     Ok(format!(
-        "the leader was killed in the middle of {} creates; the first write after it took {} ms; nothing was lost, nothing was made twice",
-        stage.made.len(),
+        "the leader was killed in the middle of {} creates; the first write after it took {} ms; nothing was lost or duplicated",
+        demo.made.len(),
         gap.as_millis()
     ))
 }
 
-async fn members(stage: &mut Stage) -> Result<(), Failure> {
+async fn members(demo: &mut Demo) -> Result<(), Failure> {
     chapter("1. Three members");
-    let mut members = Members::prepare(&stage.folder).await?;
-    line("an authority of their own and three certificates: members talk to each other under mutual TLS");
-    let rest = stage.rest.clone();
+    let mut members = Members::prepare(&demo.directory).await?;
+    line("created a peer CA and three certificates: members communicate over mutual TLS");
+    let rest = demo.rest.clone();
     for number in 1..=3 {
         let time = members.start_next(&rest).await?;
-        let how = if number == 1 { "begins a cluster of its own" } else { "joins with a token, copies the state, votes" };
+        let how = if number == 1 { "bootstraps the Raft group" } else { "joins with a token, copies the state and becomes a voter" };
         took(&format!("member {number} {how}"), time);
     }
-    stage.members = Some(members);
+    demo.members = Some(members);
     until(Duration::from_secs(20), "three voters", async || {
-        let members = stage.members.as_ref()?;
-        let voters = status(&stage.rest, &members.all.first()?.address).await.ok()?;
+        let members = demo.members.as_ref()?;
+        let voters = status(&demo.rest, &members.all.first()?.address).await.ok()?;
         (voters.get("voters")?.as_array()?.len() == 3).then_some(())
     })
     .await?;
-    show_status(stage).await
+    show_status(demo).await
 }
 
-/// What `jeroboam status` says now.
-async fn show_status(stage: &mut Stage) -> Result<(), Failure> {
-    let members = stage.members()?;
+/// Prints `jeroboam status`.
+async fn show_status(demo: &mut Demo) -> Result<(), Failure> {
+    let members = demo.members()?;
     let first = members.get(1)?;
     let shown = members.on(first, &["status"]).await?;
-    line(&format!("$ jeroboam status --data-dir {}", first.folder().display()));
+    line(&format!("$ jeroboam status --data-dir {}", first.directory().display()));
     quote(&shown);
     Ok(())
 }
 
-/// The ownership map as this member shows it.
-async fn show_map(stage: &mut Stage, through: u64) -> Result<(), Failure> {
-    let members = stage.members()?;
+/// Prints this member's ownership map.
+async fn show_map(demo: &mut Demo, through: u64) -> Result<(), Failure> {
+    let members = demo.members()?;
     let shown = members.on(members.get(through)?, &["ownership", "map"]).await?;
     line("$ jeroboam ownership map");
     quote(&shown);
     Ok(())
 }
 
-/// A member's own view.
+/// Fetches a member's status.
 async fn status(rest: &Rest, address: &str) -> Result<Value, Failure> {
     rest.get(address, "/v1/jeroboam/status").await
 }
 
-/// The last entry a member has applied.
+/// Returns a member's applied index.
 async fn applied(rest: &Rest, address: &str) -> Option<u64> {
     status(rest, address).await.ok()?.get("applied")?.as_u64()
 }
 
-/// The last entry that any of these members has applied.
+/// Returns the highest applied index of these members.
 async fn furthest(rest: &Rest, addresses: &[String]) -> u64 {
     let mut furthest = 0;
     for address in addresses {
@@ -125,7 +125,7 @@ async fn furthest(rest: &Rest, addresses: &[String]) -> u64 {
     furthest
 }
 
-/// The number of the leader, as these members see it.
+/// Returns the leader's ID according to these members.
 async fn leader(rest: &Rest, addresses: &[String]) -> Option<u64> {
     for address in addresses {
         if let Ok(view) = status(rest, address).await
@@ -137,7 +137,7 @@ async fn leader(rest: &Rest, addresses: &[String]) -> Option<u64> {
     None
 }
 
-/// The number of the bay's owner, as this member sees it, and the epoch.
+/// Returns the ID and epoch of the bay's owner according to this member.
 async fn owner(rest: &Rest, address: &str, bay: &str) -> Option<(u64, u64)> {
     let answer = rest.get(address, "/v1/jeroboam/ownership").await.ok()?;
     let rows = answer.as_array().or_else(|| answer.get("ownership")?.as_array())?;
@@ -145,7 +145,7 @@ async fn owner(rest: &Rest, address: &str, bay: &str) -> Option<(u64, u64)> {
     Some((row.get("member")?.as_u64().filter(|member| *member != 0)?, row.get("epoch")?.as_u64()?))
 }
 
-/// Looks again and again until it is so.
+/// Polls until `look` returns a value.
 async fn until<T>(limit: Duration, what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> Result<T, Failure> {
     let started = Instant::now();
     loop {
@@ -153,7 +153,7 @@ async fn until<T>(limit: Duration, what: &str, mut look: impl AsyncFnMut() -> Op
             return Ok(found);
         }
         if started.elapsed() > limit {
-            return Err(format!("waited {limit:?} in vain for {what}"));
+            return Err(format!("timed out after {limit:?} waiting for {what}"));
         }
         sleep(Duration::from_millis(10)).await;
     }

@@ -1,4 +1,4 @@
-//! Nothing acknowledged was lost, nothing was made twice: as every member says, and as Docker says.
+//! Verifies, against every member and against Docker, that no acknowledged create was lost or duplicated.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -7,48 +7,48 @@ use std::{
 
 use serde_json::Value;
 
-use super::{Stage, until};
+use super::{Demo, until};
 use crate::{
     Failure,
+    console::{chapter, line},
+    docker,
     rest::{Rest, text},
-    story::{chapter, line},
-    witness,
 };
 
 /// Objects per page.
 const PAGE: usize = 500;
 
-pub(super) async fn prove(stage: &mut Stage) -> Result<(), Failure> {
-    chapter("6. The proof");
-    let rest = stage.rest.clone();
-    let addresses = stage.members()?.addresses();
+pub(super) async fn prove(demo: &mut Demo) -> Result<(), Failure> {
+    chapter("6. Verification");
+    let rest = demo.rest.clone();
+    let addresses = demo.members()?.addresses();
     for (position, address) in addresses.iter().enumerate() {
         let listed = list(&rest, address).await?;
-        check(stage, &listed).map_err(|why| format!("as member {} says: {why}", position + 1))?;
+        check(demo, &listed).map_err(|why| format!("according to member {}: {why}", position + 1))?;
         line(&format!(
-            "member {} lists all {} acknowledged creates, each once, each under the id its client was told; nothing else is there",
+            "member {} lists each of the {} acknowledged creates once, under the acknowledged id, and nothing else",
             position + 1,
-            stage.made.len()
+            demo.made.len()
         ));
     }
     let digest = until(Duration::from_secs(20), "equal digests on all members", async || digests(&rest, &addresses).await).await?;
-    line(&format!("the whole state has the same digest on all three members: {digest}"));
-    let bay = stage.bay()?;
-    let containers = witness::containers(&bay).await?;
+    line(&format!("the state has the same digest on all three members: {digest}"));
+    let bay = demo.bay()?;
+    let containers = docker::containers(&bay).await?;
     if containers.len() != 1 {
-        return Err(format!("docker lists {} containers of the bay, not one", containers.len()));
+        return Err(format!("Docker lists {} containers of the bay, expected 1", containers.len()));
     }
-    line("docker lists one container of the bay: not two, not none");
+    line("Docker lists exactly one container of the bay");
     Ok(())
 }
 
-/// All baymodels of the stream as one member lists them: name → ids.
+/// Returns the ids of the stream's baymodels by name, from one member.
 async fn list(rest: &Rest, address: &str) -> Result<BTreeMap<String, Vec<String>>, Failure> {
     let mut found: BTreeMap<String, Vec<String>> = BTreeMap::new();
     let mut marker = String::new();
     loop {
         let page = rest.get(address, &format!("/v1/baymodels?limit={PAGE}{marker}")).await?;
-        let rows = page.get("baymodels").and_then(Value::as_array).ok_or("a list without baymodels")?;
+        let rows = page.get("baymodels").and_then(Value::as_array).ok_or("the list response has no baymodels")?;
         for row in rows {
             let name = text(row, "name")?;
             if name.starts_with("stream-") {
@@ -60,23 +60,23 @@ async fn list(rest: &Rest, address: &str) -> Result<BTreeMap<String, Vec<String>
     }
 }
 
-fn check(stage: &Stage, listed: &BTreeMap<String, Vec<String>>) -> Result<(), Failure> {
-    for made in &stage.made {
+fn check(demo: &Demo, listed: &BTreeMap<String, Vec<String>>) -> Result<(), Failure> {
+    for made in &demo.made {
         match listed.get(&made.name).map(Vec::as_slice) {
-            None => return Err(format!("{} was acknowledged and is lost", made.name)),
+            None => return Err(format!("{} was acknowledged but is missing", made.name)),
             Some([uuid]) if *uuid == made.uuid => {}
-            Some([uuid]) => return Err(format!("{} has the id {uuid}, its client was told {}", made.name, made.uuid)),
-            Some(many) => return Err(format!("{} was made {} times", made.name, many.len())),
+            Some([uuid]) => return Err(format!("{} has the id {uuid}, but {} was acknowledged", made.name, made.uuid)),
+            Some(many) => return Err(format!("{} was created {} times", made.name, many.len())),
         }
     }
-    let acknowledged: BTreeSet<&str> = stage.made.iter().map(|made| made.name.as_str()).collect();
+    let acknowledged: BTreeSet<&str> = demo.made.iter().map(|made| made.name.as_str()).collect();
     match listed.keys().find(|name| !acknowledged.contains(name.as_str())) {
-        Some(name) => Err(format!("{name} is there and nobody was told")),
+        Some(name) => Err(format!("{name} exists but was never acknowledged")),
         None => Ok(()),
     }
 }
 
-/// The digest, if all members have the same one at the same log index.
+/// Returns the digest if all members have the same one at the same log index.
 async fn digests(rest: &Rest, addresses: &[String]) -> Option<String> {
     let mut all = BTreeSet::new();
     for address in addresses {

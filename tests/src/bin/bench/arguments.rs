@@ -1,35 +1,35 @@
-//! What the benchmark is asked for on its command line.
+//! The command line of `bench`.
 
 use std::path::PathBuf;
 
 use clap::{Parser, Subcommand, builder::RangedU64ValueParser};
 
-/// Durable creates and linearizable reads over REST through all three members of Jeroboam, beside a three-node etcd, as Markdown
+/// Benchmark durable creates and linearizable reads on three Jeroboam members against a three-node etcd; prints Markdown
 #[derive(Debug, Parser)]
 #[command(name = "bench")]
 pub(crate) struct Arguments {
-    /// The product's binary [default: jeroboam beside this one]
+    /// The jeroboam binary [default: next to this one]
     #[arg(long, global = true, value_name = "FILE")]
     pub jeroboam: Option<PathBuf>,
-    /// How long each load is put on each system
+    /// Duration of each load on each system, in seconds
     #[arg(long, global = true, env = "BENCH_SECONDS", default_value_t = 8, value_parser = RangedU64ValueParser::<u32>::new().range(1..=3600))]
     pub seconds: u32,
-    /// Connections in total, over all members; several with commas between them
+    /// Total connections over all members; a comma-separated list
     #[arg(long, value_delimiter = ',', default_values_t = [1, 16, 64, 256], value_parser = RangedU64ValueParser::<u32>::new().range(1..=4096))]
     pub connections: Vec<u32>,
-    /// Leave the reads out
+    /// Skip the read loads
     #[arg(long)]
     pub only_creates: bool,
     #[command(subcommand)]
-    pub what: Option<What>,
+    pub what: Option<Benchmark>,
 }
 
-/// What is measured instead of creates and reads beside etcd.
+/// The benchmarks other than the comparison with etcd.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Subcommand)]
-pub(crate) enum What {
-    /// Pages of ever longer lists: whether they cost what those of short ones do
+pub(crate) enum Benchmark {
+    /// Check that the cost of a list page does not grow with the number of objects
     Lists,
-    /// The requests that were recorded of Magnum, with tokens of a real Keystone
+    /// Compare with recorded Magnum figures, using tokens of a real Keystone
     Peer,
 }
 
@@ -46,6 +46,6 @@ mod tests {
         let some = Arguments::try_parse_from(["bench", "--connections", "1,256", "--seconds", "2"]).expect("a good command line");
         assert_eq!((some.connections, some.seconds, some.only_creates), (vec![1, 256], 2, false));
         let lists = Arguments::try_parse_from(["bench", "lists", "--seconds", "2"]).expect("a good command line");
-        assert_eq!((lists.what, lists.seconds), (Some(What::Lists), 2));
+        assert_eq!((lists.what, lists.seconds), (Some(Benchmark::Lists), 2));
     }
 }

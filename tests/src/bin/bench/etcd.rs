@@ -17,18 +17,18 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    pub(crate) fn start(root: &Path, folder: &Path) -> Result<Self> {
-        let folder = folder.join("etcd");
-        std::fs::create_dir_all(&folder)?;
-        let tls = tls(&folder)?;
+    pub(crate) fn start(root: &Path, directory: &Path) -> Result<Self> {
+        let directory = directory.join("etcd");
+        std::fs::create_dir_all(&directory)?;
+        let tls = tls(&directory)?;
         let names: Vec<String> = PEER_PORTS.iter().enumerate().map(|(index, port)| format!("e{index}=https://127.0.0.1:{port}")).collect();
         let mut members = Vec::new();
         for (index, (client, peer)) in CLIENT_PORTS.iter().zip(PEER_PORTS).enumerate() {
-            let log = std::fs::File::create(folder.join(format!("e{index}.log")))?;
+            let log = std::fs::File::create(directory.join(format!("e{index}.log")))?;
             members.push(
                 Command::new("etcd")
                     .args(["--name", &format!("e{index}"), "--data-dir"])
-                    .arg(folder.join(format!("e{index}")))
+                    .arg(directory.join(format!("e{index}")))
                     .args(["--listen-client-urls", &format!("http://127.0.0.1:{client}")])
                     .args(["--advertise-client-urls", &format!("http://127.0.0.1:{client}")])
                     .args(["--listen-peer-urls", &format!("https://127.0.0.1:{peer}")])
@@ -70,8 +70,8 @@ impl Cluster {
     }
 }
 
-/// A CA and one certificate for all three, made by our own certificate crate.
-fn tls(folder: &Path) -> Result<Vec<String>> {
+/// Writes a CA and one certificate for all three members.
+fn tls(directory: &Path) -> Result<Vec<String>> {
     let (authority, certificate, key) = crate::jeroboam::peer_certificate()?;
     let mut arguments = Vec::new();
     for (flag, name, text) in [
@@ -79,7 +79,7 @@ fn tls(folder: &Path) -> Result<Vec<String>> {
         ("--peer-cert-file", "peer.pem", certificate),
         ("--peer-key-file", "peer.key", key),
     ] {
-        let file = folder.join(name);
+        let file = directory.join(name);
         std::fs::write(&file, text)?;
         arguments.push(format!("{flag}={}", file.display()));
     }
@@ -90,7 +90,7 @@ fn tls(folder: &Path) -> Result<Vec<String>> {
 /// A thousand keys of the second run, which every run has written.
 const READ_KEYS: u32 = 1000;
 
-/// The four digits that keep runs and members apart.
+/// Returns the four digits that distinguish runs and members.
 fn prefix(run: u32, member: usize) -> String {
     format!("{run:02}{member:02}")
 }
@@ -123,7 +123,7 @@ impl Peer for Cluster {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let text = runtime.block_on(async { reqwest::Client::new().post(url).body(body).send().await?.text().await })?;
         let answer: serde_json::Value = serde_json::from_str(&text)?;
-        Ok(answer["count"].as_str().and_then(|count| count.parse().ok()).ok_or_else(|| format!("etcd's count is missing: {text}"))?)
+        Ok(answer["count"].as_str().and_then(|count| count.parse().ok()).ok_or_else(|| format!("no count in etcd's response: {text}"))?)
     }
 }
 
@@ -131,7 +131,7 @@ impl Drop for Cluster {
     fn drop(&mut self) {
         for member in &mut self.members {
             if let Err(error) = member.kill().and_then(|()| member.wait().map(|_| ())) {
-                eprintln!("bench: an etcd did not stop: {error}");
+                eprintln!("bench: failed to stop an etcd member: {error}");
             }
         }
     }

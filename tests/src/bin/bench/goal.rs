@@ -1,6 +1,6 @@
-//! What is aimed at, beside what was reached.
+//! Compares the results with their goals.
 //!
-//! A goal is no invariant: one that is missed is said, and the benchmark has done what it is for all the same.
+//! A goal is not an invariant: a miss is reported but does not fail the benchmark.
 
 use crate::table::Row;
 
@@ -8,10 +8,10 @@ use crate::table::Row;
 const CREATES: f64 = 2.0;
 /// Reads a second, as a multiple of etcd's.
 const READS: f64 = 2.5;
-/// With so many connections the multiples are aimed at.
+/// The connection counts at which the throughput goals apply.
 const MANY: [u32; 2] = [64, 256];
 
-/// Each goal with what was reached, as Markdown.
+/// Renders each goal and its result as Markdown.
 pub(crate) fn markdown(rows: &[Row]) -> String {
     let mut text = "| load | connections | goal | reached | |\n|---|---|---|---|---|\n".to_owned();
     for row in rows {

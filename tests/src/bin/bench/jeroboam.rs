@@ -1,4 +1,4 @@
-//! Members of Jeroboam as an operator would run them: mutual TLS between members, a token file or Keystone, RocksDB in folders.
+//! Runs Jeroboam members as in production: mutual TLS between members, a token file or Keystone, and RocksDB on disk.
 
 use std::{
     io::Write,
@@ -7,23 +7,23 @@ use std::{
     time::{Duration, Instant},
 };
 
-use certificates::{Authority, Request};
+use certificates::{CertificateAuthority, Request};
 
 use crate::{Peer, Result};
 
 /// The token of the project that is measured.
 pub(crate) const TOKEN: &str = "bench-token";
-/// That of another project, whose objects lie among those of the first.
+/// The token of another project, whose objects are interleaved with those of the first.
 pub(crate) const NEIGHBOUR: &str = "neighbour-token";
 /// Objects that reads choose from.
 const READ_IDS: usize = 1000;
 
-/// What members are started with.
+/// The members' settings.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
-    /// Name of their folder.
+    /// The name of the members' directory.
     pub name: String,
-    /// Ports of their REST APIs, one for each member; the next higher one is for its peers.
+    /// The REST port of each member. Its peer port is one higher.
     pub ports: Vec<u16>,
     /// Whether callers are known from a file of tokens.
     pub tokens: bool,
@@ -32,7 +32,7 @@ pub(crate) struct Settings {
 }
 
 impl Default for Settings {
-    /// Three members. No bays, so no engine either.
+    /// Three members without an engine, since no bays are created.
     fn default() -> Self {
         let set = vec!["drivers.docker.endpoint=".to_owned()];
         Self { name: "jeroboam".to_owned(), ports: vec![24511, 24521, 24531], tokens: true, set }
@@ -41,30 +41,30 @@ impl Default for Settings {
 
 pub(crate) struct Cluster {
     scripts: PathBuf,
-    folder: PathBuf,
+    directory: PathBuf,
     settings: Settings,
     members: Vec<Child>,
 }
 
-/// The program under test: the given one, else that beside this one.
+/// Returns the given binary, or else the one next to this executable.
 fn program(given: Option<&Path>) -> Result<PathBuf> {
     given.map_or_else(|| Ok(std::env::current_exe()?.with_file_name("jeroboam")), |path| Ok(path.to_owned()))
 }
 
 impl Cluster {
-    pub(crate) fn start(given: Option<&Path>, root: &Path, folder: &Path, settings: Settings) -> Result<Self> {
-        let (program, folder) = (program(given)?, folder.join(&settings.name));
-        std::fs::create_dir_all(&folder)?;
-        let pki = folder.join("pki");
+    pub(crate) fn start(given: Option<&Path>, root: &Path, directory: &Path, settings: Settings) -> Result<Self> {
+        let (program, directory) = (program(given)?, directory.join(&settings.name));
+        std::fs::create_dir_all(&directory)?;
+        let pki = directory.join("pki");
         let numbers = (1..=settings.ports.len()).map(|number| number.to_string());
         finish(Command::new(&program).args(["pki", "init", "--dir"]).arg(&pki))?;
         finish(Command::new(&program).args(["pki", "member"]).args(numbers).arg("--dir").arg(&pki))?;
         let token = |token: &str, who: &str| {
             format!("[[token]]\ntoken = \"{token}\"\nproject_id = \"{who}\"\nuser_id = \"{who}\"\nroles = [\"member\"]\n\n")
         };
-        std::fs::write(folder.join("tokens.toml"), token(TOKEN, "bench") + &token(NEIGHBOUR, "neighbour"))?;
+        std::fs::write(directory.join("tokens.toml"), token(TOKEN, "bench") + &token(NEIGHBOUR, "neighbour"))?;
         let ports = settings.ports.clone();
-        let mut cluster = Self { scripts: root.join("bench"), folder, settings, members: Vec::new() };
+        let mut cluster = Self { scripts: root.join("bench"), directory, settings, members: Vec::new() };
         for (position, port) in ports.into_iter().enumerate() {
             let entry =
                 if position == 0 { vec!["--bootstrap".to_owned()] } else { vec!["--token".to_owned(), cluster.join_token(&program)?] };
@@ -74,7 +74,7 @@ impl Cluster {
     }
 
     fn data(&self, number: usize) -> PathBuf {
-        self.folder.join(format!("member-{number}"))
+        self.directory.join(format!("member-{number}"))
     }
 
     fn join_token(&self, program: &Path) -> Result<String> {
@@ -86,16 +86,16 @@ impl Cluster {
     }
 
     fn start_member(&mut self, program: &Path, number: usize, port: u16, entry: &[String]) -> Result<()> {
-        let log = std::fs::File::create(self.folder.join(format!("member-{number}.log")))?;
+        let log = std::fs::File::create(self.directory.join(format!("member-{number}.log")))?;
         let mut command = Command::new(program);
         command.args(["server", "--name", &format!("bench-{number}"), "--log-format", "human"]).arg("--data-dir").arg(self.data(number));
         if self.settings.tokens {
-            command.arg("--tokens").arg(self.folder.join("tokens.toml"));
+            command.arg("--tokens").arg(self.directory.join("tokens.toml"));
         }
         let member = command
             .args(["--listen", &format!("127.0.0.1:{port}"), "--peer-listen", &format!("127.0.0.1:{}", port + 1)])
             .arg("--tls-dir")
-            .arg(self.folder.join(format!("pki/member-{number}")))
+            .arg(self.directory.join(format!("pki/member-{number}")))
             .args(["--set", "quota.templates=1000000000"])
             .args(self.settings.set.iter().flat_map(|pair| ["--set", pair.as_str()]))
             .args(entry)
@@ -115,26 +115,26 @@ impl Cluster {
             }
             let ended = self.members.last_mut().map(Child::try_wait).transpose()?.flatten();
             if ended.is_some() || Instant::now() > end {
-                let log = std::fs::read_to_string(self.folder.join(format!("member-{number}.log"))).unwrap_or_default();
+                let log = std::fs::read_to_string(self.directory.join(format!("member-{number}.log"))).unwrap_or_default();
                 return Err(format!("member {number} is not ready; its log ends with:\n{}", tail(&log)).into());
             }
             std::thread::park_timeout(Duration::from_millis(50));
         }
     }
 
-    /// `host:port` of a member, counted from 0.
+    /// Returns the `host:port` of a member, counted from 0.
     pub(crate) fn endpoint(&self, member: usize) -> String {
         format!("127.0.0.1:{}", self.settings.ports.get(member).copied().unwrap_or_default())
     }
 
-    /// Where the scripts of loads lie.
+    /// Returns the directory of the `wrk` scripts.
     pub(crate) fn scripts(&self) -> &Path {
         &self.scripts
     }
 
     /// Ids of objects to read, one a line.
     fn ids(&self) -> Result<PathBuf> {
-        let file = self.folder.join("ids");
+        let file = self.directory.join("ids");
         if !file.exists() {
             let page: serde_json::Value =
                 serde_json::from_str(&get(&format!("http://{}/v1/baymodels?limit={READ_IDS}", self.endpoint(0)))?)?;
@@ -166,10 +166,10 @@ fn get(url: &str) -> Result<String> {
     Ok(text)
 }
 
-/// A CA, and one certificate and key for a server and client on loopback: for etcd's members.
+/// Creates a CA, and a loopback server and client certificate with its key, for etcd's members.
 pub(crate) fn peer_certificate() -> Result<(String, String, String)> {
-    let now_ms = raft::seam::Wall::now_ms(&raft::seam::OsWall);
-    let authority = Authority::new("bench", now_ms)?;
+    let now_ms = raft::platform::WallClock::now_ms(&raft::platform::OsWallClock);
+    let authority = CertificateAuthority::new("bench", now_ms)?;
     let names = vec!["localhost".to_owned(), "127.0.0.1".to_owned()];
     let issued = authority.issue(&Request { name: "etcd".to_owned(), names, now_ms, valid: Duration::from_secs(86_400) })?;
     Ok((authority.certificate_pem().to_owned(), issued.certificate_pem, issued.key.pem().to_owned()))
@@ -214,7 +214,7 @@ impl Drop for Cluster {
     fn drop(&mut self) {
         for member in &mut self.members {
             if let Err(error) = member.kill().and_then(|()| member.wait().map(|_| ())) {
-                eprintln!("bench: a member did not stop: {error}");
+                eprintln!("bench: failed to stop a member: {error}");
             }
         }
     }

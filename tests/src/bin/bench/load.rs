@@ -1,4 +1,4 @@
-//! One load: `wrk` on every member at once, and what the servers used meanwhile.
+//! Runs `wrk` against all members at once and measures the servers' resource usage.
 
 use std::{
     path::{Path, PathBuf},
@@ -15,24 +15,24 @@ pub(crate) struct Load {
     pub scripts: Vec<(PathBuf, Vec<String>)>,
     /// Connections in total.
     pub connections: u32,
-    /// How long.
+    /// The duration in seconds.
     pub seconds: u32,
 }
 
-/// What a load gave.
+/// The measurements of a load.
 #[derive(Clone, Debug)]
 pub(crate) struct Measured {
-    /// Good answers.
+    /// Successful responses.
     pub requests: u64,
-    /// Good answers a second.
+    /// Successful responses per second.
     pub rate: f64,
-    /// Answers other than 2xx, and broken connections.
+    /// Responses other than 2xx, and broken connections.
     pub errors: u64,
     /// Milliseconds.
     pub p50: f64,
     /// Milliseconds.
     pub p99: f64,
-    /// CPU time of all servers per good answer, microseconds.
+    /// CPU time of all servers per successful response, in microseconds.
     pub cpu_us: f64,
     /// Resident memory of all servers at the end, MiB.
     pub mib: u64,
@@ -62,7 +62,7 @@ impl Load {
     }
 }
 
-/// Connections for each member; a single one goes to the last member, which is seldom the leader.
+/// Distributes connections over the members. A single one goes to the last member, which is rarely the leader.
 fn shares(connections: u32, members: usize) -> Vec<u32> {
     let members = u32::try_from(members).unwrap_or(1).max(1);
     (0..members).map(|member| connections / members + u32::from(members - member <= connections % members)).collect()
@@ -81,7 +81,8 @@ fn wrk(endpoint: &str, (script, arguments): &(PathBuf, Vec<String>), connections
         .spawn()?)
 }
 
-/// wrk takes one script; the report is appended to a copy of it, made once: a wrk that is starting may be reading it.
+/// Appends the report to a copy of the script, because wrk takes only one. The copy is written once, since a starting wrk may be reading
+/// it.
 fn with_report(script: &Path) -> Result<PathBuf> {
     let report = script.with_file_name("report.lua");
     let copy = std::env::temp_dir().join(format!(
@@ -98,7 +99,7 @@ fn with_report(script: &Path) -> Result<PathBuf> {
 fn finish(child: Child) -> Result<Report> {
     let output = child.wait_with_output()?;
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
-    let result = text.lines().find_map(|line| line.strip_prefix("RESULT ")).ok_or_else(|| format!("wrk gave no result: {text}"))?;
+    let result = text.lines().find_map(|line| line.strip_prefix("RESULT ")).ok_or_else(|| format!("wrk printed no result: {text}"))?;
     let value = |name: &str| -> Result<u64> {
         let found = result.split_whitespace().find_map(|part| part.strip_prefix(name)?.strip_prefix('=')?.parse().ok());
         found.ok_or_else(|| format!("wrk's result lacks {name}").into())
@@ -126,7 +127,7 @@ fn summary(reports: &[Report], seconds: u32, cpu: u64, mib: u64) -> Measured {
     }
 }
 
-/// The percentile over all reports: each of a report's thousand points stands for a thousandth of its requests.
+/// Returns a percentile across all reports. Each of a report's thousand points represents a thousandth of its requests.
 fn percentile(reports: &[Report], share: f64) -> f64 {
     let mut points: Vec<(f64, f64)> = Vec::new();
     for report in reports {

@@ -1,11 +1,11 @@
-//! `make bench`: durable creates and linearizable reads beside a three-node etcd, in one run, on one machine. `scripts/bench.sh lists` asks
-//! for pages of ever longer lists (`lists`), `scripts/bench.sh peer` sends the requests that were once recorded of Magnum (`peer`).
+//! `make bench`: compares durable creates and linearizable reads with a three-node etcd, in one run on one machine.
 //!
-//! Absolute rates move with the neighbours of a shared machine, so each load is put on both systems one right after the other, and the
-//! table gives the ratio and the CPU time per operation (summed over all server processes) beside the rates. Both sides replicate over
-//! mutual TLS, flush before they acknowledge, and are driven by `wrk` over plain HTTP through all three members at once: Jeroboam's
-//! REST API with a token, etcd's JSON gateway without one. What is aimed at is printed beside what was reached; a goal that is missed does not
-//! end the program otherwise.
+//! `scripts/bench.sh lists` measures pages of growing lists (`lists`), and `scripts/bench.sh peer` compares with Magnum (`peer`).
+//!
+//! Absolute rates vary on a shared machine, so each load runs on both systems back to back, and the table adds their ratio and the CPU time
+//! per operation, summed over all server processes. Both systems replicate over mutual TLS, fsync before acknowledging, and are driven by
+//! `wrk` over plain HTTP through all three members: Jeroboam's REST API with a token, etcd's JSON gateway without one. A missed goal is
+//! reported but does not change the exit status.
 
 mod arguments;
 mod etcd;
@@ -22,26 +22,26 @@ use std::{
     process::ExitCode,
 };
 
-use arguments::{Arguments, What};
+use arguments::{Arguments, Benchmark};
 use clap::Parser;
 use load::{Load, Measured};
 
-/// Anything that ends a benchmark early, in words.
+/// An error message that ends the run.
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 
 /// Something under load: three servers behind HTTP.
 trait Peer {
-    /// Its name in the table.
+    /// Returns the system's name in the table.
     fn name(&self) -> &'static str;
-    /// `host:port` of each member.
+    /// Returns the `host:port` of each member.
     fn endpoints(&self) -> Vec<String>;
     /// Process ids of all its servers.
     fn pids(&self) -> Vec<u32>;
-    /// The script and its arguments that create from `member`, in run `run`.
+    /// Returns the script and arguments that create objects through `member` in run `run`.
     fn create(&self, run: u32, member: usize) -> (PathBuf, Vec<String>);
-    /// The script and its arguments that read what was created.
+    /// Returns the script and arguments that read the created objects.
     fn read(&self) -> Result<(PathBuf, Vec<String>)>;
-    /// How many objects there are, asked from a member at the end.
+    /// Fetches the final number of objects from a member.
     fn count(&self) -> Result<u64>;
 }
 
@@ -56,20 +56,20 @@ fn main() -> ExitCode {
 }
 
 fn run(arguments: &Arguments) -> Result<()> {
-    // The scripts of loads lie in the folder of this crate.
+    // The load scripts are in this crate's directory.
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     match arguments.what {
         None => beside_etcd(arguments, root),
-        Some(What::Lists) => lists::run(arguments.jeroboam.as_deref(), root),
-        Some(What::Peer) => peer::run(arguments, root),
+        Some(Benchmark::Lists) => lists::run(arguments.jeroboam.as_deref(), root),
+        Some(Benchmark::Peer) => peer::run(arguments, root),
     }
 }
 
 fn beside_etcd(arguments: &Arguments, root: &Path) -> Result<()> {
-    let folder = tempfile::tempdir()?;
+    let directory = tempfile::tempdir()?;
     eprintln!("bench: starting three members of Jeroboam and three of etcd, mutual TLS between members on both sides");
-    let ours = jeroboam::Cluster::start(arguments.jeroboam.as_deref(), root, folder.path(), jeroboam::Settings::default())?;
-    let etcd = etcd::Cluster::start(root, folder.path())?;
+    let ours = jeroboam::Cluster::start(arguments.jeroboam.as_deref(), root, directory.path(), jeroboam::Settings::default())?;
+    let etcd = etcd::Cluster::start(root, directory.path())?;
     let peers: [&dyn Peer; 2] = [&etcd, &ours];
 
     let mut rows = Vec::new();
@@ -111,7 +111,7 @@ impl Cell {
         let mut measured = measured.into_iter();
         match (measured.next(), measured.next()) {
             (Some(etcd), Some(ours)) => Ok(table::Row { kind: self.kind, connections: self.connections, etcd, ours }),
-            _ => Err("a side was not measured".into()),
+            _ => Err("one system was not measured".into()),
         }
     }
 }

@@ -1,8 +1,8 @@
-//! The table that goes into the README.
+//! Renders the comparison with etcd as a Markdown table.
 
 use crate::load::Measured;
 
-/// The same load on both.
+/// The results of one load on both systems.
 pub(crate) struct Row {
     /// `create` or `read`.
     pub kind: &'static str,
@@ -14,13 +14,13 @@ pub(crate) struct Row {
     pub ours: Measured,
 }
 
-/// Acknowledged creates of each side, etcd first.
+/// Returns the acknowledged creates of each system, etcd first.
 pub(crate) fn created(rows: &[Row]) -> [u64; 2] {
     let creates = rows.iter().filter(|row| row.kind == "create");
     creates.fold([0, 0], |[etcd, ours], row| [etcd + row.etcd.requests, ours + row.ours.requests])
 }
 
-/// The rows as Markdown.
+/// Renders the rows as Markdown.
 pub(crate) fn markdown(rows: &[Row], seconds: u32) -> String {
     let mut text = format!(
         "Three members each, mutual TLS between members on both sides, {seconds} s per cell, all servers and wrk on the same {} cores; per cell etcd / Jeroboam.\n\n\

@@ -1,8 +1,8 @@
-//! What processes use, read from `/proc`.
+//! Reads the CPU time and memory of processes from `/proc`.
 
 use crate::Result;
 
-/// CPU time of all threads of these processes so far, user and system, microseconds.
+/// Returns the user and system CPU time of these processes, in microseconds.
 pub(crate) fn cpu_us(pids: &[u32]) -> Result<u64> {
     let mut ticks = 0u64;
     for pid in pids {
@@ -27,12 +27,12 @@ pub(crate) fn resident(pid: u32) -> Result<(u64, u64)> {
     value("VmRSS:").zip(value("VmHWM:")).ok_or_else(|| "no memory in /proc".into())
 }
 
-/// From now on the most that a process occupies is counted afresh.
+/// Resets a process's peak resident memory.
 pub(crate) fn forget_peak(pid: u32) -> Result<()> {
     Ok(std::fs::write(format!("/proc/{pid}/clear_refs"), "5")?)
 }
 
-/// Resident memory of these processes, MiB.
+/// Returns the resident memory of these processes, in MiB.
 pub(crate) fn resident_mib(pids: &[u32]) -> Result<u64> {
     let mut kib = 0;
     for pid in pids {

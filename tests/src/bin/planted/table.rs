@@ -1,14 +1,13 @@
-//! The planted bugs, where they stand, and which checks must find them.
+//! The bugs of `tests/planted-bugs.patch`, and the checks that must catch them.
 //!
-//! Each bug is one that somebody could make in good faith. Its check is the cheapest one that really sees what the bug does: to the state
-//! (`model`), to the log and the outside (`conductor`, with real consensus on simulated disks), to a backend over HTTP (`drivers`), or to
-//! clients (`api`).
+//! Each check is the cheapest one that sees the bug's effect: on the state (`model`), on the log and the backend (`conductor`), on a backend
+//! over HTTP (`drivers`), or on clients (`api`).
 
 /// One planted bug.
 pub(crate) struct Bug {
     /// Its name in `planted!("…")`.
     pub(crate) name: &'static str,
-    /// What is wrong.
+    /// A description of the mistake.
     pub(crate) what: &'static str,
     /// The file in which it is planted (the first, if it takes several).
     pub(crate) place: &'static str,
@@ -33,20 +32,20 @@ const fn conducting(test: &'static str) -> Check {
     Check { package: "conductor", test }
 }
 
-/// All of them.
+/// All planted bugs.
 pub(crate) const BUGS: [Bug; 11] = [
     Bug {
         name: "m5",
-        what: "a write that is forwarded again has no key by which it is known",
-        place: "model/src/remember/origin.rs",
+        what: "a forwarded write has no deduplication key",
+        place: "model/src/idempotency/origin.rs",
         checks: &[
-            model("remember::the_same_proposal_changes_nothing_the_second_time"),
+            model("idempotency::the_same_proposal_changes_nothing_the_second_time"),
             conducting("fencing::a_write_that_is_forwarded_again_is_applied_once"),
         ],
     },
     Bug {
         name: "m6",
-        what: "nobody compares the epoch: neither apply nor the owner before its call",
+        what: "neither apply nor the owner checks the epoch",
         place: "model/src/ownership/query.rs",
         checks: &[
             model("operation::an_old_epoch_reports_nothing"),
@@ -55,13 +54,13 @@ pub(crate) const BUGS: [Bug; 11] = [
     },
     Bug {
         name: "m6-mark",
-        what: "calls do not carry the epoch, so no backend can fence them",
+        what: "calls carry no epoch, so no backend can fence them",
         place: "conductor/src/reconcile/step.rs",
         checks: &[conducting("fencing::every_effect_is_marked_with_its_epoch")],
     },
     Bug {
         name: "m7",
-        what: "a member that was started again gets its cluster back under its old epoch",
+        what: "a restarted member gets its cluster back under the old epoch",
         place: "model/src/ownership/apply.rs",
         checks: &[
             model("ownership::a_new_start_of_the_same_member_gets_an_epoch_of_its_own"),
@@ -79,7 +78,7 @@ pub(crate) const BUGS: [Bug; 11] = [
     },
     Bug {
         name: "m9",
-        what: "a step that is taken up again makes a second thing instead of adopting the first",
+        what: "a resumed step creates a duplicate instead of adopting the resource",
         place: "drivers/src/docker/containers.rs",
         checks: &[Check {
             package: "drivers",
@@ -88,19 +87,19 @@ pub(crate) const BUGS: [Bug; 11] = [
     },
     Bug {
         name: "m10",
-        what: "a deletion removes the record before the outside has confirmed it",
+        what: "a deletion removes the record before the backend confirms it",
         place: "conductor/src/reconcile/step.rs",
         checks: &[conducting("fencing::a_record_goes_only_when_the_outside_has_gone")],
     },
     Bug {
         name: "m11",
-        what: "the planner overlooks clusters whose owner was removed",
+        what: "the planner skips clusters whose owner was removed",
         place: "conductor/src/ownership/plan.rs",
         checks: &[conducting("fencing::the_bay_of_a_removed_member_finds_a_new_owner")],
     },
     Bug {
         name: "m16",
-        what: "the quota is checked by the member that was asked, not in apply",
+        what: "the quota is checked in the API instead of in apply",
         place: "model/src/cluster/create.rs",
         checks: &[
             model("quota::a_quota_is_never_passed_and_a_deletion_makes_room"),
@@ -109,13 +108,13 @@ pub(crate) const BUGS: [Bug; 11] = [
     },
     Bug {
         name: "m17",
-        what: "an operation that was superseded still writes its cluster's status",
+        what: "a superseded operation still writes its cluster's status",
         place: "model/src/operation/apply.rs",
-        checks: &[model("ways_on::what_was_superseded_ends_late_and_moves_no_status")],
+        checks: &[model("recovery::what_was_superseded_ends_late_and_moves_no_status")],
     },
     Bug {
         name: "m18",
-        what: "a lease is counted from when the answer came, not from when it was asked for",
+        what: "a lease is counted from the response instead of the request",
         place: "conductor/src/ownership/renew.rs",
         checks: &[conducting("fencing::a_lease_runs_from_when_it_was_asked_for_however_late_the_answer_comes")],
     },
@@ -123,40 +122,31 @@ pub(crate) const BUGS: [Bug; 11] = [
 
 #[cfg(test)]
 mod tests {
-    use std::{collections::BTreeSet, fs, path::Path};
+    use std::{collections::BTreeSet, process::Command};
 
     use super::*;
 
-    fn root() -> &'static Path {
-        Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))
-    }
+    const PATCH: &str = include_str!("../../../planted-bugs.patch");
 
-    fn planted_in(folder: &Path, found: &mut BTreeSet<(String, String)>) {
-        for entry in fs::read_dir(folder).unwrap() {
-            let path = entry.unwrap().path();
-            if path.is_dir() {
-                planted_in(&path, found);
-            } else if path.extension().is_some_and(|end| end == "rs") {
-                let file = path.strip_prefix(root()).unwrap().display().to_string();
-                let text = fs::read_to_string(&path).unwrap();
-                let code = text.lines().filter(|line| !line.trim_start().starts_with("//"));
-                let names = code.flat_map(|line| line.split("planted!(\"").skip(1)).filter_map(|rest| rest.split('"').next());
-                found.extend(names.map(|name| (name.to_owned(), file.clone())));
-            }
+    #[test]
+    fn the_table_matches_the_patch() {
+        let mut planted = BTreeSet::new();
+        for section in PATCH.split("\n+++ ").skip(1) {
+            let file = section.lines().next().unwrap();
+            planted.extend(section.split("planted!(\"").skip(1).map(|rest| (rest.split('"').next().unwrap(), file)));
         }
+        for bug in &BUGS {
+            assert!(planted.contains(&(bug.name, bug.place)), "{} is not planted in {}", bug.name, bug.place);
+            assert!(!bug.checks.is_empty());
+        }
+        let names: BTreeSet<&str> = planted.iter().map(|(name, _)| *name).collect();
+        assert_eq!(names, BUGS.iter().map(|bug| bug.name).collect());
     }
 
     #[test]
-    fn the_table_is_that_of_the_code() {
-        let mut code = BTreeSet::new();
-        for folder in ["model", "storage", "raft", "conductor", "drivers", "api", "node"] {
-            planted_in(&root().join(folder).join("src"), &mut code);
-        }
-        for bug in &BUGS {
-            assert!(code.contains(&(bug.name.to_owned(), bug.place.to_owned())), "{} does not stand in {}", bug.name, bug.place);
-            assert!(!bug.checks.is_empty());
-        }
-        let names: BTreeSet<&str> = code.iter().map(|(name, _)| name.as_str()).collect();
-        assert_eq!(names, BUGS.iter().map(|bug| bug.name).collect());
+    fn the_patch_still_applies() {
+        let root = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+        let check = Command::new("git").args(["-C", root, "apply", "-p0", "--check", "tests/planted-bugs.patch"]).output().unwrap();
+        assert!(check.status.success(), "{}", String::from_utf8_lossy(&check.stderr));
     }
 }

@@ -74,7 +74,7 @@ pub(super) async fn wal_bit_flip(run: &mut FaultRun) -> Result<(), Error> {
 
 /// Creates templates until the last block of a member's write-ahead log is well filled.
 async fn fill_last_block(run: &mut FaultRun, leader: &str, member: &str) -> Result<(), Error> {
-    let data = run.stage.cluster.member(member)?.data().to_owned();
+    let data = run.harness.cluster.member(member)?.data().to_owned();
     for round in 0..500 {
         if LAST_BLOCK_FILL.contains(&(wal_length(&data)? % wal::BLOCK as u64)) {
             return Ok(());
@@ -95,7 +95,7 @@ pub(super) async fn older_copy(run: &mut FaultRun) -> Result<(), Error> {
     let [leader, follower, _] = run.roles().await?;
     create_through(run, &follower, "first", 10).await?;
     let kill = run.begin_on(FaultSpec::Kill, &follower).await?;
-    run.injector.back_up(run.stage.cluster.member(&follower)?).await?;
+    run.injector.back_up(run.harness.cluster.member(&follower)?).await?;
     run.end(kill).await?;
     if !run.recover().await? {
         return Ok(());
@@ -117,7 +117,7 @@ pub(super) async fn older_copy(run: &mut FaultRun) -> Result<(), Error> {
 async fn create_through(run: &mut FaultRun, member: &str, prefix: &str, count: u64) -> Result<(), Error> {
     let endpoint = run.endpoint(member)?;
     for number in 0..count {
-        let (attempt, _) = create_once(&run.stage.recorder, &endpoint, &format!("{prefix}-{number}"), 3 * REQUEST).await;
+        let (attempt, _) = create_once(&run.harness.recorder, &endpoint, &format!("{prefix}-{number}"), 3 * REQUEST).await;
         if !succeeded(&attempt) {
             return Err(Error::Setup(format!("{member} did not serve a create before the fault: {}", describe(&attempt))));
         }
@@ -133,7 +133,7 @@ async fn watch(run: &mut FaultRun, member: &str, prefix: &str) -> Result<u64, Er
     while started.elapsed() < WATCH && acknowledged < WATCH_CREATES {
         sent += 1;
         let (name, was_ready) = (format!("{prefix}-{sent}"), admin::is_ready(&endpoint).await);
-        let (attempt, latency) = create_once(&run.stage.recorder, &endpoint, &name, REQUEST).await;
+        let (attempt, latency) = create_once(&run.harness.recorder, &endpoint, &name, REQUEST).await;
         match &attempt {
             Attempt::Answered(reply) if succeeded(&attempt) => {
                 acknowledged += 1;

@@ -35,12 +35,12 @@ const POLL: Duration = Duration::from_millis(50);
 /// Kills the leader repeatedly while `condition` applies to all members.
 pub(super) async fn measure(run: &mut FaultRun, condition: Option<FaultSpec>) -> Result<(), Error> {
     let mut load = Load::default();
-    let creates = Creates::new(run.stage.hopper.with_attempt(ATTEMPT), Arc::clone(&run.stage.recorder));
-    creates.run(&mut load, "create", CREATES_PER_SECOND, run.stage.chance.fork("creates"));
+    let creates = Creates::new(run.harness.api_client.with_attempt(ATTEMPT), Arc::clone(&run.harness.recorder));
+    creates.run(&mut load, "create", CREATES_PER_SECOND, run.harness.rng.fork("creates"));
     sleep(LOCAL_CALM).await;
     let (kills, calm) = if condition.is_some() { (IMPAIRED_KILLS, ADAPTATION) } else { (LOCAL_KILLS, LOCAL_CALM) };
     if let Some(condition) = condition {
-        run.begin(condition, &run.stage.cluster.names()).await?;
+        run.begin(condition, &run.harness.cluster.names()).await?;
     }
     let mut times = Vec::new();
     for _ in 0..kills {
@@ -69,19 +69,19 @@ pub(super) async fn measure(run: &mut FaultRun, condition: Option<FaultSpec>) ->
 /// Kills the leader and restarts it after the failover. Returns the failover time in nanoseconds, or `None` after a finding.
 async fn fail_over(run: &mut FaultRun) -> Result<Option<u64>, Error> {
     let limit = FAILOVER_LIMIT.as_secs();
-    if next_acknowledgement(&run.stage.recorder).await.is_none() {
+    if next_acknowledgement(&run.harness.recorder).await.is_none() {
         run.summary.finding(format!("liveness: with all members running, no create was acknowledged within {limit} s"));
         return Ok(None);
     }
     let [leader, ..] = run.roles().await?;
-    let killed = run.stage.recorder.clock().now();
+    let killed = run.harness.recorder.clock().now();
     let kill = run.begin_on(FaultSpec::Kill, &leader).await?;
-    let Some(acknowledged) = next_acknowledgement(&run.stage.recorder).await else {
+    let Some(acknowledged) = next_acknowledgement(&run.harness.recorder).await else {
         run.summary.finding(format!("liveness: no create was acknowledged within {limit} s after the leader {leader} was killed"));
         return Ok(None);
     };
     run.end(kill).await?;
-    run.stage.cluster.serving(&leader, 2 * FAILOVER_LIMIT).await?;
+    run.harness.cluster.serving(&leader, 2 * FAILOVER_LIMIT).await?;
     Ok(Some(acknowledged - killed))
 }
 

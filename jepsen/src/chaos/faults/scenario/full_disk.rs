@@ -34,7 +34,7 @@ pub(super) async fn fill_and_release(run: &mut FaultRun) -> Result<(), Error> {
     let load = run.start_creates("before", 30);
     sleep(Duration::from_secs(1)).await;
     FaultRun::stop_clients(load).await?;
-    let members = run.stage.hopper.roster().all();
+    let members = run.harness.api_client.roster().all();
     let mut templates = Vec::new();
     for member in &members {
         let reply = member.ask(&large_template(run), REQUEST).await?;
@@ -43,17 +43,17 @@ pub(super) async fn fill_and_release(run: &mut FaultRun) -> Result<(), Error> {
 
     if fill_until_refused(run, &members).await? {
         // A snapshot makes each member write, as its own timers would sooner or later.
-        run.stage.cluster.compact().await;
+        run.harness.cluster.compact().await;
         sleep(STEP).await;
         for (member, template) in members.iter().zip(&templates) {
             check_alarmed_member(run, member, template).await;
         }
     } else {
         run.summary.finding("creates were not refused for lack of space before the disks were full");
-        run.stage.cluster.compact().await;
+        run.harness.cluster.compact().await;
         sleep(STEP).await;
     }
-    run.injector.end_all(&mut run.stage.cluster).await?;
+    run.injector.end_all(&mut run.harness.cluster).await?;
     if let Some(exit) = run.injector.exits().first() {
         let count = run.injector.exits().len();
         run.summary.finding(format!("{count} members exited on a full disk; {}: {}", exit.member, exit.message));
@@ -65,7 +65,7 @@ pub(super) async fn fill_and_release(run: &mut FaultRun) -> Result<(), Error> {
 
 /// Returns whether a create was refused for lack of space.
 async fn fill_until_refused(run: &mut FaultRun, members: &[Endpoint]) -> Result<bool, Error> {
-    let names = run.stage.cluster.names();
+    let names = run.harness.cluster.names();
     for megabytes in STEPS {
         run.begin(FaultSpec::FullDisk { leave: megabytes << 20 }, &names).await?;
         let started = Instant::now();
@@ -87,7 +87,7 @@ type Expectation = fn(&Attempt) -> bool;
 
 async fn check_alarmed_member(run: &mut FaultRun, member: &Endpoint, template: &str) {
     let read = baymodel::read(template);
-    let delete = Request::change(Method::DELETE, read.path.clone(), None, run.stage.chance.key());
+    let delete = Request::change(Method::DELETE, read.path.clone(), None, run.harness.rng.key());
     let checks: [(&str, Request, Expectation); 5] = [
         ("stay ready, or no balancer would send it deletes", Request::get("/readyz"), succeeded),
         ("refuse a create", large_template(run), refused_for_space),
@@ -129,7 +129,7 @@ fn refused_for_space(attempt: &Attempt) -> bool {
 }
 
 fn large_template(run: &mut FaultRun) -> Request {
-    let key = run.stage.chance.key();
+    let key = run.harness.rng.key();
     let mut request = baymodel::create(&format!("{UNRECORDED}{key}"), 0, key);
     let labels: Map<String, Value> = (0..LABELS).map(|number| (format!("l{number}"), "x".repeat(LABEL_BYTES).into())).collect();
     if let Some(body) = &mut request.body {

@@ -90,7 +90,7 @@ async fn expect_unavailable(run: &mut FaultRun, member: &str, role: &str) -> Res
             let sent = Instant::now();
             (endpoint.send(&Request::get("/v1/baymodels?limit=1"), limit).await, sent.elapsed())
         };
-        tokio::join!(create_once(&run.stage.recorder, &endpoint, &name, limit), read)
+        tokio::join!(create_once(&run.harness.recorder, &endpoint, &name, limit), read)
     };
     let (last_ready, (write, read)) = tokio::join!(readiness, requests);
 
@@ -106,7 +106,7 @@ async fn expect_unavailable(run: &mut FaultRun, member: &str, role: &str) -> Res
     if admin::counters(&endpoint, ["raft_has_leader"]).await? != [0] {
         problems.push("reports raft_has_leader 1".to_owned());
     }
-    if run.stage.cluster.tell(member, &["status"]).await.is_ok() {
+    if run.harness.cluster.tell(member, &["status"]).await.is_ok() {
         problems.push("lets `jeroboam status` exit with 0".to_owned());
     }
     for problem in problems {
@@ -117,8 +117,8 @@ async fn expect_unavailable(run: &mut FaultRun, member: &str, role: &str) -> Res
 
 /// Clients without retries use HAProxy while a follower, then the leader, is cut off from the other members but not from HAProxy.
 pub(super) async fn balancer(run: &mut FaultRun) -> Result<(), Error> {
-    let members: Vec<String> = run.stage.cluster.members().iter().map(|member| member.address().to_owned()).collect();
-    let balancer = Balancer::start(&run.stage.folder, &members)?;
+    let members: Vec<String> = run.harness.cluster.members().iter().map(|member| member.address().to_owned()).collect();
+    let balancer = Balancer::start(&run.harness.directory, &members)?;
     let front = Endpoint::new("haproxy", balancer.url(), TOKEN)?;
     up(&front).await?;
     let mut table = Table::new("creates through HAProxy", &["isolated", "sent", "failed", "slowest, ms", "slowest after rerouting, ms"]);
@@ -162,7 +162,7 @@ struct BalancedCreate {
 async fn send_bursts(run: &FaultRun, front: &Endpoint, prefix: &str) -> Vec<BalancedCreate> {
     let (started, mut bursts) = (Instant::now(), JoinSet::new());
     for burst in 0..BURSTS {
-        let (recorder, front, prefix, sent) = (Arc::clone(&run.stage.recorder), front.clone(), prefix.to_owned(), started.elapsed());
+        let (recorder, front, prefix, sent) = (Arc::clone(&run.harness.recorder), front.clone(), prefix.to_owned(), started.elapsed());
         bursts.spawn(async move {
             let names: Vec<String> = (0..BURST).map(|number| format!("{prefix}-{burst}-{number}")).collect();
             let attempts = join_all(names.iter().map(|name| create_once(&recorder, &front, name, CLIENT_PATIENCE))).await;

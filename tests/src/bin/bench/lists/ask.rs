@@ -1,4 +1,4 @@
-//! One page of a list, over HTTP.
+//! Fetches one page of a list over HTTP.
 
 use std::time::{Duration, Instant};
 
@@ -16,7 +16,7 @@ pub(super) enum Order {
 impl Order {
     pub(super) const ALL: [Self; 2] = [Self::Creation, Self::Name];
 
-    /// The column on the wire.
+    /// Returns the sort key's name in the API.
     pub(super) fn column(self) -> &'static str {
         match self {
             Self::Creation => "id",
@@ -25,7 +25,7 @@ impl Order {
     }
 }
 
-/// How long a page may take.
+/// Time limit for one page.
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// A client of one member.
@@ -36,13 +36,13 @@ pub(super) struct Client {
 }
 
 impl Client {
-    /// Of the member at this `host:port`.
+    /// Creates a client for the member at this `host:port`.
     pub(super) fn new(endpoint: &str) -> Result<Self> {
         let http = reqwest::Client::builder().no_proxy().timeout(LIMIT).build()?;
         Ok(Self { http, base: format!("http://{endpoint}/v1/baymodels") })
     }
 
-    /// Makes an object of this name for whom the token stands for.
+    /// Creates an object in the token's project.
     pub(super) async fn make(&self, token: &str, name: &str) -> Result<()> {
         let body = serde_json::json!({"name": name, "flavor_id": "m1.small", "image_id": "fedora-21-atomic", "keypair_id": "testkey",
             "external_network_id": "ext-1", "dns_nameserver": "8.8.8.8", "docker_volume_size": 1, "coe": "swarm",
@@ -60,18 +60,18 @@ impl Client {
         Ok(answer.bytes().await?)
     }
 
-    /// How long a page takes until its last byte is here.
+    /// Measures the time to the last byte of one page.
     pub(super) async fn time(&self, order: Order, limit: usize, marker: Option<&str>) -> Result<Duration> {
         let started = Instant::now();
         self.page(order, limit, marker).await?;
         Ok(started.elapsed())
     }
 
-    /// The rows of a page: names and uuids.
+    /// Fetches the names and uuids of a page.
     pub(super) async fn rows(&self, order: Order, limit: usize, marker: Option<&str>) -> Result<Vec<(String, String)>> {
         let body: Value = serde_json::from_slice(&self.page(order, limit, marker).await?)?;
         let text = |row: &Value, key: &str| row.get(key).and_then(Value::as_str).map(str::to_owned);
-        let rows = body.get("baymodels").and_then(Value::as_array).ok_or("a page without rows")?;
-        Ok(rows.iter().map(|row| text(row, "name").zip(text(row, "uuid"))).collect::<Option<_>>().ok_or("a row without name or uuid")?)
+        let rows = body.get("baymodels").and_then(Value::as_array).ok_or("a page has no rows")?;
+        Ok(rows.iter().map(|row| text(row, "name").zip(text(row, "uuid"))).collect::<Option<_>>().ok_or("a row has no name or uuid")?)
     }
 }

@@ -1,11 +1,10 @@
-//! Do lists stay flat? Pages of 100 and of 1,000, in order of creation and of names, out of stores of 100 objects to 100,000.
+//! Measures whether list cost is independent of store size: pages of 100 and 1,000, by creation and by name, from 100 to 100,000 objects.
 //!
-//! Each store is one member with a folder of its own, so that nothing but the list is measured: no other member's answer is waited for,
-//! and all stores are asked in turn, so that the neighbours of a shared machine meet them alike. Every store holds as many objects of another
-//! project, made in between: a list is filtered by project. Pages begin at places all over the list. Before anything is measured, the whole
-//! list is walked in both orders and held against what was made.
+//! Each store is a single member, so no replication is measured. Stores are queried in turn, so that noise on a shared machine affects them
+//! equally. Each also holds as many interleaved objects of another project, which the list must filter out. Pages start throughout the
+//! list. Before measuring, the full list is verified in both orders.
 //!
-//! What a page costs is compared from the smallest store that fills it. Memory is what 32 pages at once take beyond what the member had.
+//! The baseline for a page size is the smallest store that fills it. Memory is the member's growth during 32 concurrent pages.
 
 mod ask;
 mod store;
@@ -23,17 +22,17 @@ use crate::Result;
 const SIZES: [usize; 4] = [100, 1_000, 10_000, 100_000];
 /// Rows of a page.
 const PAGES: [usize; 2] = [100, 1_000];
-/// How often each page of each store is asked for.
+/// The number of requests per page and store.
 const ROUNDS: usize = 200;
-/// Where the first store listens; each further one ten higher.
+/// The first store's port. Each further store adds ten.
 const PORT: u16 = 24611;
 
 /// Fills the stores, asks for the pages, prints the table.
 pub(crate) fn run(given: Option<&Path>, root: &Path) -> Result<()> {
-    let folder = tempfile::tempdir()?;
+    let directory = tempfile::tempdir()?;
     let mut stores = Vec::new();
     for (place, size) in SIZES.into_iter().enumerate() {
-        stores.push(Store::open(given, root, folder.path(), size, PORT + 10 * u16::try_from(place)?)?);
+        stores.push(Store::open(given, root, directory.path(), size, PORT + 10 * u16::try_from(place)?)?);
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let rows = runtime.block_on(measure(&mut stores))?;
@@ -43,7 +42,7 @@ pub(crate) fn run(given: Option<&Path>, root: &Path) -> Result<()> {
 
 async fn measure(stores: &mut [Store]) -> Result<Vec<Row>> {
     for store in stores.iter_mut() {
-        eprintln!("bench: making {} objects, and as many of another project among them …", store.size);
+        eprintln!("bench: creating {} objects, interleaved with as many of another project …", store.size);
         store.fill().await?;
         store.walk().await?;
     }

@@ -1,4 +1,4 @@
-//! One store: a member of its own, with so many objects of the project and as many of another one.
+//! One store: a single member with equally many objects of the listed project and of another one.
 
 use std::{collections::BTreeSet, path::Path, time::Duration};
 
@@ -15,7 +15,7 @@ use crate::{
 const TOGETHER: usize = 64;
 /// Rows of the pages of a walk.
 const STRIDE: usize = 1_000;
-/// Pages that are asked for at once to see what memory they take.
+/// The number of concurrent pages for the memory measurement.
 const CROWD: usize = 32;
 
 /// A store, and the uuids of the project's objects in each order.
@@ -29,16 +29,16 @@ pub(super) struct Store {
 
 impl Store {
     /// Starts its member.
-    pub(super) fn open(given: Option<&Path>, root: &Path, folder: &Path, size: usize, port: u16) -> Result<Self> {
+    pub(super) fn open(given: Option<&Path>, root: &Path, directory: &Path, size: usize, port: u16) -> Result<Self> {
         let mut settings = Settings { name: format!("store-{size}"), ports: vec![port], ..Settings::default() };
         // While these are off, only root may have the peak of its memory counted afresh.
         settings.set.push("runtime.core_dumps=true".to_owned());
-        let cluster = Cluster::start(given, root, folder, settings)?;
+        let cluster = Cluster::start(given, root, directory, settings)?;
         let client = Client::new(&cluster.endpoint(0))?;
         Ok(Self { size, cluster, client, by_creation: Vec::new(), by_name: Vec::new() })
     }
 
-    /// Makes its objects; their names are in no order.
+    /// Creates the objects, with names in no particular order.
     pub(super) async fn fill(&self) -> Result<()> {
         let creates = (0..2 * self.size as u64).map(|number| {
             let token = if number % 2 == 0 { TOKEN } else { NEIGHBOUR };
@@ -48,17 +48,17 @@ impl Store {
         futures::stream::iter(creates).buffer_unordered(TOGETHER).try_collect().await
     }
 
-    /// Walks the whole list in both orders: it must hold the project's objects, each once, and in order.
+    /// Checks that the full list, in both orders, is sorted and has each of the project's objects once.
     pub(super) async fn walk(&mut self) -> Result<()> {
         self.by_creation = self.all(Order::Creation).await?.into_iter().map(|(_, uuid)| uuid).collect();
         let named = self.all(Order::Name).await?;
         if named.windows(2).any(|pair| matches!(pair, [one, two] if one.0 > two.0)) {
-            return Err("a list by name is not in order".into());
+            return Err("a list sorted by name is out of order".into());
         }
         self.by_name = named.into_iter().map(|(_, uuid)| uuid).collect();
         let [created, named] = [&self.by_creation, &self.by_name].map(|uuids| uuids.iter().collect::<BTreeSet<_>>());
         if created != named || created.len() != self.size || self.by_creation.len() != self.size {
-            return Err(format!("lists of {} and {} objects, not {}", created.len(), named.len(), self.size).into());
+            return Err(format!("the lists have {} and {} objects, expected {}", created.len(), named.len(), self.size).into());
         }
         Ok(())
     }
@@ -75,7 +75,7 @@ impl Store {
         }
     }
 
-    /// What the page before the asked one ends with: places all over the list, from which a page can be filled.
+    /// Returns the marker for a round. Markers are spread over the list and always leave a full page.
     fn marker(&self, order: Order, page: usize, round: usize) -> Option<&str> {
         let uuids = if order == Order::Name { &self.by_name } else { &self.by_creation };
         // A prime, so that the rounds spread over the list.
@@ -83,12 +83,12 @@ impl Store {
         uuids.get(first.checked_sub(1)?).map(String::as_str)
     }
 
-    /// How long one page takes.
+    /// Measures the time to the last byte of one page.
     pub(super) async fn time(&self, order: Order, page: usize, round: usize) -> Result<Duration> {
         self.client.time(order, page, self.marker(order, page, round)).await
     }
 
-    /// What memory one page takes of the member when many are asked for at once, in bytes.
+    /// Measures the member's memory per page during concurrent requests, in bytes.
     pub(super) async fn memory(&self, order: Order, page: usize) -> Result<u64> {
         let pid = self.cluster.pids().first().copied().ok_or("the store has no member")?;
         usage::forget_peak(pid)?;

@@ -1,4 +1,4 @@
-//! What was measured, beside what is asked of it.
+//! Renders the list measurements and their goals.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use super::{PAGES, ask::Order};
 
 /// The growth of p50 from the smallest store that fills a page to the largest.
 const GROWTH: f64 = 1.5;
-/// Memory that is not told apart from noise: what an allocator takes from the system in one piece, shared out.
+/// The noise floor for memory: one allocator chunk, divided by the number of concurrent pages.
 const NOISE: f64 = 1.0;
 
 /// One page of one store.
@@ -25,7 +25,7 @@ impl Row {
         Self { order, page, size, times: Vec::new(), memory: None }
     }
 
-    /// A quantile of the times by nearest rank, milliseconds.
+    /// Returns a nearest-rank quantile of the times, in milliseconds.
     fn quantile(&self, percent: usize) -> f64 {
         let mut times = self.times.clone();
         times.sort_unstable();
@@ -38,15 +38,15 @@ impl Row {
     }
 }
 
-/// The rows as Markdown: one line for each page and order, one column for each store.
+/// Renders Markdown with one row per page size and order, and one column per store.
 pub(super) fn markdown(rows: &[Row]) -> String {
     let mut sizes: Vec<usize> = rows.iter().map(|row| row.size).collect();
     sizes.sort_unstable();
     sizes.dedup();
     let cores = std::thread::available_parallelism().map_or(0, usize::from);
     let mut text = format!(
-        "One member for each store, as many objects of another project among those that are listed; pages from all over the list, p50 / p99 in \
-         ms, {} times each, all of it on the same {cores} cores.\n\n| page | in order of |",
+        "One member per store; the listed objects are interleaved with as many of another project. Pages start throughout the \
+         list; p50 / p99 in ms over {} requests each, all on the same {cores} cores.\n\n| page | sorted by |",
         rows.iter().map(|row| row.times.len()).max().unwrap_or(0)
     );
     for size in &sizes {
@@ -59,7 +59,7 @@ pub(super) fn markdown(rows: &[Row]) -> String {
             text.push_str(&line(rows, (page, order)));
         }
     }
-    text.push_str("\nMemory of the member for one of 32 such pages at once (in order of names), beyond what it had, MiB:\n\n| page |");
+    text.push_str("\nAdditional member memory per page, with 32 concurrent pages sorted by name, MiB:\n\n| page |");
     for size in &sizes {
         text.push_str(&format!(" out of {size} |"));
     }
@@ -67,7 +67,7 @@ pub(super) fn markdown(rows: &[Row]) -> String {
     for page in PAGES {
         text.push_str(&memory(rows, page));
     }
-    text.push_str("\nA page of which a store has fewer objects than it could show is not compared.\n");
+    text.push_str("\nPages larger than their store are not compared.\n");
     text
 }
 
@@ -77,7 +77,7 @@ fn of(rows: &[Row], page: usize, order: Order) -> Vec<&Row> {
     found
 }
 
-/// From the smallest store that fills the page to the largest.
+/// Returns the values for the smallest store that fills the page and for the largest.
 fn growth(rows: &[&Row], value: impl Fn(&Row) -> f64) -> Option<(f64, f64)> {
     let smallest = rows.iter().find(|row| row.size >= row.page)?;
     Some((value(smallest), value(rows.last()?)))

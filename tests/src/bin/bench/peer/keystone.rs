@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::Result;
 
-/// Where it is, and its administrator's password; as for the tests.
+/// The variables with Keystone's URL and administrator password, as in the tests.
 const URL: &str = "JEROBOAM_TEST_KEYSTONE";
 const PASSWORD: &str = "JEROBOAM_TEST_KEYSTONE_PASSWORD";
 /// The password of the loads' user.
@@ -18,12 +18,12 @@ pub(super) struct Keystone {
     client: Client,
     url: String,
     password: String,
-    /// Name of the project and of the user, which nobody had before.
+    /// The unique name of the project and the user.
     name: String,
 }
 
 impl Keystone {
-    /// Makes the project and the user.
+    /// Creates the project and the user.
     pub(super) async fn prepare() -> Result<Self> {
         let told = |name: &str| std::env::var(name).map_err(|_| format!("{name} is not set; `scripts/bench.sh peer` starts a Keystone"));
         let client = Client::builder().no_proxy().timeout(Duration::from_secs(60)).build()?;
@@ -39,17 +39,17 @@ impl Keystone {
         Ok(keystone)
     }
 
-    /// Its address, with the version.
+    /// Returns the URL, including the version.
     pub(super) fn url(&self) -> &str {
         &self.url
     }
 
-    /// Its administrator's password.
+    /// Returns the administrator's password.
     pub(super) fn password(&self) -> &str {
         &self.password
     }
 
-    /// A new token of the user in the project.
+    /// Issues a new project-scoped token for the user.
     pub(super) async fn token(&self) -> Result<String> {
         self.authenticate(&self.name, USERS, &self.name).await
     }
@@ -61,7 +61,7 @@ impl Keystone {
             "scope": {"project": {"name": project, "domain": domain}},
         }});
         let answer = self.client.post(format!("{}/auth/tokens", self.url)).json(&body).send().await?.error_for_status()?;
-        let token = answer.headers().get("x-subject-token").ok_or("Keystone's answer has no token")?;
+        let token = answer.headers().get("x-subject-token").ok_or("Keystone's response has no token")?;
         Ok(token.to_str()?.to_owned())
     }
 
@@ -73,7 +73,7 @@ impl Keystone {
         Ok(request.send().await?.error_for_status()?)
     }
 
-    /// Makes something and gives its id.
+    /// Creates a resource and returns its id.
     async fn make(&self, token: &str, kind: &str, fields: Value) -> Result<String> {
         let answer = self.ask(token, Method::POST, &format!("/{kind}s"), Some(json!({ kind: fields }))).await?;
         let made: Value = answer.json().await?;

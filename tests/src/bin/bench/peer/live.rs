@@ -1,15 +1,15 @@
-//! Magnum's own API, asked on this machine right after ours: the processor time of a request differs from machine to machine by more than the
-//! goals have room for.
+//! Measures Magnum's API on this machine, right after Jeroboam, because CPU time per request varies too much between machines for the
+//! goals.
 //!
-//! Only its API process is counted, not its database, and of its loads the cheapest. Both look up what a template names in the same real
-//! Glance, Nova and Neutron, which are not counted either. Clusters stay with the recorded figures: they need a conductor.
+//! Only Magnum's API process and its cheapest load are counted, not its database. Both systems validate templates against the same real
+//! Glance, Nova and Neutron, which are not counted either. Cluster creates need a conductor, so they use the recorded figures.
 
 use super::{
     recorded::Recorded,
     table::{Row, word},
 };
 
-/// One that runs (`scripts/openstack.sh up magnum`).
+/// A running Magnum (`scripts/openstack.sh up magnum`).
 pub(super) struct Magnum {
     /// `host:port`.
     pub(super) endpoint: String,
@@ -17,7 +17,7 @@ pub(super) struct Magnum {
 }
 
 impl Magnum {
-    /// The one that the environment names.
+    /// Finds the Magnum named in the environment.
     pub(super) fn find() -> Option<Self> {
         let told = std::env::var("JEROBOAM_TEST_MAGNUM").ok()?;
         let (pid, endpoint) = told.split_once('@')?;
@@ -25,10 +25,10 @@ impl Magnum {
     }
 }
 
-/// Both sides as Markdown.
+/// Renders both systems' results as Markdown.
 pub(super) fn markdown(ours: &[Row], theirs: &[Row]) -> String {
     if theirs.is_empty() {
-        return "SKIPPED: no Magnum runs beside this; `scripts/bench.sh peer` starts one\n".to_owned();
+        return "SKIPPED: no Magnum is running; `scripts/bench.sh peer` starts one\n".to_owned();
     }
     let head = "Magnum 23.0.0 (one API process) in this run; per cell Magnum / Jeroboam. The multiple is of Magnum's cheapest load.\n\n\
                 | request | connections | req/s | p50 ms | CPU ms per request | errors | less CPU | goal | |\n|---|---|---|---|---|---|---|---|---|\n";

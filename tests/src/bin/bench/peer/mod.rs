@@ -1,9 +1,9 @@
-//! The requests that were once recorded of Magnum, sent to three members with tokens of a real Keystone.
+//! Sends the requests recorded for Magnum to three members, with tokens of a real Keystone.
 //!
-//! Magnum's figures are recorded ones (`recorded`), said to be so wherever they stand, of a machine with as many cores; its API is run here, too (`live`).
-//! What can be compared in spite of that is the processor time of a request, here of all three members together, and memory. Every load has a
-//! token of its own, which each member has to have validated. Clusters are made on a scripted engine that lives in this process; their
-//! processor time counts until the last of them is complete, what is done for them after the answer included.
+//! Magnum's figures (`recorded`) come from another machine with as many cores and are always labelled as recorded; its API is also measured
+//! here (`live`). The comparable figures are memory and CPU time per request, summed over all three members. Each load has its own token,
+//! which every member must validate. Clusters are created on an in-process scripted engine, and their CPU time counts until the last one is
+//! complete.
 
 mod keystone;
 mod live;
@@ -14,7 +14,7 @@ mod work;
 use std::{path::Path, time::Duration};
 
 use jepsen::{
-    Chance, Clock,
+    Clock, RandomSource,
     backend::{Backend, Journal, Script},
 };
 use keystone::Keystone;
@@ -31,19 +31,19 @@ use crate::{
 
 /// Connections in total, over all members.
 const CONNECTIONS: [u32; 3] = [1, 16, 64];
-/// Seconds of a load of clusters: what it leaves behind is waited for.
+/// The duration of a cluster load in seconds, not counting the wait for its operations.
 const CLUSTER_SECONDS: u32 = 4;
 /// Seconds of a load on Magnum, at least: so that the requests which are cut off at its end count for little.
 const MAGNUM_SECONDS: u32 = 10;
-/// How long members stand still before their memory is taken as that of idle ones.
+/// The members idle for this long before their idle memory is measured.
 const IDLE: Duration = Duration::from_secs(3);
 
-/// What the loads are put on.
-struct Ground {
+/// The system under load.
+struct Fixture {
     cluster: Cluster,
     keystone: Keystone,
     runtime: tokio::runtime::Runtime,
-    /// How long each load is put on.
+    /// The duration of each load.
     seconds: u32,
     /// The scripted engine: it outlives the members.
     engine: Backend,
@@ -51,10 +51,10 @@ struct Ground {
 
 /// Starts everything, puts the loads on, prints the table.
 pub(crate) fn run(arguments: &Arguments, root: &Path) -> Result<()> {
-    let folder = tempfile::tempdir()?;
+    let directory = tempfile::tempdir()?;
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
     let keystone = runtime.block_on(Keystone::prepare())?;
-    let engine = runtime.block_on(Backend::start(Clock::start(), Chance::seeded(1), Script::default(), Journal::of_changes()))?;
+    let engine = runtime.block_on(Backend::start(Clock::start(), RandomSource::seeded(1), Script::default(), Journal::of_changes()))?;
     let set = [
         format!("keystone.auth_url={}", keystone.url()),
         "keystone.username=admin".to_owned(),
@@ -66,28 +66,28 @@ pub(crate) fn run(arguments: &Arguments, root: &Path) -> Result<()> {
         "api.default_quota=1000000".to_owned(),
     ];
     let ports = vec![24711, 24721, 24731];
-    eprintln!("bench: starting three members that ask Keystone at {}", keystone.url());
+    eprintln!("bench: starting three members with Keystone at {}", keystone.url());
     let settings = Settings { name: "peer".to_owned(), ports, tokens: false, set: set.to_vec() };
-    let cluster = Cluster::start(arguments.jeroboam.as_deref(), root, folder.path(), settings)?;
-    let ground = Ground { cluster, keystone, runtime, seconds: arguments.seconds, engine };
+    let cluster = Cluster::start(arguments.jeroboam.as_deref(), root, directory.path(), settings)?;
+    let fixture = Fixture { cluster, keystone, runtime, seconds: arguments.seconds, engine };
     std::thread::park_timeout(IDLE);
-    let idle = usage::resident_mib(&ground.cluster.pids())?;
+    let idle = usage::resident_mib(&fixture.cluster.pids())?;
     let (mut rows, mut theirs, magnum) = (Vec::new(), Vec::new(), Magnum::find());
-    // Templates first: the reads are of them.
+    // Create templates first, because the reads need them.
     for kind in [Kind::MakeTemplate, Kind::Get, Kind::List, Kind::MakeCluster] {
         for (run, connections) in CONNECTIONS.into_iter().enumerate() {
             eprintln!("bench: {}, {connections} connections …", kind.words());
-            rows.push(ground.load(kind, run, connections)?);
+            rows.push(fixture.load(kind, run, connections)?);
             if let Some(magnum) = magnum.as_ref().filter(|_| matches!(kind, Kind::Get | Kind::List)) {
-                theirs.push(ground.load_magnum(magnum, kind, connections)?);
+                theirs.push(fixture.load_magnum(magnum, kind, connections)?);
             }
         }
     }
-    let loaded = usage::resident_mib(&ground.cluster.pids())?;
-    // Last, because its lists are dearer in a process that has made templates.
+    let loaded = usage::resident_mib(&fixture.cluster.pids())?;
+    // Last, because its lists cost more in a process that has created templates.
     if let Some(magnum) = &magnum {
         for connections in CONNECTIONS {
-            theirs.push(ground.load_magnum(magnum, Kind::MakeTemplate, connections)?);
+            theirs.push(fixture.load_magnum(magnum, Kind::MakeTemplate, connections)?);
         }
     }
     rows.sort_by_key(|row| RECORDED.iter().position(|recorded| recorded.kind == row.kind));
@@ -96,14 +96,14 @@ pub(crate) fn run(arguments: &Arguments, root: &Path) -> Result<()> {
     Ok(())
 }
 
-impl Ground {
+impl Fixture {
     fn load_magnum(&self, magnum: &Magnum, kind: Kind, connections: u32) -> Result<Row> {
         let endpoints = vec![magnum.endpoint.clone()];
         let api = work::Members::new(&endpoints, &self.runtime.block_on(self.keystone.token())?)?;
         let scripts = self.runtime.block_on(work::scripts(&api, self.cluster.scripts(), kind, 0))?;
         let seconds = self.seconds.max(MAGNUM_SECONDS);
         let measured = crate::load::Load { endpoints, scripts, connections, seconds }.put_on(&[magnum.pid])?;
-        // Behind all that it has still to answer, which must not run beside the next load.
+        // This waits behind the outstanding requests, which must not overlap with the next load.
         self.runtime.block_on(api.ask("/v1/clustertemplates?limit=100", None))?;
         Ok(Row { kind, connections, measured })
     }

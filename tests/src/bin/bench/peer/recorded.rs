@@ -1,5 +1,4 @@
-//! What was recorded of Magnum: figures of its release 23.0.0 with two API workers, one conductor, MariaDB, RabbitMQ and Keystone on a
-//! machine of two cores, on 2026-11-20.
+//! Figures recorded on 2026-11-20 for Magnum 23.0.0, with two API workers, one conductor, MariaDB, RabbitMQ and Keystone on two cores.
 
 /// A kind of request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,17 +24,17 @@ impl Kind {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Recorded {
     pub(super) kind: Kind,
-    /// Requests a second at each number of connections; none where none was answered.
+    /// Requests per second at each connection count; `None` if no request succeeded.
     pub(super) rate: [Option<f64>; 3],
     /// Milliseconds at 16 connections.
     pub(super) p50_ms: f64,
     /// Processor time of a request, from and to, milliseconds: the API's, and of a cluster the conductor's, too.
     pub(super) cpu_ms: (f64, f64),
-    /// How many times less processor time a request is to take here.
+    /// The goal: the factor by which Jeroboam's CPU time per request should be lower.
     pub(super) goal: Option<f64>,
 }
 
-/// All of them, in the order in which they are shown.
+/// All recorded figures, in display order.
 pub(super) const RECORDED: [Recorded; 4] = [
     Recorded { kind: Kind::Get, rate: [Some(136.0), Some(246.0), Some(223.0)], p50_ms: 59.0, cpu_ms: (5.0, 5.0), goal: Some(50.0) },
     Recorded { kind: Kind::List, rate: [Some(16.0), Some(34.0), Some(28.0)], p50_ms: 405.0, cpu_ms: (36.0, 49.0), goal: Some(100.0) },
@@ -53,7 +52,7 @@ pub(super) const RECORDED: [Recorded; 4] = [
 pub(super) const MEMORY: (u64, u64) = (785, 955);
 
 impl Recorded {
-    /// The figures of a kind.
+    /// Returns the figures of a request kind.
     pub(super) fn of(kind: Kind) -> Option<&'static Self> {
         RECORDED.iter().find(|recorded| recorded.kind == kind)
     }

@@ -1,4 +1,4 @@
-//! What was measured, beside what was recorded of Magnum and what is aimed at.
+//! Renders the measurements next to Magnum's recorded figures and the goals.
 
 use super::{
     CONNECTIONS,
@@ -19,19 +19,19 @@ impl Row {
         self.measured.cpu_us / 1000.0
     }
 
-    /// How many times less processor time a request takes, against the least that was recorded.
+    /// Returns the factor by which CPU time per request is below the lowest recorded figure.
     fn multiple(&self) -> Option<f64> {
         Some(Recorded::of(self.kind)?.cpu_ms.0 / self.cpu_ms().max(f64::MIN_POSITIVE))
     }
 }
 
-/// The loads as Markdown.
+/// Renders the loads as Markdown.
 pub(super) fn markdown(rows: &[Row], (idle, loaded): (u64, u64)) -> String {
     let cores = std::thread::available_parallelism().map_or(0, usize::from);
     let mut text = format!(
         "Three members with tokens of a real Keystone, everything on the same {cores} cores. In the columns \"recorded\": Magnum 23.0.0 (two API \
-         workers, one conductor, MariaDB, RabbitMQ, Keystone) on another machine of two cores, 2026-11-20. Processor time is \
-         of all three members (recorded: of API and, for clusters, conductor), of a cluster until it is complete.\n\n\
+         workers, one conductor, MariaDB, RabbitMQ, Keystone) on another machine of two cores, 2026-11-20. CPU time covers all three members \
+         (recorded: the API and, for clusters, the conductor), and a cluster counts until it is complete.\n\n\
          | request | connections | req/s recorded | req/s | p50 ms recorded | p50 ms | p99 ms | CPU ms per request recorded | CPU ms per request \
          | less CPU | errors |\n|{}\n",
         "---|".repeat(11)
@@ -41,7 +41,7 @@ pub(super) fn markdown(rows: &[Row], (idle, loaded): (u64, u64)) -> String {
     }
     let (recorded_idle, recorded_loaded) = MEMORY;
     text.push_str(&format!(
-        "\nMemory of the three members: {idle} MiB idle, {loaded} MiB after the loads; recorded of Magnum's processes: {recorded_idle} MiB idle, \
+        "\nMemory of the three members: {idle} MiB idle, {loaded} MiB after the loads; recorded for Magnum's processes: {recorded_idle} MiB idle, \
          {recorded_loaded} MiB after load.\n"
     ));
     text
@@ -70,9 +70,9 @@ fn line(row: &Row) -> String {
     )
 }
 
-/// Each goal with what was reached, as Markdown. A goal that is missed is said, and the benchmark has done what it is for all the same.
+/// Renders each goal and its result as Markdown. A miss does not fail the benchmark.
 pub(super) fn goals(rows: &[Row], (idle, loaded): (u64, u64)) -> String {
-    let mut text = "| what | connections | goal | reached | |\n|---|---|---|---|---|\n".to_owned();
+    let mut text = "| measure | connections | goal | reached | |\n|---|---|---|---|---|\n".to_owned();
     for row in rows {
         if let Some((goal, reached)) = Recorded::of(row.kind).and_then(|recorded| recorded.goal).zip(row.multiple()) {
             let (words, met) = (row.kind.words(), word(reached >= goal));

@@ -1,4 +1,4 @@
-//! What a load sends, and when everything that it began has come to rest.
+//! The requests of each load, and the wait for its operations to finish.
 
 use std::{
     path::{Path, PathBuf},
@@ -12,11 +12,11 @@ use crate::Result;
 
 /// Templates that reads choose from.
 const TEMPLATES: usize = 1000;
-/// How long clusters may take to be complete after a load.
+/// Time limit for clusters to complete after a load.
 const REST: Duration = Duration::from_secs(600);
-/// How often that is looked at.
+/// The poll interval.
 const LOOK: Duration = Duration::from_millis(500);
-/// The status of a cluster that is made.
+/// The status of a created cluster.
 const COMPLETE: &str = "CREATE_COMPLETE";
 
 /// The members as the holder of a token sees them.
@@ -27,15 +27,15 @@ pub(super) struct Members {
 }
 
 impl Members {
-    /// Of the members at these `host:port`s.
+    /// Creates a client for the members at these `host:port`s.
     pub(super) fn new(endpoints: &[String], token: &str) -> Result<Self> {
         let client = reqwest::Client::builder().no_proxy().timeout(Duration::from_secs(60)).build()?;
         Ok(Self { client, endpoints: endpoints.to_vec(), token: token.to_owned() })
     }
 
-    /// Asks the first member; what it says as JSON.
+    /// Sends a request to the first member and returns the JSON response.
     pub(super) async fn ask(&self, path: &str, body: Option<Value>) -> Result<Value> {
-        let url = format!("http://{}{path}", self.endpoints.first().ok_or("there is no member")?);
+        let url = format!("http://{}{path}", self.endpoints.first().ok_or("there are no members")?);
         let request = match body {
             None => self.client.get(url),
             Some(body) => self.client.post(url).json(&body),
@@ -43,8 +43,8 @@ impl Members {
         Ok(request.header("x-auth-token", &self.token).send().await?.error_for_status()?.json().await?)
     }
 
-    /// Waits until all clusters are complete. `made` says how many the engine has: while that grows, the members are not asked, because
-    /// their answer is dear.
+    /// Waits until all clusters are complete. `made` counts those in the engine; while it grows, the expensive query of the members is
+    /// skipped.
     pub(super) async fn at_rest(&self, made: impl Fn() -> usize) -> Result<()> {
         let (started, mut seen) = (Instant::now(), usize::MAX);
         while started.elapsed() < REST {
@@ -58,7 +58,7 @@ impl Members {
         Err(format!("the clusters were not complete within {} s", REST.as_secs()).into())
     }
 
-    /// The status that stands last among those of all clusters in alphabetical order: what is complete stands first.
+    /// Returns the alphabetically last status of all clusters. The complete status sorts first.
     async fn last_status(&self) -> Result<String> {
         let page = self.ask("/v1/clusters?sort_key=status&sort_dir=desc&limit=1", None).await?;
         let status = page.pointer("/clusters/0/status").and_then(Value::as_str).unwrap_or(COMPLETE);
@@ -66,8 +66,8 @@ impl Members {
     }
 }
 
-/// The script of a load, and its arguments for each member.
-pub(super) async fn scripts(members: &Members, folder: &Path, kind: Kind, run: usize) -> Result<Vec<(PathBuf, Vec<String>)>> {
+/// Returns a load's script and arguments for each member.
+pub(super) async fn scripts(members: &Members, directory: &Path, kind: Kind, run: usize) -> Result<Vec<(PathBuf, Vec<String>)>> {
     let template = |name: &str, coe: &str| {
         json!({"name": name, "flavor_id": "m1.small", "master_flavor_id": "m1.small", "image_id": "atomic", "keypair_id": null,
             "external_network_id": "public", "fixed_network": null, "network_driver": null, "volume_driver": null, "dns_nameserver": "8.8.8.8",
@@ -80,12 +80,12 @@ pub(super) async fn scripts(members: &Members, folder: &Path, kind: Kind, run: u
         Kind::MakeTemplate => ("POST", template("@", "kubernetes").to_string(), vec!["/v1/clustertemplates".to_owned()]),
         Kind::MakeCluster => {
             let made = members.ask("/v1/clustertemplates", Some(template("for-clusters", "swarm"))).await?;
-            let uuid = made.get("uuid").and_then(Value::as_str).ok_or("a template without uuid")?;
+            let uuid = made.get("uuid").and_then(Value::as_str).ok_or("a template has no uuid")?;
             let body = json!({"name": "@", "cluster_template_id": uuid, "node_count": 1, "master_count": 1});
             ("POST", body.to_string(), vec!["/v1/clusters".to_owned()])
         }
     };
-    let script = folder.join("ask.lua");
+    let script = directory.join("ask.lua");
     let arguments = |member: usize| {
         let name = format!("{}{run}m{member}-", if kind == Kind::MakeCluster { "c" } else { "t" });
         let mut arguments = vec![members.token.clone(), method.to_owned(), body.clone(), name];

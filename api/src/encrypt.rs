@@ -1,0 +1,137 @@
+//! Encrypts secrets before they are proposed, and decrypts them for the duration of one response.
+//!
+//! A member encrypts with the keys in its configuration, and wraps a new cluster's data key with the key that the replicated state names.
+//! A member with no key, or with other keys than its peers, returns 503 for requests that need a secret and serves all others. The state
+//! only holds ciphertext.
+
+use std::time::Duration;
+
+use certificates::CertificateAuthority;
+use model::{
+    View,
+    cluster_secrets::{
+        self, ClusterSecrets, Encrypted, Purpose, Secrets, Trustor,
+        trust::{PASSWORD, TOKEN},
+    },
+    id::ClusterId,
+};
+use openstack::KeyStore;
+use secrets::{DataKey, Keyring, Secret, Wrapped};
+
+use crate::{error::Error, rest::call::Call};
+
+/// Lifetime of a CA and of the certificates it signs: five years, ignoring leap days.
+pub(crate) const VALID: Duration = Duration::from_secs(5 * 365 * 24 * 3600);
+
+/// Returns the keyring, or 503 if this member has none.
+fn keyring<'c>(call: &'c Call<'_>) -> Result<&'c Keyring, Error> {
+    let words = "this member has no encryption key for secrets; the operator must set secrets.key_file";
+    call.app.settings.keyring.as_ref().ok_or_else(|| Error::busy(words))
+}
+
+/// Maps a wrong key to 503. Any other failure means corruption and is a 500.
+fn failed(error: &secrets::Error) -> Error {
+    match error {
+        secrets::Error::OtherKey { .. } => Error::busy(error.to_string()),
+        _ => Error::internal(error),
+    }
+}
+
+/// Returns the cluster's data key, both plain and wrapped. Generates one if the cluster has none yet.
+///
+/// # Errors
+/// 503 if this member cannot encrypt.
+pub(crate) fn data_key(
+    call: &Call<'_>,
+    view: &(impl View + ?Sized),
+    cluster: ClusterId,
+) -> Result<(DataKey, cluster_secrets::DataKey), Error> {
+    let keyring = keyring(call)?;
+    if let Some(cluster_secrets) = cluster_secrets::query::of(view, cluster)? {
+        return Ok((open_key(keyring, &cluster_secrets)?, cluster_secrets.data_key));
+    }
+    let by = cluster_secrets::query::wrapped_by(view)?;
+    let (key, wrapped) = keyring.new_data_key(&by, *cluster.bytes()).map_err(|error| failed(&error))?;
+    Ok((key, cluster_secrets::DataKey { wrapped_by: wrapped.by, key: Encrypted { bytes: wrapped.bytes } }))
+}
+
+fn open_key(keyring: &Keyring, cluster_secrets: &ClusterSecrets) -> Result<DataKey, Error> {
+    let wrapped = Wrapped { by: cluster_secrets.data_key.wrapped_by.clone(), bytes: cluster_secrets.data_key.key.bytes.clone() };
+    keyring.data_key(*cluster_secrets.cluster.bytes(), &wrapped).map_err(|error| failed(&error))
+}
+
+/// Encrypts a secret, bound to the name of its field.
+pub(crate) fn encrypt(key: &DataKey, field: &str, secret: &Secret) -> Result<Encrypted, Error> {
+    key.encrypt(field, secret).map(|bytes| Encrypted { bytes }).map_err(|error| failed(&error))
+}
+
+/// Decrypts a secret that was encrypted for `field`.
+///
+/// # Errors
+/// 503 if this member lacks the key, 500 if the ciphertext is corrupt.
+pub(crate) fn open(call: &Call<'_>, cluster_secrets: &ClusterSecrets, field: &str, encrypted: &Encrypted) -> Result<Secret, Error> {
+    open_key(keyring(call)?, cluster_secrets)?.decrypt(field, &encrypted.bytes).map_err(|error| failed(&error))
+}
+
+/// Generates and encrypts a CA for each purpose that the COE needs. The caller proposes them as part of its command.
+///
+/// # Errors
+/// 503 if this member cannot encrypt.
+pub(crate) fn authorities(call: &Call<'_>, view: &(impl View + ?Sized), cluster: ClusterId, coe: &str) -> Result<Secrets, Error> {
+    let (key, data_key) = data_key(call, view, cluster)?;
+    let now_ms = call.app.handle.platform().wall.now_ms();
+    let make = |purpose: Purpose| -> Result<cluster_secrets::CertificateAuthority, Error> {
+        let name = format!("{} authority {cluster}", purpose.word());
+        let made = CertificateAuthority::with_validity(&name, now_ms, VALID).map_err(Error::internal)?;
+        let secret = Secret::from(made.key().pem().to_owned());
+        Ok(cluster_secrets::CertificateAuthority {
+            purpose: purpose.into(),
+            certificate: made.certificate_pem().to_owned(),
+            key: encrypt(&key, &purpose.field(), &secret)?,
+        })
+    };
+    let authorities = Purpose::of(coe).iter().copied().map(make).collect::<Result<_, Error>>()?;
+    Ok(Secrets { data_key, authorities, ..Secrets::default() })
+}
+
+/// Generates the CAs of a new cluster. Returns `None` if this member has no key; the first rotation then creates them.
+///
+/// # Errors
+/// 503 if this member has other keys than its peers, 500 if generation fails.
+pub(crate) fn first_authorities(
+    call: &Call<'_>,
+    view: &(impl View + ?Sized),
+    cluster: ClusterId,
+    coe: &str,
+) -> Result<Option<Secrets>, Error> {
+    call.app.settings.keyring.as_ref().map(|_| authorities(call, view, cluster, coe)).transpose()
+}
+
+/// Encrypts the inputs for creating a trust, the caller's token and a new trustee password, with the cluster's data key.
+///
+/// # Errors
+/// 503 if this member cannot encrypt.
+pub(crate) fn trustor(call: &Call<'_>, cluster: ClusterId, data_key: &cluster_secrets::DataKey) -> Result<Trustor, Error> {
+    let wrapped = Wrapped { by: data_key.wrapped_by.clone(), bytes: data_key.key.bytes.clone() };
+    let key = keyring(call)?.data_key(*cluster.bytes(), &wrapped).map_err(|error| failed(&error))?;
+    let (token, password) = (Secret::from(call.token.expose().to_owned()), Secret::password().map_err(|error| failed(&error))?);
+    Ok(Trustor { token: encrypt(&key, TOKEN, &token)?, password: encrypt(&key, PASSWORD, &password)? })
+}
+
+/// Loads a CA with its private key.
+///
+/// # Errors
+/// 404 if the cluster has none, 503 if this member cannot decrypt the key or fetch it from Barbican.
+pub(crate) async fn authority(call: &Call<'_>, cluster_secrets: &ClusterSecrets, purpose: Purpose) -> Result<CertificateAuthority, Error> {
+    let found = cluster_secrets.authority(purpose).ok_or_else(no_authority)?;
+    let key = open(call, cluster_secrets, &found.purpose().field(), &found.key)?;
+    let text = key.text().unwrap_or_default();
+    let stored = KeyStore::resolve(call.app.settings.key_store.as_deref(), text).await;
+    let stored = stored.map_err(|error| Error::busy(format!("failed to load the cluster's CA key: {error}")))?;
+    CertificateAuthority::from_pem(&found.certificate, stored.as_ref().map_or(text, openstack::Secret::expose)).map_err(Error::internal)
+}
+
+/// The error for a cluster that was created by a member without an encryption key.
+pub(crate) fn no_authority() -> Error {
+    Error::missing("the cluster has no CA: it was created by a member without an encryption key; rotate its certificates to get one")
+}

@@ -1,0 +1,122 @@
+//! Looks up one OpenStack resource and maps failures to API errors.
+
+use model::{Class, lookup::Found};
+use openstack::{Session, glance, neutron, nova};
+use tokio::time::{Instant, timeout_at};
+
+use super::Service;
+use crate::{
+    error::Error,
+    rest::{call::require_one, decode::fields::shortened},
+};
+
+/// A resource, by the id or name that the user gave.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Reference<'a> {
+    Image(&'a str),
+    Flavor(&'a str),
+    ExternalNetwork(&'a str),
+    FixedNetwork(&'a str),
+    FixedSubnet(&'a str),
+    Keypair(&'a str),
+}
+
+/// The result of a successful lookup.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Resolved {
+    /// The service is not configured or not in the catalog.
+    Skipped,
+    /// The resource exists.
+    Exists,
+    /// An image with this distribution.
+    Distro(String),
+    /// A flavor with this root disk size, in gigabytes.
+    Disk(u64),
+}
+
+impl Reference<'_> {
+    pub(super) const fn service(&self) -> Service {
+        match self {
+            Self::Keypair(_) | Self::Flavor(_) => Service::Nova,
+            Self::Image(_) => Service::Glance,
+            Self::ExternalNetwork(_) | Self::FixedNetwork(_) | Self::FixedSubnet(_) => Service::Neutron,
+        }
+    }
+
+    /// The resource type's name in messages.
+    pub(super) const fn noun(&self) -> &'static str {
+        match self {
+            Self::Image(_) => "image",
+            Self::Flavor(_) => "flavor",
+            Self::ExternalNetwork(_) => "external network",
+            Self::FixedNetwork(_) => "fixed network",
+            Self::FixedSubnet(_) => "fixed subnet",
+            Self::Keypair(_) => "keypair",
+        }
+    }
+
+    pub(super) const fn ident(&self) -> &str {
+        match self {
+            Self::Image(ident)
+            | Self::Flavor(ident)
+            | Self::ExternalNetwork(ident)
+            | Self::FixedNetwork(ident)
+            | Self::FixedSubnet(ident)
+            | Self::Keypair(ident) => ident,
+        }
+    }
+
+    /// Looks the resource up.
+    ///
+    /// # Errors
+    /// If it is missing, 404 for a key pair and 400 otherwise; 409 if ambiguous; 403 if forbidden; 503 if the service is unavailable.
+    pub(super) async fn resolve(&self, session: &Session, until: Instant) -> Result<Resolved, Error> {
+        let found = match timeout_at(until, self.find(session)).await {
+            Ok(Ok(found)) => found,
+            Ok(Err(openstack::Error::NoEndpoint { .. })) => return Ok(Resolved::Skipped),
+            Ok(Err(error)) => return Err(self.lookup_error(&error)),
+            Err(_) => return Err(Error::busy(format!("the {} could not be looked up in time", self.noun()))),
+        };
+        let missing = if matches!(self, Self::Keypair(_)) { Class::Missing } else { Class::Invalid };
+        require_one(found, self.noun(), self.ident()).map_err(|error| error.reclassify(Class::Missing, missing))?.ok_or_else(|| {
+            Error::invalid(format!(
+                "the image {} has no property os_distro; set it to the image's distribution in Glance",
+                shortened(self.ident())
+            ))
+        })
+    }
+
+    /// Queries the service. A match is `None` if it is an image without `os_distro`.
+    async fn find(&self, session: &Session) -> Result<Found<Option<Resolved>>, openstack::Error> {
+        let there = |things: Vec<neutron::Resource>| single(things.into_iter().map(|_| Some(Resolved::Exists)));
+        Ok(match self {
+            Self::Keypair(name) => nova::has_keypair(session, name).await?.then_some(Some(Resolved::Exists)).into(),
+            Self::Flavor(ident) => nova::flavor(session, ident).await?.map(|flavor| Some(Resolved::Disk(flavor.disk))).into(),
+            Self::Image(ident) => {
+                let distro = |image: glance::Image| image.os_distro.filter(|distro| !distro.is_empty()).map(Resolved::Distro);
+                single(glance::images(session, ident).await?.into_iter().map(distro))
+            }
+            Self::ExternalNetwork(ident) => there(neutron::external_networks(session, ident).await?),
+            Self::FixedNetwork(ident) => there(neutron::networks(session, ident).await?),
+            Self::FixedSubnet(ident) => there(neutron::subnets(session, ident).await?),
+        })
+    }
+
+    fn lookup_error(&self, error: &openstack::Error) -> Error {
+        let words = format!("the {} could not be looked up: {error}", self.noun());
+        match error {
+            openstack::Error::Refused { status: 403, .. } => Error::forbidden(words),
+            openstack::Error::Settings(_) => Error::internal(words),
+            error if error.is_transient() => Error::busy(words),
+            _ => Error::invalid(words),
+        }
+    }
+}
+
+fn single<T>(mut things: impl Iterator<Item = T>) -> Found<T> {
+    match (things.next(), things.next()) {
+        (None, _) => Found::Missing,
+        (Some(thing), None) => Found::One(thing),
+        (Some(_), Some(_)) => Found::Several,
+    }
+}

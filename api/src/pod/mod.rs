@@ -1,3 +1,0 @@
-//! Pods: containers that run together on one machine.
-
-pub(crate) mod classic;

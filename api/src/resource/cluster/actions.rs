@@ -1,0 +1,205 @@
+//! Resize and upgrade: `POST /v1/clusters/{cluster}/actions/…`.
+//!
+//! In addition to Magnum's fields, a resize accepts `max_batch_size`: the most departing nodes that may be out of service at once.
+
+use http::StatusCode;
+use model::{
+    Class, Command, Found, Ident,
+    cluster::Cluster,
+    command::{ClusterResize, ClusterUpgrade},
+    id::{NodeGroupId, OperationId},
+    nodegroup::NodeGroup,
+    template,
+};
+use serde::Serialize;
+
+use super::{
+    admission, common, current,
+    operations::{self, ClusterDetails},
+};
+use crate::{
+    error::Error,
+    lookup,
+    rest::{
+        call::{Call, ident, require_one},
+        decode::{
+            Fields, Given, Value,
+            fields::{Kind, shortened},
+        },
+        dry_run,
+        reply::Reply,
+        version::{self, Version},
+    },
+};
+
+/// The most nodes that one request may name.
+const NAMED_MAX: usize = 1000;
+
+/// The longest name of a node.
+const NAME_MAX: usize = 255;
+
+#[derive(Serialize)]
+struct Accepted {
+    uuid: uuid::Uuid,
+}
+
+/// Builds the 202 response of an asynchronous request, which has only the cluster's id.
+pub(crate) fn accepted(changed: &operations::WriteResult) -> Result<Reply, Error> {
+    let cluster: &Cluster = &changed.details.cluster;
+    let reply = Reply::json(StatusCode::ACCEPTED, &Accepted { uuid: cluster.id.uuid() })?;
+    Ok(reply.revision(cluster.revision).replayed(changed.replayed))
+}
+
+/// Like [`accepted`], but returns the preview for a dry run.
+pub(super) async fn answer(call: &Call<'_>, changed: &operations::WriteResult) -> Result<Reply, Error> {
+    match &changed.previewed {
+        None => accepted(changed),
+        Some(planned) => dry_run::answer(call, current::to_response(call, &changed.details, false), planned.as_ref()).await,
+    }
+}
+
+/// Reads a list of node names.
+fn names(fields: &mut Fields, key: &str) -> Vec<String> {
+    let given = fields.take(key);
+    fields.note(key, || Kind::Names { max: NAMED_MAX });
+    let list = match given {
+        Given::Absent | Given::Null => return Vec::new(),
+        Given::Set(Value::List(list)) if list.len() <= NAMED_MAX => list,
+        Given::Set(_) => {
+            fields.add_error(format!("{key} must be a list of at most {NAMED_MAX} strings"));
+            return Vec::new();
+        }
+    };
+    let mut names = Vec::new();
+    for value in list {
+        match value {
+            Value::Text(name) if !name.is_empty() && name.chars().count() <= NAME_MAX => names.push(name),
+            // A node without a server is named by its index.
+            Value::Integer(index) => names.push(index.to_string()),
+            _ => fields.add_error(format!("{key} must contain strings of 1 to {NAME_MAX} characters")),
+        }
+    }
+    names
+}
+
+/// Resolves a node group by id or name.
+fn group(details: &ClusterDetails, name: Option<&str>) -> Result<Option<NodeGroupId>, Error> {
+    let Some(name) = name else { return Ok(None) };
+    let is = |group: &&NodeGroup| match ident(name) {
+        Ident::Id(uuid) => group.id.uuid() == uuid,
+        Ident::Name(name) => group.name == name,
+    };
+    let found = details.groups.iter().find(is).map(|group| Some(group.id));
+    found.ok_or_else(|| Error::class(Class::Missing, format!("nodegroup {} could not be found", shortened(name))))
+}
+
+/// The body of a resize.
+struct Resize {
+    node_count: u32,
+    remove: Vec<String>,
+    named: Option<String>,
+    max_batch_size: u32,
+}
+
+fn read_resize(fields: &mut Fields, version: Version) -> Resize {
+    let present = fields.has("node_count");
+    let given = common::node_count(fields, version);
+    Resize {
+        node_count: fields.mandatory("node_count", given, present),
+        remove: names(fields, "nodes_to_remove"),
+        named: fields.text("nodegroup").some(),
+        max_batch_size: fields.integer("max_batch_size", 1, common::NODES_MAX).or(0),
+    }
+}
+
+/// Declares the request body for the OpenAPI document.
+pub(crate) fn declare_resize(fields: &mut Fields) {
+    read_resize(fields, version::MAX);
+}
+
+/// `POST /v1/clusters/{cluster}/actions/resize`
+pub(crate) async fn resize(call: &Call<'_>) -> Result<Reply, Error> {
+    call.allow_any("cluster:resize")?;
+    call.require_version(version::RESIZE)?;
+    let mut fields = call.fields()?;
+    let Resize { node_count, remove, named, max_batch_size } = read_resize(&mut fields, call.version);
+    fields.finish()?;
+    let changed = operations::act(call, call.own_scope(), |_, details, expected_revision| {
+        operations::allow(call, "cluster:resize", &details.cluster)?;
+        admission::group_size(call, &details.cluster.driver, &details.cluster.coe, node_count)?;
+        Ok(Command::ClusterResize(ClusterResize {
+            id: details.cluster.id,
+            expected_revision,
+            group: group(details, named.as_deref())?,
+            node_count,
+            remove: remove.clone(),
+            max_batch_size,
+            operation: OperationId::new(call.uuid()),
+        }))
+    });
+    answer(call, &changed.await?).await
+}
+
+/// The body of an upgrade.
+struct Upgrade {
+    wanted: String,
+    max_batch_size: u32,
+    named: Option<String>,
+}
+
+fn read_upgrade(fields: &mut Fields) -> Upgrade {
+    Upgrade {
+        wanted: fields.required("cluster_template"),
+        max_batch_size: fields.integer("max_batch_size", 1, common::NODES_MAX).or(1),
+        named: fields.text("nodegroup").some(),
+    }
+}
+
+/// Declares the request body for the OpenAPI document.
+pub(crate) fn declare_upgrade(fields: &mut Fields) {
+    read_upgrade(fields);
+}
+
+/// `POST /v1/clusters/{cluster}/actions/upgrade`
+pub(crate) async fn upgrade(call: &Call<'_>) -> Result<Reply, Error> {
+    call.allow_any("cluster:upgrade")?;
+    let scope = call.admin_scope("cluster:upgrade_all_projects")?;
+    call.require_version(version::RESIZE)?;
+    if call.version < version::UPGRADE {
+        return Err(Error::invalid(format!("upgrades need version {} of the API", version::UPGRADE)));
+    }
+    let mut fields = call.fields()?;
+    let Upgrade { wanted, max_batch_size, named } = read_upgrade(&mut fields);
+    fields.finish()?;
+    check_image(call, &wanted).await?;
+    let changed = operations::act(call, scope, |view, details, expected_revision| {
+        operations::allow(call, "cluster:upgrade", &details.cluster)?;
+        let template = require_one(template::query::find(view, ident(&wanted), call.visible_scope())?, "template", &wanted)?;
+        let current = template::query::by_id(view, details.cluster.template_id)?.unwrap_or_default();
+        let group = group(details, named.as_deref())?;
+        let masters = !details.groups.iter().any(|other| Some(other.id) == group && !other.is_default);
+        let warning = admission::upgrade(call, &details.cluster, (&current.spec, &template.spec), masters)?;
+        Ok(Command::ClusterUpgrade(ClusterUpgrade {
+            id: details.cluster.id,
+            expected_revision,
+            template: template.id,
+            group,
+            max_batch_size,
+            warning,
+            operation: OperationId::new(call.uuid()),
+        }))
+    });
+    answer(call, &changed.await?).await
+}
+
+/// Checks that the image of an upgrade's template still exists. A missing template is reported later.
+async fn check_image(call: &Call<'_>, template: &str) -> Result<(), Error> {
+    if call.app.settings.lookups.is_none() {
+        return Ok(());
+    }
+    let reading = call.read_newest().await?;
+    let found = template::query::find(&*reading.view, ident(template), call.visible_scope())?;
+    let (None, Found::One(template)) = (call.prior_outcome(&reading)?, found) else { return Ok(()) };
+    drop(reading);
+    lookup::machines(call, None, Some(&template.spec.image_id), &template.spec.labels).await
+}

@@ -1,0 +1,226 @@
+//! Rejects requests that are known to fail, and lists the settings that the cluster's driver would ignore.
+//!
+//! Every label and field of Magnum is honoured, refused here, or named in a warning that becomes an event of the cluster.
+
+use std::collections::BTreeMap;
+
+use model::{
+    cluster::{Cluster, ClusterSpec},
+    defaults,
+    driver::{Setting, Subject},
+    nodegroup::NodeGroup,
+    template::TemplateSpec,
+};
+
+use super::{driver, labels};
+use crate::{error::Error, rest::call::Call};
+
+/// The text of a warning event.
+pub(crate) type Warning = Option<String>;
+
+/// Checks a new cluster.
+///
+/// # Errors
+/// 400 if it cannot be created.
+pub(super) fn create(call: &Call<'_>, driver: &str, subject: Subject<'_>, (masters, workers): (u32, u32)) -> Result<Warning, Error> {
+    let Subject { cluster, template } = subject;
+    if masters > 1 && !cluster.master_lb_enabled {
+        return Err(Error::invalid("more than one master needs master_lb_enabled"));
+    }
+    volume_size(template, cluster.docker_volume_size)?;
+    group_size(call, driver, &template.coe, masters.max(workers))?;
+    let mut ignored = ignored_labels(call, driver, subject, &cluster.labels, Setting::Label)?;
+    if let Some(min) = cluster.labels.get("min_node_count").and_then(|min| min.parse::<u32>().ok()).filter(|min| *min > workers) {
+        return Err(Error::invalid(format!("node_count is {workers}, but the label min_node_count requires at least {min}")));
+    }
+    driver::check(call, driver, |driver| driver.check_create(subject, masters))?;
+    let fields = cluster_fields(subject).into_iter().filter(|field| ignores(call, driver, subject, Setting::Field(field)));
+    ignored.extend(fields.map(|field| format!("field {field}")));
+    Ok(warning(driver, &ignored))
+}
+
+/// Checks the size of a node group, on every route that sets one.
+///
+/// # Errors
+/// 400 above the driver's limit.
+pub(crate) fn group_size(call: &Call<'_>, driver: &str, coe: &str, size: u32) -> Result<(), Error> {
+    match driver::capabilities(call, driver).and_then(|driver| driver.max_group_size(coe)) {
+        Some(max) if size > max => Err(Error::invalid(format!("driver {driver} supports at most {max} nodes in a node group, not {size}"))),
+        _ => Ok(()),
+    }
+}
+
+/// Checks a new node group.
+///
+/// # Errors
+/// 400 if it cannot be created.
+pub(crate) fn create_group(call: &Call<'_>, cluster: &Cluster, template: &TemplateSpec, group: &NodeGroup) -> Result<Warning, Error> {
+    let (driver, subject) = (cluster.driver.as_str(), Subject { cluster: &cluster.wanted, template });
+    driver::check(call, driver, |driver| driver.check_new_group(subject, group).and_then(|()| driver.check_node_labels(subject, group)))?;
+    volume_size(template, group.docker_volume_size)?;
+    group_size(call, driver, &cluster.coe, group.node_count)?;
+    let mut ignored = ignored_labels(call, driver, subject, &changed(&cluster.wanted.labels, &group.labels), Setting::Group)?;
+    let fields = [
+        ("flavor_id", group.flavor_id != cluster.wanted.flavor_id),
+        ("image_id", group.image_id.as_ref() != Some(&template.image_id)),
+        ("docker_volume_size", group.docker_volume_size.is_some()),
+        ("node_labels", !group.node_labels.is_empty()),
+        ("node_taints", !group.node_taints.is_empty()),
+    ];
+    let fields = set(fields).filter(|field| ignores(call, driver, subject, Setting::Group(field)));
+    ignored.extend(fields.map(|field| format!("field {field}")));
+    Ok(warning(driver, &ignored).map(|warning| format!("node group {}: {warning}", group.name)))
+}
+
+/// Checks a node group whose node labels or taints have changed.
+///
+/// # Errors
+/// 400 if its nodes would reject them.
+pub(crate) fn relabel_group(call: &Call<'_>, cluster: &Cluster, template: &TemplateSpec, group: &NodeGroup) -> Result<Warning, Error> {
+    let (driver, subject) = (cluster.driver.as_str(), Subject { cluster: &cluster.wanted, template });
+    driver::check(call, driver, |driver| driver.check_node_labels(subject, group))?;
+    let effect = match ignores(call, driver, subject, Setting::Group("node_labels")) {
+        true => format!("have no effect with driver {driver}"),
+        false => "apply to new nodes only".to_owned(),
+    };
+    Ok(Some(format!("node group {}: node_labels and node_taints {effect}", group.name)))
+}
+
+/// Checks an upgrade from the template `from` to `to`; `masters` tells whether it includes the masters.
+///
+/// # Errors
+/// 400 if it cannot succeed.
+pub(super) fn upgrade(
+    call: &Call<'_>,
+    cluster: &Cluster,
+    (from, to): (&TemplateSpec, &TemplateSpec),
+    masters: bool,
+) -> Result<Warning, Error> {
+    let (driver, subject) = (cluster.driver.as_str(), Subject { cluster: &cluster.wanted, template: from });
+    driver::check(call, driver, |driver| driver.check_upgrade(subject, masters))?;
+    let fixed = [
+        ("driver", driver::named(to).is_some_and(|named| named != driver)),
+        ("server_type", from.server_type != to.server_type),
+        ("tls_disabled", from.tls_disabled != to.tls_disabled),
+    ];
+    if let Some(field) = set(fixed).next().filter(|_| from.coe == to.coe) {
+        return Err(Error::invalid(format!("cannot upgrade: the new template has a different {field}; create a new cluster instead")));
+    }
+    // An upgrade changes the image and the healing policy. All other settings of a node are fixed when it is created.
+    let changed = changed(&from.labels, &to.labels);
+    labels::validate(&changed)?;
+    let mut ignored = Vec::new();
+    for (name, value) in labels::requested(&changed).filter(|(name, _)| *name != "auto_healing_enabled") {
+        ignored.push(ignored_label(name, value, "in an upgrade")?);
+    }
+    ignored.extend(set(template_fields(from, to)).chain(set(inherited_fields(from, to))).map(|field| format!("field {field}")));
+    Ok((!ignored.is_empty()).then(|| format!("no effect in an upgrade: {}", ignored.join(", "))))
+}
+
+fn volume_size(template: &TemplateSpec, size: Option<u32>) -> Result<(), Error> {
+    if template.docker_storage_driver.as_deref() == Some("devicemapper") && size.is_some_and(|size| size < 3) {
+        return Err(Error::invalid("docker_volume_size must be at least 3 with the storage driver devicemapper"));
+    }
+    Ok(())
+}
+
+/// Nothing is known about a driver without a declaration, so nothing is reported for it.
+fn ignores(call: &Call<'_>, driver: &str, subject: Subject<'_>, setting: Setting<'_>) -> bool {
+    driver::capabilities(call, driver).is_some_and(|driver| !driver.honours(subject, setting))
+}
+
+/// Validates `labels` and lists those that the driver ignores.
+fn ignored_labels<'l>(
+    call: &Call<'_>,
+    driver: &str,
+    subject: Subject<'_>,
+    labels: &'l BTreeMap<String, String>,
+    setting: fn(&'l str) -> Setting<'l>,
+) -> Result<Vec<String>, Error> {
+    labels::validate(labels)?;
+    let declared = driver::capabilities(call, driver).is_some();
+    let ignored = |(name, value): &(&'l str, &str)| {
+        ignores(call, driver, subject, setting(name)) || (!declared && labels::restricts_access(name, value))
+    };
+    labels::requested(labels).filter(ignored).map(|(name, value)| ignored_label(name, value, &format!("with driver {driver}"))).collect()
+}
+
+fn ignored_label(name: &str, value: &str, context: &str) -> Result<String, Error> {
+    if labels::restricts_access(name, value) {
+        return Err(Error::invalid(format!(
+            "the security label {name} is not supported {context}; remove it from the request or the template, and restrict access by other means"
+        )));
+    }
+    Ok(match (name, value) {
+        ("auto_healing_controller", "magnum-auto-healer") => format!("label {name} (install the agent yourself; built-in healing is off)"),
+        ("availability_zone", _) => format!("label {name} (it selects the owning member's zone, not the nodes')"),
+        _ => format!("label {name}"),
+    })
+}
+
+fn warning(driver: &str, ignored: &[String]) -> Warning {
+    (!ignored.is_empty()).then(|| format!("no effect with driver {driver}: {}", ignored.join(", ")))
+}
+
+/// The entries of `new` that `old` lacks or has with another value.
+fn changed(old: &BTreeMap<String, String>, new: &BTreeMap<String, String>) -> BTreeMap<String, String> {
+    new.iter().filter(|(name, value)| old.get(*name) != Some(value)).map(|(name, value)| (name.clone(), value.clone())).collect()
+}
+
+fn set<const N: usize>(fields: [(&'static str, bool); N]) -> impl Iterator<Item = &'static str> {
+    fields.into_iter().filter(|(_, set)| *set).map(|(field, _)| field)
+}
+
+/// The optional fields of a cluster and its template that differ from their defaults.
+fn cluster_fields(Subject { cluster, template }: Subject<'_>) -> Vec<&'static str> {
+    let ClusterSpec { keypair, flavor_id, master_flavor_id, discovery_url, fixed_network, fixed_subnet, .. } = cluster;
+    let fields = [
+        ("keypair", keypair.is_some()),
+        ("flavor_id", flavor_id.is_some()),
+        ("master_flavor_id", master_flavor_id.is_some()),
+        ("discovery_url", discovery_url.is_some()),
+        ("fixed_network", fixed_network.is_some()),
+        ("fixed_subnet", fixed_subnet.is_some()),
+        ("docker_volume_size", cluster.docker_volume_size.is_some()),
+        ("master_lb_enabled", cluster.master_lb_enabled),
+    ];
+    let default = TemplateSpec {
+        server_type: defaults::SERVER_TYPE.to_owned(),
+        network_driver: Some(defaults::network_driver(&template.coe).to_owned()),
+        ..TemplateSpec::default()
+    };
+    set(fields).chain(set(template_fields(&default, template))).collect()
+}
+
+/// For each field that only templates have, whether it differs.
+fn template_fields(old: &TemplateSpec, new: &TemplateSpec) -> [(&'static str, bool); 13] {
+    [
+        ("server_type", old.server_type != new.server_type),
+        ("network_driver", old.network_driver != new.network_driver),
+        ("volume_driver", old.volume_driver != new.volume_driver),
+        ("external_network_id", old.external_network_id != new.external_network_id),
+        ("dns_nameserver", old.dns_nameserver != new.dns_nameserver),
+        ("apiserver_port", old.apiserver_port != new.apiserver_port),
+        ("http_proxy", old.http_proxy != new.http_proxy),
+        ("https_proxy", old.https_proxy != new.https_proxy),
+        ("no_proxy", old.no_proxy != new.no_proxy),
+        ("registry_enabled", old.registry_enabled != new.registry_enabled),
+        ("insecure_registry", old.insecure_registry != new.insecure_registry),
+        ("docker_storage_driver", old.docker_storage_driver != new.docker_storage_driver),
+        ("ssh_authorized_key", old.ssh_authorized_key != new.ssh_authorized_key),
+    ]
+}
+
+/// For each field that a cluster inherits from its template, whether it differs.
+fn inherited_fields(old: &TemplateSpec, new: &TemplateSpec) -> [(&'static str, bool); 8] {
+    [
+        ("keypair_id", old.keypair_id != new.keypair_id),
+        ("flavor_id", old.flavor_id != new.flavor_id),
+        ("master_flavor_id", old.master_flavor_id != new.master_flavor_id),
+        ("fixed_network", old.fixed_network != new.fixed_network),
+        ("fixed_subnet", old.fixed_subnet != new.fixed_subnet),
+        ("docker_volume_size", old.docker_volume_size != new.docker_volume_size),
+        ("master_lb_enabled", old.master_lb_enabled != new.master_lb_enabled),
+        ("floating_ip_enabled", old.floating_ip_enabled != new.floating_ip_enabled),
+    ]
+}

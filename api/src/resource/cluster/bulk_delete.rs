@@ -1,0 +1,186 @@
+//! Bulk deletion: `DELETE /v1/clusters?status=…&name=…&cluster_template_id=…&limit=…`.
+//!
+//! To contain an overly broad filter, one is required, it covers only the caller's project, and nothing is deleted (409) if more than
+//! `limit` clusters match. All deletions share one log entry, so a retry with the same idempotency key deletes nothing more. Clusters that
+//! the caller may not delete never match, so a filter does not reveal them.
+
+use http::StatusCode;
+use model::{
+    Class, Command, Fault, Page, Scope, View,
+    cluster::{Cluster, query},
+    command::{ClusterDelete, ClustersDelete},
+    id::OperationId,
+    operation, template,
+};
+use serde::Serialize;
+use uuid::Uuid;
+
+use super::operations;
+use crate::{
+    error::Error,
+    rest::{
+        call::{Call, ident, require_one},
+        decode::scalar,
+        dry_run,
+        reply::Reply,
+    },
+};
+
+/// The largest `limit`.
+const LIMIT_MAX: usize = 100;
+
+/// The default `limit`.
+const LIMIT: usize = 20;
+
+/// Clusters read at once.
+const BATCH_SIZE: usize = 256;
+
+/// Selects the clusters to delete.
+#[derive(Debug)]
+struct Filter {
+    status: Option<String>,
+    /// A trailing `*` makes it a prefix.
+    name: Option<String>,
+    template: Option<Uuid>,
+}
+
+impl Filter {
+    fn matches(&self, cluster: &Cluster) -> bool {
+        let status = self.status.as_deref().is_none_or(|status| cluster.status().word().eq_ignore_ascii_case(status));
+        let name = self.name.as_deref().is_none_or(|wanted| match wanted.strip_suffix('*') {
+            Some(beginning) => cluster.wanted.name.starts_with(beginning),
+            None => cluster.wanted.name == wanted,
+        });
+        status && name && self.template.is_none_or(|template| cluster.template_id.uuid() == template)
+    }
+}
+
+#[derive(Serialize)]
+struct Row<'a> {
+    uuid: Uuid,
+    name: &'a str,
+    /// The delete operation; `None` if the cluster was deleted or changed in the meantime.
+    operation: Option<Uuid>,
+}
+
+#[derive(Serialize)]
+struct Deleted<'a> {
+    dry_run: bool,
+    clusters: Vec<Row<'a>>,
+}
+
+fn filter(call: &Call<'_>, view: &(impl View + ?Sized)) -> Result<Filter, Error> {
+    let text = |name: &str| call.query.get(name).filter(|text| !text.is_empty()).map(str::to_owned);
+    let template = match text("cluster_template_id") {
+        None => None,
+        Some(name) => Some(require_one(template::query::find(view, ident(&name), call.own_scope())?, "template", &name)?.id.uuid()),
+    };
+    let filter = Filter { status: text("status"), name: text("name").filter(|name| name != "*"), template };
+    if filter.status.is_none() && filter.name.is_none() && filter.template.is_none() {
+        return Err(Error::invalid("a filter is required: status, name (a trailing * matches any suffix) or cluster_template_id"));
+    }
+    Ok(filter)
+}
+
+fn limit(call: &Call<'_>) -> Result<usize, Error> {
+    let Some(text) = call.query.get("limit") else { return Ok(LIMIT) };
+    let limit = scalar::digits(text).and_then(|limit| usize::try_from(limit).ok()).filter(|limit| (1..=LIMIT_MAX).contains(limit));
+    limit.ok_or_else(|| Error::invalid(format!("limit must be from 1 to {LIMIT_MAX}")))
+}
+
+/// Returns the first `most` matching clusters.
+fn find_matching(
+    view: &(impl View + ?Sized),
+    scope: Scope<'_>,
+    matches: impl Fn(&Cluster) -> bool,
+    most: usize,
+) -> Result<Vec<Cluster>, Fault> {
+    let mut found = Vec::new();
+    let mut page = Page { after: None, limit: BATCH_SIZE, descending: false };
+    loop {
+        let clusters = query::list(view, scope, &page)?;
+        page.after = clusters.last().map(|cluster| cluster.serial);
+        let more = clusters.len() == BATCH_SIZE;
+        found.extend(clusters.into_iter().filter(&matches));
+        if !more || found.len() >= most {
+            found.truncate(most);
+            return Ok(found);
+        }
+    }
+}
+
+fn to_response<'a>(clusters: &'a [Cluster], operation: impl Fn(usize) -> Option<Uuid>) -> Vec<Row<'a>> {
+    let row = |(at, cluster): (usize, &'a Cluster)| Row { uuid: cluster.id.uuid(), name: &cluster.wanted.name, operation: operation(at) };
+    clusters.iter().enumerate().map(row).collect()
+}
+
+/// `DELETE /v1/clusters`
+pub(crate) async fn delete(call: &Call<'_>) -> Result<Reply, Error> {
+    call.allow_any("cluster:delete")?;
+    let limit = limit(call)?;
+    let reading = call.read_newest().await?;
+    if call.prior_outcome(&reading)?.is_some() {
+        return Ok(Reply::json(StatusCode::ACCEPTED, &Deleted { dry_run: false, clusters: Vec::new() })?.replayed(true));
+    }
+    let filter = filter(call, &*reading.view)?;
+    let matches = |cluster: &Cluster| filter.matches(cluster) && operations::allow(call, "cluster:delete", cluster).is_ok();
+    let clusters = find_matching(&*reading.view, call.own_scope(), matches, limit + 1)?;
+    drop(reading);
+    if clusters.len() > limit {
+        let message =
+            format!("more than {limit} clusters match, so none was deleted; narrow the filter, or raise limit (up to {LIMIT_MAX})");
+        return Err(Error::class(Class::Conflict, message));
+    }
+    if call.options.dry_run {
+        return dry_run::listed(&Deleted { dry_run: true, clusters: to_response(&clusters, |_| None) });
+    }
+    // With an idempotency key, an empty result is recorded too, so that a retry does not delete later matches.
+    if clusters.is_empty() && call.options.key.is_none() {
+        return Reply::json(StatusCode::ACCEPTED, &Deleted { dry_run: false, clusters: Vec::new() });
+    }
+    // Expect the revision that was read: a cluster changed since may no longer match.
+    let delete = |cluster: &Cluster| ClusterDelete {
+        id: cluster.id,
+        expected_revision: cluster.revision,
+        operation: OperationId::new(call.uuid()),
+        force: false,
+    };
+    let deletes: Vec<ClusterDelete> = clusters.iter().map(delete).collect();
+    let applied = call.write(Command::ClustersDelete(ClustersDelete { deletes: deletes.clone() })).await?;
+    let reading = call.read_after(applied.index).await?;
+    let mut begun = Vec::new();
+    for delete in &deletes {
+        // A deletion that was already running keeps its own id.
+        let operation = match operation::query::by_id(&*reading.view, delete.operation)? {
+            Some(operation) => Some(operation),
+            None => operation::query::open_deletion(&*reading.view, delete.id)?,
+        };
+        begun.push(operation.map(|operation| operation.id.uuid()));
+    }
+    let rows = to_response(&clusters, |at| begun.get(at).copied().flatten());
+    Ok(Reply::json(StatusCode::ACCEPTED, &Deleted { dry_run: false, clusters: rows })?.replayed(applied.replayed))
+}
+
+#[cfg(test)]
+mod tests {
+    use model::cluster::{ClusterSpec, Status};
+
+    use super::*;
+
+    #[test]
+    fn a_filter_is_all_of_its_parts() {
+        let cluster = Cluster {
+            wanted: ClusterSpec { name: "ci-7".to_owned(), ..ClusterSpec::default() },
+            status: Status::CreateFailed.into(),
+            ..Cluster::default()
+        };
+        let matches = |status: Option<&str>, name: Option<&str>, template: Option<Uuid>| {
+            Filter { status: status.map(str::to_owned), name: name.map(str::to_owned), template }.matches(&cluster)
+        };
+        assert!(matches(Some("create_failed"), Some("ci-*"), None));
+        assert!(matches(None, Some("ci-7"), None) && !matches(None, Some("ci-"), None) && !matches(None, Some("*-7"), None));
+        assert!(!matches(Some("CREATE_COMPLETE"), Some("ci-*"), None));
+        assert!(!matches(None, None, Some(Uuid::from_u128(9))));
+        assert!(matches(None, None, Some(cluster.template_id.uuid())));
+    }
+}

@@ -1,0 +1,203 @@
+//! Validation, patch handling and sort keys shared by the current and the classic API.
+
+use std::collections::BTreeMap;
+
+use model::{
+    cluster::{Cluster, Health, Observed},
+    command::HealthReport,
+};
+use serde::ser::SerializeMap;
+use uuid::Uuid;
+
+use super::operations::{Change, ClusterDetails};
+use crate::{
+    error::Error,
+    rest::{
+        call::Call,
+        decode::{Fields, Given, Object, Value, scalar},
+        page::{Key, Row},
+        patch::{self, Rules},
+        version::{self, Version},
+    },
+};
+
+/// The longest name.
+pub(super) const NAME_MAX: usize = 242;
+
+/// The largest node count that the API accepts.
+pub const NODES_MAX: u32 = 100_000;
+
+/// The size limit of `health_status_reason`: a few words for each of thousands of nodes.
+const REASON_BYTES: usize = 1 << 18;
+
+/// The longest create timeout, in minutes.
+pub(super) const MINUTES_MAX: u32 = 1_000_000;
+
+/// Reads a cluster name: a letter, then letters, digits, `_`, `.` and `-`. Empty if absent.
+pub(crate) fn name(fields: &mut Fields) -> String {
+    let name = fields.text_within("name", 1, NAME_MAX).or(String::new());
+    let valid = name.chars().enumerate().all(|(at, char)| match at {
+        0 => char.is_ascii_alphabetic(),
+        _ => char.is_ascii_alphanumeric() || "_.-".contains(char),
+    });
+    if !valid {
+        fields.add_error("name must begin with a letter and contain only letters, digits, underscores, dots and hyphens");
+    }
+    name
+}
+
+/// Reads `master_count`, which must be odd.
+pub(super) fn master_count(fields: &mut Fields) -> u32 {
+    let count = fields.integer("master_count", 1, NODES_MAX).or(model::defaults::MASTER_COUNT);
+    if count.is_multiple_of(2) {
+        fields.add_error("master_count must be odd");
+    }
+    count
+}
+
+/// Reads `node_count`. Zero needs API version 1.10.
+pub(super) fn node_count(fields: &mut Fields, version: Version) -> Given<u32> {
+    let given = fields.integer("node_count", 0, NODES_MAX);
+    if given == Given::Set(0) && version < version::ZERO_NODES {
+        let needed = version::ZERO_NODES;
+        fields.add_error(format!(
+            "a node_count of 0 needs API version {needed}; send the header OpenStack-API-Version: container-infra {needed}"
+        ));
+    }
+    given
+}
+
+/// Writes how the labels `own` differ from the inherited `parent`.
+pub(crate) fn write_differences<M: SerializeMap>(
+    map: &mut M,
+    parent: &BTreeMap<String, String>,
+    own: &BTreeMap<String, String>,
+) -> Result<(), M::Error> {
+    let overridden: BTreeMap<_, _> = parent.iter().filter(|(key, value)| own.get(*key).is_some_and(|own| own != *value)).collect();
+    let added: BTreeMap<_, _> = own.iter().filter(|(key, _)| !parent.contains_key(*key)).collect();
+    let skipped: BTreeMap<_, _> = parent.iter().filter(|(key, _)| !own.contains_key(*key)).collect();
+    map.serialize_entry("labels_overridden", &overridden)?;
+    map.serialize_entry("labels_added", &added)?;
+    map.serialize_entry("labels_skipped", &skipped)
+}
+
+/// Returns the API's name for a health status.
+pub(super) fn health_word(health: i32) -> &'static str {
+    Health::try_from(health).unwrap_or(Health::Unknown).word()
+}
+
+/// Reads `health_status`.
+pub(super) fn health(fields: &mut Fields) -> Option<Health> {
+    match fields.choice("health_status", &["HEALTHY", "UNHEALTHY", "UNKNOWN"]).some()?.as_str() {
+        "HEALTHY" => Some(Health::Healthy),
+        "UNHEALTHY" => Some(Health::Unhealthy),
+        _ => Some(Health::Unknown),
+    }
+}
+
+/// Returns the mutable fields as a patch document.
+pub(super) fn changeable(details: &ClusterDetails) -> Object {
+    let observed = details.cluster.observed.as_ref();
+    let reasons =
+        observed.map(|observed| observed.health_reason.iter().map(|(key, value)| (key.clone(), Value::Text(value.clone()))).collect());
+    vec![
+        ("node_count".to_owned(), Value::Integer(details.workers().into())),
+        ("health_status".to_owned(), Value::text(observed.and_then(|observed| observed.health).map(health_word))),
+        ("health_status_reason".to_owned(), Value::Map(reasons.unwrap_or_default())),
+    ]
+}
+
+/// Reads a cluster patch. `fixed` holds the immutable fields under their API names.
+pub(super) fn read_patch(
+    call: &Call<'_>,
+    details: &ClusterDetails,
+    fixed: Object,
+    rules: &Rules,
+    read_count: impl Fn(&mut Fields) -> Given<u32>,
+) -> Result<Change, Error> {
+    if call.query.get("rollback").is_some() && call.version < version::ROLLBACK {
+        return Err(Error::invalid("the query parameter rollback needs API version 1.3"));
+    }
+    let rollback = call.query.flag("rollback")?.unwrap_or(false);
+    let mut named = Vec::new();
+    let mut document = changeable(details);
+    document.extend(fixed.iter().cloned());
+    let mut fields = patch::apply_noting(document, &call.body, rules, &mut named)?;
+    let named = |name: &str| named.iter().any(|root| root == name);
+    // The current count may be one that this microversion cannot request.
+    let node_count = if named("node_count") { read_count(&mut fields) } else { fields.integer("node_count", 0, NODES_MAX) };
+    let node_count = node_count.or(model::defaults::NODE_COUNT);
+    let health = health(&mut fields);
+    let reason = fields.dictionary_within("health_status_reason", REASON_BYTES).some();
+    for (name, before) in fixed {
+        let after = fields.take(&name);
+        if !same(&before, &after) {
+            fields.add_error(format!("{name} cannot be changed; only node_count, health_status and health_status_reason can"));
+        }
+    }
+    fields.finish()?;
+    let report = HealthReport {
+        health: health.filter(|_| named("health_status")).map(i32::from),
+        has_reason: named("health_status_reason"),
+        reason: reason.filter(|_| named("health_status_reason")).unwrap_or_default(),
+    };
+    Ok(Change {
+        node_count: named("node_count").then_some(node_count),
+        health: (report.health.is_some() || report.has_reason).then_some(report),
+        rollback,
+    })
+}
+
+/// Whether a patched value equals the old one after type coercion.
+fn same(before: &Value, after: &Given<Value>) -> bool {
+    match (before, after) {
+        (Value::Null, Given::Absent | Given::Null) => true,
+        (Value::Integer(before), Given::Set(after)) => scalar::integer(after) == Some(*before),
+        (Value::Bool(before), Given::Set(after)) => scalar::boolean(after) == Some(*before),
+        (before, Given::Set(after)) => before == after,
+        (Value::Map(entries), Given::Absent | Given::Null) => entries.is_empty(),
+        _ => false,
+    }
+}
+
+impl Row for Cluster {
+    fn serial(&self) -> u64 {
+        self.serial
+    }
+    fn uuid(&self) -> Uuid {
+        self.id.uuid()
+    }
+    fn column(&self, name: &str) -> Option<Key> {
+        let wanted = &self.wanted;
+        let text = |text: &Option<String>| Key::from(text.as_deref());
+        let seen = |part: fn(&Observed) -> Option<&str>| Key::from(self.observed.as_ref().and_then(part));
+        Some(match name {
+            "uuid" => Key::Text(self.id.to_string()),
+            "name" => Key::from(wanted.name.as_str()),
+            "status" => Key::from(self.status().word()),
+            "status_reason" => text(&self.status_reason),
+            "cluster_template_id" => Key::Text(self.template_id.to_string()),
+            "keypair" => text(&wanted.keypair),
+            "flavor_id" => text(&wanted.flavor_id),
+            "master_flavor_id" => text(&wanted.master_flavor_id),
+            "docker_volume_size" => Key::from(wanted.docker_volume_size.map(u64::from)),
+            "create_timeout" => Key::from(wanted.create_timeout.map(u64::from)),
+            "discovery_url" => text(&wanted.discovery_url),
+            "fixed_network" => text(&wanted.fixed_network),
+            "fixed_subnet" => text(&wanted.fixed_subnet),
+            "floating_ip_enabled" => Key::from(wanted.floating_ip_enabled),
+            "master_lb_enabled" => Key::from(wanted.master_lb_enabled),
+            "labels" => Key::Text(wanted.labels.iter().map(|(key, value)| format!("{key}={value},")).collect()),
+            "stack_id" => seen(super::driver::backend_id),
+            "api_address" => seen(|seen| seen.api_address.as_deref()),
+            "coe_version" => seen(|seen| seen.coe_version.as_deref()),
+            "container_version" => seen(|seen| seen.container_version.as_deref()),
+            "health_status" => Key::from(self.observed.as_ref().and_then(|seen| seen.health).map(health_word)),
+            "project_id" => Key::from(self.project_id.as_str()),
+            "user_id" => Key::from(self.user_id.as_str()),
+            "created_at" => Key::Number(self.created_ms),
+            "updated_at" => Key::from(self.updated_ms),
+            _ => return None,
+        })
+    }
+}

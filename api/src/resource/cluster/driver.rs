@@ -1,0 +1,193 @@
+//! Selects the driver of a new cluster.
+//!
+//! Members announce their drivers by name, so a rolling upgrade can add one. Magnum selects a driver by server type, image distribution and
+//! COE. Templates written for its drivers ([`MAGNUM`]) keep working: they get the default driver for their COE.
+
+use model::{Fault, View, cluster::Observed, driver::Capabilities, member, template::TemplateSpec};
+
+use crate::{
+    error::Error,
+    rest::{call::Call, decode::fields::shortened},
+    settings::Settings,
+};
+
+/// Magnum's own drivers through all its releases: name, server type, distribution, engine.
+const MAGNUM: [(&str, &str, &str, &str); 7] = [
+    ("k8s_coreos_v1", "vm", "coreos", "kubernetes"),
+    ("k8s_fedora_atomic_v1", "vm", "fedora-atomic", "kubernetes"),
+    ("k8s_fedora_coreos_v1", "vm", "fedora-coreos", "kubernetes"),
+    ("k8s_fedora_ironic_v1", "bm", "fedora", "kubernetes"),
+    ("mesos_ubuntu_v1", "vm", "ubuntu", "mesos"),
+    ("swarm_fedora_atomic_v1", "vm", "fedora-atomic", "swarm"),
+    ("swarm_fedora_atomic_v2", "vm", "fedora-atomic", "swarm-mode"),
+];
+
+/// Precedes the ID of a Docker Engine in announced drivers and in stored backend ids (`drivers::engine_id`).
+const ENGINE: char = '@';
+
+/// The provisioner's id of a cluster, without the ID of its Docker Engine.
+pub(crate) fn backend_id(observed: &Observed) -> Option<&str> {
+    observed.backend_id.as_deref()?.split(ENGINE).next().filter(|id| !id.is_empty())
+}
+
+/// A driver's declaration; `None` for a driver that only members of a later release have.
+pub(crate) fn capabilities(call: &Call<'_>, driver: &str) -> Option<&'static dyn Capabilities> {
+    declared(&call.app.settings, driver)
+}
+
+/// Runs one check of a driver's declaration.
+///
+/// # Errors
+/// 400 with the driver's message.
+pub(crate) fn check(call: &Call<'_>, driver: &str, check: impl FnOnce(&dyn Capabilities) -> Result<(), String>) -> Result<(), Error> {
+    capabilities(call, driver).map_or(Ok(()), check).map_err(Error::invalid)
+}
+
+/// # Errors
+/// 400 for a name that is neither in the catalog nor one of Magnum's, and that no member announces.
+pub(crate) fn check_exists(call: &Call<'_>, view: &(impl View + ?Sized), driver: &str) -> Result<(), Error> {
+    if capabilities(call, driver).is_some() || is_magnum(driver) || announced(view)?.iter().any(|name| name == driver) {
+        return Ok(());
+    }
+    Err(Error::invalid(format!("there is no driver {:?}", shortened(driver))))
+}
+
+/// The driver that `template` names, unless it leaves the choice open or names one of Magnum's.
+pub(super) fn named(template: &TemplateSpec) -> Option<&str> {
+    template.driver.as_deref().filter(|driver| !is_magnum(driver))
+}
+
+/// The driver for a cluster of `template`.
+///
+/// # Errors
+/// 400 if no member has a suitable driver.
+pub(super) fn choose(view: &(impl View + ?Sized), template: &TemplateSpec, settings: &Settings) -> Result<String, Error> {
+    select(template, settings, &announced(view)?).map(str::to_owned)
+}
+
+fn select<'a>(template: &'a TemplateSpec, settings: &'a Settings, announced: &[String]) -> Result<&'a str, Error> {
+    let coe = template.coe.as_str();
+    let is_announced = |driver: &str| announced.iter().any(|name| name == driver);
+    let driver = match template.driver.as_deref().or(settings.drivers.default.as_deref()) {
+        Some(driver) if !is_magnum(driver) => driver,
+        magnum => {
+            let defaults = || settings.catalog.iter().filter(|driver| driver.coes().contains(&coe) && driver.is_default_for(coe));
+            let usable = defaults().find(|driver| is_announced(driver.name()) && enabled(driver.name(), settings).is_ok());
+            let driver = usable.or_else(|| defaults().next());
+            let driver =
+                driver.ok_or_else(|| Error::invalid(format!("there is no default driver for the COE {coe}; name one in the template")))?;
+            check_magnum_driver(template, magnum, *driver, settings)?;
+            driver.name()
+        }
+    };
+    if declared(settings, driver).is_some_and(|driver| !driver.coes().contains(&coe)) {
+        return Err(unsupported_coe(driver, coe));
+    }
+    enabled(driver, settings)?;
+    if !is_announced(driver) {
+        return Err(Error::invalid(format!("the COE {coe} needs driver {driver}, which is not enabled on any member")));
+    }
+    Ok(driver)
+}
+
+/// Checks the Magnum driver that `driver` stands in for: the named one, or the one that fits the template.
+fn check_magnum_driver(template: &TemplateSpec, named: Option<&str>, driver: &dyn Capabilities, settings: &Settings) -> Result<(), Error> {
+    let (kind, distro, coe) = (template.server_type.as_str(), template.cluster_distro.as_deref(), template.coe.as_str());
+    let fits = |magnum: &&(&str, &str, &str, &str)| match named {
+        Some(name) => magnum.0 == name && magnum.3 == coe,
+        None => magnum.1 == kind && distro.is_none_or(|distro| magnum.2 == distro) && magnum.3 == coe,
+    };
+    match (MAGNUM.iter().find(fits), named) {
+        (Some((name, ..)), _) => enabled(name, settings),
+        (None, Some(name)) => Err(unsupported_coe(name, coe)),
+        (None, None) if driver.accepts_any_image() => Ok(()),
+        (None, None) => Err(Error::invalid(format!(
+            "there is no driver for the server type {kind}, the distribution {} and the COE {coe}; name one in the template",
+            distro.unwrap_or("(none)")
+        ))),
+    }
+}
+
+fn declared(settings: &Settings, driver: &str) -> Option<&'static dyn Capabilities> {
+    settings.catalog.iter().copied().find(|declared| declared.name() == driver)
+}
+
+fn is_magnum(driver: &str) -> bool {
+    MAGNUM.iter().any(|(name, ..)| *name == driver)
+}
+
+fn unsupported_coe(driver: &str, coe: &str) -> Error {
+    Error::invalid(format!("driver {driver} does not support the COE {coe}"))
+}
+
+fn enabled(driver: &str, settings: &Settings) -> Result<(), Error> {
+    if settings.drivers.disabled.iter().any(|name| name == driver) {
+        return Err(Error::invalid(format!("the driver {driver} is disabled in this configuration")));
+    }
+    Ok(())
+}
+
+fn announced(view: &(impl View + ?Sized)) -> Result<Vec<String>, Fault> {
+    Ok(member::query::all(view)?.into_iter().flat_map(|member| member.drivers).filter(|driver| !driver.contains(ENGINE)).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::settings::Drivers;
+
+    fn selected(announced: &[&str], (kind, distro, coe): (&str, Option<&str>, &str), named: Option<&str>) -> Result<String, u16> {
+        let template = TemplateSpec {
+            server_type: kind.to_owned(),
+            cluster_distro: distro.map(str::to_owned),
+            coe: coe.to_owned(),
+            driver: named.map(str::to_owned),
+            ..TemplateSpec::default()
+        };
+        let drivers = Drivers { disabled: vec!["swarm_fedora_atomic_v2".to_owned()], default: None };
+        let settings = Settings { drivers, catalog: drivers::registry::CATALOG, ..Settings::default() };
+        let announced: Vec<String> = announced.iter().map(|name| (*name).to_owned()).collect();
+        select(&template, &settings, &announced).map(str::to_owned).map_err(|error| error.status().as_u16())
+    }
+
+    #[test]
+    fn templates_for_magnums_drivers_get_the_default_driver() {
+        let without_heat = ["local", "marathon"];
+        for (triplet, named, expected) in [
+            (("vm", None, "swarm"), None, Ok("local")),
+            (("vm", Some("fedora-atomic"), "swarm"), None, Ok("local")),
+            (("vm", None, "swarm"), Some("swarm_fedora_atomic_v1"), Ok("local")),
+            (("vm", None, "mesos"), None, Ok("marathon")),
+            (("vm", Some("ubuntu"), "mesos"), Some("mesos_ubuntu_v1"), Ok("marathon")),
+            (("bm", None, "swarm"), None, Err(400)),
+            (("vm", Some("ubuntu"), "swarm"), None, Err(400)),
+            (("vm", None, "swarm-mode"), None, Err(400)),
+            (("vm", Some("fedora-atomic"), "mesos"), None, Err(400)),
+            (("vm", None, "kubernetes"), None, Err(400)),
+            (("vm", None, "kubernetes"), Some("swarm_fedora_atomic_v1"), Err(400)),
+        ] {
+            assert_eq!(selected(&without_heat, triplet, named), expected.map(str::to_owned), "{triplet:?} {named:?}");
+        }
+    }
+
+    #[test]
+    fn kubernetes_defaults_to_heat_where_it_is_configured() {
+        for (distro, named) in [(None, None), (Some("ubuntu"), None), (Some("fedora-coreos"), Some("k8s_fedora_coreos_v1"))] {
+            assert_eq!(selected(&["attach", "heat", "local"], ("vm", distro, "kubernetes"), named).unwrap(), "heat");
+        }
+        assert_eq!(selected(&["heat", "local"], ("vm", None, "swarm"), None).unwrap(), "local");
+        assert_eq!(selected(&["heat"], ("vm", None, "swarm"), None).unwrap(), "heat");
+    }
+
+    #[test]
+    fn the_engine_is_not_part_of_the_backend_id() {
+        for (stored, shown) in [("net", Some("net")), ("net@engine", Some("net")), ("@engine", None)] {
+            assert_eq!(backend_id(&Observed { backend_id: Some(stored.to_owned()), ..Observed::default() }), shown);
+        }
+    }
+
+    #[test]
+    fn magnums_drivers_are_sorted_and_unique() {
+        assert!(MAGNUM.windows(2).all(|pair| matches!(pair, [one, two] if one.0 < two.0)));
+    }
+}

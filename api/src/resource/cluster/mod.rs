@@ -1,0 +1,17 @@
+//! Clusters. The current and the classic API show the same records.
+
+pub(crate) mod actions;
+pub(crate) mod admission;
+pub(crate) mod bulk_delete;
+pub(crate) mod classic;
+mod common;
+pub(crate) mod current;
+pub(crate) mod driver;
+pub(crate) mod events;
+pub(crate) mod labels;
+pub(crate) mod operations;
+pub(crate) mod privileged;
+pub(crate) mod trust;
+
+pub use common::NODES_MAX;
+pub(crate) use common::{name, write_differences};

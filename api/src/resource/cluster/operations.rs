@@ -1,0 +1,430 @@
+//! Cluster operations shared by the current and the classic API.
+
+use std::{
+    collections::{BTreeMap, btree_map::Entry},
+    sync::Arc,
+};
+
+use model::{
+    Class, Command, Fault, Ident, NamePage, Page, Scope, View,
+    cluster::{Cluster, ClusterSpec, query},
+    command::{ClusterCreate, ClusterDelete, ClusterUpdate, HealthReport},
+    defaults,
+    driver::Subject,
+    id::{ClusterId, NodeGroupId, OperationId, TemplateId},
+    nodegroup::{self, DEFAULT_WORKER, NodeGroup, query::Counts},
+    operation::{self, Operation},
+    template::{self, Template},
+};
+use raft::Reading;
+use uuid::Uuid;
+
+use super::{admission, driver, privileged, trust};
+use crate::{
+    encrypt,
+    error::Error,
+    lookup,
+    resource::operation::held,
+    rest::{
+        call::{Applied, Call, ident, require_one},
+        decode::Given,
+        dry_run,
+        page::{Key, Pager, Row},
+    },
+};
+
+/// The name of the resource in messages.
+const NOUN: &str = "cluster";
+
+/// A cluster joined with data from its node groups and template.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ClusterDetails {
+    pub(crate) cluster: Cluster,
+    /// The numbers of masters and other nodes.
+    pub(super) counts: Counts,
+    /// The node groups; empty in lists.
+    pub(super) groups: Vec<NodeGroup>,
+    /// The template's labels; empty in lists without details.
+    pub(super) inherited: Arc<BTreeMap<String, String>>,
+}
+
+impl ClusterDetails {
+    fn of(view: &(impl View + ?Sized), cluster: Cluster) -> Result<Self, Fault> {
+        let cluster = with_status_reason(view, cluster)?;
+        let groups = nodegroup::query::of_cluster(view, cluster.id)?;
+        let inherited = Arc::new(labels(view, cluster.template_id)?);
+        Ok(Self { cluster, counts: nodegroup::query::counts(&groups), groups, inherited })
+    }
+
+    /// Joins a whole page: node counts are read in one pass, and each template once. An operation is read only for a cluster that is being
+    /// updated, and only if `detail` shows its status reason.
+    fn page(view: &(impl View + ?Sized), mut clusters: Vec<Cluster>, detail: bool) -> Result<Vec<Self>, Fault> {
+        let counts = nodegroup::query::counts_of(view, clusters.iter().map(|cluster| cluster.id))?;
+        let mut templates: BTreeMap<TemplateId, Arc<BTreeMap<String, String>>> = BTreeMap::new();
+        if detail {
+            clusters = clusters.into_iter().map(|cluster| with_status_reason(view, cluster)).collect::<Result<_, _>>()?;
+            for cluster in &clusters {
+                if let Entry::Vacant(entry) = templates.entry(cluster.template_id) {
+                    entry.insert(Arc::new(labels(view, cluster.template_id)?));
+                }
+            }
+        }
+        let details = |(cluster, counts): (Cluster, Counts)| {
+            let inherited = templates.get(&cluster.template_id).map(Arc::clone).unwrap_or_default();
+            Self { cluster, counts, groups: Vec::new(), inherited }
+        };
+        Ok(clusters.into_iter().zip(counts).map(details).collect())
+    }
+
+    /// The size of the default worker group.
+    pub(super) fn workers(&self) -> u32 {
+        self.groups.iter().find(|group| group.name == DEFAULT_WORKER).map_or(0, |group| group.node_count)
+    }
+}
+
+/// Replaces `status_reason` with the reason why the cluster's operation is waiting, if it is.
+fn with_status_reason(view: &(impl View + ?Sized), cluster: Cluster) -> Result<Cluster, Fault> {
+    let status_reason = held::of_cluster(view, &cluster)?;
+    Ok(Cluster { status_reason, ..cluster })
+}
+
+fn labels(view: &(impl View + ?Sized), template: TemplateId) -> Result<BTreeMap<String, String>, Fault> {
+    Ok(template::query::by_id(view, template)?.map(|template| template.spec.labels).unwrap_or_default())
+}
+
+impl Row for ClusterDetails {
+    fn serial(&self) -> u64 {
+        self.cluster.serial()
+    }
+    fn uuid(&self) -> Uuid {
+        self.cluster.uuid()
+    }
+    fn column(&self, name: &str) -> Option<Key> {
+        self.cluster.column(name)
+    }
+}
+
+/// The fields of a create request.
+#[derive(Clone, Debug)]
+pub(super) struct CreateRequest {
+    /// Empty if none was given.
+    pub(super) name: String,
+    /// Id or name.
+    pub(super) template: String,
+    pub(super) keypair: Option<String>,
+    pub(super) node_count: u32,
+    pub(super) master_count: u32,
+    pub(super) docker_volume_size: Option<u32>,
+    pub(super) labels: BTreeMap<String, String>,
+    pub(super) merge_labels: bool,
+    pub(super) flavor_id: Option<String>,
+    pub(super) master_flavor_id: Option<String>,
+    pub(super) create_timeout: Option<u32>,
+    pub(super) discovery_url: Option<String>,
+    pub(super) fixed_network: Option<String>,
+    pub(super) fixed_subnet: Option<String>,
+    pub(super) floating_ip_enabled: Given<bool>,
+    pub(super) master_lb_enabled: Given<bool>,
+}
+
+/// The effect of a patch.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct Change {
+    /// The new size of the default worker group, if the patch sets it.
+    pub(super) node_count: Option<u32>,
+    pub(super) health: Option<HealthReport>,
+    /// Whether a failed resize is rolled back.
+    pub(super) rollback: bool,
+}
+
+/// The cluster after a write, and whether the request was a replay.
+#[derive(Debug)]
+pub(crate) struct WriteResult {
+    pub(super) details: ClusterDetails,
+    pub(super) replayed: bool,
+    /// Set for a dry run, with the operation that would start, if any.
+    pub(super) previewed: Option<Option<Operation>>,
+}
+
+/// Returns one page of the clusters visible to the caller.
+pub(super) async fn list(call: &Call<'_>, rule: &str, detail: bool) -> Result<(Vec<ClusterDetails>, Pager), Error> {
+    let scope = call.allow_scoped(rule, if detail { "cluster:detail_all_projects" } else { "cluster:get_all_all_projects" })?;
+    let mut pager = Pager::of::<Cluster>(call)?;
+    let reading = call.read().await?;
+    let view = &*reading.view;
+    let marker = match pager.marker {
+        Some(uuid) => Some(require_one(query::find(view, Ident::Id(uuid), scope)?, NOUN, &uuid.to_string())?),
+        None => None,
+    };
+    let rows = pager.select_named(
+        marker.as_ref(),
+        |page: &Page| query::list(view, scope, page),
+        |page: &NamePage<'_>| query::list_by_name(view, scope, page),
+    )?;
+    Ok((ClusterDetails::page(view, rows, detail)?, pager))
+}
+
+/// Checks `rule` on a cluster.
+pub(crate) fn allow(call: &Call<'_>, rule: &str, cluster: &Cluster) -> Result<(), Error> {
+    call.allow_to(rule, (&cluster.project_id, &cluster.user_id), cluster.id.uuid(), &cluster.wanted.name)
+}
+
+/// Returns a cluster by id or name.
+pub(super) async fn show(call: &Call<'_>, name: &str) -> Result<ClusterDetails, Error> {
+    call.allow_any("cluster:get")?;
+    let scope = call.admin_scope("cluster:get_one_all_projects")?;
+    let reading = call.read().await?;
+    let cluster = require_one(query::find(&*reading.view, ident(name), scope)?, NOUN, name)?;
+    allow(call, "cluster:get", &cluster)?;
+    Ok(ClusterDetails::of(&*reading.view, cluster)?)
+}
+
+/// Creates a cluster. `missing` is the error class for an unknown template; a cluster deleted since the first attempt is always 404.
+///
+/// If the template is given by id, the first attempt uses the local state and saves a quorum round trip. This is safe because apply
+/// rejects the command if the template or the encryption key has changed. On such a failure it is recomputed from a linearizable read.
+pub(super) async fn create(call: &Call<'_>, request: CreateRequest, missing: Class) -> Result<WriteResult, Error> {
+    call.allow("cluster:create")?;
+    let plain = !call.options.dry_run && call.options.revisions.is_none();
+    if plain && matches!(ident(&request.template), Ident::Id(_)) {
+        let own = call.read_local().await?;
+        if matches!(call.prior_outcome(&own), Ok(None))
+            && let Ok(mut spec) = prepare_create(call, own, request.clone(), missing).await
+        {
+            spec.command.template_revision = spec.template_revision;
+            match submit_create(call, spec, missing).await {
+                Err(error) if error.is(Class::Precondition) => {}
+                created => return created,
+            }
+        }
+    }
+    let mut attempt = 1;
+    loop {
+        let reading = call.read_newest().await?;
+        if let Some(applied) = call.prior_outcome(&reading).map_err(|error| error.reclassify(Class::Missing, missing))? {
+            return read_back(call, &applied, ClusterDetails::default()).await;
+        }
+        let spec = prepare_create(call, reading, request.clone(), missing).await?;
+        if call.options.dry_run {
+            let previewed = previewed(call, &call.read_newest().await?, Command::ClusterCreate(spec.command));
+            return previewed.map_err(|error| error.reclassify(Class::Missing, missing));
+        }
+        match submit_create(call, spec, missing).await {
+            Err(error) if call.should_retry(attempt, &error) => attempt += 1,
+            created => return created,
+        }
+    }
+}
+
+/// A create command that is ready to propose.
+struct PreparedCreate {
+    command: ClusterCreate,
+    /// The cluster, as far as it is known before apply.
+    details: ClusterDetails,
+    /// The revision at which the template was read.
+    template_revision: u64,
+}
+
+/// Builds the create command and validates the OpenStack resources it refers to.
+async fn prepare_create(call: &Call<'_>, reading: Reading, request: CreateRequest, missing: Class) -> Result<PreparedCreate, Error> {
+    let (command, details, template) =
+        compose_create(call, &*reading.view, request).map_err(|error| error.reclassify(Class::Missing, missing))?;
+    // Lookups can be slow; do not hold the snapshot meanwhile.
+    drop(reading);
+    lookup::cluster(call, &command.spec, &template.spec).await?;
+    Ok(PreparedCreate { command, details, template_revision: template.revision })
+}
+
+async fn submit_create(call: &Call<'_>, spec: PreparedCreate, missing: Class) -> Result<WriteResult, Error> {
+    let PreparedCreate { command, details, .. } = spec;
+    let written = call.write(Command::ClusterCreate(command)).await;
+    let applied = written.map_err(|error| error.reclassify(Class::Missing, missing))?;
+    let cluster = Cluster { revision: applied.done.revision, ..details.cluster };
+    read_back(call, &applied, ClusterDetails { cluster, ..details }).await
+}
+
+/// Builds the create command. Also returns the expected cluster and its template.
+fn compose_create(call: &Call<'_>, view: &dyn View, request: CreateRequest) -> Result<(ClusterCreate, ClusterDetails, Template), Error> {
+    let found = template::query::find(view, ident(&request.template), call.own_scope())?;
+    let template = require_one(found, "template", &request.template)?;
+    let driver = driver::choose(view, &template.spec, &call.app.settings)?;
+    privileged::allow(call, &driver, &template.spec.coe)?;
+    let (node_count, master_count) = (request.node_count, request.master_count);
+    let spec = inherit(call, request, &template);
+    let warning = admission::create(call, &driver, Subject { cluster: &spec, template: &template.spec }, (master_count, node_count))?;
+    let id = ClusterId::new(call.uuid());
+    let command = ClusterCreate {
+        id,
+        template_id: template.id,
+        spec: spec.clone(),
+        node_count,
+        master_count,
+        worker_group: NodeGroupId::new(call.uuid()),
+        master_group: NodeGroupId::new(call.uuid()),
+        operation: OperationId::new(call.uuid()),
+        driver: driver.clone(),
+        default_quota: call.app.settings.default_quota,
+        secrets: trust::first(call, (id, &driver), encrypt::first_authorities(call, view, id, &template.spec.coe)?)?,
+        // Apply copies the COE from the template, which must therefore still be the one that was checked above.
+        template_revision: if privileged::restricted(call, &driver) { template.revision } else { 0 },
+        warning,
+    };
+    let cluster = Cluster {
+        id,
+        project_id: call.caller.project_id.clone(),
+        user_id: call.caller.user_id.clone(),
+        template_id: template.id,
+        coe: template.spec.coe.clone(),
+        driver,
+        wanted: spec,
+        created_ms: call.app.handle.platform().wall.now_ms(),
+        ..Cluster::default()
+    };
+    let inherited = Arc::new(template.spec.labels.clone());
+    Ok((command, ClusterDetails { cluster, inherited, ..ClusterDetails::default() }, template))
+}
+
+/// Overlays the request on the template's defaults.
+fn inherit(call: &Call<'_>, request: CreateRequest, template: &Template) -> ClusterSpec {
+    let parent = &template.spec;
+    let rng = &call.app.handle.platform().rng;
+    let name = if request.name.is_empty() { defaults::name(rng.number(), rng.number(), NOUN) } else { request.name };
+    let labels = match (request.labels.is_empty(), request.merge_labels) {
+        (true, _) => parent.labels.clone(),
+        (false, false) => request.labels,
+        (false, true) => {
+            let mut labels = parent.labels.clone();
+            labels.extend(request.labels);
+            labels
+        }
+    };
+    ClusterSpec {
+        name,
+        keypair: request.keypair.or_else(|| parent.keypair_id.clone()),
+        docker_volume_size: request.docker_volume_size.or(parent.docker_volume_size),
+        labels,
+        flavor_id: request.flavor_id.or_else(|| parent.flavor_id.clone()),
+        master_flavor_id: request.master_flavor_id.or_else(|| parent.master_flavor_id.clone()),
+        create_timeout: request.create_timeout,
+        discovery_url: request.discovery_url,
+        fixed_network: request.fixed_network.or_else(|| parent.fixed_network.clone()),
+        fixed_subnet: request.fixed_subnet.or_else(|| parent.fixed_subnet.clone()),
+        floating_ip_enabled: request.floating_ip_enabled.or(parent.floating_ip_enabled),
+        master_lb_enabled: request.master_lb_enabled.or(parent.master_lb_enabled),
+        merge_labels: request.merge_labels,
+    }
+}
+
+/// Updates a cluster. `change` applies the patch to the current state, and runs again after a concurrent write.
+pub(super) async fn update(
+    call: &Call<'_>,
+    name: &str,
+    change: impl Fn(&ClusterDetails) -> Result<Change, Error>,
+) -> Result<WriteResult, Error> {
+    call.allow_any("cluster:update")?;
+    let scope = call.admin_scope("cluster:update_all_projects")?;
+    call.allow("cluster:update_health_status")?;
+    let mut attempt = 1;
+    loop {
+        let reading = call.read_newest().await?;
+        if let Some(applied) = call.prior_outcome(&reading)? {
+            return read_back(call, &applied, ClusterDetails::default()).await;
+        }
+        let cluster = require_one(query::find(&*reading.view, ident(name), scope)?, NOUN, name)?;
+        allow(call, "cluster:update", &cluster)?;
+        let details = ClusterDetails::of(&*reading.view, cluster)?;
+        call.check_revision(details.cluster.revision)?;
+        let Change { node_count, health, rollback } = change(&details)?;
+        admission::group_size(call, &details.cluster.driver, &details.cluster.coe, node_count.unwrap_or(0))?;
+        let command = ClusterUpdate {
+            id: details.cluster.id,
+            expected_revision: details.cluster.revision,
+            node_count,
+            health,
+            operation: OperationId::new(call.uuid()),
+            rollback: rollback.then(|| OperationId::new(call.uuid())),
+        };
+        if call.options.dry_run {
+            return previewed(call, &reading, Command::ClusterUpdate(command));
+        }
+        drop(reading);
+        match call.write(Command::ClusterUpdate(command)).await {
+            Ok(applied) => return read_back(call, &applied, details).await,
+            Err(error) if call.should_retry(attempt, &error) => attempt += 1,
+            Err(error) => return Err(error),
+        }
+    }
+}
+
+/// Starts an asynchronous operation. `command` authorizes it and builds it from the current state and the expected revision.
+pub(crate) async fn act(
+    call: &Call<'_>,
+    scope: Scope<'_>,
+    command: impl FnOnce(&dyn View, &ClusterDetails, u64) -> Result<Command, Error>,
+) -> Result<WriteResult, Error> {
+    let reading = call.read_newest().await?;
+    if let Some(applied) = call.prior_outcome(&reading)? {
+        return read_back(call, &applied, ClusterDetails::default()).await;
+    }
+    let name = call.param(0);
+    let cluster = require_one(query::find(&*reading.view, ident(name), scope)?, NOUN, name)?;
+    let details = ClusterDetails::of(&*reading.view, cluster)?;
+    let expected_revision = call.bound_revision(details.cluster.revision)?;
+    let command = command(&*reading.view, &details, expected_revision)?;
+    if call.options.dry_run {
+        return previewed(call, &reading, command);
+    }
+    drop(reading);
+    let applied = call.write(command).await?;
+    read_back(call, &applied, details).await
+}
+
+/// Deletes a cluster; with `force`, even if resources remain. Returns whether the request was a replay.
+pub(super) async fn delete(call: &Call<'_>, name: &str) -> Result<bool, Error> {
+    call.allow_any("cluster:delete")?;
+    let scope = call.admin_scope("cluster:delete_all_projects")?;
+    let force = call.query.flag("force")?.unwrap_or(false);
+    if force {
+        call.allow_any("cluster:force_delete")?;
+    }
+    let reading = call.read_newest().await?;
+    if let Some(applied) = call.prior_outcome(&reading)? {
+        return Ok(applied.replayed);
+    }
+    let cluster = require_one(query::find(&*reading.view, ident(name), scope)?, NOUN, name)?;
+    drop(reading);
+    allow(call, "cluster:delete", &cluster)?;
+    if force {
+        allow(call, "cluster:force_delete", &cluster)?;
+    }
+    let expected_revision = call.bound_revision(cluster.revision)?;
+    let command = ClusterDelete { id: cluster.id, expected_revision, operation: OperationId::new(call.uuid()), force };
+    Ok(call.write(Command::ClusterDelete(command)).await?.replayed)
+}
+
+/// Reads the cluster after a write. Falls back to `before` if it has already been deleted.
+async fn read_back(call: &Call<'_>, applied: &Applied, before: ClusterDetails) -> Result<WriteResult, Error> {
+    let reading = call.read_after(applied.index).await?;
+    let details = match query::by_id(&*reading.view, ClusterId::new(applied.object()))? {
+        Some(cluster) => ClusterDetails::of(&*reading.view, cluster)?,
+        None if applied.replayed => {
+            let message = format!("the first attempt succeeded, and the cluster {} has since been deleted", applied.object());
+            return Err(Error::missing(message).replayed(true));
+        }
+        None => before,
+    };
+    Ok(WriteResult { details, replayed: applied.replayed, previewed: None })
+}
+
+/// Returns the cluster as `command` would leave it.
+fn previewed(call: &Call<'_>, reading: &Reading, command: Command) -> Result<WriteResult, Error> {
+    let (done, state) = dry_run::preview(call, &*reading.view, reading, command)?;
+    let applied = Applied { done, index: reading.index, replayed: false };
+    let cluster = query::by_id(&state, ClusterId::new(applied.object()))?;
+    let cluster = cluster.ok_or_else(|| Error::internal("a dry run produced no cluster"))?;
+    let operation = match applied.operation() {
+        Some(operation) => operation::query::by_id(&state, OperationId::new(operation))?,
+        None => None,
+    };
+    Ok(WriteResult { details: ClusterDetails::of(&state, cluster)?, replayed: false, previewed: Some(operation) })
+}

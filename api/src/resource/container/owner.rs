@@ -1,0 +1,141 @@
+//! RPCs to the member that owns a container's cluster.
+
+use bytes::Bytes;
+use futures::StreamExt;
+use model::{
+    MemberId,
+    container::{Container, ContainerStatus},
+    id::ClusterId,
+    ownership,
+    peer::{ObserveContainerRequest, ObserveContainerResponse, Output, method},
+};
+use prost::Message;
+use raft::{ByteStream, Consistency};
+use tokio::time::{Duration, Instant, sleep, timeout_at};
+
+use crate::{error::Error, rest::call::Call};
+
+/// The delay before looking up the owner again during a reassignment.
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+
+async fn owner(call: &Call<'_>, cluster: ClusterId) -> Result<Option<MemberId>, Error> {
+    let reading = call.app.handle.read(Consistency::Stale, call.deadline).await?;
+    Ok(ownership::query::of(&*reading.view, cluster)?.and_then(|ownership| ownership.owner()))
+}
+
+/// Refreshes a container's status from its engine. Keeps the last observed status if the owner does not respond in time.
+pub(super) async fn refreshed(call: &Call<'_>, mut container: Container) -> Container {
+    let limit = Instant::now() + call.app.settings.look_timeout;
+    match poll(call, &container, limit.min(call.deadline)).await {
+        Ok(Some(seen)) if seen.exists => {
+            container.status = seen.status;
+            container.status_reason = seen.reason;
+        }
+        // A container without an engine id is still being created; one with an id has vanished.
+        Ok(Some(_)) if container.engine_id.is_some() => {
+            container.set_status(ContainerStatus::Error);
+            container.status_reason = Some("the container no longer exists in the engine".to_owned());
+        }
+        Ok(Some(_) | None) => {}
+        Err(reason) => {
+            container.set_status(ContainerStatus::Unknown);
+            container.status_reason = Some(reason);
+        }
+    }
+    container
+}
+
+/// Polls a container through the owner. Returns `None` if no owner responds in time, and an error if its engine fails.
+async fn poll(call: &Call<'_>, container: &Container, limit: Instant) -> Result<Option<ObserveContainerResponse>, String> {
+    let Ok(Some(owner)) = owner(call, container.cluster).await else { return Ok(None) };
+    let body = ObserveContainerRequest { container: container.id }.encode_to_vec();
+    match call.app.handle.call(owner, method::LOOK_CONTAINER, Bytes::from(body), limit).await {
+        Ok(answer) => Ok(ObserveContainerResponse::decode(answer).ok()),
+        Err(raft::Error::Refused(reason)) => Err(reason),
+        Err(_) => Ok(None),
+    }
+}
+
+/// Opens a stream from the owner, retrying while the cluster has none or is being reassigned.
+///
+/// # Errors
+/// The owner's error, or 503.
+pub(crate) async fn stream(call: &Call<'_>, cluster: ClusterId, method: &str, body: &[u8]) -> Result<ByteStream<raft::Error>, Error> {
+    // A command may stay silent until the overall wait ends.
+    let wait_until = Instant::now() + call.app.settings.container_timeout;
+    loop {
+        if let Some(owner) = owner(call, cluster).await? {
+            match call.app.handle.call_stream(owner, method, Bytes::copy_from_slice(body), call.deadline).await {
+                Ok(mut stream) => match timeout_at(wait_until, stream.next()).await.map_err(|_| unfinished())? {
+                    // A remote owner reports `NotNow` as the first item of the stream.
+                    Some(Err(error)) if is_retryable(&error) => {}
+                    Some(first) => return Ok(futures::stream::iter([first]).chain(stream).boxed()),
+                    None => return Ok(futures::stream::empty().boxed()),
+                },
+                Err(error) if is_retryable(&error) => {}
+                Err(error) => return Err(words(error)),
+            }
+        }
+        if Instant::now() + RETRY_DELAY >= call.deadline {
+            return Err(Error::busy("the member that owns the cluster cannot be reached; retry later"));
+        }
+        sleep(RETRY_DELAY).await;
+    }
+}
+
+fn unfinished() -> Error {
+    Error::busy("timed out waiting for the end of the output")
+}
+
+const fn is_retryable(error: &raft::Error) -> bool {
+    matches!(error, raft::Error::NotNow(_) | raft::Error::Unreachable { .. })
+}
+
+/// Converts a permanent error from the owner.
+fn words(error: raft::Error) -> Error {
+    match error {
+        raft::Error::Refused(words) => Error::engine(words),
+        error => Error::from(error),
+    }
+}
+
+/// The collected output of a stream.
+#[derive(Debug, Default)]
+pub(crate) struct Collected {
+    pub(crate) bytes: Vec<u8>,
+    pub(crate) ended: Option<model::peer::Ended>,
+}
+
+impl Collected {
+    /// Returns the output as text, replacing invalid UTF-8.
+    pub(crate) fn text(&self) -> String {
+        String::from_utf8_lossy(&self.bytes).replace('\0', "\u{fffd}")
+    }
+}
+
+/// Reads a stream to its end. Keeps only the tail of output that exceeds the limit.
+///
+/// # Errors
+/// The owner's error, or 503.
+pub(crate) async fn collect(call: &Call<'_>, mut stream: ByteStream<raft::Error>) -> Result<Collected, Error> {
+    let limit = Instant::now() + call.app.settings.container_timeout;
+    let max = call.app.settings.max_output_bytes;
+    let mut collected = Collected::default();
+    loop {
+        let piece = timeout_at(limit, stream.next()).await.map_err(|_| unfinished())?;
+        let Some(piece) = piece else { break };
+        let output = Output::decode(piece.map_err(words)?).map_err(Error::internal)?;
+        collected.bytes.extend_from_slice(&output.data);
+        if collected.bytes.len() > max.saturating_mul(2) {
+            keep_last(&mut collected.bytes, max);
+        }
+        collected.ended = output.ended.or(collected.ended);
+    }
+    keep_last(&mut collected.bytes, max);
+    Ok(collected)
+}
+
+fn keep_last(bytes: &mut Vec<u8>, max: usize) {
+    let surplus = bytes.len().saturating_sub(max);
+    bytes.drain(..surplus);
+}

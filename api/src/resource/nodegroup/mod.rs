@@ -1,0 +1,7 @@
+//! Node groups: `/v1/clusters/{cluster}/nodegroups`, from version 1.9 on.
+//!
+//! As in Magnum, invalid node labels and taints ([`node_metadata`]) are a 409, not a 400.
+
+pub(crate) mod current;
+mod node_metadata;
+mod operations;

@@ -1,0 +1,321 @@
+//! Node group operations.
+
+use std::collections::BTreeMap;
+
+use model::{
+    Class, Command, Fault, Page, Scope, View,
+    cluster::{self, Cluster},
+    command::{NodeGroupCreate, NodeGroupDelete, NodeGroupUpdate},
+    id::{NodeGroupId, OperationId},
+    node,
+    nodegroup::{NodeGroup, Taint, query},
+    template,
+};
+use uuid::Uuid;
+
+use super::node_metadata;
+use crate::{
+    error::Error,
+    lookup,
+    resource::cluster::{admission, driver, operations},
+    rest::{
+        call::{Applied, Call, ident, require_one},
+        decode::fields::shortened,
+        page::{self, Key, Pager, Row},
+    },
+};
+
+/// The name of the resource in messages.
+const NOUN: &str = "nodegroup";
+
+/// A node group joined with data from its cluster and nodes.
+#[derive(Clone, Debug, Default)]
+pub(super) struct NodeGroupDetails {
+    pub(super) group: NodeGroup,
+    /// Labels of its cluster.
+    pub(super) inherited: BTreeMap<String, String>,
+    pub(super) project_id: String,
+    /// The cluster's backend id; only for default groups.
+    pub(super) backend_id: Option<String>,
+    pub(super) addresses: Vec<String>,
+}
+
+impl NodeGroupDetails {
+    fn of(view: &(impl View + ?Sized), cluster: &Cluster, group: NodeGroup) -> Result<Self, Fault> {
+        let addresses = if group.is_default {
+            group.node_addresses.clone()
+        } else {
+            let nodes = node::query::of_cluster(view, cluster.id)?.into_iter();
+            nodes.filter(|node| node.group.as_ref() == Some(&group.name)).filter_map(|node| node.address).collect()
+        };
+        Ok(Self {
+            inherited: cluster.wanted.labels.clone(),
+            project_id: cluster.project_id.clone(),
+            backend_id: cluster.observed.as_ref().and_then(driver::backend_id).filter(|_| group.is_default).map(str::to_owned),
+            group,
+            addresses,
+        })
+    }
+}
+
+/// The fields of a create request.
+#[derive(Clone, Debug)]
+pub(super) struct CreateRequest {
+    pub(super) name: String,
+    pub(super) role: String,
+    pub(super) node_count: u32,
+    pub(super) bounds: (u32, Option<u32>),
+    pub(super) docker_volume_size: Option<u32>,
+    pub(super) labels: BTreeMap<String, String>,
+    pub(super) merge_labels: bool,
+    pub(super) flavor_id: Option<String>,
+    pub(super) image_id: Option<String>,
+    pub(super) node_metadata: NodeMetadata,
+}
+
+/// The effect of a patch: size limits, node labels and taints.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Change {
+    pub(super) bounds: (u32, Option<u32>),
+    pub(super) node_metadata: NodeMetadata,
+}
+
+/// Kubernetes node labels and taints.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct NodeMetadata {
+    pub(super) labels: BTreeMap<String, String>,
+    pub(super) taints: Vec<Taint>,
+}
+
+impl NodeMetadata {
+    /// Fails with 409 for a reserved label, or for any label or taint on masters.
+    fn validate(&self, master: bool) -> Result<(), Error> {
+        if master && *self != Self::default() {
+            return Err(Error::class(Class::Conflict, "node_labels and node_taints cannot be set on masters"));
+        }
+        node_metadata::labels(&self.labels)
+    }
+}
+
+/// The node group after a write, and whether the request was a replay.
+#[derive(Debug)]
+pub(super) struct WriteResult {
+    pub(super) details: NodeGroupDetails,
+    pub(super) replayed: bool,
+}
+
+fn cluster_of(call: &Call<'_>, view: &(impl View + ?Sized), scope: Scope<'_>) -> Result<Cluster, Error> {
+    require_one(cluster::query::find(view, ident(call.param(0)), scope)?, "cluster", call.param(0))
+}
+
+fn find(view: &(impl View + ?Sized), cluster: &Cluster, name: &str) -> Result<NodeGroup, Error> {
+    query::find(view, cluster.id, ident(name))?.ok_or_else(|| missing(name))
+}
+
+/// Finds the group in the path and checks `rule` on it, with the project and creator of its cluster.
+fn named(call: &Call<'_>, view: &(impl View + ?Sized), cluster: &Cluster, rule: &str) -> Result<NodeGroup, Error> {
+    let group = find(view, cluster, call.param(1))?;
+    call.allow_to(rule, (&cluster.project_id, &cluster.user_id), group.id.uuid(), &group.name)?;
+    Ok(group)
+}
+
+fn missing(name: &str) -> Error {
+    Error::missing(format!("{NOUN} {} could not be found", shortened(name)))
+}
+
+/// Returns one page of a cluster's groups.
+pub(super) async fn list(call: &Call<'_>) -> Result<(Vec<NodeGroupDetails>, Pager), Error> {
+    call.allow_any("nodegroup:get_all")?;
+    let scope = call.admin_scope("nodegroup:get_all_all_projects")?;
+    call.require_version(crate::rest::version::NODE_GROUPS)?;
+    let mut pager = Pager::of::<NodeGroup>(call)?;
+    let reading = call.read().await?;
+    let view = &*reading.view;
+    let cluster = cluster_of(call, view, scope)?;
+    operations::allow(call, "nodegroup:get_all", &cluster)?;
+    let mut groups = query::of_cluster(view, cluster.id)?;
+    let marker = match pager.marker {
+        Some(uuid) => Some(find(view, &cluster, &uuid.to_string())?),
+        None => None,
+    };
+    if let Some(role) = call.query.get("role") {
+        groups.retain(|group| group.role == role);
+    }
+    let rows = pager.select(marker.as_ref(), |page: &Page| Ok(page::portion(&groups, page)))?;
+    let page = rows.into_iter().map(|group| NodeGroupDetails::of(view, &cluster, group)).collect::<Result<_, _>>()?;
+    Ok((page, pager))
+}
+
+/// Returns a group by id or name.
+pub(super) async fn show(call: &Call<'_>) -> Result<NodeGroupDetails, Error> {
+    call.allow_any("nodegroup:get")?;
+    let scope = call.admin_scope("nodegroup:get_one_all_projects")?;
+    call.require_version(crate::rest::version::NODE_GROUPS)?;
+    let reading = call.read().await?;
+    let cluster = cluster_of(call, &*reading.view, scope)?;
+    let group = named(call, &*reading.view, &cluster, "nodegroup:get")?;
+    Ok(NodeGroupDetails::of(&*reading.view, &cluster, group)?)
+}
+
+/// Creates a group, after checking the policy on its cluster.
+pub(super) async fn create(call: &Call<'_>, request: CreateRequest) -> Result<WriteResult, Error> {
+    let reading = call.read_newest().await?;
+    if let Some(applied) = call.prior_outcome(&reading)? {
+        return read_back(call, &applied, NodeGroupDetails::default()).await;
+    }
+    let cluster = cluster_of(call, &*reading.view, call.own_scope())?;
+    operations::allow(call, "nodegroup:create", &cluster)?;
+    request.node_metadata.validate(false)?;
+    let template = template::query::by_id(&*reading.view, cluster.template_id)?.unwrap_or_default();
+    drop(reading);
+    let labels = merge_labels(&cluster.wanted.labels, request.labels, request.merge_labels);
+    let group = NodeGroup {
+        id: NodeGroupId::new(call.uuid()),
+        cluster: cluster.id,
+        name: request.name,
+        role: request.role,
+        node_count: request.node_count,
+        min_node_count: request.bounds.0,
+        max_node_count: request.bounds.1,
+        flavor_id: request.flavor_id.clone().or_else(|| cluster.wanted.flavor_id.clone()),
+        image_id: request.image_id.clone().or_else(|| Some(template.spec.image_id.clone())),
+        docker_volume_size: request.docker_volume_size,
+        labels,
+        node_labels: request.node_metadata.labels,
+        node_taints: request.node_metadata.taints,
+        ..NodeGroup::default()
+    };
+    let warning = admission::create_group(call, &cluster, &template.spec, &group)?;
+    let addressed = cluster.observed.as_ref().is_some_and(|seen| seen.api_address.as_deref().is_some_and(|address| !address.is_empty()));
+    if !addressed {
+        return Err(Error::class(Class::Conflict, "the cluster has no API address yet; create node groups when it is complete"));
+    }
+    lookup::machines(call, request.flavor_id.as_deref(), request.image_id.as_deref(), &group.labels).await?;
+    let details = NodeGroupDetails {
+        group: group.clone(),
+        inherited: cluster.wanted.labels,
+        project_id: cluster.project_id,
+        ..NodeGroupDetails::default()
+    };
+    let command = NodeGroupCreate { group, operation: OperationId::new(call.uuid()), warning };
+    let applied = call.write(Command::NodeGroupCreate(command)).await?;
+    read_back(call, &applied, details).await
+}
+
+/// Returns a group's labels: `own`, or `own` over the cluster's if `merge` is set or `own` is empty.
+fn merge_labels(parent: &BTreeMap<String, String>, own: BTreeMap<String, String>, merge: bool) -> BTreeMap<String, String> {
+    if own.is_empty() || merge {
+        let mut labels = parent.clone();
+        labels.extend(own);
+        return labels;
+    }
+    own
+}
+
+/// Updates a group. `change` applies the patch to the current record, and runs again after a concurrent write.
+pub(super) async fn update(call: &Call<'_>, change: impl Fn(&NodeGroup) -> Result<Change, Error>) -> Result<WriteResult, Error> {
+    let mut attempt = 1;
+    loop {
+        let reading = call.read_newest().await?;
+        if let Some(applied) = call.prior_outcome(&reading)? {
+            return read_back(call, &applied, NodeGroupDetails::default()).await;
+        }
+        let cluster = cluster_of(call, &*reading.view, call.own_scope())?;
+        let previous = named(call, &*reading.view, &cluster, "nodegroup:update")?;
+        let details = NodeGroupDetails::of(&*reading.view, &cluster, previous.clone())?;
+        let template = template::query::by_id(&*reading.view, cluster.template_id)?.unwrap_or_default();
+        drop(reading);
+        call.check_revision(previous.revision)?;
+        let Change { bounds, node_metadata } = change(&previous)?;
+        node_metadata.validate(previous.role == model::nodegroup::ROLE_MASTER)?;
+        let expected_revision = previous.revision;
+        let relabels = (&node_metadata.labels, &node_metadata.taints) != (&previous.node_labels, &previous.node_taints);
+        let group = NodeGroup {
+            min_node_count: bounds.0,
+            max_node_count: bounds.1,
+            node_labels: node_metadata.labels,
+            node_taints: node_metadata.taints,
+            ..previous
+        };
+        let warning = if relabels { admission::relabel_group(call, &cluster, &template.spec, &group)? } else { None };
+        let command = NodeGroupUpdate { group, expected_revision, operation: OperationId::new(call.uuid()), warning };
+        match call.write(Command::NodeGroupUpdate(command)).await {
+            Ok(applied) => return read_back(call, &applied, details).await,
+            Err(error) if call.should_retry(attempt, &error) => attempt += 1,
+            Err(error) => return Err(error),
+        }
+    }
+}
+
+/// Deletes a group. Returns whether the request was a replay.
+pub(super) async fn delete(call: &Call<'_>) -> Result<bool, Error> {
+    call.allow_any("nodegroup:delete")?;
+    call.require_version(crate::rest::version::NODE_GROUPS)?;
+    let reading = call.read_newest().await?;
+    if let Some(applied) = call.prior_outcome(&reading)? {
+        return Ok(applied.replayed);
+    }
+    let cluster = cluster_of(call, &*reading.view, call.own_scope())?;
+    let group = named(call, &*reading.view, &cluster, "nodegroup:delete")?;
+    drop(reading);
+    let expected_revision = call.bound_revision(group.revision)?;
+    let command = NodeGroupDelete { id: group.id, expected_revision, operation: OperationId::new(call.uuid()) };
+    Ok(call.write(Command::NodeGroupDelete(command)).await?.replayed)
+}
+
+/// Reads the group after a write. Falls back to `before` if it has already been deleted.
+async fn read_back(call: &Call<'_>, applied: &Applied, before: NodeGroupDetails) -> Result<WriteResult, Error> {
+    let reading = call.read_after(applied.index).await?;
+    let view = &*reading.view;
+    let present = query::by_id(view, NodeGroupId::new(applied.object()))?;
+    let cluster = present.as_ref().map(|group| cluster::query::by_id(view, group.cluster)).transpose()?.flatten();
+    let details = match (present, cluster) {
+        (Some(group), Some(cluster)) => NodeGroupDetails::of(view, &cluster, group)?,
+        _ if applied.replayed => {
+            return Err(Error::missing("the first attempt succeeded, and the node group has since been deleted").replayed(true));
+        }
+        _ => before,
+    };
+    Ok(WriteResult { details, replayed: applied.replayed })
+}
+
+impl Row for NodeGroup {
+    fn serial(&self) -> u64 {
+        self.serial
+    }
+    fn uuid(&self) -> Uuid {
+        self.id.uuid()
+    }
+    fn column(&self, name: &str) -> Option<Key> {
+        let text = |text: &Option<String>| Key::from(text.as_deref());
+        Some(match name {
+            "uuid" => Key::Text(self.id.to_string()),
+            "name" => Key::from(self.name.as_str()),
+            "role" => Key::from(self.role.as_str()),
+            "node_count" => Key::Number(self.node_count.into()),
+            "min_node_count" => Key::Number(self.min_node_count.into()),
+            "max_node_count" => Key::from(self.max_node_count.map(u64::from)),
+            "docker_volume_size" => Key::from(self.docker_volume_size.map(u64::from)),
+            "flavor_id" => text(&self.flavor_id),
+            "image_id" => text(&self.image_id),
+            "is_default" => Key::from(self.is_default),
+            "status" => Key::from(self.status().word()),
+            "status_reason" => text(&self.status_reason),
+            "created_at" => Key::Number(self.created_ms),
+            "updated_at" => Key::from(self.updated_ms),
+            _ => return None,
+        })
+    }
+}
+
+impl Row for NodeGroupDetails {
+    fn serial(&self) -> u64 {
+        self.group.serial()
+    }
+    fn uuid(&self) -> Uuid {
+        self.group.uuid()
+    }
+    fn column(&self, name: &str) -> Option<Key> {
+        self.group.column(name)
+    }
+}

@@ -1,0 +1,81 @@
+//! A retry must pass the policy rule of the original action. Otherwise any user who may retry could complete a failed deletion.
+
+use std::borrow::Cow;
+
+use model::{
+    View, cluster, container,
+    operation::{Kind, Operation, Subject},
+    workload::{self, WorkloadKind},
+};
+
+use crate::{
+    error::Error,
+    resource::cluster::{operations as clusters, privileged},
+    rest::call::Call,
+};
+
+/// Returns the policy rule for an operation of `kind`; `workload` is the kind of its target, if that is a workload.
+fn rule(kind: Kind, workload: Option<WorkloadKind>) -> Cow<'static, str> {
+    let noun = match workload {
+        Some(WorkloadKind::Pod) => "pod",
+        Some(WorkloadKind::Service) => "service",
+        Some(WorkloadKind::ReplicationController) => "rc",
+        None => "workload",
+    };
+    match kind {
+        Kind::ClusterRotate => Cow::Borrowed("certificate:rotate_ca"),
+        Kind::ClusterCredentials => Cow::Borrowed("credential:rotate"),
+        // No user requests the original healing; a cluster label triggers it.
+        Kind::ClusterHeal => Cow::Borrowed("cluster:update"),
+        kind => Cow::Owned(kind.word().replace("workload.", &format!("{noun}.")).replace('.', ":")),
+    }
+}
+
+/// Fails with 403 unless the caller may perform the operation on its target. A deleted target is left for apply to report.
+pub(super) fn allow(call: &Call<'_>, view: &(impl View + ?Sized), operation: &Operation) -> Result<(), Error> {
+    let kind = operation.kind();
+    match operation.subject() {
+        Subject::Cluster => {
+            let Some(cluster) = cluster::query::by_id(view, operation.cluster)? else { return Ok(()) };
+            clusters::allow(call, &rule(kind, None), &cluster)?;
+            if kind == Kind::ClusterCreate {
+                privileged::allow(call, &cluster.driver, &cluster.coe)?;
+            }
+            if operation.force { clusters::allow(call, "cluster:force_delete", &cluster) } else { Ok(()) }
+        }
+        Subject::Container(id) => {
+            let Some(container) = container::query::by_id(view, id)? else { return Ok(()) };
+            call.allow_to(&rule(kind, None), (&container.project_id, &container.user_id), id.uuid(), &container.spec.name)
+        }
+        Subject::Workload(id) => {
+            let Some(workload) = workload::query::by_id(view, id)? else { return Ok(()) };
+            let rule = rule(kind, Some(workload.spec.kind()));
+            call.allow_to(&rule, (&workload.project_id, &workload.user_id), id.uuid(), &workload.spec.name)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::auth::policy::DEFAULTS;
+
+    #[test]
+    fn whatever_may_be_asked_for_again_has_a_rule() {
+        let kinds: Vec<Kind> = (0..1000).filter_map(|number| Kind::try_from(number).ok()).collect();
+        assert!(kinds.len() > 20, "{kinds:?}");
+        for kind in kinds {
+            let things = match kind {
+                // Only pods run commands.
+                Kind::WorkloadExecute => vec![Some(WorkloadKind::Pod)],
+                Kind::WorkloadCreate | Kind::WorkloadUpdate | Kind::WorkloadDelete => WorkloadKind::ALL.map(Some).to_vec(),
+                _ => vec![None],
+            };
+            for workload in things {
+                let rule = rule(kind, workload);
+                assert!(DEFAULTS.iter().any(|known| known.name == rule), "{kind:?}: there is no rule {rule}");
+            }
+        }
+        assert_eq!(rule(Kind::WorkloadDelete, Some(WorkloadKind::ReplicationController)), "rc:delete");
+    }
+}

@@ -1,0 +1,11 @@
+//! Cluster templates. The current and the classic API show nearly the same fields, which are in [`common`].
+
+pub(crate) mod classic;
+mod common;
+pub(crate) mod current;
+pub(crate) mod operations;
+
+/// Declares the request body for the OpenAPI document.
+pub(crate) fn declare_fields(fields: &mut crate::rest::decode::Fields) {
+    common::read_create(fields);
+}

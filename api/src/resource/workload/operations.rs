@@ -1,0 +1,249 @@
+//! Workload operations.
+
+use model::{
+    Class, Command, NamePage, Page,
+    cluster::{self, Cluster},
+    command::{WorkloadCreate, WorkloadDelete, WorkloadUpdate},
+    defaults,
+    id::{ClusterId, OperationId, WorkloadId},
+    workload::{Workload, WorkloadSpec, query},
+};
+use uuid::Uuid;
+
+use super::{
+    Collection,
+    source::{self, Source},
+};
+use crate::{
+    error::Error,
+    resource::container::outcome,
+    rest::{
+        call::{Applied, Call, ident, require_one},
+        page::{Key, Pager, Row},
+    },
+};
+
+/// Identifies a workload in a request.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct WorkloadRef<'c> {
+    /// Its id or its name.
+    pub(super) name: &'c str,
+    /// Its cluster; `None` searches all of the caller's.
+    pub(super) cluster: Option<&'c str>,
+}
+
+/// The workload after a write, and whether the request was a replay.
+#[derive(Debug)]
+pub(super) struct WriteResult {
+    pub(super) workload: Workload,
+    pub(super) replayed: bool,
+}
+
+/// Returns one page of the caller's workloads of a kind, optionally of one cluster.
+pub(super) async fn list(
+    call: &Call<'_>,
+    collection: &Collection,
+    rule: &str,
+    cluster: Option<&str>,
+) -> Result<(Vec<Workload>, Pager), Error> {
+    call.allow(rule)?;
+    let mut pager = Pager::of::<Workload>(call)?;
+    let reading = call.read().await?;
+    let (view, scope, kind) = (&*reading.view, call.own_scope(), collection.kind);
+    let marker = match pager.marker {
+        Some(uuid) => Some(require_one(query::find(view, kind, None, model::Ident::Id(uuid), scope)?, collection.noun, &uuid.to_string())?),
+        None => None,
+    };
+    let rows = match cluster {
+        None => pager.select_named(
+            marker.as_ref(),
+            |page: &Page| query::list(view, kind, scope, page),
+            |page: &NamePage<'_>| query::list_by_name(view, kind, scope, page),
+        )?,
+        Some(name) => {
+            let cluster = require_one(cluster::query::find(view, ident(name), scope)?, "cluster", name)?;
+            pager.select(marker.as_ref(), |page: &Page| of_cluster(view, collection, &cluster, page))?
+        }
+    };
+    Ok((rows, pager))
+}
+
+/// Returns a page of a cluster's workloads. Skips those of other projects, which an administrator may have created.
+fn of_cluster(
+    view: &(impl model::View + ?Sized),
+    collection: &Collection,
+    cluster: &Cluster,
+    page: &Page,
+) -> Result<Vec<Workload>, model::Fault> {
+    let mut rows = Vec::new();
+    let mut page = *page;
+    loop {
+        let portion = query::of_kind(view, cluster.id, collection.kind, &page)?;
+        let more = portion.len() == page.limit;
+        page.after = portion.last().map(|workload| workload.serial).or(page.after);
+        rows.extend(portion.into_iter().filter(|workload| workload.project_id == cluster.project_id));
+        if !more || rows.len() >= page.limit {
+            rows.truncate(page.limit);
+            return Ok(rows);
+        }
+    }
+}
+
+/// Finds a workload in the caller's project and checks `rule` on it.
+pub(super) fn named(
+    call: &Call<'_>,
+    collection: &Collection,
+    reference: &WorkloadRef<'_>,
+    view: &(impl model::View + ?Sized),
+    rule: &str,
+) -> Result<Workload, Error> {
+    let cluster: Option<ClusterId> = match reference.cluster {
+        Some(name) => Some(require_one(cluster::query::find(view, ident(name), call.own_scope())?, "cluster", name)?.id),
+        None => None,
+    };
+    let workload: Workload = require_one(
+        query::find(view, collection.kind, cluster, ident(reference.name), call.own_scope())?,
+        collection.noun,
+        reference.name,
+    )?;
+    call.allow_to(rule, (&workload.project_id, &workload.user_id), workload.id.uuid(), &workload.spec.name)?;
+    Ok(workload)
+}
+
+/// Returns a workload with its last observed status.
+pub(super) async fn show(call: &Call<'_>, collection: &Collection, reference: &WorkloadRef<'_>) -> Result<Workload, Error> {
+    call.allow_any(collection.rules.get)?;
+    let reading = call.read().await?;
+    named(call, collection, reference, &*reading.view, collection.rules.get)
+}
+
+/// Creates a workload and waits until the engine has it. On timeout, returns the workload in its current state. A replay does not fetch
+/// the manifest again.
+pub(super) async fn create(call: &Call<'_>, collection: &Collection, cluster: &str, source: Source) -> Result<WriteResult, Error> {
+    call.allow(collection.rules.create)?;
+    let changes = call.app.handle.changes();
+    let reading = call.read_newest().await?;
+    let applied = match call.prior_outcome(&reading)? {
+        Some(applied) => applied,
+        None => {
+            let found = require_one(cluster::query::find(&*reading.view, ident(cluster), call.own_scope())?, "cluster", cluster);
+            let cluster = found.map_err(|error| error.reclassify(Class::Missing, Class::Invalid))?;
+            drop(reading);
+            let command = WorkloadCreate {
+                id: WorkloadId::new(call.uuid()),
+                cluster: cluster.id,
+                spec: source::read(call, collection, source).await?,
+                operation: OperationId::new(call.uuid()),
+                timeout_ms: defaults::WORKLOAD_TIMEOUT_MS,
+            };
+            call.write(Command::WorkloadCreate(command)).await?
+        }
+    };
+    ended(call, changes, &applied).await?;
+    read_back(call, &applied).await
+}
+
+/// Waits for the accepted operation to end.
+async fn ended(call: &Call<'_>, changes: raft::Changes, applied: &Applied) -> Result<(), Error> {
+    let Some(operation) = applied.operation() else { return Ok(()) };
+    let ended = outcome::wait(call, changes, OperationId::new(operation)).await;
+    ended.map(|_| ()).map_err(|error| error.replayed(applied.replayed))
+}
+
+/// Reads the workload after a write.
+async fn read_back(call: &Call<'_>, applied: &Applied) -> Result<WriteResult, Error> {
+    let reading = call.read_after(applied.index).await?;
+    let workload = query::by_id(&*reading.view, WorkloadId::new(applied.object()))?;
+    let gone = || Error::missing("the workload was created but has since been deleted").replayed(applied.replayed);
+    Ok(WriteResult { workload: workload.ok_or_else(gone)?, replayed: applied.replayed })
+}
+
+/// Replaces a workload's manifest and waits until the engine has applied it.
+pub(super) async fn update(
+    call: &Call<'_>,
+    collection: &Collection,
+    reference: &WorkloadRef<'_>,
+    change: impl Fn(&WorkloadSpec) -> Result<Source, Error>,
+) -> Result<WriteResult, Error> {
+    call.allow_any(collection.rules.update)?;
+    let mut attempt = 1;
+    loop {
+        let changes = call.app.handle.changes();
+        let reading = call.read_newest().await?;
+        if let Some(applied) = call.prior_outcome(&reading)? {
+            drop(reading);
+            // The first attempt was accepted, but the engine may still reject it.
+            ended(call, changes, &applied).await?;
+            return read_back(call, &applied).await;
+        }
+        let workload = named(call, collection, reference, &*reading.view, collection.rules.update)?;
+        drop(reading);
+        call.check_revision(workload.revision)?;
+        let command = WorkloadUpdate {
+            id: workload.id,
+            expected_revision: workload.revision,
+            spec: source::read(call, collection, change(&workload.spec)?).await?,
+            operation: OperationId::new(call.uuid()),
+            timeout_ms: defaults::WORKLOAD_TIMEOUT_MS,
+        };
+        match call.write(Command::WorkloadUpdate(command)).await {
+            Ok(applied) => {
+                ended(call, changes, &applied).await?;
+                return read_back(call, &applied).await;
+            }
+            Err(error) if call.should_retry(attempt, &error) => attempt += 1,
+            Err(error) => return Err(error),
+        }
+    }
+}
+
+/// Deletes a workload and waits until the engine has removed it or the wait times out. Returns whether the request was a replay.
+pub(super) async fn delete(call: &Call<'_>, collection: &Collection, reference: &WorkloadRef<'_>) -> Result<bool, Error> {
+    call.allow_any(collection.rules.delete)?;
+    let changes = call.app.handle.changes();
+    let reading = call.read_newest().await?;
+    let applied = match call.prior_outcome(&reading)? {
+        Some(applied) => applied,
+        None => {
+            let workload = named(call, collection, reference, &*reading.view, collection.rules.delete)?;
+            drop(reading);
+            let command = WorkloadDelete {
+                id: workload.id,
+                expected_revision: call.bound_revision(workload.revision)?,
+                operation: OperationId::new(call.uuid()),
+                timeout_ms: defaults::WORKLOAD_TIMEOUT_MS,
+            };
+            call.write(Command::WorkloadDelete(command)).await?
+        }
+    };
+    match ended(call, changes, &applied).await {
+        // A deletion removes the workload together with its operations.
+        Err(error) if error.is(Class::Missing) => Ok(applied.replayed),
+        ended => ended.map(|()| applied.replayed),
+    }
+}
+
+impl Row for Workload {
+    fn serial(&self) -> u64 {
+        self.serial
+    }
+    fn uuid(&self) -> Uuid {
+        self.id.uuid()
+    }
+    fn column(&self, name: &str) -> Option<Key> {
+        Some(match name {
+            "uuid" => Key::Text(self.id.to_string()),
+            "name" => Key::from(self.spec.name.as_str()),
+            "status" => Key::from(self.status().word()),
+            "host" => Key::from(self.host.as_deref()),
+            "ip" => Key::from(self.address.as_deref()),
+            "replicas" => Key::from(self.spec.replicas.map(u64::from)),
+            "manifest_url" => Key::from(self.spec.manifest_url.as_deref()),
+            "project_id" => Key::from(self.project_id.as_str()),
+            "user_id" => Key::from(self.user_id.as_str()),
+            "created_at" => Key::Number(self.created_ms),
+            "updated_at" => Key::from(self.updated_ms),
+            _ => return None,
+        })
+    }
+}

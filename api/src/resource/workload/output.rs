@@ -1,0 +1,84 @@
+//! Pod logs and command output, streamed from the cluster's owner as for containers.
+
+use model::{
+    Class, Command,
+    command::WorkloadExecute,
+    defaults,
+    id::OperationId,
+    operation::Kind,
+    peer::{Ended, ExecuteRequest, PodLogsRequest, method},
+};
+use prost::Message;
+
+use super::{
+    Collection,
+    operations::{WorkloadRef, named},
+};
+use crate::{
+    error::Error,
+    resource::container::{fault, owner},
+    rest::call::Call,
+};
+
+/// Converts the engine's error at the end of a stream.
+fn stream_error(ended: &Ended) -> Error {
+    fault::of(Kind::WorkloadExecute, ended.failure(), ended.reason.as_deref().unwrap_or_default())
+}
+
+/// Returns a pod's logs.
+pub(super) async fn logs(
+    call: &Call<'_>,
+    collection: &Collection,
+    reference: &WorkloadRef<'_>,
+    container: Option<&str>,
+) -> Result<String, Error> {
+    call.allow_any("pod:logs")?;
+    let reading = call.read().await?;
+    let pod = named(call, collection, reference, &*reading.view, "pod:logs")?;
+    drop(reading);
+    let request = PodLogsRequest { workload: pod.id, container: container.map(str::to_owned) }.encode_to_vec();
+    let stream = owner::stream(call, pod.cluster, method::POD_LOGS, &request).await?;
+    let collected = owner::collect(call, stream).await?;
+    match &collected.ended {
+        Some(ended) if ended.reason.is_some() => Err(stream_error(ended)),
+        _ => Ok(collected.text()),
+    }
+}
+
+/// Runs a command in a pod, at most once, and collects its output.
+pub(super) async fn execute(
+    call: &Call<'_>,
+    collection: &Collection,
+    reference: &WorkloadRef<'_>,
+    (container, command): (Option<&str>, String),
+) -> Result<String, Error> {
+    call.allow_any("pod:execute")?;
+    let reading = call.read_newest().await?;
+    if call.prior_outcome(&reading)?.is_some() {
+        return Err(ran_before());
+    }
+    let pod = named(call, collection, reference, &*reading.view, "pod:execute")?;
+    drop(reading);
+    let accepted = WorkloadExecute {
+        id: pod.id,
+        container: container.map(str::to_owned),
+        command,
+        operation: OperationId::new(call.uuid()),
+        timeout_ms: defaults::CONTAINER_ACT_TIMEOUT_MS,
+    };
+    let applied = call.write(Command::WorkloadExecute(accepted)).await?;
+    let Some(operation) = applied.operation().filter(|_| !applied.replayed) else { return Err(ran_before()) };
+    let request = ExecuteRequest { operation: OperationId::new(operation), index: applied.index }.encode_to_vec();
+    let stream = owner::stream(call, pod.cluster, method::EXECUTE, &request).await?;
+    let collected = owner::collect(call, stream).await?;
+    match &collected.ended {
+        Some(ended) if ended.exit_code.is_none() && ended.reason.is_some() => Err(stream_error(ended)),
+        Some(_) => Ok(collected.text()),
+        None => Err(Error::engine("the output stream was interrupted; the result of the command is unknown")),
+    }
+}
+
+fn ran_before() -> Error {
+    let words = "this command was run before under the same idempotency key; its output is not kept";
+    Error::class(Class::Conflict, words).replayed(true)
+}

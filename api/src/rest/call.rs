@@ -1,0 +1,341 @@
+//! [`Call`], the argument of every handler: an authenticated request, with methods to authorize, read and write for its caller.
+
+use std::sync::{
+    Arc,
+    atomic::{AtomicU64, Ordering},
+};
+
+use bytes::Bytes;
+use model::{
+    Actor, Class, Command, Done, Outcome,
+    idempotency::IdempotencyRecord,
+    lookup::{Found, Ident},
+    record::{self, Record},
+    scope::Scope,
+};
+use openstack::Secret;
+use raft::{Consistency, Reading, Write};
+use tokio::time::Instant;
+use uuid::Uuid;
+
+use crate::{
+    app::Shared,
+    auth::{Caller, Target, policy},
+    error::Error,
+    rest::{
+        headers::{RequestOptions, Revisions},
+        query::{Query, encoded},
+        version::Version,
+    },
+};
+
+/// Percent-decoded path parameters, in path order.
+pub(crate) type Params = Vec<String>;
+
+/// Attempts at a read-modify-write that conflicts with other writers. One writer wins each round, so this is the number of competitors
+/// a request can lose to. The request's deadline may end it earlier.
+const ATTEMPTS: usize = 200;
+
+/// The log index and age of the state that a response reflects, recorded for its headers.
+#[derive(Debug, Default)]
+pub(crate) struct ReadStamp {
+    index: AtomicU64,
+    /// Milliseconds plus one; 0 if not set.
+    age: AtomicU64,
+}
+
+impl ReadStamp {
+    pub(crate) fn index(&self) -> u64 {
+        self.index.load(Ordering::Relaxed)
+    }
+    pub(crate) fn age_ms(&self) -> Option<u64> {
+        self.age.load(Ordering::Relaxed).checked_sub(1)
+    }
+    fn note(&self, index: u64) {
+        self.index.store(index, Ordering::Relaxed);
+    }
+}
+
+/// The context of one request.
+pub(crate) struct Call<'a> {
+    pub(crate) app: Arc<Shared>,
+    pub(crate) caller: Arc<Caller>,
+    /// The caller's token; empty on public routes.
+    pub(crate) token: Secret,
+    /// Whether the caller is a cloud administrator.
+    pub(crate) admin: bool,
+    /// The route's path pattern, which tells the classic API from the current one.
+    pub(crate) path: &'static str,
+    pub(crate) id: String,
+    /// The client's global request id; empty if it sent none.
+    pub(crate) global_id: String,
+    pub(crate) base: String,
+    pub(crate) version: Version,
+    pub(crate) params: Params,
+    pub(crate) query: Query,
+    pub(crate) options: RequestOptions,
+    /// The `Last-Event-ID` header.
+    pub(crate) last_event: Option<String>,
+    pub(crate) body: Bytes,
+    pub(crate) deadline: Instant,
+    pub(crate) seen: &'a ReadStamp,
+}
+
+/// A command that was applied successfully.
+#[derive(Debug)]
+pub(crate) struct Applied {
+    pub(crate) done: Done,
+    pub(crate) index: u64,
+    /// Whether this is the outcome of an earlier request with the same idempotency key.
+    pub(crate) replayed: bool,
+}
+
+impl Applied {
+    /// The id of the created or updated object.
+    pub(crate) fn object(&self) -> Uuid {
+        Uuid::from_slice(&self.done.object).unwrap_or_default()
+    }
+    /// The id of the operation that was accepted.
+    pub(crate) fn operation(&self) -> Option<Uuid> {
+        Uuid::from_slice(&self.done.operation).ok()
+    }
+}
+
+impl Call<'_> {
+    /// Fails with 403 unless `rule` allows the caller to act in its own project.
+    pub(crate) fn allow(&self, rule: &str) -> Result<(), Error> {
+        self.allow_on(rule, &Target::own(&self.caller))
+    }
+
+    /// Fails with 403 unless `rule` allows the caller to act on `target`.
+    pub(crate) fn allow_on(&self, rule: &str, target: &Target<'_>) -> Result<(), Error> {
+        let rule = policy::classic::rule(self.path, rule);
+        if self.app.policy.allows(&self.caller, &rule, target) {
+            return Ok(());
+        }
+        Err(refused(&rule))
+    }
+
+    /// Checks `rule` like [`allow`](Self::allow), then returns the [`admin_scope`](Self::admin_scope) for `all`.
+    pub(crate) fn allow_scoped(&self, rule: &str, all: &str) -> Result<Scope<'_>, Error> {
+        self.allow(rule)?;
+        self.admin_scope(all)
+    }
+
+    /// Returns all projects for an administrator, and the caller's own project otherwise.
+    ///
+    /// # Errors
+    /// 403 if the rule `all` denies an administrator.
+    pub(crate) fn admin_scope(&self, all: &str) -> Result<Scope<'_>, Error> {
+        if self.admin {
+            self.allow(all)?;
+        }
+        Ok(self.visible_scope())
+    }
+
+    /// Fails with 406 if the request's microversion is older than `first`.
+    pub(crate) fn require_version(&self, first: Version) -> Result<(), Error> {
+        if self.version >= first {
+            return Ok(());
+        }
+        Err(Error::not_acceptable(format!("this request needs API version {first}; set it in the header OpenStack-API-Version")))
+    }
+
+    /// Returns the path parameter at `position`.
+    pub(crate) fn param(&self, position: usize) -> &str {
+        self.params.get(position).map_or("", String::as_str)
+    }
+
+    /// Returns the route's path with this request's parameters filled in.
+    pub(crate) fn address(&self) -> String {
+        let mut params = self.params.iter();
+        let part =
+            |part: &str| if part.starts_with('{') { params.next().map(|name| encoded(name)).unwrap_or_default() } else { part.to_owned() };
+        self.path.split('/').map(part).collect::<Vec<_>>().join("/")
+    }
+
+    /// Generates an id for a new object.
+    pub(crate) fn uuid(&self) -> Uuid {
+        self.app.handle.platform().id()
+    }
+
+    /// The caller's own project, or every one for an administrator.
+    pub(crate) fn visible_scope(&self) -> Scope<'_> {
+        if self.admin { Scope::All } else { self.own_scope() }
+    }
+
+    /// The caller's own project.
+    pub(crate) fn own_scope(&self) -> Scope<'_> {
+        Scope::Project(&self.caller.project_id)
+    }
+
+    /// Reads the state at the consistency that the client requested. Fails with 503 on timeout.
+    pub(crate) async fn read(&self) -> Result<Reading, Error> {
+        let consistency = match (self.options.stale, self.options.min_index) {
+            (false, _) => Consistency::Linearizable,
+            (true, 0) => Consistency::Stale,
+            (true, index) => Consistency::AtLeast(index),
+        };
+        let reading = self.read_as(consistency).await?;
+        if self.options.stale {
+            let age = u64::try_from(reading.age.as_millis()).unwrap_or(u64::MAX);
+            self.seen.age.store(age.saturating_add(1), Ordering::Relaxed);
+        }
+        if reading.index < self.options.min_index {
+            return self.read_as(Consistency::AtLeast(self.options.min_index)).await;
+        }
+        Ok(reading)
+    }
+
+    /// Reads linearizably, whatever the client requested, to compute a write from. Fails with 503 on timeout.
+    pub(crate) async fn read_newest(&self) -> Result<Reading, Error> {
+        self.read_as(Consistency::Linearizable).await
+    }
+
+    /// Reads the local, possibly stale state, for a first attempt at a write that apply rejects if its inputs have changed.
+    ///
+    /// # Errors
+    /// 503 if the member stops.
+    pub(crate) async fn read_local(&self) -> Result<Reading, Error> {
+        self.read_as(Consistency::Stale).await
+    }
+
+    /// Reads a state that includes this request's write at `index`. Fails with 503 on timeout.
+    pub(crate) async fn read_after(&self, index: u64) -> Result<Reading, Error> {
+        Ok(self.app.handle.read(Consistency::AtLeast(index), self.deadline).await?)
+    }
+
+    async fn read_as(&self, consistency: Consistency) -> Result<Reading, Error> {
+        let reading = self.app.handle.read(consistency, self.deadline).await?;
+        self.seen.note(reading.index);
+        Ok(reading)
+    }
+
+    /// The actor that is recorded in the log.
+    pub(crate) fn actor(&self) -> Actor {
+        Actor {
+            project_id: self.caller.project_id.clone(),
+            user_id: self.caller.user_id.clone(),
+            request_id: self.id.clone(),
+            all_projects: self.admin,
+            global_request_id: self.global_id.clone(),
+            default_quota: None,
+        }
+    }
+
+    /// [`Self::actor`] with the default quota that applies to `command`. Administrators have none: they could raise it anyway.
+    pub(crate) fn actor_of(&self, command: &Command) -> Actor {
+        let resource = model::quota::Resource::created_by(command).filter(|_| !self.admin);
+        let default_quota = resource.and_then(|resource| self.app.settings.default_quotas.get(&resource).copied());
+        Actor { default_quota, ..self.actor() }
+    }
+
+    /// Proposes a command for the caller and waits until this member has applied it.
+    ///
+    /// # Errors
+    /// The refusal, or 503.
+    pub(crate) async fn write(&self, command: Command) -> Result<Applied, Error> {
+        if self.options.dry_run {
+            return Err(Error::internal("a dry run attempted a write"));
+        }
+        let write = Write { actor: Some(self.actor_of(&command)), command, key: self.options.key.clone() };
+        model::fault_point!("api::admission::before");
+        let written = self.app.handle.write(write, self.deadline).await?;
+        model::fault_point!("api::admission::after", Err(raft::Error::Timeout.into()));
+        self.seen.note(written.index);
+        let replayed = written.outcome.index != written.index;
+        into_applied(written.outcome, written.index, replayed)
+    }
+
+    /// Returns the outcome of an earlier request with the same idempotency key, if any. Call it before computing a command, because the
+    /// earlier request may have changed the inputs.
+    ///
+    /// # Errors
+    /// The earlier refusal, or 422 if the key was used for a different request.
+    pub(crate) fn prior_outcome(&self, reading: &Reading) -> Result<Option<Applied>, Error> {
+        let Some(key) = &self.options.key else { return Ok(None) };
+        let wanted = IdempotencyRecord {
+            project_id: self.caller.project_id.clone(),
+            user_id: self.caller.user_id.clone(),
+            key: key.key.clone(),
+            ..IdempotencyRecord::default()
+        };
+        let held: Option<IdempotencyRecord> = record::get(&*reading.view, &wanted.key())?;
+        let Some(held) = held.filter(|held| held.expires_ms > self.app.handle.now_ms()) else { return Ok(None) };
+        if held.digest != key.digest {
+            return Err(Error::class(
+                Class::KeyReused,
+                "this idempotency key was used with another request; use a new key for a new request",
+            ));
+        }
+        match held.outcome {
+            Some(outcome) => into_applied(outcome, reading.index, true).map(Some),
+            None => Ok(None),
+        }
+    }
+
+    /// Whether a write that lost to a concurrent one should be recomputed.
+    pub(crate) fn should_retry(&self, attempt: usize, error: &Error) -> bool {
+        error.is(Class::Precondition) && self.options.revisions.is_none() && attempt < ATTEMPTS
+    }
+
+    /// Fails with 412 if `If-Match` excludes the current revision.
+    pub(crate) fn check_revision(&self, present: u64) -> Result<(), Error> {
+        self.options.revisions.as_ref().map_or(Ok(()), |revisions| revisions.check(present))
+    }
+
+    /// Returns the revision that a command must expect: the current one if `If-Match` lists revisions, otherwise 0 (any).
+    ///
+    /// # Errors
+    /// 412 if `If-Match` excludes the current revision.
+    pub(crate) fn bound_revision(&self, present: u64) -> Result<u64, Error> {
+        self.check_revision(present)?;
+        Ok(if matches!(self.options.revisions, Some(Revisions::These(_))) { present } else { 0 })
+    }
+
+    /// Fails with 403 if `rule` denies the caller for every possible target. This runs before the lookup, so the 403 does not reveal
+    /// whether the object exists. Check the object afterwards with [`allow_to`](Self::allow_to).
+    pub(crate) fn allow_any(&self, rule: &str) -> Result<(), Error> {
+        let rule = policy::classic::rule(self.path, rule);
+        if self.app.policy.could_allow(&self.caller, &rule) { Ok(()) } else { Err(refused(&rule)) }
+    }
+
+    /// Fails with 403 unless `rule` allows the caller to act on the object with this project, creator, id and name.
+    pub(crate) fn allow_to(&self, rule: &str, (project_id, user_id): (&str, &str), id: Uuid, name: &str) -> Result<(), Error> {
+        self.allow_on(rule, &Target { project_id, user_id, id: &id.to_string(), name, ..Target::default() })
+    }
+
+    /// Fails with 400 unless the body is empty, `{}` or `null`.
+    pub(crate) fn no_body(&self) -> Result<(), Error> {
+        match self.body.trim_ascii() {
+            b"" | b"{}" | b"null" => Ok(()),
+            _ => Err(Error::invalid("this request does not accept a body")),
+        }
+    }
+
+    /// Parses the body as a JSON object, or fails with 400.
+    pub(crate) fn fields(&self) -> Result<crate::rest::decode::Fields, Error> {
+        crate::rest::decode::object(&self.body)
+    }
+}
+
+fn refused(rule: &str) -> Error {
+    Error::forbidden(format!("the policy does not allow {rule} for this token"))
+}
+
+fn into_applied(outcome: Outcome, index: u64, replayed: bool) -> Result<Applied, Error> {
+    match outcome.into_result() {
+        Ok(done) => Ok(Applied { done, index, replayed }),
+        Err(refusal) => Err(Error::from(refusal).replayed(replayed)),
+    }
+}
+
+/// Parses an id or name. A name matches exactly; a UUID may be in any format.
+pub(crate) fn ident(text: &str) -> Ident<'_> {
+    Ident::parse(text)
+}
+
+/// Returns the single match. Fails with 404 for none and 409 for several.
+pub(crate) fn require_one<T>(found: Found<T>, noun: &str, ident: &str) -> Result<T, Error> {
+    Ok(found.required(noun, crate::rest::decode::fields::shortened(ident))?)
+}

@@ -1,0 +1,224 @@
+//! Parses the Python literals in which clients send dictionaries in a patch (`"{'a': 'b', 'n': 3}"`).
+//!
+//! Supports dictionaries, lists, tuples, strings (either quote, usual escapes), numbers and the constants of Python and JSON, so JSON
+//! parses too. Depth is bounded as for JSON. Nothing is evaluated.
+
+use std::collections::HashSet;
+
+use super::value::{DEPTH_MAX, Object, Value};
+
+/// Parses `text` as exactly one literal.
+pub(crate) fn parse(text: &str) -> Option<Value> {
+    let mut reader = Reader { rest: text };
+    let value = reader.value(DEPTH_MAX)?;
+    reader.skip();
+    reader.rest.is_empty().then_some(value)
+}
+
+/// Parses labels in the form `k=v,k2=v2`, which one client sends.
+pub(crate) fn pairs(text: &str) -> Option<Value> {
+    let mut object = Object::new();
+    let mut seen = HashSet::new();
+    for pair in text.split(',') {
+        let (key, value) = pair.split_once('=')?;
+        let (key, value) = (key.trim(), value.trim());
+        if key.is_empty() || !seen.insert(key) || key.contains(['{', '\'', '"']) {
+            return None;
+        }
+        object.push((key.to_owned(), Value::Text(value.to_owned())));
+    }
+    Some(Value::Map(object))
+}
+
+/// Keeps the last of duplicate keys, as Python does.
+fn last_of_each(object: Object) -> Object {
+    let mut seen = HashSet::new();
+    let mut kept: Object = object.into_iter().rev().filter(|(name, _)| seen.insert(name.clone())).collect();
+    kept.reverse();
+    kept
+}
+
+struct Reader<'a> {
+    rest: &'a str,
+}
+
+impl Reader<'_> {
+    fn skip(&mut self) {
+        self.rest = self.rest.trim_start();
+    }
+
+    fn eat(&mut self, token: char) -> bool {
+        self.skip();
+        match self.rest.strip_prefix(token) {
+            Some(rest) => {
+                self.rest = rest;
+                true
+            }
+            None => false,
+        }
+    }
+
+    fn value(&mut self, depth: usize) -> Option<Value> {
+        self.skip();
+        match self.rest.chars().next()? {
+            '{' => self.object(depth.checked_sub(1)?),
+            '[' => self.list('[', ']', depth.checked_sub(1)?),
+            '(' => self.list('(', ')', depth.checked_sub(1)?),
+            '\'' | '"' => self.string().map(Value::Text),
+            _ => self.word(),
+        }
+    }
+
+    fn object(&mut self, depth: usize) -> Option<Value> {
+        let mut object = Object::new();
+        self.eat('{').then_some(())?;
+        while !self.eat('}') {
+            let Value::Text(key) = self.value(depth)? else { return None };
+            self.eat(':').then_some(())?;
+            object.push((key, self.value(depth)?));
+            if !self.eat(',') {
+                self.eat('}').then_some(())?;
+                break;
+            }
+        }
+        Some(Value::Map(last_of_each(object)))
+    }
+
+    fn list(&mut self, open: char, close: char, depth: usize) -> Option<Value> {
+        let mut list = Vec::new();
+        self.eat(open).then_some(())?;
+        while !self.eat(close) {
+            list.push(self.value(depth)?);
+            if !self.eat(',') {
+                self.eat(close).then_some(())?;
+                break;
+            }
+        }
+        Some(Value::List(list))
+    }
+
+    fn string(&mut self) -> Option<String> {
+        let mut chars = self.rest.char_indices();
+        let (_, quote) = chars.next()?;
+        let mut text = String::new();
+        while let Some((at, char)) = chars.next() {
+            match char {
+                '\0' | '\n' => return None,
+                '\\' => text.push(escape(&mut chars)?),
+                _ if char == quote => {
+                    self.rest = self.rest.get(at + char.len_utf8()..)?;
+                    return Some(text);
+                }
+                _ => text.push(char),
+            }
+        }
+        None
+    }
+
+    fn word(&mut self) -> Option<Value> {
+        let end = self
+            .rest
+            .find(|char: char| !(char.is_ascii_alphanumeric() || matches!(char, '+' | '-' | '.' | '_')))
+            .unwrap_or(self.rest.len());
+        let (word, rest) = self.rest.split_at_checked(end)?;
+        self.rest = rest;
+        match word {
+            "None" | "null" => Some(Value::Null),
+            "True" | "true" => Some(Value::Bool(true)),
+            "False" | "false" => Some(Value::Bool(false)),
+            _ => super::scalar::digits(word).map(Value::Integer).or_else(|| {
+                let number: f64 = word.starts_with(|char: char| char.is_ascii_digit() || char == '-').then(|| word.parse().ok())??;
+                number.is_finite().then_some(Value::Float(number))
+            }),
+        }
+    }
+}
+
+fn escape(chars: &mut std::str::CharIndices<'_>) -> Option<char> {
+    let (_, char) = chars.next()?;
+    let code = match char {
+        'b' => return Some('\u{8}'),
+        'f' => return Some('\u{c}'),
+        'n' => return Some('\n'),
+        'r' => return Some('\r'),
+        't' => return Some('\t'),
+        '\\' | '\'' | '"' | '/' => return Some(char),
+        'x' => hex(chars, 2)?,
+        'u' => utf16(chars)?,
+        'U' => hex(chars, 8)?,
+        _ => return None,
+    };
+    char::from_u32(code).filter(|char| *char != '\0')
+}
+
+/// The code point after `\u`. JSON writes one beyond U+FFFF as two escapes, a surrogate pair.
+fn utf16(chars: &mut std::str::CharIndices<'_>) -> Option<u32> {
+    let first = u16::try_from(hex(chars, 4)?).ok()?;
+    if !(0xd800..0xdc00).contains(&first) {
+        return Some(first.into());
+    }
+    ((chars.next()?.1, chars.next()?.1) == ('\\', 'u')).then_some(())?;
+    let second = u16::try_from(hex(chars, 4)?).ok()?;
+    char::decode_utf16([first, second]).next()?.ok().map(u32::from)
+}
+
+fn hex(chars: &mut std::str::CharIndices<'_>, digits: usize) -> Option<u32> {
+    (0..digits).try_fold(0, |code, _| Some(code * 16 + chars.next()?.1.to_digit(16)?))
+}
+
+#[cfg(test)]
+mod fuzz;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn text(text: &str) -> Value {
+        Value::Text(text.to_owned())
+    }
+
+    #[test]
+    fn python_and_json_are_read() {
+        let python = parse("{'api': 'ok', 'n': 3, 'flag': True, 'none': None, 'list': ['x', 1.5], }").unwrap();
+        let json = parse(r#"{"api": "ok", "n": 3, "flag": true, "none": null, "list": ["x", 1.5]}"#).unwrap();
+        assert_eq!(python, json);
+        assert_eq!(parse("'it\\'s \\u00e9'"), Some(text("it's é")));
+        assert_eq!(parse("()"), Some(Value::List(Vec::new())));
+        assert_eq!(parse("{'a': 1, 'b': 2, 'a': 3}"), parse("{'b': 2, 'a': 3}"));
+    }
+
+    #[test]
+    fn all_escapes_of_json_and_of_repr_are_read() {
+        assert_eq!(parse(r#""\b\f\ud83d\ude00\U0001f600""#), Some(text("\u{8}\u{c}\u{1f600}\u{1f600}")));
+        for bad in [r"'\ud83d'", r"'\ud83d\u0041'", r"'\ude00'", r"'\U00110000'", r"'\Uffffffff'", r"'\U00000000'"] {
+            assert_eq!(parse(bad), None, "{bad}");
+        }
+    }
+
+    /// A body's worth of keys. A quadratic duplicate check would take half a minute.
+    #[test]
+    fn many_entries_take_no_longer_than_few_each() {
+        let many = |entry: fn(u32) -> String| (0..100_000).map(entry).collect::<Vec<_>>().join(",");
+        let began = std::time::Instant::now();
+        for read in [parse(&format!("{{{}}}", many(|number| format!("'{number}':1")))), pairs(&many(|number| format!("{number}=1")))] {
+            assert!(matches!(read, Some(Value::Map(object)) if object.len() == 100_000));
+        }
+        assert!(began.elapsed() < std::time::Duration::from_secs(5), "{:?}", began.elapsed());
+    }
+
+    #[test]
+    fn nothing_is_evaluated_or_guessed() {
+        for bad in ["", "{", "{'a'}", "{'a': 1", "__import__('os')", "1 + 1", "{'a': b}", "'open", "{1: 2}", "[1] x", "inf", "'\\x00'"] {
+            assert_eq!(parse(bad), None, "{bad}");
+        }
+        assert_eq!(parse(&"[".repeat(100_000)), None);
+    }
+
+    #[test]
+    fn pairs_are_labels() {
+        assert_eq!(pairs("a=1,b=x=y"), Some(Value::Map(vec![("a".into(), text("1")), ("b".into(), text("x=y"))])));
+        for bad in ["", "a", "a=1,a=2", "=1", "{'a=1'}"] {
+            assert_eq!(pairs(bad), None, "{bad}");
+        }
+    }
+}

@@ -1,0 +1,103 @@
+//! A fair concurrency limit for long-lived resources, such as watches and large responses.
+//!
+//! A project gets more permits only while it holds no more than are free. So one project can take half of them, and the next still finds
+//! some. A small reserve lets administrators investigate when all are taken.
+
+use std::{
+    collections::HashMap,
+    sync::{Arc, Mutex, PoisonError},
+};
+
+/// A pool of permits, shared fairly between projects.
+#[derive(Debug)]
+pub(crate) struct Limiter {
+    capacity: usize,
+    /// Extra permits for administrators.
+    admin_reserve: usize,
+    /// Permits in use, by project.
+    held: Mutex<HashMap<String, usize>>,
+}
+
+/// One or more permits, released on drop.
+#[derive(Debug)]
+pub(crate) struct Permit {
+    limiter: Arc<Limiter>,
+    project: String,
+    size: usize,
+}
+
+impl Limiter {
+    pub(crate) fn new(capacity: usize, admin_reserve: usize) -> Self {
+        Self { capacity, admin_reserve, held: Mutex::default() }
+    }
+
+    /// Takes `size` permits for a project, if available.
+    pub(crate) fn take(self: &Arc<Self>, project: &str, admin: bool, size: usize) -> Option<Permit> {
+        let mut held = self.held.lock().unwrap_or_else(PoisonError::into_inner);
+        let taken: usize = held.values().sum();
+        let own = held.get(project).copied().unwrap_or(0);
+        let free = if admin {
+            self.capacity.saturating_add(self.admin_reserve).saturating_sub(taken)
+        } else {
+            self.capacity.saturating_sub(taken).saturating_sub(own)
+        };
+        (size <= free).then(|| {
+            held.insert(project.to_owned(), own + size);
+            Permit { limiter: Arc::clone(self), project: project.to_owned(), size }
+        })
+    }
+}
+
+impl Drop for Permit {
+    fn drop(&mut self) {
+        let mut held = self.limiter.held.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(count) = held.get_mut(&self.project) {
+            *count -= self.size;
+            if *count == 0 {
+                held.remove(&self.project);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn taken(limiter: &Arc<Limiter>, project: &str, admin: bool) -> Vec<Permit> {
+        std::iter::from_fn(|| limiter.take(project, admin, 1)).collect()
+    }
+
+    #[test]
+    fn nobody_takes_all_and_administrators_find_some() {
+        let limiter = Arc::new(Limiter::new(100, 16));
+        let greedy = taken(&limiter, "a", false);
+        let next = taken(&limiter, "b", false);
+        assert_eq!((greedy.len(), next.len()), (50, 25));
+        let others: Vec<_> = (0..50).flat_map(|number| taken(&limiter, &format!("c{number}"), false)).collect();
+        assert_eq!(others.len(), 25, "all are taken in the end");
+        assert!(limiter.take("d", false, 1).is_none());
+        assert_eq!(taken(&limiter, "d", true).len(), 16);
+        drop((greedy, next, others));
+        assert!(limiter.held.lock().unwrap().is_empty());
+    }
+
+    #[test]
+    fn a_single_place_is_for_whoever_comes_first() {
+        let limiter = Arc::new(Limiter::new(1, 0));
+        let first = limiter.take("a", false, 1);
+        assert!(first.is_some() && limiter.take("a", false, 1).is_none() && limiter.take("b", false, 1).is_none());
+        drop(first);
+        assert!(limiter.take("b", false, 1).is_some());
+    }
+
+    #[test]
+    fn several_places_are_taken_and_given_back_together() {
+        let limiter = Arc::new(Limiter::new(10, 0));
+        assert!(limiter.take("a", false, 11).is_none());
+        let four = limiter.take("a", false, 4);
+        assert!(four.is_some() && limiter.take("a", false, 3).is_none() && limiter.take("b", false, 7).is_none());
+        drop(four);
+        assert!(limiter.take("b", false, 10).is_some());
+    }
+}

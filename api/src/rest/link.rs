@@ -1,0 +1,95 @@
+//! Links in responses. They use the request's host, so that clients behind a load balancer can follow them.
+
+use http::{HeaderMap, Uri, header};
+use serde::Serialize;
+
+use crate::{
+    rest::json::{Writer, Written},
+    settings::Settings,
+};
+
+/// The path prefix and relation of each link of an object.
+const RELATIONS: [(&str, &str); 2] = [("/v1/", "self"), ("/", "bookmark")];
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct Link {
+    pub(crate) href: String,
+    pub(crate) rel: &'static str,
+}
+
+/// Returns the scheme, host and prefix that the request was sent to, without a trailing slash.
+pub(crate) fn base(headers: &HeaderMap, uri: &Uri, settings: &Settings) -> String {
+    let forwarded = |name: &str| settings.trust_forwarded.then(|| headers.get(name)?.to_str().ok()).flatten();
+    let scheme = match forwarded("x-forwarded-proto") {
+        Some("https") => "https",
+        Some("http") => "http",
+        _ => settings.scheme.as_str(),
+    };
+    let host = forwarded("x-forwarded-host")
+        .or_else(|| headers.get(header::HOST).and_then(|host| host.to_str().ok()))
+        .or_else(|| uri.authority().map(http::uri::Authority::as_str))
+        .filter(|host| plain(host))
+        .unwrap_or(&settings.advertised);
+    let prefix = forwarded("x-forwarded-prefix").filter(|prefix| plain_prefix(prefix)).unwrap_or_default();
+    [scheme, "://", host, prefix.trim_end_matches('/')].concat()
+}
+
+/// Whether `host` is safe in a link: only a name or address and a port, without URL delimiters.
+fn plain(host: &str) -> bool {
+    !host.is_empty() && host.len() <= 255 && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._:[]".contains(&byte))
+}
+
+fn plain_prefix(prefix: &str) -> bool {
+    prefix.starts_with('/') && prefix.len() <= 255 && prefix.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._/".contains(&byte))
+}
+
+/// Returns the URL of an object.
+pub(crate) fn href(base: &str, collection: &str, id: impl std::fmt::Display) -> String {
+    format!("{base}/v1/{collection}/{id}")
+}
+
+/// Returns the `self` and `bookmark` links of an object.
+pub(crate) fn links(base: &str, collection: &str, id: impl std::fmt::Display) -> [Link; 2] {
+    let id = id.to_string();
+    RELATIONS.map(|(root, rel)| Link { href: [base, root, collection, "/", &id].concat(), rel })
+}
+
+/// Writes the result of [`links`] as the field `links`.
+pub(crate) fn write(json: &mut Writer<'_>, base: &str, collection: &str, id: &str) -> Written {
+    json.list("links", &RELATIONS, |json, (root, rel)| {
+        json.joined("href", &[base, root, collection, "/", id])?;
+        json.joined("rel", &[rel])
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use http::HeaderValue;
+
+    use super::*;
+
+    fn with(pairs: &[(&'static str, &'static str)], trust_forwarded: bool) -> String {
+        let mut headers = HeaderMap::new();
+        for (name, value) in pairs {
+            headers.insert(*name, HeaderValue::from_static(value));
+        }
+        let settings = Settings { trust_forwarded, advertised: "me:9511".to_owned(), ..Settings::default() };
+        base(&headers, &Uri::from_static("/v1"), &settings)
+    }
+
+    #[test]
+    fn the_host_of_the_request_is_used_if_it_is_one() {
+        assert_eq!(with(&[("host", "lb.example:9511")], false), "http://lb.example:9511");
+        assert_eq!(with(&[("host", "[::1]:9511")], false), "http://[::1]:9511");
+        assert_eq!(with(&[("host", "evil\"><script>")], false), "http://me:9511");
+        assert_eq!(with(&[], false), "http://me:9511");
+    }
+
+    #[test]
+    fn forwarded_headers_count_only_when_trusted() {
+        let headers =
+            [("host", "inner:1"), ("x-forwarded-host", "outer"), ("x-forwarded-proto", "https"), ("x-forwarded-prefix", "/magnum/")];
+        assert_eq!(with(&headers, false), "http://inner:1");
+        assert_eq!(with(&headers, true), "https://outer/magnum");
+    }
+}

@@ -1,0 +1,19 @@
+//! HTTP plumbing shared by all resources: routing, request limits, body decoding, pagination and responses.
+//!
+//! The resources build on these modules, and `router` maps paths to their handlers.
+
+pub(crate) mod call;
+pub(crate) mod decode;
+pub(crate) mod dry_run;
+pub(crate) mod guard;
+pub(crate) mod headers;
+pub(crate) mod json;
+pub(crate) mod link;
+pub(crate) mod page;
+pub(crate) mod patch;
+pub(crate) mod query;
+pub(crate) mod reply;
+pub(crate) mod request;
+pub(crate) mod router;
+pub(crate) mod time;
+pub(crate) mod version;

@@ -1,0 +1,410 @@
+//! Pagination of lists: limit, marker, sort order and the `next` link.
+//!
+//! Creation order and name order are indexed, so they read one page. Any other order scans every visible row and keeps one page in memory.
+//! Ties are broken by creation order, in the same direction.
+//!
+//! A page ends at its row limit or after 8 MiB, so that large rows cannot exhaust a member's memory.
+
+use std::collections::BTreeMap;
+
+use http::StatusCode;
+use model::{Fault, lookup};
+use prost::Message;
+use serde::{Serialize, Serializer, ser::SerializeMap};
+use uuid::Uuid;
+
+use crate::{
+    error::Error,
+    rest::{
+        call::Call,
+        decode::scalar,
+        json::{Writer, Written},
+        query::encoded,
+        reply::Reply,
+    },
+};
+
+/// The query parameters of every list.
+pub(crate) const PARAMETERS: &[&str] = &["limit", "marker", "sort_dir", "sort_key"];
+
+/// Rows read at once.
+const BATCH_SIZE: usize = 128;
+
+/// The size at which a page ends early.
+const PAGE_BYTES_MAX: usize = 8 << 20;
+
+/// The only indexed sort key besides `id`.
+const NAME: &str = "name";
+
+/// A value to sort by. `None` sorts before numbers, and numbers before strings.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Key {
+    None,
+    Number(u64),
+    Text(String),
+}
+
+impl From<Option<&str>> for Key {
+    fn from(text: Option<&str>) -> Self {
+        text.map_or(Self::None, |text| Self::Text(text.to_owned()))
+    }
+}
+impl From<&str> for Key {
+    fn from(text: &str) -> Self {
+        Self::Text(text.to_owned())
+    }
+}
+impl From<Option<u64>> for Key {
+    fn from(number: Option<u64>) -> Self {
+        number.map_or(Self::None, Self::Number)
+    }
+}
+impl From<bool> for Key {
+    fn from(flag: bool) -> Self {
+        Self::Number(flag.into())
+    }
+}
+
+/// An item of a paginated list.
+pub(crate) trait Row: Clone {
+    /// The position in creation order.
+    fn serial(&self) -> u64;
+    /// The id that a marker refers to.
+    fn uuid(&self) -> Uuid;
+    /// Formats the marker for this row.
+    fn marker(&self) -> String {
+        self.uuid().to_string()
+    }
+    /// Parses a marker. The error names the expected format.
+    fn named(marker: &str) -> Result<Uuid, &'static str> {
+        Uuid::try_parse(marker).map_err(|_| "a uuid")
+    }
+    /// Returns the value to sort by, or `None` if there is no such column.
+    fn column(&self, name: &str) -> Option<Key>;
+}
+
+/// Selects the requested page of a list and builds its response.
+#[derive(Clone, Debug)]
+pub(crate) struct Pager {
+    pub(crate) limit: usize,
+    pub(crate) marker: Option<Uuid>,
+    sort_key: String,
+    descending: bool,
+    /// Whether the page ended early because of its size.
+    cut: bool,
+}
+
+impl Pager {
+    /// Parses the pagination parameters for a list of `R`. Fails with 400 if they are invalid.
+    pub(crate) fn of<R: Row + Default>(call: &Call<'_>) -> Result<Self, Error> {
+        let max = call.app.settings.max_limit;
+        let limit = match call.query.get("limit") {
+            None => max,
+            Some(text) => match scalar::digits(text) {
+                Some(limit) if limit > 0 => usize::try_from(limit).unwrap_or(max).min(max),
+                _ => return Err(Error::invalid("limit must be a positive integer")),
+            },
+        };
+        let marker = call.query.get("marker").map(R::named).transpose().map_err(|kind| Error::invalid(format!("marker must be {kind}")))?;
+        let sort_key = call.query.get("sort_key").unwrap_or("id").to_owned();
+        if sort_key != "id" && R::default().column(&sort_key).is_none() {
+            return Err(Error::invalid("sort_key must name a stored column"));
+        }
+        let descending = match call.query.get("sort_dir") {
+            None | Some("asc") => false,
+            Some("desc") => true,
+            Some(_) => return Err(Error::invalid("sort_dir must be asc or desc")),
+        };
+        Ok(Self { limit, marker, sort_key, descending, cut: false })
+    }
+
+    /// Reads the page after `marker`. `fetch` reads rows in creation order.
+    ///
+    /// # Errors
+    /// 500 if the state cannot be read.
+    pub(crate) fn select<R: Row + Message>(
+        &mut self,
+        marker: Option<&R>,
+        fetch: impl Fn(&lookup::Page) -> Result<Vec<R>, Fault>,
+    ) -> Result<Vec<R>, Error> {
+        if self.sort_key != "id" {
+            return self.sort(marker, fetch);
+        }
+        let descending = self.descending;
+        self.gather(marker, |last, limit| fetch(&lookup::Page { after: last.map(Row::serial), limit, descending }))
+    }
+
+    /// Like [`select`](Self::select), for rows with a name index, which `by_name` reads.
+    ///
+    /// # Errors
+    /// 500 if the state cannot be read.
+    pub(crate) fn select_named<R: Row + Message>(
+        &mut self,
+        marker: Option<&R>,
+        fetch: impl Fn(&lookup::Page) -> Result<Vec<R>, Fault>,
+        by_name: impl Fn(&lookup::NamePage<'_>) -> Result<Vec<R>, Fault>,
+    ) -> Result<Vec<R>, Error> {
+        if self.sort_key != NAME {
+            return self.select(marker, fetch);
+        }
+        let descending = self.descending;
+        self.gather(marker, |last, limit| {
+            let name = match last.and_then(|row| row.column(NAME)) {
+                Some(Key::Text(name)) => name,
+                _ => String::new(),
+            };
+            let after = last.map(|row| (name.as_str(), row.serial()));
+            by_name(&lookup::Page { after, limit, descending })
+        })
+    }
+
+    /// Reads a page in an indexed order. `next` returns a number of rows after the given one.
+    fn gather<R: Row + Message>(
+        &mut self,
+        marker: Option<&R>,
+        next: impl Fn(Option<&R>, usize) -> Result<Vec<R>, Fault>,
+    ) -> Result<Vec<R>, Error> {
+        let (mut rows, mut bytes) = (Vec::new(), 0);
+        while rows.len() < self.limit {
+            let (had, wanted) = (rows.len(), BATCH_SIZE.min(self.limit - rows.len()));
+            let mut portion = next(rows.last().or(marker), wanted)?;
+            let more = portion.len() == wanted;
+            let last = portion.iter().position(|row| {
+                bytes += row.encoded_len();
+                bytes >= PAGE_BYTES_MAX
+            });
+            // Most pages are a single batch and rows are large, so avoid moving them.
+            if had == 0 {
+                rows = portion
+            } else {
+                rows.append(&mut portion)
+            }
+            if let Some(last) = last {
+                rows.truncate(had + last + 1);
+                self.cut = true;
+                break;
+            }
+            if !more {
+                break;
+            }
+        }
+        Ok(rows)
+    }
+
+    /// Reads a page in an unindexed order by scanning all rows.
+    fn sort<R: Row + Message>(
+        &mut self,
+        marker: Option<&R>,
+        fetch: impl Fn(&lookup::Page) -> Result<Vec<R>, Fault>,
+    ) -> Result<Vec<R>, Error> {
+        let position = |row: &R| (row.column(&self.sort_key).unwrap_or(Key::None), row.serial());
+        let behind = |one: &(Key, u64), other: &(Key, u64)| if self.descending { one < other } else { one > other };
+        let after = marker.map(position);
+        let mut kept = PageBuffer { rows: BTreeMap::new(), bytes: 0, end: None };
+        let mut page = lookup::Page { after: None, limit: BATCH_SIZE, descending: false };
+        loop {
+            let rows = fetch(&page)?;
+            let more = rows.len() == BATCH_SIZE;
+            page.after = rows.last().map(Row::serial);
+            for row in rows {
+                let position = position(&row);
+                if after.as_ref().is_none_or(|after| behind(&position, after)) && kept.end.as_ref().is_none_or(|end| behind(end, &position))
+                {
+                    kept.add(position, row, self.limit, self.descending);
+                }
+            }
+            if !more {
+                break;
+            }
+        }
+        self.cut = kept.bytes >= PAGE_BYTES_MAX;
+        let rows = kept.rows.into_values();
+        Ok(if self.descending { rows.rev().collect() } else { rows.collect() })
+    }
+
+    /// Builds the response: the rows, mapped by `render`, under the key `name`.
+    pub(crate) fn reply<'r, R: Row, S: Serialize>(
+        &self,
+        call: &Call<'_>,
+        name: &'static str,
+        rows: &'r [R],
+        render: impl Fn(&'r R) -> S,
+    ) -> Result<Reply, Error> {
+        let next = self.next(call, rows);
+        Reply::ok(&Listing { name, rows: rows.iter().map(render).collect(), next })
+    }
+
+    /// Like [`reply`](Self::reply), for rows that `render` writes field by field.
+    pub(crate) fn written<R: Row>(
+        &self,
+        call: &Call<'_>,
+        name: &'static str,
+        rows: &[R],
+        render: impl Fn(&mut Writer<'_>, &R, &str) -> Written,
+    ) -> Result<Reply, Error> {
+        Reply::written(StatusCode::OK, rows.len(), |page| {
+            page.list(name, rows, |json, row| render(json, row, &call.base))?;
+            self.next(call, rows).map_or(Ok(()), |next| page.field("next", &next))
+        })
+    }
+
+    /// Returns the link to the next page, if and only if this page is full.
+    fn next<R: Row>(&self, call: &Call<'_>, rows: &[R]) -> Option<String> {
+        let last = rows.last().filter(|_| self.cut || rows.len() == self.limit)?;
+        let direction = if self.descending { "desc" } else { "asc" };
+        let mut next = format!(
+            "{}{}?sort_key={}&sort_dir={direction}&limit={}&marker={}",
+            call.base,
+            call.address(),
+            encoded(&self.sort_key),
+            self.limit,
+            last.marker()
+        );
+        for (name, value) in call.query.others(PARAMETERS) {
+            next.push_str(&format!("&{}={}", encoded(name), encoded(value)));
+        }
+        Some(next)
+    }
+}
+
+/// The best candidates for the page among the rows scanned so far.
+struct PageBuffer<R> {
+    rows: BTreeMap<(Key, u64), R>,
+    bytes: usize,
+    /// The first position known to be beyond the page.
+    end: Option<(Key, u64)>,
+}
+
+impl<R: Message> PageBuffer<R> {
+    /// Adds a row, and evicts the last ones while the page is over its limits.
+    fn add(&mut self, position: (Key, u64), row: R, limit: usize, descending: bool) {
+        self.bytes += row.encoded_len();
+        self.rows.insert(position, row);
+        loop {
+            let many = self.rows.len() > limit;
+            let farthest = if descending { self.rows.first_entry() } else { self.rows.last_entry() };
+            let Some(farthest) = farthest else { return };
+            let rest = self.bytes.saturating_sub(farthest.get().encoded_len());
+            if !many && rest < PAGE_BYTES_MAX {
+                return;
+            }
+            self.bytes = rest;
+            self.end = Some(farthest.remove_entry().0);
+        }
+    }
+}
+
+/// Returns a page of `rows`, which must be in creation order.
+pub(crate) fn portion<R: Row>(rows: &[R], page: &lookup::Page) -> Vec<R> {
+    let passed = |row: &&R| page.after.is_some_and(|after| if page.descending { row.serial() >= after } else { row.serial() <= after });
+    let take = |rows: &mut dyn Iterator<Item = &R>| rows.filter(|row| !passed(row)).take(page.limit).cloned().collect();
+    if page.descending { take(&mut rows.iter().rev()) } else { take(&mut rows.iter()) }
+}
+
+/// A page as JSON: the rows under the collection's name, and the link to the next.
+#[derive(Debug)]
+pub(crate) struct Listing<T> {
+    pub(crate) name: &'static str,
+    pub(crate) rows: Vec<T>,
+    pub(crate) next: Option<String>,
+}
+
+impl<T: Serialize> Serialize for Listing<T> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut map = serializer.serialize_map(None)?;
+        map.serialize_entry(self.name, &self.rows)?;
+        if let Some(next) = &self.next {
+            map.serialize_entry("next", next)?;
+        }
+        map.end()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[derive(Clone, PartialEq, Message)]
+    struct Thing(#[prost(uint64, tag = "1")] u64, #[prost(string, tag = "2")] String);
+
+    impl Row for Thing {
+        fn serial(&self) -> u64 {
+            self.0
+        }
+        fn uuid(&self) -> Uuid {
+            Uuid::from_u128(self.0.into())
+        }
+        fn column(&self, name: &str) -> Option<Key> {
+            (name == "name").then(|| Key::from(self.1.as_str()))
+        }
+    }
+
+    /// Five rows, with names of the given length.
+    fn things(length: usize) -> Vec<Thing> {
+        (1..).zip(["b", "a", "b", "c", "a"]).map(|(serial, name)| Thing(serial, name.repeat(length))).collect()
+    }
+
+    fn fetch(mut rows: Vec<Thing>, page: &lookup::Page) -> Result<Vec<Thing>, Fault> {
+        if page.descending {
+            rows.reverse();
+        }
+        let passed = |thing: &Thing| page.after.is_some_and(|after| if page.descending { thing.0 >= after } else { thing.0 <= after });
+        rows.retain(|thing| !passed(thing));
+        rows.truncate(page.limit);
+        Ok(rows)
+    }
+
+    fn by_name(mut rows: Vec<Thing>, page: &lookup::NamePage<'_>) -> Result<Vec<Thing>, Fault> {
+        rows.sort_by(|one, other| (&one.1, one.0).cmp(&(&other.1, other.0)));
+        if page.descending {
+            rows.reverse();
+        }
+        rows.retain(|thing| {
+            let position = (thing.1.as_str(), thing.0);
+            page.after.is_none_or(|after| if page.descending { position < after } else { position > after })
+        });
+        rows.truncate(page.limit);
+        Ok(rows)
+    }
+
+    /// Collects the serials page by page, and checks that the name index agrees with a full scan.
+    fn walk(length: usize, sort_key: &str, descending: bool, limit: usize) -> Vec<Vec<u64>> {
+        let all = things(length);
+        let mut pages = Vec::new();
+        let mut marker: Option<Thing> = None;
+        loop {
+            let mut pager = Pager { limit, marker: None, sort_key: sort_key.to_owned(), descending, cut: false };
+            let mut named = pager.clone();
+            let fetch = |page: &lookup::Page| fetch(all.clone(), page);
+            let rows = pager.select(marker.as_ref(), fetch).unwrap();
+            assert!(rows.len() <= limit);
+            assert!(named.select_named(marker.as_ref(), fetch, |page| by_name(all.clone(), page)).unwrap() == rows);
+            assert_eq!(named.cut, pager.cut);
+            pages.push(rows.iter().map(|row| row.0).collect());
+            match rows.last() {
+                Some(last) if pager.cut || rows.len() == limit => marker = Some(last.clone()),
+                _ => return pages,
+            }
+        }
+    }
+
+    #[test]
+    fn pages_together_are_the_list() {
+        for limit in 1..=6 {
+            assert_eq!(walk(1, "id", false, limit).concat(), [1, 2, 3, 4, 5]);
+            assert_eq!(walk(1, "id", true, limit).concat(), [5, 4, 3, 2, 1]);
+            assert_eq!(walk(1, "name", false, limit).concat(), [2, 5, 1, 3, 4]);
+            assert_eq!(walk(1, "name", true, limit).concat(), [4, 3, 1, 5, 2]);
+        }
+    }
+
+    #[test]
+    fn a_page_of_large_rows_ends_before_its_limit() {
+        let half = PAGE_BYTES_MAX / 2;
+        assert_eq!(walk(half, "id", false, 1000), [vec![1, 2], vec![3, 4], vec![5]]);
+        assert_eq!(walk(half, "id", true, 3), [vec![5, 4], vec![3, 2], vec![1]]);
+        assert_eq!(walk(half, "name", false, 1000), [vec![2, 5], vec![1, 3], vec![4]]);
+        assert_eq!(walk(half, "name", true, 1000), [vec![4, 3], vec![1, 5], vec![2]]);
+        assert_eq!(walk(PAGE_BYTES_MAX, "name", false, 1000), [vec![2], vec![5], vec![1], vec![3], vec![4], vec![]]);
+    }
+}

@@ -1,0 +1,296 @@
+//! The request pipeline: everything before and after the handler.
+//!
+//! The order is fixed: framing and source rate limit ([`crate::rest::guard`]), token, project rate limit, route, microversion, `Accept`,
+//! query, body. The token comes before the route so that anonymous clients cannot probe for paths. The body has its own timeout, and one
+//! deadline covers the rest.
+
+use std::sync::Arc;
+
+use axum::{
+    body::{Body, HttpBody},
+    extract::State,
+};
+use bytes::Bytes;
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, header, request::Parts};
+use http_body_util::{BodyExt, LengthLimitError, Limited};
+use openstack::Secret;
+use tokio::time::Instant;
+
+use crate::{
+    app::{App, Shared},
+    auth::Caller,
+    error::Error,
+    rest::{
+        call::{Call, ReadStamp},
+        guard::wire,
+        headers::RequestOptions,
+        link, query,
+        reply::Reply,
+        router::{Form, Matched, TABLE},
+        version::{self, Version},
+    },
+};
+
+const TOKEN: HeaderName = HeaderName::from_static("x-auth-token");
+const REQUEST_ID: HeaderName = HeaderName::from_static("x-openstack-request-id");
+/// The path prefix of the operator API.
+const OPERATORS: &str = "/v1/jeroboam/";
+
+const INDEX: HeaderName = HeaderName::from_static("jeroboam-index");
+const AGE: HeaderName = HeaderName::from_static("jeroboam-age-ms");
+
+/// The version headers to put on the response.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Stamp {
+    None,
+    Asked,
+    Version(Version),
+}
+
+/// A request's local id and the client's global id.
+#[derive(Clone, Copy)]
+struct Ids<'a> {
+    own: &'a str,
+    global: &'a str,
+}
+
+/// Returns the global request id that OpenStack services pass on, `req-<uuid>`. Other values are dropped to prevent log injection.
+fn global_id(headers: &HeaderMap) -> String {
+    let given = headers.get(REQUEST_ID).and_then(|id| id.to_str().ok()).map(str::trim);
+    let uuid =
+        given.and_then(|id| id.strip_prefix("req-")).filter(|uuid| uuid.len() == 36).and_then(|uuid| uuid::Uuid::try_parse(uuid).ok());
+    uuid.map(|uuid| format!("req-{uuid}")).unwrap_or_default()
+}
+
+/// Handles every request.
+pub(crate) async fn answer(State(app): State<App>, request: Request<Body>) -> Response<Body> {
+    let app = app.shared;
+    let started = Instant::now();
+    let (parts, body) = request.into_parts();
+    let seen = ReadStamp::default();
+    let id = format!("req-{}", app.handle.platform().rng.uuid());
+    let global_id = global_id(&parts.headers);
+    let mut stamp = Stamp::None;
+    let matched = TABLE.find(&parts.method, parts.uri.path());
+    let route = matched.as_ref().map_or("none", |matched| matched.route.path);
+    let ids = Ids { own: &id, global: &global_id };
+    let result = serve(&app, &parts, body, matched, ids, &seen, &mut stamp).await;
+    let mut response = match result {
+        Ok(reply) => reply.respond(),
+        Err(error) => {
+            if error.status().is_server_error() && !global_id.is_empty() {
+                tracing::info!(request_id = %id, global_request_id = %global_id, status = error.status().as_u16(), "request failed");
+            }
+            error.respond(&id, &app.settings.auth_uri)
+        }
+    };
+    app.metrics.answered(route, &parts.method, response.status(), started.elapsed());
+    finish(&app, &parts, &mut response, &id, &seen, stamp).await;
+    response
+}
+
+/// Adds the headers that every response carries.
+async fn finish(app: &Shared, parts: &Parts, response: &mut Response<Body>, id: &str, seen: &ReadStamp, stamp: Stamp) {
+    let index = match seen.index() {
+        0 => app.handle.read(raft::Consistency::Stale, Instant::now()).await.map_or(0, |reading| reading.index),
+        index => index,
+    };
+    let headers = response.headers_mut();
+    headers.insert(INDEX, HeaderValue::from(index));
+    if let Some(age) = seen.age_ms() {
+        headers.insert(AGE, HeaderValue::from(age));
+    }
+    if let Ok(id) = HeaderValue::from_str(id) {
+        headers.insert(REQUEST_ID, id);
+    }
+    match stamp {
+        Stamp::None => {}
+        Stamp::Asked => version::stamp(headers, None, &parts.headers),
+        Stamp::Version(version) => version::stamp(headers, Some(version), &parts.headers),
+    }
+}
+
+async fn serve(
+    app: &Arc<Shared>,
+    parts: &Parts,
+    body: Body,
+    matched: Result<Matched, Error>,
+    ids: Ids<'_>,
+    seen: &ReadStamp,
+    stamp: &mut Stamp,
+) -> Result<Reply, Error> {
+    wire::check_framing(parts)?;
+    let (caller, admin) = admit(app, parts, &matched).await?;
+    let Matched { route, params } = matched?;
+    let deadline = Instant::now() + app.settings.request_timeout;
+    let mut asked = version::MIN;
+    if route.form != Form::Public {
+        *stamp = Stamp::Asked;
+        asked = Version::of(&parts.headers).inspect_err(|error| {
+            if !error.is_version() {
+                *stamp = Stamp::None;
+            }
+        })?;
+        *stamp = Stamp::Version(asked);
+        accepts(&parts.headers, route.form)?;
+    }
+    let query = query::parse(parts.uri.query(), route.query)?;
+    let body = receive(app, parts, body, route.form).await?;
+    let options = RequestOptions::of(parts, &body)?;
+    if options.dry_run && !route.supports_dry_run() {
+        return Err(Error::invalid("this request does not support a dry run; send it without Jeroboam-Dry-Run"));
+    }
+    let call = Call {
+        app: Arc::clone(app),
+        admin,
+        caller,
+        token: Secret::new(token(&parts.headers).unwrap_or_default()),
+        path: route.path,
+        id: ids.own.to_owned(),
+        global_id: ids.global.to_owned(),
+        base: link::base(&parts.headers, &parts.uri, &app.settings),
+        version: asked,
+        params,
+        query,
+        options,
+        last_event: parts.headers.get("last-event-id").and_then(|id| id.to_str().ok()).map(str::to_owned),
+        body,
+        deadline,
+        seen,
+    };
+    let reply = (route.handler)(&call).await?;
+    // A write must always get its response, and public responses share one copy.
+    let counts = parts.method == Method::GET && !matches!(route.form, Form::Public | Form::PublicVersioned);
+    let Some(size) = reply.size().filter(|_| counts) else { return Ok(reply) };
+    let permit = app.large_responses.take(&call.caller.project_id, call.admin, size);
+    reply
+        .with_permit(
+            permit.ok_or_else(|| Error::busy("too many large responses are waiting to be read; read them, or request smaller pages"))?,
+        )
+        .await
+}
+
+/// Authenticates the request and applies the rate limits. Returns the caller and whether it is an administrator.
+///
+/// Public routes are exempt, because health checks use them. A source over its limit is served only on operator routes and only with an
+/// administrator's token; uncached tokens from it are validated at a low rate.
+async fn admit(app: &Shared, parts: &Parts, matched: &Result<Matched, Error>) -> Result<(Arc<Caller>, bool), Error> {
+    let route = matched.as_ref().ok().map(|matched| matched.route);
+    if route.is_some_and(|route| matches!(route.form, Form::Public | Form::PublicVersioned)) {
+        return Ok((app.anonymous.clone(), false));
+    }
+    let rate_limited = |after| {
+        app.metrics.limited("source");
+        Error::too_many(after, "rate limit exceeded for this address; retry after the time in Retry-After")
+    };
+    let counted = app.guard.source(parts);
+    if !route.is_some_and(|route| route.path.starts_with(OPERATORS)) {
+        counted.map_err(rate_limited)?;
+    }
+    let token = token(&parts.headers)?;
+    if counted.is_err() && !app.identity.knows(token) {
+        app.guard.unknown_token(parts).map_err(rate_limited)?;
+    }
+    // The cause is only logged: an unauthenticated client must not learn about the systems behind this service.
+    let asked = app.identity.caller(token).await.map_err(|_| Error::busy("the identity service is unavailable; retry later"))?;
+    let caller = asked.ok_or_else(unknown)?;
+    let admin = app.policy.admin(&caller);
+    if !admin {
+        counted.map_err(rate_limited)?;
+        app.guard.project(&caller).inspect_err(|_| app.metrics.limited("project"))?;
+    }
+    Ok((caller, admin))
+}
+
+/// Returns the request's single token. Headers in which the client claims an identity are ignored.
+fn token(headers: &HeaderMap) -> Result<&str, Error> {
+    let mut tokens = headers.get_all(TOKEN).iter();
+    let (Some(token), None) = (tokens.next(), tokens.next()) else { return Err(unknown()) };
+    token.to_str().map_err(|_| unknown())
+}
+
+fn unknown() -> Error {
+    Error::unauthenticated("The request you have made requires authentication.")
+}
+
+const FORM: &str = "application/x-www-form-urlencoded";
+
+/// Fails with 406 if the route returns JSON and the client does not accept it.
+fn accepts(headers: &HeaderMap, form: Form) -> Result<(), Error> {
+    if form == Form::AnyType {
+        return Ok(());
+    }
+    let mut any = false;
+    for value in headers.get_all(header::ACCEPT) {
+        let Ok(text) = value.to_str() else { continue };
+        for range in text.split(',') {
+            let kind = range.split(';').next().unwrap_or_default().trim();
+            if matches!(kind, "*/*" | "application/*") || kind.eq_ignore_ascii_case("application/json") {
+                return Ok(());
+            }
+            any |= !kind.is_empty();
+        }
+    }
+    if any { Err(Error::not_acceptable("the Accept header must allow application/json")) } else { Ok(()) }
+}
+
+/// The content type without its parameters.
+fn content_type(headers: &HeaderMap) -> Option<&str> {
+    let kind = headers.get(header::CONTENT_TYPE)?.to_str().unwrap_or("unreadable");
+    Some(kind.split(';').next().unwrap_or_default().trim())
+}
+
+/// Reads the body and checks its type.
+async fn receive(app: &Shared, parts: &Parts, body: Body, form: Form) -> Result<Bytes, Error> {
+    let limit = app.settings.max_body_bytes;
+    let announced = parts.headers.get(header::CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse::<u64>().ok());
+    if announced.is_some_and(|length| length > u64::try_from(limit).unwrap_or(u64::MAX)) {
+        return Err(Error::too_large(limit));
+    }
+    if body.is_end_stream() {
+        return Ok(Bytes::new());
+    }
+    let collected =
+        tokio::time::timeout(app.settings.body_timeout, Limited::new(body, limit).collect()).await.map_err(|_| Error::slow())?;
+    let bytes = match collected {
+        Ok(collected) => collected.to_bytes(),
+        Err(error) if error.is::<LengthLimitError>() => return Err(Error::too_large(limit)),
+        Err(error) => return Err(Error::invalid(format!("failed to read the request body: {error}"))),
+    };
+    if bytes.is_empty() {
+        return Ok(bytes);
+    }
+    if parts.method == Method::GET || parts.method == Method::HEAD {
+        return Err(Error::invalid("a GET or HEAD request must not have a body"));
+    }
+    if parts.headers.get(header::CONTENT_ENCODING).is_some_and(|encoding| !encoding.as_bytes().eq_ignore_ascii_case(b"identity")) {
+        return Err(Error::media_type("Content-Encoding is not supported; send the body uncompressed"));
+    }
+    match content_type(&parts.headers) {
+        None => Ok(bytes),
+        Some(kind) if kind.eq_ignore_ascii_case("application/json") => Ok(bytes),
+        Some(kind) if kind.eq_ignore_ascii_case(FORM) && form == Form::Mixed => Ok(bytes),
+        Some(kind) if kind.eq_ignore_ascii_case(FORM) => Err(Error::invalid("form-encoded bodies are not supported; send JSON")),
+        Some(_) if parts.method == Method::DELETE => Ok(Bytes::new()),
+        Some(_) => Err(Error::media_type("Content-Type must be application/json")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_id_in_the_usual_form_is_taken_from_a_client() {
+        let of = |text: &str| {
+            let mut headers = HeaderMap::new();
+            headers.insert(REQUEST_ID, HeaderValue::from_str(text).unwrap());
+            global_id(&headers)
+        };
+        assert_eq!(of("req-0F1D2C3B-4a59-4687-9695-a4b3c2d1e0f9"), "req-0f1d2c3b-4a59-4687-9695-a4b3c2d1e0f9");
+        for bad in ["", "req-", "0f1d2c3b-4a59-4687-9695-a4b3c2d1e0f9", "req-0f1d2c3b4a5946879695a4b3c2d1e0f9", "req-x; DROP"] {
+            assert_eq!(of(bad), "", "{bad}");
+        }
+        assert_eq!(global_id(&HeaderMap::new()), "");
+    }
+}

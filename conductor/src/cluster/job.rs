@@ -1,0 +1,47 @@
+//! The inputs of a step on a cluster.
+
+use model::{
+    View,
+    cluster_secrets::{self, ClusterSecrets, Trustor},
+    operation::{self, Kind, Operation},
+    tables::Fault,
+    template::{self, TemplateSpec},
+};
+
+/// Inputs of a call besides the spec, read from the state after the intent was recorded.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Job {
+    /// Backend IDs of the nodes in the current batch.
+    pub(super) nodes: Vec<String>,
+    /// The target template of an upgrade.
+    pub(super) to: Option<TemplateSpec>,
+    /// The generation of a rotation's credentials.
+    pub(super) credentials: u64,
+    /// The requester's token and the trustee's password, for creating a trust.
+    pub(super) trustor: Option<Trustor>,
+    /// The cluster's secrets, if the operation involves its trusts.
+    pub(super) cluster_secrets: Option<ClusterSecrets>,
+}
+
+impl Job {
+    /// Reads the inputs of `operation` from `view`.
+    pub(crate) fn read(view: &(impl View + ?Sized), operation: &Operation) -> Result<Self, Fault> {
+        let Some(operation) = operation::query::by_id(view, operation.id)? else { return Ok(Self::default()) };
+        let to = operation.template.map(|id| template::query::by_id(view, id)).transpose()?.flatten();
+        let trusts = operation.returns || passes_trust(operation.kind());
+        let cluster_secrets = if trusts { cluster_secrets::query::of(view, operation.cluster)? } else { None };
+        let batch = operation.roll.map(|roll| roll.batch).unwrap_or_default();
+        Ok(Self {
+            nodes: batch.into_iter().map(|machine| machine.external_id).collect(),
+            to: to.map(|template| template.spec),
+            credentials: operation.credentials,
+            trustor: operation.trustor,
+            cluster_secrets,
+        })
+    }
+}
+
+/// Whether operations of this kind pass the cluster's trust to its nodes.
+pub(super) fn passes_trust(kind: Kind) -> bool {
+    matches!(kind, Kind::ClusterCreate | Kind::ClusterCredentials)
+}

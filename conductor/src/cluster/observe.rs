@@ -1,0 +1,259 @@
+//! Observes a cluster through its drivers and converts the result to records.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use drivers::{DesiredCluster, Error, ObservedEngine, Provisioned, engine_id, limit, observed::ObservedNode};
+use model::{
+    cluster::{Cluster, Health, Observed, heal},
+    command::Observation,
+    id::{ClusterId, NodeId},
+    node::Node,
+    operation::Leftover,
+};
+use tokio::time::timeout;
+use uuid::Uuid;
+
+use crate::shared::Shared;
+
+/// Time limit for observing both provisioner and engine. Drivers have their own limits, but a worker does not rely on them.
+const TIME_LIMIT: Duration = limit::LOOK.saturating_mul(2).saturating_add(Duration::from_secs(1));
+
+/// The observed status and nodes of a cluster.
+#[derive(Clone, Debug)]
+pub(crate) struct ObservedCluster {
+    pub(crate) observed: Observed,
+    pub(crate) nodes: Vec<Node>,
+}
+
+impl ObservedCluster {
+    /// Converts this to an owner's report under `epoch`.
+    pub(crate) fn observation(self, cluster: ClusterId, epoch: u64) -> Observation {
+        let Self { observed, nodes } = self;
+        Observation { cluster, epoch, observed: Some(observed), nodes, nodes_seen: true, ..Observation::default() }
+    }
+}
+
+/// Lists the backend resources that still carry the cluster's tag.
+pub(crate) async fn leftovers(shared: &Shared, desired: &DesiredCluster, target: &str) -> Result<Vec<Leftover>, Error> {
+    let call = async {
+        let Some(provisioned) = shared.registry.provisioner(desired)?.look(desired).await? else { return Ok(Vec::new()) };
+        let mut left = vec![Leftover { what: desired.driver.clone(), name: target.to_owned(), id: provisioned.backend_id.clone() }];
+        let engine = shared.connect(desired, &provisioned).await?;
+        for container in none_if_refused(engine.containers(desired.id).await)? {
+            left.push(Leftover { what: "container".to_owned(), name: container.name, id: container.external_id });
+        }
+        for workload in none_if_refused(engine.workloads(desired.id).await)? {
+            left.push(Leftover { what: workload.name.kind.noun().to_owned(), name: workload.name.name, id: workload.external_id });
+        }
+        Ok(left)
+    };
+    timeout(TIME_LIMIT, call).await.map_err(|_| timed_out(TIME_LIMIT))?
+}
+
+/// Returns the error for an observation that exceeded `limit`.
+pub(crate) fn timed_out(limit: Duration) -> Error {
+    Error::Timeout(format!("polling the cluster's status timed out after {} s", limit.as_secs()))
+}
+
+/// Treats an engine that does not support containers, or workloads, as having none.
+fn none_if_refused<T>(listed: Result<Vec<T>, Error>) -> Result<Vec<T>, Error> {
+    if let Err(Error::Refused(_)) = listed { Ok(Vec::new()) } else { listed }
+}
+
+/// Observes the cluster through its provisioner, then through its engine.
+pub(crate) async fn cluster(shared: &Shared, desired: &DesiredCluster) -> Result<ObservedCluster, Error> {
+    timeout(TIME_LIMIT, observe_cluster(shared, desired)).await.map_err(|_| timed_out(TIME_LIMIT))?
+}
+
+/// Observes a cluster's nodes, if its provisioner manages node groups. A node is ready if both provisioner and engine say so.
+pub(crate) async fn nodes(shared: &Shared, desired: &DesiredCluster) -> Result<Option<Vec<Node>>, Error> {
+    let call = async {
+        let provisioner = shared.registry.provisioner(desired)?;
+        let Some(kept) = provisioner.nodes(desired).await? else { return Ok(None) };
+        let Some(provisioned) = provisioner.look(desired).await? else { return Ok(None) };
+        let engine = shared.connect(desired, &provisioned).await?.look().await?;
+        Ok(Some(merge_readiness(kept, &engine.nodes).iter().map(|node| record(desired.id, node)).collect()))
+    };
+    timeout(TIME_LIMIT, call).await.map_err(|_| timed_out(TIME_LIMIT))?
+}
+
+async fn observe_cluster(shared: &Shared, desired: &DesiredCluster) -> Result<ObservedCluster, Error> {
+    let provisioned = shared.registry.provisioner(desired)?.look(desired).await?;
+    let provisioned = provisioned.ok_or_else(|| Error::Gone("the cluster's resources were not found in its backend".to_owned()))?;
+    if let drivers::Phase::Failed(reason) = &provisioned.phase {
+        return Err(Error::Refused(reason.clone()));
+    }
+    observe_endpoint(shared, desired, &provisioned).await
+}
+
+/// Observes the endpoint that was just provisioned.
+pub(crate) async fn endpoint(shared: &Shared, desired: &DesiredCluster, provisioned: &Provisioned) -> Result<ObservedCluster, Error> {
+    timeout(TIME_LIMIT, observe_endpoint(shared, desired, provisioned)).await.map_err(|_| timed_out(TIME_LIMIT))?
+}
+
+async fn observe_endpoint(shared: &Shared, desired: &DesiredCluster, provisioned: &Provisioned) -> Result<ObservedCluster, Error> {
+    let kept = shared.registry.provisioner(desired)?.nodes(desired).await?;
+    let seen = shared.connect(desired, provisioned).await?.look().await?;
+    // The provisioner has just found the cluster on this member's engine.
+    let backend_id = engine_id::join(&provisioned.backend_id, shared.registry.engine_id(&desired.driver).await?.as_deref());
+    Ok(to_records(desired.id, &Provisioned { backend_id, ..provisioned.clone() }, seen, kept))
+}
+
+/// Merges readiness: a provisioner's node that the engine also knows, by name or address, must be ready in both.
+pub(crate) fn merge_readiness(kept: Vec<ObservedNode>, engine: &[ObservedNode]) -> Vec<ObservedNode> {
+    let known = |node: &ObservedNode| engine.iter().find(|other| same(other, node)).is_none_or(|other| other.ready);
+    kept.into_iter().map(|node| ObservedNode { ready: node.ready && known(&node), ..node }).collect()
+}
+
+fn same(one: &ObservedNode, other: &ObservedNode) -> bool {
+    one.name == other.name || (one.address.is_some() && one.address == other.address)
+}
+
+/// Converts the record of a node in a group back to an observation.
+pub(crate) fn from_record(node: &Node) -> Option<ObservedNode> {
+    Some(ObservedNode {
+        external_id: node.external_id.clone()?,
+        name: node.name.clone().unwrap_or_default(),
+        address: node.address.clone(),
+        image: node.image_id.clone(),
+        group: Some(node.group.clone()?),
+        master: node.master,
+        ready: true,
+        ..ObservedNode::default()
+    })
+}
+
+/// Builds the records from an observation. `kept` holds the provisioner's nodes, if it manages node groups.
+pub(crate) fn to_records(
+    cluster: ClusterId,
+    provisioned: &Provisioned,
+    mut seen: ObservedEngine,
+    kept: Option<Vec<ObservedNode>>,
+) -> ObservedCluster {
+    let machines = match kept {
+        Some(kept) => {
+            let machines = merge_readiness(kept, &seen.nodes);
+            drop_deleted_nodes(&mut seen, &machines);
+            add_readiness(&mut seen, &machines);
+            machines
+        }
+        None => seen.nodes,
+    };
+    let nodes = machines.iter().map(|node| record(cluster, node)).collect();
+    let observed = Observed {
+        backend_id: Some(provisioned.backend_id.clone()),
+        api_address: provisioned.api_address.clone(),
+        coe_version: seen.coe_version,
+        container_version: seen.container_version,
+        node_addresses: provisioned.node_addresses.clone(),
+        master_addresses: provisioned.master_addresses.clone(),
+        health: seen.health.map(i32::from),
+        health_reason: seen.health_reason,
+        at_ms: 0, // apply sets it, and compares without it
+        network: provisioned.network.clone(),
+    };
+    ObservedCluster { observed, nodes }
+}
+
+/// Drops the engine's stale entries for deleted nodes. This is certain only if the engine knows all existing nodes.
+fn drop_deleted_nodes(seen: &mut ObservedEngine, machines: &[ObservedNode]) {
+    let knows_all = machines.iter().all(|machine| seen.nodes.iter().any(|node| same(machine, node)));
+    let gone = |node: &&ObservedNode| !node.ready && !machines.iter().any(|machine| same(machine, node));
+    let gone: Vec<String> = seen.nodes.iter().filter(gone).map(|node| format!("{}.Ready", node.name)).collect();
+    if !knows_all || gone.is_empty() {
+        return;
+    }
+    seen.health_reason.retain(|part, _| !gone.contains(part));
+    let healthy = |(part, word): (&String, &String)| word == if part == "api" { "ok" } else { "True" };
+    if seen.health.is_some() && seen.health_reason.iter().all(healthy) {
+        seen.health = Some(Health::Healthy);
+    }
+}
+
+/// Adds the readiness of every node to the health, including nodes that the engine does not know.
+fn add_readiness(seen: &mut ObservedEngine, machines: &[ObservedNode]) {
+    for node in machines {
+        let word = if node.ready { "True" } else { "False" };
+        seen.health_reason.insert(format!("{}.Ready", node.name), word.to_owned());
+    }
+    if seen.health.is_some() && machines.iter().any(|node| !node.ready) {
+        seen.health = Some(Health::Unhealthy);
+    }
+}
+
+/// Returns the last observed status with the health of a failed poll: unhealthy if the endpoint `responded`, otherwise unknown.
+pub(crate) fn after_error(cluster: &Cluster, error: &Error, responded: bool) -> Option<Observed> {
+    let mut observed = cluster.observed.clone()?;
+    if heal::pushed(cluster) {
+        return Some(observed);
+    }
+    let health = if responded { Health::Unhealthy } else { Health::Unknown };
+    observed.health = Some(health.into());
+    observed.health_reason = BTreeMap::from([("api".to_owned(), error.to_string())]);
+    Some(observed)
+}
+
+/// Builds a node's record. Its ID is derived from the cluster and the backend's ID, so every owner computes the same.
+fn record(cluster: ClusterId, seen: &ObservedNode) -> Node {
+    Node {
+        id: NodeId::new(Uuid::new_v5(&cluster.uuid(), seen.external_id.as_bytes())),
+        cluster: Some(cluster),
+        name: Some(seen.name.clone()),
+        address: seen.address.clone(),
+        image_id: seen.image.clone(),
+        external_id: Some(seen.external_id.clone()),
+        group: seen.group.clone(),
+        master: seen.master,
+        not_ready: !seen.ready,
+        ..Node::default()
+    }
+}
+
+/// Returns a note for a successful operation whose node count differs from the requested one, because the driver cannot change it.
+pub(crate) fn node_count_note(desired: &DesiredCluster, records: &ObservedCluster) -> Option<String> {
+    let asked = model::nodegroup::query::counts(&desired.groups).nodes;
+    let grouped = records.nodes.iter().any(|node| node.group.is_some());
+    let there = match grouped {
+        true => records.nodes.iter().filter(|node| !node.master).count(),
+        false => records.observed.node_addresses.len().max(records.nodes.len().saturating_sub(records.observed.master_addresses.len())),
+    };
+    (usize::try_from(asked) != Ok(there))
+        .then(|| format!("{asked} nodes were requested, but driver {:?} has {there} and cannot change that", desired.driver))
+}
+
+#[cfg(test)]
+mod tests {
+    use drivers::Phase;
+
+    use super::*;
+
+    #[test]
+    fn machines_that_are_gone_make_no_cluster_ill() {
+        let node = |name: &str, ready: bool| ObservedNode { name: name.to_owned(), ready, ..ObservedNode::default() };
+        let health = |engine: &[(&str, bool)], kept: &[&str]| {
+            let word = |ready: bool| if ready { "True" } else { "Unknown" }.to_owned();
+            let reason = engine.iter().map(|(name, ready)| (format!("{name}.Ready"), word(*ready)));
+            let seen = ObservedEngine {
+                health: Some(if engine.iter().all(|(_, ready)| *ready) { Health::Healthy } else { Health::Unhealthy }),
+                health_reason: reason.chain([("api".to_owned(), "ok".to_owned())]).collect(),
+                nodes: engine.iter().map(|(name, ready)| node(name, *ready)).collect(),
+                ..ObservedEngine::default()
+            };
+            let provisioned = Provisioned {
+                backend_id: String::new(),
+                phase: Phase::Ready,
+                api_address: None,
+                network: None,
+                master_addresses: Vec::new(),
+                node_addresses: Vec::new(),
+                epoch: None,
+            };
+            let kept = kept.iter().map(|name| node(name, true)).collect();
+            let observed = to_records(ClusterId::new(Uuid::from_u128(1)), &provisioned, seen, Some(kept)).observed;
+            (observed.health == Some(Health::Healthy.into()), observed.health_reason.len())
+        };
+        assert_eq!(health(&[("a", true), ("b", false)], &["a"]), (true, 2), "b was removed");
+        assert_eq!(health(&[("a", true), ("b", false)], &["a", "b"]), (false, 3), "b is down");
+        assert_eq!(health(&[("x", true), ("y", false)], &["a"]), (false, 4), "nobody can tell which of them a is");
+    }
+}

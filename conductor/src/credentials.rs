@@ -1,0 +1,91 @@
+//! The cache of the client certificates that `access` issues.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Mutex, PoisonError},
+    time::Duration,
+};
+
+use drivers::{Access, CertificateAuthorities, Error};
+use model::id::ClusterId;
+use tokio::time::Instant;
+
+/// Lifetime of a client certificate.
+pub(crate) const LIFETIME: Duration = Duration::from_secs(8 * 3600);
+
+/// Age at which a certificate is reissued, so that connections using the old one have hours left.
+const RENEW_AFTER: Duration = Duration::from_secs(4 * 3600);
+
+/// Capacity of the cache. A full cache is cleared and refilled on demand.
+const CAPACITY: usize = 4096;
+
+/// Cache of this member's client certificates, by cluster.
+#[derive(Debug, Default)]
+pub(crate) struct Credentials {
+    cached: Mutex<BTreeMap<ClusterId, Cached>>,
+}
+
+#[derive(Debug)]
+struct Cached {
+    access: Access,
+    /// The CAs that issued it.
+    authorities: CertificateAuthorities,
+    issued: Instant,
+}
+
+impl Credentials {
+    /// Returns the cached certificate of a cluster, or awaits `sign` for a new one.
+    pub(crate) async fn of(
+        &self,
+        cluster: ClusterId,
+        authorities: &CertificateAuthorities,
+        sign: impl Future<Output = Result<Access, Error>>,
+    ) -> Result<Access, Error> {
+        let all = || self.cached.lock().unwrap_or_else(PoisonError::into_inner);
+        let valid = |cached: &&Cached| cached.authorities == *authorities && cached.issued.elapsed() < RENEW_AFTER;
+        if let Some(cached) = all().get(&cluster).filter(valid) {
+            return Ok(cached.access.clone());
+        }
+        let access = sign.await?;
+        let mut all = all();
+        if all.len() >= CAPACITY {
+            all.clear();
+        }
+        all.insert(cluster, Cached { access: access.clone(), authorities: authorities.clone(), issued: Instant::now() });
+        Ok(access)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::cluster_secrets::ClusterSecrets;
+    use tokio::time::advance;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_certificate_is_used_for_half_of_its_time_or_until_the_cas_change() {
+        let (credentials, mut signed) = (Credentials::default(), 0);
+        let mut shown = async |cluster: u128, revision: u64, rotated: bool| {
+            let authorities = CertificateAuthorities::new(Some(ClusterSecrets { revision, ..ClusterSecrets::default() }), None, rotated);
+            let sign = async {
+                signed += 1;
+                Ok(Access { authority: Some(signed.to_string()), ..Access::default() })
+            };
+            credentials.of(uuid::Uuid::from_u128(cluster).into(), &authorities, sign).await.unwrap().authority.unwrap()
+        };
+        assert_eq!(
+            [shown(1, 1, false).await, shown(1, 1, false).await, shown(2, 1, false).await, shown(1, 1, false).await],
+            ["1", "1", "2", "1"]
+        );
+        assert_eq!([shown(1, 2, false).await, shown(1, 2, true).await, shown(1, 2, true).await], ["3", "4", "4"]);
+        advance(RENEW_AFTER - Duration::from_secs(1)).await;
+        assert_eq!(shown(1, 2, true).await, "4");
+        advance(Duration::from_secs(1)).await;
+        assert_eq!([shown(1, 2, true).await, shown(1, 2, true).await], ["5", "5"]);
+        for cluster in 0..CAPACITY {
+            shown(cluster as u128, 3, false).await;
+        }
+        assert!(credentials.cached.lock().unwrap().len() <= CAPACITY);
+    }
+}

@@ -1,0 +1,61 @@
+//! Finds backend resources tagged with a cluster that does not exist, left by a forced deletion, a very late call or manual changes.
+//!
+//! They are reported to operators and never removed: a deleted cluster has no owner, and the resources may belong to another installation
+//! that shares the endpoint.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use drivers::{Error, Provisioner, TaggedResource};
+use model::{
+    cluster::Cluster,
+    id::ClusterId,
+    peer::{Orphan, OrphanReport},
+    record,
+    tables::Visit,
+};
+use tokio::time::timeout;
+
+use crate::{error::TaskError, shared::Shared};
+
+/// Most orphans in one report.
+const MAX_SHOWN: usize = 1000;
+
+/// Lists the orphans of every driver of this member.
+pub(crate) async fn find(shared: &Shared) -> Result<OrphanReport, TaskError> {
+    // Read before and after listing, so that a cluster created or deleted meanwhile is not reported.
+    let mut known = clusters(shared).await?;
+    let (mut found, mut unseen) = (Vec::new(), Vec::new());
+    for (driver, provisioner) in shared.registry.provisioners() {
+        match list_tagged(provisioner).await {
+            Ok(things) => found.extend(things.into_iter().map(|thing| (driver, thing))),
+            Err(error) => unseen.push(format!("{driver}: {error}")),
+        }
+    }
+    known.extend(clusters(shared).await?);
+    let orphans = found.into_iter().filter(|(_, thing)| !known.contains(&thing.cluster));
+    let mut things: Vec<Orphan> = orphans.map(|(driver, thing)| to_orphan(driver, thing)).collect();
+    things.sort();
+    things.truncate(MAX_SHOWN);
+    Ok(OrphanReport { things, unseen })
+}
+
+async fn list_tagged(provisioner: &Arc<dyn Provisioner>) -> Result<Vec<TaggedResource>, Error> {
+    let bound = drivers::limit::LOOK + Duration::from_secs(1);
+    timeout(bound, provisioner.tagged())
+        .await
+        .map_err(|_| Error::Timeout(format!("listing tagged resources timed out after {} s", bound.as_secs())))?
+}
+
+async fn clusters(shared: &Shared) -> Result<BTreeSet<ClusterId>, TaskError> {
+    let view = shared.fresh_view().await?;
+    let mut ids = BTreeSet::new();
+    record::each(&*view, &mut |cluster: Cluster| {
+        ids.insert(cluster.id);
+        Visit::Continue
+    })?;
+    Ok(ids)
+}
+
+fn to_orphan(driver: &str, thing: TaggedResource) -> Orphan {
+    Orphan { cluster: thing.cluster, driver: driver.to_owned(), what: thing.what.to_owned(), name: thing.name, id: thing.id }
+}

@@ -1,0 +1,176 @@
+//! The balancer's cache of clusters and members, updated from change notifications so that planning scans no table.
+//!
+//! A cluster's work (nodes and open operations) is computed when it is first seen and then periodically ([`StateCache::weigh`]). Following
+//! every change would keep plans from converging.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use drivers::engine_id;
+use model::{
+    Change, MemberId, View,
+    cluster::{self, Cluster},
+    id::ClusterId,
+    member::{self, Member},
+    meta, nodegroup, operation,
+    ownership::{self, Ownership, Reason},
+    record,
+    tables::{Fault, Visit},
+};
+use tokio::time::Instant;
+
+use crate::ownership::{
+    cluster_index::ClusterIndex,
+    plan::{ClusterEntry, work},
+};
+
+/// The label that names the zone of a cluster's nodes.
+const ZONE: &str = "availability_zone";
+
+/// The cached state.
+#[derive(Debug, Default)]
+pub(crate) struct StateCache {
+    pub(crate) members: BTreeMap<u64, Member>,
+    /// The cluster version.
+    pub(crate) version: u32,
+    /// Log index of the pending rebalance request; 0 if there is none.
+    pub(crate) rebalance: u64,
+    clusters: ClusterIndex,
+    /// Clusters of removed members, with their epoch and the time this leader first saw the removal.
+    removed: BTreeMap<ClusterId, (u64, Instant)>,
+}
+
+impl StateCache {
+    /// Reloads everything from `view`.
+    pub(crate) fn reload(&mut self, view: &dyn View) -> Result<(), Fault> {
+        self.read_members(view)?;
+        let mut owners: BTreeMap<ClusterId, Ownership> = BTreeMap::new();
+        record::each(view, &mut |row: Ownership| {
+            owners.insert(row.cluster, row);
+            Visit::Continue
+        })?;
+        self.clusters = ClusterIndex::default();
+        record::each(view, &mut |cluster: Cluster| {
+            let row = owners.remove(&cluster.id);
+            self.clusters.insert(entry(&cluster, row.as_ref(), 0));
+            Visit::Continue
+        })?;
+        let clusters = &self.clusters;
+        self.removed.retain(|id, _| clusters.get(*id).is_some());
+        let ids: Vec<ClusterId> = self.clusters.all().map(|entry| entry.cluster).collect();
+        ids.into_iter().for_each(|id| self.note_removal(id));
+        self.weigh(view)
+    }
+
+    fn read_members(&mut self, view: &dyn View) -> Result<(), Fault> {
+        self.members = member::query::all(view)?.into_iter().map(|member| (member.number, member)).collect();
+        self.version = meta::cluster_version(view)?;
+        self.rebalance = meta::balance_spec(view)?;
+        Ok(())
+    }
+
+    /// Applies one change and returns whether it may affect the plan.
+    pub(crate) fn follow(&mut self, view: &dyn View, change: Change) -> Result<bool, Fault> {
+        match change {
+            Change::Member(_) | Change::Version | Change::Balance => {
+                self.read_members(view)?;
+                Ok(true)
+            }
+            Change::Cluster(id) if self.is_current(view, id)? => Ok(false),
+            Change::Cluster(id) | Change::Ownership(id) => {
+                let work = self.clusters.remove(id).map(|known| known.work);
+                if let Some(cluster) = cluster::query::by_id(view, id)? {
+                    let work = work.map_or_else(|| weight(view, id), Ok)?;
+                    let row = ownership::query::of(view, id)?;
+                    self.clusters.insert(entry(&cluster, row.as_ref(), work));
+                }
+                self.note_removal(id);
+                Ok(true)
+            }
+            _ => Ok(false),
+        }
+    }
+
+    /// Whether the cache already has everything that a plan needs from a cluster's record.
+    fn is_current(&self, view: &dyn View, id: ClusterId) -> Result<bool, Fault> {
+        let Some(known) = self.clusters.get(id) else { return Ok(false) };
+        let same_engine = cluster::query::by_id(view, id)?.is_some_and(|cluster| required_driver(&cluster) == known.driver);
+        Ok(same_engine && ownership::query::of(view, id)?.is_some())
+    }
+
+    /// Recomputes the work of all clusters.
+    pub(crate) fn weigh(&mut self, view: &dyn View) -> Result<(), Fault> {
+        let machines = nodegroup::query::all_counts(view)?;
+        let open = operation::query::open_counts(view)?;
+        self.clusters.weigh(|id| {
+            let counts = machines.get(&id).copied().unwrap_or_default();
+            work(counts.masters.saturating_add(counts.nodes), open.get(&id).copied().unwrap_or(0))
+        });
+        Ok(())
+    }
+
+    /// Delays reassigning a removed member's cluster: unlike an owner that released it, that member may still be acting.
+    fn note_removal(&mut self, id: ClusterId) {
+        let known = self.clusters.get(id).filter(|entry| entry.owner.is_none() && entry.reason == Reason::Removed);
+        let Some(epoch) = known.map(|entry| entry.epoch) else {
+            self.removed.remove(&id);
+            return;
+        };
+        let noted = self.removed.entry(id).or_insert((epoch, Instant::now()));
+        if noted.0 != epoch {
+            *noted = (epoch, Instant::now());
+        }
+        self.clusters.set_wait(id, true);
+    }
+
+    /// Returns the planner's input. `patience` is how long a removed member may still act for its former clusters.
+    pub(crate) fn entries(&mut self, patience: Duration) -> &ClusterIndex {
+        for (id, (_, since)) in &self.removed {
+            self.clusters.set_wait(*id, since.elapsed() <= patience);
+        }
+        &self.clusters
+    }
+
+    /// Returns the number of unowned clusters.
+    pub(crate) fn unowned(&self) -> usize {
+        self.clusters.unowned()
+    }
+
+    /// Returns those of `members` that still own a cluster.
+    pub(crate) fn holders(&self, members: &BTreeSet<MemberId>) -> BTreeSet<MemberId> {
+        self.clusters.holders(members)
+    }
+
+    /// Whether the cluster has an owner under this epoch.
+    pub(crate) fn is_held(&self, cluster: ClusterId, epoch: u64) -> bool {
+        self.clusters.get(cluster).is_some_and(|entry| entry.epoch == epoch && entry.owner.is_some())
+    }
+}
+
+fn weight(view: &dyn View, id: ClusterId) -> Result<u64, Fault> {
+    let counts = nodegroup::query::counts_of(view, [id].into_iter())?.first().copied().unwrap_or_default();
+    let open = operation::query::open_count(view, id, 100)?;
+    Ok(work(counts.masters.saturating_add(counts.nodes), u32::try_from(open).unwrap_or(u32::MAX)))
+}
+
+/// The cluster's driver, qualified by its Docker Engine if one is recorded.
+fn required_driver(cluster: &Cluster) -> String {
+    engine_id::join(&cluster.driver, engine_id::recorded(cluster).1)
+}
+
+fn entry(cluster: &Cluster, row: Option<&Ownership>, work: u64) -> ClusterEntry {
+    ClusterEntry {
+        cluster: cluster.id,
+        name: cluster.wanted.name.clone(),
+        driver: required_driver(cluster),
+        work,
+        zone: cluster.wanted.labels.get(ZONE).cloned().unwrap_or_default(),
+        pin: row.and_then(Ownership::pinned),
+        epoch: row.map_or(0, |row| row.epoch),
+        owner: row.and_then(|row| row.owner().map(|member| (member, row.incarnation))),
+        reason: row.map_or(Reason::New, Ownership::reason),
+        wait: false,
+    }
+}

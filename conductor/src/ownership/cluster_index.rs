@@ -1,0 +1,153 @@
+//! The planner's input, indexed by owner and with each owner's total load.
+//!
+//! Most clusters stay where they are, and a plan needs only their total load. So [`ClusterIndex::pick`] selects the unowned clusters, those
+//! pinned to another member and those whose owner is lost, restarted or draining. Planning these gives the same result as planning all.
+//! Only balancing examines every cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use model::{MemberId, id::ClusterId};
+
+use crate::ownership::plan::{Candidate, ClusterEntry, Goal, LeaseStatus, Load, Plan, plan_partial};
+
+/// All clusters, indexed for planning.
+#[derive(Debug, Default)]
+pub(crate) struct ClusterIndex {
+    all: BTreeMap<ClusterId, ClusterEntry>,
+    /// Clusters by owner and incarnation.
+    owners: BTreeMap<(MemberId, u64), Owned>,
+    /// Clusters that are unowned, or pinned to a member other than their owner.
+    unsettled: BTreeSet<ClusterId>,
+    unowned: usize,
+}
+
+#[derive(Debug, Default)]
+struct Owned {
+    load: Load,
+    clusters: BTreeSet<ClusterId>,
+}
+
+/// The input of one plan.
+#[derive(Debug, Default)]
+pub(crate) struct Picked<'a> {
+    /// Total load of the clusters that certainly stay, by owner.
+    kept: BTreeMap<MemberId, Load>,
+    /// All other clusters.
+    each: Vec<&'a ClusterEntry>,
+}
+
+fn unsettled(entry: &ClusterEntry) -> bool {
+    entry.owner.is_none_or(|(owner, _)| entry.pin.is_some_and(|pin| pin != owner))
+}
+
+impl ClusterIndex {
+    pub(crate) fn get(&self, cluster: ClusterId) -> Option<&ClusterEntry> {
+        self.all.get(&cluster)
+    }
+
+    /// Returns all clusters, ordered by ID.
+    pub(crate) fn all(&self) -> impl Iterator<Item = &ClusterEntry> {
+        self.all.values()
+    }
+
+    /// Returns the number of unowned clusters.
+    pub(crate) fn unowned(&self) -> usize {
+        self.unowned
+    }
+
+    /// Inserts or replaces a cluster.
+    pub(crate) fn insert(&mut self, entry: ClusterEntry) {
+        self.remove(entry.cluster);
+        if unsettled(&entry) {
+            self.unsettled.insert(entry.cluster);
+        }
+        match entry.owner {
+            Some(owner) => {
+                let owned = self.owners.entry(owner).or_default();
+                owned.load.add(entry.work);
+                owned.clusters.insert(entry.cluster);
+            }
+            None => self.unowned += 1,
+        }
+        self.all.insert(entry.cluster, entry);
+    }
+
+    pub(crate) fn remove(&mut self, cluster: ClusterId) -> Option<ClusterEntry> {
+        let entry = self.all.remove(&cluster)?;
+        self.unsettled.remove(&cluster);
+        match entry.owner {
+            Some(owner) => {
+                if let Some(owned) = self.owners.get_mut(&owner) {
+                    owned.load.take(entry.work);
+                    owned.clusters.remove(&cluster);
+                }
+                self.owners.retain(|_, owned| !owned.clusters.is_empty());
+            }
+            None => self.unowned = self.unowned.saturating_sub(1),
+        }
+        Some(entry)
+    }
+
+    /// Sets whether an unowned cluster's last owner may still be acting for it.
+    pub(crate) fn set_wait(&mut self, cluster: ClusterId, wait: bool) {
+        if let Some(entry) = self.all.get_mut(&cluster) {
+            entry.wait = wait;
+        }
+    }
+
+    /// Recomputes the work of all clusters.
+    pub(crate) fn weigh(&mut self, work: impl Fn(ClusterId) -> u64) {
+        for owned in self.owners.values_mut() {
+            owned.load = Load::default();
+        }
+        for (id, entry) in &mut self.all {
+            entry.work = work(*id);
+            if let Some(owned) = entry.owner.and_then(|owner| self.owners.get_mut(&owner)) {
+                owned.load.add(entry.work);
+            }
+        }
+    }
+
+    /// Returns those of `members` that own a cluster.
+    pub(crate) fn holders(&self, members: &BTreeSet<MemberId>) -> BTreeSet<MemberId> {
+        self.owners.keys().map(|(member, _)| *member).filter(|member| members.contains(member)).collect()
+    }
+
+    pub(crate) fn plan(&self, candidates: &[Candidate], goal: Goal) -> Plan {
+        let picked = self.pick(candidates, goal);
+        plan_partial(candidates, &picked.kept, picked.each, goal)
+    }
+
+    fn pick(&self, candidates: &[Candidate], goal: Goal) -> Picked<'_> {
+        if goal >= Goal::Bounded {
+            return Picked { kept: BTreeMap::new(), each: self.all.values().collect() };
+        }
+        let goes_on = |candidate: &Candidate| !candidate.draining && candidate.lease_status != LeaseStatus::Lost;
+        let settled: BTreeSet<(MemberId, u64)> =
+            candidates.iter().filter(|candidate| goes_on(candidate)).map(|candidate| (candidate.member, candidate.incarnation)).collect();
+        let mut picked = Picked::default();
+        let mut each = self.unsettled.clone();
+        for (owner, owned) in &self.owners {
+            if settled.contains(owner) {
+                picked.kept.insert(owner.0, owned.load);
+            } else {
+                each.extend(&owned.clusters);
+            }
+        }
+        for entry in self.unsettled.iter().filter_map(|id| self.all.get(id)) {
+            let kept = entry.owner.filter(|owner| settled.contains(owner)).and_then(|(owner, _)| picked.kept.get_mut(&owner));
+            kept.into_iter().for_each(|load| load.take(entry.work));
+        }
+        picked.each = each.iter().filter_map(|id| self.all.get(id)).collect();
+        picked
+    }
+}
+
+#[cfg(test)]
+impl FromIterator<ClusterEntry> for ClusterIndex {
+    fn from_iter<I: IntoIterator<Item = ClusterEntry>>(entries: I) -> Self {
+        let mut all = Self::default();
+        entries.into_iter().for_each(|entry| all.insert(entry));
+        all
+    }
+}

@@ -1,0 +1,95 @@
+//! A consistent snapshot of one cluster's records.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use drivers::{DesiredCluster, Phase, Provisioned};
+use model::{
+    View,
+    cluster::{self, Cluster},
+    container::{self, Container},
+    id::{ClusterId, ContainerId, WorkloadId},
+    node::{self, Node},
+    nodegroup,
+    operation::{self, Kind, Operation, Subject},
+    tables::Fault,
+    template,
+    workload::{self, Workload},
+};
+
+use crate::reconcile::in_doubt;
+
+/// The records that a worker needs for one iteration.
+#[derive(Clone, Debug)]
+pub(crate) struct ClusterView {
+    pub(crate) cluster: Cluster,
+    pub(crate) desired: DesiredCluster,
+    /// Open operations in the order in which they run.
+    pub(crate) open: Vec<Operation>,
+    /// All retained operations, if needed; see [`Self::read`].
+    pub(crate) history: Vec<Operation>,
+    /// The cluster's nodes, if a rollout is open or auto-healing is on.
+    pub(crate) nodes: Vec<Node>,
+    /// Containers with open operations.
+    pub(crate) containers: BTreeMap<ContainerId, Container>,
+    /// Workloads with open operations.
+    pub(crate) workloads: BTreeMap<WorkloadId, Workload>,
+}
+
+impl ClusterView {
+    /// Reads the view; `None` if the cluster is gone. The history is read only if a caller awaits an operation (`waited`), or if calls of
+    /// earlier owners may be in doubt (`young`) and an operation other than a create is open.
+    pub(crate) fn read(view: &dyn View, id: ClusterId, (young, waited): (bool, bool)) -> Result<Option<Self>, Fault> {
+        let Some(cluster) = cluster::query::by_id(view, id)? else { return Ok(None) };
+        let template = template::query::by_id(view, cluster.template_id)?.map(|template| template.spec).unwrap_or_default();
+        let groups = nodegroup::queue::groups_in_effect(view, &cluster)?;
+        let desired = DesiredCluster::new(&cluster, template, groups);
+        let open = operation::query::open(view, id)?;
+        let mut containers = BTreeMap::new();
+        for container in open.iter().filter_map(|operation| operation.container) {
+            if let Some(record) = container::query::by_id(view, container)? {
+                containers.insert(container, record);
+            }
+        }
+        let mut workloads = BTreeMap::new();
+        for workload in open.iter().filter_map(|operation| operation.workload) {
+            if let Some(record) = workload::query::by_id(view, workload)? {
+                workloads.insert(workload, record);
+            }
+        }
+        let minded = cluster::heal::policy(&cluster).is_some() || open.iter().any(|operation| operation.roll.is_some());
+        let nodes = if minded { node::query::of_cluster(view, id)? } else { Vec::new() };
+        let waits = open.iter().any(|operation| operation.kind() != Kind::ClusterCreate);
+        let history = if waited || (young && waits) { operation::query::of_cluster(view, id, usize::MAX)? } else { Vec::new() };
+        Ok(Some(Self { cluster, desired, open, history, nodes, containers, workloads }))
+    }
+
+    /// Returns how long earlier owners' calls on the subject of `operation` stay in doubt. `age` is the worker's age, `now_ms` log time.
+    pub(crate) fn in_doubt(&self, operation: &Operation, tail: Duration, age: Duration, now_ms: u64) -> Duration {
+        // A retry has the same effect as the earlier call, whichever lands last, so it need not wait. Later operations do.
+        let whole = operation.subject() == Subject::Cluster;
+        let repeated = |other: &Operation| other.id == operation.id && !whole && !operation.kind().at_most_once();
+        // Deleting a cluster deletes everything in it, so every call is relevant.
+        let same = self.history.iter().filter(|other| whole || other.subject() == operation.subject());
+        in_doubt::of_steps(same.filter(|other| !repeated(other)), tail, age, now_ms)
+    }
+
+    /// Returns the recorded provisioning result; `None` until the endpoint has been observed.
+    pub(crate) fn provisioned(&self) -> Option<Provisioned> {
+        provisioned(&self.cluster)
+    }
+}
+
+/// Returns a cluster's recorded provisioning result; `None` until the endpoint has been observed.
+pub(crate) fn provisioned(cluster: &Cluster) -> Option<Provisioned> {
+    let observed = cluster.observed.as_ref()?;
+    observed.api_address.as_ref()?;
+    Some(Provisioned {
+        backend_id: observed.backend_id.clone().unwrap_or_default(),
+        phase: Phase::Ready,
+        api_address: observed.api_address.clone(),
+        network: observed.network.clone(),
+        master_addresses: observed.master_addresses.clone(),
+        node_addresses: observed.node_addresses.clone(),
+        epoch: None,
+    })
+}

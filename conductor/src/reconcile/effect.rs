@@ -1,0 +1,32 @@
+//! The result that backend calls hand back to a step.
+
+use std::time::Duration;
+
+use drivers::Provisioned;
+use model::{
+    command::{ContainerObservation, DelegatedTrust, WorkloadObservation},
+    node::Node,
+};
+
+/// The result of a successful backend call.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Effect {
+    /// The backend's ID of the resource.
+    pub(crate) external_id: Option<String>,
+    /// The container's observed status.
+    pub(crate) seen: Option<ContainerObservation>,
+    /// The workload's observed status.
+    pub(crate) workload: Option<WorkloadObservation>,
+    /// A note for the operation's reason.
+    pub(crate) reason: Option<String>,
+    /// The exit code of an execute.
+    pub(crate) exit_code: Option<i64>,
+    /// The backend has not finished: call again after this time.
+    pub(crate) again: Option<Duration>,
+    /// The cluster's provisioning result.
+    pub(crate) provisioned: Option<Box<Provisioned>>,
+    /// All nodes of the cluster, after a batch.
+    pub(crate) nodes: Option<Vec<Node>>,
+    /// The trust that was created for the cluster.
+    pub(crate) delegated: Option<DelegatedTrust>,
+}

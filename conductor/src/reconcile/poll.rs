@@ -1,0 +1,357 @@
+//! Polls one cluster: periodically, to cover lost events, and as a new owner's first action.
+//!
+//! A poll observes the endpoint and lists everything with the cluster's tag. Differences from the records are reported, and resources
+//! without a record (orphans) are removed. Only the owner removes orphans, under its lease and after a linearizable read: a deposed owner
+//! with a stale view would mistake its successor's containers for orphans. An orphan created by a late call is found by the next poll.
+//!
+//! A cluster without an endpoint, or being deleted, is not polled. Its new owner only queries the provisioner ([`announce_epoch`]). That
+//! shows the new epoch to a fencing backend or proxy before any change, so that late calls of former owners are rejected.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use drivers::{DesiredCluster, Engine, Error, Mark, ObservedContainer, ObservedEngine, ObservedNode, ObservedWorkload, Provisioned};
+use model::{
+    Page,
+    cluster::{self, Cluster, Health, heal},
+    command::{ContainerObservation, Observation, WorkloadObservation},
+    container::{self, Container, ContainerStatus, Wanted},
+    id::{ClusterId, OperationId},
+    node::{self, Node},
+    operation::{self, Subject},
+    record::{self, Index},
+    workload::{Workload, WorkloadStatus},
+};
+use raft::{Consistency, handle::SharedView};
+use tokio::time::timeout;
+
+use crate::{
+    cluster::observe,
+    error::TaskError,
+    placement::{self, Intent},
+    reconcile::cluster_view::{self, ClusterView},
+    shared::Shared,
+    workload,
+};
+
+/// Most orphans removed per poll, so that accidentally lost records do not destroy all containers at once.
+const MAX_REMOVALS: usize = 16;
+
+/// The result of one poll.
+pub(crate) struct PollResult {
+    engine: Result<ObservedEngine, Error>,
+    /// Whether the engine was queried; false if connecting failed.
+    asked: bool,
+    containers: Option<Vec<ObservedContainer>>,
+    workloads: Option<Vec<ObservedWorkload>>,
+    /// The provisioner's nodes, queried only during a rollout or with auto-healing.
+    kept: Option<Vec<ObservedNode>>,
+    /// The last applied index before the poll. Records changed later are newer than the poll.
+    before: u64,
+    /// Keys of the containers and workloads that had a record at that index.
+    known: BTreeSet<Vec<u8>>,
+}
+
+impl PollResult {
+    /// Whether the engine timed out, which may be transient or the network's fault.
+    pub(crate) fn timed_out(&self) -> bool {
+        matches!(self.engine, Err(Error::Timeout(_)))
+    }
+
+    /// Whether the engine is healthy and all nodes are ready.
+    pub(crate) fn healthy(&self) -> bool {
+        let ready = self.kept.as_ref().is_none_or(|kept| kept.iter().all(|node| node.ready));
+        ready && self.engine.as_ref().is_ok_and(|engine| matches!(engine.health, None | Some(Health::Healthy)))
+    }
+}
+
+/// Polls the cluster; `None` if it has no endpoint yet.
+pub(crate) async fn run(shared: &Shared, cluster_view: &ClusterView, epoch: u64) -> Result<Option<PollResult>, TaskError> {
+    let Some(provisioned) = cluster_view.provisioned() else { return Ok(None) };
+    let reading = shared.handle.read(Consistency::Stale, shared.deadline()).await?;
+    let (before, known) = (reading.index, keys(&reading.view, cluster_view.cluster.id)?);
+    drop(reading);
+    let bound = drivers::limit::LOOK + Duration::from_secs(1);
+    let late = || observe::timed_out(bound);
+    let engine = match Box::pin(connect(shared, cluster_view, epoch, &provisioned)).await {
+        Ok(engine) => engine,
+        Err(error) => {
+            return Ok(Some(PollResult { engine: Err(error), asked: false, containers: None, workloads: None, kept: None, before, known }));
+        }
+    };
+    let seen = timeout(bound, engine.look()).await.map_err(|_| late()).and_then(|seen| seen);
+    // An engine supports containers or workloads, and refuses the other kind without a network call.
+    let (containers, workloads) = match &seen {
+        Ok(_) => (
+            timeout(bound, engine.containers(cluster_view.cluster.id)).await.map_err(|_| late()).and_then(|seen| seen).ok(),
+            timeout(bound, engine.workloads(cluster_view.cluster.id)).await.map_err(|_| late()).and_then(|seen| seen).ok(),
+        ),
+        Err(_) => (None, None),
+    };
+    shared.metrics.polled(seen.is_ok());
+    let kept = if seen.is_ok() && needs_node_status(cluster_view) { provisioner_nodes(shared, cluster_view, bound).await } else { None };
+    Ok(Some(PollResult { engine: seen, asked: true, containers, workloads, kept, before, known }))
+}
+
+/// Connects for a poll, after checking and if necessary recording the cluster's Docker Engine.
+async fn connect(shared: &Shared, cluster_view: &ClusterView, epoch: u64, provisioned: &Provisioned) -> Result<Arc<dyn Engine>, Error> {
+    // An open operation records the engine itself, and a second write could overwrite its result.
+    if cluster_view.cluster.operation.is_some() {
+        return shared.connect(&cluster_view.desired, provisioned).await;
+    }
+    let engine_id = placement::verify(shared, cluster_view.cluster.id, epoch, Intent::Use).await?;
+    shared.connect(&DesiredCluster { engine_id, ..cluster_view.desired.clone() }, provisioned).await
+}
+
+/// Whether a rollout or auto-healing needs to know which nodes are ready.
+fn needs_node_status(cluster_view: &ClusterView) -> bool {
+    heal::policy(&cluster_view.cluster).is_some() || cluster_view.open.iter().any(|operation| operation.roll.is_some())
+}
+
+/// Lists the provisioner's nodes. On failure it returns `None`, and the recorded nodes are used.
+async fn provisioner_nodes(shared: &Shared, cluster_view: &ClusterView, bound: Duration) -> Option<Vec<ObservedNode>> {
+    let provisioner = shared.registry.provisioner(&cluster_view.desired).ok()?;
+    match timeout(bound, provisioner.nodes(&cluster_view.desired)).await {
+        Ok(Ok(kept)) => kept,
+        Ok(Err(error)) => {
+            tracing::debug!(cluster = %cluster_view.cluster.id, %error, "failed to list the nodes");
+            None
+        }
+        Err(_) => None,
+    }
+}
+
+/// Queries the provisioner before the first change under an epoch, and returns whether it responded. The next step adopts or removes any
+/// existing resources.
+pub(crate) async fn announce_epoch(shared: &Shared, cluster_view: &ClusterView) -> bool {
+    let asked = async { shared.registry.provisioner(&cluster_view.desired)?.look(&cluster_view.desired).await };
+    let bound = drivers::limit::LOOK + Duration::from_secs(1);
+    let listed = timeout(bound, asked).await.map_err(|_| observe::timed_out(bound)).and_then(|listed| listed);
+    match &listed {
+        Ok(Some(found)) => {
+            tracing::info!(cluster = %cluster_view.cluster.id, id = found.backend_id, made_under = found.epoch, "found resources created by a former owner")
+        }
+        Ok(None) => {}
+        Err(error) => tracing::debug!(cluster = %cluster_view.cluster.id, %error, "failed to list the cluster's resources"),
+    }
+    listed.is_ok()
+}
+
+/// Returns the keys of a cluster's containers and workloads without reading the records, since manifests are large.
+fn keys(view: &SharedView, cluster: ClusterId) -> Result<BTreeSet<Vec<u8>>, TaskError> {
+    let containers = record::keys_by::<Container>(&**view, Index::ContainerByCluster, cluster.bytes(), 16, usize::MAX)?;
+    let workloads = record::keys_by::<Workload>(&**view, Index::WorkloadByCluster, cluster.bytes(), 16, usize::MAX)?;
+    Ok(containers.into_iter().chain(workloads).collect())
+}
+
+/// Returns the differences between a poll and the current records. `busy` subjects are skipped, because their steps report them.
+pub(crate) fn diff(
+    view: &SharedView,
+    cluster: &Cluster,
+    epoch: u64,
+    seen: &PollResult,
+    busy: &dyn Fn(Subject) -> bool,
+) -> Result<Option<Observation>, TaskError> {
+    let mut observation = Observation { cluster: cluster.id, epoch, ..Observation::default() };
+    let acted: Vec<_> = operation::query::open(&**view, cluster.id)?.iter().map(operation::Operation::subject).collect();
+    let idle = |subject| !busy(subject) && !acted.contains(&subject);
+    if let Some(containers) = &seen.containers {
+        for record in container::query::of_cluster(&**view, cluster.id, &Page::ALL)? {
+            if record.revision <= seen.before && idle(Subject::Container(record.id)) {
+                observation.containers.extend(container_diff(&record, containers));
+            }
+        }
+    }
+    if let Some(workloads) = &seen.workloads {
+        for record in model::workload::query::all_of(&**view, cluster.id)? {
+            if record.revision <= seen.before && idle(Subject::Workload(record.id)) {
+                observation.workloads.extend(workload_diff(&record, workloads));
+            }
+        }
+    }
+    // An open operation reports the cluster's status when it ends, but a rollout needs node readiness meanwhile.
+    let rolls = operation::query::open(&**view, cluster.id)?.iter().any(|operation| operation.roll.is_some());
+    if cluster.operation.is_none() || rolls {
+        cluster_diff(view, cluster, seen, &mut observation)?;
+        observation.observed = observation.observed.filter(|_| cluster.operation.is_none());
+    }
+    let still = observation.containers.is_empty() && observation.workloads.is_empty();
+    let nothing = observation.observed.is_none() && still && !observation.nodes_seen;
+    Ok((!nothing).then_some(observation))
+}
+
+fn container_diff(record: &Container, seen: &[ObservedContainer]) -> Option<ContainerObservation> {
+    let Some(seen) = seen.iter().find(|seen| seen.id == record.id) else {
+        let gone = record.engine_id.is_some() && record.status() != ContainerStatus::Error && record.wanted() != Wanted::Deleted;
+        return gone.then(|| ContainerObservation {
+            id: record.id,
+            status: ContainerStatus::Error.into(),
+            reason: Some("the container no longer exists on the engine".to_owned()),
+            engine_id: None,
+        });
+    };
+    let observation = workload::act::container_observation(seen);
+    let same =
+        record.status == observation.status && record.engine_id == observation.engine_id && record.status_reason == observation.reason;
+    // Keep a failed operation's reason until the status changes.
+    let keeps_reason = record.status == observation.status && record.engine_id == observation.engine_id && observation.reason.is_none();
+    (!same && !keeps_reason).then_some(observation)
+}
+
+fn workload_diff(record: &Workload, seen: &[ObservedWorkload]) -> Option<WorkloadObservation> {
+    let Some(seen) = seen.iter().find(|seen| seen.id == record.id) else {
+        let gone = record.engine_id.is_some() && record.status() != WorkloadStatus::Failed && !record.leaving;
+        return gone.then(|| WorkloadObservation {
+            id: record.id,
+            status: WorkloadStatus::Failed.into(),
+            reason: Some(format!("the {} no longer exists on the engine", record.spec.kind().noun())),
+            ..WorkloadObservation::default()
+        });
+    };
+    let now = workload::act::workload_observation(seen);
+    let before = WorkloadObservation {
+        id: record.id,
+        status: record.status,
+        // Keep a failed operation's reason until there is a new one or the status changes.
+        reason: if now.reason.is_none() && record.status == now.status { None } else { record.status_reason.clone() },
+        engine_id: record.engine_id.clone(),
+        host: record.host.clone(),
+        address: record.address.clone(),
+        replicas: record.replicas,
+        ready: record.ready,
+    };
+    (now != before).then_some(now)
+}
+
+fn cluster_diff(view: &SharedView, cluster: &Cluster, seen: &PollResult, observation: &mut Observation) -> Result<(), TaskError> {
+    let before = cluster.observed.clone().unwrap_or_default();
+    let observed = match (&seen.engine, cluster_view::provisioned(cluster)) {
+        (Ok(engine), Some(provisioned)) => {
+            let nodes = node::query::of_cluster(&**view, cluster.id)?;
+            let records = observe::to_records(cluster.id, &provisioned, engine.clone(), machines(&nodes, seen));
+            let same = nodes.len() == records.nodes.len() && records.nodes.iter().all(|node| nodes.iter().any(|old| alike(old, node)));
+            if !same {
+                observation.nodes = records.nodes;
+                observation.nodes_seen = true;
+            }
+            let mut observed = records.observed;
+            if heal::pushed(cluster) {
+                observed.health = None;
+            }
+            Some(observed)
+        }
+        (Err(error), _) => observe::after_error(cluster, error, seen.asked && !seen.timed_out()),
+        (Ok(_), None) => None,
+    };
+    observation.observed = observed.filter(|observed| {
+        let health = if observed.health.is_none() { before.health } else { observed.health };
+        let reason = if observed.health.is_none() { &before.health_reason } else { &observed.health_reason };
+        cluster::Observed { at_ms: before.at_ms, health, health_reason: reason.clone(), ..observed.clone() } != before
+    });
+    Ok(())
+}
+
+/// Returns the nodes in groups, from the provisioner if it was queried and otherwise from the records.
+fn machines(nodes: &[Node], seen: &PollResult) -> Option<Vec<ObservedNode>> {
+    let recorded = || nodes.iter().map(observe::from_record).collect::<Option<Vec<_>>>().filter(|kept| !kept.is_empty());
+    seen.kept.clone().or_else(recorded)
+}
+
+/// Returns the backend IDs of recorded nodes that are not ready; `None` if the poll has no node data.
+pub(crate) fn unready_nodes(seen: &PollResult, nodes: &[Node]) -> Option<BTreeSet<String>> {
+    let engine = seen.engine.as_ref().ok()?;
+    let kept = observe::merge_readiness(seen.kept.clone()?, &engine.nodes);
+    let known = |id: &String| nodes.iter().any(|node| node.external_id.as_ref() == Some(id));
+    Some(kept.into_iter().filter(|node| !node.ready).map(|node| node.external_id).filter(known).collect())
+}
+
+fn alike(old: &Node, new: &Node) -> bool {
+    let shown = |node: &Node| (node.id, node.name.clone(), node.address.clone(), node.image_id.clone());
+    let kept = |node: &Node| (node.external_id.clone(), node.group.clone(), node.master, node.not_ready);
+    shown(old) == shown(new) && kept(old) == kept(new)
+}
+
+/// A possible orphan: a tagged resource that had no record before the poll.
+enum Suspect<'a> {
+    Container(&'a ObservedContainer),
+    Workload(&'a ObservedWorkload),
+}
+
+impl Suspect<'_> {
+    /// Whether it has a record now.
+    fn recorded(&self, view: &SharedView) -> Result<bool, TaskError> {
+        Ok(match self {
+            Self::Container(seen) => container::query::by_id(&**view, seen.id)?.is_some(),
+            Self::Workload(seen) => model::workload::query::by_id(&**view, seen.id)?.is_some(),
+        })
+    }
+
+    /// Returns its name, and the epoch and operation that created it.
+    fn describe(&self) -> (String, u64, OperationId) {
+        match self {
+            Self::Container(seen) => (format!("container {}", seen.id), seen.epoch, seen.operation.unwrap_or_default()),
+            Self::Workload(seen) => (seen.name.to_string(), seen.epoch, seen.operation.unwrap_or_default()),
+        }
+    }
+
+    /// Starts removing it. If it still exists at the next poll, it is removed again.
+    async fn remove(&self, engine: &dyn Engine, mark: &Mark) -> Result<(), Error> {
+        match self {
+            Self::Container(seen) => engine.remove(mark, seen.id).await,
+            Self::Workload(seen) => engine.withdraw(mark, seen.id, &seen.name).await.map(|_| ()),
+        }
+    }
+}
+
+fn suspects<'a>(cluster_view: &ClusterView, seen: &'a PollResult) -> Vec<Suspect<'a>> {
+    let cluster = cluster_view.cluster.id;
+    let unknown = |id: &[u8; 16]| !seen.known.contains(id.as_slice());
+    let containers = seen.containers.iter().flatten().filter(|found| found.cluster == cluster && unknown(found.id.bytes()));
+    let workloads = seen.workloads.iter().flatten().filter(|found| found.cluster == cluster && unknown(found.id.bytes()));
+    containers.map(Suspect::Container).chain(workloads.map(Suspect::Workload)).collect()
+}
+
+/// Removes the cluster's orphans and returns how many.
+pub(crate) async fn remove_orphans(
+    shared: &Arc<Shared>,
+    cluster_view: &ClusterView,
+    epoch: u64,
+    seen: &PollResult,
+) -> Result<usize, TaskError> {
+    let suspects = suspects(cluster_view, seen);
+    let Some(provisioned) = cluster_view.provisioned().filter(|_| !suspects.is_empty()) else { return Ok(0) };
+    let Some(hold) = shared.lease.hold(epoch) else { return Ok(0) };
+    let view = shared.fresh_view().await?;
+    if shared.epoch_in(&view, cluster_view.cluster.id)? != Some(epoch) {
+        return Err(TaskError::Stale);
+    }
+    let Ok(engine) = shared.connect(&cluster_view.desired, &provisioned).await else { return Ok(0) };
+    let mut removed = 0;
+    for orphan in suspects {
+        if removed >= MAX_REMOVALS || orphan.recorded(&view)? {
+            continue;
+        }
+        let (what, made_under, operation) = orphan.describe();
+        let mark = Mark { cluster: cluster_view.cluster.id, epoch, operation };
+        model::fault_point!("sweep::orphan::before");
+        let swept = shared.lease.guard(hold, orphan.remove(&*engine, &mark)).await;
+        model::fault_point!("sweep::orphan::after", Ok(removed));
+        match swept {
+            Ok(Ok(())) => {
+                shared.metrics.orphan();
+                removed += 1;
+                tracing::warn!(cluster = %cluster_view.cluster.id, what, made_under, "removed an orphan");
+            }
+            Ok(Err(error)) => {
+                tracing::warn!(cluster = %cluster_view.cluster.id, what, %error, "failed to remove an orphan")
+            }
+            Err(_) => return Ok(removed),
+        }
+    }
+    Ok(removed)
+}
+
+/// Connects to the engine of a cluster with a recorded endpoint.
+pub(crate) async fn engine(shared: &Shared, cluster_view: &ClusterView) -> Result<Arc<dyn Engine>, Error> {
+    let provisioned = cluster_view.provisioned().ok_or_else(|| Error::Refused("the cluster has no endpoint".to_owned()))?;
+    shared.connect(&cluster_view.desired, &provisioned).await
+}

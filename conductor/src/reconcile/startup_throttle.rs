@@ -1,0 +1,63 @@
+//! Throttles the first polls when a member is assigned many clusters at once.
+//!
+//! A failover or restart assigns hundreds of clusters in one entry, and each worker starts with a poll. Polling all idle clusters at once
+//! would delay those with an interrupted operation. So a cluster with an open operation starts at once, and the others wait for a permit,
+//! at most [`PATIENCE`].
+//!
+//! This affects only the order: a worker still needs a lease, stops waiting when an operation is accepted, and polls before its first step.
+
+use std::{sync::Arc, time::Duration};
+
+use tokio::{
+    sync::{OwnedSemaphorePermit, Semaphore},
+    time::timeout,
+};
+
+/// Concurrent first polls of idle clusters: several hundred per second at 20 ms per call, without crowding out operations.
+const AT_A_TIME: usize = 16;
+
+/// Longest wait for a permit, so that an unresponsive backend cannot block other clusters.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+/// The throttle shared by all workers of a member.
+#[derive(Clone, Debug)]
+pub(crate) struct StartupThrottle(Arc<Semaphore>);
+
+/// Permission for a first poll, released on drop.
+pub(crate) type Permit = OwnedSemaphorePermit;
+
+impl Default for StartupThrottle {
+    fn default() -> Self {
+        Self(Arc::new(Semaphore::new(AT_A_TIME)))
+    }
+}
+
+impl StartupThrottle {
+    /// Waits for a permit; `None` on timeout. Cancel safe.
+    pub(crate) async fn acquire(&self) -> Option<Permit> {
+        timeout(PATIENCE, Arc::clone(&self.0).acquire_owned()).await.ok()?.ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::Instant;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn so_many_look_at_a_time_and_nobody_waits_for_long() {
+        let throttle = StartupThrottle::default();
+        let began = Instant::now();
+        let mut looking = Vec::new();
+        for _ in 0..AT_A_TIME {
+            looking.push(throttle.acquire().await);
+        }
+        assert_eq!(began.elapsed(), Duration::ZERO);
+        let (next, ()) = tokio::join!(throttle.acquire(), async { drop(looking.pop()) });
+        assert_eq!(began.elapsed(), Duration::ZERO, "a place that became free is taken at once");
+        assert!(next.is_some());
+        assert!(throttle.acquire().await.is_none());
+        assert!(began.elapsed() >= PATIENCE && began.elapsed() < PATIENCE * 2, "{:?}", began.elapsed());
+    }
+}

@@ -1,0 +1,176 @@
+//! Starts, wakes, stops and awaits one worker for each cluster assigned to this member.
+//!
+//! It follows change notifications, and a periodic resync covers missed ones. A worker is awaited before the next one for its cluster
+//! starts, so two epochs never act concurrently in one process.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use model::{Change, id::ClusterId, ownership};
+use raft::{Changed, Committed, handle::SharedView};
+use tokio::{
+    sync::Notify,
+    task::JoinSet,
+    time::{Instant, sleep_until, timeout_at},
+};
+use tokio_util::sync::CancellationToken;
+
+use crate::{
+    error::{Error, TaskError},
+    reconcile::{
+        report::Reports,
+        startup_throttle::StartupThrottle,
+        watches::Watches,
+        worker::Worker,
+        worker_handle::{WorkerHandle, WorkerHandles},
+    },
+    shared::Shared,
+};
+
+/// The task that owns the workers.
+pub(crate) struct Supervisor {
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) handles: Arc<WorkerHandles>,
+    pub(crate) reports: Reports,
+    pub(crate) throttle: StartupThrottle,
+    pub(crate) watches: Arc<Watches>,
+    /// Triggers a lease renewal, to cover a new assignment.
+    pub(crate) renew_now: Arc<Notify>,
+}
+
+impl Supervisor {
+    /// Runs the workers until `stop`, then shuts them down gracefully.
+    pub(crate) async fn run(self, stop: CancellationToken) -> Result<(), Error> {
+        let mut workers: JoinSet<(ClusterId, u64)> = JoinSet::new();
+        let mut changes = self.shared.handle.changes();
+        let mut resync_at = Instant::now();
+        loop {
+            tokio::select! {
+                () = stop.cancelled() => break,
+                () = sleep_until(resync_at) => {
+                    let every = self.shared.settings.resync;
+                    let failed = tolerate(self.resync(&mut workers).await)?;
+                    resync_at = Instant::now() + if failed { every / 10 } else { self.shared.jittered(every) };
+                }
+                Some(ended) = workers.join_next() => {
+                    let (cluster, epoch) = ended.map_err(|error| Error::Task(error.to_string()))?;
+                    self.ended(cluster, epoch, &mut workers).await?;
+                }
+                changed = changes.recv() => match changed {
+                    Changed::Some(committed) => if self.follow(&committed, &mut workers).await? { resync_at = Instant::now() },
+                    Changed::Lagged => {
+                        resync_at = Instant::now();
+                        self.wake_all();
+                    }
+                    Changed::Closed => break,
+                },
+            }
+        }
+        self.park(workers).await;
+        Ok(())
+    }
+
+    /// Wakes the affected workers and handles changed assignments. Returns true if a read failed and a resync is needed.
+    async fn follow(&self, committed: &Committed, workers: &mut JoinSet<(ClusterId, u64)>) -> Result<bool, Error> {
+        let mut assigned = Vec::new();
+        for change in &committed.changes {
+            match change {
+                Change::Cluster(cluster) | Change::Container(_, cluster) | Change::Workload(_, cluster) | Change::Operation(_, cluster) => {
+                    if let Some(handle) = self.handles.of(*cluster) {
+                        handle.wake.notify_one();
+                    }
+                }
+                Change::Ownership(cluster) => assigned.push(*cluster),
+                _ => {}
+            }
+        }
+        if assigned.is_empty() { Ok(false) } else { tolerate(self.sync_clusters(&assigned, workers).await) }
+    }
+
+    fn wake_all(&self) {
+        self.handles.locked(|handles| handles.values().for_each(|handle| handle.wake.notify_one()));
+    }
+
+    async fn sync_clusters(&self, clusters: &[ClusterId], workers: &mut JoinSet<(ClusterId, u64)>) -> Result<(), TaskError> {
+        let view = self.shared.view().await?;
+        clusters.iter().try_for_each(|cluster| self.sync_worker(&view, *cluster, workers))
+    }
+
+    async fn resync(&self, workers: &mut JoinSet<(ClusterId, u64)>) -> Result<(), TaskError> {
+        let view = self.shared.view().await?;
+        let mine = ownership::query::by_member(&*view, self.shared.member(), usize::MAX)?;
+        let known = self.handles.locked(|handles| handles.keys().copied().collect::<Vec<_>>());
+        for cluster in mine.iter().map(|row| row.cluster).chain(known) {
+            self.sync_worker(&view, cluster, workers)?;
+        }
+        Ok(())
+    }
+
+    /// Starts or stops a cluster's worker to match its assignment.
+    fn sync_worker(&self, view: &SharedView, cluster: ClusterId, workers: &mut JoinSet<(ClusterId, u64)>) -> Result<(), TaskError> {
+        let epoch = self.shared.epoch_in(view, cluster)?;
+        match (self.handles.of(cluster), epoch) {
+            (Some(handle), Some(epoch)) if handle.epoch == epoch => {}
+            // The assignment is checked again once the worker has ended.
+            (Some(handle), _) => handle.lost.cancel(),
+            (None, Some(epoch)) => self.start(cluster, epoch, workers),
+            (None, None) => {}
+        }
+        Ok(())
+    }
+
+    fn start(&self, cluster: ClusterId, epoch: u64, workers: &mut JoinSet<(ClusterId, u64)>) {
+        tracing::info!(%cluster, epoch, "this member owns the cluster now");
+        let handle = Arc::new(WorkerHandle::new(epoch));
+        self.handles.locked(|handles| handles.insert(cluster, Arc::clone(&handle)));
+        self.shared.metrics.set_owned(self.handles.locked(|handles| handles.len()));
+        if self.shared.lease.may_act(epoch).is_none() {
+            self.renew_now.notify_one();
+        }
+        let common = (self.reports.clone(), self.throttle.clone(), Arc::clone(&self.watches));
+        let worker = Worker::new(Arc::clone(&self.shared), common, cluster, handle);
+        workers.spawn(async move {
+            worker.run().await;
+            (cluster, epoch)
+        });
+    }
+
+    /// Handles a worker's exit, and starts another if the cluster was reassigned here under a new epoch. Under the same epoch that is left
+    /// to the next resync, to avoid a restart loop.
+    async fn ended(&self, cluster: ClusterId, epoch: u64, workers: &mut JoinSet<(ClusterId, u64)>) -> Result<(), Error> {
+        tracing::info!(%cluster, epoch, "stopped reconciling the cluster");
+        self.handles.locked(|handles| handles.remove(&cluster));
+        self.shared.metrics.set_owned(self.handles.locked(|handles| handles.len()));
+        let Ok(view) = self.shared.view().await else { return Ok(()) };
+        if self.shared.epoch_in(&view, cluster).is_ok_and(|now| now.is_some_and(|now| now != epoch)) {
+            tolerate(self.sync_worker(&view, cluster, workers))?;
+        }
+        Ok(())
+    }
+
+    /// Stops all workers: waits for running steps up to the configured limit, then drops the rest.
+    async fn park(&self, mut workers: JoinSet<(ClusterId, u64)>) {
+        let until = Instant::now() + self.shared.settings.stop;
+        let all = self.handles.locked(|handles| handles.values().cloned().collect::<Vec<_>>());
+        all.iter().for_each(|handle| handle.park.cancel());
+        while let Ok(Some(_)) = timeout_at(until, workers.join_next()).await {}
+        if !workers.is_empty() {
+            tracing::warn!(workers = workers.len(), "timed out waiting for running steps; their clusters move when the lease expires");
+            all.iter().for_each(|handle| handle.lost.cancel());
+            while workers.join_next().await.is_some() {}
+        }
+        self.handles.locked(BTreeMap::clear);
+        self.shared.metrics.set_owned(0);
+    }
+}
+
+/// Fails if the state cannot be read. Returns true if only the log was unavailable, so that the caller retries soon.
+fn tolerate(result: Result<(), TaskError>) -> Result<bool, Error> {
+    match result {
+        Ok(()) | Err(TaskError::Stale) => Ok(false),
+        Err(TaskError::Log(error)) => {
+            tracing::debug!(%error, "failed to read the assignments");
+            Ok(true)
+        }
+        Err(TaskError::State(fault)) => Err(Error::State(fault)),
+    }
+}

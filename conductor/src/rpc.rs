@@ -1,0 +1,286 @@
+//! Serves RPCs from other members: leases and plans on the leader; live status, logs and executions on a cluster's owner.
+//!
+//! A member that is not the owner, or holds no lease, returns a retryable error. The caller then looks up the owner again.
+
+use std::{sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use drivers::{Engine, LogOptions, WorkloadName};
+use futures::{StreamExt, stream::BoxStream};
+use model::{
+    Command, MemberId,
+    command::Balance,
+    container,
+    id::{ClusterId, ContainerId},
+    operation,
+    peer::{
+        Ended, ExecuteRequest, Grant, GrantRequest, Granted, LogsRequest, ObserveClusterRequest, ObserveClusterResponse,
+        ObserveContainerRequest, ObserveContainerResponse, Output, OwnershipStatus, PodLogsRequest, ReleaseRequest, method,
+        plan::{PlanRequest, PlanResponse, Question},
+    },
+    workload,
+};
+use prost::Message;
+use raft::{ByteStream, CallHandler, Refused, handle::SharedView};
+use tokio::time::{Instant, timeout};
+use tokio_stream::wrappers::ReceiverStream;
+
+use crate::{
+    cluster::observe,
+    orphans,
+    ownership::{grants::Grants, preview},
+    reconcile::{
+        cluster_view::ClusterView,
+        poll,
+        worker_handle::{WorkerHandle, WorkerHandles},
+    },
+    shared::Shared,
+};
+
+/// Most moves listed in the response to a rebalance.
+const MAX_MOVES_SHOWN: u32 = 100;
+
+/// The conductor's handler of peer RPCs.
+#[derive(Debug)]
+pub(crate) struct PeerService {
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) grants: Arc<Grants>,
+    pub(crate) handles: Arc<WorkerHandles>,
+}
+
+#[async_trait::async_trait]
+impl CallHandler for PeerService {
+    async fn call(&self, from: MemberId, name: &str, body: Bytes) -> Result<Bytes, Refused> {
+        match name {
+            method::GRANT => self.grant(from, decode(body)?).await.map(encode),
+            method::RELEASE => self.release(decode(body)?).map(|()| Bytes::new()),
+            method::STATUS => Ok(encode(self.status())),
+            method::PLAN => self.plan(&decode(body)?).await.map(encode),
+            method::REBALANCE => self.rebalance().await.map(encode),
+            method::STRAYS => orphans::find(&self.shared).await.map(encode).map_err(|error| Refused::transient(error.to_string())),
+            method::LOOK_CONTAINER => self.container_status(decode::<ObserveContainerRequest>(body)?.container).await.map(encode),
+            method::LOOK_CLUSTER => self.cluster_status(decode::<ObserveClusterRequest>(body)?.cluster).await.map(encode),
+            other => Err(Refused::new(format!("unknown peer RPC {other}"))),
+        }
+    }
+
+    async fn stream(&self, _from: MemberId, name: &str, body: Bytes) -> Result<ByteStream<Refused>, Refused> {
+        match name {
+            method::LOGS => self.logs(decode(body)?).await,
+            method::POD_LOGS => self.pod_logs(decode(body)?).await,
+            method::EXECUTE => self.execute(decode(body)?).await,
+            other => Err(Refused::new(format!("unknown peer stream {other}"))),
+        }
+    }
+}
+
+impl PeerService {
+    /// Leader only: grants a lease at the index of a read-index round that began after the request arrived.
+    async fn grant(&self, from: MemberId, request: GrantRequest) -> Result<Grant, Refused> {
+        let denied = |error: &dyn std::fmt::Display| {
+            self.shared.metrics.granted(false);
+            Refused::transient(error.to_string())
+        };
+        // Recorded before the round: from here on the leader waits a whole lease for this member, even if the response is lost.
+        let term = self.grants.request(from, request.incarnation, request.leaving).map_err(|error| denied(&error))?;
+        model::fault_point!("lease::grant::noted");
+        let deadline = Instant::now() + self.shared.settings.lease / 2;
+        let index = self.shared.handle.read_index(deadline).await.map_err(|error| denied(&error))?;
+        // The round may have been served by another leader, which does not know this request. (`Bug::GrantWithoutReadIndex` in the model.)
+        let leads = {
+            let now = self.shared.handle.leadership();
+            let now = now.borrow();
+            now.leader == Some(self.shared.member()) && now.term == term
+        };
+        if !leads || self.grants.term() != Some(term) {
+            return Err(denied(&"the leader has changed"));
+        }
+        model::fault_point!("lease::grant::made", Err(Refused::transient("the grant was lost")));
+        self.shared.metrics.granted(true);
+        let lease_ms = u64::try_from(self.shared.settings.lease.as_millis()).unwrap_or(u64::MAX);
+        Ok(Grant { index, lease_ms })
+    }
+
+    /// Accepts the leader's request for a handover. The worker releases the cluster once no step is running.
+    fn release(&self, request: ReleaseRequest) -> Result<(), Refused> {
+        match self.handles.of(request.cluster) {
+            Some(worker) if worker.epoch == request.epoch => {
+                model::fault_point!("owner::handover::asked", Err(not_the_owner()));
+                worker.request_handover(request.reason);
+                Ok(())
+            }
+            _ => Err(not_the_owner()),
+        }
+    }
+
+    /// Leader only: returns a plan without executing it.
+    async fn plan(&self, request: &PlanRequest) -> Result<PlanResponse, Refused> {
+        if self.grants.term().is_none() {
+            return Err(Refused::transient("this member is not the leader"));
+        }
+        preview::plan_for(&self.shared, &self.grants, request).await.map_err(Refused::new)
+    }
+
+    /// Leader only: records a rebalance request in the log, so that it survives a leader change, and returns the expected moves.
+    async fn rebalance(&self) -> Result<PlanResponse, Refused> {
+        let plan = self.plan(&PlanRequest { question: Question::Even.into(), member: 0, limit: MAX_MOVES_SHOWN }).await?;
+        let written = self.shared.write(Command::Balance(Balance::default())).await;
+        let outcome = written.map_err(|error| Refused::transient(error.to_string()))?;
+        outcome.map(|_| plan).map_err(|refusal| Refused::new(refusal.message))
+    }
+
+    fn status(&self) -> OwnershipStatus {
+        let ms = |span: Duration| u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
+        let grants = self.grants.list().into_iter();
+        OwnershipStatus {
+            member: self.shared.member().0,
+            incarnation: self.shared.handle.incarnation(),
+            lease_left_ms: ms(self.shared.lease.left()),
+            clusters: self.handles.owned(),
+            grants: grants.map(|grant| Granted { member: grant.member.0, ago_ms: ms(grant.ago), suspect: grant.suspect }).collect(),
+        }
+    }
+
+    async fn view(&self) -> Result<SharedView, Refused> {
+        self.shared.view().await.map_err(|error| Refused::transient(error.to_string()))
+    }
+
+    fn cluster_view(&self, view: &SharedView, cluster: ClusterId) -> Result<ClusterView, Refused> {
+        let cluster_view = self.shared.cluster_view(&**view, cluster, (false, false)).map_err(|fault| Refused::new(fault.to_string()))?;
+        cluster_view.ok_or_else(|| Refused::new(format!("cluster {cluster} not found")))
+    }
+
+    /// Returns this member's worker for a cluster. Fails unless the member may act for the cluster now.
+    fn owned(&self, view: &SharedView, cluster: ClusterId) -> Result<Arc<WorkerHandle>, Refused> {
+        let worker = self.handles.of(cluster).ok_or_else(not_the_owner)?;
+        let current = self.shared.epoch_in(view, cluster).map_err(|error| Refused::transient(error.to_string()))?;
+        let may_act = self.shared.lease.may_act(worker.epoch).is_some() && !worker.park.is_cancelled();
+        if current == Some(worker.epoch) && may_act { Ok(worker) } else { Err(not_the_owner()) }
+    }
+
+    /// Returns a container's engine, record and worker.
+    async fn engine_of(&self, id: ContainerId) -> Result<(Arc<dyn Engine>, container::Container, Arc<WorkerHandle>), Refused> {
+        let view = self.view().await?;
+        let container = container::query::by_id(&*view, id).map_err(|fault| Refused::new(fault.to_string()))?;
+        let container = container.ok_or_else(|| Refused::transient(format!("container {id} not found on this member")))?;
+        let worker = self.owned(&view, container.cluster)?;
+        let engine = poll::engine(&self.shared, &self.cluster_view(&view, container.cluster)?).await.map_err(|error| to_refusal(&error))?;
+        Ok((engine, container, worker))
+    }
+
+    async fn container_status(&self, id: ContainerId) -> Result<ObserveContainerResponse, Refused> {
+        let (engine, record, worker) = self.engine_of(id).await?;
+        let call = self.shared.caller(record.cluster, worker.epoch, "show").makes(engine.container(id));
+        let seen = timeout(self.shared.settings.live_read, call).await.map_err(|_| timed_out())?.map_err(|error| to_refusal(&error))?;
+        let status = seen.as_ref().map_or_else(ObserveContainerResponse::default, |seen| ObserveContainerResponse {
+            exists: true,
+            status: seen.status.into(),
+            reason: seen.reason.clone(),
+            engine_id: Some(seen.external_id.clone()),
+            address: seen.address.clone(),
+            exit_code: seen.exit_code,
+        });
+        if status.exists && status.status != record.status {
+            worker.request_poll();
+        }
+        Ok(status)
+    }
+
+    async fn cluster_status(&self, id: ClusterId) -> Result<ObserveClusterResponse, Refused> {
+        let view = self.view().await?;
+        let worker = self.owned(&view, id)?;
+        let cluster_view = self.cluster_view(&view, id)?;
+        let call = self.shared.caller(id, worker.epoch, "show").makes(observe::cluster(&self.shared, &cluster_view.desired));
+        let current = timeout(self.shared.settings.live_read, call).await.map_err(|_| timed_out())?.map_err(|error| to_refusal(&error))?;
+        if cluster_view.cluster.observed.as_ref().is_none_or(|observed| observed.health != current.observed.health) {
+            worker.request_poll();
+        }
+        Ok(ObserveClusterResponse { observed: current.observed })
+    }
+
+    async fn logs(&self, request: LogsRequest) -> Result<ByteStream<Refused>, Refused> {
+        let (engine, container, worker) = self.engine_of(request.container).await?;
+        let options = LogOptions {
+            stdout: !request.no_stdout,
+            stderr: !request.no_stderr,
+            timestamps: request.timestamps,
+            follow: request.follow,
+            tail: request.tail,
+            since: request.since,
+            ..LogOptions::default()
+        };
+        let caller = self.shared.caller(container.cluster, worker.epoch, "logs");
+        chunks(caller.makes(engine.logs(container.id, &options)).await)
+    }
+
+    async fn pod_logs(&self, request: PodLogsRequest) -> Result<ByteStream<Refused>, Refused> {
+        let view = self.view().await?;
+        let pod = workload::query::by_id(&*view, request.workload).map_err(|fault| Refused::new(fault.to_string()))?;
+        let pod = pod.ok_or_else(|| Refused::transient(format!("pod {} not found on this member", request.workload)))?;
+        let worker = self.owned(&view, pod.cluster)?;
+        let engine = poll::engine(&self.shared, &self.cluster_view(&view, pod.cluster)?).await.map_err(|error| to_refusal(&error))?;
+        drop(view);
+        let (name, options) = (WorkloadName::from(&pod.spec), LogOptions::default());
+        let caller = self.shared.caller(pod.cluster, worker.epoch, "logs");
+        chunks(caller.makes(engine.pod_logs(&name, request.container.as_deref(), &options)).await)
+    }
+
+    /// Registers the caller as the receiver of the output. The worker runs the command, at most once.
+    async fn execute(&self, request: ExecuteRequest) -> Result<ByteStream<Refused>, Refused> {
+        let deadline = Instant::now() + self.shared.settings.live_read;
+        self.shared.handle.wait_applied(request.index, deadline).await.map_err(|error| Refused::transient(error.to_string()))?;
+        let view = self.view().await?;
+        let operation = operation::query::by_id(&*view, request.operation).map_err(|fault| Refused::new(fault.to_string()))?;
+        let operation = operation.ok_or_else(|| Refused::new(format!("operation {} not found", request.operation)))?;
+        if !operation.kind().executes() || !operation.open() || !operation.steps.is_empty() {
+            return Err(Refused::new(format!("operation {} is not waiting to be executed", operation.id)));
+        }
+        let worker = self.owned(&view, operation.cluster)?;
+        let taken = || Refused::new(format!("another caller is already reading the output of operation {}", operation.id));
+        let receiver = worker.register_caller(operation.id).ok_or_else(taken)?;
+        let stream: BoxStream<'static, _> = ReceiverStream::new(receiver).map(|output| Ok(encode(output))).boxed();
+        Ok(stream)
+    }
+}
+
+fn decode<M: Message + Default>(body: Bytes) -> Result<M, Refused> {
+    M::decode(body).map_err(|error| Refused::new(format!("failed to decode the request: {error}")))
+}
+
+fn encode(message: impl Message) -> Bytes {
+    message.encode_to_vec().into()
+}
+
+/// Encodes an output stream. A permanent error in opening it is sent as the stream's only item.
+fn chunks(opened: Result<BoxStream<'static, Result<Bytes, drivers::Error>>, drivers::Error>) -> Result<ByteStream<Refused>, Refused> {
+    let stream = match opened {
+        Ok(stream) => stream,
+        Err(error) if error.is_final() => futures::stream::iter([Err(error)]).boxed(),
+        Err(error) => return Err(to_refusal(&error)),
+    };
+    Ok(stream.map(chunk).boxed())
+}
+
+/// Encodes one chunk of output. A permanent engine error becomes a final chunk that carries the kind of failure.
+fn chunk(chunk: Result<Bytes, drivers::Error>) -> Result<Bytes, Refused> {
+    match chunk {
+        Ok(data) => Ok(encode(Output { data, ended: None })),
+        Err(error) if error.is_final() => {
+            let ended = Ended { exit_code: None, reason: Some(error.to_string()), failure: error.failure().into() };
+            Ok(encode(Output { data: Bytes::new(), ended: Some(ended) }))
+        }
+        Err(error) => Err(to_refusal(&error)),
+    }
+}
+
+fn not_the_owner() -> Refused {
+    Refused::transient("this member is not the cluster's owner")
+}
+
+fn timed_out() -> Refused {
+    Refused::transient("timed out waiting for the cluster's engine")
+}
+
+fn to_refusal(error: &drivers::Error) -> Refused {
+    Refused { reason: error.to_string(), retryable: !error.is_final() }
+}

@@ -1,0 +1,119 @@
+//! Observed state: the facts that drivers report, in the model's types.
+
+use std::collections::BTreeMap;
+
+use model::{
+    cluster::Health,
+    container::ContainerStatus,
+    id::{ClusterId, ContainerId, OperationId},
+};
+
+/// A cluster as its provisioner observes it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Provisioned {
+    /// The backend's ID of the cluster (Magnum's `stack_id`).
+    pub backend_id: String,
+    /// The provisioning phase.
+    pub phase: Phase,
+    /// The engine's address, such as `unix:///var/run/docker.sock` or `https://10.0.0.5:6443`. Known once the cluster is ready.
+    pub api_address: Option<String>,
+    /// The backend's ID or unique name of the cluster's network.
+    pub network: Option<String>,
+    /// Addresses of the masters.
+    pub master_addresses: Vec<String>,
+    /// Addresses of the workers.
+    pub node_addresses: Vec<String>,
+    /// The epoch of the last change, if the backend stores it.
+    pub epoch: Option<u64>,
+}
+
+/// The provisioning phase of a cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Phase {
+    /// A change is in progress.
+    Working,
+    /// The last change has completed.
+    Ready,
+    /// The last change failed, with the backend's message.
+    Failed(String),
+    /// The cluster is being deleted.
+    Deleting,
+}
+
+/// An external resource with the tag of one of our clusters.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TaggedResource {
+    /// The cluster in the tag.
+    pub cluster: ClusterId,
+    /// The resource type, such as `network`, `container` or `stack`.
+    pub what: &'static str,
+    /// The backend's name of the resource.
+    pub name: String,
+    /// The backend's ID of the resource.
+    pub id: String,
+}
+
+/// An engine's version, health and nodes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ObservedEngine {
+    /// Version of the engine (Magnum's `coe_version`).
+    pub coe_version: Option<String>,
+    /// Version of the container runtime (Magnum's `container_version`).
+    pub container_version: Option<String>,
+    /// The overall health. An unreachable engine is an error of the poll instead.
+    pub health: Option<Health>,
+    /// The health per component, as in Magnum: `api`, and `<node>.Ready` for each node.
+    pub health_reason: BTreeMap<String, String>,
+    /// The nodes, ordered by name.
+    pub nodes: Vec<ObservedNode>,
+}
+
+/// A node of a cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ObservedNode {
+    /// The provisioner's ID of the node, or else the engine's. It is stable for the node's lifetime.
+    pub external_id: String,
+    /// The node's name in the engine.
+    pub name: String,
+    /// An address of the node, if known.
+    pub address: Option<String>,
+    /// The node's image or operating system.
+    pub image: Option<String>,
+    /// The node group's name, if the provisioner has groups.
+    pub group: Option<String>,
+    /// Whether the node is a master.
+    pub master: bool,
+    /// Whether the node can run workloads.
+    pub ready: bool,
+    /// The number of CPUs.
+    pub processors: u32,
+    /// Memory in bytes.
+    pub memory_bytes: u64,
+}
+
+/// One of our containers, as the engine reports it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ObservedContainer {
+    /// The container ID, from its labels.
+    pub id: ContainerId,
+    /// The cluster ID, from its labels.
+    pub cluster: ClusterId,
+    /// The engine's ID.
+    pub external_id: String,
+    /// The user-given name.
+    pub name: String,
+    /// The epoch under which it was created.
+    pub epoch: u64,
+    /// The operation that created it, if labelled.
+    pub operation: Option<OperationId>,
+    /// The status, as Magnum names it.
+    pub status: ContainerStatus,
+    /// The cause of the status, such as an exit code, an OOM kill or a failed start.
+    pub reason: Option<String>,
+    /// The exit code, if the process has exited.
+    pub exit_code: Option<i64>,
+    /// The image, as the engine reports it.
+    pub image: String,
+    /// The address in the cluster's network, while it is running.
+    pub address: Option<String>,
+}

@@ -1,0 +1,223 @@
+//! Converts swarm services, tasks and nodes to observed state.
+
+use std::collections::BTreeMap;
+
+use bollard::models::{
+    Node, NodeSpecAvailabilityEnum as Availability, NodeSpecRoleEnum as Role, NodeState, Service, SystemInfo, Task, TaskState as State,
+};
+use model::{cluster::Health, container::ContainerStatus};
+
+use crate::{
+    docker::observe::labelled,
+    mark::{self, Mark},
+    observed::{ObservedContainer, ObservedEngine, ObservedNode},
+};
+
+/// The exit codes with which Docker reports that a program could not be started.
+const NEVER_RAN: [i64; 4] = [125, 126, 127, 128];
+
+/// One of our services with its newest task.
+#[derive(Clone, Debug)]
+pub(super) struct ObservedService {
+    pub(super) service: Service,
+    pub(super) task: Option<Task>,
+}
+
+impl ObservedService {
+    /// Pairs a service with the newest of its tasks in `tasks`.
+    pub(super) fn of(service: Service, tasks: &[Task]) -> Self {
+        let own = tasks.iter().filter(|task| task.service_id == service.id);
+        let created = |task: &Task| task.created_at.as_deref().and_then(|created| created.parse::<jiff::Timestamp>().ok());
+        let task = own.max_by_key(|task| (created(task), task.version.as_ref().and_then(|version| version.index))).cloned();
+        Self { service, task }
+    }
+
+    fn label(&self, key: &str) -> Option<&str> {
+        self.service.spec.as_ref()?.labels.as_ref()?.get(key).map(String::as_str)
+    }
+
+    /// Returns the epoch of the last change.
+    pub(super) fn epoch(&self) -> u64 {
+        self.label(mark::EPOCH).and_then(|epoch| epoch.parse().ok()).unwrap_or(0)
+    }
+
+    /// Returns whether the last change was made under this mark.
+    pub(super) fn is_of(&self, mark: &Mark) -> bool {
+        self.epoch() == mark.epoch && self.is_by(mark)
+    }
+
+    /// Returns whether this mark's operation made the last change, under any epoch.
+    pub(super) fn is_by(&self, mark: &Mark) -> bool {
+        self.label(mark::OPERATION) == Some(mark.operation.to_string().as_str())
+    }
+
+    /// Returns the desired number of replicas.
+    pub(super) fn replicas(&self) -> i64 {
+        let mode = self.service.spec.as_ref().and_then(|desired| desired.mode.as_ref());
+        mode.and_then(|mode| mode.replicated.as_ref()).and_then(|replicated| replicated.replicas).unwrap_or(0)
+    }
+
+    /// Returns the newest task's state, unless the task predates the last forced update.
+    pub(super) fn current(&self) -> Option<State> {
+        let round = |desired: Option<&bollard::models::TaskSpec>| desired.and_then(|desired| desired.force_update).unwrap_or(0);
+        let task = self.task.as_ref()?;
+        let wanted = self.service.spec.as_ref().and_then(|desired| desired.task_template.as_ref());
+        if round(task.spec.as_ref()) == round(wanted) { state(task) } else { None }
+    }
+
+    /// Returns whether the newest task is running or starting.
+    pub(super) fn alive(&self) -> bool {
+        self.task.as_ref().and_then(state).is_some_and(|state| state <= State::RUNNING)
+    }
+
+    /// Returns whether the service has volumes.
+    pub(super) fn mounts(&self) -> bool {
+        let template = self.service.spec.as_ref().and_then(|desired| desired.task_template.as_ref());
+        let mounts = template.and_then(|template| template.container_spec.as_ref()).and_then(|container| container.mounts.as_ref());
+        mounts.is_some_and(|mounts| !mounts.is_empty())
+    }
+
+    /// Converts the service to a container, or returns `None` if it lacks our labels.
+    pub(super) fn container(&self) -> Option<ObservedContainer> {
+        let desired = self.service.spec.as_ref()?;
+        let mut observed = labelled(desired.labels.as_ref()?)?;
+        observed.external_id = self.service.id.clone()?;
+        let container = desired.task_template.as_ref().and_then(|template| template.container_spec.as_ref());
+        observed.image = container.and_then(|container| container.image.clone()).unwrap_or_default();
+        (observed.status, observed.reason) = self.status();
+        observed.exit_code = self.exit_code().filter(|_| observed.status == ContainerStatus::Stopped && self.replicas() > 0);
+        Some(observed)
+    }
+
+    fn exit_code(&self) -> Option<i64> {
+        let status = self.task.as_ref()?.status.as_ref()?;
+        let ended = matches!(status.state?, State::COMPLETE | State::FAILED);
+        status.container_status.as_ref().filter(|_| ended)?.exit_code
+    }
+
+    fn status(&self) -> (ContainerStatus, Option<String>) {
+        let running = self.task.as_ref().and_then(state) == Some(State::RUNNING);
+        if self.replicas() == 0 {
+            return (if running { ContainerStatus::Running } else { ContainerStatus::Stopped }, None);
+        }
+        let message = || self.task.as_ref()?.status.as_ref()?.err.clone().filter(|message| !message.is_empty());
+        match self.current() {
+            Some(State::RUNNING) => (ContainerStatus::Running, None),
+            Some(State::COMPLETE) => (ContainerStatus::Stopped, Some("the process has exited".to_owned())),
+            Some(State::FAILED) if self.exit_code().is_some_and(|code| !NEVER_RAN.contains(&code)) => {
+                let code = self.exit_code().unwrap_or_default();
+                (ContainerStatus::Stopped, Some(format!("ended with exit status {code}")))
+            }
+            Some(State::FAILED | State::REJECTED) => {
+                (ContainerStatus::Error, message().or_else(|| Some("the container failed to start".to_owned())))
+            }
+            Some(State::SHUTDOWN | State::REMOVE | State::ORPHANED) => {
+                (ContainerStatus::Unknown, Some("the container's node is down".to_owned()))
+            }
+            _ => (ContainerStatus::Stopped, message().or_else(|| Some("not scheduled on a node yet".to_owned()))),
+        }
+    }
+}
+
+fn state(task: &Task) -> Option<State> {
+    task.status.as_ref()?.state
+}
+
+/// Builds the cluster's state from the manager's info and the swarm's nodes.
+pub(super) fn engine(reported: SystemInfo, nodes: Vec<Node>) -> ObservedEngine {
+    let mut nodes: Vec<ObservedNode> = nodes.into_iter().filter_map(node).collect();
+    nodes.sort_by(|a, b| (&a.name, &a.external_id).cmp(&(&b.name, &b.external_id)));
+    let word = |ready: bool| if ready { "True" } else { "False" }.to_owned();
+    let mut health_reason: BTreeMap<String, String> = nodes.iter().map(|node| (format!("{}.Ready", node.name), word(node.ready))).collect();
+    health_reason.insert("api".to_owned(), "ok".to_owned());
+    let healthy = nodes.iter().all(|node| node.ready);
+    ObservedEngine {
+        coe_version: reported.server_version.clone(),
+        container_version: reported.server_version,
+        health: Some(if healthy { Health::Healthy } else { Health::Unhealthy }),
+        health_reason,
+        nodes,
+    }
+}
+
+fn node(reported: Node) -> Option<ObservedNode> {
+    let (desired, status) = (reported.spec.unwrap_or_default(), reported.status.unwrap_or_default());
+    let description = reported.description.unwrap_or_default();
+    let resources = description.resources.unwrap_or_default();
+    let processors = resources.nano_cpus.unwrap_or(0) / 1_000_000_000;
+    Some(ObservedNode {
+        external_id: reported.id?,
+        name: description.hostname.unwrap_or_default(),
+        address: status.addr.filter(|address| !address.is_empty()),
+        image: None,
+        group: None,
+        master: desired.role == Some(Role::MANAGER),
+        ready: status.state == Some(NodeState::READY) && desired.availability == Some(Availability::ACTIVE),
+        processors: u32::try_from(processors).unwrap_or(0),
+        memory_bytes: resources.memory_bytes.and_then(|bytes| u64::try_from(bytes).ok()).unwrap_or(0),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    const ID: &str = "00000000-0000-0000-0000-000000000001";
+
+    fn observed(replicas: i64, tasks: Value) -> ObservedService {
+        let service = json!({
+            "ID": "s", "Version": {"Index": 7},
+            "Spec": {
+                "Name": "jeroboam-1", "Labels": {"jeroboam.container": ID, "jeroboam.cluster": ID, "jeroboam.epoch": "7", "jeroboam.operation": ID},
+                "Mode": {"Replicated": {"Replicas": replicas}}, "TaskTemplate": {"ContainerSpec": {"Image": "i"}, "ForceUpdate": 2},
+            },
+        });
+        let tasks: Vec<Task> = serde_json::from_value(tasks).unwrap();
+        ObservedService::of(serde_json::from_value(service).unwrap(), &tasks)
+    }
+
+    fn task(round: u64, state: &str, status: Value) -> Value {
+        let mut status = status;
+        status["State"] = state.into();
+        json!({"ID": format!("t{round}"), "ServiceID": "s", "CreatedAt": format!("2026-01-01T00:00:0{round}Z"), "Spec": {"ForceUpdate": round}, "Status": status})
+    }
+
+    #[test]
+    fn the_newest_task_of_the_last_round_says_how_a_container_stands() {
+        use ContainerStatus::{Error, Running, Stopped};
+        let exited = |code: i64| json!({"ContainerStatus": {"ExitCode": code}, "Err": "in words"});
+        let none = || json!({});
+        for (replicas, tasks, status, exit) in [
+            (0, json!([]), Stopped, None),
+            (0, json!([task(2, "running", none())]), Running, None),
+            (0, json!([task(2, "shutdown", none())]), Stopped, None),
+            (1, json!([]), Stopped, None),
+            (1, json!([task(2, "running", none()), task(1, "shutdown", none())]), Running, None),
+            (1, json!([task(1, "running", none())]), Stopped, None),
+            (1, json!([task(2, "complete", exited(0))]), Stopped, Some(0)),
+            (1, json!([task(2, "failed", exited(3))]), Stopped, Some(3)),
+            (1, json!([task(2, "failed", exited(127))]), Error, None),
+            (1, json!([task(2, "rejected", json!({"Err": "No such image"}))]), Error, None),
+        ] {
+            let observed = observed(replicas, tasks.clone());
+            let container = observed.container().unwrap();
+            assert_eq!((container.status, container.exit_code), (status, exit), "{replicas} {tasks}");
+        }
+    }
+
+    #[test]
+    fn machines_are_ready_when_they_answer_and_take_work() {
+        let node = |id: &str, role: &str, state: &str, availability: &str| {
+            json!({"ID": id, "Spec": {"Role": role, "Availability": availability}, "Status": {"State": state, "Addr": "10.0.0.1"},
+                "Description": {"Hostname": format!("host-{id}"), "Resources": {"NanoCPUs": 2_000_000_000_i64, "MemoryBytes": 1024}}})
+        };
+        let nodes =
+            json!([node("b", "worker", "ready", "drain"), node("a", "manager", "ready", "active"), node("c", "worker", "down", "active")]);
+        let observed = engine(SystemInfo::default(), serde_json::from_value(nodes).unwrap());
+        let rows: Vec<_> = observed.nodes.iter().map(|node| (node.name.as_str(), node.master, node.ready, node.processors)).collect();
+        assert_eq!(rows, [("host-a", true, true, 2), ("host-b", false, false, 2), ("host-c", false, false, 2)]);
+        assert_eq!(observed.health, Some(Health::Unhealthy));
+    }
+}

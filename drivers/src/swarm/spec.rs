@@ -1,0 +1,91 @@
+//! Converts a container spec to a swarm service spec.
+
+use std::collections::HashMap;
+
+use bollard::models::{
+    Limit, ServiceSpec, ServiceSpecMode, ServiceSpecModeReplicated, TaskSpec, TaskSpecContainerSpec, TaskSpecPlacement, TaskSpecResources,
+    TaskSpecRestartPolicy, TaskSpecRestartPolicyConditionEnum,
+};
+
+use crate::{
+    desired::DesiredContainer,
+    docker::{name, spec, volumes},
+    error::Error,
+    limit,
+    mark::{self, Mark},
+};
+
+/// Builds a service with zero replicas, pinned to `machine` if given.
+pub(super) fn service(mark: &Mark, desired: &DesiredContainer, machine: Option<&str>) -> Result<ServiceSpec, Error> {
+    let spec = &desired.spec;
+    let args = spec.command.as_deref().map(spec::split_command).transpose()?.filter(|words| !words.is_empty());
+    let memory = spec.memory.as_deref().map(spec::bytes).transpose()?.filter(|bytes| *bytes > 0);
+    let mut labels: HashMap<String, String> = mark.labels().into_iter().map(|(key, value)| (key.to_owned(), value)).collect();
+    labels.insert(mark::CONTAINER.to_owned(), desired.id.to_string());
+    labels.insert(mark::NAME.to_owned(), spec.name.clone());
+    let container = TaskSpecContainerSpec {
+        image: Some(spec::image(&spec.image)?),
+        args,
+        env: Some(spec::environment(&spec.environment)?),
+        hostname: Some(desired.id.to_string()),
+        // These labels identify the container's events.
+        labels: Some(labels.clone()),
+        mounts: Some(volumes::mounts(mark, desired)),
+        stop_grace_period: i64::try_from(limit::GRACE.as_nanos()).ok(),
+        ..TaskSpecContainerSpec::default()
+    };
+    let limits = memory.map(|bytes| Limit { memory_bytes: Some(bytes), ..Limit::default() });
+    let never = TaskSpecRestartPolicy { condition: Some(TaskSpecRestartPolicyConditionEnum::NONE), ..TaskSpecRestartPolicy::default() };
+    let pinned_to =
+        |machine: &str| TaskSpecPlacement { constraints: Some(vec![format!("node.id=={machine}")]), ..TaskSpecPlacement::default() };
+    Ok(ServiceSpec {
+        name: Some(name::container(desired.id)),
+        labels: Some(labels),
+        task_template: Some(TaskSpec {
+            container_spec: Some(container),
+            resources: limits.map(|limits| TaskSpecResources { limits: Some(limits), ..TaskSpecResources::default() }),
+            restart_policy: Some(never),
+            placement: machine.map(pinned_to),
+            force_update: Some(0),
+            ..TaskSpec::default()
+        }),
+        mode: Some(replicated(0)),
+        ..ServiceSpec::default()
+    })
+}
+
+fn replicated(replicas: i64) -> ServiceSpecMode {
+    ServiceSpecMode { replicated: Some(ServiceSpecModeReplicated { replicas: Some(replicas) }), ..ServiceSpecMode::default() }
+}
+
+/// Sets a service's mark and replica count. `force_update` replaces a running task, and reruns an exited one.
+pub(super) fn changed(mut desired: ServiceSpec, mark: &Mark, replicas: i64, force_update: bool) -> ServiceSpec {
+    let labels = desired.labels.get_or_insert_default();
+    labels.extend(mark.labels().into_iter().map(|(key, value)| (key.to_owned(), value)));
+    desired.mode = Some(replicated(replicas));
+    let template = desired.task_template.get_or_insert_default();
+    if force_update {
+        template.force_update = Some(template.force_update.unwrap_or(0).wrapping_add(1));
+    }
+    desired
+}
+
+#[cfg(test)]
+mod tests {
+    use model::container::{ContainerSpec, Volume};
+
+    use super::*;
+
+    #[test]
+    fn what_has_volumes_runs_where_they_lie() {
+        let mark = Mark { cluster: Default::default(), epoch: 7, operation: Default::default() };
+        let volumes = vec![Volume { mount_path: "/data".to_owned(), ..Volume::default() }];
+        let spec = ContainerSpec { image: "i".to_owned(), volumes, ..ContainerSpec::default() };
+        let desired = DesiredContainer { spec, ..DesiredContainer::default() };
+        let created = |machine| service(&mark, &desired, machine).unwrap().task_template.unwrap();
+        let mounts = created(None).container_spec.unwrap().mounts.unwrap();
+        assert_eq!(mounts.iter().map(|mount| mount.target.as_deref()).collect::<Vec<_>>(), [Some("/data")]);
+        assert_eq!(created(Some("n1")).placement.unwrap().constraints.unwrap(), ["node.id==n1"]);
+        assert_eq!(created(None).placement, None);
+    }
+}

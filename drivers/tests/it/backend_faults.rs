@@ -1,0 +1,113 @@
+//! Fault injection for every driver with a mock in `jepsen/src/backend`; Kubernetes has its own in `tests/it/kubernetes`. Each test waits for
+//! one driver timeout, and they run concurrently.
+
+use std::time::Duration;
+
+use drivers::{
+    DesiredCluster, Phase, Provisioned, Registry,
+    contract::{self, Fixture, InjectedFault},
+    heat, mesos,
+    registry::Settings,
+};
+use jepsen::{
+    Clock, RandomSource,
+    backend::{Backend, Journal, Script, heat::SECRET},
+};
+use model::template::TemplateSpec;
+use openstack::{Credentials, Secret};
+use uuid::Uuid;
+
+struct Harness {
+    backend: Backend,
+    registry: Registry,
+}
+
+impl Harness {
+    async fn new() -> Self {
+        let backend = Backend::start(Clock::start(), RandomSource::seeded(1), Script::default(), Journal::default()).await.unwrap();
+        let cloud = heat::Settings {
+            auth_url: backend.identity(),
+            region: Some("RegionOne".to_owned()),
+            credentials: Credentials::Application { id: "conductor-credential".to_owned(), secret: Secret::new(SECRET) },
+            authorities: None,
+            poll: Duration::from_millis(10),
+            tenant_projects: false,
+            api_cidr: "127.0.0.0/8".to_owned(),
+        };
+        let server = mesos::Server { address: backend.marathon(), masters: vec![backend.marathon()], ..mesos::Server::default() };
+        let settings = Settings {
+            local: Some(backend.endpoint()),
+            heat: Some(cloud),
+            marathon: Some(mesos::Settings { servers: [("lab".to_owned(), server)].into() }),
+            ..Settings::default()
+        };
+        Self { registry: Registry::standard(&settings).unwrap(), backend }
+    }
+
+    fn play(&self, trouble: InjectedFault) {
+        let well = Script::default();
+        self.backend.play(match trouble {
+            InjectedFault::None => well,
+            InjectedFault::Slow => Script { look: Duration::from_secs(60), ..well },
+            InjectedFault::Broken => Script { failed: 100, ..well },
+            InjectedFault::Lost => Script { lost: 100, ..well },
+        });
+    }
+
+    /// An engine for an existing cluster at this address.
+    fn place(&self, coe: &str, address: String) -> Fixture {
+        let desired = desired("", coe);
+        let provisioned = Provisioned {
+            backend_id: "given".to_owned(),
+            phase: Phase::Ready,
+            api_address: Some(address),
+            network: None,
+            master_addresses: vec![self.backend.marathon()],
+            node_addresses: Vec::new(),
+            epoch: None,
+        };
+        let engine = self.registry.connect(&desired, &provisioned).unwrap();
+        Fixture { engine, image: "busybox".to_owned(), cluster: desired.id, seed: 1 << 40 }
+    }
+}
+
+fn desired(driver: &str, coe: &str) -> DesiredCluster {
+    let template = TemplateSpec { image_id: "first".to_owned(), tls_disabled: true, ..TemplateSpec::default() };
+    DesiredCluster { id: Uuid::from_u128(7).into(), coe: coe.to_owned(), driver: driver.to_owned(), template, ..DesiredCluster::default() }
+}
+
+#[tokio::test]
+async fn a_docker_engine() {
+    let rig = Harness::new().await;
+    contract::engine_faults(&rig.place("swarm", rig.backend.endpoint()), |trouble| rig.play(trouble)).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_manager_of_a_swarm() {
+    let rig = Harness::new().await;
+    contract::engine_faults(&rig.place("swarm-mode", rig.backend.endpoint()), |trouble| rig.play(trouble)).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_marathon() {
+    let rig = Harness::new().await;
+    contract::engine_faults(&rig.place("mesos", rig.backend.marathon()), |trouble| rig.play(trouble)).await.unwrap();
+}
+
+#[tokio::test]
+async fn clusters_on_a_docker_engine() {
+    let rig = Harness::new().await;
+    contract::provisioner_faults(&rig.registry, &desired("local", "swarm"), 1, |trouble| rig.play(trouble)).await.unwrap();
+}
+
+#[tokio::test]
+async fn clusters_as_stacks() {
+    let rig = Harness::new().await;
+    contract::provisioner_faults(&rig.registry, &desired("heat", "swarm"), 1, |trouble| rig.play(trouble)).await.unwrap();
+}
+
+#[tokio::test]
+async fn clusters_on_a_marathon() {
+    let rig = Harness::new().await;
+    contract::provisioner_faults(&rig.registry, &desired("marathon", "mesos"), 1, |trouble| rig.play(trouble)).await.unwrap();
+}

@@ -1,0 +1,179 @@
+//! Runs the contract suite against the mock server.
+
+use std::collections::BTreeMap;
+
+use drivers::{
+    About, Access, Caller, DesiredCluster, Hint, Progress, Registry, attach, contract, kubernetes::kubeconfig::Server, registry::Settings,
+};
+use futures::{StreamExt, stream::BoxStream};
+use model::{MemberId, cluster::Health, workload::WorkloadKind};
+use serde_json::json;
+use tokio::time::{Duration, timeout};
+use uuid::Uuid;
+
+use super::{
+    cluster, engine,
+    fake::{self, Fake},
+    mark, place, pod,
+};
+
+#[tokio::test]
+async fn the_contract_of_workloads_holds() {
+    let fake = Fake::start().await;
+    contract::workloads(&place(engine(&fake.address), "i", cluster(7), 1_000)).await.unwrap();
+    assert_eq!(fake.there("/api/v1/namespaces/default/"), 0);
+}
+
+#[tokio::test]
+async fn machines_and_health_are_shown() {
+    let fake = Fake::start().await;
+    let engine = engine(&fake.address);
+    let place = place(engine.clone(), "i", cluster(7), 1_000);
+    contract::observation(&place).await.unwrap();
+    let seen = contract::machines(&place).await.unwrap();
+    assert_eq!((seen.health, seen.nodes.len()), (Some(Health::Healthy), 2));
+    fake.world(|world| world.set("/api/v1/nodes/n2", fake::node("n2", "Unknown")));
+    let seen = engine.look().await.unwrap();
+    assert_eq!((seen.health, seen.health_reason["n2.Ready"].as_str()), (Some(Health::Unhealthy), "Unknown"));
+    fake.world(|world| world.sick = true);
+    assert_eq!(engine.look().await.unwrap().health_reason["api"], "[-]etcd failed");
+}
+
+#[tokio::test]
+async fn every_call_says_who_calls() {
+    let fake = Fake::start().await;
+    let caller = Caller { member: MemberId(3), incarnation: 2, cluster: cluster(7), epoch: 812, operation: None, step: "look" };
+    caller.makes(async { engine(&fake.address).look().await }).await.unwrap();
+    assert_eq!(fake.world(|world| world.epoch.clone()).as_deref(), Some("812"));
+}
+
+#[tokio::test]
+async fn a_second_manifest_takes_away_what_the_first_one_said() {
+    let fake = Fake::start().await;
+    let engine = engine(&fake.address);
+    engine.apply(&mark(1), &pod("web")).await.unwrap();
+    let entries = fake.world(|world| world.objects["/api/v1/namespaces/default/pods/web"]["metadata"]["managedFields"].clone());
+    assert_eq!(entries, json!([{"manager": "jeroboam", "operation": "Apply", "fieldsV1": {}}]), "what was made is owned by applying");
+}
+
+type Hints = BoxStream<'static, Result<Hint, drivers::Error>>;
+
+async fn next(hints: &mut Hints) -> About {
+    timeout(Duration::from_secs(5), hints.next()).await.unwrap().unwrap().unwrap().about
+}
+
+#[tokio::test]
+async fn a_watch_tells_of_machines_and_of_ours_and_goes_on_after_what_was_forgotten() {
+    let fake = Fake::start().await;
+    let engine = engine(&fake.address);
+    let mut hints = engine.watch().unwrap().hints;
+    // It lists on the first poll.
+    assert!(timeout(Duration::from_millis(300), hints.next()).await.is_err(), "nothing has happened yet");
+    let lists = fake.world(|world| world.lists);
+    fake.world(|world| world.set("/api/v1/nodes/n1", fake::node("n1", "True")));
+    fake.world(|world| world.set("/api/v1/namespaces/default/pods/foreign", json!({"kind": "Pod", "metadata": {"name": "foreign"}})));
+    fake.world(|world| world.set("/api/v1/nodes/n1", fake::node("n1", "False")));
+    assert_eq!(next(&mut hints).await, About::Machines, "a machine that is as it was is no news, and neither is a foreign pod");
+    engine.apply(&mark(1), &pod("web")).await.unwrap();
+    assert_eq!(next(&mut hints).await, About::Workload(pod("web").id));
+    // After a compaction, the next event makes the watches relist.
+    fake.world(|world| {
+        world.set("/api/v1/nodes/n1", fake::node("n1", "True"));
+        world.forget();
+    });
+    let mut told = Vec::new();
+    while let Ok(Some(Ok(hint))) = timeout(Duration::from_secs(1), hints.next()).await {
+        told.push(hint.about);
+    }
+    assert!(told.contains(&About::Machines), "{told:?}");
+    assert!(fake.world(|world| world.lists) > lists, "it was listed again");
+}
+
+pub(super) fn attached(fake: &Fake) -> Registry {
+    attached_with(fake, false)
+}
+
+pub(super) fn attached_with(fake: &Fake, allow_privileged: bool) -> Registry {
+    let server = Server { address: fake.address.clone(), access: Access::default() };
+    let attach = attach::Settings { servers: BTreeMap::from([("lab".to_owned(), server)]), allow_privileged };
+    Registry::standard(&Settings { attach: Some(attach), ..Settings::default() }).unwrap()
+}
+
+pub(super) fn bay(number: u128) -> DesiredCluster {
+    let (coe, driver) = ("kubernetes".to_owned(), attach::NAME.to_owned());
+    DesiredCluster { id: Uuid::from_u128(number).into(), coe, driver, ..DesiredCluster::default() }
+}
+
+#[tokio::test]
+async fn bays_on_one_server_have_a_namespace_each_and_see_nothing_of_each_other() {
+    let fake = Fake::start().await;
+    let registry = attached(&fake);
+    let mut engines = Vec::new();
+    for number in [1, 2] {
+        let desired = bay(number);
+        let provisioner = registry.provisioner(&desired).unwrap();
+        let mark = drivers::Mark { cluster: desired.id, ..mark(1) };
+        let Progress::Done(made) = provisioner.create(&mark, &desired).await.unwrap() else { panic!("it is made at once") };
+        assert_eq!(provisioner.look(&desired).await.unwrap(), Some(made.clone()));
+        assert_eq!(provisioner.create(&mark, &desired).await.unwrap(), Progress::Done(made.clone()), "it is adopted");
+        let engine = registry.connect(&desired, &made).unwrap();
+        engine.apply(&mark, &pod("web")).await.unwrap();
+        engines.push((desired, engine));
+    }
+    assert_eq!(fake.there("/apis/networking.k8s.io/v1/namespaces/"), 2, "each has a policy that keeps the other's pods out");
+    for (desired, engine) in &engines {
+        let seen = engine.workloads(desired.id).await.unwrap();
+        assert_eq!(seen.iter().map(|seen| (seen.name.namespace.as_str(), seen.cluster)).collect::<Vec<_>>(), [("default", desired.id)]);
+        let mut elsewhere = pod("web");
+        elsewhere.name.namespace = "kube-system".to_owned();
+        assert!(engine.apply(&mark(1), &elsewhere).await.is_err(), "it has no other namespace");
+    }
+    let (desired, _) = &engines[0];
+    let provisioner = registry.provisioner(desired).unwrap();
+    assert_eq!(provisioner.tagged().await.unwrap().len(), 2);
+    while provisioner.delete(&mark(1), desired).await.unwrap() != Progress::Done(()) {}
+    assert_eq!(provisioner.look(desired).await.unwrap(), None);
+    assert_eq!(provisioner.delete(&mark(1), desired).await.unwrap(), Progress::Done(()), "what is gone is gone");
+    let (other, engine) = &engines[1];
+    assert_eq!(engine.workloads(other.id).await.unwrap().len(), 1, "the other one is still there");
+}
+
+#[tokio::test]
+async fn pods_of_no_machine_are_taken_for_the_outside() {
+    let fake = Fake::start().await;
+    // The server lists two at a time.
+    let mut third = fake::node("n3", "True");
+    third["spec"] = json!({"podCIDR": "10.1.1.0/24", "podCIDRs": ["10.1.1.0/24", "fd00::/64"]});
+    fake.world(|world| world.set("/api/v1/nodes/n3", third));
+    let desired = bay(1);
+    let mark = drivers::Mark { cluster: desired.id, ..mark(1) };
+    attached(&fake).provisioner(&desired).unwrap().create(&mark, &desired).await.unwrap();
+    let path = format!("/apis/networking.k8s.io/v1/namespaces/jeroboam-{}/networkpolicies/jeroboam-tenant", desired.id);
+    let policy = fake.world(|world| world.objects[&path].clone());
+    let except = [1, 2].map(|place: usize| policy["spec"]["ingress"][0]["from"][place]["ipBlock"]["except"].clone());
+    assert_eq!(except, [json!(["10.1.0.0/24", "10.1.1.0/24"]), json!(["fd00::/64"])]);
+}
+
+#[tokio::test]
+async fn a_cluster_is_made_once_on_a_server_of_somebody() {
+    let fake = Fake::start().await;
+    contract::provisioner(&attached(&fake), [&bay(1), &bay(2)], "i", 1 << 40).await.unwrap();
+}
+
+#[tokio::test]
+async fn machines_of_somebodys_server_are_left_alone() {
+    let fake = Fake::start().await;
+    contract::without_nodes(&attached(&fake), &bay(1), 1).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_controllers_size_is_what_its_manifest_says() {
+    let fake = Fake::start().await;
+    let engine = engine(&fake.address);
+    let mut rc = pod("many");
+    rc.name.kind = WorkloadKind::ReplicationController;
+    rc.manifest =
+        json!({"metadata": {"name": "many"}, "spec": {"replicas": 20, "selector": {"a": "b"}, "template": {"spec": {"containers": []}}}});
+    let Progress::Done(seen) = engine.apply(&mark(1), &rc).await.unwrap() else { panic!("it is applied at once") };
+    assert_eq!((seen.replicas, seen.ready), (Some(20), Some(20)));
+}

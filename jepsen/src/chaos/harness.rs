@@ -1,0 +1,272 @@
+//! The setup and the final checks that all campaigns share.
+
+use std::{
+    collections::BTreeMap,
+    path::PathBuf,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep};
+
+use crate::{
+    Clock, Error, RandomSource,
+    backend::{Backend, Journal, Script, heat},
+    check::{Finding, replicas, sets},
+    cluster::{Cluster, Placement, Settings},
+    history::Recorder,
+    nemesis::Fault,
+    process::Disk,
+    report::Summary,
+    rest::{Answer, ApiClient, Reply, Request, admin, baymodel},
+};
+
+/// The options of a campaign.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Options {
+    /// The product's binary.
+    pub binary: PathBuf,
+    /// The random seed.
+    pub seed: u64,
+    /// The parent directory of all runs.
+    #[serde(rename = "folder")]
+    pub directory: PathBuf,
+    /// Keys of the product's configuration for every campaign.
+    pub tuning: BTreeMap<String, String>,
+    /// Whether a missed target makes the verdict false.
+    pub targets: bool,
+    /// Whether the directory of a run that passed is kept.
+    pub keep: bool,
+    /// The image of the containers.
+    pub image: String,
+    /// An administrator's token, where `tuning` names a Keystone.
+    pub token: Option<String>,
+}
+
+/// The members, history and client of one run.
+#[derive(Debug)]
+pub struct Harness {
+    /// The members.
+    pub cluster: Cluster,
+    /// The history.
+    pub recorder: Arc<Recorder>,
+    /// The run's random source.
+    pub rng: RandomSource,
+    /// A client over all members.
+    pub api_client: ApiClient,
+    /// The run's directory, for histories, logs and data.
+    pub directory: PathBuf,
+}
+
+/// The limit of one attempt of a patient client.
+const ATTEMPT: Duration = Duration::from_secs(2);
+/// Time limit for one request, including retries.
+const RETRY_LIMIT: Duration = Duration::from_secs(15);
+/// Time limit for the members to converge at the end.
+const SETTLE_LIMIT: Duration = Duration::from_secs(60);
+/// Time limit for a bay to get an owner.
+const UNOWNED: Duration = Duration::from_secs(10);
+
+/// Sends a valid request and returns the response. A refusal or a timeout is recorded as a violation.
+pub(super) async fn expect_success(api_client: &ApiClient, request: &Request, summary: &mut Summary) -> Option<Reply> {
+    let wrong = match api_client.send(request).await {
+        Answer::Done(reply) => return Some(reply),
+        Answer::Refused(reply) => format!("was refused: {} {}", reply.status, reply.body),
+        Answer::Unknown(why) => format!("got no response within {} s: {why}", api_client.retry_limit.as_secs()),
+    };
+    summary.finding(format!("{} {} {wrong}", request.method, request.path));
+    None
+}
+
+impl Options {
+    /// Returns the lease duration configured for this campaign. The default is 5 s.
+    #[must_use]
+    pub fn lease(&self) -> Duration {
+        let text = self.tuning.get("conductor.lease").map_or("5s", String::as_str);
+        let number = |suffix| text.strip_suffix(suffix).and_then(|number| number.parse().ok());
+        match (number("ms"), number("s")) {
+            (Some(millis), _) => Duration::from_millis(millis),
+            (None, Some(seconds)) => Duration::from_secs(seconds),
+            (None, None) => Duration::from_secs(5),
+        }
+    }
+}
+
+/// Starts a scripted backend and returns it with its clock.
+async fn scripted(options: &Options, name: &str, script: Script, journal: Journal) -> Result<(Clock, Backend), Error> {
+    let clock = Clock::start();
+    let rng = RandomSource::seeded(options.seed).fork(name).fork("backend");
+    Ok((clock, Backend::start(clock, rng, script, journal).await?))
+}
+
+impl Harness {
+    /// Starts `size` members in a directory called `name`.
+    pub async fn set(options: &Options, name: &str, size: usize, tuning: &[(&str, &str)]) -> Result<Self, Error> {
+        Self::on(options, name, size, tuning, None).await
+    }
+
+    /// Like [`Self::set`], with the data directories on a disk that can lose power.
+    pub async fn on(options: &Options, name: &str, size: usize, tuning: &[(&str, &str)], disk: Option<&Disk>) -> Result<Self, Error> {
+        Self::set_at(Clock::start(), options, name, size, tuning, disk, Vec::new()).await
+    }
+
+    /// Like [`Self::set`], with a scripted backend instead of a Docker Engine. Backend and history share one clock.
+    pub async fn with_backend(
+        options: &Options,
+        name: &str,
+        size: usize,
+        tuning: &[(&str, &str)],
+        (script, journal): (Script, Journal),
+    ) -> Result<(Self, Backend), Error> {
+        let (clock, backend) = scripted(options, name, script, journal).await?;
+        let endpoint = backend.endpoint();
+        let mut tuning = tuning.to_vec();
+        tuning.push(("drivers.docker.endpoint", &endpoint));
+        Ok((Self::set_at(clock, options, name, size, &tuning, None, Vec::new()).await?, backend))
+    }
+
+    /// Like [`Self::with_backend`], plus a scripted cloud for the `heat` driver.
+    pub async fn with_cloud(
+        options: &Options,
+        name: &str,
+        size: usize,
+        tuning: &[(&str, &str)],
+        (script, journal): (Script, Journal),
+    ) -> Result<(Self, Backend), Error> {
+        let (clock, backend) = scripted(options, name, script, journal).await?;
+        let directory = options.directory.join(name);
+        std::fs::create_dir_all(&directory).map_err(Error::file("create", &directory))?;
+        let secret = directory.join("credential");
+        std::fs::write(&secret, heat::SECRET).map_err(Error::file("write", &secret))?;
+        let (endpoint, identity, secret) = (backend.endpoint(), backend.identity(), secret.display().to_string());
+        let mut tuning = tuning.to_vec();
+        tuning.extend([
+            ("drivers.docker.endpoint", endpoint.as_str()),
+            ("drivers.heat.auth_url", identity.as_str()),
+            ("drivers.heat.region", "RegionOne"),
+            ("drivers.heat.application_credential", "conductor-credential"),
+            ("drivers.heat.application_credential_secret_file", secret.as_str()),
+            ("drivers.heat.api_cidr", "127.0.0.0/8"),
+            ("drivers.heat.poll", "200ms"),
+        ]);
+        Ok((Self::set_at(clock, options, name, size, &tuning, None, Vec::new()).await?, backend))
+    }
+
+    /// Starts one member on each of the hosts.
+    pub async fn on_hosts(
+        clock: Clock,
+        options: &Options,
+        name: &str,
+        tuning: &[(&str, &str)],
+        hosts: Vec<Placement>,
+    ) -> Result<Self, Error> {
+        Self::set_at(clock, options, name, hosts.len(), tuning, None, hosts).await
+    }
+
+    async fn set_at(
+        clock: Clock,
+        options: &Options,
+        name: &str,
+        size: usize,
+        tuning: &[(&str, &str)],
+        disk: Option<&Disk>,
+        hosts: Vec<Placement>,
+    ) -> Result<Self, Error> {
+        let directory = options.directory.join(name);
+        std::fs::create_dir_all(&directory).map_err(Error::file("create", &directory))?;
+        let mut keys: BTreeMap<String, String> = tuning.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
+        keys.extend(options.tuning.clone());
+        let settings = Settings {
+            binary: options.binary.clone(),
+            directory: directory.clone(),
+            size,
+            tuning: keys,
+            data: disk.map(|disk| disk.path().to_owned()),
+            token: options.token.clone(),
+            placements: hosts.into(),
+        };
+        let cluster = Cluster::start(settings).await?;
+        let recorder = Arc::new(Recorder::create(&directory, clock)?);
+        let rng = RandomSource::seeded(options.seed).fork(name);
+        let api_client = ApiClient::new(cluster.roster(), ATTEMPT, RETRY_LIMIT);
+        Ok(Self { cluster, recorder, rng, api_client, directory })
+    }
+
+    /// Waits for the bay's owner and returns its member ID, or `None` if the bay does not exist.
+    pub(super) async fn owner(&self, bay: &str) -> Option<u64> {
+        let started = Instant::now();
+        loop {
+            let owned = self.cluster.ownership().await.into_iter().find(|row| row.cluster == bay);
+            if owned.is_some() || started.elapsed() > UNOWNED {
+                return owned.map(|row| row.member);
+            }
+            sleep(Duration::from_millis(50)).await;
+        }
+    }
+
+    /// Kills the owner of a bay, and starts it again after its lease is over; whether the bay had another owner then.
+    pub(super) async fn fail_over(&mut self, bay: &str) -> Result<bool, Error> {
+        let before = self.owner(bay).await;
+        let Some(victim) = before.and_then(|number| self.cluster.name_of(number)) else { return Ok(false) };
+        let down = Duration::from_millis(self.rng.between(7000, 8000));
+        Fault::Kill.run(&mut self.cluster, &victim, &self.recorder, down).await?;
+        Ok(self.owner(bay).await != before)
+    }
+
+    /// Returns each member's final list of baymodels.
+    pub async fn lists(&self) -> Result<BTreeMap<String, Vec<sets::Listed>>, Error> {
+        let mut lists = BTreeMap::new();
+        for member in self.api_client.roster().all() {
+            lists.insert(member.name.to_string(), baymodel::list(&member, None).await?);
+        }
+        Ok(lists)
+    }
+
+    /// Checks that all members are alive and have converged on equal states, and that no response was a 5xx other than 503.
+    pub async fn final_checks(&mut self, summary: &mut Summary) -> Result<(), Error> {
+        for complaint in self.cluster.complaints() {
+            summary.finding(complaint);
+        }
+        if let Err(late) = self.cluster.settled(SETTLE_LIMIT).await {
+            summary.finding(format!("liveness: {late}"));
+            return Ok(());
+        }
+        match self.replicas().await {
+            Some(findings) => summary.findings(&findings, &[]),
+            None => summary.finding("liveness: the members did not converge on one log index"),
+        }
+        let tally = self.api_client.tally();
+        let broken = tally.broken.load(Ordering::Relaxed);
+        if broken > 0 {
+            summary.finding(format!("{broken} responses were 5xx other than 503"));
+        }
+        summary.note(format!(
+            "attempts {}, no connection {}, response lost {}, 503 {}, 429 {}",
+            tally.attempts.load(Ordering::Relaxed),
+            tally.unreachable.load(Ordering::Relaxed),
+            tally.lost.load(Ordering::Relaxed),
+            tally.unavailable.load(Ordering::Relaxed),
+            tally.throttled.load(Ordering::Relaxed),
+        ));
+        Ok(())
+    }
+
+    /// Compares the members' digests at one index. Returns `None` if they do not converge.
+    pub(super) async fn replicas(&self) -> Option<Vec<Finding>> {
+        let started = Instant::now();
+        let members = self.api_client.roster().all();
+        while started.elapsed() < SETTLE_LIMIT {
+            let asked = members.iter().map(admin::replica);
+            let answers = futures::future::join_all(asked).await;
+            let replicas: Vec<_> = answers.into_iter().flatten().collect();
+            if replicas.len() == members.len()
+                && let Some(findings) = replicas::check(&replicas)
+            {
+                return Some(findings);
+            }
+            sleep(Duration::from_millis(200)).await;
+        }
+        None
+    }
+}

@@ -1,0 +1,178 @@
+//! An API client that retries across members.
+//!
+//! After no response, a 429 or a 5xx, the *same* request goes to the next member with the *same* idempotency key, until the deadline. A
+//! member failure therefore only delays the client, and the product must deduplicate the retries.
+
+use std::{
+    sync::{
+        Arc, PoisonError, RwLock,
+        atomic::{AtomicU64, AtomicUsize, Ordering},
+    },
+    time::Duration,
+};
+
+use tokio::time::{Instant, sleep};
+
+use super::{Attempt, Endpoint, Reply, Request};
+
+/// The members a client knows; shared, because membership changes while clients run.
+#[derive(Clone, Debug, Default)]
+pub struct Roster {
+    members: Arc<RwLock<Vec<Endpoint>>>,
+}
+
+impl Roster {
+    /// Replaces the list.
+    pub fn set(&self, members: Vec<Endpoint>) {
+        *self.members.write().unwrap_or_else(PoisonError::into_inner) = members;
+    }
+
+    /// Returns all members.
+    #[must_use]
+    pub fn all(&self) -> Vec<Endpoint> {
+        self.members.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Returns the member at this index, wrapping around.
+    #[must_use]
+    pub fn at(&self, place: usize) -> Option<Endpoint> {
+        let members = self.members.read().unwrap_or_else(PoisonError::into_inner);
+        let place = place.checked_rem(members.len())?;
+        members.get(place).cloned()
+    }
+
+    fn len(&self) -> usize {
+        self.members.read().unwrap_or_else(PoisonError::into_inner).len()
+    }
+}
+
+/// Attempt counters over all requests of a run.
+#[derive(Debug, Default)]
+pub struct Tally {
+    /// Attempts.
+    pub attempts: AtomicU64,
+    /// Attempts without a connection.
+    pub unreachable: AtomicU64,
+    /// Attempts whose response was lost.
+    pub lost: AtomicU64,
+    /// 503 responses: no leader within the member's bounded wait.
+    pub unavailable: AtomicU64,
+    /// Other 5xx responses, which are bugs even if the retry succeeds.
+    pub broken: AtomicU64,
+    /// 429 responses.
+    pub throttled: AtomicU64,
+}
+
+/// The result of a request after all its attempts.
+#[derive(Clone, Debug)]
+pub enum Answer {
+    /// 2xx.
+    Done(Reply),
+    /// 4xx: it certainly did not happen.
+    Refused(Reply),
+    /// No response before the deadline. The request may have taken effect.
+    Unknown(String),
+}
+
+/// A client that retries across members until a deadline.
+#[derive(Clone, Debug)]
+pub struct ApiClient {
+    roster: Roster,
+    /// The limit of one attempt.
+    pub attempt: Duration,
+    /// The time limit for a request, including retries.
+    pub retry_limit: Duration,
+    tally: Arc<Tally>,
+    turn: Arc<AtomicUsize>,
+}
+
+/// Pause after every member has been tried once.
+const ROUND_PAUSE: Duration = Duration::from_millis(25);
+/// The longest such pause.
+const LONGEST_PAUSE: Duration = Duration::from_millis(200);
+
+impl ApiClient {
+    /// Creates a client. Requests start at each member in turn.
+    #[must_use]
+    pub fn new(roster: Roster, attempt: Duration, retry_limit: Duration) -> Self {
+        Self { roster, attempt, retry_limit, tally: Arc::default(), turn: Arc::default() }
+    }
+
+    /// Returns a copy with another time limit per attempt.
+    #[must_use]
+    pub fn with_attempt(&self, attempt: Duration) -> Self {
+        Self { attempt, ..self.clone() }
+    }
+
+    /// Returns a copy with another time limit per request.
+    #[must_use]
+    pub fn with_retry_limit(&self, retry_limit: Duration) -> Self {
+        Self { retry_limit, ..self.clone() }
+    }
+
+    /// Returns the attempt counters.
+    #[must_use]
+    pub fn tally(&self) -> &Tally {
+        &self.tally
+    }
+
+    /// Returns the members that the client knows.
+    #[must_use]
+    pub fn roster(&self) -> &Roster {
+        &self.roster
+    }
+
+    /// Sends a request, retrying until it gets a final response or reaches the time limit.
+    pub async fn send(&self, request: &Request) -> Answer {
+        let deadline = Instant::now() + self.retry_limit;
+        let first = self.turn.fetch_add(1, Ordering::Relaxed);
+        let mut why = "no member address is known".to_owned();
+        let mut pause = ROUND_PAUSE;
+        for attempt in 0_usize.. {
+            let left = deadline.saturating_duration_since(Instant::now());
+            if left.is_zero() {
+                break;
+            }
+            if let Some(member) = self.roster.at(first.wrapping_add(attempt)) {
+                let limit = self.attempt.min(left);
+                match self.judge(member.send(request, limit).await) {
+                    Ok(answer) => return answer,
+                    Err(reason) => why = format!("{}: {reason}", member.name),
+                }
+            }
+            if (attempt + 1).checked_rem(self.roster.len()).unwrap_or(0) == 0 {
+                sleep(pause.min(deadline.saturating_duration_since(Instant::now()))).await;
+                pause = (pause * 2).min(LONGEST_PAUSE);
+            }
+        }
+        Answer::Unknown(why)
+    }
+
+    /// Returns a final response, or the reason to try the next member.
+    fn judge(&self, attempt: Attempt) -> Result<Answer, String> {
+        let count = |counter: &AtomicU64| counter.fetch_add(1, Ordering::Relaxed);
+        count(&self.tally.attempts);
+        match attempt {
+            Attempt::Answered(reply) => match reply.status {
+                200..300 => Ok(Answer::Done(reply)),
+                429 | 500.. => {
+                    count(match reply.status {
+                        429 => &self.tally.throttled,
+                        503 => &self.tally.unavailable,
+                        _ => &self.tally.broken,
+                    });
+                    Err(format!("{} {}", reply.status, reply.body))
+                }
+                _ => Ok(Answer::Refused(reply)),
+            },
+            Attempt::Unreachable(reason) => {
+                count(&self.tally.unreachable);
+                Err(reason)
+            }
+            Attempt::Lost(reason) => {
+                count(&self.tally.lost);
+                Err(reason)
+            }
+        }
+    }
+}

@@ -1,0 +1,58 @@
+//! Applies the end of an operation to its workload.
+
+use crate::{
+    Change,
+    context::Context,
+    event::EventDraft,
+    operation::{Kind, Operation, State, end::End},
+    quota::counter,
+    record,
+    tables::Fault,
+    workload::{Workload, WorkloadStatus, query},
+};
+
+/// Updates or deletes the workload of an operation that has ended.
+pub(crate) fn apply(context: &mut Context<'_>, operation: &Operation, end: &End) -> Result<(), Fault> {
+    let Some(id) = operation.workload else {
+        return Ok(());
+    };
+    let Some(previous) = query::by_id(context.tables, id)? else {
+        return Ok(());
+    };
+    let succeeded = end.state == State::Succeeded;
+    if succeeded && operation.kind() == Kind::WorkloadDelete {
+        record::delete(context.tables, &previous);
+        counter::release(context.tables, previous.spec.kind().into(), &previous.project_id)?;
+        context.changes.push(Change::Workload(previous.id, previous.cluster));
+        context.event(EventDraft::workload(&previous, "deleted").of(operation).end(end.state).epoch(end.epoch));
+        return Ok(());
+    }
+    let mut workload = previous.clone();
+    match (succeeded, end.observed) {
+        (true, true) => {}
+        (true, false) => {
+            workload.set_status(WorkloadStatus::Pending);
+            workload.status_reason = None;
+        }
+        (false, _) => fail(&mut workload, operation.kind(), end),
+    }
+    if workload == previous {
+        return Ok(());
+    }
+    workload.revision = context.index;
+    workload.updated_ms = Some(context.wall_ms);
+    record::replace(context.tables, Some(&previous), &workload);
+    context.changes.push(Change::Workload(workload.id, workload.cluster));
+    let draft = EventDraft::workload(&workload, "status").of(operation).end(end.state);
+    context.event(draft.because(end.reason.as_deref()).epoch(end.epoch));
+    Ok(())
+}
+
+/// Applies a failure. A failed creation or deletion sets the status `Failed`, unless the report has an observation. A failed update sets
+/// only the reason.
+fn fail(workload: &mut Workload, kind: Kind, end: &End) {
+    if kind != Kind::WorkloadUpdate && !end.observed {
+        workload.set_status(WorkloadStatus::Failed);
+    }
+    workload.status_reason.clone_from(&end.reason);
+}

@@ -1,0 +1,151 @@
+//! Loads the master keys and checks that they include the Raft group's active key.
+//!
+//! The keys come from Barbican if that is configured. Otherwise they come from `secrets.key_file`, the systemd credential or the
+//! certificate directory, in that order. A member without any key starts with a warning. A member with only other keys does not start,
+//! because it could not exchange secrets with the other members. A member that has just joined may not know the active key yet: once it
+//! does, it stops encrypting (`api`), and anything that it encrypted earlier is rejected on apply (`model::cluster_secrets`).
+
+use std::{
+    os::unix::fs::MetadataExt as _,
+    path::{Path, PathBuf},
+};
+
+use model::cluster_secrets;
+use raft::{Consistency, Handle};
+use secrets::Keyring;
+use tokio::time::Instant;
+
+use crate::{
+    Error,
+    barbican::{BarbicanKeys, KeyPoller},
+    certificates,
+    config::{self, Config},
+    reload::ReloadJob,
+};
+
+/// The variable that names systemd's credentials directory.
+const CREDENTIALS: &str = "CREDENTIALS_DIRECTORY";
+
+/// Returns the key file, unless there is none or the keys are in Barbican.
+pub(crate) fn file(config: &Config) -> Option<PathBuf> {
+    if config.secrets.barbican.is_some() {
+        return None;
+    }
+    config.secrets.key_file.clone().or_else(|| default_file(config))
+}
+
+/// Returns the key file in a default location, if one exists.
+pub(crate) fn default_file(config: &Config) -> Option<PathBuf> {
+    let credentials = std::env::var_os(CREDENTIALS).map(PathBuf::from);
+    search(credentials.as_deref(), config.peer.tls_dir.as_deref())
+}
+
+/// Loads the keys, if any, with a poller if they are in Barbican.
+///
+/// # Errors
+/// Fails if the file is unreadable or invalid, or Barbican returns no keys.
+pub(crate) async fn keys(config: &Config) -> Result<(Option<Keyring>, Option<KeyPoller>), Error> {
+    let Some(store) = BarbicanKeys::from_config(config)? else { return Ok((in_file(config)?, None)) };
+    let keyring = store.fetch_with_retry().await?;
+    Ok((Some(keyring.clone()), Some(KeyPoller::new(store, keyring, config.secrets.key_reload))))
+}
+
+fn in_file(config: &Config) -> Result<Option<Keyring>, Error> {
+    match file(config) {
+        Some(path) => read(&path).map(Some),
+        None => {
+            tracing::warn!(
+                "no master key (secrets.key_file): clusters created through this member have no CA, and requests that need a secret get 503"
+            );
+            Ok(None)
+        }
+    }
+}
+
+/// Returns the job that reloads the keys when their file changes.
+pub(crate) fn reload_job(config: &Config, keyring: Keyring) -> Option<ReloadJob> {
+    let file = file(config)?;
+    let files = vec![file.clone()];
+    let load = move || read(&file).map(|new| keyring.replace(&new));
+    Some(ReloadJob { what: "master keys", files, interval: config.secrets.key_reload, load: Box::new(load) })
+}
+
+/// Searches the default locations for a key file.
+fn search(credentials: Option<&Path>, tls_dir: Option<&Path>) -> Option<PathBuf> {
+    [credentials, tls_dir].into_iter().flatten().map(|directory| directory.join(certificates::SECRETS)).find(|path| path.exists())
+}
+
+/// Reads a key file.
+///
+/// # Errors
+/// Fails if it is unreadable or invalid.
+pub(crate) fn read(path: &Path) -> Result<Keyring, Error> {
+    let invalid = |reason: &dyn std::fmt::Display| config::Error(format!("secrets.key_file {}: {reason}", path.display()));
+    let text = input::read(path).map_err(|error| config::Error(format!("secrets.key_file {error}")))?;
+    if is_world_accessible(path).map_err(|error| invalid(&error))? {
+        tracing::warn!(file = %path.display(), "the master key file is accessible to all users of this host; run chmod 600 on it");
+    }
+    let keyring = Keyring::read(&text).map_err(|error| invalid(&error))?;
+    tracing::info!(keys = keyring.names().join(" "), "loaded the master keys");
+    Ok(keyring)
+}
+
+/// Returns whether the file's mode grants any access to other users.
+pub(crate) fn is_world_accessible(path: &Path) -> std::io::Result<bool> {
+    Ok(std::fs::metadata(path)?.mode() & 0o007 != 0)
+}
+
+/// Checks that the keyring contains the Raft group's active key.
+///
+/// # Errors
+/// Fails if it contains only other keys.
+pub(crate) async fn require_active_key(keyring: Option<&Keyring>, handle: &Handle) -> Result<(), Error> {
+    // The local state may lag; apply rejects a wrong key that is missed here.
+    let Ok(reading) = handle.read(Consistency::Stale, Instant::now()).await else { return Ok(()) };
+    let encrypted = cluster_secrets::query::wrapped_by(&*reading.view).map_err(|fault| Error::Fatal(fault.to_string()))?;
+    match keyring {
+        _ if encrypted.is_empty() => Ok(()),
+        Some(keyring) if keyring.names().contains(&encrypted) => Ok(()),
+        Some(keyring) => {
+            let present = keyring.names().join(" and ");
+            let reason = format!("this member has only {present}, but the stored secrets are encrypted with the master key {encrypted}");
+            Err(config::Error(format!("[secrets]: {reason}; copy that key from another member")).into())
+        }
+        None => {
+            tracing::warn!(key = encrypted, "this member has no master key and cannot decrypt secrets; copy the key from another member");
+            Ok(())
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn a_credential_goes_before_the_folder_of_the_certificate() {
+        let (credentials, tls) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let key_in = |directory: &tempfile::TempDir| directory.path().join(certificates::SECRETS);
+        let search = || search(Some(credentials.path()), Some(tls.path()));
+        assert_eq!(search(), None);
+        certificates::create_master_key(&key_in(&tls)).unwrap();
+        assert_eq!(search(), Some(key_in(&tls)));
+        certificates::create_master_key(&key_in(&credentials)).unwrap();
+        assert_eq!(search(), Some(key_in(&credentials)));
+        assert!(certificates::create_master_key(&key_in(&tls)).unwrap_err().to_string().contains("nothing was overwritten"));
+    }
+
+    #[test]
+    fn a_file_that_holds_no_key_is_named() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("k");
+        assert!(read(&path).unwrap_err().to_string().contains("k: No such file"));
+        fs::write(&path, "nonsense").unwrap();
+        let told = read(&path).unwrap_err().to_string();
+        assert!(told.contains("k: invalid encryption key") && !told.contains("nonsense"), "{told}");
+        certificates::create_master_key(&directory.path().join("good")).unwrap();
+        assert_eq!(read(&directory.path().join("good")).unwrap().name(), read(&directory.path().join("good")).unwrap().name());
+    }
+}

@@ -1,0 +1,169 @@
+//! The election timer, pre-votes and the leader lease.
+//!
+//! openraft counts the votes, but its timers are fixed at start, and its election timeout also bounds the vote RPCs. They cannot serve both
+//! a fast failover in one rack and a cluster across regions, so they are off. The timer, the pre-vote and the leader's lease are here, on
+//! [`Timing`]. They affect only liveness. [`crate::store::repair`] adds the conditions for safety.
+//!
+//! [`Timing`]: super::timing::Timing
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use openraft::{
+    Instant as _, ServerState,
+    raft::{VoteRequest, VoteResponse},
+};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+
+use crate::{
+    Error,
+    liveness::heartbeat,
+    member_core::MemberCore,
+    quorum::majority,
+    store::position::{Position, raise_vote},
+    transport::{poll, wire},
+    types::{LeaderId, StoredMembership, Types, Vote},
+};
+
+/// The election timeout doubles with each term that ends without a leader, at most this often.
+const DOUBLINGS: u32 = 3;
+
+/// The part of openraft's state that elections depend on.
+struct RaftView {
+    vote: Vote,
+    /// When the vote last changed, or its leader was last heard.
+    refreshed: Instant,
+    state: ServerState,
+    membership: Arc<StoredMembership>,
+    /// A voter whose removal is not committed yet may be needed to commit it.
+    voter: bool,
+}
+
+impl RaftView {
+    async fn of(core: &MemberCore) -> Result<Self, Error> {
+        let own = core.shared.identity.member.0;
+        let view = core.raft.with_raft_state(move |state| {
+            let (effective, committed) = (state.membership_state.effective(), state.membership_state.committed());
+            Self {
+                vote: *state.vote_ref(),
+                refreshed: Instant::now() - state.vote_last_modified().map_or(Duration::ZERO, |at| at.elapsed()),
+                state: state.server_state,
+                membership: effective.clone(),
+                voter: effective.voter_ids().chain(committed.voter_ids()).any(|voter| voter == own),
+            }
+        });
+        view.await.map_err(|fatal| Error::Fatal(fatal.to_string()))
+    }
+
+    /// Returns the end of the leader's lease. A vote that was only read from disk grants none.
+    fn lease_end(&self, core: &MemberCore) -> Instant {
+        let follows = self.vote.committed && core.shared.liveness.contact.silence().is_some();
+        self.refreshed + if follows { core.shared.liveness.timing.lease() } else { Duration::ZERO }
+    }
+
+    fn has_live_leader(&self, core: &MemberCore) -> bool {
+        if self.state == ServerState::Leader {
+            let age = heartbeat::quorum_age(core).unwrap_or(Duration::MAX);
+            return age.min(self.refreshed.elapsed()) < core.shared.liveness.timing.lease();
+        }
+        Instant::now() < self.lease_end(core)
+    }
+}
+
+/// Runs the election timer until the member stops.
+pub(crate) async fn run(core: Arc<MemberCore>) {
+    if let Err(error) = time_elections(&core).await {
+        core.shared.fail(&format!("the election timer failed: {error}"));
+    }
+}
+
+async fn time_elections(core: &MemberCore) -> Result<(), Error> {
+    let shared = &core.shared;
+    let (min, max) = (shared.settings.election_min, shared.settings.election_max);
+    let draw = || min + ((max - min) / 1024) * u32::try_from(shared.platform.rng.number() % 1024).unwrap_or(0);
+    let (mut timeout, mut attempted, mut led_term) = (draw(), None, None);
+    shared.store.repair.checked().await;
+    // An error means that Raft has stopped, which is reported elsewhere.
+    while let Ok(view) = RaftView::of(core).await {
+        let term = view.vote.leader_id.term;
+        if view.vote.committed && led_term.replace(term) != Some(term) {
+            // Otherwise the members that lost the last race would keep their long timeouts.
+            timeout = draw();
+        }
+        if view.state == ServerState::Leader || !view.voter || !shared.store.repair.is_intact() || *core.peers.removal().removed().borrow()
+        {
+            sleep(shared.settings.heartbeat).await;
+            continue;
+        }
+        let failed = term.saturating_sub(*led_term.get_or_insert(term) + 1);
+        let backoff = 1 << u32::try_from(failed).map_or(DOUBLINGS, |failed| failed.min(DOUBLINGS));
+        let due = attempted.unwrap_or(view.refreshed).max(view.lease_end(core)) + shared.liveness.timing.scale(timeout) * backoff;
+        let only_voter = view.membership.voter_ids().eq([shared.identity.member.0]);
+        let alone = only_voter && attempted.is_none() && view.state != ServerState::Candidate;
+        if !alone && Instant::now() < due {
+            sleep_until(due.min(Instant::now() + max)).await;
+            continue;
+        }
+        let began = Instant::now();
+        (timeout, attempted) = (draw(), Some(began));
+        // The leader's next heartbeat may be waiting for this member's own fsync, and so would its vote.
+        if (alone || shared.liveness.timing.disk_wait().is_none()) && wins_pre_vote(core, &view).await? {
+            let unchanged = RaftView::of(core).await.is_ok_and(|now| now.vote == view.vote && !now.has_live_leader(core));
+            if unchanged && core.raft.trigger().elect(false).await.is_err() {
+                break;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Asks the voters whether they would elect this member, without changing any term.
+async fn wins_pre_vote(core: &MemberCore, view: &RaftView) -> Result<bool, Error> {
+    let shared = &core.shared;
+    let own = shared.identity.member.0;
+    let proposed = Vote { leader_id: LeaderId { term: view.vote.leader_id.term + 1, node_id: own }, committed: false };
+    let request = wire::VoteRequest::from(VoteRequest::<Types>::new(proposed, Position::read(shared)?.last));
+    let began = Instant::now();
+    let mut responses = poll::voters(core, &view.membership, &request);
+    let mut deadline = began + shared.settings.rpc_timeout();
+    let mut granted = BTreeSet::from([own]);
+    while !majority(view.membership.get_joint_config(), &granted) {
+        let Ok(Some((voter, response))) = timeout_at(deadline, responses.recv()).await else { return Ok(false) };
+        shared.liveness.timing.round_trip(began.elapsed());
+        // The first response shows how long one takes. A dead voter must not hold up the next attempt.
+        deadline = deadline.min(Instant::now() + began.elapsed().max(shared.liveness.timing.scale(shared.settings.election_min)));
+        let response = VoteResponse::<Types>::from(response);
+        if response.vote_granted {
+            granted.insert(voter);
+        } else if response.vote.leader_id > proposed.leader_id {
+            // If Raft has stopped, the timer notices next.
+            raise_vote(core, response.vote.leader_id).await.unwrap_or(());
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Responds to a pre-vote.
+pub(crate) async fn pre_vote(core: &MemberCore, request: &VoteRequest<Types>) -> Result<VoteResponse<Types>, Error> {
+    let has_leader = RaftView::of(core).await?.has_live_leader(core);
+    let own = Position::read(&core.shared)?;
+    let granted = !has_leader
+        && core.shared.store.repair.allows_vote(request.last_log_id)
+        && request.last_log_id >= own.last
+        && request.vote >= own.vote;
+    Ok(VoteResponse::new(own.vote, own.last, granted))
+}
+
+/// Responds to a request for a vote.
+pub(crate) async fn vote(core: &MemberCore, mut request: VoteRequest<Types>) -> Result<VoteResponse<Types>, Error> {
+    let shared = &core.shared;
+    shared.store.repair.checked().await;
+    let has_leader = !request.leadership_transfer && RaftView::of(core).await?.has_live_leader(core);
+    if has_leader || !shared.store.repair.allows_vote(request.last_log_id) {
+        let own = Position::read(shared)?;
+        return Ok(VoteResponse::new(own.vote, own.last, false));
+    }
+    // This flag makes openraft skip its own, much longer lease.
+    request.leadership_transfer = true;
+    core.raft.vote(request).await.map_err(|fatal| Error::Fatal(fatal.to_string()))
+}

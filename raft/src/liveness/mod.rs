@@ -1,0 +1,9 @@
+//! Failure detection: the election and heartbeat timers, their adaptive timeouts, and readiness.
+
+pub(crate) mod contact;
+pub(crate) mod election;
+pub(crate) mod heartbeat;
+pub(crate) mod leadership;
+pub(crate) mod readiness;
+pub(crate) mod state;
+pub(crate) mod timing;

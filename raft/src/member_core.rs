@@ -1,0 +1,71 @@
+//! A running member: [`Shared`] state plus the Raft instance and the peer connections.
+
+use std::sync::{Arc, atomic::Ordering};
+
+use model::MemberId;
+use openraft::async_runtime::watch::WatchReceiver;
+use storage::Snapshots;
+use tokio::time::Instant;
+
+use crate::{
+    Addresses, Error, LogEntry, Status, shared::Shared, status, store::state_machine::StateMachine, transport::Peers, types::Types,
+};
+
+pub(crate) type Raft = openraft::Raft<Types, StateMachine>;
+
+/// A running member.
+pub(crate) struct MemberCore {
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) raft: Raft,
+    pub(crate) peers: Arc<Peers>,
+    pub(crate) snapshots: Snapshots,
+    pub(crate) started: Instant,
+}
+
+impl std::fmt::Debug for MemberCore {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("MemberCore").field("identity", &self.shared.identity).finish_non_exhaustive()
+    }
+}
+
+impl MemberCore {
+    pub(crate) fn status(&self) -> Status {
+        status::of(self)
+    }
+
+    pub(crate) fn digest(&self) -> Result<(u64, String), Error> {
+        let view = self.shared.store.state.view().map_err(Error::storage)?;
+        let digest = view.digest(&[]).map_err(Error::storage)?;
+        Ok((view.index(), digest.iter().map(|byte| format!("{byte:02x}")).collect()))
+    }
+
+    pub(crate) fn log(&self) -> Result<Vec<LogEntry>, Error> {
+        let entries = self.shared.store.log.present(0..u64::MAX, usize::MAX).map_err(Error::storage)?;
+        entries.into_iter().map(|(_, bytes)| LogEntry::of(bytes)).collect()
+    }
+
+    /// Fails if this member has stopped.
+    pub(crate) fn ensure_running(&self) -> Result<(), Error> {
+        self.shared.fatal.get().map_or(Ok(()), |reason| Err(Error::Fatal(reason)))
+    }
+
+    /// Returns the error for a request that was dropped because the member stopped.
+    pub(crate) fn stopped_error(&self) -> Error {
+        Error::Fatal(self.shared.fatal.get().unwrap_or_else(|| String::from("it is stopping")))
+    }
+
+    /// Returns a member's addresses in the effective membership.
+    pub(crate) fn addresses(&self, member: MemberId) -> Option<Addresses> {
+        self.raft.server_metrics().borrow_watched().membership_config.get_node(&member.0).cloned()
+    }
+
+    /// Returns whether `member` is in the effective membership.
+    pub(crate) fn is_member(&self, member: MemberId) -> bool {
+        self.raft.server_metrics().borrow_watched().membership_config.get_node(&member.0).is_some()
+    }
+
+    /// Returns the number of proposals in flight on this leader.
+    pub(crate) fn proposals(&self) -> usize {
+        self.shared.write.proposals.load(Ordering::Relaxed)
+    }
+}

@@ -1,0 +1,413 @@
+//! Executes membership changes on the leader, and forwards them there from other members.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use model::{MemberId, command, outcome::Class};
+use openraft::{
+    ChangeMembers, Instant as _,
+    async_runtime::watch::WatchReceiver,
+    errors::{ChangeMembershipError, ClientWriteError, RaftError},
+};
+use tokio::time::{Instant, sleep, timeout_at};
+use tonic::Status;
+
+use crate::{
+    Error, Write,
+    addresses::Addresses,
+    member_core::MemberCore,
+    transport::{
+        Destination, Purpose, method,
+        wire::{self, ChangeKind, ChangeRequest, ChangeResponse, ChangeResult},
+    },
+    types::{StoredMembership, Types},
+};
+
+/// Delay between attempts of a membership change.
+pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+/// A learner may be promoted when it is at most this many entries behind.
+const MAX_PROMOTION_LAG: u64 = 1_000;
+
+/// A membership change.
+#[derive(Clone, Debug)]
+pub(crate) enum Change {
+    AddLearner(MemberId, Addresses),
+    Promote(MemberId),
+    Demote(MemberId),
+    Remove(MemberId),
+    Replace(MemberId, MemberId),
+    Transfer(Option<MemberId>),
+    SetAddress(MemberId, String),
+}
+
+/// The reason why a change failed.
+#[derive(Clone, Debug)]
+pub(super) enum ChangeError {
+    NotLeader,
+    Refused(String),
+    Later(String),
+}
+
+impl ChangeError {
+    pub(super) fn refused(reason: impl Into<String>) -> Self {
+        Self::Refused(reason.into())
+    }
+}
+
+/// Executes a change on the leader, retrying transient failures until the deadline.
+pub(crate) async fn change(core: &Arc<MemberCore>, change: Change, deadline: Instant) -> Result<(), Error> {
+    let mut last = None;
+    while Instant::now() < deadline {
+        let leader = core.shared.liveness.leadership.borrow().leader;
+        let error = match leader {
+            None => ChangeError::NotLeader,
+            Some(member) if member == core.shared.identity.member => match execute(core, &change, deadline).await {
+                Ok(()) => return Ok(()),
+                Err(error) => error,
+            },
+            Some(member) => match forward_change(core, member, &change, deadline).await {
+                Ok(()) => return Ok(()),
+                Err(error) => error,
+            },
+        };
+        match error {
+            ChangeError::Refused(reason) => return Err(Error::Refused(reason)),
+            ChangeError::Later(reason) => last = Some(reason),
+            ChangeError::NotLeader => {}
+        }
+        sleep(RETRY_INTERVAL.min(deadline.saturating_duration_since(Instant::now()))).await;
+    }
+    Err(last.map_or(Error::NoLeader { retry_after: core.shared.settings.election_max }, Error::NotNow))
+}
+
+async fn forward_change(core: &MemberCore, leader: MemberId, change: &Change, deadline: Instant) -> Result<(), ChangeError> {
+    let Some(addresses) = core.addresses(leader) else { return Err(ChangeError::NotLeader) };
+    let within = deadline.saturating_duration_since(Instant::now());
+    let request = wire::encode(&encode_change(change, within));
+    let to = Destination { member: leader, address: &addresses.peer, purpose: Purpose::General };
+    let response = core.peers.unary(to, method::CHANGE, request, within).await.map_err(|error| ChangeError::Later(error.to_string()))?;
+    decode_response(response)
+}
+
+fn encode_change(change: &Change, within: Duration) -> ChangeRequest {
+    let mut request = ChangeRequest { within_ms: u64::try_from(within.as_millis()).unwrap_or(u64::MAX), ..Default::default() };
+    let (kind, member, other) = match change {
+        Change::AddLearner(member, addresses) => {
+            request.peer.clone_from(&addresses.peer);
+            request.api.clone_from(&addresses.api);
+            request.name.clone_from(&addresses.name);
+            (ChangeKind::AddLearner, member.0, 0)
+        }
+        Change::Promote(member) => (ChangeKind::Promote, member.0, 0),
+        Change::Demote(member) => (ChangeKind::Demote, member.0, 0),
+        Change::Remove(member) => (ChangeKind::Remove, member.0, 0),
+        Change::Replace(old, new) => (ChangeKind::Replace, old.0, new.0),
+        Change::Transfer(to) => (ChangeKind::Transfer, to.map_or(0, |to| to.0), 0),
+        Change::SetAddress(member, peer) => {
+            request.peer.clone_from(peer);
+            (ChangeKind::SetAddress, member.0, 0)
+        }
+    };
+    request.kind = kind.into();
+    request.member = member;
+    request.other = other;
+    request
+}
+
+fn decode_change(request: ChangeRequest) -> Option<Change> {
+    let member = MemberId(request.member);
+    Some(match request.kind() {
+        ChangeKind::AddLearner => Change::AddLearner(member, Addresses { peer: request.peer, api: request.api, name: request.name }),
+        ChangeKind::Promote => Change::Promote(member),
+        ChangeKind::Demote => Change::Demote(member),
+        ChangeKind::Remove => Change::Remove(member),
+        ChangeKind::Replace => Change::Replace(member, MemberId(request.other)),
+        ChangeKind::Transfer => Change::Transfer((member.0 != 0).then_some(member)),
+        ChangeKind::SetAddress => Change::SetAddress(member, request.peer),
+        ChangeKind::Unknown => return None,
+    })
+}
+
+pub(super) fn decode_response(bytes: Bytes) -> Result<(), ChangeError> {
+    let response: ChangeResponse =
+        wire::read("change response", bytes).map_err(|status| ChangeError::Later(status.message().to_owned()))?;
+    match response.result() {
+        ChangeResult::Done => Ok(()),
+        ChangeResult::NotLeader => Err(ChangeError::NotLeader),
+        ChangeResult::Refused => Err(ChangeError::Refused(response.reason)),
+        ChangeResult::Later | ChangeResult::Unknown => Err(ChangeError::Later(response.reason)),
+    }
+}
+
+pub(super) fn encode_response(result: Result<(), ChangeError>) -> Bytes {
+    let (result, reason) = match result {
+        Ok(()) => (ChangeResult::Done, String::new()),
+        Err(ChangeError::NotLeader) => (ChangeResult::NotLeader, String::from("this member is not the leader")),
+        Err(ChangeError::Refused(reason)) => (ChangeResult::Refused, reason),
+        Err(ChangeError::Later(reason)) => (ChangeResult::Later, reason),
+    };
+    wire::encode(&ChangeResponse { result: result.into(), reason })
+}
+
+/// Executes a change that another member has forwarded.
+pub(crate) async fn serve_change(core: &Arc<MemberCore>, body: Bytes) -> Result<Bytes, Status> {
+    let request: ChangeRequest = wire::read("change request", body)?;
+    let deadline = Instant::now() + Duration::from_millis(request.within_ms.min(600_000));
+    let change = decode_change(request).ok_or_else(|| Status::invalid_argument("unknown kind of membership change"))?;
+    Ok(encode_response(execute(core, &change, deadline).await))
+}
+
+/// Executes a change locally. Fails unless this member is the leader.
+async fn execute(core: &Arc<MemberCore>, change: &Change, deadline: Instant) -> Result<(), ChangeError> {
+    let own = core.shared.identity.member;
+    if core.shared.liveness.leadership.borrow().leader != Some(own) {
+        return Err(ChangeError::NotLeader);
+    }
+    let busy = || ChangeError::Later(String::from("another membership change is in progress"));
+    let _one_at_a_time = timeout_at(deadline, core.shared.membership.changing.lock()).await.map_err(|_| busy())?;
+    let view = MembershipView::of(core);
+    match change {
+        Change::AddLearner(member, addresses) => add_learner(core, &view, *member, addresses).await,
+        Change::Promote(member) => promote(core, &view, *member, deadline).await,
+        Change::Demote(member) if !view.voters.contains(&member.0) => view.ensure_member(*member),
+        Change::Demote(member) => {
+            leave_voters(core, &view, *member, None).await?;
+            raft_change(core, ChangeMembers::RemoveVoters(BTreeSet::from([member.0])), true).await
+        }
+        Change::Remove(member) => remove(core, &view, *member, deadline).await,
+        Change::Replace(old, new) => replace(core, &view, *old, *new, deadline).await,
+        Change::Transfer(to) => hand_over(core, &view, *to).await,
+        Change::SetAddress(member, peer) => set_address(core, &view, *member, peer).await,
+    }
+}
+
+/// The membership and its members' health, as the leader sees them.
+pub(super) struct MembershipView {
+    own: MemberId,
+    pub(super) voters: BTreeSet<u64>,
+    pub(super) stored: Arc<StoredMembership>,
+    /// Members that responded recently.
+    reachable: BTreeSet<u64>,
+    /// Each member's matched index.
+    matched: Vec<(u64, u64)>,
+    last: u64,
+}
+
+impl MembershipView {
+    pub(super) fn of(core: &MemberCore) -> Self {
+        let metrics = core.raft.metrics().borrow_watched().clone();
+        let own = core.shared.identity.member;
+        let limit = (core.shared.liveness.timing.lease() * 3).max(Duration::from_secs(1));
+        let mut reachable: BTreeSet<u64> = metrics
+            .heartbeat
+            .iter()
+            .flatten()
+            .filter(|(_, at)| at.as_ref().is_some_and(|at| at.elapsed() < limit))
+            .map(|(id, _)| *id)
+            .collect();
+        reachable.insert(own.0);
+        let matched = metrics.replication.iter().flatten().filter_map(|(id, at)| Some((*id, at.as_ref()?.index))).collect();
+        Self {
+            own,
+            voters: metrics.membership_config.voter_ids().collect(),
+            stored: metrics.membership_config,
+            reachable,
+            matched,
+            last: metrics.last_log_index.unwrap_or(0),
+        }
+    }
+
+    fn node(&self, member: MemberId) -> Option<&Addresses> {
+        self.stored.get_node(&member.0)
+    }
+
+    fn ensure_member(&self, member: MemberId) -> Result<(), ChangeError> {
+        self.node(member).map(drop).ok_or_else(|| ChangeError::refused(format!("{member} is not a member")))
+    }
+
+    fn lag(&self, member: MemberId) -> u64 {
+        let matched = self.matched.iter().find(|(id, _)| *id == member.0).map_or(0, |(_, matched)| *matched);
+        self.last.saturating_sub(matched)
+    }
+
+    /// Fails unless a quorum of `voters` is reachable.
+    fn check_quorum(&self, voters: &BTreeSet<u64>) -> Result<(), ChangeError> {
+        if voters.is_empty() {
+            return Err(ChangeError::refused("the last voter cannot be removed or demoted"));
+        }
+        let reachable = voters.intersection(&self.reachable).count();
+        if reachable <= voters.len() / 2 {
+            let message =
+                format!("of the {} voters that would remain only {reachable} can be reached, which is not a quorum", voters.len());
+            return Err(ChangeError::refused(message));
+        }
+        Ok(())
+    }
+}
+
+async fn add_learner(core: &MemberCore, view: &MembershipView, member: MemberId, addresses: &Addresses) -> Result<(), ChangeError> {
+    match view.node(member) {
+        Some(present) if present.peer == addresses.peer => Ok(()),
+        Some(present) => Err(ChangeError::refused(format!("member {member} already exists, at {}", present.peer))),
+        None => raft_change(core, ChangeMembers::AddNodes([(member.0, addresses.clone())].into()), true).await,
+    }
+}
+
+async fn set_address(core: &MemberCore, view: &MembershipView, member: MemberId, peer: &str) -> Result<(), ChangeError> {
+    view.ensure_member(member)?;
+    match view.stored.nodes().find(|(_, node)| node.peer == peer) {
+        Some((holder, _)) if *holder == member.0 => return Ok(()),
+        Some((holder, _)) => return Err(ChangeError::refused(format!("{peer} is the address of member {holder}"))),
+        None => {}
+    }
+    let addresses = Addresses { peer: peer.to_owned(), ..view.node(member).cloned().unwrap_or_default() };
+    raft_change(core, ChangeMembers::SetNodes([(member.0, addresses)].into()), true).await
+}
+
+/// Waits until a member has caught up.
+async fn wait_caught_up(core: &MemberCore, member: MemberId, deadline: Instant) -> Result<(), ChangeError> {
+    loop {
+        let view = MembershipView::of(core);
+        let lag = view.lag(member);
+        if view.reachable.contains(&member.0) && lag <= MAX_PROMOTION_LAG {
+            return Ok(());
+        }
+        if Instant::now() + RETRY_INTERVAL >= deadline {
+            return Err(ChangeError::Later(format!("member {member} has not caught up: it is {lag} entries behind")));
+        }
+        sleep(RETRY_INTERVAL).await;
+    }
+}
+
+async fn promote(core: &MemberCore, view: &MembershipView, member: MemberId, deadline: Instant) -> Result<(), ChangeError> {
+    view.ensure_member(member)?;
+    // An unfinished joint configuration may list a voter that the final one will not. Repeating the change then also finishes it.
+    let finished = view.stored.membership().get_joint_config().len() == 1;
+    if finished && view.voters.contains(&member.0) {
+        return Ok(());
+    }
+    wait_caught_up(core, member, deadline).await?;
+    let mut voters = view.voters.clone();
+    voters.insert(member.0);
+    MembershipView::of(core).check_quorum(&voters)?;
+    raft_change(core, ChangeMembers::AddVoterIds(BTreeSet::from([member.0])), true).await
+}
+
+/// Prepares a voter's departure: checks the remaining quorum, and transfers leadership if the voter is the leader.
+async fn leave_voters(
+    core: &Arc<MemberCore>,
+    view: &MembershipView,
+    member: MemberId,
+    instead: Option<MemberId>,
+) -> Result<(), ChangeError> {
+    let mut voters = view.voters.clone();
+    voters.remove(&member.0);
+    voters.extend(instead.map(|instead| instead.0));
+    view.check_quorum(&voters)?;
+    if member == view.own {
+        hand_over(core, view, None).await?;
+        // The new leader executes the change.
+        return Err(ChangeError::NotLeader);
+    }
+    Ok(())
+}
+
+async fn remove(core: &Arc<MemberCore>, view: &MembershipView, member: MemberId, deadline: Instant) -> Result<(), ChangeError> {
+    if view.voters.contains(&member.0) {
+        leave_voters(core, view, member, None).await?;
+        raft_change(core, ChangeMembers::RemoveVoters(BTreeSet::from([member.0])), false).await?;
+    } else if view.node(member).is_some() {
+        raft_change(core, ChangeMembers::RemoveNodes(BTreeSet::from([member.0])), false).await?;
+    }
+    delete_record(core, member, deadline).await
+}
+
+async fn replace(
+    core: &Arc<MemberCore>,
+    view: &MembershipView,
+    old: MemberId,
+    new: MemberId,
+    deadline: Instant,
+) -> Result<(), ChangeError> {
+    view.ensure_member(new)?;
+    if view.voters.contains(&old.0) {
+        wait_caught_up(core, new, deadline).await?;
+        leave_voters(core, &MembershipView::of(core), old, Some(new)).await?;
+        let changes = vec![ChangeMembers::AddVoterIds(BTreeSet::from([new.0])), ChangeMembers::RemoveVoters(BTreeSet::from([old.0]))];
+        raft_change(core, ChangeMembers::Batch(changes), false).await?;
+    } else if view.node(old).is_some() {
+        return Err(ChangeError::refused(format!("member {old} is not a voter; remove it, and promote member {new}")));
+    }
+    delete_record(core, old, deadline).await
+}
+
+/// Deletes the member's record and closes the connections to it.
+async fn delete_record(core: &MemberCore, member: MemberId, deadline: Instant) -> Result<(), ChangeError> {
+    let command = command::Command::MemberRemove(command::MemberRemove { member: member.0 });
+    let written = core.write(Write::system(command), deadline).await.map_err(|error| ChangeError::Later(error.to_string()))?;
+    core.peers.forget(member);
+    match written.outcome.into_result() {
+        Ok(_) => Ok(()),
+        Err(refusal) if refusal.class() == Class::Missing => Ok(()),
+        Err(refusal) => Err(ChangeError::Refused(refusal.message)),
+    }
+}
+
+async fn raft_change(core: &MemberCore, change: ChangeMembers<u64, Addresses>, retain: bool) -> Result<(), ChangeError> {
+    let result = core.raft.change_membership(change, retain).await;
+    match result {
+        Ok(_) => Ok(()),
+        Err(RaftError::APIError(error)) => Err(classify_error(&error)),
+        Err(RaftError::Fatal(fatal)) => Err(ChangeError::Later(fatal.to_string())),
+    }
+}
+
+fn classify_error(error: &ClientWriteError<Types>) -> ChangeError {
+    match error {
+        ClientWriteError::ForwardToLeader(_) | ClientWriteError::LogEntryDiscarded(_) => ChangeError::NotLeader,
+        ClientWriteError::ChangeMembershipError(ChangeMembershipError::InProgress(_) | ChangeMembershipError::UncommittedLeaderLog(_)) => {
+            ChangeError::Later(String::from("another membership change is in progress"))
+        }
+        ClientWriteError::PreconditionFailed(failed) => ChangeError::Later(failed.to_string()),
+        ClientWriteError::ChangeMembershipError(error) => ChangeError::Refused(error.to_string()),
+    }
+}
+
+/// Transfers this member's leadership to another voter and waits for the new leader.
+async fn hand_over(core: &Arc<MemberCore>, view: &MembershipView, to: Option<MemberId>) -> Result<(), ChangeError> {
+    let target = match to {
+        Some(to) if to == view.own => return Ok(()),
+        Some(to) if !view.voters.contains(&to.0) => return Err(ChangeError::refused(format!("member {to} is not a voter"))),
+        Some(to) => to,
+        None => best_successor(view).ok_or_else(|| ChangeError::refused("there is no other voter that can be reached"))?,
+    };
+    let mut leadership = core.shared.liveness.leadership.subscribe();
+    let own = view.own;
+    core.raft.trigger().transfer_leader(target.0).await.map_err(|fatal| ChangeError::Later(fatal.to_string()))?;
+    let taken_over = leadership.wait_for(|current| current.leader.is_some_and(|leader| leader != own));
+    match tokio::time::timeout(core.shared.liveness.timing.lease() * 3, taken_over).await {
+        Ok(Ok(_)) => Ok(()),
+        _ => Err(ChangeError::Later(format!("member {target} has not taken over leadership in time"))),
+    }
+}
+
+fn best_successor(view: &MembershipView) -> Option<MemberId> {
+    let candidates = view.voters.iter().map(|id| MemberId(*id)).filter(|id| *id != view.own && view.reachable.contains(&id.0));
+    candidates.min_by_key(|id| view.lag(*id))
+}
+
+/// Asks the leader to transfer leadership, and waits until this member sees the result.
+pub(crate) async fn transfer_leader(core: &Arc<MemberCore>, to: Option<MemberId>, deadline: Instant) -> Result<(), Error> {
+    let before = core.shared.liveness.leadership.borrow().leader;
+    if to.is_some() && before == to {
+        return Ok(());
+    }
+    change(core, Change::Transfer(to), deadline).await?;
+    let mut leadership = core.shared.liveness.leadership.subscribe();
+    let changed =
+        leadership.wait_for(|current| current.leader.is_some() && (to.is_none() && current.leader != before || current.leader == to));
+    match timeout_at(deadline, changed).await {
+        Ok(_) => Ok(()),
+        Err(_) => Err(Error::Timeout),
+    }
+}

@@ -1,0 +1,103 @@
+//! Join tokens and their text encoding.
+
+use std::{collections::BTreeMap, fmt, str::FromStr};
+
+use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD as BASE64};
+use bytes::Bytes;
+use model::MemberId;
+use prost::Message;
+use uuid::Uuid;
+
+use crate::Error;
+
+/// A single-use credential with which a new member joins the Raft group.
+#[derive(Clone, PartialEq, Eq)]
+pub struct JoinToken {
+    /// The id of the Raft group.
+    pub cluster: Uuid,
+    /// The new member's id.
+    pub member: MemberId,
+    /// The members to contact, with their peer addresses.
+    pub contacts: Vec<(MemberId, String)>,
+    pub(super) secret: Bytes,
+}
+
+/// The encoded form of a token. Has no `Debug`, because it holds the secret.
+#[derive(Clone, PartialEq, Message)]
+#[prost(skip_debug)]
+struct TokenRecord {
+    #[prost(bytes = "bytes", tag = "1")]
+    cluster: Bytes,
+    #[prost(uint64, tag = "2")]
+    member: u64,
+    #[prost(bytes = "bytes", tag = "3")]
+    secret: Bytes,
+    #[prost(btree_map = "uint64, string", tag = "4")]
+    contacts: BTreeMap<u64, String>,
+}
+
+const TOKEN_PREFIX: &str = "jeroboam-join-";
+
+/// Bytes of a token's secret.
+pub(super) const SECRET_BYTES: usize = 24;
+
+impl JoinToken {
+    pub(crate) const fn secret(&self) -> &Bytes {
+        &self.secret
+    }
+}
+
+/// Formats the whole token, including its secret.
+impl fmt::Display for JoinToken {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let record = TokenRecord {
+            cluster: Bytes::copy_from_slice(self.cluster.as_bytes()),
+            member: self.member.0,
+            secret: self.secret.clone(),
+            contacts: self.contacts.iter().map(|(member, address)| (member.0, address.clone())).collect(),
+        };
+        write!(f, "{TOKEN_PREFIX}{}", BASE64.encode(record.encode_to_vec()))
+    }
+}
+
+impl fmt::Debug for JoinToken {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("JoinToken").field("cluster", &self.cluster).field("member", &self.member).finish_non_exhaustive()
+    }
+}
+
+impl FromStr for JoinToken {
+    type Err = Error;
+
+    fn from_str(text: &str) -> Result<Self, Error> {
+        let decoded = text.trim().strip_prefix(TOKEN_PREFIX).and_then(|text| BASE64.decode(text).ok());
+        let record = decoded.and_then(|bytes| TokenRecord::decode(bytes.as_slice()).ok());
+        let token = record.and_then(|record| {
+            Some(Self {
+                cluster: Uuid::from_slice(&record.cluster).ok()?,
+                member: MemberId(record.member),
+                contacts: record.contacts.into_iter().map(|(member, address)| (MemberId(member), address)).collect(),
+                secret: (record.secret.len() == SECRET_BYTES).then_some(record.secret)?,
+            })
+        });
+        token.ok_or_else(|| {
+            Error::Refused(String::from("this is not a join token; create one with `jeroboam member add` on a running member"))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_token_survives_its_text_and_hides_its_secret() {
+        let contacts = vec![(MemberId(1), String::from("10.0.0.1:7000"))];
+        let token = JoinToken { cluster: Uuid::from_u128(7), member: MemberId(4), contacts, secret: Bytes::from(vec![9; SECRET_BYTES]) };
+        assert_eq!(token.to_string().parse::<JoinToken>().unwrap(), token);
+        assert!(!format!("{token:?}").contains("9, 9"));
+        for wrong in ["", "jeroboam-join-", "jeroboam-join-CQ", &format!("{token}AAAA")[1..]] {
+            assert!(wrong.parse::<JoinToken>().is_err(), "{wrong}");
+        }
+    }
+}

@@ -1,0 +1,32 @@
+//! Detects a member 1 that has lost its disk and was bootstrapped again.
+//!
+//! Such a member would lead an empty Raft group and acknowledge writes that the real group never sees, under the same log ids as the real
+//! first entries. Its disk holds no evidence, but the other members keep calling its address. So a bootstrap first listens for them, and a
+//! later call stops the member.
+
+use model::{MemberId, meta::Meta};
+use storage::Repair;
+
+use crate::member_core::MemberCore;
+
+/// Stops this member if a Raft request from `from` proves that another member 1 has existed at its address. Returns whether it does.
+pub(crate) fn detect(core: &MemberCore, from: MemberId) -> bool {
+    let shared = &core.shared;
+    if shared.identity.member != MemberId(1) || core.is_member(from) {
+        return false;
+    }
+    // Only a group that has never assigned a second member id can have no former member that still calls.
+    if !shared.store.state.view().is_ok_and(|view| Meta::read(&*view).is_ok_and(|meta| meta.members <= 1)) {
+        return false;
+    }
+    let reason = format!(
+        "member {from} of an existing Raft group calls member 1 at this address, but this data directory belongs to a new one. If member 1 has \
+         lost its disk, run `jeroboam member remove 1` on another member, empty this directory, and join with a token from `jeroboam member \
+         add` instead of bootstrapping. For a new Raft group, stop the old members first and empty this directory"
+    );
+    if let Err(error) = shared.store.directory().mark_for_repair(&Repair { reason: reason.clone(), certain: true }) {
+        tracing::error!(%error, "failed to mark the data directory");
+    }
+    shared.fail(&reason);
+    true
+}

@@ -1,0 +1,52 @@
+//! The progress of a [repair](super::repair), which gates voting and following.
+
+use tokio::sync::watch;
+
+use crate::types::LogId;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Phase {
+    /// The probe at start has not ended, or the join token has not been accepted yet.
+    Checking,
+    /// Collecting reports from the other voters (step 1).
+    Probing,
+    /// Following a leader until the log reaches this entry (step 2).
+    CatchingUp(Option<LogId>),
+    Intact,
+}
+
+/// Tracks how far this member can trust its own log and vote.
+#[derive(Debug)]
+pub(crate) struct RepairState(pub(super) watch::Sender<Phase>);
+
+impl Default for RepairState {
+    fn default() -> Self {
+        Self(watch::Sender::new(Phase::Checking))
+    }
+}
+
+impl RepairState {
+    /// Waits for the end of the probe at start, which takes at most `START_PROBE`, and of a join.
+    pub(crate) async fn checked(&self) {
+        // The sender lives as long as `self`.
+        drop(self.0.subscribe().wait_for(|phase| *phase != Phase::Checking).await);
+    }
+
+    pub(crate) fn is_intact(&self) -> bool {
+        *self.0.borrow() == Phase::Intact
+    }
+
+    /// Whether the vote is at least as high as any that this member has given, so that it may follow a leader.
+    pub(crate) fn trusts_vote(&self) -> bool {
+        matches!(*self.0.borrow(), Phase::CatchingUp(_) | Phase::Intact)
+    }
+
+    /// Whether a candidate with this last entry has every entry that this member may have forgotten.
+    pub(crate) fn allows_vote(&self, candidate: Option<LogId>) -> bool {
+        match *self.0.borrow() {
+            Phase::Checking | Phase::Probing => false,
+            Phase::CatchingUp(floor) => candidate >= floor,
+            Phase::Intact => true,
+        }
+    }
+}

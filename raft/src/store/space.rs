@@ -1,0 +1,94 @@
+//! The space alarm: refuses creates before a disk is full.
+//!
+//! All members store the same data, so their disks fill together, and a member with a full disk cannot even log a deletion. While any
+//! member is low on space, all refuse the commands that make the state grow. The alarm travels with heartbeats and their responses, not
+//! through the log: it needs no disk space, and ends by itself.
+
+use std::{
+    sync::{
+        Mutex, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use model::{Command, command::FederationChange};
+use storage::Space;
+use tokio::time::Instant;
+
+/// A report of another member counts for this long.
+const REPORT: Duration = Duration::from_secs(3);
+
+/// The alarm as this member knows it.
+#[derive(Debug, Default)]
+pub(crate) struct SpaceAlarm {
+    low: AtomicBool,
+    reported: Mutex<Option<Instant>>,
+}
+
+impl SpaceAlarm {
+    /// Takes a measurement of this member's disk.
+    pub(crate) fn measured(&self, space: Space, reserve: u64) {
+        let reserve = reserve.min(space.total / 2);
+        let was_low = self.is_low();
+        // The margin keeps the alarm from flapping.
+        let low = space.available < if was_low { reserve + reserve / 8 } else { reserve };
+        self.low.store(low, Ordering::Relaxed);
+        match (was_low, low) {
+            (false, true) => tracing::error!(space.available, reserve, "space alarm: the disk is nearly full, and creates are refused"),
+            (true, false) => tracing::warn!(space.available, "space alarm cleared: the disk has room again"),
+            _ => {}
+        }
+    }
+
+    /// Whether this member's own disk is nearly full.
+    pub(crate) fn is_low(&self) -> bool {
+        self.low.load(Ordering::Relaxed)
+    }
+
+    /// Records a peer's report: a follower is low on space, or the leader says that some member is.
+    pub(crate) fn reported(&self) {
+        *self.reported.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+    }
+
+    pub(crate) fn is_raised(&self) -> bool {
+        self.is_low() || self.reported.lock().unwrap_or_else(PoisonError::into_inner).is_some_and(|at| at.elapsed() < REPORT)
+    }
+}
+
+/// Whether a user can make the state grow with this command. Deletions, operators' commands and the reports of running operations go on.
+pub(crate) fn grows(command: &Command) -> bool {
+    match command {
+        Command::FederationSet(set) => set.change() != FederationChange::Delete,
+        Command::TemplateCreate(_)
+        | Command::TemplateUpdate(_)
+        | Command::ClusterCreate(_)
+        | Command::ClusterUpdate(_)
+        | Command::NodeGroupCreate(_)
+        | Command::NodeGroupUpdate(_)
+        | Command::NodeCreate(_)
+        | Command::NodeUpdate(_)
+        | Command::ContainerCreate(_)
+        | Command::ContainerUpdate(_)
+        | Command::WorkloadCreate(_)
+        | Command::WorkloadUpdate(_)
+        | Command::KeyPairCreate(_) => true,
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_alarm_clears_only_with_a_margin_and_fits_small_disks() {
+        let alarm = SpaceAlarm::default();
+        let raised = |available, total| {
+            alarm.measured(Space { available, total }, 800);
+            alarm.is_raised()
+        };
+        assert_eq!([800, 799, 899, 900].map(|available| raised(available, 10_000)), [false, true, true, false]);
+        assert_eq!([300, 299].map(|available| raised(available, 600)), [false, true]);
+    }
+}

@@ -1,0 +1,315 @@
+//! openraft's state machine on top of `storage::State` and `model::apply`.
+//!
+//! Committed entries are applied in batches. Each batch is one transaction that includes the applied mark and any new membership. Pending
+//! writes, waiting reads and change subscribers are notified only once the batch is visible. An entry that cannot be applied stops the
+//! member, and nothing of its batch is kept.
+
+use std::{
+    io,
+    panic::AssertUnwindSafe,
+    sync::{Arc, atomic::Ordering},
+};
+
+use bytes::Bytes;
+use futures::{FutureExt, Stream, StreamExt};
+use model::Outcome;
+use openraft::{
+    OptionalSend, RaftSnapshotBuilder,
+    storage::{ApplyResponder, EntryResponder, RaftStateMachine},
+};
+use prost::Message;
+use storage::{Listing, Mark, Received, Snapshots, Transaction};
+
+use crate::{
+    Addresses, Committed,
+    codec::{self, AppliedRecord, decode_applied, decode_membership, encode_membership},
+    shared::Shared,
+    types::{Command, Entry, LeaderId, LogId, Payload, SnapshotMeta, StoredMembership, Types},
+    write::incarnation,
+};
+
+/// Entries in one transaction.
+const BATCH: usize = 1_024;
+/// Bytes of changes after which a transaction is ended.
+const BATCH_BYTES: usize = 8 << 20;
+/// Bytes of a snapshot read at once.
+const CHUNK_BYTES: usize = 256 << 10;
+
+pub(crate) type Snapshot = openraft::Snapshot<LeaderId, u64, Addresses, SnapshotData>;
+
+/// The state machine of a member.
+pub(crate) struct StateMachine {
+    shared: Arc<Shared>,
+    snapshots: Snapshots,
+    applied: AppliedRecord,
+    /// Rejects gaps between entries. Disabled only for openraft's test suite, which applies arbitrary indexes.
+    gapless: bool,
+}
+
+/// The files of a local or a received snapshot.
+pub(crate) enum SnapshotData {
+    /// On this member's disk.
+    Here(Snapshots, storage::Snapshot),
+    /// Completely received, but not yet installed.
+    Received(Received),
+    /// The snapshot of an empty state, which has no files.
+    Nothing,
+}
+
+/// An open transaction and the notifications to send when it commits.
+struct Batch {
+    transaction: Transaction,
+    applied: AppliedRecord,
+    membership: Option<StoredMembership>,
+    outcomes: Vec<(u64, u64, Outcome)>,
+    committed: Vec<Committed>,
+    responders: Vec<ApplyResponder<Types>>,
+    entries: usize,
+}
+
+impl StateMachine {
+    /// # Errors
+    /// If the state's marks are damaged.
+    pub(crate) fn new(shared: Arc<Shared>, snapshots: Snapshots) -> io::Result<Self> {
+        let applied = read_applied(shared.store.state.applied())?;
+        Ok(Self { shared, snapshots, applied, gapless: true })
+    }
+
+    /// For openraft's suite.
+    #[cfg(test)]
+    pub(crate) fn with_gaps(mut self) -> Self {
+        self.gapless = false;
+        self
+    }
+
+    fn begin(&self) -> Batch {
+        Batch {
+            transaction: self.shared.store.state.begin(),
+            applied: self.applied,
+            membership: None,
+            outcomes: Vec::new(),
+            committed: Vec::new(),
+            responders: Vec::new(),
+            entries: 0,
+        }
+    }
+
+    /// Applies one entry inside the transaction.
+    fn apply_entry(&self, batch: &mut Batch, entry: Entry) -> io::Result<()> {
+        let log_id = entry.log_id;
+        if self.gapless
+            && let Some(last) = batch.applied.log_id
+            && last.index.checked_add(1) != Some(log_id.index)
+        {
+            let message = format!("entry {} was to be applied after entry {}", log_id.index, last.index);
+            return Err(io::Error::new(io::ErrorKind::InvalidData, message));
+        }
+        batch.applied.log_id = Some(log_id.into());
+        batch.entries += 1;
+        match entry.payload {
+            Payload::Blank => {}
+            Payload::Membership(membership) => batch.membership = Some(StoredMembership::new(Some(log_id), membership)),
+            Payload::Normal(command) => self.apply_command(batch, log_id, &command)?,
+        }
+        Ok(())
+    }
+
+    fn apply_command(&self, batch: &mut Batch, log_id: LogId, command: &Command) -> io::Result<()> {
+        let at_ms = command.at_ms.max(batch.applied.at_ms);
+        batch.applied.at_ms = at_ms;
+        let index = log_id.index;
+        let term = log_id.leader_id.term;
+        let entry = model::Entry { index, term, at_ms, payload: &command.payload };
+        let (shared, origin) = (&self.shared, command.origin);
+        let own = origin.member == shared.identity.member.0 && origin.incarnation >= shared.incarnation();
+        if own && (origin.incarnation > shared.incarnation() || !shared.write.pending.issued(origin.sequence, &command.payload)) {
+            return Err(io::Error::other(incarnation::reused(shared, origin.incarnation)));
+        }
+        let applied = model::apply(&mut batch.transaction, &entry).map_err(|fault| {
+            self.shared.fatal.set(format!("entry {index} cannot be applied: {fault}"));
+            io::Error::other(fault)
+        })?;
+        if own {
+            batch.outcomes.push((origin.sequence, index, applied.outcome));
+        }
+        if !applied.changes.is_empty() {
+            batch.committed.push(Committed { index, changes: applied.changes, everything: false });
+        }
+        Ok(())
+    }
+
+    /// Commits the transaction and notifies the waiters.
+    fn commit(&mut self, batch: Batch) -> io::Result<()> {
+        let Batch { transaction, applied, membership, outcomes, committed, responders, entries } = batch;
+        let Some(log_id) = applied.log_id else { return Ok(()) };
+        let shared = &self.shared;
+        let membership = membership.as_ref().map(encode_membership);
+        model::fault_point!("raft::apply::before");
+        shared.store.state.commit(transaction, mark(applied), membership).inspect_err(|error| {
+            shared.fatal.set(format!("the state cannot be written: {error}"));
+        })?;
+        model::fault_point!("raft::apply::after");
+        self.applied = applied;
+        shared.write.clock.observe(applied.at_ms);
+        shared.counters.applied(entries);
+        shared.read.progress.advance(log_id.index);
+        shared.write.pending.applied_all(outcomes);
+        for change in committed {
+            // There may be no subscriber.
+            drop(shared.store.changes.send(Arc::new(change)));
+        }
+        for responder in responders {
+            responder.send(());
+        }
+        Ok(())
+    }
+
+    /// Copies a snapshot from another store, as if it had been received.
+    async fn fetch(&self, from: &Snapshots, snapshot: &storage::Snapshot) -> Result<Received, storage::Error> {
+        let mut incoming = self.snapshots.receive(snapshot.listing().clone())?;
+        while let Some((file, offset)) = incoming.next().map(|(file, offset)| (file.to_owned(), offset)) {
+            let bytes = from.read(snapshot, &file, offset, CHUNK_BYTES).await?;
+            incoming.write(&file, offset, bytes).await?;
+        }
+        incoming.finish().await
+    }
+}
+
+impl StateMachine {
+    async fn apply_all<Strm>(&mut self, mut entries: Strm) -> io::Result<()>
+    where
+        Strm: Stream<Item = io::Result<EntryResponder<Types>>> + Unpin + OptionalSend,
+    {
+        let digest_interval = self.shared.settings.digest_interval.as_millis();
+        let mut batch = self.begin();
+        while let Some(item) = entries.next().await {
+            let (entry, responder) = item?;
+            let period = |batch: &Batch| u128::from(batch.applied.at_ms).checked_div(digest_interval);
+            let before = period(&batch);
+            self.apply_entry(&mut batch, entry)?;
+            let checkpoint = period(&batch) != before;
+            batch.responders.extend(responder);
+            if checkpoint || batch.entries >= BATCH || batch.transaction.size() >= BATCH_BYTES {
+                let full = std::mem::replace(&mut batch, self.begin());
+                self.commit(full)?;
+                if checkpoint {
+                    self.shared.store.checkpoints.reach(self.shared.store.state.view()?);
+                }
+                batch = self.begin();
+                // Yield, so that heartbeats do not wait for a long replay.
+                tokio::task::yield_now().await;
+            }
+        }
+        if batch.entries > 0 { self.commit(batch) } else { Ok(()) }
+    }
+
+    async fn install(&mut self, meta: &SnapshotMeta, snapshot: SnapshotData) -> io::Result<()> {
+        let received = match snapshot {
+            SnapshotData::Received(received) => received,
+            SnapshotData::Here(from, snapshot) => self.fetch(&from, &snapshot).await?,
+            SnapshotData::Nothing => return Err(io::Error::new(io::ErrorKind::InvalidInput, "there is nothing to install")),
+        };
+        if read_meta(received.listing())? != *meta {
+            return Err(io::Error::new(io::ErrorKind::InvalidData, "the snapshot's files do not match its metadata"));
+        }
+        self.snapshots.install(received).await?;
+        model::fault_point!("raft::snapshot::installed");
+        self.applied = read_applied(self.shared.store.state.applied())?;
+        // Other members may need the snapshot from this one. A checkpoint costs only hard links.
+        self.snapshots.build().await?;
+        let index = self.applied.log_id.map_or(0, |id| id.index);
+        let shared = &self.shared;
+        shared.store.snapshot_index.fetch_max(index, Ordering::Relaxed);
+        shared.write.clock.observe(self.applied.at_ms);
+        shared.read.progress.advance(index);
+        drop(shared.store.changes.send(Arc::new(Committed { index, changes: Vec::new(), everything: true })));
+        // The snapshot may cover pending writes of this member. Proposing them again returns their recorded outcomes.
+        shared.counters.resent(shared.write.pending.relink());
+        shared.write.notifier.notify_now();
+        Ok(())
+    }
+}
+
+/// Stops the member if `work` panics. openraft would continue without the panicked task, and the member would follow, vote and respond
+/// without ever applying again.
+async fn catch_panic<T>(shared: &Shared, work: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    AssertUnwindSafe(work).catch_unwind().await.unwrap_or_else(|_| {
+        shared.fail("the state machine panicked");
+        Err(io::Error::other("the state machine panicked"))
+    })
+}
+
+/// Encodes the applied mark for storage.
+fn mark(applied: AppliedRecord) -> Mark {
+    Mark::new(applied.log_id.map_or(0, |id| id.index), Bytes::from(applied.encode_to_vec()))
+}
+
+/// Decodes the applied mark.
+pub(crate) fn read_applied(mark: Option<Mark>) -> Result<AppliedRecord, codec::DecodeError> {
+    decode_applied(mark.as_ref().map(|mark| &*mark.id))
+}
+
+/// Decodes a snapshot's metadata from its listing.
+pub(crate) fn read_meta(listing: &Listing) -> Result<SnapshotMeta, codec::DecodeError> {
+    let applied = decode_applied(Some(&listing.applied.id))?;
+    Ok(SnapshotMeta { last_log_id: applied.log_id.map(Into::into), last_membership: decode_membership(listing.membership.as_deref())? })
+}
+
+impl RaftStateMachine<Types> for StateMachine {
+    type SnapshotData = SnapshotData;
+    type SnapshotBuilder = Builder;
+
+    async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
+        let membership = decode_membership(self.shared.store.state.membership().as_deref())?;
+        Ok((self.applied.log_id.map(Into::into), membership))
+    }
+
+    async fn apply<Strm>(&mut self, entries: Strm) -> io::Result<()>
+    where
+        Strm: Stream<Item = io::Result<EntryResponder<Types>>> + Unpin + OptionalSend,
+    {
+        let shared = self.shared.clone();
+        catch_panic(&shared, self.apply_all(entries)).await
+    }
+
+    async fn get_snapshot_builder(&mut self) -> Builder {
+        Builder { shared: self.shared.clone(), snapshots: self.snapshots.clone() }
+    }
+
+    async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: SnapshotData) -> io::Result<()> {
+        let shared = self.shared.clone();
+        catch_panic(&shared, self.install(meta, snapshot)).await
+    }
+
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
+        let Some(snapshot) = self.snapshots.latest() else { return Ok(None) };
+        Ok(Some(Snapshot { meta: read_meta(snapshot.listing())?, snapshot: SnapshotData::Here(self.snapshots.clone(), snapshot) }))
+    }
+}
+
+/// Builds snapshots concurrently with apply.
+pub(crate) struct Builder {
+    shared: Arc<Shared>,
+    snapshots: Snapshots,
+}
+
+impl RaftSnapshotBuilder<Types> for Builder {
+    type SnapshotData = SnapshotData;
+
+    async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
+        catch_panic(&self.shared, self.build()).await
+    }
+}
+
+impl Builder {
+    async fn build(&self) -> io::Result<Snapshot> {
+        if self.shared.store.state.applied().is_none() {
+            return Ok(Snapshot { meta: SnapshotMeta::default(), snapshot: SnapshotData::Nothing });
+        }
+        let snapshot = self.snapshots.build().await?;
+        model::fault_point!("raft::snapshot::built");
+        let meta = read_meta(snapshot.listing())?;
+        self.shared.store.snapshot_index.fetch_max(snapshot.applied().index, Ordering::Relaxed);
+        Ok(Snapshot { meta, snapshot: SnapshotData::Here(self.snapshots.clone(), snapshot) })
+    }
+}

@@ -1,0 +1,248 @@
+//! Outgoing connections to other members.
+//!
+//! Connections are opened lazily and reopened after a failure. A request on a broken connection fails immediately. Every wait is bounded by
+//! the caller's deadline.
+
+use std::{
+    collections::BTreeMap,
+    future::Future,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use futures::Stream;
+use http::{HeaderName, Uri, uri::PathAndQuery};
+use model::MemberId;
+use tonic::{
+    Request, Status, Streaming,
+    client::Grpc,
+    metadata::{Ascii, MetadataKey, MetadataValue},
+    transport::{Channel, Endpoint},
+};
+use uuid::Uuid;
+
+use crate::{
+    PeerTls,
+    membership::removal_flag::Removal,
+    platform::Platform,
+    transport::{
+        connect::{self, Target},
+        raw::Raw,
+        tls,
+    },
+    types::StoredMembership,
+};
+
+/// Headers of every request.
+pub(crate) const CLUSTER: HeaderName = HeaderName::from_static("jeroboam-cluster");
+pub(crate) const FROM: HeaderName = HeaderName::from_static("jeroboam-from");
+pub(crate) const TO: HeaderName = HeaderName::from_static("jeroboam-to");
+
+/// The traffic class. Each class has its own connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Purpose {
+    /// Replication, votes, transfer.
+    Log,
+    /// Heartbeats.
+    Heartbeat,
+    /// Snapshots.
+    Snapshot,
+    /// The read-index rounds of a follower's readers.
+    Read,
+    /// Forwarded commands, calls, membership.
+    General,
+}
+
+/// A transport error.
+#[derive(Clone, Debug, thiserror::Error)]
+pub(crate) enum CallError {
+    /// No response arrived in time.
+    #[error("no response within {} ms", .0.as_millis())]
+    Timeout(Duration),
+    /// The connection failed, or the peer rejected the request.
+    #[error("{0}")]
+    Failed(String),
+}
+
+impl From<Status> for CallError {
+    fn from(status: Status) -> Self {
+        Self::Failed(format!("{}: {}", status.code(), status.message()))
+    }
+}
+
+/// Open connections with the address each goes to.
+type Open = BTreeMap<(MemberId, Purpose), (Arc<str>, Channel)>;
+
+/// The connection pool.
+#[derive(Debug)]
+pub(crate) struct Peers {
+    platform: Platform,
+    tls: Option<PeerTls>,
+    cluster: Uuid,
+    member: MemberId,
+    connect_within: Duration,
+    max_message: usize,
+    open: Mutex<Open>,
+    /// The addresses in the current membership.
+    addresses: Mutex<BTreeMap<MemberId, Arc<str>>>,
+    removal: Removal,
+}
+
+/// The target of a request.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Destination<'a> {
+    pub(crate) member: MemberId,
+    pub(crate) address: &'a str,
+    pub(crate) purpose: Purpose,
+}
+
+/// The arguments of [`Peers::new`].
+#[derive(Debug)]
+pub(crate) struct PeersParts {
+    pub(crate) platform: Platform,
+    pub(crate) tls: Option<PeerTls>,
+    pub(crate) cluster: Uuid,
+    pub(crate) member: MemberId,
+    pub(crate) connect_within: Duration,
+    pub(crate) max_message: usize,
+}
+
+impl Peers {
+    pub(crate) fn new(parts: PeersParts) -> Self {
+        let PeersParts { platform, tls, cluster, member, connect_within, max_message } = parts;
+        let removal = Removal::new(member);
+        Self { platform, tls, cluster, member, connect_within, max_message, open: Mutex::default(), addresses: Mutex::default(), removal }
+    }
+
+    fn channel(&self, to: Destination<'_>) -> Result<Channel, CallError> {
+        let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let key = (to.member, to.purpose);
+        if let Some((address, channel)) = open.get(&key)
+            && &**address == to.address
+        {
+            return Ok(channel.clone());
+        }
+        let address: Arc<str> = to.address.into();
+        let channel = self.connect(to.member, address.clone(), to.purpose)?;
+        open.insert(key, (address, channel.clone()));
+        Ok(channel)
+    }
+
+    fn connect(&self, member: MemberId, address: Arc<str>, purpose: Purpose) -> Result<Channel, CallError> {
+        let authority = tls::certificate_name(self.cluster, member);
+        let endpoint = Endpoint::from_shared(format!("http://{authority}"))
+            .map_err(|error| CallError::Failed(error.to_string()))?
+            .initial_stream_window_size(4 << 20)
+            .initial_connection_window_size(16 << 20)
+            .http2_keep_alive_interval(Duration::from_millis(500))
+            .keep_alive_timeout(Duration::from_secs(1))
+            .keep_alive_while_idle(true);
+        let target = Target {
+            network: self.platform.network.clone(),
+            tls: self.tls.clone(),
+            cluster: self.cluster,
+            member,
+            address,
+            within: self.connect_within,
+        };
+        // A connection's tasks run on the runtime that uses it, regardless of which caller opens it.
+        let executor = if purpose == Purpose::Read { &self.platform.rest } else { &self.platform.raft };
+        let _inside = executor.handle().enter();
+        Ok(endpoint.connect_with_connector_lazy(tower::service_fn(move |_: Uri| connect::open(target.clone()))))
+    }
+
+    /// Takes the addresses of a new membership. openraft keeps its replication streams when only an address changes.
+    pub(crate) fn set_addresses(&self, membership: &StoredMembership) {
+        let addresses = membership.nodes().map(|(id, node)| (MemberId(*id), node.peer.as_str().into())).collect();
+        *self.addresses.lock().unwrap_or_else(PoisonError::into_inner) = addresses;
+    }
+
+    pub(crate) fn address(&self, member: MemberId) -> Option<Arc<str>> {
+        self.addresses.lock().unwrap_or_else(PoisonError::into_inner).get(&member).cloned()
+    }
+
+    /// Drops the connections to a removed member.
+    pub(crate) fn forget(&self, member: MemberId) {
+        self.open.lock().unwrap_or_else(PoisonError::into_inner).retain(|(to, _), _| *to != member);
+    }
+
+    fn with_headers<T>(&self, to: MemberId, message: T) -> Request<T> {
+        let mut request = Request::new(message);
+        let headers = request.metadata_mut();
+        let mut set = |name: &HeaderName, value: &str| {
+            if let (Ok(name), Ok(value)) = (MetadataKey::<Ascii>::from_bytes(name.as_str().as_bytes()), MetadataValue::try_from(value)) {
+                headers.insert(name, value);
+            }
+        };
+        set(&CLUSTER, &self.cluster.to_string());
+        set(&FROM, &self.member.to_string());
+        set(&TO, &to.to_string());
+        request
+    }
+
+    /// Returns this member's removal flag.
+    pub(crate) fn removal(&self) -> &Removal {
+        &self.removal
+    }
+
+    /// Converts a gRPC result, and records it if the error says that this member was removed.
+    fn observe<T>(&self, response: Result<T, Status>) -> Result<T, CallError> {
+        response.inspect_err(|status| self.removal.observe(status)).map_err(CallError::from)
+    }
+
+    async fn grpc(&self, to: Destination<'_>) -> Result<Grpc<Channel>, CallError> {
+        let mut grpc = Grpc::new(self.channel(to)?).max_decoding_message_size(self.max_message).max_encoding_message_size(self.max_message);
+        grpc.ready().await.map_err(|error| CallError::Failed(error.to_string()))?;
+        Ok(grpc)
+    }
+
+    /// Makes a unary call.
+    pub(crate) async fn unary(&self, to: Destination<'_>, path: &'static str, body: Bytes, within: Duration) -> Result<Bytes, CallError> {
+        with_timeout(within, async {
+            let mut grpc = self.grpc(to).await?;
+            let request = self.with_headers(to.member, body);
+            let response = grpc.unary(request, PathAndQuery::from_static(path), Raw).await;
+            Ok(self.observe(response)?.into_inner())
+        })
+        .await
+    }
+
+    /// Makes a client-streaming call. `within` bounds the whole call.
+    pub(crate) async fn client_streaming(
+        &self,
+        to: Destination<'_>,
+        path: &'static str,
+        messages: impl Stream<Item = Bytes> + Send + 'static,
+        within: Duration,
+    ) -> Result<Bytes, CallError> {
+        with_timeout(within, async {
+            let mut grpc = self.grpc(to).await?;
+            let request = self.with_headers(to.member, messages);
+            let response = grpc.client_streaming(request, PathAndQuery::from_static(path), Raw).await;
+            Ok(self.observe(response)?.into_inner())
+        })
+        .await
+    }
+
+    /// Opens a bidirectional stream. `within` bounds only the opening.
+    pub(crate) async fn stream(
+        &self,
+        to: Destination<'_>,
+        path: &'static str,
+        messages: impl Stream<Item = Bytes> + Send + 'static,
+        within: Duration,
+    ) -> Result<Streaming<Bytes>, CallError> {
+        with_timeout(within, async {
+            let mut grpc = self.grpc(to).await?;
+            let request = self.with_headers(to.member, messages);
+            let response = grpc.streaming(request, PathAndQuery::from_static(path), Raw).await;
+            Ok(self.observe(response)?.into_inner())
+        })
+        .await
+    }
+}
+
+async fn with_timeout<T>(within: Duration, work: impl Future<Output = Result<T, CallError>>) -> Result<T, CallError> {
+    tokio::time::timeout(within, work).await.unwrap_or(Err(CallError::Timeout(within)))
+}

@@ -1,0 +1,216 @@
+//! openraft's network traits: the RPCs that a leader or candidate sends.
+//!
+//! A broken connection is reported as `Network`, never as `Unreachable`. The latter makes openraft back off for a long time, while most
+//! failures say nothing about the next attempt.
+
+use std::{future::Future, io, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use futures::{
+    Stream, StreamExt,
+    stream::{self, BoxStream},
+};
+use model::MemberId;
+use openraft::{
+    RPCTypes, RaftNetworkFactory, RaftNetworkV2,
+    base::{BoxFuture, BoxStream as RaftStream},
+    errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout},
+    network::RPCOption,
+    raft::{
+        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderError, TransferLeaderRequest,
+        TransferLeaderResponse, VoteRequest, VoteResponse,
+    },
+};
+use tokio::time::Instant;
+
+use crate::{
+    addresses::Addresses,
+    codec::DecodeError,
+    shared::Shared,
+    store::state_machine::{Snapshot, SnapshotData},
+    transport::{
+        client::{CallError, Destination, Peers, Purpose},
+        method, snapshot, wire,
+    },
+    types::{Types, Vote},
+};
+
+/// Creates connections for openraft.
+#[derive(Clone, Debug)]
+pub(crate) struct Network {
+    peers: Arc<Peers>,
+    shared: Arc<Shared>,
+}
+
+impl Network {
+    pub(crate) const fn new(peers: Arc<Peers>, shared: Arc<Shared>) -> Self {
+        Self { peers, shared }
+    }
+
+    fn connection(&self, to: u64, addresses: &Addresses, purpose: Purpose) -> Connection {
+        let Self { peers, shared } = self.clone();
+        Connection { peers, shared, to: MemberId(to), address: addresses.peer.as_str().into(), purpose, round_trip: None }
+    }
+}
+
+impl RaftNetworkFactory<Types> for Network {
+    type Network = Connection;
+
+    async fn new_client(&mut self, target: u64, node: &Addresses) -> Connection {
+        self.connection(target, node, Purpose::Log)
+    }
+
+    async fn new_heartbeat_client(&mut self, target: u64, node: &Addresses) -> Connection {
+        self.connection(target, node, Purpose::Heartbeat)
+    }
+
+    async fn new_snapshot_client(&mut self, target: u64, node: &Addresses) -> Connection {
+        self.connection(target, node, Purpose::Snapshot)
+    }
+}
+
+/// One connection to one member for one purpose.
+#[derive(Clone, Debug)]
+pub(crate) struct Connection {
+    peers: Arc<Peers>,
+    shared: Arc<Shared>,
+    to: MemberId,
+    address: Arc<str>,
+    purpose: Purpose,
+    /// The round-trip time of the last heartbeat, until the next one reports it to the follower.
+    round_trip: Option<Duration>,
+}
+
+type Result<T, E = RPCError<Types>> = std::result::Result<T, E>;
+
+impl Connection {
+    fn destination(&self) -> Destination<'_> {
+        Destination { member: self.to, address: &self.address, purpose: self.purpose }
+    }
+
+    fn failed(&self, action: RPCTypes, error: CallError) -> RPCError<Types> {
+        match error {
+            CallError::Timeout(timeout) => Timeout { action, id: self.shared.identity.member.0, target: self.to.0, timeout }.into(),
+            CallError::Failed(reason) => NetworkError::from_string(format!("member {}: {reason}", self.to)).into(),
+        }
+    }
+
+    async fn ask(&self, action: RPCTypes, path: &'static str, body: Bytes, within: Duration) -> Result<Bytes> {
+        self.peers.unary(self.destination(), path, body, within).await.map_err(|error| self.failed(action, error))
+    }
+}
+
+/// Adds the leader's health to an append.
+fn encode_append(shared: &Shared, request: AppendEntriesRequest<Types>, round_trip: Option<Duration>) -> Bytes {
+    let mut request = wire::AppendRequest::from(request);
+    request.quorum_age_ms = shared.liveness.quorum.silence().map_or(0, |age| u64::try_from(age.as_millis()).unwrap_or(u64::MAX));
+    request.round_trip_us = round_trip.and_then(|took| u64::try_from(took.as_micros()).ok());
+    request.space_alarm = shared.store.space.is_raised();
+    wire::encode(&request)
+}
+
+fn decode_error(error: &DecodeError) -> RPCError<Types> {
+    NetworkError::new(error).into()
+}
+
+fn read<M: prost::Message + Default>(what: &'static str, bytes: Bytes) -> Result<M> {
+    crate::codec::decode(what, bytes).map_err(|error| decode_error(&error))
+}
+
+impl RaftNetworkV2<Types> for Connection {
+    type SnapshotData = SnapshotData;
+
+    async fn append_entries(&mut self, rpc: AppendEntriesRequest<Types>, option: RPCOption) -> Result<AppendEntriesResponse<Types>> {
+        let body = wire::encode(&wire::AppendRequest::from(rpc));
+        let response = self.ask(RPCTypes::AppendEntries, method::APPEND, body, option.hard_ttl()).await?;
+        read::<wire::AppendResponse>("append response", response)?.try_into().map_err(|error| decode_error(&error))
+    }
+
+    fn stream_append<'s, S>(
+        &'s mut self,
+        mut input: S,
+        _option: RPCOption,
+    ) -> BoxFuture<'s, Result<RaftStream<'s, Result<StreamAppendResult<Types>>>>>
+    where
+        S: Stream<Item = AppendEntriesRequest<Types>> + Send + Unpin + 'static,
+    {
+        Box::pin(async move {
+            // openraft applies its backoff when the first request is taken. Connecting earlier would retry a member that refuses
+            // connections in a tight loop.
+            let Some(first) = input.next().await else {
+                return Ok(stream::empty().boxed() as BoxStream<'s, _>);
+            };
+            if let Some(address) = self.peers.address(self.to) {
+                self.address = address;
+            }
+            let (shared, round_trip, began) = (self.shared.clone(), self.round_trip.take(), Instant::now());
+            let requests = stream::iter([first]).chain(input).map(move |request| encode_append(&shared, request, round_trip));
+            // The stream lives as long as it is used; keep-alive pings of the connection end it when the other member falls silent.
+            let responses = self
+                .peers
+                .stream(self.destination(), method::APPEND_STREAM, requests, self.shared.settings.rpc_timeout())
+                .await
+                .map_err(|error| self.failed(RPCTypes::AppendEntries, error))?;
+            let to = self.to;
+            let responses = responses.map(move |response| match response {
+                Ok(bytes) => {
+                    let response: wire::AppendResponse = read("append response", bytes)?;
+                    if response.low_space {
+                        self.shared.store.space.reported();
+                    }
+                    // openraft opens a stream for each heartbeat.
+                    if self.purpose == Purpose::Heartbeat {
+                        self.round_trip = Some(began.elapsed());
+                        self.shared.liveness.timing.round_trip(began.elapsed());
+                    }
+                    response.into_stream_result().map_err(|error| decode_error(&error))
+                }
+                Err(status) => Err(NetworkError::from_string(format!("member {to}: {}: {}", status.code(), status.message())).into()),
+            });
+            let responses: BoxStream<'s, _> = responses.boxed();
+            Ok(responses)
+        })
+    }
+
+    async fn vote(&mut self, rpc: VoteRequest<Types>, option: RPCOption) -> Result<VoteResponse<Types>> {
+        let body = wire::encode(&wire::VoteRequest::from(rpc));
+        let response = self.ask(RPCTypes::Vote, method::VOTE, body, option.soft_ttl()).await?;
+        read::<wire::VoteResponse>("vote response", response).map(Into::into)
+    }
+
+    async fn full_snapshot(
+        &mut self,
+        vote: Vote,
+        snapshot: Snapshot,
+        cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
+        _option: RPCOption,
+    ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
+        let within = self.shared.settings.snapshot_timeout;
+        let parts = snapshot::parts(vote, snapshot, self.shared.settings.snapshot_bytes_per_second)
+            .map_err(|error| NetworkError::new(&io::Error::other(error)))?;
+        let sent = self.peers.client_streaming(self.destination(), method::SNAPSHOT, parts, within);
+        let response = tokio::select! {
+            closed = cancel => return Err(closed.into()),
+            response = sent => response.map_err(|error| self.failed(RPCTypes::InstallSnapshot, error))?,
+        };
+        let response: wire::SnapshotResponse = read("snapshot response", response)?;
+        Ok(SnapshotResponse::new(response.vote.into()))
+    }
+
+    async fn transfer_leader(&mut self, req: TransferLeaderRequest<Types>, option: RPCOption) -> Result<TransferLeaderResponse<Types>> {
+        let expected = *req.from_leader();
+        let last = req.last_log_id().copied();
+        let body = wire::encode(&wire::TransferRequest::from(req));
+        let response = self.ask(RPCTypes::TransferLeader, method::TRANSFER, body, option.soft_ttl()).await?;
+        let response: wire::TransferResponse = read("transfer response", response)?;
+        Ok(match response {
+            wire::TransferResponse { other_vote: Some(actual), .. } => {
+                Err(TransferLeaderError::VoteChanged { expected, actual: actual.into() })
+            }
+            wire::TransferResponse { behind: true, last_log_id, .. } => {
+                Err(TransferLeaderError::LogNotFlushed { expected: last, actual: last_log_id.map(Into::into) })
+            }
+            wire::TransferResponse { .. } => Ok(()),
+        })
+    }
+}

@@ -1,0 +1,30 @@
+//! The request and result types of a write.
+
+use model::{Actor, Command, IdempotencyKey, Outcome};
+
+/// A command to be written.
+#[derive(Clone, Debug)]
+pub struct Write {
+    /// The command to apply.
+    pub command: Command,
+    /// The requester; `None` for the system itself.
+    pub actor: Option<Actor>,
+    /// Makes a repeated request return the outcome of the first.
+    pub key: Option<IdempotencyKey>,
+}
+
+impl Write {
+    /// Creates a write on behalf of the system.
+    pub const fn system(command: Command) -> Self {
+        Self { command, actor: None, key: None }
+    }
+}
+
+/// A write that was applied.
+#[derive(Clone, Debug)]
+pub struct Written {
+    /// The log index of the write, already visible in this member's state.
+    pub index: u64,
+    /// The result of applying the command, which may be a refusal.
+    pub outcome: Outcome,
+}
