@@ -40,6 +40,7 @@ all_tests() (export_from scripts/kubernetes.sh env && JEROBOAM_TEST_SWARM=1 scri
 step "tests" all_tests
 scripts/kubernetes.sh down
 step "examples in the API docs" cargo test --workspace --doc --locked
+step "the manual: links and quickstart" scripts/check-docs.sh
 step "simulation: 200 seeds of the whole product" simulate whole --seeds 0..200
 step "simulation: 1,000 seeds of power loss" simulate power --seeds 0..1000
 
