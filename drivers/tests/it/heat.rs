@@ -385,8 +385,12 @@ async fn a_broken_machine_is_seen_and_a_busy_stack_says_so() {
     let down: Vec<_> = seen.iter().filter(|node| !node.ready).map(|node| node.name.as_str()).collect();
     assert_eq!(down, [broken.name.as_str()]);
     let heal = mark(&desired, 2, 2);
+    let hour = Duration::from_secs(3600);
+    cloud.backend.play(Script { stack: (hour, hour), ..Script::default() });
     assert!(matches!(provisioner.replace_node(&heal, &desired, &broken.external_id).await, Ok(Progress::Working { .. })));
     assert_eq!(provisioner.nodes(&desired).await.unwrap_err().class(), Class::Busy);
+    cloud.backend.play(Script::default());
+    cloud.backend.meddle(|world| world.heat.finish_actions());
     settled(|| provisioner.replace_node(&heal, &desired, &broken.external_id)).await.unwrap();
     assert!(provisioner.nodes(&desired).await.unwrap().unwrap().iter().all(|node| node.ready));
     let master = nodes.iter().find(|node| node.master).unwrap();

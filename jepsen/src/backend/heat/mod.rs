@@ -137,6 +137,13 @@ impl Heat {
         }
     }
 
+    /// Makes all running actions end with the next call, however long they were to take.
+    pub fn finish_actions(&mut self) {
+        for stack in self.stacks.values_mut() {
+            stack.due = 0;
+        }
+    }
+
     /// Replaces the tags of all stacks.
     pub fn retag(&mut self, tags: &str) {
         for stack in self.stacks.values_mut() {

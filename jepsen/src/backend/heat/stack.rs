@@ -80,7 +80,7 @@ pub struct Stack {
     state: State,
     reason: String,
     /// The time at which the current action ends.
-    due: u64,
+    pub(super) due: u64,
     fails: bool,
     known: BTreeMap<String, Parameter>,
     groups: BTreeMap<Name, Group>,
