@@ -1,6 +1,5 @@
 //! State shared by an open RocksDB engine and its views.
 
-use std::fs::File;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, OnceLock};
 
@@ -10,6 +9,7 @@ use crate::counters::Counters;
 use crate::engine::Kind;
 use crate::error::Error;
 use crate::rocks::database::Database;
+use crate::rocks::directory_lock::DirectoryLock;
 use crate::rocks::io_thread::IoThread;
 use crate::rocks::options;
 use crate::rocks::queue::Queue;
@@ -26,11 +26,11 @@ pub(crate) struct Core {
     pub(crate) reading: ReadOptions,
     pub(crate) writing: WriteOptions,
     /// The data directory stays locked while any view on one of its databases lives.
-    _directory: Arc<File>,
+    _directory: Arc<DirectoryLock>,
 }
 
 impl Core {
-    pub(crate) fn new(database: Database, kind: Kind, io_thread: Arc<IoThread>, root: PathBuf, directory: Arc<File>) -> Self {
+    pub(crate) fn new(database: Database, kind: Kind, io_thread: Arc<IoThread>, root: PathBuf, directory: Arc<DirectoryLock>) -> Self {
         Self {
             database,
             kind,

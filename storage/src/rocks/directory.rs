@@ -3,14 +3,12 @@
 //! The directory stays locked (`flock` on `LOCK`) while the disk or any of its engines lives, so a second process cannot enter while a
 //! database is open. The lock is released however the process ends.
 
-use std::fs::{self, File, OpenOptions};
-use std::io::Write;
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use rocksdb::Cache;
-use rustix::fs::{FlockOperation, flock};
 
 use crate::disk::{Disk, Job, Open, Space};
 use crate::engine::{Engine, Kind};
@@ -18,19 +16,18 @@ use crate::error::Error;
 use crate::rocks::core::Core;
 use crate::rocks::corruption::Corruption;
 use crate::rocks::database::Database;
+use crate::rocks::directory_lock::DirectoryLock;
 use crate::rocks::io_thread::IoThread;
 use crate::rocks::watermark::Watermark;
 use crate::rocks::{Rocks, files, options, wal};
 use crate::{paths, repair};
-
-const LOCK: &str = "LOCK";
 
 /// A data directory with RocksDB databases in it.
 pub struct RocksDisk {
     root: PathBuf,
     io_thread: Arc<IoThread>,
     cache: Cache,
-    lock: Arc<File>,
+    lock: Arc<DirectoryLock>,
     corruption: Arc<Corruption>,
 }
 
@@ -42,7 +39,7 @@ impl RocksDisk {
     pub fn open(root: impl Into<PathBuf>) -> Result<Arc<Self>, Error> {
         let root = root.into();
         files::make_directory(&root)?;
-        let lock = take_lock(&root)?;
+        let lock = DirectoryLock::acquire(&root)?;
         Ok(Arc::new(Self {
             io_thread: Arc::new(IoThread::start()?),
             cache: Cache::new_lru_cache(options::STATE_CACHE_BYTES),
@@ -131,27 +128,11 @@ impl Disk for RocksDisk {
     }
 
     fn space(&self) -> Option<Space> {
-        let stats = rustix::fs::fstatvfs(&*self.lock).ok().filter(|stats| stats.f_blocks > 0)?;
+        let stats = rustix::fs::fstatvfs(self.lock.file()).ok().filter(|stats| stats.f_blocks > 0)?;
         Some(Space { available: stats.f_bavail.saturating_mul(stats.f_frsize), total: stats.f_blocks.saturating_mul(stats.f_frsize) })
     }
 
     fn name(&self) -> Arc<str> {
         self.root.display().to_string().into()
     }
-}
-
-fn take_lock(root: &Path) -> Result<File, Error> {
-    let path = root.join(LOCK);
-    let mut file =
-        OpenOptions::new().create(true).truncate(false).read(true).write(true).open(&path).map_err(files::failed("opening", &path))?;
-    match flock(&file, FlockOperation::NonBlockingLockExclusive) {
-        Ok(()) => {}
-        Err(rustix::io::Errno::WOULDBLOCK) => {
-            let holder = fs::read_to_string(&path).unwrap_or_default();
-            return Err(Error::Locked { directory: root.display().to_string().into(), holder: holder.trim().into() });
-        }
-        Err(error) => return Err(Error::io(format!("locking {}", path.display()), &error.into())),
-    }
-    file.set_len(0).and_then(|()| writeln!(file, "process {}", std::process::id())).map_err(files::failed("writing", &path))?;
-    Ok(file)
 }

@@ -9,6 +9,7 @@ mod core;
 mod corruption;
 mod database;
 mod directory;
+mod directory_lock;
 mod files;
 mod io_thread;
 mod options;
