@@ -27,6 +27,8 @@ use crate::{
 pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// A learner may be promoted when it is at most this many entries behind.
 const MAX_PROMOTION_LAG: u64 = 1_000;
+/// How long a committed change may take to appear in the metrics.
+const PUBLISH_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A membership change.
 #[derive(Clone, Debug)]
@@ -356,10 +358,19 @@ async fn delete_record(core: &MemberCore, member: MemberId, deadline: Instant) -
 async fn raft_change(core: &MemberCore, change: ChangeMembers<u64, Addresses>, retain: bool) -> Result<(), ChangeError> {
     let result = core.raft.change_membership(change, retain).await;
     match result {
-        Ok(_) => Ok(()),
+        Ok(response) => wait_published(core, response.log_id.index).await,
         Err(RaftError::APIError(error)) => Err(classify_error(&error)),
         Err(RaftError::Fatal(fatal)) => Err(ChangeError::Later(fatal.to_string())),
     }
+}
+
+/// Waits until the metrics show the membership entry at `index`.
+///
+/// openraft responds to a change before it publishes its metrics, and the next change is validated against those.
+async fn wait_published(core: &MemberCore, index: u64) -> Result<(), ChangeError> {
+    let wait = core.raft.wait(Some(PUBLISH_TIMEOUT));
+    let published = wait.metrics(|metrics| metrics.membership_config.log_id().as_ref().is_some_and(|id| id.index >= index), "membership");
+    published.await.map(drop).map_err(|error| ChangeError::Later(error.to_string()))
 }
 
 fn classify_error(error: &ClientWriteError<Types>) -> ChangeError {

@@ -45,6 +45,19 @@ async fn one_grows_to_three_and_shrinks_to_one_under_writes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_leader_shows_each_change_as_soon_as_it_is_acknowledged() {
+    let cluster = Cluster::of(3, settings()).await;
+    let follower = MemberId(cluster.a_follower().await);
+    let leader = cluster.handle(cluster.leader().await);
+    for round in 0..25 {
+        leader.demote(follower, soon()).await.unwrap();
+        assert_eq!(leader.status().voters.len(), 2, "round {round}");
+        leader.promote(follower, soon()).await.unwrap();
+        assert_eq!(leader.status().voters.len(), 3, "round {round}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_is_removed_hands_over_first() {
     let mut cluster = Cluster::of(3, settings()).await;
     let leader = cluster.leader().await;
