@@ -158,7 +158,7 @@ pub async fn boot(config: Config, platform: Platform) -> Result<Running, Error> 
 /// # Errors
 /// Fails if trusts are enabled without a master key: the trustor's token is only ever stored encrypted.
 fn require_key_for_trusts(config: &Config, keyring: Option<&Keyring>) -> Result<(), config::Error> {
-    if config.trusts.is_some() && keyring.is_none() {
+    if config.drivers.trusts.is_some() && keyring.is_none() {
         let reason = "trusts need a master key to encrypt the trustor's token, and this member has none; set secrets.key_file";
         return Err(config::Error(format!("keystone.trustee_domain_name: {reason}")));
     }
@@ -187,14 +187,7 @@ async fn run_conductor(conductor: Conductor, stop: CancellationToken, fatal: Fat
 }
 
 fn registry(config: &Config) -> Result<Registry, Error> {
-    let settings = drivers::registry::Settings {
-        local: config.docker.clone(),
-        heat: config.heat.clone(),
-        attach: config.attach.clone(),
-        marathon: config.marathon.clone(),
-        trusts: config.trusts.clone(),
-    };
-    Ok(Registry::standard(&settings).map_err(|error| config::Error(error.to_string()))?)
+    Ok(Registry::standard(&config.drivers).map_err(|error| config::Error(error.to_string()))?)
 }
 
 fn conductor_settings(config: &Config) -> conductor::Settings {
@@ -231,7 +224,7 @@ fn api_settings(config: &Config) -> api::Settings {
         tenant_machines: config.tenant_machines,
         one_service: config.api.one_service,
         reach: config.api.reach.clone(),
-        trusts: config.trusts.is_some(),
+        trusts: config.drivers.trusts.is_some(),
         catalog: drivers::registry::CATALOG,
         auth_uri: config.keystone.as_ref().map_or(defaults.auth_uri, |keystone| keystone.advertised.clone()),
         ..defaults

@@ -37,8 +37,6 @@ pub struct Config {
     pub quotas: api::DefaultQuotas,
     /// Keystone authentication; `None` if static tokens are used.
     pub keystone: Option<Keystone>,
-    /// Keystone trusts for clusters, if enabled.
-    pub trusts: Option<drivers::trust::Settings>,
     /// Validation of referenced cloud resources, if enabled.
     pub lookups: Option<api::LookupSettings>,
     /// Connections between members.
@@ -55,16 +53,10 @@ pub struct Config {
     pub events: Events,
     /// Audit sinks.
     pub audit: Audit,
-    /// The Docker Engine's endpoint, if set.
-    pub docker: Option<String>,
-    /// Whether Keystone users other than administrators may run privileged nodes on it.
+    /// The drivers, and Keystone trusts for their clusters.
+    pub drivers: drivers::registry::Settings,
+    /// Whether Keystone users other than administrators may run privileged nodes on the Docker Engine.
     pub tenant_machines: bool,
-    /// The `heat` driver, if enabled.
-    pub heat: Option<drivers::heat::Settings>,
-    /// The `attach` driver, if enabled.
-    pub attach: Option<drivers::attach::Settings>,
-    /// The Marathon driver, if enabled.
-    pub marathon: Option<drivers::mesos::Settings>,
     /// Threads.
     pub runtime: Runtime,
     /// Shutdown time limits.

@@ -29,7 +29,13 @@ pub(super) fn config(layers: &Layers) -> Result<Config, Error> {
         member: read.member()?,
         api: read.api()?,
         quotas: read.quotas()?,
-        trusts: read.trusts(keystone.as_ref())?,
+        drivers: drivers::registry::Settings {
+            trusts: read.trusts(keystone.as_ref())?,
+            local: read.optional("drivers.docker.endpoint", Reader::docker_endpoint)?,
+            heat: read.optional("drivers.heat.auth_url", Reader::heat)?,
+            attach: read.attach("drivers.attach.kubeconfigs")?,
+            marathon: read.marathon("drivers.marathon.servers")?,
+        },
         keystone,
         lookups: read.lookups()?,
         peer: read.peer()?,
@@ -39,11 +45,7 @@ pub(super) fn config(layers: &Layers) -> Result<Config, Error> {
         conductor: read.conductor()?,
         events: read.events()?,
         audit: read.audit()?,
-        docker: read.optional("drivers.docker.endpoint", Reader::docker_endpoint)?,
         tenant_machines: read.flag("drivers.docker.tenant_machines")?,
-        heat: read.optional("drivers.heat.auth_url", Reader::heat)?,
-        attach: read.attach("drivers.attach.kubeconfigs")?,
-        marathon: read.marathon("drivers.marathon.servers")?,
         runtime: read.runtime()?,
         stop: read.stop()?,
         log: read.log()?,
@@ -460,7 +462,7 @@ mod tests {
     fn a_cloud_is_told_whole_or_not_at_all() {
         let secret = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");
         let mut flags = vec![("peer.insecure", "true")];
-        assert!(load(&flags).unwrap().heat.is_none());
+        assert!(load(&flags).unwrap().drivers.heat.is_none());
         flags.push(("drivers.heat.auth_url", "https://cloud.example:5000/v3"));
         for (key, value) in [
             ("drivers.heat.password_file", secret),
@@ -472,13 +474,13 @@ mod tests {
             assert!(missing.starts_with(&format!("default: {key} must ")), "{missing}");
             flags.push((key, value));
         }
-        let heat = load(&flags).unwrap().heat.unwrap();
+        let heat = load(&flags).unwrap().drivers.heat.unwrap();
         assert!(matches!(heat.credentials, openstack::Credentials::Password { .. }));
         assert!(!format!("{heat:?}").contains("package"), "secrets are not shown: {heat:?}");
         flags.push(("drivers.heat.application_credential", "c1"));
         assert!(load(&flags).unwrap_err().contains("application_credential_secret_file"));
         flags.push(("drivers.heat.application_credential_secret_file", secret));
-        let heat = load(&flags).unwrap().heat.unwrap();
+        let heat = load(&flags).unwrap().drivers.heat.unwrap();
         assert!(matches!(heat.credentials, openstack::Credentials::Application { ref id, .. } if id == "c1"));
         flags.push(("drivers.heat.auth_url", "cloud.example"));
         assert!(load(&flags).unwrap_err().contains("including the version"));

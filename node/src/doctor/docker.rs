@@ -9,7 +9,7 @@ const CHECK: &str = "docker";
 
 /// Returns `None` if no engine is configured.
 pub(super) async fn check(config: &Config) -> Option<Finding> {
-    let endpoint = config.docker.as_ref()?;
+    let endpoint = config.drivers.local.as_ref()?;
     let version = async { Client::new(endpoint)?.version().await };
     Some(match version.await {
         Ok(version) => Finding::good(CHECK, format!("Docker {version} responds at {endpoint}")),

@@ -37,7 +37,7 @@ pub(crate) async fn examine(config: &Config) -> Vec<Finding> {
     let checks: [LocalBoxFuture<'_, CheckResult>; 8] = [
         Box::pin(bounded("keystone", authentication(config))),
         Box::pin(bounded("heat", heat_cloud(config))),
-        Box::pin(bounded("trustees", async { (join_all(config.trusts.iter().map(trustees::check)).await, Vec::new()) })),
+        Box::pin(bounded("trustees", async { (join_all(config.drivers.trusts.iter().map(trustees::check)).await, Vec::new()) })),
         Box::pin(bounded("docker", async { (docker::check(config).await.into_iter().collect(), Vec::new()) })),
         Box::pin(bounded("disk", async { (vec![disk::check(config.member.data_dir.clone()).await], Vec::new()) })),
         Box::pin(bounded("secrets", async { (vec![keys::check(config).await], Vec::new()) })),
@@ -81,7 +81,7 @@ async fn authentication(config: &Config) -> CheckResult {
 
 /// Checks the cloud of the `heat` driver.
 async fn heat_cloud(config: &Config) -> CheckResult {
-    let Some(settings) = &config.heat else { return CheckResult::default() };
+    let Some(settings) = &config.drivers.heat else { return CheckResult::default() };
     let session = match heat::session(settings) {
         Ok(session) => session,
         Err(error) => {

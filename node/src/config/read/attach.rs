@@ -43,7 +43,7 @@ mod tests {
         let allowed = |more: &[(&str, &str)]| {
             let flags = [&[("peer.insecure", "true"), ("drivers.attach.kubeconfigs", servers.as_str())], more].concat();
             let flags = flags.into_iter().map(|(key, value)| (key.into(), value.into(), "--set".into())).collect();
-            Config::load(&Sources { flags, ..Sources::default() }).unwrap().attach.unwrap().allow_privileged
+            Config::load(&Sources { flags, ..Sources::default() }).unwrap().drivers.attach.unwrap().allow_privileged
         };
         assert!(!allowed(&[]));
         assert!(allowed(&[("drivers.attach.allow_privileged", "true")]));

@@ -63,7 +63,7 @@ mod tests {
             ("keystone.password", "pw"),
         ];
         let flags = common.iter().chain(flags).map(|(key, value)| ((*key).into(), (*value).into(), "--set".into()));
-        Config::load(&Sources { flags: flags.collect(), ..Sources::default() }).map(|config| config.trusts).map_err(|error| error.0)
+        Config::load(&Sources { flags: flags.collect(), ..Sources::default() }).map(|config| config.drivers.trusts).map_err(|error| error.0)
     }
 
     #[test]
