@@ -219,7 +219,10 @@ mod tests {
         });
         let () = accepted;
         assert_eq!(Error::from(CallError::from(failure)).class(), Class::Timeout);
-        drop(listener);
+        // Bound but not listening. A dropped listener could stay open in a process that another test has just forked.
+        let closed = tokio::net::TcpSocket::new_v4().unwrap();
+        closed.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+        let client = Client::new(&format!("tcp://{}", closed.local_addr().unwrap())).unwrap();
         let failure = client.docker().unwrap().info().await.unwrap_err();
         assert_eq!(Error::from(CallError::from(failure)).class(), Class::Broken);
     }

@@ -251,7 +251,10 @@ mod tests {
         let client = client(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
         let (failure, ()) = tokio::join!(client.get("/version"), async { drop(listener.accept().await.unwrap()) });
         assert_eq!(Error::from(failure.unwrap_err()).class(), Class::Timeout);
-        drop(listener);
+        // Bound but not listening. A dropped listener could stay open in a process that another test has just forked.
+        let closed = tokio::net::TcpSocket::new_v4().unwrap();
+        closed.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+        let client = self::client(&format!("http://{}", closed.local_addr().unwrap())).unwrap();
         assert_eq!(Error::from(client.get("/version").await.unwrap_err()).class(), Class::Broken);
     }
 

@@ -80,11 +80,11 @@ async fn nobody_is_sent_to_this_machine_by_its_address_on_the_network() {
         return;
     }
     let own = socket.local_addr().unwrap().ip();
-    let listener = TcpListener::bind((own, 0)).await.unwrap();
-    let url = format!("http://{}/", listener.local_addr().unwrap());
+    let closed = tokio::net::TcpSocket::new_v4().unwrap();
+    closed.bind((own, 0).into()).unwrap();
+    let url = format!("http://{}/", closed.local_addr().unwrap());
     let words = refused(&url, &AddressPolicy::default()).await;
     assert!(words.contains("address that is not allowed"), "{words}");
-    drop(listener);
     let allowed = AddressPolicy { allowed: vec![own.to_string().parse().unwrap()] };
     assert!(refused(&url, &allowed).await.contains("cannot be reached"));
 }
