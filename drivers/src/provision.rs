@@ -94,6 +94,17 @@ pub trait Provisioner: Send + Sync {
         unsupported(cluster, "replace a node")
     }
 
+    /// Returns whether [`Self::replace_node`] can replace a master of this cluster while the other masters keep their quorum.
+    async fn replaces_masters(&self, _cluster: &DesiredCluster) -> Result<bool, Error> {
+        Ok(false)
+    }
+
+    /// Adds a node of the new template for each of `nodes` that [`Self::upgrade`] will remove, so that their workloads have room before
+    /// they are drained. Does nothing for nodes that are upgraded in place.
+    async fn surge(&self, _mark: &Mark, _cluster: &DesiredCluster, _to: &TemplateSpec, _nodes: &[String]) -> Result<Progress<()>, Error> {
+        Ok(Progress::Done(()))
+    }
+
     /// Upgrades these nodes to another template. With no nodes, upgrades the rest of the cluster, including the defaults for new nodes of
     /// the groups whose status is "update in progress".
     async fn upgrade(&self, _mark: &Mark, cluster: &DesiredCluster, _to: &TemplateSpec, _nodes: &[String]) -> Result<Progress<()>, Error> {
