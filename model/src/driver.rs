@@ -85,6 +85,11 @@ pub trait Capabilities: Debug + Sync {
         Err(self.unsupported("upgrade a cluster"))
     }
 
+    /// Checks the replacement of one master while the others keep their quorum.
+    fn check_master_replacement(&self, subject: Subject<'_>) -> Result<(), String> {
+        Err(format!("driver {} cannot replace a master of a {} cluster", self.name(), subject.template.coe))
+    }
+
     /// Checks a rotation of the cluster's CAs.
     fn check_ca_rotation(&self) -> Result<(), String> {
         Err(self.unsupported("rotate a cluster's CA"))

@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// The newest cluster version this build knows.
-pub const VERSION: u32 = 8;
+pub const VERSION: u32 = 9;
 
 /// The cluster version of an empty state, and the lowest that this build writes. Older builds were never released; they stop with an error
 /// at the first entry of this version.
@@ -44,6 +44,14 @@ pub enum Gate {
     Warnings,
     /// Refusals, events and reasons use the wording of the `message` module instead of that of `legacy::message`.
     PlainMessages,
+    /// Node groups store their own backend ID, and `default-worker` may be created with an upper bound.
+    Autoscaling,
+    /// Auto-healing also covers clusters whose labels name Magnum's auto-healer.
+    HealingWithoutAgent,
+    /// A master can be replaced ([`crate::cluster::master`]), by auto-healing or by a resize that names it.
+    MasterReplacement,
+    /// Healing and the retry of an upgrade recognize failed nodes beyond their group's size.
+    SurplusNodes,
 }
 
 impl Gate {
@@ -54,6 +62,7 @@ impl Gate {
             Self::QuotasForAllResources => 6,
             Self::MergedGroupChanges | Self::Warnings => 7,
             Self::PlainMessages => 8,
+            Self::Autoscaling | Self::HealingWithoutAgent | Self::MasterReplacement | Self::SurplusNodes => 9,
         };
         cluster_version >= since
     }

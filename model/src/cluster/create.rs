@@ -20,6 +20,7 @@ use crate::{
     record,
     tables::Fault,
     template::{self, Template},
+    version::Gate,
 };
 
 /// The default timeout of a cluster's operations, in minutes.
@@ -180,6 +181,7 @@ fn worker(context: &mut Context<'_>, command: &ClusterCreate, cluster: &Cluster,
         role: ROLE_WORKER.to_owned(),
         node_count: command.node_count,
         min_node_count: least,
+        max_node_count: command.max_node_count.filter(|_| context.is_open(Gate::Autoscaling)),
         flavor_id: cluster.wanted.flavor_id.clone(),
         ..group(context, command.worker_group, cluster, template)
     }

@@ -1,19 +1,20 @@
 //! Auto-healing: replaces a failed node once per failure, even if the cluster's owner changes.
 //!
 //! Magnum's label `auto_healing_enabled` turns it on, and `auto_healing_after` sets how many seconds of log time a node must be unready
-//! (default [`DEFAULT_DELAY_S`]). If `auto_healing_controller` names Magnum's auto-healer, that in-cluster agent heals instead.
+//! (default [`DEFAULT_DELAY_S`]). `auto_healing_controller` selects nothing, because no in-cluster agent is installed.
 //!
 //! A failure lasts from when a node is observed unready until it is ready or gone. The node's record holds the start time and the replacing
 //! operation, so any owner may repeat the request. A failed healing is not retried automatically, but can be retried like any operation.
 //!
-//! Masters are not healed, because replacing one takes more than a new server. Nor are the nodes of a group marked for deletion.
+//! A master is healed only while the others keep their quorum ([`master`]). The nodes of a group marked for deletion are not healed, nor
+//! are those beyond their group's size.
 
 use crate::{
     Change,
     cluster::{
         Cluster, Status,
         create::{accepted, begin, set_group_status, timeout_ms},
-        query,
+        master, query,
         resize::ensure_not_deleting,
         update::visible,
         upgrade::ensure_idle,
@@ -24,27 +25,28 @@ use crate::{
     id::{NodeGroupId, OperationId},
     message::Message,
     node::{self, Node},
-    nodegroup::{self, NodeGroup},
+    nodegroup::{self, NodeGroup, removal},
     operation::{self, Kind, Machine, Operation, Request, Rollout},
     outcome::Class,
     ownership, record,
+    version::{self, Gate},
 };
 
 /// The default time that a node must be unready before it is replaced, in seconds of log time.
 pub const DEFAULT_DELAY_S: u64 = 300;
 
-/// Returns the delay before a failed node is replaced, in milliseconds of log time, or `None` if Jeroboam does not heal the cluster.
+/// Returns the delay before a failed node is replaced, in milliseconds of log time, or `None` if auto-healing is off.
 pub fn policy(cluster: &Cluster) -> Option<u64> {
-    if !enabled(cluster) || has_agent(cluster) {
+    if !enabled(cluster) {
         return None;
     }
     let seconds = label(cluster, "auto_healing_after").and_then(|text| text.parse().ok()).unwrap_or(DEFAULT_DELAY_S);
     Some(seconds.saturating_mul(1000))
 }
 
-/// Returns whether an in-cluster agent reports the health and heals the cluster, according to Magnum's labels.
-pub fn pushed(cluster: &Cluster) -> bool {
-    enabled(cluster) && has_agent(cluster)
+/// Returns the [`policy`] that apply follows at `cluster_version`. Older versions leave healing to Magnum's auto-healer if a label names it.
+pub(super) fn policy_at(cluster: &Cluster, cluster_version: u32) -> Option<u64> {
+    policy(cluster).filter(|_| Gate::HealingWithoutAgent.is_open(cluster_version) || !has_agent(cluster))
 }
 
 fn enabled(cluster: &Cluster) -> bool {
@@ -59,12 +61,18 @@ fn label(cluster: &Cluster, name: &str) -> Option<String> {
     cluster.wanted.labels.get(name).map(|value| value.trim().to_ascii_lowercase())
 }
 
-/// Returns the log time at which a node is due for replacement. `None` if it is ready, already being replaced, a master, or in a group that
-/// is missing or marked for deletion.
-pub fn due_ms(node: &Node, groups: &[NodeGroup], after_ms: u64) -> Option<u64> {
-    let missed = groups.iter().any(|group| node.group.as_ref() == Some(&group.name) && !group.leaves());
-    let ours = missed && node.not_ready && node.healed_by.is_none() && !node.master && Machine::of(node).is_some();
-    ours.then(|| node.not_ready_ms.saturating_add(after_ms))
+/// Returns the log time at which `node` is due for replacement, given the cluster's groups and nodes. `None` if it is ready, already being
+/// replaced, or not to be healed.
+pub fn due_ms(cluster: &Cluster, (groups, nodes): (&[NodeGroup], &[Node]), node: &Node, cluster_version: u32) -> Option<u64> {
+    let after_ms = policy_at(cluster, cluster_version).filter(|_| node.not_ready && node.healed_by.is_none())?;
+    let machine = Machine::of(node)?;
+    let group = groups.iter().find(|group| group.name == machine.group && !group.leaves())?;
+    let heals = if node.master {
+        Gate::MasterReplacement.is_open(cluster_version) && master::ensure_quorum(cluster, group, nodes, &machine).is_ok()
+    } else {
+        !Gate::SurplusNodes.is_open(cluster_version) || removal::failed_surplus(group, nodes).iter().all(|surplus| surplus.id != node.id)
+    };
+    heals.then(|| node.not_ready_ms.saturating_add(after_ms))
 }
 
 /// Starts replacing a node, if it is due.
@@ -78,7 +86,8 @@ pub(crate) fn heal(context: &mut Context<'_>, command: &ClusterHeal) -> CommandR
         return refuse(Class::Missing, "node-missing", Message::NodeNotInCluster { cluster: cluster.id, node: command.node });
     };
     let groups = nodegroup::query::of_cluster(context.tables, cluster.id)?;
-    let due = policy(&cluster).and_then(|after_ms| due_ms(&node, &groups, after_ms)).is_some_and(|due_ms| due_ms <= context.at_ms);
+    let nodes = node::query::of_cluster(context.tables, cluster.id)?;
+    let due = due_ms(&cluster, (&groups, &nodes), &node, version::of(&context.meta)).is_some_and(|due_ms| due_ms <= context.at_ms);
     let Some(machine) = Machine::of(&node).filter(|_| due) else {
         return refuse(Class::Conflict, "node-not-due", Message::NodeNotDue { node: node.id });
     };
@@ -86,11 +95,9 @@ pub(crate) fn heal(context: &mut Context<'_>, command: &ClusterHeal) -> CommandR
     operation::ensure_unused_id(context, command.operation)?;
     operation::ensure_capacity(context, &cluster)?;
     let group = group_of(context, &cluster, &machine)?;
-    let marked = Node { revision: context.index, healed_by: Some(command.operation), ..node.clone() };
-    record::replace(context.tables, Some(&node), &marked);
-    context.changes.push(Change::Node(node.id));
+    let marked = mark(context, &node, command.operation);
     context.event(EventDraft::node(&marked, "replacing").epoch(command.epoch));
-    start(context, &cluster, (machine, group), (command.operation, None))
+    start(context, &cluster, (machine, group.id), (command.operation, None))
 }
 
 /// Retries the replacement of a node.
@@ -103,23 +110,40 @@ pub(crate) fn retry(context: &mut Context<'_>, old: &Operation, id: OperationId)
         return refuse(Class::Conflict, "operation-unrepeatable", Message::NoNodeToReplace { operation: old.id });
     };
     let group = group_of(context, &cluster, &machine)?;
-    for node in node::query::of_cluster(context.tables, cluster.id)?.iter().filter(|node| machine.is(node) && node.not_ready) {
-        let marked = Node { revision: context.index, healed_by: Some(id), ..node.clone() };
-        record::replace(context.tables, Some(node), &marked);
-        context.changes.push(Change::Node(node.id));
+    let nodes = node::query::of_cluster(context.tables, cluster.id)?;
+    // Only operations from cluster version 9 on have a master.
+    let machine = if machine.master {
+        master::ensure_quorum(&cluster, &group, &nodes, &machine)?;
+        // The failed attempt may have created a new server, or only deleted the old one. In that case there is no node that could recover.
+        let pinned = machine.pinned || !nodes.iter().any(|node| machine.is(node));
+        master::successor(&machine, &nodes).unwrap_or(Machine { pinned, ..machine })
+    } else {
+        machine
+    };
+    for node in nodes.iter().filter(|node| machine.is(node) && node.not_ready) {
+        mark(context, node, id);
     }
-    start(context, &cluster, (machine, group), (id, Some(old.id)))
+    start(context, &cluster, (machine, group.id), (id, Some(old.id)))
 }
 
-fn group_of(context: &Context<'_>, cluster: &Cluster, machine: &Machine) -> Result<NodeGroupId, Abort> {
+/// Records that `operation` replaces an unready node, and returns the updated node.
+pub(super) fn mark(context: &mut Context<'_>, node: &Node, operation: OperationId) -> Node {
+    let marked = Node { revision: context.index, healed_by: Some(operation), ..node.clone() };
+    record::replace(context.tables, Some(node), &marked);
+    context.changes.push(Change::Node(node.id));
+    marked
+}
+
+fn group_of(context: &Context<'_>, cluster: &Cluster, machine: &Machine) -> Result<NodeGroup, Abort> {
     let groups = nodegroup::query::of_cluster(context.tables, cluster.id)?;
     match groups.into_iter().find(|group| group.name == machine.group) {
-        Some(group) => ensure_not_deleting(&group).map(|()| group.id),
+        Some(group) => ensure_not_deleting(&group).map(|()| group),
         None => refuse(Class::Missing, "nodegroup-missing", Message::HealGroupMissing { group: machine.group.clone() }),
     }
 }
 
-fn start(
+/// Accepts the operation that replaces a node.
+pub(super) fn start(
     context: &mut Context<'_>,
     previous: &Cluster,
     (machine, group): (Machine, NodeGroupId),
@@ -130,7 +154,7 @@ fn start(
     let request = Request {
         retry_of,
         group: Some(group),
-        roll: Some(Rollout::new(1, vec![machine])),
+        roll: Some(Rollout { needs_quorum: machine.master, ..Rollout::new(1, vec![machine]) }),
         ..Request::new(id, &cluster, Kind::ClusterHeal, timeout_ms(&cluster.wanted))
     };
     operation::accept(context, request)?;

@@ -19,6 +19,7 @@ pub(crate) mod create;
 pub(crate) mod credentials;
 pub(crate) mod delete;
 pub mod heal;
+pub mod master;
 pub(crate) mod observation;
 pub mod query;
 pub mod reset;

@@ -19,6 +19,7 @@ use crate::{
     outcome::Done,
     ownership, record,
     tables::Fault,
+    version::{self, Gate},
     workload,
 };
 
@@ -35,6 +36,7 @@ pub(crate) fn apply(context: &mut Context<'_>, seen: &Observation) -> Result<boo
         changed |= workload::observation::apply(context, &cluster, workload, seen.epoch)?;
     }
     changed |= observe_nodes(context, &cluster, seen)?;
+    changed |= observe_groups(context, &cluster, seen)?;
     if let Some(observed) = &seen.observed {
         changed |= observe_cluster(context, &cluster, observed, seen)?;
     }
@@ -96,6 +98,23 @@ fn observe_cluster(context: &mut Context<'_>, previous: &Cluster, now: &Observed
     let emit_event = previous.observed.is_none() || !only_reason_changed(&before, &observed);
     store_cluster(context, previous, observed, seen.epoch, emit_event);
     Ok(true)
+}
+
+/// Stores the backend IDs of node groups.
+fn observe_groups(context: &mut Context<'_>, cluster: &Cluster, seen: &Observation) -> Result<bool, Fault> {
+    if seen.group_backend_ids.is_empty() || !context.is_open(Gate::Autoscaling) {
+        return Ok(false);
+    }
+    let mut changed = false;
+    for previous in nodegroup::query::of_cluster(context.tables, cluster.id)? {
+        if let Some(id) = seen.group_backend_ids.get(&previous.name).filter(|id| previous.backend_id.as_ref() != Some(id)) {
+            let group = NodeGroup { revision: context.index, backend_id: Some(id.clone()), ..previous.clone() };
+            record::replace(context.tables, Some(&previous), &group);
+            context.changes.push(Change::Cluster(cluster.id));
+            changed = true;
+        }
+    }
+    Ok(changed)
 }
 
 /// Assigns addresses to the default groups by role, except those of nodes that belong to another group.
@@ -187,7 +206,7 @@ fn observe_node(context: &mut Context<'_>, cluster: &Cluster, seen: &Node, epoch
     context.changes.push(Change::Node(node.id));
     // A change of readiness alone emits an event only if auto-healing acts on it.
     let emit_event = previous.is_none_or(|previous| node != with_readiness_of(&previous, &node));
-    if emit_event || heal::policy(cluster).is_some() {
+    if emit_event || heal::policy_at(cluster, version::of(&context.meta)).is_some() {
         let word = if node.not_ready { "not ready" } else { "ready" };
         context.event(EventDraft::node(&node, "observed").detail(word).epoch(epoch));
     }

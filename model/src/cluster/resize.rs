@@ -6,6 +6,7 @@ use crate::{
     cluster::{
         Cluster,
         create::accepted,
+        master,
         update::{ensure_changeable, visible},
     },
     command::ClusterResize,
@@ -44,6 +45,10 @@ pub(crate) fn resize(context: &mut Context<'_>, command: &ClusterResize) -> Comm
     check_revision(command.expected_revision, cluster.revision)?;
     operation::ensure_unused_id(context, command.operation)?;
     let group = group(context, &cluster, command.group)?;
+    let names_masters = group.role == ROLE_MASTER && command.node_count == group.node_count && !command.remove.is_empty();
+    if names_masters && context.is_open(Gate::MasterReplacement) {
+        return master::replace(context, &cluster, &group, command);
+    }
     validate_size(&group, command.node_count)?;
     ensure_changeable(&cluster, true)?;
     operation::ensure_capacity(context, &cluster)?;

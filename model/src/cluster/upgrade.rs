@@ -3,10 +3,13 @@
 //! The cluster keeps its old template until the upgrade succeeds, and references both so that neither can be deleted. Labels inherited from
 //! the old template take the new template's values; the cluster's own labels stay.
 
+use std::collections::BTreeSet;
+
 use crate::{
     cluster::{
         Cluster, Status,
         create::{accepted, begin, set_group_status, timeout_ms},
+        master,
         resize::{ensure_not_deleting, group},
         update::visible,
     },
@@ -15,12 +18,13 @@ use crate::{
     id::{OperationId, TemplateId},
     message::Message,
     node,
-    nodegroup::{self, NodeGroup},
+    nodegroup::{self, NodeGroup, removal},
     operation::{self, Kind, Machine, Operation, Request, Rollout},
     outcome::Class,
     record,
     tables::Fault,
     template::{self, Template, TemplateSpec},
+    version::Gate,
 };
 
 /// Starts an upgrade.
@@ -45,7 +49,21 @@ pub(crate) fn retry(context: &mut Context<'_>, old: &Operation, id: OperationId)
     let group = group(context, &cluster, old.group)?;
     let template = validate(context, &cluster, &group, old.template.unwrap_or(cluster.template_id))?;
     let roll = old.roll.clone().unwrap_or_default();
-    start(context, &cluster, (&group, template.id), Rollout::new(roll.batch_max, roll.resume()), (id, Some(old.id)))
+    let waiting = if context.is_open(Gate::SurplusNodes) { remaining(context, &cluster, &group, &roll)? } else { roll.resume() };
+    start(context, &cluster, (&group, template.id), Rollout::new(roll.batch_max, waiting), (id, Some(old.id)))
+}
+
+/// Returns the nodes that the retry of `roll` works on.
+///
+/// The failed attempt may have left unready nodes that it does not list: a master's new server, or a worker beyond the group's size. They
+/// count as unavailable, so no batch would ever start unless they are part of the rollout.
+fn remaining(context: &Context<'_>, cluster: &Cluster, target: &NodeGroup, roll: &Rollout) -> Result<Vec<Machine>, Fault> {
+    let nodes = node::query::of_cluster(context.tables, cluster.id)?;
+    let groups = nodegroup::query::of_cluster(context.tables, cluster.id)?;
+    let unfinished = roll.resume().into_iter().map(|machine| master::successor(&machine, &nodes).unwrap_or(machine));
+    let surplus = groups.iter().filter(|group| is_target(target, group)).flat_map(|group| removal::failed_surplus(group, &nodes));
+    let mut listed = BTreeSet::new();
+    Ok(unfinished.chain(surplus.filter_map(Machine::of)).filter(|machine| listed.insert(machine.external_id.clone())).collect())
 }
 
 /// Validates the upgrade and returns the target template.

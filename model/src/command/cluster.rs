@@ -53,6 +53,9 @@ pub struct ClusterCreate {
     /// Settings of the request that have no effect, for the cluster's events. Ignored below cluster version 7.
     #[prost(string, optional, tag = "180")]
     pub warning: Option<String>,
+    /// The upper bound of `default-worker`, at least `node_count`. Ignored below cluster version 9.
+    #[prost(uint32, optional, tag = "190")]
+    pub max_node_count: Option<u32>,
 }
 
 /// Update a cluster.
@@ -117,7 +120,7 @@ pub struct ClustersDelete {
     pub deletes: Vec<ClusterDelete>,
 }
 
-/// Resize a node group. Named nodes are removed first.
+/// Resize a node group. Named nodes are removed first. For the masters, the size is fixed and one named node is replaced.
 #[derive(Clone, PartialEq, Message)]
 pub struct ClusterResize {
     /// The cluster.

@@ -1,5 +1,7 @@
 //! Commands that record observed state.
 
+use std::collections::BTreeMap;
+
 use prost::Message;
 
 use crate::{
@@ -42,6 +44,9 @@ pub struct Observation {
     /// The workloads that were polled.
     #[prost(message, repeated, tag = "100")]
     pub workloads: Vec<WorkloadObservation>,
+    /// The provisioner's IDs of node groups, by name. Other groups keep theirs. Ignored below cluster version 9.
+    #[prost(btree_map = "string, string", tag = "190")]
+    pub group_backend_ids: BTreeMap<String, String>,
 }
 
 /// The observed state of one container.

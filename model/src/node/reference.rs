@@ -2,6 +2,9 @@
 //!
 //! An entry is a server ID, a Kubernetes provider ID (`openstack:///SERVER`), the node's own UUID, its name, its server's name, its
 //! address, or its index in the group, which is the number at the end of its name.
+//!
+//! The cluster autoscaler reads a group's stack itself, and names by index the nodes that have no server yet. These have no record, so
+//! their index is passed to the provisioner ([`Machine::unobserved`]).
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -11,10 +14,11 @@ use std::{
 use uuid::Uuid;
 
 use crate::{
+    cluster::Status,
     context::{Abort, refuse},
     id::ClusterId,
     node::{self, Node, removed},
-    nodegroup::NodeGroup,
+    nodegroup::{NodeGroup, ROLE_MASTER},
     operation::Machine,
     outcome::Class,
     tables::View,
@@ -36,7 +40,7 @@ pub(crate) fn resolve(view: &(impl View + ?Sized), group: &NodeGroup, entries: &
     let gone = removed::of_cluster(view, group.cluster)?.into_iter().filter(|gone| in_group(&gone.node) && !ids.contains(&gone.node.id));
     let gone: BTreeSet<String> = gone.flat_map(|gone| aliases(group.cluster, &gone.node)).collect();
 
-    let mut selected = BTreeSet::new();
+    let (mut selected, mut unobserved) = (BTreeSet::new(), BTreeSet::new());
     for entry in entries {
         let alias = normalize(entry);
         // Neutron reuses addresses, so a repeated request would otherwise remove the node that has the address now.
@@ -48,10 +52,33 @@ pub(crate) fn resolve(view: &(impl View + ?Sized), group: &NodeGroup, entries: &
                 return refuse(Class::Invalid, "node-ambiguous", message);
             }
             None if gone.contains(&alias) => {}
-            None => return refuse(Class::Invalid, "node-unknown", unknown(group, entry, &others)),
+            None => match alias.parse::<u64>() {
+                Ok(index) if may_have_unobserved_nodes(group) => unobserved.extend([index]),
+                _ => return refuse(Class::Invalid, "node-unknown", unknown(group, entry, &others)),
+            },
         }
     }
-    Ok(selected.into_iter().filter_map(|index| nodes.get(index)).filter_map(Machine::of).collect())
+    let selected = selected.into_iter().filter_map(|index| nodes.get(index)).filter_map(Machine::of);
+    Ok(selected.chain(unobserved.into_iter().map(|index| Machine::unobserved(&group.name, index))).collect())
+}
+
+/// Returns whether the group's own stack may hold nodes without a record, because its last change is running or has failed.
+fn may_have_unobserved_nodes(group: &NodeGroup) -> bool {
+    let complete = matches!(group.status(), Status::CreateComplete | Status::UpdateComplete | Status::RollbackComplete);
+    group.backend_id.is_some() && group.role != ROLE_MASTER && !complete
+}
+
+/// Returns the recorded node that an [`unobserved`](Machine::unobserved) one has become meanwhile, or else `machine`.
+pub(crate) fn observed_since(machine: Machine, nodes: &[Node]) -> Machine {
+    let Some((group, index)) = Machine::unobserved_index(&machine.external_id) else { return machine };
+    let found = nodes.iter().find(|node| node.group.as_deref() == Some(group) && split_name(node).is_some_and(|(_, own)| own == index));
+    found.and_then(Machine::of).unwrap_or(machine)
+}
+
+/// Splits a node's name into its prefix and its index.
+fn split_name(node: &Node) -> Option<(&str, u64)> {
+    let (prefix, index) = node.name.as_deref()?.rsplit_once('-')?;
+    Some((prefix, index.parse().ok()?))
 }
 
 fn unknown(group: &NodeGroup, entry: &str, others: &[Node]) -> String {
@@ -71,9 +98,7 @@ fn aliases(cluster: ClusterId, node: &Node) -> BTreeSet<String> {
     let mut aliases: BTreeSet<String> =
         [&node.external_id, &node.name, &node.address].into_iter().flatten().map(|text| normalize(text)).collect();
     aliases.insert(node.id.uuid().to_string());
-    if let Some((prefix, index)) = node.name.as_deref().and_then(|name| name.rsplit_once('-'))
-        && let Ok(index) = index.parse::<u64>()
-    {
+    if let Some((prefix, index)) = split_name(node) {
         aliases.extend([index.to_string(), format!("jeroboam-{cluster}-{prefix}-{index}")]);
     }
     aliases

@@ -41,6 +41,7 @@ pub(crate) fn create(context: &mut Context<'_>, command: &NodeGroupCreate) -> Co
         status: Status::CreateInProgress.into(),
         status_reason: None,
         node_addresses: Vec::new(),
+        backend_id: None,
         created_ms: context.wall_ms,
         updated_ms: None,
         ..spec.clone()

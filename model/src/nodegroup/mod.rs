@@ -96,6 +96,9 @@ pub struct NodeGroup {
     /// The taints of the group's nodes.
     #[prost(message, repeated, tag = "81")]
     pub node_taints: Vec<Taint>,
+    /// The provisioner's ID of the group (Magnum's `stack_id`), if the group is a resource of its own.
+    #[prost(string, optional, tag = "190")]
+    pub backend_id: Option<String>,
 }
 
 impl NodeGroup {

@@ -2,6 +2,8 @@
 //!
 //! Pinned nodes always go: those that a request named, and those whose removal has begun. The rest of a group's surplus is selected anew
 //! with each request, so a later request can name other nodes instead, or keep them by raising the size.
+//!
+//! An upgrade adds new nodes before it removes old ones, so a failed upgrade can leave a surplus too.
 
 use std::{cmp::Reverse, collections::BTreeSet};
 
@@ -9,7 +11,7 @@ use crate::{
     cluster::Status,
     id::ClusterId,
     node::{self, Node},
-    nodegroup::{change::GroupChange, query},
+    nodegroup::{NodeGroup, ROLE_MASTER, change::GroupChange, query},
     operation::{Machine, Operation},
     tables::{Fault, View},
 };
@@ -29,16 +31,19 @@ pub(crate) fn select(
     changes: &[GroupChange],
     pinned: Vec<Machine>,
 ) -> Result<Vec<Machine>, Fault> {
-    let mut taken = BTreeSet::new();
-    let pinned = pinned.into_iter().filter(|machine| taken.insert(machine.external_id.clone()));
-    let mut selected: Vec<Machine> = pinned.map(|machine| Machine { pinned: true, ..machine }).collect();
     let nodes = node::query::of_cluster(view, cluster)?;
+    let mut taken = BTreeSet::new();
+    let pinned = pinned.into_iter().map(|machine| node::reference::observed_since(machine, &nodes));
+    let pinned = pinned.filter(|machine| taken.insert(machine.external_id.clone()));
+    let mut selected: Vec<Machine> = pinned.map(|machine| Machine { pinned: true, ..machine }).collect();
     for group in query::of_cluster(view, cluster)? {
         let stays =
             |node: &&Node| node.group.as_ref() == Some(&group.name) && node.external_id.as_ref().is_some_and(|id| !taken.contains(id));
         let mut staying: Vec<&Node> = nodes.iter().filter(stays).collect();
         if group.status() != Status::DeleteInProgress {
-            if !changes.iter().any(|change| change.group == group.id && change.node_count.is_some()) {
+            // The provisioner shrinks every group to its size. Selecting the surplus of a failed upgrade here gets it drained first.
+            let may_have_surged = group.backend_id.is_some() && group.role != ROLE_MASTER;
+            if !may_have_surged && !changes.iter().any(|change| change.group == group.id && change.node_count.is_some()) {
                 continue;
             }
             staying.sort_by_key(|node| (!node.not_ready, Reverse(node.serial)));
@@ -47,4 +52,14 @@ pub(crate) fn select(
         selected.extend(staying.into_iter().take(surplus).filter_map(Machine::of));
     }
     Ok(selected)
+}
+
+/// Returns the unready workers beyond the size of `group`, the youngest first. The group is complete without them.
+pub(crate) fn failed_surplus<'n>(group: &NodeGroup, nodes: &'n [Node]) -> Vec<&'n Node> {
+    let mut workers: Vec<&Node> = nodes.iter().filter(|node| !node.master && node.group.as_ref() == Some(&group.name)).collect();
+    let surplus = workers.len().saturating_sub(usize::try_from(group.node_count).unwrap_or(usize::MAX));
+    workers.retain(|node| node.not_ready);
+    workers.sort_by_key(|node| Reverse(node.serial));
+    workers.truncate(surplus);
+    workers
 }

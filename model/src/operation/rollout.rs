@@ -22,6 +22,9 @@ use crate::{
 /// The maximum batch size for masters. More would cost a cluster with three masters its quorum.
 pub const MASTERS: usize = 1;
 
+/// Starts the external ID of a node that is known only by its index.
+const INDEX_PREFIX: &str = "index:";
+
 /// The progress of an operation that processes nodes in batches.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Rollout {
@@ -58,6 +61,9 @@ pub struct Rollout {
     /// The number of attempts that earlier batches used.
     #[prost(uint32, tag = "11")]
     pub spent: u32,
+    /// Whether a batch waits while any other node of its group is unavailable, even if its own node is unavailable too.
+    #[prost(bool, tag = "12")]
+    pub needs_quorum: bool,
 }
 
 /// A node in a rollout.
@@ -75,7 +81,7 @@ pub struct Machine {
     /// Whether it belongs to the masters.
     #[prost(bool, tag = "4")]
     pub master: bool,
-    /// Whether it is removed whatever size a later request asks for: a request named it, or its removal has begun.
+    /// Whether it is removed whatever size a later request asks for, and even if it is ready: a request named it, or its removal has begun.
     #[prost(bool, tag = "5")]
     pub pinned: bool,
 }
@@ -100,6 +106,15 @@ impl Machine {
     pub fn of(node: &Node) -> Option<Self> {
         let (external_id, group) = (node.external_id.clone()?, node.group.clone()?);
         Some(Self { external_id, name: node.name.clone().unwrap_or_default(), group, master: node.master, pinned: false })
+    }
+    /// Stands in for the node with this index that was never observed, such as one whose server could not be created.
+    pub fn unobserved(group: &str, index: u64) -> Self {
+        Self { external_id: format!("{INDEX_PREFIX}{index}:{group}"), group: group.to_owned(), ..Self::default() }
+    }
+    /// Returns the group's name and the index if `external_id` is that of an [`unobserved`](Self::unobserved) node.
+    pub fn unobserved_index(external_id: &str) -> Option<(&str, u64)> {
+        let (index, group) = external_id.strip_prefix(INDEX_PREFIX)?.split_once(':')?;
+        Some((group, index.parse().ok()?))
     }
     /// Returns whether `node` is the record of this node.
     pub fn is(&self, node: &Node) -> bool {
@@ -133,6 +148,9 @@ impl Rollout {
             return Pick::Paused;
         }
         let down = self.down(nodes, &first.group);
+        if self.needs_quorum && down.iter().any(|id| *id != first.external_id) {
+            return Pick::Full;
+        }
         let limit = self.limit(first);
         let of_group = || self.waiting.iter().filter(|machine| machine.group == first.group);
         let mut batch: Vec<Machine> =

@@ -95,7 +95,8 @@ fn observation() -> impl Strategy<Value = Observation> {
             WorkloadObservation { id: id(seen.id.uuid().as_u128()), status: seen.status, engine_id, ..WorkloadObservation::default() }
         });
         let workloads = workloads.collect();
-        Observation { cluster, epoch, observed, containers, nodes, nodes_seen, workloads }
+        let group_backend_ids = nodes.iter().filter_map(|node| Some((node.group.clone()?, "stack".to_owned()))).collect();
+        Observation { cluster, epoch, observed, containers, nodes, nodes_seen, workloads, group_backend_ids }
     })
 }
 
@@ -156,7 +157,8 @@ fn rolling() -> impl Strategy<Value = Command> {
     prop_oneof![
         3 => (some(), group(), 0_u32..4, 0_u32..3, proptest::option::of(some()), operation()).prop_map(|(cluster, group, node_count, max_batch_size, named, operation)| {
             let named: Option<NodeId> = named;
-            let remove = named.map(|named| named.to_string()).into_iter().collect();
+            // A batch size of 2 also names a node by an index that was never observed.
+            let remove = named.map(|named| named.to_string()).into_iter().chain((max_batch_size == 2 && node_count < 2).then(|| "7".to_owned())).collect();
             Command::ClusterResize(ClusterResize { id: cluster, expected_revision: 0, group, node_count, remove, max_batch_size, operation: id(operation) })
         }),
         3 => (some(), some(), group(), 0_u32..3, operation()).prop_map(|(cluster, template, group, max_batch_size, operation)| {

@@ -20,7 +20,7 @@ use model::{
 use crate::world::{World, actor, admin, cluster_spec, id};
 
 pub(crate) const WORKER: u128 = 2_000_020;
-const MASTER: u128 = 2_000_021;
+pub(crate) const MASTER: u128 = 2_000_021;
 
 /// A node: `w…` is a worker, `m…` a master, `g…` in the group gpu; a trailing `!` marks it unready.
 pub(crate) fn machine(word: &str) -> Node {
@@ -342,7 +342,7 @@ fn a_machine_is_replaced_once_for_each_failure_whoever_owns_the_cluster() {
     bay.next_owner();
     bay.see(&["w1!", "w2", "m1!"]);
     bay.world.wait(60_000);
-    assert_eq!(bay.heal("m1", 50).unwrap_err().code, "node-not-due", "masters are not replaced");
+    assert_eq!(bay.heal("m1", 50).unwrap_err().code, "node-not-due", "the only master is not replaced");
     bay.epoch -= 1;
     assert_eq!(bay.heal("w1", 50).unwrap_err().code, "epoch-stale");
     bay.epoch += 1;
@@ -403,9 +403,19 @@ fn machines_of_a_group_that_is_to_go_are_neither_replaced_nor_upgraded() {
 
 #[test]
 fn without_the_policy_nothing_is_replaced() {
-    for labels in [&[][..], &[("auto_healing_enabled", "true"), ("auto_healing_controller", "magnum-auto-healer")][..]] {
+    for labels in [&[][..], &[("auto_healing_controller", "magnum-auto-healer")][..]] {
         let mut bay = Bay::labelled(&["w1!"], labels);
         bay.world.wait(86_400_000);
         assert_eq!(bay.heal("w1", 50).unwrap_err().code, "node-not-due");
     }
+}
+
+#[test]
+fn naming_magnums_auto_healer_turns_healing_off_only_below_cluster_version_9() {
+    let labels = [("auto_healing_enabled", "true"), ("auto_healing_controller", "magnum-auto-healer")];
+    let mut bay = Bay::in_world(World::at_version(8), &["w1!"], &labels);
+    bay.world.wait(86_400_000);
+    assert_eq!(bay.heal("w1", 50).unwrap_err().code, "node-not-due");
+    bay.world.done(Command::RaiseVersion(RaiseVersion { version: 9 }));
+    bay.heal("w1", 50).unwrap();
 }

@@ -227,6 +227,7 @@ pub(crate) fn cluster_spec(number: u128, template_id: TemplateId) -> ClusterCrea
         secrets: None,
         template_revision: 0,
         warning: None,
+        max_node_count: None,
     }
 }
 
