@@ -98,12 +98,7 @@ pub(crate) fn authorities(call: &Call<'_>, view: &(impl View + ?Sized), cluster:
 ///
 /// # Errors
 /// 503 if this member has other keys than its peers, 500 if generation fails.
-pub(crate) fn first_authorities(
-    call: &Call<'_>,
-    view: &(impl View + ?Sized),
-    cluster: ClusterId,
-    coe: &str,
-) -> Result<Option<Secrets>, Error> {
+pub(crate) fn initial_cas(call: &Call<'_>, view: &(impl View + ?Sized), cluster: ClusterId, coe: &str) -> Result<Option<Secrets>, Error> {
     call.app.settings.keyring.as_ref().map(|_| authorities(call, view, cluster, coe)).transpose()
 }
 
@@ -123,7 +118,7 @@ pub(crate) fn trustor(call: &Call<'_>, cluster: ClusterId, data_key: &cluster_se
 /// # Errors
 /// 404 if the cluster has none, 503 if this member cannot decrypt the key or fetch it from Barbican.
 pub(crate) async fn authority(call: &Call<'_>, cluster_secrets: &ClusterSecrets, purpose: Purpose) -> Result<CertificateAuthority, Error> {
-    let found = cluster_secrets.authority(purpose).ok_or_else(no_authority)?;
+    let found = cluster_secrets.authority(purpose).ok_or_else(no_ca_error)?;
     let key = open(call, cluster_secrets, &found.purpose().field(), &found.key)?;
     let text = key.text().unwrap_or_default();
     let stored = KeyStore::resolve(call.app.settings.key_store.as_deref(), text).await;
@@ -132,6 +127,6 @@ pub(crate) async fn authority(call: &Call<'_>, cluster_secrets: &ClusterSecrets,
 }
 
 /// The error for a cluster that was created by a member without an encryption key.
-pub(crate) fn no_authority() -> Error {
+pub(crate) fn no_ca_error() -> Error {
     Error::missing("the cluster has no CA: it was created by a member without an encryption key; rotate its certificates to get one")
 }

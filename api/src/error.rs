@@ -381,7 +381,7 @@ mod tests {
     }
 
     #[test]
-    fn one_body_serves_three_generations() {
+    fn error_body_serves_three_client_generations() {
         let body = json(&Error::missing("template x could not be found. Look again"));
         assert_eq!(body["errors"][0]["status"], 404);
         assert_eq!(body["errors"][0]["code"], "client");
@@ -401,7 +401,7 @@ mod tests {
     }
 
     #[test]
-    fn what_broke_inside_is_not_shown() {
+    fn internal_error_details_are_hidden() {
         let error = Error::internal("secret path /var/lib");
         assert_eq!(error.status(), StatusCode::INTERNAL_SERVER_ERROR);
         assert!(!json(&error).to_string().contains("secret"));
@@ -414,7 +414,7 @@ mod tests {
     }
 
     #[test]
-    fn busy_says_when_to_come_back() {
+    fn busy_error_sets_retry_after() {
         let error = Error::from(raft::Error::NoLeader { retry_after: Duration::from_millis(1200) });
         let response = error.respond("req-1", "");
         assert_eq!(response.status(), StatusCode::SERVICE_UNAVAILABLE);

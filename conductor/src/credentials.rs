@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_certificate_is_used_for_half_of_its_time_or_until_the_cas_change() {
+    async fn certificate_is_reused_until_half_life_or_ca_change() {
         let (credentials, mut signed) = (Credentials::default(), 0);
         let mut shown = async |cluster: u128, revision: u64, rotated: bool| {
             let authorities = CertificateAuthorities::new(Some(ClusterSecrets { revision, ..ClusterSecrets::default() }), None, rotated);

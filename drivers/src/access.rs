@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_says_whether_tls_is_spoken_there() {
+    fn address_scheme_decides_tls() {
         for secured in ["https://10.0.0.5:6443", "https://host:1", "tcp://10.0.0.5:2376", "tcp://[fd00::1]:2376"] {
             assert!(uses_tls(secured), "{secured}");
         }

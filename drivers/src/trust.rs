@@ -148,7 +148,7 @@ mod tests {
     use crate::error::Class;
 
     #[test]
-    fn what_may_work_later_is_told_from_what_will_not() {
+    fn transient_errors_are_distinguished_from_permanent_ones() {
         let refused = |status| Cause::Refused { service: "Keystone".to_owned(), status, message: "no".to_owned() };
         let lost = Cause::Lost { service: "Keystone".to_owned(), reason: "reset".to_owned() };
         let classes = [refused(403), refused(404), refused(503), Cause::Credentials("it has ended".to_owned()), lost];

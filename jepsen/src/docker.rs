@@ -26,7 +26,7 @@ pub struct Machine {
 }
 
 /// Returns whether a Docker Engine is reachable.
-pub async fn is_there() -> bool {
+pub async fn is_available() -> bool {
     docker(&["version", "--format", "{{.Server.Version}}"]).await.is_ok()
 }
 
@@ -81,7 +81,7 @@ pub async fn has_image(image: &str) -> bool {
 
 /// Fails unless an engine is reachable, has this image, and has no resources of another run.
 pub async fn fit(image: &str) -> Result<(), Error> {
-    if !is_there().await {
+    if !is_available().await {
         return Err(Error::Setup("no Docker Engine is reachable, so containers cannot be checked".to_owned()));
     }
     if !has_image(image).await {
@@ -158,7 +158,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn machines_are_read() {
+    fn nodes_are_parsed() {
         let read = machine("abc\tjeroboam-x-minion-00\tminion/0\texited").unwrap();
         assert_eq!((read.name.as_str(), read.master, read.runs), ("jeroboam-x-minion-00", false, false));
         assert!(machine("abc\tjeroboam-x-master-00\tmaster/0\trunning").is_some_and(|read| read.master && read.runs));
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn an_engine_on_which_something_is_left_is_refused_and_the_way_out_is_said() {
+    fn engine_with_leftovers_is_refused_with_a_fix() {
         assert_eq!(refusal(0, 0), None);
         for (containers, networks) in [(1, 0), (0, 1)] {
             let words = refusal(containers, networks).unwrap();

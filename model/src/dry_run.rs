@@ -104,7 +104,7 @@ mod tests {
 
     /// Covers every combination of put, replace and delete on every state of four keys.
     #[test]
-    fn changes_are_read_as_if_they_were_made() {
+    fn reads_see_uncommitted_changes() {
         for (below, change) in (0_u32..16).flat_map(|below| (0_u32..81).map(move |change| (below, change))) {
             let mut tables = MemoryTables::default();
             for key in (0..4_u8).filter(|key| below >> key & 1 == 1) {

@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn an_id_survives_its_encoding() {
+    fn id_round_trips() {
         let holder = Holder { id: ClusterId::new(Uuid::from_u128(7)) };
         assert_eq!(Holder::decode(holder.encode_to_vec().as_slice()).unwrap(), holder);
         assert_eq!(Holder::decode(Holder::default().encode_to_vec().as_slice()).unwrap(), Holder::default());

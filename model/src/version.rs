@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_needs_a_version_that_is_not_raised_yet_is_refused_by_all() {
+    fn command_above_the_cluster_version_is_refused_by_all_members() {
         let meta = Meta { version: FIRST, ..Meta::default() };
         assert!(ensure_raised(&meta, FIRST).is_ok());
         assert_eq!(ensure_raised(&meta, FIRST + 1).map_err(|refusal| refusal.code), Err("version-not-raised"));

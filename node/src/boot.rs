@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_part_that_breaks_is_told_of() {
+    async fn component_panic_is_reported() {
         let own = Executor::new(tokio::runtime::Handle::current());
         let platform =
             Platform { rng: Arc::new(OsRandom), wall: Arc::new(OsWallClock), network: Arc::new(Tcp), raft: own.clone(), rest: own };

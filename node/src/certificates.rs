@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_made_can_be_used_and_is_never_overwritten() {
+    fn created_certificates_work_and_are_never_overwritten() {
         let directory = tempfile::tempdir().unwrap();
         let cluster = init(directory.path()).unwrap();
         let target = issue(directory.path(), &spec(3)).unwrap();
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_interrupted_is_finished_by_doing_it_again() {
+    fn rerun_completes_an_interrupted_creation() {
         let directory = tempfile::tempdir().unwrap();
         // Killed before anything was in place.
         fs::create_dir_all(directory.path().join(STAGING)).unwrap();

@@ -97,14 +97,14 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_does_not_take_an_answer_is_given_up() {
+    async fn client_that_stops_reading_is_dropped() {
         let (_deaf, mut stream) = client(8);
         let ended = timeout(TIMEOUT * 2, stream.write_all(&[0; 64])).await.expect("it does not wait for ever");
         assert_eq!(ended.unwrap_err().kind(), io::ErrorKind::TimedOut);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_takes_it_slowly_is_not() {
+    async fn slow_reader_is_kept() {
         let (mut there, mut stream) = client(8);
         let slow = async {
             for _ in 0..16 {

@@ -125,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_credential_goes_before_the_folder_of_the_certificate() {
+    fn systemd_credential_precedes_the_certificate_directory() {
         let (credentials, tls) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let key_in = |directory: &tempfile::TempDir| directory.path().join(certificates::SECRETS);
         let search = || search(Some(credentials.path()), Some(tls.path()));

@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn ordinary_requests_are_not() {
+    fn ordinary_requests_are_not_ambiguous() {
         let long = "x".repeat(1000);
         for good in [
             "GET / HTTP/1.1\r\nhost: a\r\n\r\nGET / HTTP/1.1\r\nhost: a\r\n\r\n".to_owned(),
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn what_readers_differ_about_is() {
+    fn ambiguous_framing_is_detected() {
         let long = "x".repeat(1000);
         let (zeros, spaces) = ("0".repeat(200), " ".repeat(200));
         for bad in [

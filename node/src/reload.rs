@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn files_are_taken_once_more_at_first_and_then_when_they_change() {
+    async fn files_reload_once_at_start_and_then_on_change() {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("a.pem");
         std::fs::write(&file, "one").unwrap();

@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_source_has_its_own_places_and_gives_them_back() {
+    fn each_source_has_its_own_permits() {
         let sources = Arc::new(SourceLimit::default());
         let (one, other) = (address("192.0.2.1:7"), address("[2001:db8::1]:7"));
         let first = sources.try_acquire(one, 2).unwrap();
@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn all_addresses_of_a_network_of_ipv6_are_one_source() {
+    fn ipv6_network_counts_as_one_source() {
         let sources = Arc::new(SourceLimit::default());
         let _first = sources.try_acquire(address("[2001:db8:1:2::1]:7"), 1).unwrap();
         assert!(sources.try_acquire(address("[2001:db8:1:2:ffff::9]:8"), 1).is_none());
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_address_is_not_counted() {
+    fn non_ip_source_is_not_counted() {
         assert_eq!(address("somewhere"), None);
         let sources = Arc::new(SourceLimit::default());
         let permits: Vec<_> = (0..9).map(|_| sources.try_acquire(None, 1).unwrap()).collect();

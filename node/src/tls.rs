@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pair_is_taken_again_and_half_a_pair_is_not() {
+    fn complete_pair_is_reloaded_and_partial_pair_is_not() {
         let directory = tempfile::tempdir().unwrap();
         let (certificate, key) = (directory.path().join("tls.crt"), directory.path().join("tls.key"));
         let authority = CertificateAuthority::new("test", NOW_MS).unwrap();

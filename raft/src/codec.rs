@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_survive_their_encoding() {
+    fn entries_round_trip() {
         let addresses = Addresses { peer: String::from("10.0.0.1:7000"), api: String::from("http://x"), name: String::from("one") };
         let nodes = BTreeMap::from([(1, addresses.clone()), (2, addresses.clone()), (3, addresses)]);
         let joint = Membership::new(vec![BTreeSet::from([1, 2]), BTreeSet::from([2])], nodes).unwrap();
@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn marks_survive_their_encoding() {
+    fn marks_round_trip() {
         assert_eq!(decode_log_id(&encode_log_id(id(0))).unwrap(), id(0));
         let vote = Vote { leader_id: LeaderId { term: 1, node_id: 1 }, committed: true };
         assert_eq!(Vote::from(VoteRecord::from(vote)), vote);

@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_id_begins_with_the_time_and_is_still_its_own() {
+    async fn ids_are_time_ordered_and_unique() {
         let here = Executor::current().unwrap();
         let at = |ms| Platform {
             rng: Arc::new(OsRandom),

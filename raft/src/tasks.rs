@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_vital_task_that_breaks_is_told_of() {
+    async fn critical_task_panic_is_reported() {
         let tasks = Tasks::new(Executor::new(tokio::runtime::Handle::current()), 1);
         let (sender, receiver) = tokio::sync::oneshot::channel();
         tasks.spawn(supervised("dispatcher", async { panic!("it breaks") }, move |message| sender.send(message).unwrap()));

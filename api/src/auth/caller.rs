@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn greater_roles_imply_smaller_ones() {
+    fn higher_roles_imply_lower_ones() {
         let caller = |role: &str| Caller { roles: vec![role.to_owned()], ..Caller::default() }.with_implied_roles();
         assert!(caller("admin").has("reader") && caller("Admin").has("admin"));
         assert!(caller("manager").has("reader") && !caller("manager").has("admin"));

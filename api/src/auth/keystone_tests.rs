@@ -117,7 +117,7 @@ impl Bed {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_was_said_is_remembered_and_asked_again_in_time() {
+async fn tokens_are_cached_and_revalidated_after_ttl() {
     let bed = bed();
     for _ in 0..3 {
         assert_eq!(bed.user("alice").await.unwrap(), "alice");
@@ -134,7 +134,7 @@ async fn what_was_said_is_remembered_and_asked_again_in_time() {
 
 /// Regression: with a short TTL, a slow Keystone made every token look invalid.
 #[tokio::test(start_paused = true)]
-async fn an_answer_that_took_longer_than_it_is_remembered_holds_for_who_asked() {
+async fn response_slower_than_the_ttl_serves_only_its_caller() {
     for cache_ttl in [Duration::ZERO, Duration::from_millis(5)] {
         let bed = bed_with(Settings { cache_ttl, ..Settings::default() });
         assert_eq!(bed.user("alice").await.unwrap(), "alice");
@@ -145,7 +145,7 @@ async fn an_answer_that_took_longer_than_it_is_remembered_holds_for_who_asked() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_comes_together_waits_for_one_question() {
+async fn concurrent_validations_share_one_request() {
     let bed = bed();
     let users = futures::future::join_all((0..100).map(|_| bed.user("alice"))).await;
     assert!(users.iter().all(|user| user.as_deref() == Ok("alice")));
@@ -153,7 +153,7 @@ async fn who_comes_together_waits_for_one_question() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_token_is_never_good_past_its_end() {
+async fn token_is_never_valid_past_its_expiry() {
     let bed = bed();
     assert_eq!(bed.user("alice").await.unwrap(), "alice");
     bed.clock.0.store(3_600_000, Ordering::Relaxed);
@@ -164,7 +164,7 @@ async fn a_token_is_never_good_past_its_end() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_keystone_that_fails_is_no_outage_for_who_was_known() {
+async fn cached_tokens_survive_a_keystone_outage() {
     for failure in [Failure::Down, Failure::TimedOut, Failure::InvalidResponse, Failure::Broken] {
         let bed = bed();
         assert_eq!(bed.user("alice").await.unwrap(), "alice");
@@ -182,7 +182,7 @@ async fn a_keystone_that_fails_is_no_outage_for_who_was_known() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_silent_keystone_costs_one_wait_and_not_one_for_each() {
+async fn silent_keystone_costs_only_one_timeout() {
     let bed = bed();
     assert_eq!(bed.user("alice").await.unwrap(), "alice");
     bed.asked();
@@ -200,7 +200,7 @@ async fn a_silent_keystone_costs_one_wait_and_not_one_for_each() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_was_known_waits_a_moment_while_somebody_asks_again() {
+async fn cached_token_waits_briefly_for_revalidation() {
     let bed = bed();
     assert_eq!(bed.user("alice").await.unwrap(), "alice");
     bed.fail(Failure::TimedOut);
@@ -222,7 +222,7 @@ async fn who_was_known_waits_a_moment_while_somebody_asks_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_token_that_was_taken_back_is_taken_by_none_of_many_requests_at_once() {
+async fn revoked_token_fails_all_concurrent_requests() {
     let bed = bed();
     assert_eq!(bed.user("alice").await.unwrap(), "alice");
     bed.scripted.revoked.store(true, Ordering::Relaxed);
@@ -232,7 +232,7 @@ async fn a_token_that_was_taken_back_is_taken_by_none_of_many_requests_at_once()
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_question_from_before_keystone_came_back_makes_nobody_wait() {
+async fn request_from_before_keystone_recovered_blocks_no_caller() {
     let bed = bed();
     assert_eq!(bed.user("alice").await.unwrap(), "alice");
     bed.fail(Failure::TimedOut);
@@ -250,7 +250,7 @@ async fn a_question_from_before_keystone_came_back_makes_nobody_wait() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn for_tokens_that_somebody_makes_up_nobody_is_forgotten() {
+async fn invalid_tokens_do_not_evict_valid_ones() {
     let bed = bed();
     assert_eq!(bed.user("alice").await.unwrap(), "alice");
     assert_eq!(bed.user("mallory").await.unwrap(), "");
@@ -262,7 +262,7 @@ async fn for_tokens_that_somebody_makes_up_nobody_is_forgotten() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_can_be_said_without_a_question_is_known() {
+async fn cached_and_malformed_tokens_need_no_request() {
     let bed = bed();
     assert!(!bed.keystone.knows("alice") && !bed.keystone.knows("mallory"));
     assert_eq!((bed.user("alice").await.unwrap(), bed.user("mallory").await.unwrap()), ("alice".to_owned(), String::new()));
@@ -274,7 +274,7 @@ async fn what_can_be_said_without_a_question_is_known() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_refused_token_of_our_own_is_fetched_again_once() {
+async fn rejected_service_token_is_refetched_once() {
     let bed = bed();
     bed.scripted.forgets_us.store(1, Ordering::Relaxed);
     assert_eq!(bed.user("alice").await.unwrap(), "alice");
@@ -286,7 +286,7 @@ async fn a_refused_token_of_our_own_is_fetched_again_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn our_own_token_is_renewed_before_it_ends() {
+async fn service_token_is_renewed_before_expiry() {
     let bed = bed();
     bed.user("alice").await.unwrap();
     tokio::time::advance(Duration::from_secs(3600 - 61)).await;
@@ -298,7 +298,7 @@ async fn our_own_token_is_renewed_before_it_ends() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_no_token_asks_nobody() {
+async fn malformed_token_is_not_sent_to_keystone() {
     let bed = bed();
     assert_eq!(bed.user("").await.unwrap(), "");
     assert_eq!(bed.user(&"x".repeat(TOKEN_MAX + 1)).await.unwrap(), "");

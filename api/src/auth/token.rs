@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_no_sense_is_refused_in_words() {
+    fn invalid_token_entries_give_clear_errors() {
         for (text, word) in [
             ("[[token]]\nproject_id='p'\nuser_id='u'", "either"),
             ("[[token]]\ntoken='a'\nsha256='b'\nproject_id='p'\nuser_id='u'", "either"),

@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn there_is_one_line_for_each_route_and_no_other() {
+    fn each_route_has_exactly_one_entry() {
         let routes: BTreeSet<String> = ROUTES.iter().map(|route| format!("{} {}", route.verb.word(), route.path)).collect();
         let described: BTreeSet<String> = lines().map(|line| line.route.to_owned()).collect();
         assert_eq!(routes, described);
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn every_schema_can_be_read_and_every_name_has_one() {
+    fn schemas_parse_and_references_resolve() {
         for (name, fields) in named() {
             assert!(notation::object(fields).is_some(), "{name}");
         }
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn what_leads_somewhere_names_routes_and_fields_there_are() {
+    fn links_name_existing_routes_and_fields() {
         let document = document_of_all();
         for (from, to, field) in body_links() {
             let at = |route: &str| {
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn the_page_needs_nothing_from_elsewhere() {
+    fn page_loads_no_external_resources() {
         for word in ["http://", "https://", "//cdn", " src=", "@import", "url("] {
             assert!(!PAGE.contains(word), "{word}");
         }

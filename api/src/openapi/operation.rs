@@ -176,7 +176,7 @@ fn responses(route: &Route, line: &Line) -> Value {
     if route.supports_dry_run() && !responses.contains_key("200") {
         responses.insert("200".to_owned(), response("Planned"));
     } else if route.supports_dry_run() && route.verb != Verb::Delete {
-        responses.insert("200".to_owned(), response(&format!("{} | Planned", answer_of(line, "200"))));
+        responses.insert("200".to_owned(), response(&format!("{} | Planned", response_for_status(line, "200"))));
     }
     let links = links(route);
     for status in ["201", "202"] {
@@ -195,7 +195,7 @@ fn answers(text: &str) -> impl Iterator<Item = (&str, &str)> {
     parts.into_iter().map(str::trim).filter(|part| !part.is_empty()).map(|part| part.split_once(' ').unwrap_or((part, "")))
 }
 
-fn answer_of<'l>(line: &'l Line, status: &str) -> &'l str {
+fn response_for_status<'l>(line: &'l Line, status: &str) -> &'l str {
     answers(line.answers).find(|(found, _)| *found == status).map_or("any", |(_, answer)| answer)
 }
 
@@ -242,7 +242,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_for_programs() {
+    fn operation_ids_are_unique_identifiers() {
         assert_eq!(id("POST /v1/clusters/{cluster}/actions/resize"), "post_v1_clusters_cluster_actions_resize");
         let ids: std::collections::BTreeSet<String> = ROUTES.iter().map(|route| id(&name(route))).collect();
         assert_eq!(ids.len(), ROUTES.len());
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_are_told_apart_by_status() {
+    fn responses_are_selected_by_status() {
         let all: Vec<_> = answers("201 Thing; 202 {uuid: uuid}; 204").collect();
         assert_eq!(all, [("201", "Thing"), ("202", "{uuid: uuid}"), ("204", "")]);
         assert_eq!(answers("200 *a/b; c=d").collect::<Vec<_>>(), [("200", "*a/b; c=d")]);

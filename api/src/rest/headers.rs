@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_knows_its_request() {
+    fn idempotency_key_covers_method_and_body() {
         let key = |method, body| of(method, &[("idempotency-key", "k")], body).unwrap().key;
         assert_eq!(key(Method::POST, "{}"), key(Method::POST, "{}"));
         assert_ne!(key(Method::POST, "{}"), key(Method::POST, "{ }"));
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn freshness_is_spelled_out() {
+    fn consistency_header_is_parsed() {
         assert!(of(Method::GET, &[("jeroboam-consistency", "stale")], "").unwrap().stale);
         assert!(of(Method::GET, &[("jeroboam-consistency", "eventual")], "").is_err());
         assert_eq!(of(Method::GET, &[("jeroboam-min-index", "12")], "").unwrap().min_index, 12);

@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_letter_is_written_as_the_library_would() {
+    fn every_character_matches_serde_json() {
         for text in ('\0'..='ÿ').map(|letter| format!("a{letter}")) {
             let mut bytes = Vec::new();
             object(&mut bytes, |writer| writer.text("a", &text).and(writer.joined("b", &["x", &text])).and(writer.text("c", None)))
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn it_writes_what_the_library_would() {
+    fn output_matches_serde_json() {
         for rows in [&[][..], &["a,"], &["\"\n", "é"]] {
             let mut bytes = Vec::new();
             let fill = |writer: &mut Writer<'_>| {

@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn the_host_of_the_request_is_used_if_it_is_one() {
+    fn valid_host_header_is_used() {
         assert_eq!(with(&[("host", "lb.example:9511")], false), "http://lb.example:9511");
         assert_eq!(with(&[("host", "[::1]:9511")], false), "http://[::1]:9511");
         assert_eq!(with(&[("host", "evil\"><script>")], false), "http://me:9511");

@@ -389,7 +389,7 @@ mod tests {
     }
 
     #[test]
-    fn pages_together_are_the_list() {
+    fn pages_concatenate_to_the_full_list() {
         for limit in 1..=6 {
             assert_eq!(walk(1, "id", false, limit).concat(), [1, 2, 3, 4, 5]);
             assert_eq!(walk(1, "id", true, limit).concat(), [5, 4, 3, 2, 1]);

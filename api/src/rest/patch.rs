@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_and_their_dictionary_may_change_in_turns() {
+    fn entry_and_dictionary_patches_can_alternate() {
         let labels = |operations: &str| patched(operations).unwrap().dictionary("labels").some().unwrap().into_iter().collect::<Vec<_>>();
         let turns = r#"[{"op":"add","path":"/labels/b","value":"2"}, {"op":"replace","path":"/labels","value":{"c":"3"}},
                         {"op":"add","path":"/labels/d","value":"4"}, {"op":"remove","path":"/labels/c"}]"#;
@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn dictionaries_travel_in_texts() {
+    fn dictionaries_can_be_patched_as_strings() {
         for value in [r#""{'b': 'c'}""#, r#"{"b": "c"}"#, r#""{\"b\": \"c\"}""#, r#""b=c""#] {
             let mut fields = patched(&format!(r#"[{{"op":"replace","path":"/labels","value":{value}}}]"#)).unwrap();
             assert_eq!(fields.dictionary("labels").some().unwrap().get("b").map(String::as_str), Some("c"), "{value}");
@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_refused() {
+    fn invalid_patches_are_refused() {
         for bad in [
             r"{}",
             r"null",

@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn known_parameters_once() {
+    fn parameters_must_be_known_and_unique() {
         let query = parse(Some("limit=2&marker=a%20b+c&"), &["limit", "marker"]).unwrap();
         assert_eq!(query.get("limit"), Some("2"));
         assert_eq!(query.get("marker"), Some("a b c"));
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn encoding_is_undone_by_decoding() {
+    fn query_encoding_round_trips() {
         for text in ["a b", "ü/&=?", "100%"] {
             assert_eq!(decoded(&encoded(text), true).as_deref(), Some(text));
         }

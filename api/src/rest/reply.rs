@@ -125,7 +125,7 @@ mod tests {
     use crate::rest::guard::limiter::Limiter;
 
     #[tokio::test]
-    async fn a_large_answer_keeps_its_place_until_the_last_byte_is_gone() {
+    async fn large_response_holds_its_permit_until_sent() {
         let reply = |length| Reply::of(StatusCode::OK, "text/plain", Body::from("x".repeat(length)));
         assert_eq!((reply(SMALL).size(), reply(SMALL + 1).size()), (None, Some(2)));
         let limiter = Arc::new(Limiter::new(4, 0));

@@ -281,7 +281,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_an_id_in_the_usual_form_is_taken_from_a_client() {
+    fn only_well_formed_request_ids_are_accepted() {
         let of = |text: &str| {
             let mut headers = HeaderMap::new();
             headers.insert(REQUEST_ID, HeaderValue::from_str(text).unwrap());

@@ -424,7 +424,7 @@ mod tests {
     }
 
     #[test]
-    fn paths_fit_with_and_without_slash_and_version() {
+    fn paths_match_with_and_without_slash_and_version() {
         for path in ["/v1/bays/b1", "/v1/bays/b1/", "/bays/b1", "/bays/b1/"] {
             assert_eq!(find(Method::GET, path).unwrap(), ("GET /v1/bays/{bay}".to_owned(), vec!["b1".to_owned()]), "{path}");
         }
@@ -463,7 +463,7 @@ mod tests {
     }
 
     #[test]
-    fn no_line_hides_another() {
+    fn no_route_shadows_another() {
         for route in ROUTES {
             let path = route.path.replace(['{', '}'], "");
             let found = find(route.verb.word().parse().unwrap(), &path).unwrap().0;

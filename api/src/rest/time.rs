@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_shown_is_read() {
+    fn timestamps_round_trip() {
         for ms in [0, 1_795_164_725_718] {
             assert_eq!(parse(&Timestamp(ms).to_string()), Some(ms));
         }
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn the_offset_is_always_there() {
+    fn timestamps_always_include_the_offset() {
         assert_eq!(Timestamp(0).to_string(), "1970-01-01T00:00:00+00:00");
         assert_eq!(Timestamp(1_795_164_725_718).to_string(), "2026-11-20T08:52:05.718000+00:00");
         assert_eq!(serde_json::to_string(&CadfTimestamp(1_795_164_725_718)).unwrap(), "\"2026-11-20T08:52:05.718000+0000\"");

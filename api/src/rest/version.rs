@@ -128,14 +128,14 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_is_one_for_its_version_and_caller_only() {
+    fn response_varies_by_version_and_token() {
         let mut headers = HeaderMap::new();
         stamp(&mut headers, Some(MIN), &HeaderMap::new());
         assert_eq!(headers.get_all(header::VARY).iter().collect::<Vec<_>>(), ["OpenStack-API-Version", "X-Auth-Token"]);
     }
 
     #[test]
-    fn everything_else_is_not_acceptable() {
+    fn other_versions_are_not_acceptable() {
         for bad in ["", "1.3", "container-infra", "container-infra 1", "container-infra 1.x", "container-infra 1.1.1", "compute 1.1"] {
             let error = of(bad).unwrap_err();
             assert_eq!(error.status(), 406, "{bad}");

@@ -104,7 +104,7 @@ async fn a_cluster_is_upgraded_to_another_template() {
 }
 
 #[tokio::test]
-async fn an_authority_is_replaced() {
+async fn ca_is_rotated() {
     let server = made().await;
     for body in ["null", "[]", r#"{"a":1}"#] {
         server.patch("/v1/certificates/r", body).send().await.is(400);
@@ -119,7 +119,7 @@ async fn an_authority_is_replaced() {
 }
 
 #[tokio::test]
-async fn an_upgrade_is_paused_and_goes_on() {
+async fn upgrade_pauses_and_resumes() {
     let server = with_template().await;
     racks(&server).await;
     server.post("/v1/clusters", r#"{"name":"r","cluster_template_id":"racks"}"#).send().await.is(202);
@@ -155,7 +155,7 @@ fn worker(number: u128, not_ready: bool) -> Node {
 }
 
 #[tokio::test]
-async fn an_upgrade_that_waits_says_why() {
+async fn waiting_upgrade_shows_its_reason() {
     let server = with_template().await;
     racks(&server).await;
     server.post("/v1/clusters", r#"{"name":"r","cluster_template_id":"racks"}"#).send().await.is(202);

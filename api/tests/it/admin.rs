@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::{clusters::with_template, owner, server::Server};
 
 #[tokio::test]
-async fn the_state_of_the_group_is_told_to_administrators() {
+async fn admins_see_raft_group_status() {
     let server = with_template().await;
     owner::start(&server);
     server.post("/v1/clusters", r#"{"name":"c","cluster_template_id":"t"}"#).send().await.is(202);
@@ -113,7 +113,7 @@ impl api::Control for Echo {
 }
 
 #[tokio::test]
-async fn commands_are_carried_out_for_administrators_in_their_name() {
+async fn admin_commands_run_as_the_caller() {
     let server = Server::start_with(|settings| settings.control = Some(std::sync::Arc::new(Echo))).await;
     let post = |body: &str| server.post("/v1/jeroboam/control", body);
     let answer = post(r#"{"command": "status"}"#).as_("admin").header("idempotency-key", "once").send().await.is(200);

@@ -318,7 +318,7 @@ async fn bad_names_queries_and_headers_on_every_route() {
 }
 
 #[tokio::test]
-async fn no_route_answers_without_a_token_or_with_too_small_a_role() {
+async fn every_route_needs_a_token_and_a_sufficient_role() {
     let (server, _) = with_foreign_objects().await;
     const PUBLIC: [&str; 8] = ["/", "/v1", "/healthcheck", "/livez", "/readyz", "/metrics", "/openapi.json", "/docs"];
     for (method, pattern) in api::routes() {

@@ -48,7 +48,7 @@ fn look<T>(pem: &str, look: impl FnOnce(&X509Certificate<'_>) -> T) -> T {
 }
 
 #[tokio::test]
-async fn a_cluster_has_an_authority_for_each_purpose_from_its_first_moment() {
+async fn cluster_has_a_ca_per_purpose_from_creation() {
     let server = with_template().await;
     kube(&server).await;
     let made = server.post("/v1/clusters", r#"{"name":"r","cluster_template_id":"kube"}"#).send().await.is(202).json();
@@ -111,7 +111,7 @@ async fn requests_are_signed() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_signed_is_refused() {
+async fn invalid_signing_requests_are_refused() {
     let (server, _) = made().await;
     for bad in [
         body("nothing", REQUEST),
@@ -134,7 +134,7 @@ async fn what_cannot_be_signed_is_refused() {
 }
 
 #[tokio::test]
-async fn only_whoever_made_a_cluster_and_administrators_have_its_certificates() {
+async fn only_creator_and_admins_get_certificates() {
     let (server, _) = made().await;
     for (who, read, sign) in
         [("member", 200, 201), ("admin", 200, 201), ("colleague", 403, 403), ("reader", 403, 403), ("nobody", 403, 403)]
@@ -151,7 +151,7 @@ async fn only_whoever_made_a_cluster_and_administrators_have_its_certificates() 
 }
 
 #[tokio::test]
-async fn after_a_rotation_the_new_authorities_sign() {
+async fn new_cas_sign_after_rotation() {
     let (server, _) = made().await;
     let (main, etcd) = (authority(&server, "").await, authority(&server, "?ca_cert_type=etcd").await);
     server.ask("PATCH", "/v1/certificates/r").send().await.is(202);
@@ -164,7 +164,7 @@ async fn after_a_rotation_the_new_authorities_sign() {
 }
 
 #[tokio::test]
-async fn until_a_rotation_has_succeeded_the_old_authorities_sign() {
+async fn old_cas_sign_until_rotation_succeeds() {
     let server = with_template().await;
     racks(&server).await;
     server.post("/v1/clusters", r#"{"name":"r","cluster_template_id":"racks"}"#).send().await.is(202);
@@ -202,7 +202,7 @@ async fn a_member_without_the_key_serves_all_but_secrets() {
 }
 
 #[tokio::test]
-async fn a_member_with_another_key_can_neither_open_nor_seal() {
+async fn member_with_wrong_key_cannot_encrypt_or_decrypt() {
     let (server, _) = made().await;
     let other = Keyring::read(Keyring::generate().unwrap().text().unwrap()).unwrap();
     let name = other.name();

@@ -90,7 +90,7 @@ async fn a_cluster_is_accepted_and_shown_at_once() {
 }
 
 #[tokio::test]
-async fn versions_decide_what_bays_and_zeroes_mean() {
+async fn microversion_decides_bay_status_codes_and_zero_values() {
     let server = with_template().await;
     let bay = server.post("/v1/bays", r#"{"name":"b1","baymodel_id":"t","bay_create_timeout":"10"}"#).send().await.is(201);
     assert_eq!(bay.json()["status"], "CREATE_IN_PROGRESS");
@@ -114,7 +114,7 @@ async fn versions_decide_what_bays_and_zeroes_mean() {
 }
 
 #[tokio::test]
-async fn a_cluster_lives_through_its_operations() {
+async fn cluster_lifecycle() {
     let server = with_template().await;
     owner::start(&server);
     let made = server.post("/v1/clusters", r#"{"name":"c1","cluster_template_id":"t"}"#).send().await.is(202);
@@ -150,7 +150,7 @@ async fn a_cluster_lives_through_its_operations() {
 }
 
 #[tokio::test]
-async fn a_create_that_is_repeated_after_its_cluster_has_gone_says_so() {
+async fn repeated_create_reports_that_its_cluster_was_deleted() {
     let server = with_template().await;
     owner::start(&server);
     let template = uuid(&server.get("/v1/baymodels/t").send().await.is(200));
@@ -196,7 +196,7 @@ pub(crate) async fn settled(server: &Server, path: &str, status: &str) -> serde_
 }
 
 #[tokio::test]
-async fn what_cannot_be_made_is_refused_at_once() {
+async fn invalid_creates_are_refused_immediately() {
     let server = with_template().await;
     server.post("/v1/clustertemplates", r#"{"name":"k","coe":"kubernetes","image_id":"i"}"#).send().await.is(201);
     server.post("/v1/clustertemplates", r#"{"name":"h","coe":"swarm","image_id":"i","driver":"heat"}"#).send().await.is(201);
@@ -227,7 +227,7 @@ async fn what_cannot_be_made_is_refused_at_once() {
 }
 
 #[tokio::test]
-async fn of_many_creates_at_once_the_quota_lets_exactly_its_number_through() {
+async fn concurrent_creates_fill_the_quota_exactly() {
     let server = Server::start_with(|settings| settings.default_quota = 5).await;
     server.post("/v1/clustertemplates", r#"{"name":"t","coe":"swarm","image_id":"i"}"#).send().await.is(201);
     let creates = (0..40).map(|_| async { server.post("/v1/clusters", r#"{"cluster_template_id":"t"}"#).send().await.status.as_u16() });
@@ -238,7 +238,7 @@ async fn of_many_creates_at_once_the_quota_lets_exactly_its_number_through() {
 }
 
 #[tokio::test]
-async fn the_quota_holds() {
+async fn quota_is_enforced() {
     let server = Server::start_with(|settings| settings.default_quota = 1).await;
     server.post("/v1/clustertemplates", r#"{"name":"t","coe":"swarm","image_id":"i"}"#).send().await.is(201);
     server.post("/v1/clusters", r#"{"cluster_template_id":"t"}"#).send().await.is(202);

@@ -17,7 +17,7 @@ async fn with_bay() -> Server {
 }
 
 #[tokio::test]
-async fn a_container_is_made_stopped_and_acted_on() {
+async fn container_create_stop_and_actions() {
     let server = with_bay().await;
     let body = r#"{"name":"c1","image_id":"busybox","bay_uuid":"bay","command":"sleep 9","memory":"512m","environment":{"A":1}}"#;
     let made = server.post("/v1/containers", body).send().await.is(201);
@@ -53,7 +53,7 @@ async fn a_container_is_made_stopped_and_acted_on() {
 }
 
 #[tokio::test]
-async fn whose_fault_a_failure_is_decides_the_status() {
+async fn failure_cause_decides_the_status_code() {
     let server = with_bay().await;
     let create = |image: &str, bay: &str| server.post("/v1/containers", &format!(r#"{{"image":"{image}","bay_uuid":"{bay}"}}"#));
     assert!(create("missing", "bay").send().await.is(400).text.contains("No such image"));
@@ -80,7 +80,7 @@ async fn whose_fault_a_failure_is_decides_the_status() {
 }
 
 #[tokio::test]
-async fn volumes_are_ours_and_the_baymodel_says_who_keeps_them() {
+async fn baymodel_selects_the_volume_driver() {
     let server = with_bay().await;
     let create = |bay: &str, volumes: &str| {
         server.post("/v1/containers", &format!(r#"{{"name":"c","image":"i","bay_uuid":"{bay}","volumes":{volumes}}}"#))
@@ -115,7 +115,7 @@ async fn volumes_are_ours_and_the_baymodel_says_who_keeps_them() {
 }
 
 #[tokio::test]
-async fn a_status_is_what_the_owner_sees() {
+async fn status_comes_from_the_owners_observation() {
     let server = with_bay().await;
     for name in ["plain", "vanished", "unreachable"] {
         server.post("/v1/containers", &format!(r#"{{"name":"{name}","image":"i","bay_uuid":"bay"}}"#)).send().await.is(201);
@@ -128,7 +128,7 @@ async fn a_status_is_what_the_owner_sees() {
 }
 
 #[tokio::test]
-async fn nobody_waits_for_ever() {
+async fn container_requests_time_out() {
     let server = with_template().await;
     server.post("/v1/bays", r#"{"name":"bay","baymodel_id":"t"}"#).send().await.is(201);
     let patient = std::time::Instant::now();
@@ -141,7 +141,7 @@ async fn nobody_waits_for_ever() {
 }
 
 #[tokio::test]
-async fn a_silent_command_is_not_waited_for_for_ever() {
+async fn silent_exec_times_out() {
     let server = with_bay().await;
     server.post("/v1/containers", r#"{"name":"c","image":"i","bay_uuid":"bay"}"#).send().await.is(201);
     server.ask("PUT", "/v1/containers/c/execute?command=silent").send().await.is(503);

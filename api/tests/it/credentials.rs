@@ -8,7 +8,7 @@ use crate::{
 };
 
 #[tokio::test]
-async fn members_replace_them_and_an_administrator_alone_does_not() {
+async fn project_member_rotates_credentials_but_admin_role_alone_cannot() {
     let server = with_template().await;
     owner::start(&server);
     racks(&server).await;

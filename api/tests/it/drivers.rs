@@ -11,7 +11,7 @@ async fn made(server: &Server, name: &str, rest: &str) -> u16 {
 }
 
 #[tokio::test]
-async fn a_template_names_a_driver_there_is() {
+async fn template_must_name_a_known_driver() {
     let server = Server::start().await;
     let named = |driver: &str| format!(r#"{{"name":"n","coe":"swarm","image_id":"i","driver":"{driver}"}}"#);
     server.post("/v1/clustertemplates", &named("nonsense")).send().await.is(400);
@@ -25,7 +25,7 @@ async fn a_template_names_a_driver_there_is() {
 }
 
 #[tokio::test]
-async fn triplets_and_names_lead_to_a_driver_of_ours() {
+async fn triplets_and_names_resolve_to_a_driver() {
     let server = Server::start().await;
     assert_eq!(made(&server, "a", "").await, 202);
     assert_eq!(made(&server, "b", r#","cluster_distro":"fedora-atomic""#).await, 202);
@@ -36,7 +36,7 @@ async fn triplets_and_names_lead_to_a_driver_of_ours() {
 }
 
 #[tokio::test]
-async fn the_configuration_disables_drivers_and_names_the_usual_one() {
+async fn config_disables_drivers_and_sets_the_default() {
     let disabled = Drivers { disabled: vec!["local".to_owned()], default: Some("racks".to_owned()) };
     let server = Server::start_with(|settings| settings.drivers = disabled).await;
     assert_eq!(made(&server, "a", "").await, 202);

@@ -32,7 +32,7 @@ fn planned(answer: Answer) -> Value {
 }
 
 #[tokio::test]
-async fn a_create_is_shown_whole_and_nothing_is_made() {
+async fn dry_run_shows_the_create_without_applying_it() {
     let server = with_template().await;
     let before = everything(&server).await;
     let body = r#"{"name":"c","cluster_template_id":"t","node_count":2,"labels":{"y":"3"},"merge_labels":true}"#;
@@ -53,7 +53,7 @@ async fn a_create_is_shown_whole_and_nothing_is_made() {
 }
 
 #[tokio::test]
-async fn a_dry_run_meets_the_refusals_of_the_request() {
+async fn dry_run_gives_the_same_errors_as_the_request() {
     let server = Server::start_with(|settings| settings.default_quota = 1).await;
     server.post("/v1/clustertemplates", r#"{"name":"t","coe":"swarm","image_id":"i"}"#).send().await.is(201);
     owner::start(&server);
@@ -71,7 +71,7 @@ async fn a_dry_run_meets_the_refusals_of_the_request() {
 }
 
 #[tokio::test]
-async fn sizes_changes_and_upgrades_are_rehearsed() {
+async fn resize_patch_and_upgrade_support_dry_run() {
     let server = with_template().await;
     let racks = r#"{"name":"racks","coe":"swarm","image_id":"i","driver":"racks"}"#;
     server.post("/v1/clustertemplates", racks).send().await.is(201);
@@ -94,7 +94,7 @@ async fn sizes_changes_and_upgrades_are_rehearsed() {
 }
 
 #[tokio::test]
-async fn what_has_no_dry_run_says_so_and_does_nothing() {
+async fn unsupported_dry_run_is_refused_without_effect() {
     let server = with_template().await;
     server.post("/v1/clusters", r#"{"name":"c","cluster_template_id":"t"}"#).send().await.is(202);
     let before = everything(&server).await;

@@ -27,7 +27,7 @@ fn types(list: &Value) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn a_clusters_story_is_told_in_pages_to_those_who_may_see_it() {
+async fn cluster_events_are_paged_and_access_checked() {
     let server = server().await;
     let told = server.get("/v1/clusters/c/events").send().await.is(200).json();
     let list = types(&told);
@@ -67,7 +67,7 @@ async fn a_clusters_story_is_told_in_pages_to_those_who_may_see_it() {
 }
 
 #[tokio::test]
-async fn the_story_outlives_its_cluster_for_its_own_project() {
+async fn project_sees_events_after_cluster_deletion() {
     let server = server().await;
     let id = server.get("/v1/clusters/c").send().await.json()["uuid"].as_str().unwrap().to_owned();
     server.ask("DELETE", "/v1/clusters/c").send().await.is(204);
@@ -85,7 +85,7 @@ async fn the_story_outlives_its_cluster_for_its_own_project() {
 }
 
 #[tokio::test]
-async fn audit_records_are_streamed_to_administrators_under_ids_that_stay() {
+async fn audit_records_stream_to_admins_with_stable_ids() {
     let server = server().await;
     let mut ids = Vec::new();
     for _ in 0..2 {

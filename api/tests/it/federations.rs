@@ -15,7 +15,7 @@ async fn with_clusters() -> Server {
 const BODY: &str = r#"{"name":"f","hostcluster_id":"host","properties":{"dns-zone":"example.org"}}"#;
 
 #[tokio::test]
-async fn a_federation_is_kept_and_promises_nothing() {
+async fn federation_is_stored_without_side_effects() {
     let server = with_clusters().await;
     let made = server.post("/v1/federations", BODY).send().await.is(202).json();
     assert_eq!(made.as_object().unwrap().len(), 1);

@@ -10,7 +10,7 @@ use serde_json::json;
 use crate::server::Server;
 
 #[tokio::test]
-async fn documents_need_no_token() {
+async fn discovery_documents_need_no_token() {
     let server = Server::start().await;
     let root = server.get("/").anonymous().header("openstack-api-version", "nonsense").send().await.is(200);
     assert_eq!(root.json()["versions"][0]["max_version"], "1.14");
@@ -103,7 +103,7 @@ async fn nodes_are_a_plain_store() {
 }
 
 #[tokio::test]
-async fn large_and_slow_bodies_are_not_waited_for() {
+async fn large_and_slow_bodies_are_refused() {
     let server = Server::start().await;
     let long = format!(r#"{{"type":"{}"}}"#, "x".repeat(2 << 20));
     server.post("/v1/nodes", &long).send().await.is(413);
@@ -120,7 +120,7 @@ async fn large_and_slow_bodies_are_not_waited_for() {
 
 /// A client that never reads its responses must not exhaust a member's memory.
 #[tokio::test]
-async fn large_answers_wait_for_their_clients_in_bounded_room() {
+async fn buffered_large_responses_are_bounded() {
     let server = Server::start_with(|settings| settings.max_waiting_bytes = 1 << 20).await;
     for number in 0..4 {
         let labels = json!({ "long": "x".repeat(60_000) });
@@ -142,7 +142,7 @@ async fn large_answers_wait_for_their_clients_in_bounded_room() {
 }
 
 #[tokio::test]
-async fn links_name_the_host_that_was_asked() {
+async fn links_use_the_request_host() {
     let server = Server::start().await;
     let at = |host: &'static str| server.get("/").anonymous().header("host", host).send();
     assert_eq!(at("lb.example").await.json()["versions"][0]["links"][0]["href"], "http://lb.example/v1/");
@@ -159,7 +159,7 @@ fn the_api_page_lists_every_route() {
 
 /// The classic API's terms stay in the files that translate it.
 #[test]
-fn classic_words_stand_where_they_may() {
+fn legacy_terms_appear_only_in_allowed_files() {
     fn look(directory: &std::path::Path, wrong: &mut Vec<String>) {
         for entry in std::fs::read_dir(directory).unwrap() {
             let path = entry.unwrap().path();

@@ -21,7 +21,7 @@ async fn create(server: &Server, name: &str) -> Answer {
 }
 
 #[tokio::test]
-async fn a_key_pair_is_kept_and_removed() {
+async fn key_pair_is_stored_and_deleted() {
     let (server, cluster) = with_cluster().await;
     let made = create(&server, "p").await.is(201);
     let uuid = made.json()["uuid"].as_str().unwrap().to_owned();
@@ -44,7 +44,7 @@ async fn a_key_pair_is_kept_and_removed() {
 }
 
 #[tokio::test]
-async fn the_private_key_is_shown_to_its_maker_and_to_administrators() {
+async fn private_key_is_shown_to_creator_and_admins() {
     let (server, _) = with_cluster().await;
     create(&server, "p").await.is(201);
     for (who, key) in [("member", json!(KEY)), ("admin", json!(KEY)), ("colleague", Value::Null), ("reader", Value::Null)] {
@@ -63,7 +63,7 @@ async fn the_private_key_is_shown_to_its_maker_and_to_administrators() {
 }
 
 #[tokio::test]
-async fn lists_go_page_by_page() {
+async fn key_pair_lists_are_paged() {
     let (server, _) = with_cluster().await;
     for name in ["b", "a", "c"] {
         create(&server, name).await.is(201);
@@ -80,7 +80,7 @@ async fn lists_go_page_by_page() {
 }
 
 #[tokio::test]
-async fn what_makes_no_sense_is_refused() {
+async fn invalid_input_is_refused() {
     let (server, _) = with_cluster().await;
     for bad in [
         json!({}),
@@ -103,7 +103,7 @@ async fn what_makes_no_sense_is_refused() {
 }
 
 #[tokio::test]
-async fn a_repeated_request_makes_one_key_pair() {
+async fn repeated_request_creates_one_key_pair() {
     let (server, _) = with_cluster().await;
     let body = json!({"name": "p", "bay_uuid": "c", "private_key": KEY}).to_string();
     let ask = || server.post("/v1/x509keypairs", &body).header("idempotency-key", "k").send();

@@ -150,7 +150,7 @@ async fn server(cloud: &Cloud, people: &Accounts) -> Server {
 }
 
 #[tokio::test]
-async fn tokens_of_every_kind_are_what_keystone_says() {
+async fn tokens_of_every_scope_match_keystone() {
     let Some(cloud) = Cloud::find() else {
         println!("SKIPPED: no Keystone (JEROBOAM_TEST_KEYSTONE); `scripts/keystone.sh up` starts one");
         return;
@@ -196,7 +196,7 @@ async fn tokens_of_every_kind_are_what_keystone_says() {
 }
 
 #[tokio::test]
-async fn a_revoked_token_is_refused_as_soon_as_it_is_asked_for_again() {
+async fn revoked_token_is_refused_on_revalidation() {
     let Some(cloud) = Cloud::find() else {
         println!("SKIPPED: no Keystone (JEROBOAM_TEST_KEYSTONE); `scripts/keystone.sh up` starts one");
         return;

@@ -73,7 +73,7 @@ fn refused(answer: Answer, status: u16, word: &str) {
 }
 
 #[tokio::test]
-async fn what_is_there_is_accepted_and_the_image_says_the_distribution() {
+async fn existing_resources_are_accepted_and_image_sets_the_distro() {
     let bed = forgetful().await;
     let made = bed.post("/v1/clustertemplates", &template(json!({ "cluster_distro": "made-up" }))).await.is(201).json();
     assert_eq!(made["cluster_distro"], "fedora-atomic");
@@ -83,7 +83,7 @@ async fn what_is_there_is_accepted_and_the_image_says_the_distribution() {
 }
 
 #[tokio::test]
-async fn what_a_template_names_and_is_not_there_is_refused() {
+async fn template_with_missing_resources_is_refused() {
     let bed = forgetful().await;
     for (field, name, status, word) in [
         ("image_id", "nowhere", 400, "image nowhere could not be found"),
@@ -113,7 +113,7 @@ async fn what_a_template_names_and_is_not_there_is_refused() {
 }
 
 #[tokio::test]
-async fn what_a_cluster_names_and_is_not_there_is_refused() {
+async fn cluster_with_missing_resources_is_refused() {
     let bed = forgetful().await;
     bed.post("/v1/clustertemplates", &template(json!({}))).await.is(201);
     for (field, name, status) in [
@@ -138,7 +138,7 @@ async fn what_a_cluster_names_and_is_not_there_is_refused() {
 }
 
 #[tokio::test]
-async fn what_a_node_group_names_is_looked_up_like_that_of_a_template() {
+async fn node_group_resources_are_looked_up_like_a_templates() {
     let bed = forgetful().await;
     owner::start(&bed.server);
     let post = async |path: &str, body: String| bed.server.post(path, &body).at("1.14").send().await;
@@ -157,7 +157,7 @@ async fn what_a_node_group_names_is_looked_up_like_that_of_a_template() {
 }
 
 #[tokio::test]
-async fn a_change_is_asked_about_what_it_changes() {
+async fn patch_looks_up_only_changed_fields() {
     let bed = forgetful().await;
     bed.post("/v1/clustertemplates", &template(json!({}))).await.is(201);
     bed.cloud.with(|world| world.things.insert("images", Vec::new()));
@@ -179,7 +179,7 @@ async fn a_change_is_asked_about_what_it_changes() {
 }
 
 #[tokio::test]
-async fn a_cloud_in_trouble_is_no_yes_no_no_and_no_error_of_ours() {
+async fn cloud_failure_is_not_success_rejection_or_internal_error() {
     let bed = forgetful().await;
     bed.post("/v1/clustertemplates", &template(json!({}))).await.is(201);
     for service in ["nova", "glance", "neutron"] {
@@ -211,7 +211,7 @@ async fn a_cloud_in_trouble_is_no_yes_no_no_and_no_error_of_ours() {
 }
 
 #[tokio::test]
-async fn everybody_asks_for_himself_and_at_once() {
+async fn lookups_run_concurrently_with_the_callers_token() {
     let bed = bed(LookupSettings::default(), Duration::from_millis(50)).await;
     let made = bed.post("/v1/baymodels", &template(json!({}))).await.is(201);
     let id = made.header("x-openstack-request-id").unwrap().to_owned();
@@ -234,7 +234,7 @@ async fn everybody_asks_for_himself_and_at_once() {
 }
 
 #[tokio::test]
-async fn requests_that_come_together_ask_once() {
+async fn concurrent_requests_share_one_lookup() {
     let bed = bed(LookupSettings { wait: Duration::from_secs(60), ..LookupSettings::default() }, Duration::from_millis(200)).await;
     let body = template(json!({}));
     for answer in futures::future::join_all((0..20).map(|_| bed.post("/v1/baymodels", &body))).await {
@@ -244,7 +244,7 @@ async fn requests_that_come_together_ask_once() {
 }
 
 #[tokio::test]
-async fn a_keystone_in_trouble_is_no_outage_for_whose_catalog_is_known() {
+async fn cached_catalog_survives_a_keystone_outage() {
     for (trouble, grace) in [(CloudFault::Broken, 300), (CloudFault::TimedOut, 300), (CloudFault::Broken, 0)] {
         let wait = Duration::from_secs(2);
         let settings = LookupSettings { cache_ttl: Duration::ZERO, grace: Duration::from_secs(grace), wait, ..LookupSettings::default() };
@@ -259,7 +259,7 @@ async fn a_keystone_in_trouble_is_no_outage_for_whose_catalog_is_known() {
 }
 
 #[tokio::test]
-async fn a_token_that_has_ended_is_said_to_have() {
+async fn expired_token_is_reported_as_expired() {
     let bed = forgetful().await;
     bed.post("/v1/clustertemplates", &template(json!({}))).await.is(201);
     bed.cloud.with(|world| world.ended.insert("alice".to_owned()));
@@ -267,7 +267,7 @@ async fn a_token_that_has_ended_is_said_to_have() {
 }
 
 #[tokio::test]
-async fn a_token_that_may_not_ask_about_itself_has_things_looked_up() {
+async fn lookups_work_for_a_token_that_cannot_validate_itself() {
     let bed = forgetful().await;
     let post = async |changes| bed.server.post("/v1/clustertemplates", &template(changes)).as_("impersonated").send().await;
     post(json!({})).await.is(201);
@@ -275,7 +275,7 @@ async fn a_token_that_may_not_ask_about_itself_has_things_looked_up() {
 }
 
 #[tokio::test]
-async fn only_services_that_are_to_be_asked_are() {
+async fn only_enabled_services_are_queried() {
     let settings = LookupSettings { services: vec![LookupService::Nova], ..LookupSettings::default() };
     let bed = bed(settings, Duration::ZERO).await;
     bed.post("/v1/clustertemplates", &template(json!({ "image_id": "nowhere" }))).await.is(201);
@@ -284,7 +284,7 @@ async fn only_services_that_are_to_be_asked_are() {
 }
 
 #[tokio::test]
-async fn a_request_that_was_sent_before_is_answered_as_it_was() {
+async fn repeated_request_gets_its_original_response() {
     let bed = forgetful().await;
     let send =
         async || bed.server.post("/v1/clustertemplates", &template(json!({}))).as_("alice").header("idempotency-key", "k").send().await;
@@ -295,7 +295,7 @@ async fn a_request_that_was_sent_before_is_answered_as_it_was() {
 
 /// Runs against real services (`scripts/openstack.sh`), to verify the mock's response formats.
 #[tokio::test]
-async fn a_real_cloud_says_what_is_there() {
+async fn lookups_on_a_real_cloud() {
     let Ok(url) = std::env::var("JEROBOAM_TEST_OPENSTACK") else {
         println!("SKIPPED: no cloud (JEROBOAM_TEST_OPENSTACK); `scripts/openstack.sh up` starts one");
         return;

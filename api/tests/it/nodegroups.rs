@@ -37,7 +37,7 @@ fn names(answer: &Value) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn a_group_is_made_with_what_its_cluster_has() {
+async fn new_group_inherits_cluster_defaults() {
     let server = made().await;
     let body = r#"{"name":"gpu","node_count":"2","min_node_count":1,"max_node_count":3,"role":"gpu","flavor_id":"big","image_id":null,
                    "labels":{"z":true},"merge_labels":true,"docker_volume_size":10,"is_default":true,"status":"x","node_labels":{"accel":"yes"},
@@ -74,7 +74,7 @@ async fn a_group_is_made_with_what_its_cluster_has() {
 }
 
 #[tokio::test]
-async fn groups_are_listed_by_role_and_page_by_page() {
+async fn groups_are_filtered_by_role_and_paged() {
     let server = made().await;
     for name in ["b", "a"] {
         post(&server, GROUPS, &format!(r#"{{"name":"{name}","role":"gpu","min_node_count":1,"max_node_count":5}}"#)).await.is(202);
@@ -92,7 +92,7 @@ async fn groups_are_listed_by_role_and_page_by_page() {
 }
 
 #[tokio::test]
-async fn bounds_and_marks_are_patched() {
+async fn bounds_labels_and_taints_are_patched() {
     let server = made().await;
     let body = r#"[{"op":"replace","path":"/min_node_count","value":"0"},{"op":"add","path":"/max_node_count","value":4},
                    {"op":"add","path":"/node_labels","value":"{'tier': 'front'}"},
@@ -140,7 +140,7 @@ async fn a_size_lies_within_the_bounds() {
 }
 
 #[tokio::test]
-async fn a_group_goes_and_is_gone() {
+async fn node_group_is_deleted() {
     let server = made().await;
     let key = async |ask: RequestBuilder<'_>| ask.at("1.9").header("idempotency-key", "once").send().await;
     let body = r#"{"name":"g"}"#;

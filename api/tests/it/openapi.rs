@@ -25,7 +25,7 @@ async fn the_document_has_every_route_and_the_page_may_read_it() {
 }
 
 #[tokio::test]
-async fn the_fields_of_bodies_are_those_that_are_read() {
+async fn documented_body_fields_match_the_parsers() {
     let server = with_template().await;
     owner::start(&server);
     server.post("/v1/clusters", r#"{"name":"c","cluster_template_id":"t"}"#).as_("admin").send().await.is(202);

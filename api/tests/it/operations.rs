@@ -59,7 +59,7 @@ async fn an_operation_is_shown_cancelled_and_retried() {
 }
 
 #[tokio::test]
-async fn what_went_wrong_says_of_what_kind_it_was() {
+async fn failed_attempts_show_their_kind() {
     let server = with_template().await;
     owner::start(&server);
     server.post("/v1/clusters", r#"{"name":"c","cluster_template_id":"t"}"#).send().await.is(202);
@@ -86,7 +86,7 @@ async fn other_projects_see_no_operation() {
 }
 
 #[tokio::test]
-async fn a_second_resize_takes_the_place_of_the_first() {
+async fn second_resize_supersedes_the_first() {
     let (server, id) = making().await;
     let patch = |nodes: u32| server.patch("/v1/clusters/c", &format!(r#"[{{"op":"replace","path":"/node_count","value":{nodes}}}]"#));
     patch(3).send().await.is(400);

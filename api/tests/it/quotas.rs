@@ -6,7 +6,7 @@ use serde_json::json;
 use crate::{clusters::with_template, server::Server};
 
 #[tokio::test]
-async fn a_quota_from_its_making_to_its_end() {
+async fn quota_lifecycle() {
     let server = Server::start().await;
     let path = "/v1/quotas/a/Cluster";
     let usual = server.get(path).send().await.is(200).json();
@@ -33,7 +33,7 @@ async fn a_quota_from_its_making_to_its_end() {
 }
 
 #[tokio::test]
-async fn what_makes_no_sense_is_a_400() {
+async fn invalid_quotas_give_400() {
     let server = Server::start().await;
     for body in [
         "",
@@ -54,7 +54,7 @@ async fn what_makes_no_sense_is_a_400() {
 }
 
 #[tokio::test]
-async fn lists_go_by_whole_numbers_and_stay_in_the_project_unless_told() {
+async fn quota_lists_use_integer_markers_and_default_to_the_project() {
     let server = Server::start().await;
     for project in ["a", "b", "c"] {
         server.post("/v1/quotas", &format!(r#"{{"project_id": "{project}"}}"#)).as_("admin").send().await.is(201);
@@ -76,7 +76,7 @@ async fn lists_go_by_whole_numbers_and_stay_in_the_project_unless_told() {
 }
 
 #[tokio::test]
-async fn stats_count_clusters_and_all_their_machines() {
+async fn stats_count_clusters_and_all_their_nodes() {
     let server = with_template().await;
     let counted = server.get("/v1/stats").send().await.is(200).json();
     assert_eq!(counted, json!({ "clusters": 0, "nodes": 0 }));

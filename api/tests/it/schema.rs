@@ -120,7 +120,7 @@ fn formatted(schema: &Value, text: &str) -> bool {
 }
 
 #[test]
-fn the_reader_finds_what_is_wrong() {
+fn validator_finds_schema_violations() {
     let document: Value = serde_json::from_str(
         r##"{"components": {"schemas": {"A": {"type": "object", "properties": {"n": {"type": ["integer", "null"]},
             "l": {"type": "array", "items": {"$ref": "#/components/schemas/A"}}, "u": {"type": "string", "format": "uuid"}}, "required": ["n"]}}}}"##,

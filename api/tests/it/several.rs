@@ -20,7 +20,7 @@ async fn statuses(server: &Server) -> Vec<(String, String)> {
 }
 
 #[tokio::test]
-async fn what_fits_is_deleted_within_the_bound_and_nothing_else() {
+async fn bulk_delete_removes_only_matches_up_to_the_limit() {
     let server = with_template().await;
     for name in ["ci-1", "ci-2", "ci-3", "web"] {
         make(&server, "member", name).await;
@@ -60,7 +60,7 @@ async fn what_fits_is_deleted_within_the_bound_and_nothing_else() {
 }
 
 #[tokio::test]
-async fn what_found_nothing_finds_nothing_when_it_is_sent_again() {
+async fn repeated_empty_bulk_delete_still_deletes_nothing() {
     let server = with_template().await;
     let ask = || server.ask("DELETE", "/v1/clusters?name=ci-*").header("idempotency-key", "k").send();
     assert_eq!(names(&ask().await.is(202).json()).len(), 0);
@@ -70,7 +70,7 @@ async fn what_found_nothing_finds_nothing_when_it_is_sent_again() {
 }
 
 #[tokio::test]
-async fn other_projects_are_not_looked_at_even_by_administrators() {
+async fn bulk_delete_ignores_other_projects_even_for_admins() {
     let server = with_template().await;
     server.post("/v1/clustertemplates", r#"{"name":"t","coe":"swarm","image_id":"i"}"#).as_("other").send().await.is(201);
     make(&server, "other", "ci-1").await;

@@ -7,7 +7,7 @@ use crate::server::Server;
 const SWARM: &str = r#"{"name":"small","coe":"swarm","image_id":"fedora","labels":{"a":true,"n":1.5},"docker_volume_size":"3"}"#;
 
 #[tokio::test]
-async fn one_row_in_two_vocabularies() {
+async fn template_and_baymodel_are_one_object() {
     let server = Server::start().await;
     let made = server.post("/v1/baymodels", SWARM).send().await.is(201);
     let body = made.json();
@@ -116,7 +116,7 @@ async fn a_repeated_request_with_its_key_does_nothing_twice() {
 }
 
 #[tokio::test]
-async fn changes_of_different_fields_do_not_lose_each_other() {
+async fn concurrent_patches_of_different_fields_all_apply() {
     let server = Server::start().await;
     let made = server.post("/v1/baymodels", r#"{"coe":"swarm","image_id":"i"}"#).send().await.is(201).json();
     let path = format!("/v1/baymodels/{}", made["uuid"].as_str().unwrap());
@@ -165,7 +165,7 @@ async fn pages_are_walked_by_their_links() {
 }
 
 #[tokio::test]
-async fn the_next_page_is_one_of_the_same_list() {
+async fn next_link_keeps_the_list_parameters() {
     let server = Server::start().await;
     server.post("/v1/baymodels", SWARM).send().await.is(201);
     server.post("/v1/bays", r#"{"name":"b","baymodel_id":"small"}"#).send().await.is(201);
@@ -183,7 +183,7 @@ async fn the_next_page_is_one_of_the_same_list() {
 }
 
 #[tokio::test]
-async fn freshness_can_be_asked_for() {
+async fn read_consistency_can_be_requested() {
     let server = Server::start().await;
     let made = server.post("/v1/baymodels", SWARM).send().await.is(201);
     let path = format!("/v1/baymodels/{}", made.json()["uuid"].as_str().unwrap());
@@ -196,7 +196,7 @@ async fn freshness_can_be_asked_for() {
 }
 
 #[tokio::test]
-async fn the_future_is_not_waited_for_longer_than_a_request_may_take() {
+async fn wait_for_a_future_index_ends_at_the_request_timeout() {
     let server = Server::start_with(|settings| settings.request_timeout = std::time::Duration::from_millis(200)).await;
     let answer = server.get("/v1/baymodels").header("jeroboam-min-index", "1000000000").send().await.is(503);
     assert!(answer.header("retry-after").is_some());

@@ -63,7 +63,7 @@ async fn administrators_see_all_clusters_and_templates() {
 }
 
 #[tokio::test]
-async fn roles_decide() {
+async fn roles_control_access() {
     let server = with_template().await;
     owner::start(&server);
     server.get("/v1/clusters").as_("reader").send().await.is(200);

@@ -45,7 +45,7 @@ async fn last(server: &Server, name: &str) -> (Operation, Option<String>) {
 }
 
 #[tokio::test]
-async fn whoever_asks_lends_it_and_another_member_of_the_project_the_next_one() {
+async fn caller_delegates_the_trust_and_a_project_member_the_next() {
     let server = begun(SimDisk::new(1).attach()).await;
     let (create, token) = last(&server, "r").await;
     assert_eq!(token.as_deref(), Some("colleague"));
@@ -61,7 +61,7 @@ async fn whoever_asks_lends_it_and_another_member_of_the_project_the_next_one() 
 }
 
 #[tokio::test]
-async fn what_runs_outside_of_the_cloud_is_lent_nothing() {
+async fn cluster_outside_the_cloud_gets_no_trust() {
     let server = begun(SimDisk::new(1).attach()).await;
     server.post("/v1/clustertemplates", r#"{"name":"t","coe":"swarm","image_id":"i"}"#).send().await.is(201);
     server.post("/v1/clusters", r#"{"name":"l","cluster_template_id":"t"}"#).send().await.is(202);
@@ -81,7 +81,7 @@ async fn a_driver_that_does_not_ask_for_a_trust_gets_none() {
 
 /// As in `canaries`, the ciphertext proves that the search works.
 #[tokio::test]
-async fn the_token_lies_in_no_file() {
+async fn token_is_not_stored_in_any_file() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("data");
     let server = begun(RocksDisk::open(path.clone()).unwrap()).await;

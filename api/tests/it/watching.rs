@@ -68,7 +68,7 @@ fn template(name: &str) -> String {
 }
 
 #[tokio::test]
-async fn a_watcher_sees_its_projects_changes_in_order_and_goes_on_where_it_was() {
+async fn watch_streams_project_changes_in_order_and_resumes() {
     let server = Server::start().await;
     let mut stream = Stream::open(&server, "member", "", None).await.ok().unwrap();
     stream.until(": watching").await;
@@ -92,7 +92,7 @@ async fn a_watcher_sees_its_projects_changes_in_order_and_goes_on_where_it_was()
 }
 
 #[tokio::test]
-async fn silence_is_filled_and_the_end_is_told() {
+async fn watch_sends_keepalives_and_a_final_event() {
     let server = Server::start_with(|settings| {
         settings.keep_alive = Duration::from_millis(50);
         settings.max_watches = 1;

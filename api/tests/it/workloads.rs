@@ -65,7 +65,7 @@ fn manifests() -> [(&'static str, String); 3] {
 }
 
 #[tokio::test]
-async fn each_kind_is_made_shown_changed_and_withdrawn() {
+async fn each_kind_is_created_shown_updated_and_deleted() {
     let server = with_bays(&["bay"]).await;
     for (collection, manifest) in manifests() {
         let path = format!("/v1/{collection}");
@@ -98,7 +98,7 @@ async fn each_kind_is_made_shown_changed_and_withdrawn() {
 }
 
 #[tokio::test]
-async fn each_kind_shows_what_its_clients_know() {
+async fn each_kind_shows_the_fields_clients_expect() {
     let server = with_bays(&["bay"]).await;
     let mut shown = Vec::new();
     for (collection, manifest) in manifests() {
@@ -128,7 +128,7 @@ async fn a_name_in_several_bays_needs_the_bay() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_made_is_the_clients_or_the_engines_fault() {
+async fn failed_create_is_a_client_or_engine_error() {
     let server = with_bays(&["bay"]).await;
     let made = |manifest: &str| server.post("/v1/pods", &with_manifest("bay", manifest));
     for bad in ["x", "a: [", "metadata: {name: a}", &POD.replace("Pod", "Service"), &POD.replace("nginx", "missing")] {
@@ -144,7 +144,7 @@ async fn what_cannot_be_made_is_the_clients_or_the_engines_fault() {
 }
 
 #[tokio::test]
-async fn a_change_that_failed_has_failed_when_it_is_sent_again() {
+async fn repeated_failed_update_fails_again() {
     let server = with_bays(&["bay"]).await;
     server.post("/v1/pods", &with_manifest("bay", POD)).send().await.is(201);
     let patch = json!([{"op": "replace", "path": "/manifest", "value": POD.replace("nginx", "missing")}]).to_string();
@@ -171,7 +171,7 @@ async fn serve(text: String) -> String {
 }
 
 #[tokio::test]
-async fn a_manifest_is_fetched_but_not_from_everywhere() {
+async fn manifest_urls_are_fetched_only_from_allowed_addresses() {
     let server = with_bays(&["bay"]).await;
     let url = serve(POD.to_owned()).await;
     let made = server.post("/v1/pods", &json!({"bay_uuid": "bay", "manifest_url": url}).to_string()).send().await.is(201).json();
@@ -185,7 +185,7 @@ async fn a_manifest_is_fetched_but_not_from_everywhere() {
 }
 
 #[tokio::test]
-async fn a_pod_shows_what_it_writes_and_runs_commands_once() {
+async fn pod_serves_logs_and_runs_commands_once() {
     let server = with_bays(&["bay"]).await;
     server.post("/v1/pods", &with_manifest("bay", POD)).send().await.is(201);
     for path in ["/v1/pods/web/logs", "/v1/pods/web/logs?container=web&bay_ident=bay"] {

@@ -130,19 +130,19 @@ mod tests {
     }
 
     #[test]
-    fn making_goes_on_at_once_whoever_began_it() {
+    fn create_resumes_immediately_under_any_owner() {
         let next = decide(&Cluster::default(), &operation(Kind::ClusterCreate, Some((CREATE, StepOutcome::Begun))), &UNCLEAR);
         assert_eq!(step_of(&next), Some(CREATE));
     }
 
     #[test]
-    fn a_made_endpoint_is_looked_at() {
+    fn created_endpoint_is_polled() {
         assert_eq!(decide(&Cluster::default(), &operation(Kind::ClusterCreate, Some((CREATE, StepOutcome::Done))), &QUIET), Next::Finish);
         assert_eq!(decide(&Cluster::default(), &operation(Kind::ClusterUpdate, Some((UPDATE, StepOutcome::Done))), &QUIET), Next::Finish);
     }
 
     #[test]
-    fn removing_waits_until_nothing_older_can_arrive() {
+    fn delete_waits_for_in_doubt_calls() {
         let delete = operation(Kind::ClusterDelete, None);
         let next = decide(&Cluster::default(), &delete, &UNCLEAR);
         assert!(matches!(next, Next::Wait(wait) if wait > Duration::from_secs(6)), "{next:?}");
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn machines_come_before_the_rest_and_each_batch_is_a_thing_of_its_own() {
+    fn node_work_comes_first_with_one_step_per_batch() {
         let machine = |name: &str| Machine { external_id: name.to_owned(), ..Machine::default() };
         let mut resize = operation(Kind::ClusterResize, None);
         resize.roll = Some(Rollout::new(1, vec![machine("a"), machine("b")]));
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_that_is_well_again_is_not_replaced() {
+    fn recovered_node_is_not_replaced() {
         let machine = Machine { external_id: "a".to_owned(), ..Machine::default() };
         let heal = Operation { roll: Some(Rollout::new(1, vec![machine])), ..operation(Kind::ClusterHeal, None) };
         let node = |not_ready| Node { external_id: Some("a".to_owned()), group: Some(String::new()), not_ready, ..Node::default() };
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn a_trust_is_lent_first_and_taken_back_last() {
+    fn trust_is_created_first_and_revoked_last() {
         let next = |operation: &Operation| decide(&Cluster::default(), operation, &QUIET);
         for (kind, then) in [(Kind::ClusterCreate, CREATE), (Kind::ClusterCredentials, ROTATE)] {
             let delegates = Operation { trustor: Some(Trustor::default()), ..operation(kind, None) };

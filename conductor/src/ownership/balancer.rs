@@ -307,7 +307,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_cannot_open_an_authority_leaves_its_clusters_to_those_who_can() {
+    fn clusters_move_off_a_member_that_cannot_decrypt_their_ca() {
         let candidate = |number| Candidate {
             member: MemberId(number),
             incarnation: 1,

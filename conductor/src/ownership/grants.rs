@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_does_not_lead_grants_nothing() {
+    async fn non_leader_grants_no_lease() {
         let grants = Grants::new(LEASE, MARGIN);
         assert_eq!(grants.request(A, 1, false), Err(Denied::NotLeader));
         grants.begin(1);
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_moment_of_the_next_loss_is_known() {
+    async fn next_lease_expiry_is_known() {
         let grants = Grants::new(LEASE, MARGIN);
         assert_eq!(grants.next_loss(), None, "it does not lead");
         grants.begin(7);
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_lost_is_granted_nothing_until_its_clusters_have_moved() {
+    async fn lost_member_gets_no_lease_until_its_clusters_move() {
         let grants = leading();
         pass(6_001).await;
         assert_eq!(grants.lease_status(A, 1), LeaseStatus::Lost);
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_new_leader_waits_for_what_others_granted() {
+    async fn new_leader_waits_out_earlier_leases() {
         let grants = leading();
         pass(5_999).await;
         assert_eq!(grants.lease_status(A, 1), LeaseStatus::Silent);
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_new_start_may_ask_while_the_old_one_is_suspect_but_never_the_other_way_round() {
+    async fn new_incarnation_gets_a_lease_and_fences_the_old_one() {
         let grants = leading();
         pass(6_001).await;
         assert_eq!(grants.lease_status(A, 1), LeaseStatus::Lost);
@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_is_leaving_keeps_its_lease_and_gets_nothing() {
+    async fn leaving_member_keeps_its_lease_and_gets_no_clusters() {
         let grants = leading();
         grants.request(A, 1, true).unwrap();
         assert_eq!(grants.lease_status(A, 1), LeaseStatus::Silent);

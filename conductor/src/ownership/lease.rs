@@ -164,7 +164,7 @@ mod tests {
     const LEASE: Duration = Duration::from_secs(5);
 
     #[tokio::test(start_paused = true)]
-    async fn it_runs_from_when_it_was_asked_for() {
+    async fn lease_runs_from_the_request_time() {
         let lease = Lease::default();
         assert_eq!(lease.may_act(1), None);
         let sent = Instant::now();
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn it_covers_no_assignment_that_is_younger() {
+    async fn lease_does_not_cover_newer_assignments() {
         let lease = Lease::default();
         lease.granted(Instant::now(), LEASE, 10);
         assert_eq!(lease.may_act(11), None);
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_late_answer_to_an_old_request_changes_nothing() {
+    async fn late_response_to_an_old_request_is_ignored() {
         let lease = Lease::default();
         let first = Instant::now();
         advance(Duration::from_secs(2)).await;
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_guarded_call_ends_with_the_lease_and_goes_on_with_a_new_one() {
+    async fn guarded_call_stops_at_expiry_and_continues_on_renewal() {
         let lease = std::sync::Arc::new(Lease::default());
         lease.granted(Instant::now(), LEASE, 1);
         let hold = lease.hold(1).unwrap();
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn whoever_waits_is_woken_by_the_grant() {
+    async fn grant_wakes_waiters() {
         let lease = std::sync::Arc::new(Lease::default());
         let other = std::sync::Arc::clone(&lease);
         let waits = tokio::spawn(async move { other.wait(4).await });

@@ -70,13 +70,13 @@ mod tests {
     }
 
     #[test]
-    fn an_answered_call_is_no_hazard() {
+    fn completed_call_is_not_in_doubt() {
         assert_eq!(left(&operation(Kind::ContainerCreate, 1, StepOutcome::Done), Duration::ZERO, NOW_MS), Duration::ZERO);
         assert_eq!(left(&operation(Kind::ContainerCreate, 1, StepOutcome::Failed), Duration::ZERO, NOW_MS), Duration::ZERO);
     }
 
     #[test]
-    fn a_step_left_open_is_and_a_stop_for_longer() {
+    fn open_step_is_in_doubt_and_a_stop_for_longer() {
         let open = operation(Kind::ContainerCreate, 1, StepOutcome::Begun);
         assert_eq!(left(&open, Duration::ZERO, NOW_MS), TAIL);
         assert_eq!(left(&open, Duration::from_secs(4), NOW_MS + 4_000), TAIL - Duration::from_secs(4));
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn a_step_that_was_taken_up_again_still_is_but_not_longer_with_each_owner() {
+    fn resumed_step_stays_in_doubt_without_extension() {
         let again = operation(Kind::ContainerCreate, 2, StepOutcome::Done);
         assert_eq!(left(&again, Duration::ZERO, NOW_MS), TAIL);
         assert_eq!(left(&again, Duration::ZERO, NOW_MS + 4_000), TAIL - Duration::from_secs(4));
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn what_an_intent_stated_is_waited_out_and_no_more() {
+    fn wait_equals_the_recorded_intent() {
         let open = operation(Kind::ContainerCreate, 2, StepOutcome::Begun);
         assert_eq!(left(&open, Duration::ZERO, NOW_MS + 57_000), Duration::from_secs(3));
         assert_eq!(left(&open, Duration::ZERO, NOW_MS + 60_000), Duration::ZERO);

@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn what_stands_still_is_looked_at_ever_more_seldom_and_news_closely() {
+    fn interval_grows_when_idle_and_resets_on_change() {
         let mut poll_interval = PollInterval::new(s(10), s(60));
         let times: Vec<_> = (0..5).map(|_| poll_interval.after(PollOutcome::Unchanged)).collect();
         assert_eq!(times, [s(20), s(40), s(60), s(60), s(60)]);
@@ -71,14 +71,14 @@ mod tests {
     }
 
     #[test]
-    fn a_hint_is_followed_at_once_unless_the_last_look_was_just_now_or_took_long() {
+    fn hint_polls_immediately_unless_last_poll_was_recent_or_slow() {
         assert_eq!(hinted(s(7), Duration::ZERO), Duration::ZERO);
         assert_eq!(hinted(Duration::ZERO, Duration::ZERO), s(1));
         assert_eq!(hinted(s(3), s(5)), s(17), "a fifth of the time");
     }
 
     #[test]
-    fn what_is_not_well_is_looked_at_more_often_than_what_is() {
+    fn unhealthy_clusters_are_polled_more_often() {
         let mut poll_interval = PollInterval::new(s(10), s(60));
         assert_eq!(
             [

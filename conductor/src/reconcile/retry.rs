@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn what_may_work_is_tried_again_until_the_budget_is_used_up() {
+    fn transient_errors_are_retried_within_the_budget() {
         assert_eq!(judge(Kind::ContainerStart, &timeout(), 1, 3, &Never), Verdict::Again(FIRST));
         assert_eq!(judge(Kind::ContainerStart, &timeout(), 2, 3, &Never), Verdict::Again(FIRST * 2));
         assert_eq!(judge(Kind::ContainerStart, &timeout(), 3, 3, &Never), Verdict::Fail);
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_takes_the_output_of_a_call_that_was_not_made_is_told() {
+    fn output_reader_is_notified_of_a_skipped_call() {
         for kind in [Kind::ContainerExecute, Kind::WorkloadExecute] {
             let error = not_called(kind).unwrap();
             assert_eq!(judge(kind, &error, 1, 9, &Never), Verdict::Fail);
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn a_busy_backend_is_left_alone_for_as_long_as_it_asks() {
+    fn busy_backend_sets_the_retry_delay() {
         let busy = Error::Busy { reason: "update in progress".to_owned(), retry_after: Duration::from_secs(7) };
         assert_eq!(judge(Kind::ClusterUpdate, &busy, 1, 9, &Never), Verdict::Again(Duration::from_secs(7)));
         assert_eq!(judge(Kind::ContainerReboot, &busy, 1, 9, &Never), Verdict::Again(Duration::from_secs(7)));
@@ -105,13 +105,13 @@ mod tests {
     }
 
     #[test]
-    fn what_runs_at_most_once_is_never_tried_after_it_may_have_run() {
+    fn at_most_once_call_is_not_retried_when_in_doubt() {
         assert_eq!(judge(Kind::ContainerReboot, &timeout(), 1, 9, &Never), Verdict::Unknown);
         assert_eq!(judge(Kind::ContainerExecute, &Error::Broken("reset".to_owned()), 1, 9, &Never), Verdict::Fail);
     }
 
     #[test]
-    fn pauses_are_bounded() {
+    fn backoff_is_bounded() {
         assert_eq!(pause(60, None, &Never), LAST);
     }
 }

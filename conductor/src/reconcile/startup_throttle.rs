@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn so_many_look_at_a_time_and_nobody_waits_for_long() {
+    async fn limits_concurrent_polls_with_a_bounded_wait() {
         let throttle = StartupThrottle::default();
         let began = Instant::now();
         let mut looking = Vec::new();

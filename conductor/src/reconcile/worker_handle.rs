@@ -243,7 +243,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_wish_stops_new_work_for_a_second_at_a_time_and_is_forgotten() {
+    async fn handover_request_pauses_work_briefly_and_expires() {
         let handle = WorkerHandle::new(3);
         assert!(!handle.should_release() && handle.paused_until().is_none() && handle.next_pause().is_none());
         handle.request_handover(3);
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_told_of_what_is_acted_on_is_no_hint() {
+    fn hints_for_the_object_in_progress_are_ignored() {
         let (handle, one, other) = (WorkerHandle::new(3), About::Container(ContainerId::default()), About::Workload(WorkloadId::default()));
         handle.set_acting(one, true);
         handle.hint(one);
@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn holds_grow_to_a_bound() {
+    fn handover_pauses_grow_to_a_limit() {
         let mut rounds = Vec::new();
         for second in 0..120 {
             rounds.push(round(Duration::from_secs(second)));

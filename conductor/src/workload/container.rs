@@ -98,12 +98,12 @@ mod tests {
     }
 
     #[test]
-    fn a_create_goes_on_at_once() {
+    fn container_create_resumes_immediately() {
         assert!(begins(&decide(&operation(Kind::ContainerCreate, Some(StepOutcome::Begun)), true, &UNCLEAR)));
     }
 
     #[test]
-    fn everything_else_waits_for_older_calls_and_then_goes_on() {
+    fn other_actions_wait_for_in_doubt_calls() {
         for kind in [Kind::ContainerStart, Kind::ContainerStop, Kind::ContainerPause, Kind::ContainerUnpause, Kind::ContainerDelete] {
             let open = operation(kind, Some(StepOutcome::Begun));
             assert!(matches!(decide(&open, true, &UNCLEAR), Next::Wait(_)), "{kind:?}");
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reboot_that_was_begun_is_never_begun_again() {
+    fn started_reboot_is_never_repeated() {
         assert!(begins(&decide(&operation(Kind::ContainerReboot, None), true, &QUIET)));
         for outcome in [StepOutcome::Begun, StepOutcome::Unknown] {
             let next = decide(&operation(Kind::ContainerReboot, Some(outcome)), true, &QUIET);
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn an_execute_waits_for_whoever_takes_its_output_but_not_for_ever() {
+    fn exec_waits_for_its_reader_with_a_timeout() {
         let execute = operation(Kind::ContainerExecute, None);
         assert!(begins(&decide(&execute, true, &Facts { caller: true, ..QUIET })));
         assert_eq!(decide(&execute, true, &QUIET), Next::Wait(Duration::from_secs(5)));
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn a_done_step_leads_to_the_end() {
+    fn completed_step_ends_the_operation() {
         assert_eq!(decide(&operation(Kind::ContainerStop, Some(StepOutcome::Done)), true, &UNCLEAR), Next::Finish);
     }
 
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn volumes_of_cinder_come_before_their_container_and_go_after_it() {
+    fn cinder_volumes_are_created_first_and_deleted_last() {
         let volume = Volume { driver: Some(CINDER.to_owned()), ..Volume::default() };
         let container = Container { spec: ContainerSpec { volumes: vec![volume], ..ContainerSpec::default() }, ..Container::default() };
         for (kind, steps) in [

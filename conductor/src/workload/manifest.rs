@@ -81,13 +81,13 @@ mod tests {
     }
 
     #[test]
-    fn making_goes_on_at_once_whoever_began_it() {
+    fn create_resumes_immediately_under_any_owner() {
         let Next::Step(plan) = next(Kind::WorkloadCreate, Some(StepOutcome::Begun), &UNCLEAR) else { panic!("it is to be made") };
         assert_eq!((plan.name, plan.target.as_str()), ("workload.create", "Service/default/web"));
     }
 
     #[test]
-    fn everything_else_waits_for_older_calls_and_then_goes_on() {
+    fn other_actions_wait_for_in_doubt_calls() {
         for kind in [Kind::WorkloadUpdate, Kind::WorkloadDelete] {
             assert!(matches!(next(kind, Some(StepOutcome::Begun), &UNCLEAR), Next::Wait(_)), "{kind:?}");
             assert!(matches!(next(kind, Some(StepOutcome::Begun), &QUIET), Next::Step(_)), "{kind:?}");
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn an_execute_runs_once_and_for_somebody() {
+    fn exec_runs_once_and_needs_a_reader() {
         let awaited_operations = Facts { caller: true, ..QUIET };
         assert!(matches!(next(Kind::WorkloadExecute, None, &awaited_operations), Next::Step(_)));
         assert!(matches!(next(Kind::WorkloadExecute, None, &QUIET), Next::End(State::Failed, _)));
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_done_step_leads_to_the_end_and_nothing_is_done_without_a_record() {
+    fn completed_step_ends_the_operation_and_missing_record_is_a_no_op() {
         assert_eq!(next(Kind::WorkloadUpdate, Some(StepOutcome::Done), &UNCLEAR), Next::Finish);
         let operation = Operation { kind: Kind::WorkloadDelete.into(), ..Operation::default() };
         assert!(matches!(decide(&operation, None, &QUIET), Next::End(State::Failed, _)));

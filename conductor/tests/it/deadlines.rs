@@ -32,7 +32,7 @@ async fn all(rig: &Fixture) -> (Vec<Cluster>, Vec<Operation>) {
 
 /// Starts an operation of every kind, none of which can succeed.
 async fn begin_everything(rig: &Fixture, bays: &[ClusterId; 3]) {
-    let containers = [rig.made_container(bays[0]).await, rig.made_container(bays[0]).await, rig.made_container(bays[0]).await];
+    let containers = [rig.created_container(bays[0]).await, rig.created_container(bays[0]).await, rig.created_container(bays[0]).await];
     rig.outside.hang();
     rig.begin_bay_within(Some(1)).await;
     rig.begin_container(bays[0]).await;
@@ -60,7 +60,7 @@ async fn nothing_is_late(rig: &Fixture, expected: &[(Status, usize)]) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_backend_that_hangs_leaves_nothing_in_progress_and_a_way_on() {
+async fn hung_backend_times_out_and_allows_recovery() {
     let rig = Fixture::new().await;
     let bays = [bay(&rig).await, bay(&rig).await, bay(&rig).await];
     begin_everything(&rig, &bays).await;
@@ -121,7 +121,7 @@ async fn without_an_owner_nothing_stays_in_progress() {
 async fn a_deletion_that_hangs_is_forced_to_its_end() {
     let rig = Fixture::new().await;
     let bay = bay(&rig).await;
-    rig.made_container(bay).await;
+    rig.created_container(bay).await;
     rig.outside.hang();
     let operation = OperationId::new(rig.uuid());
     rig.done(Command::ClusterDelete(ClusterDelete { id: bay, expected_revision: 0, operation, force: true })).await;

@@ -166,7 +166,7 @@ fn flawless(operations: &[Operation]) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_drain_under_load_fails_nothing_repeats_nothing_and_keeps_nobody_waiting() {
+async fn drain_under_load_causes_no_failure_repeat_or_delay() {
     let group = Group::new().await;
     let mut work = Work::on(&group).await;
     let leader = group.leader().unwrap().0;
@@ -192,7 +192,7 @@ async fn a_drain_under_load_fails_nothing_repeats_nothing_and_keeps_nobody_waiti
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_drain_ends_with_the_calls_that_run_however_long_they_are_and_however_soon_others_follow() {
+async fn drain_ends_after_running_calls_despite_new_work() {
     let group = Group::new().await;
     let mut work = Work::on_slow(&group, 3_000, 4_000).await;
     let leader = group.leader().unwrap().0;
@@ -211,7 +211,7 @@ async fn a_drain_ends_with_the_calls_that_run_however_long_they_are_and_however_
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_rolling_restart_by_draining_each_member_is_as_quiet() {
+async fn rolling_restart_with_drains_causes_no_disruption() {
     let mut group = Group::new().await;
     let mut work = Work::on(&group).await;
     sleep(Duration::from_secs(10)).await;

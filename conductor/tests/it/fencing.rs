@@ -23,10 +23,10 @@ use crate::{
 };
 
 #[tokio::test(start_paused = true)]
-async fn a_lease_runs_from_when_it_was_asked_for_however_late_the_answer_comes() {
+async fn lease_runs_from_the_request_despite_a_late_response() {
     let group = Group::new().await;
     let (bay, before) = group.bay_of_a_follower().await;
-    let id = group.made_container(bay).await;
+    let id = group.created_container(bay).await;
     sleep(Duration::from_secs(10)).await;
     let word = Arc::new(Notify::new());
     group.outside.script("start", ScriptedFault::Held(Arc::clone(&word)));
@@ -49,10 +49,10 @@ async fn a_lease_runs_from_when_it_was_asked_for_however_late_the_answer_comes()
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_an_owner_that_was_cut_off_reports_late_does_not_count() {
+async fn late_report_of_a_partitioned_owner_is_ignored() {
     let group = Group::new().await;
     let (bay, before) = group.bay_of_a_follower().await;
-    let id = group.made_container(bay).await;
+    let id = group.created_container(bay).await;
     sleep(Duration::from_secs(10)).await;
     let (first, second) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
     group.outside.script("start", ScriptedFault::Held(Arc::clone(&first)));
@@ -78,16 +78,16 @@ fn steps(operation: &Operation) -> Vec<(StepOutcome, u64)> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_call_that_is_out_stands_in_the_log_when_its_owner_dies() {
+async fn in_flight_call_is_in_the_log_when_its_owner_dies() {
     let mut group = Group::new().await;
-    let (_, before, operation) = group.in_trouble(ScriptedFault::Hangs).await;
+    let (_, before, operation) = group.bay_with_fault(ScriptedFault::Hangs).await;
     group.kill(before.member).await;
     assert_eq!(steps(&group.operation(operation).await), [(StepOutcome::Begun, before.epoch)], "nobody knows of the call that is out");
     assert_eq!(group.ended(operation).await.state(), State::Succeeded);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_deletion_reckons_with_a_call_whose_owner_died_in_it() {
+async fn deletion_waits_for_a_dead_owners_call() {
     let rig = Fixture::new().await;
     let bay = rig.bay().await;
     // The call stays in flight after its sender has died.
@@ -103,7 +103,7 @@ async fn a_deletion_reckons_with_a_call_whose_owner_died_in_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_record_goes_only_when_the_outside_has_gone() {
+async fn record_is_removed_only_after_backend_resources() {
     let rig = Fixture::new().await;
     let bay = rig.bay().await;
     rig.outside.script("provision.delete", ScriptedFault::Hangs);
@@ -123,7 +123,7 @@ fn shown(rig: &Fixture, from: usize) -> Vec<(&'static str, u64)> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_new_owner_of_a_bay_without_an_endpoint_shows_its_epoch_before_it_changes_anything() {
+async fn new_owner_of_a_bay_without_endpoint_sends_its_epoch_first() {
     let rig = Fixture::new().await;
     rig.outside.script("provision.create", ScriptedFault::Hangs);
     let (bay, create) = rig.begin_bay().await;
@@ -138,7 +138,7 @@ async fn a_new_owner_of_a_bay_without_an_endpoint_shows_its_epoch_before_it_chan
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_new_owner_of_a_bay_that_is_deleted_shows_its_epoch_first() {
+async fn new_owner_of_a_deleting_bay_sends_its_epoch_first() {
     let rig = Fixture::new().await;
     let bay = rig.bay().await;
     rig.outside.script("provision.delete", ScriptedFault::Hangs);
@@ -232,7 +232,7 @@ async fn break_the_link_at_each_step_of_a_write() -> u64 {
 async fn every_effect_is_marked_with_its_epoch() {
     let group = Group::new().await;
     let (bay, owner) = group.bay_of_a_follower().await;
-    let id = group.made_container(bay).await;
+    let id = group.created_container(bay).await;
     group.begin_act(id, Kind::ContainerStart).await;
     called(&group.outside, "start", 1).await;
     let of =

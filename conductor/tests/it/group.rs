@@ -298,7 +298,7 @@ impl Group {
     }
 
     /// Creates a container and waits for it.
-    pub(crate) async fn made_container(&self, cluster: ClusterId) -> ContainerId {
+    pub(crate) async fn created_container(&self, cluster: ClusterId) -> ContainerId {
         let (id, operation) = self.container(cluster).await;
         assert_eq!(self.ended(operation).await.state(), State::Succeeded);
         id
@@ -369,7 +369,7 @@ impl Group {
     }
 
     /// Returns such a bay, its owner, and a container creation whose first call is in flight with this fault.
-    pub(crate) async fn in_trouble(&self, trouble: ScriptedFault) -> (ClusterId, Ownership, OperationId) {
+    pub(crate) async fn bay_with_fault(&self, trouble: ScriptedFault) -> (ClusterId, Ownership, OperationId) {
         let (bay, owner) = self.bay_of_a_follower().await;
         sleep(Duration::from_secs(10)).await;
         self.outside.script("create", trouble);
@@ -412,9 +412,9 @@ async fn bays_are_spread_over_all_members() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_bay_of_a_killed_owner_moves_after_lease_and_margin_and_its_work_goes_on() {
+async fn killed_owners_bay_moves_after_lease_and_margin_and_resumes() {
     let mut group = Group::new().await;
-    let (bay, before, operation) = group.in_trouble(ScriptedFault::Hangs).await;
+    let (bay, before, operation) = group.bay_with_fault(ScriptedFault::Hangs).await;
     let killed = Instant::now();
     group.kill(before.member).await;
     let after = group.owner_when(bay, |row| row.epoch != before.epoch).await;
@@ -522,7 +522,7 @@ async fn create_somewhere(handles: Vec<Handle>, first: usize, command: Command) 
 }
 
 #[tokio::test(start_paused = true)]
-async fn of_two_hundred_creates_over_all_members_exactly_the_quota_succeeds_whoever_leads() {
+async fn concurrent_creates_fill_the_quota_exactly_across_leaders() {
     let mut group = Group::new().await;
     let spec = TemplateSpec { public: true, ..swarm() };
     let template_id = TemplateId::new(group.rng.uuid());
@@ -554,7 +554,7 @@ async fn of_two_hundred_creates_over_all_members_exactly_the_quota_succeeds_whoe
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_deadline_outlives_the_leader_under_whom_it_was_set() {
+async fn deadline_survives_a_leader_change() {
     let mut group = Group::new().await;
     let bay = group.bay("bay").await;
     group.outside.hang();
@@ -570,10 +570,10 @@ async fn a_deadline_outlives_the_leader_under_whom_it_was_set() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_new_owner_leaves_the_backend_alone_for_as_long_as_the_old_one_would_have() {
+async fn new_owner_keeps_the_old_owners_backoff() {
     let mut group = Group::new().await;
     let busy = drivers::Error::Busy { reason: "in maintenance".to_owned(), retry_after: Duration::from_secs(25) };
-    let (_, before, operation) = group.in_trouble(ScriptedFault::Fails(busy)).await;
+    let (_, before, operation) = group.bay_with_fault(ScriptedFault::Fails(busy)).await;
     let asked = Instant::now();
     sleep(Duration::from_millis(100)).await;
     group.kill(before.member).await;

@@ -16,7 +16,7 @@ async fn quiet() -> (Fixture, ContainerId) {
     let rig = Fixture::new().await;
     rig.outside.talk();
     let bay = rig.bay().await;
-    let container = rig.made_container(bay).await;
+    let container = rig.created_container(bay).await;
     s(300).await;
     (rig, container)
 }
@@ -33,7 +33,7 @@ async fn looked(rig: &Fixture, container: ContainerId) -> usize {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_happens_outside_is_seen_within_a_second() {
+async fn backend_events_are_seen_within_a_second() {
     let (rig, container) = quiet().await;
     looked(&rig, container).await;
     rig.outside.set_status(container, ContainerStatus::Stopped);
@@ -42,7 +42,7 @@ async fn what_happens_outside_is_seen_within_a_second() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_storm_of_events_costs_a_look_a_second_and_ends() {
+async fn event_storm_costs_one_poll_per_second() {
     let (rig, container) = quiet().await;
     let before = looked(&rig, container).await;
     for number in 0..2_000 {
@@ -57,7 +57,7 @@ async fn a_storm_of_events_costs_a_look_a_second_and_ends() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn own_changes_cost_no_look() {
+async fn own_changes_cause_no_poll() {
     let (rig, container) = quiet().await;
     let before = looked(&rig, container).await;
     rig.act(container, Kind::ContainerStop).await;
@@ -67,7 +67,7 @@ async fn own_changes_cost_no_look() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_engine_is_listened_to_once_as_long_as_a_bay_is_there() {
+async fn one_event_stream_per_engine_while_it_has_bays() {
     let mut rig = Fixture::new().await;
     rig.outside.talk();
     let mut bays = Vec::new();
@@ -95,7 +95,7 @@ async fn an_engine_is_listened_to_once_as_long_as_a_bay_is_there() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stream_that_breaks_is_opened_again_without_a_storm_of_looks() {
+async fn broken_stream_reopens_without_a_poll_storm() {
     let (rig, container) = quiet().await;
     let before = looked(&rig, container).await;
     rig.outside.talk();
@@ -107,7 +107,7 @@ async fn a_stream_that_breaks_is_opened_again_without_a_storm_of_looks() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn where_all_stands_still_a_watch_changes_nothing() {
+async fn watch_on_idle_bays_changes_nothing() {
     let (rig, _) = quiet().await;
     let before = rig.outside.count("look");
     s(720).await;

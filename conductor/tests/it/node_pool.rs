@@ -187,7 +187,7 @@ impl GroupProvisioner {
         let desired = cluster.clone();
         self.0
             .call(what, epoch, move |world| {
-                if !world.made_for(desired.id) {
+                if !world.created_for(desired.id) {
                     return Err(Error::Gone("no such racks".to_owned()));
                 }
                 Ok(work(world, desired))

@@ -147,7 +147,7 @@ async fn every_event_is_delivered_once_and_in_order_when_nothing_goes_wrong() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_sink_that_is_down_for_a_while_loses_nothing_and_is_left_in_peace() {
+async fn sink_outage_loses_nothing_and_backs_off() {
     let receiver = Receiver::listening();
     receiver.with(|inner| inner.down = true);
     let rig = Fixture::listened(receiver.clone(), Settings::default()).await;
@@ -188,7 +188,7 @@ async fn beyond_the_bound_events_are_lost_and_counted() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn after_a_change_of_leader_nothing_is_missing_and_the_place_tells_repetitions() {
+async fn leader_change_loses_no_events_and_positions_identify_duplicates() {
     let receiver = Receiver::listening();
     let mut group = Group::listened(receiver.clone()).await;
     group.bay("one").await;

@@ -99,7 +99,7 @@ async fn a_bay_fails_over_only_to_a_member_with_its_engine() {
 async fn an_owner_with_another_engine_deletes_nothing() {
     let rig = rig().await;
     let bay = rig.bay().await;
-    let container = rig.made_container(bay).await;
+    let container = rig.created_container(bay).await;
     replace_engine(&rig.outside);
 
     let delete = rig.ended(rig.begin_delete(bay).await).await;
@@ -118,7 +118,7 @@ async fn an_owner_with_another_engine_deletes_nothing() {
 async fn an_owner_with_another_engine_reports_it_and_leaves_containers_alone() {
     let rig = rig().await;
     let bay = rig.bay().await;
-    let container = rig.made_container(bay).await;
+    let container = rig.created_container(bay).await;
     replace_engine(&rig.outside);
     let rig = rig.crash().await;
     sleep(SETTLE).await;
@@ -164,7 +164,7 @@ async fn bays_without_a_recorded_engine_keep_working_on_a_shared_engine() {
     restart_all(&mut group).await;
     sleep(SETTLE).await;
     assert_eq!(recorded(&read(&group, kept).await), Some("shared"));
-    group.made_container(kept).await;
+    group.created_container(kept).await;
     for bay in [kept, removed_by_hand] {
         assert_eq!(group.ended(begin_delete(&group, bay).await).await.state(), State::Succeeded);
     }

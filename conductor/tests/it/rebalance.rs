@@ -33,7 +33,7 @@ async fn bind(group: &Group, cluster: ClusterId, member: u64) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_wish_for_balance_outlives_the_leader_that_heard_it() {
+async fn rebalance_request_survives_a_leader_change() {
     let group = Group::new().await;
     for number in 0..21 {
         group.bay(&format!("bay{number}")).await;

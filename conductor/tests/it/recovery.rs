@@ -44,7 +44,7 @@ async fn retry(rig: &Fixture, operation: OperationId) -> OperationId {
 async fn a_call_whose_operation_is_cancelled_is_dropped_and_the_next_one_runs() {
     let rig = Fixture::new().await;
     let bay = rig.bay().await;
-    let id = rig.made_container(bay).await;
+    let id = rig.created_container(bay).await;
     rig.outside.script("start", ScriptedFault::Hangs);
     let (start, _) = rig.begin_act(id, Kind::ContainerStart).await;
     called(&rig, "start", 1).await;
@@ -57,7 +57,7 @@ async fn a_call_whose_operation_is_cancelled_is_dropped_and_the_next_one_runs() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_was_refused_works_when_it_is_done_again() {
+async fn refused_operation_succeeds_on_retry() {
     let rig = Fixture::new().await;
     rig.outside.script("provision.create", ScriptedFault::Fails(Error::Refused("no valid host".to_owned())));
     let (bay, create) = rig.begin_bay().await;
@@ -71,7 +71,7 @@ async fn what_was_refused_works_when_it_is_done_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_last_of_several_resizes_counts() {
+async fn last_of_several_resizes_wins() {
     let rig = Fixture::new().await;
     let bay = rig.bay().await;
     rig.outside.script("provision.update", ScriptedFault::Hangs);
@@ -90,10 +90,10 @@ async fn the_last_of_several_resizes_counts() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_deletion_that_is_refused_can_be_forced_and_says_what_is_left() {
+async fn refused_deletion_can_be_forced_and_lists_leftovers() {
     let rig = Fixture::new().await;
     let bay = rig.bay().await;
-    rig.made_container(bay).await;
+    rig.created_container(bay).await;
     let refused = || ScriptedFault::Fails(Error::Refused("it is locked".to_owned()));
     rig.outside.script("provision.delete", refused());
     let operation = delete(&rig, bay, false).await;
@@ -126,7 +126,7 @@ async fn a_forced_deletion_names_the_keys_that_it_leaves_in_barbican() {
 async fn a_forced_deletion_that_works_leaves_nothing() {
     let rig = Fixture::new().await;
     let bay = rig.bay().await;
-    rig.made_container(bay).await;
+    rig.created_container(bay).await;
     let operation = delete(&rig, bay, true).await;
     let ended = rig.ended(operation).await;
     assert_eq!((ended.state(), ended.left.len()), (State::Succeeded, 0));
@@ -135,10 +135,10 @@ async fn a_forced_deletion_that_works_leaves_nothing() {
 
 /// A driver panic costs one attempt; it must not stop the cluster's worker until the next resync.
 #[tokio::test(start_paused = true)]
-async fn a_step_that_breaks_is_tried_again_and_holds_up_nothing_else() {
+async fn panicking_step_is_retried_and_blocks_nothing_else() {
     let rig = Fixture::new().await;
     let bay = rig.bay().await;
-    let (first, second) = (rig.made_container(bay).await, rig.made_container(bay).await);
+    let (first, second) = (rig.created_container(bay).await, rig.created_container(bay).await);
     let (made, began) = (rig.outside.made(), Instant::now());
     rig.outside.script("start", ScriptedFault::Panics);
     let (start, _) = rig.begin_act(first, Kind::ContainerStart).await;
@@ -154,10 +154,10 @@ async fn a_step_that_breaks_is_tried_again_and_holds_up_nothing_else() {
 /// A leader paused for longer than a lease finds all members silent, including itself. It must grant leases again even though no member can
 /// take over their clusters.
 #[tokio::test(start_paused = true)]
-async fn a_leader_that_stood_still_does_not_refuse_everybody_for_ever() {
+async fn paused_leader_resumes_granting_leases() {
     let rig = Fixture::new().await;
     let bay = rig.bay().await;
-    let id = rig.made_container(bay).await;
+    let id = rig.created_container(bay).await;
     for _ in 0..5 {
         tokio::time::advance(Duration::from_secs(7)).await;
         sleep(Duration::from_millis(700)).await;

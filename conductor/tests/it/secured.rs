@@ -90,10 +90,10 @@ impl Bay {
 
     /// Returns a CA for all purposes, as proposed, and its certificate.
     fn authority(&self) -> (Secrets, String) {
-        self.authority_for(3650)
+        self.ca_valid_for(3650)
     }
 
-    fn authority_for(&self, days: u64) -> (Secrets, String) {
+    fn ca_valid_for(&self, days: u64) -> (Secrets, String) {
         let made = CertificateAuthority::with_validity("bay", FixedClock.now_ms(), Duration::from_secs(days * 86_400)).unwrap();
         let encrypted = |purpose: Purpose| cluster_secrets::CertificateAuthority {
             purpose: purpose.into(),
@@ -132,7 +132,7 @@ fn is_of(access: &Access, authority: &str, trusted: &[&str]) -> bool {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_owner_shows_a_certificate_that_it_has_signed_itself() {
+async fn owner_presents_a_certificate_that_it_signed() {
     let bay = Bay::new();
     let rig = Fixture::with(bay.settings()).await;
     let (secrets, authority) = bay.authority();
@@ -171,16 +171,16 @@ async fn warnings(rig: &Fixture, bay: &Bay) -> (Vec<String>, i64) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_end_of_each_authority_is_told_once_also_across_a_crash() {
+async fn each_ca_expiry_is_reported_once_across_a_crash() {
     let bay = Bay::new();
     let rig = Fixture::with(bay.settings()).await;
-    rig.ended(bay.begin(&rig, bay.authority_for(20).0).await).await;
+    rig.ended(bay.begin(&rig, bay.ca_valid_for(20).0).await).await;
     let (told, days) = warnings(&rig, &bay).await;
     assert!(told.len() == 1 && told[0].contains("expires within 30 days") && days == 20, "{told:?}, {days}");
     let rig = rig.crash().await;
     assert_eq!(warnings(&rig, &bay).await, (told, days));
     for (days, count) in [(91, 1), (60, 2)] {
-        let (operation, secrets) = (OperationId::new(rig.uuid()), Some(bay.authority_for(days).0));
+        let (operation, secrets) = (OperationId::new(rig.uuid()), Some(bay.ca_valid_for(days).0));
         rig.done(Command::ClusterRotate(ClusterRotate { id: bay.id, expected_revision: 0, operation, secrets })).await;
         let (told, left) = warnings(&rig, &bay).await;
         assert_eq!((told.len(), left), (count, days.cast_signed()), "{told:?}");
@@ -188,7 +188,7 @@ async fn the_end_of_each_authority_is_told_once_also_across_a_crash() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_member_without_the_key_says_so() {
+async fn member_without_the_key_reports_it() {
     let bay = Bay::new();
     let rig = Fixture::with(bay.settings()).await;
     let (secrets, _) = bay.authority();
@@ -206,7 +206,7 @@ async fn a_member_without_the_key_says_so() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_a_boot_script_needs_cannot_be_had_without_the_key() {
+async fn boot_secrets_need_the_master_key() {
     let (bay, rig) = (Bay::new(), Fixture::new().await);
     let (secrets, _) = bay.authority();
     let operation = bay.begin(&rig, secrets).await;

@@ -104,7 +104,7 @@ fn lenders(rig: &Fixture) -> Vec<String> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cluster_outlives_whoever_made_it_and_leaves_no_trustee() {
+async fn cluster_outlives_its_creator_and_leaves_no_trustee() {
     let rig = rig().await;
     let (id, create) = begin(&rig, "alice").await;
     assert_eq!(rig.ended(create).await.state(), State::Succeeded);
@@ -125,7 +125,7 @@ async fn a_cluster_outlives_whoever_made_it_and_leaves_no_trustee() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_trustee_that_nobody_recorded_is_adopted_by_the_next_owner() {
+async fn unrecorded_trustee_is_adopted_by_the_next_owner() {
     let rig = rig().await;
     rig.outside.script("trust.lend", ScriptedFault::AnswerLost);
     rig.outside.script("trust.lend", ScriptedFault::Hangs);
@@ -140,7 +140,7 @@ async fn a_trustee_that_nobody_recorded_is_adopted_by_the_next_owner() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_a_trust_nothing_is_made_and_the_reason_is_keystones() {
+async fn trust_failure_stops_the_create_with_keystones_reason() {
     let rig = rig().await;
     rig.outside.script("trust.lend", ScriptedFault::Fails(Error::Refused("the token has ended".to_owned())));
     let (id, create) = begin(&rig, "alice").await;
@@ -162,7 +162,7 @@ async fn a_forced_deletion_names_a_trustee_that_cannot_be_removed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_forced_deletion_takes_back_what_was_lent_though_the_rest_stays() {
+async fn forced_deletion_revokes_the_trust_despite_leftovers() {
     let rig = rig().await;
     let (id, create) = begin(&rig, "alice").await;
     assert_eq!(rig.ended(create).await.state(), State::Succeeded);

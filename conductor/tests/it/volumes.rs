@@ -80,7 +80,7 @@ async fn dies_over(mut rig: Fixture, calls: &[&'static str]) -> Fixture {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_volume_comes_and_goes_with_its_container_whoever_dies_over_it() {
+async fn volume_follows_its_container_across_crashes() {
     let rig = Fixture::new().await;
     let bay = bay(&rig, "local").await;
     let (makes, removes) = (["volume.create", "volume.attach", "create"], ["remove", "volume.detach", "volume.delete"]);
@@ -108,7 +108,7 @@ async fn a_volume_comes_and_goes_with_its_container_whoever_dies_over_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_its_volume_no_container_is_made_and_the_reason_is_cinders() {
+async fn volume_failure_stops_the_create_with_cinders_reason() {
     let rig = Fixture::new().await;
     let words = "Cinder answered 413: VolumeSizeExceedsAvailableQuota";
     let bay = bay(&rig, "local").await;
@@ -121,7 +121,7 @@ async fn without_its_volume_no_container_is_made_and_the_reason_is_cinders() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_driver_without_a_cloud_says_so() {
+async fn driver_without_a_cloud_reports_it() {
     let rig = Fixture::new().await;
     let bay = bay(&rig, "racks").await;
     let (id, create) = begin(&rig, bay).await;

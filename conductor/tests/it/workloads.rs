@@ -50,7 +50,7 @@ async fn update(rig: &Fixture, id: WorkloadId) -> Operation {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_workload_is_applied_changed_and_withdrawn_under_the_owners_epoch() {
+async fn workload_is_applied_updated_and_deleted_under_the_owners_epoch() {
     let rig = Fixture::new().await;
     let bay = rig.kubernetes().await;
     let id = made(&rig, bay).await;
@@ -66,7 +66,7 @@ async fn a_workload_is_applied_changed_and_withdrawn_under_the_owners_epoch() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_a_dead_owner_applied_is_adopted_and_not_made_again() {
+async fn dead_owners_workload_is_adopted_not_recreated() {
     let rig = Fixture::new().await;
     let bay = rig.kubernetes().await;
     rig.outside.script("apply", ScriptedFault::Silent(Duration::from_secs(2)));
@@ -81,7 +81,7 @@ async fn what_a_dead_owner_applied_is_adopted_and_not_made_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_refused_manifest_fails_in_the_engines_words_and_can_be_tried_again() {
+async fn refused_manifest_fails_with_the_engine_message_and_can_be_retried() {
     let rig = Fixture::new().await;
     let bay = rig.kubernetes().await;
     rig.outside.script("apply", ScriptedFault::Fails(Error::Refused("spec.ports: invalid".to_owned())));
@@ -94,7 +94,7 @@ async fn a_refused_manifest_fails_in_the_engines_words_and_can_be_tried_again() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_happens_outside_is_seen_soon_and_what_vanished_is_said() {
+async fn external_changes_and_deletions_are_observed_promptly() {
     let rig = Fixture::new().await;
     rig.outside.talk();
     let bay = rig.kubernetes().await;
@@ -113,7 +113,7 @@ async fn what_happens_outside_is_seen_soon_and_what_vanished_is_said() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_has_no_record_is_swept() {
+async fn workloads_without_a_record_are_swept() {
     let rig = Fixture::new().await;
     let bay = rig.kubernetes().await;
     let id = made(&rig, bay).await;
@@ -127,7 +127,7 @@ async fn what_has_no_record_is_swept() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn workloads_go_with_their_bay() {
+async fn workloads_are_deleted_with_their_bay() {
     let rig = Fixture::new().await;
     let bay = rig.kubernetes().await;
     let id = made(&rig, bay).await;

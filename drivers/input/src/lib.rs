@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_loses_only_what_surrounds_it() {
+    fn secret_is_only_trimmed() {
         for saved in ["pä ss", "pä ss\n", "\u{feff}pä ss\r\n", " pä ss \r\n\r\n"] {
             assert_eq!(*read_password(file(saved.as_bytes()).path()).unwrap(), "pä ss");
             assert_eq!(*read_token(file(saved.as_bytes()).path()).unwrap(), "pä ss");

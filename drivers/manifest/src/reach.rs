@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_sent_to_the_machine_itself_or_to_its_cloud() {
+    fn loopback_and_metadata_addresses_are_refused() {
         let reach = AddressPolicy::default();
         for is_restricted in [
             "127.0.0.1",
@@ -181,7 +181,7 @@ mod tests {
 
     /// Every way to embed 169.254.169.254 and 8.8.8.8.
     #[test]
-    fn a_wrapping_leads_where_its_inside_does() {
+    fn embedded_ipv4_is_checked_like_plain_ipv4() {
         let reach = AddressPolicy::default();
         for (metadata, other) in [
             ("::ffff:0:a9fe:a9fe", "::ffff:0:808:808"),

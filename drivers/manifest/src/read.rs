@@ -183,12 +183,12 @@ mod tests {
     const POD: &str =
         "apiVersion: v1\nkind: Pod\nmetadata:\n  name: web\n  labels: {name: web}\nspec:\n  containers:\n  - {name: web, image: nginx}\n";
 
-    fn said_of(kind: WorkloadKind, text: &str) -> String {
+    fn parse_error_of(kind: WorkloadKind, text: &str) -> String {
         spec(kind, text, None).unwrap_err().to_string()
     }
 
     #[test]
-    fn yaml_and_json_say_the_same() {
+    fn yaml_and_json_give_the_same_manifest() {
         let yaml = spec(WorkloadKind::Pod, POD, None).unwrap();
         let text = Value::Object(object(POD).unwrap()).to_string();
         let json = spec(WorkloadKind::Pod, &text, None).unwrap();
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn each_kind_needs_what_it_needs() {
+    fn each_kind_has_required_fields() {
         let service = r#"{"metadata": {"name": "s"}, "spec": {"ports": [{"port": 88, "targetPort": 6379}], "selector": {"a": "b"}}}"#;
         let service = spec(WorkloadKind::Service, service, Some("http://h/s".to_owned())).unwrap();
         assert_eq!(service.ports, [r#"{"port":88,"targetPort":6379,"name":"k8s-service","protocol":"TCP"}"#]);
@@ -233,12 +233,12 @@ mod tests {
                 "spec.selector",
             ),
         ] {
-            assert!(said_of(kind, text).contains(field_path), "{text}: {}", said_of(kind, text));
+            assert!(parse_error_of(kind, text).contains(field_path), "{text}: {}", parse_error_of(kind, text));
         }
     }
 
     #[test]
-    fn what_is_long_or_deep_is_refused_and_not_suffered() {
+    fn oversized_or_deep_manifests_are_refused() {
         assert!(object(&"a".repeat(MANIFEST_MAX + 1)).is_err());
         assert!(object(&format!("{{\"a\":{}", "[".repeat(100_000))).is_err());
         assert!(object(&"[".repeat(100_000)).is_err());
@@ -250,7 +250,7 @@ mod tests {
         let long = "x".repeat(100_000);
         assert!(object(&format!("a: &a {long}\nb: [{}]", "*a, ".repeat(90))).is_err());
         for text in [format!("kind: {long}"), format!(r#"{{"metadata": {{"name": "a", "labels": {{"{long}": 1}}}}}}"#)] {
-            assert!(said_of(WorkloadKind::Pod, &text).len() < 2 * QUOTED_MAX);
+            assert!(parse_error_of(WorkloadKind::Pod, &text).len() < 2 * QUOTED_MAX);
         }
     }
 }

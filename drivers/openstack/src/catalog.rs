@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn types_regions_and_interfaces_decide() {
+    fn endpoint_is_selected_by_type_region_and_interface() {
         let catalog: Catalog = serde_json::from_str(
             r#"[{"type": "volumev3", "name": "cinder", "endpoints": [
                   {"interface": "public", "region_id": "One", "region": "One", "url": "http://a:8776/v3/"},

@@ -248,7 +248,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn room_is_counted_in_volumes_and_in_gigabytes() {
+    fn quota_counts_volumes_and_gigabytes() {
         let limits = Limits { max_total_volumes: 10, total_volumes_used: 9, max_total_volume_gigabytes: -1, total_gigabytes_used: 500 };
         assert!(limits.have_room(1, 1_000_000));
         assert!(!limits.have_room(2, 1));

@@ -180,7 +180,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_way_has_its_body() {
+    fn each_auth_method_has_its_request_body() {
         let user = User::Name { name: "jeroboam".to_owned(), domain: DomainRef::Id("default".to_owned()) };
         let scope = Scope::ProjectNamed { name: "service".to_owned(), domain: DomainRef::Name("Default".to_owned()) };
         let password = Credentials::Password { user, password: Secret::new("pw"), scope };

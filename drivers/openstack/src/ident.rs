@@ -30,7 +30,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_in_a_name_leads_elsewhere() {
+    fn names_cannot_escape_the_url_path() {
         assert_eq!(encoded("m1.small"), "m1.small");
         assert_eq!(encoded("a/b?c=d&e #é"), "a%2Fb%3Fc%3Dd%26e%20%23%C3%A9");
         assert_eq!(segment("../os-keypairs"), Some("..%2Fos-keypairs".to_owned()));
@@ -38,7 +38,7 @@ mod tests {
     }
 
     #[test]
-    fn an_id_is_told_from_a_name() {
+    fn ids_are_distinguished_from_names() {
         assert!(is_id("11111111-2222-3333-4444-55555555555F") && is_id("111111112222333344445555555555ff"));
         assert!(!is_id("11111111-2222-3333-4444-5555555555") && !is_id("") && !is_id("zz111111-2222-3333-4444-555555555555"));
     }

@@ -114,7 +114,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_keystone_writes_is_read() {
+    fn keystone_token_response_is_parsed() {
         let text = r#"{"token": {"methods": ["password"], "user": {"domain": {"id": "default", "name": "Default"}, "id": "u1",
             "name": "alice", "password_expires_at": null}, "audit_ids": ["x"], "expires_at": "2026-11-20T18:00:00.000000Z",
             "issued_at": "2026-11-20T17:00:00.000000Z", "project": {"domain": {"id": "default", "name": "Default"}, "id": "p1",

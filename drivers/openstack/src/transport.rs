@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn every_service_is_understood_in_its_own_shape() {
+    fn error_format_of_each_service_is_parsed() {
         assert_eq!(message(r#"{"error": {"code": 401, "message": "no", "title": "Unauthorized"}}"#), "no");
         assert_eq!(message(r#"{"NeutronError": {"type": "NetworkInUse", "message": "in use", "detail": ""}}"#), "in use");
         assert_eq!(message(r#"{"code": 409, "title": "Conflict", "error": {"type": "StackExists", "message": "exists"}}"#), "exists");
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_lost_answer_is_told_from_a_request_that_nobody_received() {
+    async fn lost_response_differs_from_unsent_request() {
         let closed = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
         let wire = HttpTransport::new(Limits::default(), None).unwrap();
         let nobody = wire.send("Heat", Request::get(format!("http://{closed}/")).body(Bytes::new()).unwrap()).await.unwrap_err();

@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_sealed_opens_again_and_is_never_twice_the_same() {
+    fn encryption_round_trips_with_unique_ciphertexts() {
         let keyring = keyring();
         let (key, wrapped) = keyring.new_data_key("", OWNER).unwrap();
         let encrypted = key.encrypt("f", &secret()).unwrap();
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn for_another_field_owner_or_key_it_does_not_open() {
+    fn decryption_fails_for_another_field_owner_or_key() {
         let keyring = keyring();
         let (key, wrapped) = keyring.new_data_key("", OWNER).unwrap();
         let encrypted = key.encrypt("f", &secret()).unwrap();
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn every_changed_bit_is_found() {
+    fn every_flipped_bit_is_detected() {
         let keyring = keyring();
         let (key, wrapped) = keyring.new_data_key("", OWNER).unwrap();
         let encrypted = key.encrypt("f", &secret()).unwrap();
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_key_wraps_and_all_of_them_open() {
+    fn first_key_wraps_and_all_keys_unwrap() {
         let [old, new] = [Keyring::generate().unwrap(), Keyring::generate().unwrap()];
         let keyring = Keyring::read(old.text().unwrap()).unwrap();
         let (key, wrapped) = keyring.new_data_key("", OWNER).unwrap();
@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_that_is_no_key_is_refused() {
+    fn malformed_key_is_refused() {
         let good = Keyring::generate().unwrap();
         let good = good.text().unwrap().trim();
         let short = good.get(..good.len() - 4).unwrap();

@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_is_classed_by_its_status() {
+    fn response_is_classified_by_status() {
         let class = |status| Error::from(CallError::Response(status, "words".to_owned())).class();
         assert_eq!(
             [400, 404, 409, 429, 500, 503].map(class),
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_engine_that_is_not_there_is_broken_and_one_that_hangs_up_is_unknown() {
+    async fn unreachable_engine_is_broken_and_hangup_is_unknown() {
         let nobody = Client::new("unix:///nonexistent/docker.sock").unwrap();
         assert_eq!(nobody.docker().unwrap_err().class(), Class::Broken);
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn every_call_says_who_calls_also_when_it_is_sent_later() {
+    async fn every_call_identifies_its_caller_even_when_deferred() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let client = Client::new(&format!("tcp://{}", listener.local_addr().unwrap())).unwrap();
         let caller = Caller {
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_call_that_never_ends_is_ended() {
+    async fn hung_call_times_out() {
         let error = with_timeout(Duration::from_secs(3), "look", std::future::pending::<Result<(), Error>>()).await.unwrap_err();
         assert_eq!(error.class(), Class::Timeout);
     }

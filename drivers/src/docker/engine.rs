@@ -200,7 +200,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_endpoint_has_one_client_and_not_too_many_are_kept() {
+    fn clients_are_cached_per_endpoint_with_a_limit() {
         let connector = DockerConnector::default();
         let first = connector.client("tcp://10.0.0.1:2375", None).unwrap();
         assert!(Arc::ptr_eq(&connector.client("tcp://10.0.0.1:2375", None).unwrap(), &first));

@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_interface_has_a_name_that_fits() {
+    fn interface_name_fits_the_length_limit() {
         let id: ClusterId = "01234567-89ab-4def-8123-456789abcdef".parse().unwrap();
         assert_eq!(interface(id), "jb3456789abcdef");
         assert_eq!(interface(id).len(), 15);

@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn every_word_of_the_engine_has_one_of_ours() {
+    fn every_docker_state_is_mapped() {
         use ContainerStatus::{Error, Paused, Running, Stopped, Unknown};
         for (word, error, exit, status, reason) in [
             (DockerStatus::CREATED, "", 0, Stopped, None),
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn what_carries_no_readable_labels_is_not_ours() {
+    fn objects_without_valid_labels_are_foreign() {
         for broken in [mark::CONTAINER, mark::CLUSTER] {
             for label in [None, Some("not an id")] {
                 let mut reported = reported(DockerStatus::RUNNING, "", 0);

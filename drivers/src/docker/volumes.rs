@@ -144,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_volume_without_a_name_is_its_containers_and_one_with_a_name_its_clusters() {
+    fn unnamed_volume_belongs_to_its_container_and_named_to_its_cluster() {
         let mark = Mark { cluster: uuid::Uuid::from_u128(1).into(), epoch: 7, operation: Default::default() };
         let own = container::Volume { mount_path: "/a".to_owned(), size: Some(3), ..Default::default() };
         let shared =
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_in_a_volume_lies_where_its_keeper_has_it() {
+    fn volume_options_depend_on_the_volume_driver() {
         let told = |driver: Option<&str>| {
             let text = |text: &str| Some(text.to_owned());
             let volume = container::Volume {

@@ -167,7 +167,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_made_becomes_what_is_applied_once() {
+    fn managed_fields_are_converted_to_apply_once() {
         let entry = |manager: &str, operation: &str| json!({"manager": manager, "operation": operation, "fieldsV1": {}});
         let object = |entries: Vec<Value>| json!({"metadata": {"managedFields": entries}});
         let created = object(vec![entry("kubelet", "Update"), entry(MANAGER, "Update")]);

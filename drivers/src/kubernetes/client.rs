@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_is_a_host_that_speaks_http() {
+    fn address_must_be_an_http_or_https_host() {
         for good in ["https://10.0.0.5:6443", "http://[::1]:8080/", "https://api.example.org/clusters/1"] {
             assert_eq!(client(good).unwrap().address(), good);
         }
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn credentials_that_are_none_are_refused_in_words() {
+    async fn invalid_credentials_give_clear_errors() {
         let broken = || "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n".to_owned();
         let none = Access { authority: Some("no certificate".to_owned()), ..Access::default() };
         let identity = Identity::Certificate { certificate: broken(), key: broken() };
@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_server_that_is_not_there_is_broken_and_one_that_hangs_up_is_unknown() {
+    async fn unreachable_server_is_broken_and_hangup_is_unknown() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let client = client(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
         let (failure, ()) = tokio::join!(client.get("/version"), async { drop(listener.accept().await.unwrap()) });
@@ -259,13 +259,13 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_call_that_never_ends_is_ended() {
+    async fn hung_call_times_out() {
         let error = with_timeout(Duration::from_secs(3), "look", std::future::pending::<Result<(), CallError>>()).await.unwrap_err();
         assert_eq!(error.class(), Class::Timeout);
     }
 
     #[test]
-    fn a_value_is_written_so_that_a_query_holds_it() {
+    fn query_values_are_escaped() {
         assert_eq!(encoded("a=b,c in (d)"), "a%3Db%2Cc%20in%20%28d%29");
     }
 }

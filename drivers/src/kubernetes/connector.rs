@@ -79,7 +79,7 @@ mod tests {
     use crate::access::Identity;
 
     #[test]
-    fn a_server_has_one_client_as_long_as_its_credentials_stay() {
+    fn client_is_reused_until_credentials_change() {
         let connector = KubernetesConnector::default();
         let token = |token: &str| Access { authority: None, identity: Identity::Token(token.to_owned()) };
         let first = connector.client("https://10.0.0.2:6443", Some(&token("a"))).unwrap();

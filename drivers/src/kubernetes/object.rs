@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn a_manifest_gets_our_marks_and_loses_what_is_the_servers() {
+    fn manifest_gains_owner_marks_and_loses_server_fields() {
         let manifest = json!({
             "metadata": {"name": "web", "namespace": "default", "uid": "x", "resourceVersion": "9", "labels": {"a": "b"}, "annotations": null},
             "spec": {"containers": [{"image": "i", "ports": [{"containerPort": 80}, {"containerPort": 53, "protocol": "UDP"}]}]},
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn what_carries_no_marks_is_nobodys() {
+    fn unmarked_objects_have_no_owner() {
         let meta = Metadata::read(&json!({"metadata": {"uid": "u", "deletionTimestamp": "2026-01-01T00:00:00Z"}}));
         assert_eq!(meta, Metadata { uid: "u".to_owned(), deleting: true, ..Metadata::default() });
         assert!(!meta.belongs_to(ClusterId::default(), WorkloadId::default()));

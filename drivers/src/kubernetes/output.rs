@@ -158,7 +158,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_exit_status_stands_among_the_causes() {
+    fn exit_status_is_read_from_the_causes() {
         assert_eq!(code(&json!({"status": "Success"})), Some(0));
         let causes = json!([{"reason": "ExitCode", "message": "3"}]);
         assert_eq!(code(&json!({"status": "Failure", "reason": "NonZeroExitCode", "details": {"causes": causes}})), Some(3));

@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_too_much_are_the_highest_numbers_and_a_master_stays() {
+    fn surplus_nodes_are_the_highest_numbered_and_one_master_stays() {
         let group = |name: &str, node_count| NodeGroup { name: name.to_owned(), node_count, ..NodeGroup::default() };
         let desired = DesiredCluster { groups: vec![group(DEFAULT_MASTER, 0), group(DEFAULT_WORKER, 1)], ..DesiredCluster::default() };
         let existing = [
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_that_stands_still_has_no_address() {
+    fn stopped_node_has_no_address() {
         assert_eq!(machine("minion", 1, "running").address.as_deref(), Some("10.0.0.7"));
         assert_eq!(machine("minion", 1, "exited").address, None);
     }

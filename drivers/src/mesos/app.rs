@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn what_runs_what_ended_and_what_never_ran_are_told_apart() {
+    fn running_exited_and_never_started_apps_are_distinguished() {
         use ContainerStatus::{Error, Running, Stopped};
         let (old, new) = (Some("2026-01-01T00:00:00.001Z"), Some("2026-01-01T00:00:00.002Z"));
         for (instances, running, locked, failure, status, exit) in [
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn a_newer_owner_is_not_overruled_and_one_s_own_change_goes_on() {
+    fn newer_epoch_wins_and_own_deployment_continues() {
         let mark = |epoch, operation| Mark { cluster: Default::default(), epoch, operation: uuid::Uuid::from_u128(operation).into() };
         let app = app(0, 0, true, None);
         assert!(app.check_epoch(&mark(6, 1)).is_err() && app.check_epoch(&mark(7, 1)).is_ok() && app.check_epoch(&mark(8, 1)).is_ok());

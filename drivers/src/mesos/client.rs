@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_gets_what_it_lacks() {
+    fn address_gets_default_parts() {
         for (address, base) in [
             ("10.0.0.5", "http://10.0.0.5:8080"),
             ("10.0.0.5:81", "http://10.0.0.5:81"),
@@ -253,13 +253,13 @@ mod tests {
     }
 
     #[test]
-    fn the_two_meanings_of_409_are_told_apart_by_shape() {
+    fn two_kinds_of_409_are_distinguished_by_body() {
         assert!(locked(&response(409, r#"{"message": "x", "deployments": [{"id": "1"}]}"#)));
         assert!(!locked(&response(409, r#"{"message": "An app with id [/x] already exists."}"#)));
     }
 
     #[test]
-    fn an_answer_is_classed_by_its_status_and_says_which_part_was_wrong() {
+    fn marathon_response_is_classified_and_names_the_invalid_field() {
         let class = |status| refused(&response(status, "{}")).class();
         assert_eq!(
             [401, 404, 409, 422, 500, 503, 504].map(class),

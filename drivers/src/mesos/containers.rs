@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_is_asked_for_once_and_waited_for() {
+    fn change_is_requested_once_and_awaited() {
         let mark = Mark { cluster: Default::default(), epoch: 7, operation: uuid::Uuid::from_u128(1).into() };
         let other = 2;
         for (change, app, what) in [
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn what_never_comes_to_run_says_why() {
+    fn app_that_never_starts_reports_why() {
         let mark = Mark { cluster: Default::default(), epoch: 7, operation: uuid::Uuid::from_u128(1).into() };
         let failure = json!({
             "instances": 1, "deployments": [{"id": "d"}],

@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn whether_a_container_lives_is_looked_at_by_one_probe() {
+    fn liveness_probe_becomes_one_health_check() {
         let of = |probe: Value| pod_of(json!({"image": "i", "livenessProbe": probe})).map(|wanted| wanted.body["healthChecks"][0].clone());
         let check = of(json!({"httpGet": {"path": "/well", "port": 80}, "periodSeconds": 5})).unwrap();
         assert_eq!((&check["protocol"], &check["path"], &check["intervalSeconds"]), (&json!("MESOS_HTTP"), &json!("/well"), &json!(5)));
@@ -328,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn what_an_app_cannot_be_told_is_named() {
+    fn unsupported_pod_fields_are_named() {
         for (container, place) in [
             (json!({"image": "i", "volumeMounts": []}), "containers[0].volumeMounts"),
             (json!({"image": "i", "env": [{"name": "K", "valueFrom": {}}]}), "env[0].valueFrom"),
@@ -358,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn amounts_have_the_units_of_manifests() {
+    fn quantities_use_manifest_units() {
         for (text, want) in [("1", 1.0), ("250m", 0.25), ("1.5", 1.5), ("64Mi", 67_108_864.0), ("2G", 2e9)] {
             assert_eq!(quantity(text), Some(want), "{text}");
         }

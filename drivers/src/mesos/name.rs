@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_apps_of_a_workload_say_which_it_is() {
+    fn app_ids_identify_their_workload() {
         for kind in WorkloadKind::ALL {
             let name = WorkloadName { kind, namespace: "default".to_owned(), name: "web.v1-2".to_owned() };
             let (record, work) = (record(ClusterId::default(), &name), work(ClusterId::default(), &name));
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn what_marathon_would_refuse_or_read_otherwise_is_no_part_of_a_name() {
+    fn names_exclude_characters_marathon_rejects_or_misreads() {
         assert!(is_valid("a") && is_valid("web-1.v2"));
         for bad in ["", "..", "a/b", "A", "a_b", "-a", "a-", ".a", "a?b", "ä"] {
             assert!(!is_valid(bad), "{bad}");

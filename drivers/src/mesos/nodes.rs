@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn agents_are_machines_and_one_that_is_lost_is_not_well() {
+    fn agents_map_to_nodes_and_lost_ones_are_unhealthy() {
         let agent = |id: &str, active: bool| {
             json!({"id": id, "hostname": format!("host-{id}"), "pid": format!("slave(1)@10.0.0.{id}:5051"), "active": active,
                 "resources": {"cpus": 3.9, "mem": 1024.0, "ports": "[1-2]"}})

@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_service_selects_gets_its_ports_and_loses_them_with_it() {
+    fn selected_apps_gain_and_lose_service_ports() {
         let web = service(json!({"selector": {"app": "web"}, "ports": [{"port": 80, "targetPort": "http"}, {"port": 443}]})).unwrap();
         let own = json!({"containerPort": 8080, "name": "http", "servicePort": 10001});
         let (record, app) = (App::default(), pod(json!([own])));

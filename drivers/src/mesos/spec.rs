@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_container_is_an_app_that_is_stopped_and_rests_when_it_has_ended() {
+    fn container_maps_to_a_stopped_app_that_does_not_restart() {
         let mark = Mark { cluster: Default::default(), epoch: 7, operation: Default::default() };
         let spec = ContainerSpec {
             name: "my own".to_owned(),
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn volumes_are_refused_in_words() {
+    fn volumes_give_a_clear_error() {
         let mark = Mark { cluster: Default::default(), epoch: 7, operation: Default::default() };
         let volumes = vec![Volume { mount_path: "/data".to_owned(), ..Volume::default() }];
         let spec = ContainerSpec { image: "i".to_owned(), volumes, ..ContainerSpec::default() };

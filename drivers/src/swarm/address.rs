@@ -20,7 +20,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn another_machine_answers_where_the_manager_does() {
+    fn node_address_uses_the_managers_scheme_and_port() {
         assert_eq!(node_endpoint("tcp://10.0.0.1:2375", "10.0.0.2").as_deref(), Some("tcp://10.0.0.2:2375"));
         assert_eq!(node_endpoint("http://host:80", "fd00::2").as_deref(), Some("http://[fd00::2]:80"));
         assert_eq!(node_endpoint("https://10.0.0.1:2376", "10.0.0.2").as_deref(), Some("https://10.0.0.2:2376"));

@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_task_of_the_last_round_says_how_a_container_stands() {
+    fn newest_task_of_the_last_round_gives_container_status() {
         use ContainerStatus::{Error, Running, Stopped};
         let exited = |code: i64| json!({"ContainerStatus": {"ExitCode": code}, "Err": "in words"});
         let none = || json!({});
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn machines_are_ready_when_they_answer_and_take_work() {
+    fn nodes_are_ready_when_reachable_and_active() {
         let node = |id: &str, role: &str, state: &str, availability: &str| {
             json!({"ID": id, "Spec": {"Role": role, "Availability": availability}, "Status": {"State": state, "Addr": "10.0.0.1"},
                 "Description": {"Hostname": format!("host-{id}"), "Resources": {"NanoCPUs": 2_000_000_000_i64, "MemoryBytes": 1024}}})

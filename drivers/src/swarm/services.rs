@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_is_asked_for_once_and_waited_for() {
+    fn change_is_requested_once_and_awaited() {
         let mark = Mark { cluster: Default::default(), epoch: 7, operation: uuid::Uuid::from_u128(1).into() };
         for (change, observed, what) in [
             (Change::Start, observed(0, None, 7), Next::Request),

@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_has_volumes_runs_where_they_lie() {
+    fn container_with_volumes_is_pinned_to_their_node() {
         let mark = Mark { cluster: Default::default(), epoch: 7, operation: Default::default() };
         let volumes = vec![Volume { mount_path: "/data".to_owned(), ..Volume::default() }];
         let spec = ContainerSpec { image: "i".to_owned(), volumes, ..ContainerSpec::default() };

@@ -63,7 +63,7 @@ fn container() -> DesiredContainer {
 }
 
 #[tokio::test]
-async fn a_create_whose_answer_was_lost_is_adopted_by_the_next_owner_and_not_made_again() {
+async fn lost_create_is_adopted_by_the_next_owner() {
     let rig = Harness::new().await;
     let engine = rig.engine(3).await;
     rig.backend.play(silent());

@@ -4,7 +4,7 @@
 macro_rules! containers {
     ($inhabit:ident) => {
         #[tokio::test]
-        async fn a_container_is_made_once() {
+        async fn container_is_created_once() {
             $inhabit(|place| async move { contract::adoption(&place).await }).await;
         }
 
@@ -14,7 +14,7 @@ macro_rules! containers {
         }
 
         #[tokio::test]
-        async fn a_container_lives_and_ends() {
+        async fn container_runs_and_exits() {
             $inhabit(|place| async move { contract::lifecycle(&place).await }).await;
         }
 
@@ -24,7 +24,7 @@ macro_rules! containers {
         }
 
         #[tokio::test]
-        async fn senseless_wishes_are_refused() {
+        async fn invalid_specs_are_refused() {
             $inhabit(|place| async move { contract::refusals(&place).await }).await;
         }
     };

@@ -107,7 +107,7 @@ async fn a_container_pauses() {
 }
 
 #[tokio::test]
-async fn what_a_container_writes_outlives_its_process() {
+async fn container_data_outlives_its_process() {
     inhabit(|place| async move { contract::volumes(&place).await }).await;
 }
 
@@ -122,7 +122,7 @@ async fn commands_are_executed() {
 }
 
 #[tokio::test]
-async fn a_cluster_is_made_once() {
+async fn cluster_is_created_once() {
     let Some(registry) = registry().await else { return };
     let (one, other) = (cluster(), cluster());
     let verdict = contract::provisioner(&registry, [&one, &other], IMAGE, fresh()).await;
@@ -133,7 +133,7 @@ async fn a_cluster_is_made_once() {
 
 /// An external change soon yields a hint for that container.
 #[tokio::test]
-async fn a_container_that_is_killed_is_told_of() {
+async fn killed_container_emits_an_event() {
     inhabit(|place| async move {
         let mark = Mark { cluster: place.cluster, epoch: 1, operation: OperationId::new(Uuid::from_u128(fresh())) };
         let id = Uuid::from_u128(place.seed);
@@ -218,7 +218,7 @@ async fn data_is_read_back_after_a_fail_over() {
 
 /// A foreign container with our name is neither adopted nor removed, and a duplicate network is removed.
 #[tokio::test]
-async fn what_is_foreign_is_left_alone() {
+async fn foreign_objects_are_left_alone() {
     let Some(registry) = registry().await else { return };
     let desired = cluster();
     let provisioner = registry.provisioner(&desired).unwrap();
@@ -250,7 +250,7 @@ async fn what_is_foreign_is_left_alone() {
 
 /// Unsupported actions are rejected without a request.
 #[tokio::test]
-async fn a_single_engine_says_what_it_cannot_do() {
+async fn single_engine_reports_unsupported_operations() {
     let registry =
         Registry::standard(&Settings { local: Some("unix:///nonexistent/docker.sock".to_owned()), ..Settings::default() }).unwrap();
     contract::without_nodes(&registry, &cluster(), fresh()).await.unwrap();
@@ -258,7 +258,7 @@ async fn a_single_engine_says_what_it_cannot_do() {
 
 /// An unreachable address fails in time, with an error that rules out an effect.
 #[tokio::test]
-async fn an_engine_that_is_not_there_is_said_so() {
+async fn unreachable_engine_is_reported() {
     for address in ["unix:///nonexistent/docker.sock", "tcp://127.0.0.1:1"] {
         let registry = Registry::standard(&Settings { local: Some(address.to_owned()), ..Settings::default() }).unwrap();
         assert_eq!(look(&registry).await.unwrap_err().class(), drivers::error::Class::Broken, "{address}");

@@ -129,7 +129,7 @@ async fn version(coe: &str, address: &str, access: Access) -> Result<Option<Stri
 }
 
 #[tokio::test]
-async fn only_a_certificate_of_the_clusters_own_authority_is_heard() {
+async fn only_certificates_of_the_cluster_ca_are_accepted() {
     let (vault, own, strange) = (Vault::new(), authority(), authority());
     let (access, stranger) = (shown(&vault.holding(&own, None, false)), shown(&vault.holding(&strange, None, false)));
     let (ours, theirs) = (engine(&own, &[&own]).await, engine(&strange, &[&own]).await);
@@ -168,7 +168,7 @@ async fn in_each_phase_of_a_rotation_the_engine_is_reached() {
 }
 
 #[tokio::test]
-async fn who_cannot_open_the_authority_says_what_is_missing() {
+async fn undecryptable_ca_reports_the_missing_key() {
     let (vault, own) = (Vault::new(), authority());
     let cluster_secrets = ClusterSecrets { authorities: vault.encrypted(&own), ..vault.cluster_secrets.clone() };
     for (cluster_secrets, keyring, words) in [
@@ -185,7 +185,7 @@ async fn who_cannot_open_the_authority_says_what_is_missing() {
 }
 
 #[test]
-fn nothing_of_it_is_shown() {
+fn tls_secrets_are_not_shown() {
     let (vault, own) = (Vault::new(), authority());
     let authorities = vault.holding(&own, None, false);
     let desired = DesiredCluster { access: Some(shown(&authorities)), authorities, ..DesiredCluster::default() };

@@ -148,7 +148,7 @@ async fn a_swarm_keeps_the_contract_of_containers() {
 
 /// Two machines, then three, then two, with a worker replaced in between; what Docker itself lists agrees.
 #[tokio::test]
-async fn a_swarm_is_made_and_resized() {
+async fn swarm_is_created_and_resized() {
     let (registry, image) = match registry() {
         Ok(found) => found,
         Err(why) => return skipped(&why),

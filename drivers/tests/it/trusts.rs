@@ -69,7 +69,7 @@ impl Cloud {
 }
 
 #[tokio::test]
-async fn what_a_user_lent_ends_with_him_and_a_colleague_lends_it_anew() {
+async fn trust_ends_with_its_trustor_and_another_user_renews_it() {
     let Some(cloud) = Cloud::find() else { return };
     let trustees = cloud.make("domain", json!({ "name": "trustees" })).await;
     let keyring = cloud.user("keeper", &trustees, "admin", &format!("domains/{trustees}")).await;

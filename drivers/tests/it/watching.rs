@@ -47,7 +47,7 @@ fn make(backend: &Backend, hint: Hint) {
 }
 
 #[tokio::test]
-async fn one_stream_tells_of_the_containers_of_all_clusters_and_of_nothing_else() {
+async fn one_stream_carries_only_container_events_of_all_clusters() {
     let backend = Backend::start(Clock::start(), RandomSource::seeded(1), Script::default(), Journal::default()).await.unwrap();
     let engine = engine(&backend.endpoint());
     assert_eq!(engine.watch().unwrap().endpoint, backend.endpoint());
@@ -70,7 +70,7 @@ async fn one_stream_tells_of_the_containers_of_all_clusters_and_of_nothing_else(
 }
 
 #[tokio::test]
-async fn a_stream_says_that_it_broke_and_the_next_one_is_another_connection() {
+async fn broken_stream_is_reported_and_reconnects() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let engine = engine(&format!("tcp://{}", listener.local_addr().unwrap()));
     for number in [1, 2] {
@@ -98,7 +98,7 @@ async fn a_stream_says_that_it_broke_and_the_next_one_is_another_connection() {
 }
 
 #[tokio::test]
-async fn an_engine_that_is_not_there_tells_so() {
+async fn event_stream_reports_an_unreachable_engine() {
     for address in ["unix:///nonexistent/docker.sock", "tcp://127.0.0.1:1"] {
         assert!(matches!(next(&mut engine(address).watch().unwrap().hints).await, Some(Err(Error::Broken(_)))), "{address}");
     }

@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn filters_let_through_what_they_name() {
+    fn filters_pass_matching_events() {
         let labels = json!({"jeroboam.cluster": "a"}).as_object().cloned().unwrap_or_default();
         let event = Event { action: "die", id: "1".to_owned(), labels };
         for (filters, passes) in [

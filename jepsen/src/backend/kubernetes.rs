@@ -153,7 +153,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_namespace_is_made_once_and_shown_from_then_on() {
+    fn namespace_is_created_once_and_then_listed() {
         let mut server = Kubernetes::default();
         let mut ask = |method: &str, path: &str, body: &Value| {
             let ask = KubernetesRequest::read((method, &format!("{PATH}{path}"), ""), body.to_string().as_bytes()).unwrap();

@@ -114,7 +114,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn about_as_many_clusters_hang_as_were_asked_for_and_always_the_same() {
+    fn hanging_clusters_are_deterministic_and_match_the_share() {
         let script = Script { hang: (5, Duration::from_secs(60)), ..Script::default() };
         let hanging = (0..1000).filter(|number| script.hangs(&format!("cluster-{number}"))).count();
         assert!((20..90).contains(&hanging), "{hanging}");
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn looks_never_fail_and_changes_do_what_the_script_says() {
+    fn polls_never_fail_and_changes_follow_the_script() {
         let mut rng = RandomSource::seeded(1);
         let script = Script { failed: 100, lost: 100, ..Script::default() };
         let look = script.fate(&BackendRequest::Engine("info"), None, &mut rng);

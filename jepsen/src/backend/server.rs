@@ -90,7 +90,7 @@ impl State {
     }
 
     /// Returns whether this polls an unhealthy cluster. One poll in `flap` flips the health.
-    fn finds_ill(&mut self, ask: &BackendRequest, caller: &Caller, flap: u64) -> bool {
+    fn reports_unhealthy(&mut self, ask: &BackendRequest, caller: &Caller, flap: u64) -> bool {
         if *ask != BackendRequest::Engine("info") || caller.operation.is_some() {
             return false;
         }
@@ -328,7 +328,7 @@ impl Inner {
             return CallOutcome { before: HELD, loses: true, hangs: true, takes: Duration::ZERO, breaks: false, fails: false };
         }
         let script = self.script();
-        let fails = |state: &mut State, caller| state.blinks(caller) || state.finds_ill(ask, caller, script.flap);
+        let fails = |state: &mut State, caller| state.blinks(caller) || state.reports_unhealthy(ask, caller, script.flap);
         if caller.is_some_and(|caller| fails(&mut self.state(), caller)) {
             return CallOutcome { before: Duration::ZERO, loses: false, hangs: false, takes: Duration::ZERO, breaks: false, fails: true };
         }

@@ -57,7 +57,7 @@ async fn a_stale_change_is_refused_by_the_fence_and_counted_without_it() {
 }
 
 #[tokio::test]
-async fn what_has_arrived_acts_although_its_caller_is_gone() {
+async fn received_request_applies_after_its_caller_disconnects() {
     let slow = Script { change: (Duration::from_millis(300), Duration::from_millis(301)), ..Script::default() };
     let rig = Rig::with(slow).await;
     let impatient = tokio::time::timeout(Duration::from_millis(100), rig.send(Method::POST, MAKE, 7)).await;
@@ -68,7 +68,7 @@ async fn what_has_arrived_acts_although_its_caller_is_gone() {
 }
 
 #[tokio::test]
-async fn an_answer_is_lost_after_the_effect_and_a_failure_has_none() {
+async fn lost_response_has_an_effect_and_a_failure_has_none() {
     let rig = Rig::with(Script { lost: 100, ..Script::default() }).await;
     assert!(rig.send(Method::POST, MAKE, 7).await.is_err());
     rig.backend.play(Script { failed: 100, ..Script::default() });
@@ -78,21 +78,21 @@ async fn an_answer_is_lost_after_the_effect_and_a_failure_has_none() {
 }
 
 #[tokio::test]
-async fn a_hanging_cluster_gets_no_answer() {
+async fn hanging_cluster_gets_no_response() {
     let rig = Rig::with(Script { hang: (100, Duration::from_millis(50)), ..Script::default() }).await;
     assert!(rig.send(Method::GET, "/info", 7).await.is_err());
     assert_eq!(rig.outcomes(), [(Outcome::Failed, false, false)]);
 }
 
 #[tokio::test]
-async fn who_listens_makes_no_call_and_is_counted() {
+async fn event_listeners_are_counted_apart_from_calls() {
     let rig = Rig::with(Script::default()).await;
     assert_eq!(rig.send(Method::GET, "/kubernetes/api/v1/pods?watch=true&timeoutSeconds=0", 7).await.unwrap(), 200);
     rig.backend.look(|_, journal| assert_eq!((journal.calls().len(), journal.without_cluster().get("api.watch")), (0, Some(&1))));
 }
 
 #[tokio::test]
-async fn every_so_many_looks_a_cluster_is_found_in_the_other_health() {
+async fn health_flips_every_n_polls() {
     let rig = Rig::with(Script { flap: 2, ..Script::default() }).await;
     let mut found = Vec::new();
     for _ in 0..4 {

@@ -448,7 +448,7 @@ mod tests {
     }
 
     #[test]
-    fn a_volume_is_made_with_its_first_container_and_stays_while_one_has_it() {
+    fn volume_is_created_with_its_first_container_and_kept_while_in_use() {
         let mut world = World::default();
         let mount = json!({"Type": "volume", "Source": "v", "VolumeOptions": {"Labels": {CLUSTER: "a"}}});
         let body = json!({"Image": "i", "Labels": {CLUSTER: "b"}, "HostConfig": {"Mounts": [mount]}});
@@ -470,7 +470,7 @@ mod tests {
     }
 
     #[test]
-    fn what_happens_is_told_once_and_what_does_not_is_not() {
+    fn only_real_changes_emit_one_event() {
         let mut world = World::default();
         world.execute(&container("x", "a"));
         for action in [Action::Start, Action::Start, Action::Stop] {
@@ -483,7 +483,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_shows_only_what_carries_the_label() {
+    fn list_filters_by_label() {
         let mut world = World::default();
         world.execute(&network("a"));
         world.execute(&container("x", "a"));

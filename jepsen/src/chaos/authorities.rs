@@ -279,7 +279,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_phase_has_its_authority() {
+    fn each_phase_has_its_ca() {
         let (busy, done) = ("UPDATE_IN_PROGRESS", "UPDATE_COMPLETE");
         let kept = |before: &str, shown: &str, by_new: bool, after: &str| {
             let served = Served { before: before.to_owned(), shown: shown.to_owned(), signed: String::new(), after: after.to_owned() };
@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn no_phase_stands_in_the_list_twice() {
+    fn phases_are_unique() {
         let points: std::collections::BTreeSet<_> = PHASES.iter().map(|(point, _)| point).collect();
         assert_eq!(points.len(), PHASES.len());
     }

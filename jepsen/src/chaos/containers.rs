@@ -248,7 +248,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_container_that_is_not_as_its_client_was_told_is_found() {
+    fn container_state_differing_from_its_response_is_detected() {
         let wanted = [Wanted { uuid: "a".into(), status: "Running".into() }];
         let told = |fate| check_acknowledged(&BTreeMap::from([("a".to_owned(), fate)]), &wanted).len();
         assert_eq!((told(ExpectedState::Runs), told(ExpectedState::Open)), (0, 0));

@@ -98,7 +98,7 @@ pub async fn run(options: &Options, plan: &Plan) -> Result<Summary, Error> {
     );
     let mut kinds = kinds(options.lease()).to_vec();
     kinds.retain(|kind| plan.only.is_empty() || plan.only.iter().any(|one| one == kind.name));
-    if kinds.iter().any(|kind| kind.target == Target::Owner) && docker::is_there().await {
+    if kinds.iter().any(|kind| kind.target == Target::Owner) && docker::is_available().await {
         docker::nothing_left().await?;
     }
     for kind in &kinds {
@@ -134,7 +134,7 @@ impl<'a> Campaign<'a> {
         }
         let outcome = self.shoot_all(table).await;
         for bay in &self.bays {
-            if docker::is_there().await {
+            if docker::is_available().await {
                 docker::sweep(bay).await?;
             }
         }

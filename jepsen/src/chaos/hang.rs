@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn what_scatters_decides_nothing_and_what_agrees_does() {
+    fn noisy_samples_are_undecided_and_consistent_ones_decide() {
         assert!(!shares(&[]).decided() && !shares(&[1.0]).decided());
         let calm = shares(&[0.99, 1.01, 0.98, 1.02]);
         assert!(calm.decided() && (calm.mean() - 1.0).abs() < 0.01, "{calm:?}");

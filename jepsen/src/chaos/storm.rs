@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn a_storm_that_is_felt_or_costs_a_leader_or_is_none_does_not_pass() {
+    fn disruptive_or_ineffective_storm_fails() {
         let calm = |ms| spell(Intensity::Calm, ms, 10, 1);
         let storm = |ms| spell(Intensity::Storm, ms, 100, 1);
         assert_eq!(verdict(&[calm(5), storm(9), storm(9), calm(5)]), Verdict::True);

@@ -287,7 +287,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_runs_is_read() {
+    fn only_running_tasks_are_parsed() {
         let found = |row| task(row).map(|(uuid, machine)| format!("{uuid} {machine}"));
         assert_eq!(found("jeroboam-11-22.1 one Running 5 seconds ago").as_deref(), Some("11-22 one"));
         assert_eq!(found(" \\_ jeroboam-11-22.1 one Running 5 seconds ago").as_deref(), Some("11-22 one"));
@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn machines_that_are_ready_are_told_from_others() {
+    fn ready_nodes_are_distinguished() {
         let shown = json!({"health_status_reason": {"api": "ok", "a.Ready": "True", "b.Ready": "False"}});
         assert_eq!(ready(&shown), BTreeSet::from(["a".to_owned()]));
         assert!(ready(&Value::Null).is_empty());

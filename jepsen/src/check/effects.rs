@@ -163,14 +163,14 @@ mod tests {
     }
 
     #[test]
-    fn a_life_under_rising_epochs_passes() {
+    fn lifecycle_under_rising_epochs_passes() {
         let calls = [call(1, "a", 4, 4, Outcome::Made), call(2, "a", 6, 6, Outcome::Changed), call(3, "a", 6, 6, Outcome::Removed)];
         assert!(found(&calls, true).is_empty());
         assert_eq!(check(&calls, true).effective, 3);
     }
 
     #[test]
-    fn what_is_made_twice_or_after_its_removal_is_found() {
+    fn duplicate_create_or_create_after_delete_is_detected() {
         let made = call(1, "a", 4, 4, Outcome::Made);
         assert_eq!(found(&[made.clone(), call(2, "a", 5, 5, Outcome::Made)], false), ["no duplicate"]);
         let resurrected = [made.clone(), call(2, "a", 5, 5, Outcome::Removed), call(3, "a", 6, 6, Outcome::Made)];
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn the_order_is_that_of_the_effects() {
+    fn effects_are_checked_in_effect_order() {
         // Sent first, acted last: the journal's own order of arrival would hide it.
         let late = Call { arrival: 1, ..call(9, "a", 5, 7, Outcome::Changed) };
         assert_eq!(found(&[late, call(2, "a", 7, 7, Outcome::Made)], true), ["single actor"]);

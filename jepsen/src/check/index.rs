@@ -85,10 +85,10 @@ impl<'a> Object<'a> {
     }
 
     fn judge(&mut self) {
-        self.nothing_is_refused_for_nothing();
+        self.check_only_conflicts_are_refused();
         self.place_writes();
-        self.place_what_reads_show();
-        self.reads_show_what_was_written();
+        self.place_writes_seen_by_reads();
+        self.check_reads_match_writes();
         self.real_time();
         self.conditional_updates();
     }
@@ -99,7 +99,7 @@ impl<'a> Object<'a> {
     }
 
     /// Checks that only `If-Match` causes refusals, since registers are never deleted and requests are valid.
-    fn nothing_is_refused_for_nothing(&mut self) {
+    fn check_only_conflicts_are_refused(&mut self) {
         for one in self.operations.iter().filter(|one| one.outcome == Outcome::Fail) {
             if let Some(error) = &one.error {
                 self.found("registers stay available", one.complete, error.to_string());
@@ -141,7 +141,7 @@ impl<'a> Object<'a> {
     }
 
     /// Orders writes with an unknown outcome by the revision of a read of their value.
-    fn place_what_reads_show(&mut self) {
+    fn place_writes_seen_by_reads(&mut self) {
         for one in self.operations {
             let Some((revision, value)) = shown(one) else { continue };
             if self.order.contains_key(&revision) {
@@ -173,7 +173,7 @@ impl<'a> Object<'a> {
         }
     }
 
-    fn reads_show_what_was_written(&mut self) {
+    fn check_reads_match_writes(&mut self) {
         for one in self.operations {
             if one.f != Verb::Read || one.outcome != Outcome::Ok {
                 continue;
@@ -249,10 +249,10 @@ impl<'a> Object<'a> {
             let words = format!("the update to revision {revision} required revision {expect}, but follows {below:?}");
             self.found("If-Match is exact", at, words);
         }
-        self.refusals_had_a_reason();
+        self.check_refusals_are_explained();
     }
 
-    fn refusals_had_a_reason(&mut self) {
+    fn check_refusals_are_explained(&mut self) {
         // An unobserved write may explain any later refusal.
         let unseen = (self.tried.iter())
             .filter(|(value, (_, _, outcome))| *outcome != Outcome::Fail && !self.places.contains_key(value))
@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_outcomes_pass_and_are_placed_by_who_saw_them() {
+    fn unknown_outcomes_pass_and_are_ordered_by_their_readers() {
         let events = Register { unknown: 4, ..Register::default() }.generate(20_000);
         let report = check(&events);
         assert_eq!(report.findings, []);

@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn what_must_be_there_and_may_be_there_passes() {
+    fn required_and_optional_elements_pass() {
         assert!(found(&[("n1", &[("a", "A")]), ("n2", &[("a", "A")])]).is_empty());
         assert!(found(&[("n1", &[("a", "A"), ("c", "C")])]).is_empty());
         let report = check(&history(), &lists(&[("n1", &[("a", "A")])]));

@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn a_life_passes() {
+    fn normal_lifecycle_passes() {
         let life = ["CREATE_IN_PROGRESS", "CREATE_COMPLETE", "UPDATE_IN_PROGRESS", "UPDATE_COMPLETE", "DELETE_IN_PROGRESS", GONE];
         assert_eq!(walk(&life), 0);
         assert_eq!(walk(&["DELETE_FAILED", "DELETE_IN_PROGRESS", GONE]), 0);
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn steps_back_are_found() {
+    fn status_regressions_are_detected() {
         for back in [
             ["CREATE_COMPLETE", "CREATE_IN_PROGRESS"],
             ["CREATE_FAILED", "CREATE_COMPLETE"],

@@ -49,7 +49,7 @@ mod tests {
     use super::{super::synthetic::Register, *};
 
     #[test]
-    fn it_ends_at_the_violation_and_is_short() {
+    fn timeline_is_short_and_ends_at_the_violation() {
         let events = Register::default().generate(1_000);
         let finding = Finding { invariant: "x", words: String::new(), key: Some("k".into()), at: Some(600) };
         let text = around(&finding, &events);

@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn who_waits_for_the_one_before_it_does_not_wait_for_an_owner() {
+    fn queueing_time_is_not_counted_as_waiting_for_an_owner() {
         let report = check(&[operation("second", 110, 510, None), operation("first", 100, 105, Some(500))]);
         assert_eq!((report.waits_ms, report.ended, report.findings), (vec![5, 10], 1, vec![]));
         assert_eq!(report.longest.map(|operation| operation.id), Some("second".to_owned()));

@@ -111,7 +111,7 @@ mod tests {
     use super::{super::Draft, *};
 
     #[test]
-    fn a_cas_looks_as_knossos_wants_it() {
+    fn cas_uses_the_knossos_format() {
         let key: Arc<str> = "bay-7".into();
         let mut draft = Draft::new(Kind::Ok, Process::Client(3), Verb::Cas, Value::Swap(4, 9)).on(&key);
         draft.revision = Some(812);

@@ -148,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_recorded_is_read_back_and_a_torn_line_is_left_out() {
+    fn history_round_trips_and_skips_a_torn_line() {
         let directory = tempfile::tempdir().unwrap();
         let recorder = Recorder::create(directory.path(), Clock::start()).unwrap();
         let process = recorder.process();

@@ -149,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_end_must_be_as_the_client_was_told() {
+    fn final_state_must_match_the_responses() {
         let allowed = |fate: ExpectedState| {
             [None, Some("CREATE_COMPLETE"), Some("CREATE_IN_PROGRESS"), Some("CREATE_FAILED")].map(|word| fate.allows(word))
         };

@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn creates_of_an_honest_product_pass_although_answers_are_lost() {
+    async fn correct_creates_pass_despite_lost_responses() {
         let (report, lost) = creates(Behavior::Honest).await;
         assert_eq!(report.findings, []);
         assert!(lost > 1 && report.acknowledged > 100, "{lost} {report:?}");
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn registers_of_an_honest_product_pass_both_judges() {
+    async fn correct_registers_pass_both_checkers() {
         let events = registers(Behavior::Honest).await;
         let (by_index, searched) = (index::check(&events), search::check(&events));
         assert_eq!((by_index.findings, searched.findings), (vec![], vec![]));
@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn registers_of_broken_products_are_caught_by_both_judges() {
+    async fn broken_registers_fail_both_checkers() {
         for behavior in [Behavior::ReadsStale, Behavior::LosesWrites, Behavior::IgnoresIfMatch] {
             let events = registers(behavior).await;
             assert!(!index::check(&events).findings.is_empty(), "{behavior:?} by the index checker");

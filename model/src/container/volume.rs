@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn volumes_lie_beside_each_other_and_are_not_too_many() {
+    fn volumes_cannot_nest_and_are_limited_in_number() {
         assert_eq!(complaint(&[at("/a"), at("/a/b"), at("/b")]), None);
         assert!(complaint(&[at("/a"), at("/b"), at("/a")]).is_some_and(|words| words.contains("same mount_path")));
         let many = |count: usize| (0..count).map(|number| at(&format!("/{number}"))).collect::<Vec<_>>();
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn who_keeps_the_volumes_decides_what_may_be_asked_of_them() {
+    fn volume_driver_decides_the_allowed_options() {
         let text = |text: &str| Some(text.to_owned());
         let (sized, named) = (Volume { size: Some(1), ..at("/a") }, Volume { name: text("db"), size: Some(1), ..at("/a") });
         let (given, typed) = (Volume { id: text(ID), ..at("/a") }, Volume { volume_type: text("fast"), size: Some(1), ..at("/a") });

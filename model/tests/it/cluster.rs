@@ -59,7 +59,7 @@ fn a_cluster_comes_with_its_groups_and_its_operation() {
 }
 
 #[test]
-fn no_timeout_means_sixty_minutes_and_nought_means_a_day() {
+fn timeout_defaults_to_an_hour_and_zero_means_a_day() {
     let mut world = World::new();
     let template = world.template(1, "swarm");
     for (number, timeout, deadline) in [(10, None, 3_600_000), (11, Some(0), 24 * 3_600_000), (12, Some(10_000), 24 * 3_600_000)] {
@@ -73,7 +73,7 @@ fn no_timeout_means_sixty_minutes_and_nought_means_a_day() {
 }
 
 #[test]
-fn a_create_is_refused_for_its_reasons() {
+fn invalid_creates_are_refused() {
     let mut world = World::new();
     assert_eq!(world.refused(cluster_create(10, id(1))).code, "template-missing");
     let template = world.template(1, "swarm");
@@ -160,7 +160,7 @@ fn a_failed_resize_is_rolled_back_where_that_was_asked_for() {
 }
 
 #[test]
-fn health_touches_no_status_and_nothing_changes_nothing() {
+fn health_keeps_the_status_and_no_op_writes_nothing() {
     let mut world = World::new();
     world.ready();
     let done = world.done(health(10, Health::Unhealthy));
@@ -177,7 +177,7 @@ fn health_touches_no_status_and_nothing_changes_nothing() {
 }
 
 #[test]
-fn a_deletion_overtakes_everything_and_leaves_nothing() {
+fn deletion_supersedes_everything_and_leaves_nothing() {
     let mut world = World::new();
     let (cluster, epoch) = world.ready();
     world.container(cluster, 20);
@@ -212,7 +212,7 @@ fn a_deletion_overtakes_everything_and_leaves_nothing() {
 }
 
 #[test]
-fn a_failed_deletion_can_be_asked_for_again() {
+fn failed_deletion_can_be_retried() {
     let mut world = World::new();
     let (_, epoch) = world.ready();
     world.done(delete(10, 60));
@@ -241,7 +241,7 @@ fn clusters_are_found_and_listed_by_scope() {
 }
 
 #[test]
-fn several_are_deleted_in_one_entry_and_what_may_not_be_is_passed_over() {
+fn bulk_delete_uses_one_entry_and_skips_forbidden_clusters() {
     let mut world = World::new();
     let template = world.template(1, "swarm");
     for number in [10, 11, 12] {

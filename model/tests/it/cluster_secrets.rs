@@ -42,7 +42,7 @@ fn pair(number: u128, secrets: Option<Secrets>) -> Command {
 }
 
 #[test]
-fn a_cluster_has_its_authorities_from_the_first_entry() {
+fn cluster_has_its_cas_from_the_first_entry() {
     let (world, _) = with(Some(secrets("k", 1, 1)));
     for purpose in Purpose::ALL {
         assert_eq!(certificate(&world, purpose), format!("certificate 1 of {}", purpose.word()));
@@ -56,7 +56,7 @@ fn a_cluster_has_its_authorities_from_the_first_entry() {
 }
 
 #[test]
-fn a_rotation_replaces_them_when_it_has_succeeded() {
+fn successful_rotation_replaces_the_cas() {
     let (mut world, epoch) = with(Some(secrets("k", 1, 1)));
     assert_eq!(world.refused(rotate(50, None)).code, "authorities-incomplete");
     world.done(rotate(50, Some(secrets("k", 1, 2))));
@@ -79,7 +79,7 @@ fn a_rotation_replaces_them_when_it_has_succeeded() {
 }
 
 #[test]
-fn credentials_after_failed_ones_have_a_number_that_nobody_had() {
+fn credential_numbers_are_not_reused_after_failure() {
     let (mut world, epoch) = with(None);
     let retry = |operation: u128, retry: u128| {
         Command::OperationRetry(OperationRetry { operation: id(operation), retry: id(retry), secrets: None })
@@ -98,7 +98,7 @@ fn credentials_after_failed_ones_have_a_number_that_nobody_had() {
 }
 
 #[test]
-fn a_cluster_without_authorities_gets_them_by_a_rotation() {
+fn rotation_adds_missing_cas() {
     let (mut world, epoch) = with(None);
     world.done(rotate(50, None));
     world.end(id(50), epoch, State::Succeeded).unwrap();
@@ -110,7 +110,7 @@ fn a_cluster_without_authorities_gets_them_by_a_rotation() {
 }
 
 #[test]
-fn one_key_of_the_members_wraps_what_is_new() {
+fn one_master_key_wraps_new_data_keys() {
     let (mut world, _) = with(Some(secrets("k", 1, 1)));
     let create = |by: &str| Command::ClusterCreate(ClusterCreate { secrets: Some(secrets(by, 2, 1)), ..cluster_spec(11, id(1)) });
     let refusal = world.refused(create("other"));
@@ -120,7 +120,7 @@ fn one_key_of_the_members_wraps_what_is_new() {
 }
 
 #[test]
-fn another_key_takes_its_place_while_everything_goes_on() {
+fn master_key_rotates_online() {
     let (mut world, _) = with(Some(secrets("k", 1, 1)));
     let create = |number, by| Command::ClusterCreate(ClusterCreate { secrets: Some(secrets(by, 2, 1)), ..cluster_spec(number, id(1)) });
     world.done(create(11, "k"));
@@ -172,7 +172,7 @@ fn a_cluster_keeps_its_first_data_key() {
 }
 
 #[test]
-fn what_is_not_sealed_or_not_whole_is_refused() {
+fn unencrypted_or_incomplete_secrets_are_refused() {
     let (mut world, _) = with(None);
     let mut two = secrets("k", 1, 1);
     two.authorities.pop();
@@ -211,7 +211,7 @@ fn key_pairs_are_found_by_their_project_and_removed() {
 }
 
 #[test]
-fn a_cluster_has_so_many_key_pairs_and_no_more() {
+fn key_pairs_per_cluster_are_limited() {
     let (mut world, _) = with(None);
     for number in 0..PER_CLUSTER as u128 {
         assert!(world.propose(&proposal(actor(PROJECT), pair(100_000 + number, None))).outcome.into_result().is_ok());
@@ -220,7 +220,7 @@ fn a_cluster_has_so_many_key_pairs_and_no_more() {
 }
 
 #[test]
-fn nothing_is_left_of_a_cluster_that_is_gone() {
+fn deleted_cluster_leaves_no_secrets() {
     let (mut world, epoch) = with(Some(secrets("k", 1, 1)));
     world.done(pair(1, Some(only_key("k", 1))));
     world.done(Command::ClusterDelete(ClusterDelete { id: id(10), operation: id(60), ..ClusterDelete::default() }));
@@ -234,7 +234,7 @@ fn nothing_is_left_of_a_cluster_that_is_gone() {
 }
 
 #[test]
-fn damage_to_secrets_gets_a_sentence() {
+fn corrupt_secrets_are_reported() {
     let (mut world, _) = with(Some(secrets("k", 1, 1)));
     world.done(pair(1, Some(only_key("k", 1))));
     let damaged = |damage: &dyn Fn(&mut ClusterSecrets, &mut KeyPair, &mut Meta)| {
@@ -265,7 +265,7 @@ fn damage_to_secrets_gets_a_sentence() {
 }
 
 #[test]
-fn sealed_bytes_are_shown_as_a_number() {
+fn ciphertext_is_shown_as_its_length() {
     assert_eq!(format!("{:?}", Encrypted { bytes: vec![1, 2, 3] }), "Encrypted(3 bytes)");
     assert!(!format!("{:?}", secrets("k", 7, 7)).contains("7, 7"));
 }

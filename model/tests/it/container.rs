@@ -20,7 +20,7 @@ fn open(world: &World) -> Vec<Kind> {
 }
 
 #[test]
-fn acts_queue_in_the_order_in_which_they_were_accepted() {
+fn actions_queue_in_acceptance_order() {
     let mut world = World::new();
     let (cluster, epoch) = world.ready();
     let container = world.container(cluster, 20);
@@ -41,7 +41,7 @@ fn acts_queue_in_the_order_in_which_they_were_accepted() {
 }
 
 #[test]
-fn a_create_is_refused_for_its_reasons() {
+fn invalid_creates_are_refused() {
     let mut world = World::new();
     let (cluster, _) = world.ready();
     assert_eq!(world.refused(container_create(id(99), 20)).code, "cluster-missing");
@@ -54,7 +54,7 @@ fn a_create_is_refused_for_its_reasons() {
 }
 
 #[test]
-fn a_deletion_overtakes_the_queue_and_is_one() {
+fn deletion_supersedes_the_queue_and_is_deduplicated() {
     let mut world = World::new();
     let (cluster, epoch) = world.ready();
     let container = world.container(cluster, 20);
@@ -73,7 +73,7 @@ fn a_deletion_overtakes_the_queue_and_is_one() {
 }
 
 #[test]
-fn a_failed_deletion_is_still_wanted_and_can_be_asked_for_again() {
+fn failed_deletion_stays_desired_and_can_be_retried() {
     let mut world = World::new();
     let (cluster, epoch) = world.ready();
     let container = world.container(cluster, 20);
@@ -97,7 +97,7 @@ fn a_failed_create_leaves_the_record_in_error() {
 }
 
 #[test]
-fn after_a_failed_act_a_container_is_wanted_as_it_is() {
+fn failed_action_resets_the_desired_state() {
     let mut world = World::new();
     let (cluster, epoch) = world.ready();
     let container = world.container(cluster, 20);
@@ -111,7 +111,7 @@ fn after_a_failed_act_a_container_is_wanted_as_it_is() {
 }
 
 #[test]
-fn what_is_no_act_is_refused() {
+fn unknown_action_is_refused() {
     let mut world = World::new();
     let (cluster, _) = world.ready();
     let container = world.container(cluster, 20);
@@ -127,7 +127,7 @@ fn what_is_no_act_is_refused() {
 }
 
 #[test]
-fn with_its_cluster_going_a_container_is_deleted_by_it() {
+fn cluster_deletion_deletes_its_containers() {
     let mut world = World::new();
     let (cluster, _) = world.ready();
     let container = world.container(cluster, 20);
@@ -164,7 +164,7 @@ fn keeping(number: u128, cluster: u128, mount_path: &str) -> Command {
 }
 
 #[test]
-fn volumes_are_checked_and_decided_when_their_container_is_made() {
+fn volumes_are_validated_and_resolved_at_create() {
     let mut world = World::new();
     world.ready();
     assert_eq!(world.refused(keeping(20, 10, "data")).code, "volumes-unfit");
@@ -202,7 +202,7 @@ fn a_cluster_has_no_more_containers_than_one_entry_can_delete() {
 }
 
 #[test]
-fn the_template_says_who_keeps_the_volumes_and_one_is_lent_to_one_container() {
+fn template_selects_the_volume_driver_and_a_volume_serves_one_container() {
     let mut world = World::new();
     for (number, driver) in [(1, "cinder"), (2, "rexray")] {
         let volume_driver = Some(driver.to_owned());
@@ -225,7 +225,7 @@ fn the_template_says_who_keeps_the_volumes_and_one_is_lent_to_one_container() {
 }
 
 #[test]
-fn a_clusters_queue_has_an_end() {
+fn cluster_queue_is_bounded() {
     let mut world = World::new();
     let (cluster, _) = world.ready();
     let container = world.container(cluster, 20);

@@ -46,7 +46,7 @@ fn change<R: record::Record>(tables: &mut MemoryTables, key: &[u8], change: impl
 }
 
 #[test]
-fn every_damage_gets_a_sentence() {
+fn every_corruption_is_reported() {
     let cluster = id::<model::id::kind::Cluster>(10);
     let key = cluster.bytes();
     let operation = id::<model::id::kind::Operation>(1_000_020);
@@ -116,7 +116,7 @@ fn every_damage_gets_a_sentence() {
 }
 
 #[test]
-fn a_name_that_cannot_stand_in_a_key_gets_a_sentence() {
+fn name_invalid_in_a_key_is_reported() {
     let zero = damaged(|tables| {
         change(tables, id::<model::id::kind::Template>(1).bytes(), |template: &mut Template| template.spec.name = "a\0b".to_owned());
     });
@@ -124,7 +124,7 @@ fn a_name_that_cannot_stand_in_a_key_gets_a_sentence() {
 }
 
 #[test]
-fn every_damage_of_an_operation_gets_a_sentence() {
+fn corrupt_operations_are_reported() {
     let operation = id::<model::id::kind::Operation>(1_000_020);
     type Change = fn(&mut Operation);
     let changes: [(&str, Change); 11] = [
@@ -153,7 +153,7 @@ fn every_damage_of_an_operation_gets_a_sentence() {
 }
 
 #[test]
-fn damage_to_what_belongs_to_a_cluster_gets_a_sentence() {
+fn corrupt_cluster_children_are_reported() {
     let cluster = id::<model::id::kind::Cluster>(10);
     let group = id::<model::id::kind::NodeGroup>(2_000_020);
     let going = damaged(|tables| change(tables, group.bytes(), |group: &mut NodeGroup| group.set_status(Status::DeleteFailed)));
@@ -174,7 +174,7 @@ fn damage_to_what_belongs_to_a_cluster_gets_a_sentence() {
 }
 
 #[test]
-fn damage_to_events_and_their_sinks_gets_a_sentence() {
+fn corrupt_events_and_sinks_are_reported() {
     let mut world = world();
     world.done(model::Command::SinkOpen(model::command::SinkOpen { name: "file".to_owned() }));
     world.template(3, "swarm");

@@ -27,7 +27,7 @@ fn garbage_is_a_fault() {
 }
 
 #[test]
-fn a_text_that_cannot_stand_in_a_key_is_refused() {
+fn text_invalid_in_a_key_is_refused() {
     let mut world = World::new();
     let (cluster, _) = world.ready();
     let (name, fine) = ("a\0b".to_owned(), "a".to_owned());
@@ -62,14 +62,14 @@ fn a_text_that_cannot_stand_in_a_key_is_refused() {
 
 proptest! {
     #[test]
-    fn no_bytes_make_it_panic(payload in proptest::collection::vec(any::<u8>(), 0..300)) {
+    fn arbitrary_bytes_do_not_panic(payload in proptest::collection::vec(any::<u8>(), 0..300)) {
         let mut tables = MemoryTables::default();
         let applied = apply(&mut tables, &Entry { index: 1, term: 1, at_ms: 1, payload: &payload });
         prop_assert!(applied.is_ok() || tables.rows().is_empty(), "an entry that cannot be read changes nothing");
     }
 
     #[test]
-    fn no_damage_to_a_proposal_makes_it_panic(place in 0_usize..400, value in any::<u8>(), cut in 0_usize..400) {
+    fn corrupt_proposals_do_not_panic(place in 0_usize..400, value in any::<u8>(), cut in 0_usize..400) {
         let command = crate::world::cluster_create(10, id(1));
         let mut payload = Proposal { actor: Some(Actor::default()), ..proposal(actor("p"), command) }.encode_to_vec();
         if let Some(byte) = payload.get_mut(place) {

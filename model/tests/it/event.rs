@@ -16,7 +16,7 @@ fn create(number: u128) -> Command {
 }
 
 #[test]
-fn an_entrys_events_are_never_torn_apart() {
+fn events_of_one_entry_are_never_split() {
     let mut world = World::new();
     let template = world.template(1, "swarm");
     world.cluster(10, template);
@@ -44,7 +44,7 @@ fn a_project_sees_its_own_events_and_its_cursor_moves_over_others() {
 }
 
 #[test]
-fn the_oldest_events_go_and_the_floor_says_so() {
+fn oldest_events_are_pruned_and_the_floor_advances() {
     let mut tables = model::MemoryTables::default();
     let mut floors = Vec::new();
     // More than are kept, each with its own entry; applied in place.
@@ -70,7 +70,7 @@ fn story(world: &World, kind: &str, limit: usize, after: (u64, u32)) -> query::E
 }
 
 #[test]
-fn an_event_says_who_asked_and_who_reported_how_it_came_out_and_why() {
+fn event_records_requester_reporter_outcome_and_reason() {
     let mut world = World::new();
     world.join(1);
     let template = world.template(1, "swarm");
@@ -109,7 +109,7 @@ fn an_event_says_who_asked_and_who_reported_how_it_came_out_and_why() {
 }
 
 #[test]
-fn the_deletion_of_a_cluster_is_told_by_its_last_owner_and_outlives_it() {
+fn deletion_event_names_the_last_owner_and_outlives_the_cluster() {
     let mut world = World::new();
     world.join(1);
     let template = world.template(1, "swarm");
@@ -122,7 +122,7 @@ fn the_deletion_of_a_cluster_is_told_by_its_last_owner_and_outlives_it() {
 }
 
 #[test]
-fn a_clusters_story_is_read_in_pages_and_by_kind() {
+fn cluster_events_are_paged_and_filtered_by_kind() {
     let mut world = World::new();
     let (_, epoch) = world.ready();
     let all = story(&world, "", 99, (0, 0));
@@ -149,7 +149,7 @@ fn a_clusters_story_is_read_in_pages_and_by_kind() {
 }
 
 #[test]
-fn health_that_nobody_looks_at_lapses_once_and_words_alone_are_no_event() {
+fn unpolled_health_lapses_once_and_reason_changes_emit_no_event() {
     let mut world = World::new();
     let (cluster, epoch) = world.ready();
     let look = |health: Health, word: &str| {

@@ -75,7 +75,7 @@ fn a_proposal_of_the_first_version_is_read() {
 }
 
 #[test]
-fn keys_stand_where_they_stood() {
+fn key_layout_is_unchanged() {
     let template = template();
     assert_eq!(hex(&record::full_key(Template::TABLE, &template.key())), "7400000000000000000000000000000102");
     assert_eq!(hex(&record::index_prefix(Index::TemplateByProject, &record::text_serial_key("p", 7))), "780170000000000000000007");

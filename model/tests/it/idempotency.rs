@@ -52,7 +52,7 @@ fn a_proposal_older_than_the_window_is_refused() {
 }
 
 #[test]
-fn a_new_start_counts_from_one_again() {
+fn new_incarnation_restarts_its_sequence() {
     let mut world = World::new();
     let first = world.propose(&from(1, 1, 1, create(1)));
     let second = world.propose(&from(1, 2, 1, create(2)));
@@ -87,7 +87,7 @@ fn a_removed_member_proposes_nothing_any_more() {
 }
 
 #[test]
-fn the_same_key_gives_the_first_answer() {
+fn same_key_returns_the_first_response() {
     let mut world = World::new();
     let first = world.keyed("k", b"d", create(1));
     let before = objects(&world.tables);
@@ -112,7 +112,7 @@ fn a_key_belongs_to_a_project_and_a_user() {
 }
 
 #[test]
-fn an_answer_that_asks_to_come_again_is_not_kept() {
+fn retryable_response_is_not_stored() {
     let mut world = World::new();
     world.done(create(1));
     let delete = |expected_revision| Command::TemplateDelete(TemplateDelete { id: id(1), expected_revision });
@@ -121,7 +121,7 @@ fn an_answer_that_asks_to_come_again_is_not_kept() {
 }
 
 #[test]
-fn a_key_is_forgotten_after_its_time() {
+fn key_expires_after_its_ttl() {
     let mut world = World::new();
     world.keyed("k", b"d", create(1));
     world.wait(TTL_MS / 2);

@@ -163,7 +163,7 @@ fn federations_key_pairs_and_workloads_in_order_of_names_cost_a_page() {
 }
 
 #[test]
-fn a_page_in_order_of_creation_looks_at_no_more_either() {
+fn page_in_creation_order_costs_a_page() {
     let tables = templates();
     for (scope, after) in [(Scope::All, None), (Scope::Project("p1"), Some(100)), (Scope::All, Some(3 * OBJECTS))] {
         for descending in [false, true] {

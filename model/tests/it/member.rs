@@ -15,7 +15,7 @@ fn stored(world: &World, number: u64) -> Option<Member> {
 }
 
 #[test]
-fn numbers_are_given_once() {
+fn member_ids_are_never_reused() {
     let mut world = World::new();
     assert_eq!((world.join(1), world.join(1)), (1, 2));
     world.done(Command::MemberRemove(MemberRemove { member: 2 }));
@@ -25,7 +25,7 @@ fn numbers_are_given_once() {
 }
 
 #[test]
-fn a_start_is_recorded_and_an_older_one_refused() {
+fn incarnation_is_recorded_and_an_older_one_refused() {
     let mut world = World::new();
     world.join(3);
     assert_eq!(world.refused(started(2, 1, VERSION)).class(), Class::Missing);
@@ -51,7 +51,7 @@ fn draining_begins_and_ends() {
 }
 
 #[test]
-fn the_version_goes_up_only_with_everybody() {
+fn version_is_raised_only_when_all_members_support_it() {
     let mut world = World::new();
     world.join(1);
     let raise = |version| Command::RaiseVersion(RaiseVersion { version });

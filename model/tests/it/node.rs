@@ -13,7 +13,7 @@ fn row(kind: &str) -> Node {
 }
 
 #[test]
-fn a_row_is_made_changed_and_removed() {
+fn node_row_is_created_updated_and_deleted() {
     let mut world = World::new();
     world.done(Command::NodeCreate(NodeCreate { node: Node { project_id: "forged".to_owned(), cluster: Some(id(9)), ..row("virt") } }));
     assert_eq!(world.refused(Command::NodeCreate(NodeCreate { node: row("virt") })).class(), Class::Conflict);
@@ -29,7 +29,7 @@ fn a_row_is_made_changed_and_removed() {
 }
 
 #[test]
-fn a_machine_of_a_cluster_is_its_owners() {
+fn cluster_nodes_are_managed_by_the_owner() {
     let mut world = World::new();
     let (cluster, epoch) = world.ready();
     let seen = Observation { cluster, epoch, nodes: vec![row("virt")], nodes_seen: true, ..Observation::default() };

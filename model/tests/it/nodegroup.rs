@@ -86,7 +86,7 @@ impl Groups {
 }
 
 #[test]
-fn a_group_is_made_changed_and_removed() {
+fn group_is_created_updated_and_deleted() {
     let mut groups = Groups::new();
     let made = groups.make(spec(20, "gpu"), 50).unwrap();
     assert_eq!((made.object, made.number), (id::<model::id::kind::NodeGroup>(20).bytes().to_vec(), 3));
@@ -116,7 +116,7 @@ fn a_group_is_made_changed_and_removed() {
 }
 
 #[test]
-fn what_makes_no_sense_is_refused() {
+fn invalid_input_is_refused() {
     let mut groups = Groups::new();
     for (wrong, class) in [
         (NodeGroup { role: "master".to_owned(), ..spec(20, "m") }, Class::Invalid),
@@ -139,7 +139,7 @@ fn what_makes_no_sense_is_refused() {
 }
 
 #[test]
-fn work_on_several_groups_is_led_to_one_end() {
+fn operation_on_several_groups_ends_once() {
     let mut groups = Groups::new();
     groups.make(spec(20, "a"), 50).unwrap();
     groups.make(spec(21, "b"), 51).unwrap();
@@ -152,7 +152,7 @@ fn work_on_several_groups_is_led_to_one_end() {
 }
 
 #[test]
-fn machines_go_with_their_group_whoever_goes_on_with_it() {
+fn nodes_are_deleted_with_their_group_across_owners() {
     let mut groups = Groups::new();
     groups.make(spec(20, "a"), 50).unwrap();
     groups.end(50, State::Succeeded);
@@ -174,7 +174,7 @@ fn machines_go_with_their_group_whoever_goes_on_with_it() {
 }
 
 #[test]
-fn an_address_stands_with_the_group_of_its_machine_alone() {
+fn address_is_listed_only_in_its_nodes_group() {
     let mut groups = Groups::new();
     groups.make(spec(20, "gpu"), 50).unwrap();
     groups.see(&[(1, "default-worker"), (2, "gpu"), (3, "default-worker")]);
@@ -182,7 +182,7 @@ fn an_address_stands_with_the_group_of_its_machine_alone() {
 }
 
 #[test]
-fn a_cluster_takes_its_groups_along_and_credentials_are_counted() {
+fn cluster_deletion_removes_groups_and_credentials_are_numbered() {
     let mut groups = Groups::new();
     let credentials = ClusterCredentials { id: id(10), expected_revision: 0, operation: id(50), secrets: None };
     groups.world.done(Command::ClusterCredentials(credentials));

@@ -82,7 +82,7 @@ fn an_old_epoch_reports_nothing() {
 }
 
 #[test]
-fn reports_without_sense_are_refused() {
+fn invalid_reports_are_refused() {
     let (mut world, epoch) = World::begun();
     assert_eq!(world.refused(begin(id(77), epoch)).class(), Class::Missing);
     assert_eq!(world.refused(Command::StepEnd(step_end(id(CREATE), epoch))).code, "step-missing");
@@ -106,7 +106,7 @@ fn reports_without_sense_are_refused() {
 }
 
 #[test]
-fn a_report_brings_what_was_seen() {
+fn report_carries_observations() {
     let mut world = World::new();
     let (cluster, epoch) = world.ready();
     world.container(cluster, 20);
@@ -120,7 +120,7 @@ fn a_report_brings_what_was_seen() {
 }
 
 #[test]
-fn sightings_write_only_what_is_different() {
+fn observations_write_only_differences() {
     let mut world = World::new();
     let (cluster, epoch) = world.ready();
     let observed = Observed { api_address: Some("tcp://h".to_owned()), node_addresses: vec!["n".to_owned()], ..Observed::default() };
@@ -143,7 +143,7 @@ fn sightings_write_only_what_is_different() {
 }
 
 #[test]
-fn what_went_wrong_is_kept_with_its_words_in_a_bounded_number() {
+fn failed_attempts_keep_their_messages_up_to_a_limit() {
     let (mut world, epoch) = World::begun();
     for attempt in 1..=10_u32 {
         world.done(begin(id(CREATE), epoch));
@@ -170,7 +170,7 @@ fn what_went_wrong_is_kept_with_its_words_in_a_bounded_number() {
 }
 
 #[test]
-fn an_attempt_that_goes_on_is_declared_anew_and_is_no_new_one() {
+fn redeclared_attempt_is_not_counted_again() {
     let (mut world, epoch) = World::begun();
     let again = |epoch| {
         let (name, target) = ("network.create".to_owned(), "jeroboam-10".to_owned());
@@ -187,7 +187,7 @@ fn an_attempt_that_goes_on_is_declared_anew_and_is_no_new_one() {
 }
 
 #[test]
-fn an_end_comes_once() {
+fn operation_ends_once() {
     let (mut world, epoch) = World::begun();
     world.done(begin(id(CREATE), epoch));
     world.end(id(CREATE), epoch, State::Failed).unwrap();
@@ -203,7 +203,7 @@ fn an_end_comes_once() {
 }
 
 #[test]
-fn what_takes_too_long_fails_by_log_time() {
+fn operations_time_out_by_log_time() {
     let (mut world, epoch) = World::begun();
     world.done(begin(id(CREATE), epoch));
     let expire = Command::Expire(Expire { limit: 10 });
@@ -257,7 +257,7 @@ fn ended_operations_are_kept_in_a_bounded_number() {
 }
 
 #[test]
-fn what_may_have_run_and_is_over_its_time_is_unknown() {
+fn expired_in_doubt_operation_ends_as_unknown() {
     let mut world = World::new();
     let (cluster, epoch) = world.ready();
     let container = world.container(cluster, 20);

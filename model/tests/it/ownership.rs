@@ -41,7 +41,7 @@ fn the_entrys_index_is_the_epoch() {
 }
 
 #[test]
-fn what_the_planner_saw_wrongly_is_skipped() {
+fn stale_assignments_are_skipped() {
     let mut world = two_clusters();
     let skipped = [(id(10), 3, 1, 0), (id(10), 1, 2, 0), (id(10), 1, 1, 7), (id(99), 1, 1, 0)];
     assert_eq!(assign(&mut world, &skipped), 0);
@@ -63,7 +63,7 @@ fn a_released_cluster_is_assigned_again_from_its_last_epoch() {
 }
 
 #[test]
-fn a_new_start_of_the_same_member_gets_an_epoch_of_its_own() {
+fn new_incarnation_gets_its_own_epoch() {
     let mut world = two_clusters();
     let first = world.assign(id(10), 1, 1, 0);
     let record = model::member::query::by_number(&world.tables, MemberId(1)).unwrap().unwrap();
@@ -89,7 +89,7 @@ fn a_removed_members_clusters_lose_their_owner() {
 }
 
 #[test]
-fn what_a_deposed_leader_planned_is_skipped() {
+fn deposed_leaders_plan_is_skipped() {
     let mut world = two_clusters();
     let assignment = Assignment { cluster: id(10), member: 1, incarnation: 1, expected_epoch: 0, reason: 0 };
     // All entries of this world have term 1.
@@ -116,14 +116,14 @@ fn a_pin_outlives_assignments_and_ends_with_its_member() {
 }
 
 #[test]
-fn a_pin_names_what_is_there() {
+fn pin_needs_an_existing_cluster_and_member() {
     let mut world = two_clusters();
     assert_eq!(world.refused(Command::Pin(Pin { cluster: id(10), member: 7 })).code, "member-missing");
     assert_eq!(world.refused(Command::Pin(Pin { cluster: id(99), member: 1 })).code, "cluster-missing");
 }
 
 #[test]
-fn a_wish_for_balance_stands_until_it_is_fulfilled_or_replaced() {
+fn rebalance_request_stays_until_done_or_replaced() {
     let mut world = two_clusters();
     let spec = |world: &World| model::meta::Meta::read(&world.tables).unwrap().balance_spec;
     let balance = |fulfilled| Command::Balance(Balance { fulfilled });
@@ -141,7 +141,7 @@ fn a_wish_for_balance_stands_until_it_is_fulfilled_or_replaced() {
 }
 
 #[test]
-fn moves_stand_in_the_clusters_events_with_their_reasons() {
+fn moves_appear_in_cluster_events_with_reasons() {
     let mut world = two_clusters();
     let epoch = world.assign(id(10), 1, 1, 0);
     world.done(Command::Release(Release { cluster: id(10), epoch, reason: Reason::Drain.into() }));

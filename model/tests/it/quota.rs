@@ -56,7 +56,7 @@ fn quotas_are_listed_page_by_page() {
 }
 
 #[test]
-fn a_quota_is_never_passed_and_a_deletion_makes_room() {
+fn quota_is_never_exceeded_and_deletion_frees_it() {
     let mut world = World::new();
     let member = world.join(1);
     let template = world.template(1, "swarm");

@@ -612,7 +612,7 @@ proptest! {
     #![proptest_config(config())]
 
     #[test]
-    fn members_stay_alike_and_every_state_is_sound(script in proptest::collection::vec(asked(), 1..80)) {
+    fn replicas_stay_equal_and_invariants_hold(script in proptest::collection::vec(asked(), 1..80)) {
         #[cfg(feature = "faults")]
         model::planted::arm().unwrap();
         let mut pair = Pair::default();

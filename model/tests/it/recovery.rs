@@ -50,7 +50,7 @@ fn expire(world: &mut World) -> u64 {
 }
 
 #[test]
-fn a_create_that_was_called_off_can_be_asked_for_again() {
+fn cancelled_create_can_be_retried() {
     let (mut world, epoch) = World::begun();
     let done = world.done(cancel(CREATE));
     assert_eq!(world.done(cancel(CREATE)).object, done.object, "asked again it is cancelled");
@@ -101,7 +101,7 @@ fn step(operation: u128, epoch: u64) -> [Command; 2] {
 }
 
 #[test]
-fn what_was_superseded_ends_late_and_moves_no_status() {
+fn late_end_of_a_superseded_operation_keeps_the_status() {
     let mut world = World::new();
     let (_, epoch) = world.ready();
     world.done(resize(7, 50));
@@ -122,7 +122,7 @@ fn what_was_superseded_ends_late_and_moves_no_status() {
 }
 
 #[test]
-fn a_deletion_is_not_called_off_but_asked_for_again() {
+fn deletion_can_be_retried_but_not_cancelled() {
     let mut world = World::new();
     let (_, epoch) = world.ready();
     world.container(id(10), 20);
@@ -138,7 +138,7 @@ fn a_deletion_is_not_called_off_but_asked_for_again() {
 }
 
 #[test]
-fn acts_on_containers_are_cancelled_and_retried() {
+fn container_actions_are_cancelled_and_retried() {
     let mut world = World::new();
     let (cluster, epoch) = world.ready();
     world.container(cluster, 20);
@@ -250,7 +250,7 @@ fn names(operation: &Operation) -> Vec<(&str, &str)> {
 }
 
 #[test]
-fn a_forced_deletion_says_what_its_owner_found_left() {
+fn forced_deletion_lists_leftovers_the_owner_found() {
     let (mut world, epoch) = forced();
     begin(&mut world, epoch);
     let left = vec![Leftover { what: "network".to_owned(), name: "jeroboam-10".to_owned(), id: "net-1".to_owned() }];
@@ -269,7 +269,7 @@ fn a_forced_deletion_says_what_its_owner_found_left() {
 }
 
 #[test]
-fn where_nobody_could_look_the_records_say_what_is_left() {
+fn leftovers_come_from_records_if_the_backend_was_not_observed() {
     let (mut world, epoch) = forced();
     begin(&mut world, epoch);
     world.done(Command::StepEnd(StepEnd { leftovers_unknown: true, ..given_up(epoch) }));
@@ -277,7 +277,7 @@ fn where_nobody_could_look_the_records_say_what_is_left() {
 }
 
 #[test]
-fn a_node_group_that_was_removed_before_was_not_the_bay() {
+fn earlier_group_deletion_does_not_count_as_bay_deletion() {
     let mut world = World::new();
     let (cluster, epoch) = world.ready();
     let group = NodeGroup { id: id(30), cluster, name: "gpu".to_owned(), role: "gpu".to_owned(), ..NodeGroup::default() };
@@ -324,7 +324,7 @@ fn a_deletion_under_way_is_forced_and_a_clean_one_leaves_nothing() {
 }
 
 #[test]
-fn a_create_that_nobody_has_heard_of_may_have_left_something() {
+fn unreported_create_may_have_leftovers() {
     let (mut world, epoch) = World::begun();
     let target = "jeroboam-10".to_owned();
     world.done(Command::StepBegin(StepBegin {
@@ -344,7 +344,7 @@ fn a_create_that_nobody_has_heard_of_may_have_left_something() {
 }
 
 #[test]
-fn only_a_forced_deletion_leaves_something() {
+fn only_forced_deletion_has_leftovers() {
     let mut world = World::new();
     let (_, epoch) = world.ready();
     world.done(delete(60, false));

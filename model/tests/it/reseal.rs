@@ -52,7 +52,7 @@ fn rewrap(to: &str, generation: u64) -> Command {
 }
 
 #[test]
-fn no_row_keeps_anything_that_is_sealed_under_the_old_key() {
+fn no_row_keeps_ciphertext_under_the_old_key() {
     let (mut world, _) = begun();
     let left = |world: &World| world.tables.rows().values().flat_map(|row| row.windows(OLD.len())).filter(|part| *part == OLD).count();
     assert_eq!(left(&world), 6);
@@ -64,7 +64,7 @@ fn no_row_keeps_anything_that_is_sealed_under_the_old_key() {
 }
 
 #[test]
-fn what_was_made_of_other_secrets_than_the_present_ones_is_refused() {
+fn reencryption_of_stale_secrets_is_refused() {
     let (mut world, epoch) = begun();
     let mut overtaken = |meanwhile: &dyn Fn(&mut World)| {
         let late = reseal(&world);
@@ -82,7 +82,7 @@ fn what_was_made_of_other_secrets_than_the_present_ones_is_refused() {
 }
 
 #[test]
-fn the_old_key_does_not_come_back_wrapped_anew() {
+fn stale_rewrap_does_not_restore_the_old_key() {
     let (mut world, _) = begun();
     world.done(reseal(&world));
     assert_eq!(world.done(rewrap("k", 0)).number, 0);

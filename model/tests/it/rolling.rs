@@ -163,7 +163,7 @@ pub(crate) fn names(machines: &[Machine]) -> Vec<String> {
 }
 
 #[test]
-fn named_machines_go_first_then_those_that_are_down_then_the_youngest() {
+fn removal_order_is_named_then_down_then_newest() {
     let mut bay = Bay::with(&["w1", "w2!", "w3", "w4", "m1"]);
     bay.resize(1, &["node-w1"], 0, 50).unwrap();
     assert_eq!(names(&bay.roll(50).waiting), ["w1", "w2", "w4"]);
@@ -179,7 +179,7 @@ fn named_machines_go_first_then_those_that_are_down_then_the_youngest() {
 }
 
 #[test]
-fn a_batch_is_the_same_for_every_owner_and_the_next_one_waits_for_its_end() {
+fn batches_are_deterministic_and_sequential() {
     let mut bay = Bay::with(&["w1", "w2", "w3", "w4", "w5"]);
     bay.resize(1, &["w1", "w2", "w3", "w4"], 2, 50).unwrap();
     let mut gone = BTreeSet::new();
@@ -198,7 +198,7 @@ fn a_batch_is_the_same_for_every_owner_and_the_next_one_waits_for_its_end() {
 }
 
 #[test]
-fn what_is_down_counts_and_a_full_number_stops_the_work() {
+fn down_nodes_count_toward_the_unavailable_limit() {
     let mut bay = Bay::with(&["w1", "w2", "w3", "w4"]);
     bay.resize(0, &["w1", "w2"], 2, 50).unwrap();
     bay.see(&["w1", "w2", "w3!", "w4"]);
@@ -299,7 +299,7 @@ fn an_upgrade_goes_masters_first_and_can_be_paused_between_batches() {
 }
 
 #[test]
-fn an_upgrade_that_waits_for_machines_says_which() {
+fn waiting_upgrade_names_its_nodes() {
     let mut bay = Bay::with(&["w1", "w2", "m1"]);
     bay.world.template(2, "swarm");
     bay.upgrade(2, 1, 50).unwrap();
@@ -317,7 +317,7 @@ fn an_upgrade_that_waits_for_machines_says_which() {
 }
 
 #[test]
-fn an_upgrade_that_failed_goes_on_where_it_stood() {
+fn failed_upgrade_resumes_where_it_stopped() {
     let mut bay = Bay::with(&["w1", "w2", "w3"]);
     bay.world.template(2, "swarm");
     bay.upgrade(2, 1, 50).unwrap();
@@ -334,7 +334,7 @@ fn an_upgrade_that_failed_goes_on_where_it_stood() {
 }
 
 #[test]
-fn a_machine_is_replaced_once_for_each_failure_whoever_owns_the_cluster() {
+fn node_is_replaced_once_per_failure_across_owners() {
     let mut bay = Bay::labelled(&["w1", "w2", "m1"], &[("auto_healing_enabled", "True"), ("auto_healing_after", "60")]);
     assert_eq!(bay.heal("w1", 50).unwrap_err().code, "node-not-due", "it is well");
     bay.see(&["w1!", "w2", "m1!"]);
@@ -376,7 +376,7 @@ fn a_machine_is_replaced_once_for_each_failure_whoever_owns_the_cluster() {
 }
 
 #[test]
-fn machines_of_a_group_that_is_to_go_are_neither_replaced_nor_upgraded() {
+fn nodes_of_a_deleting_group_are_not_replaced_or_upgraded() {
     let mut bay = Bay::labelled(&["w1"], &[("auto_healing_enabled", "true"), ("auto_healing_after", "0")]);
     let gpu = NodeGroup { id: id(30), cluster: id(10), name: "gpu".to_owned(), role: "gpu".to_owned(), ..NodeGroup::default() };
     bay.world.done(Command::NodeGroupCreate(NodeGroupCreate { group: gpu, operation: id(50), warning: None }));

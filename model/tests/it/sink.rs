@@ -36,7 +36,7 @@ fn world() -> World {
 }
 
 #[test]
-fn a_new_sink_is_given_everything_that_is_kept() {
+fn new_sink_gets_all_retained_events() {
     let mut world = world();
     world.template(1, "swarm");
     world.done(open("file"));

@@ -31,7 +31,7 @@ fn stored(world: &World, number: u128) -> Template {
 }
 
 #[test]
-fn a_template_is_made_changed_and_removed() {
+fn template_is_created_updated_and_deleted() {
     let mut world = World::new();
     let done = world.done(create(1, spec("a")));
     assert_eq!((done.object.as_slice(), done.revision), (id::<model::id::kind::Template>(1).bytes().as_slice(), 1));

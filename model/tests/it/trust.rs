@@ -81,7 +81,7 @@ fn delete(operation: u128, force: bool) -> Command {
 }
 
 #[test]
-fn the_entry_that_says_it_is_lent_wipes_the_token() {
+fn recording_the_trust_wipes_the_token() {
     let (mut world, epoch) = begun();
     assert!(kept(&world) && operation(&world, CREATE).trustor.is_some());
     delegate(&mut world, (CREATE, epoch), "t1");
@@ -94,7 +94,7 @@ fn the_entry_that_says_it_is_lent_wipes_the_token() {
 }
 
 #[test]
-fn whatever_else_ends_the_operation_wipes_it_too() {
+fn any_end_of_the_operation_wipes_the_token() {
     for way in 0..4 {
         let (mut world, epoch) = begun();
         match way {
@@ -111,7 +111,7 @@ fn whatever_else_ends_the_operation_wipes_it_too() {
 }
 
 #[test]
-fn what_was_not_lent_takes_another_token_when_it_is_done_again() {
+fn retry_of_a_failed_delegation_takes_a_new_token() {
     let (mut world, epoch) = begun();
     world.end(id(CREATE), epoch, State::Failed).unwrap();
     let retry = |operation, retry, secrets| Command::OperationRetry(OperationRetry { operation: id(operation), retry: id(retry), secrets });
@@ -126,7 +126,7 @@ fn what_was_not_lent_takes_another_token_when_it_is_done_again() {
 }
 
 #[test]
-fn the_trust_in_use_stays_until_another_one_has_been_brought() {
+fn current_trust_stays_until_replaced() {
     let (mut world, epoch) = begun();
     delegate(&mut world, (CREATE, epoch), "t1");
     world.end(id(CREATE), epoch, State::Succeeded).unwrap();
@@ -151,7 +151,7 @@ fn the_trust_in_use_stays_until_another_one_has_been_brought() {
 }
 
 #[test]
-fn a_trust_is_in_use_though_it_was_brought_when_the_time_was_up() {
+fn trust_delivered_at_the_deadline_is_used() {
     let (mut world, epoch) = begun();
     delegate(&mut world, (CREATE, epoch), "t1");
     world.end(id(CREATE), epoch, State::Succeeded).unwrap();
@@ -184,7 +184,7 @@ fn a_forced_deletion_names_the_trustees_that_it_leaves() {
 }
 
 #[test]
-fn what_a_forced_deletion_has_taken_back_is_not_left() {
+fn revoked_trust_is_not_a_leftover() {
     for leftovers_unknown in [false, true] {
         let (mut world, epoch) = begun();
         delegate(&mut world, (CREATE, epoch), "t1");
@@ -202,7 +202,7 @@ fn what_a_forced_deletion_has_taken_back_is_not_left() {
 }
 
 #[test]
-fn a_trust_is_lent_with_a_token_and_a_password() {
+fn delegation_needs_a_token_and_a_password() {
     let (mut world, _) = begun();
     let mut bare = lending(secrets("k", 2, 1)).unwrap();
     bare.trustor = Some(Trustor::default());

@@ -66,7 +66,7 @@ fn a_name_is_taken_as_long_as_there_is_a_record() {
 }
 
 #[test]
-fn a_create_is_refused_for_its_reasons() {
+fn invalid_creates_are_refused() {
     let (mut world, cluster, _) = begun();
     let pod = || spec(WorkloadKind::Pod, "web");
     assert_eq!(world.refused(create(id(99), 20, pod())).code, "cluster-missing");
@@ -100,7 +100,7 @@ fn a_cluster_has_no_more_workloads_than_one_entry_can_delete() {
 }
 
 #[test]
-fn what_could_not_be_made_has_failed_and_what_could_not_be_changed_is_as_it_was() {
+fn failed_create_is_marked_and_failed_update_is_reverted() {
     let (mut world, cluster, epoch) = begun();
     world.done(create(cluster, 20, spec(WorkloadKind::Pod, "web")));
     world.end(id(1_000_020), epoch, State::Failed).unwrap();
@@ -124,7 +124,7 @@ fn what_could_not_be_made_has_failed_and_what_could_not_be_changed_is_as_it_was(
 }
 
 #[test]
-fn a_deletion_overtakes_the_queue_and_is_one() {
+fn deletion_supersedes_the_queue_and_is_deduplicated() {
     let (mut world, cluster, epoch) = begun();
     world.done(create(cluster, 20, spec(WorkloadKind::Pod, "web")));
     let done = world.done(delete(20, 30));
@@ -140,7 +140,7 @@ fn a_deletion_overtakes_the_queue_and_is_one() {
 }
 
 #[test]
-fn workloads_go_with_their_cluster_and_are_named_when_they_are_left() {
+fn workloads_are_deleted_with_their_cluster_or_listed_as_leftovers() {
     let (mut world, cluster, epoch) = begun();
     world.done(create(cluster, 20, spec(WorkloadKind::ReplicationController, "many")));
     let seen =
@@ -178,7 +178,7 @@ fn lists_are_of_one_kind() {
 }
 
 #[test]
-fn damage_to_workloads_gets_a_sentence() {
+fn corrupt_workloads_are_reported() {
     let (mut world, cluster, _) = begun();
     world.done(create(cluster, 20, spec(WorkloadKind::Pod, "a")));
     world.done(create(cluster, 21, spec(WorkloadKind::Pod, "b")));

@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_full_file_is_turned_over_and_the_oldest_goes() {
+    async fn full_file_is_rotated_and_the_oldest_deleted() {
         let directory = tempfile::tempdir().unwrap();
         let sink = sink(directory.path(), 100, 2);
         for index in 1..=5 {
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_place_that_cannot_be_written_takes_nothing() {
+    async fn unwritable_path_accepts_no_records() {
         let directory = tempfile::tempdir().unwrap();
         let sink = sink(&directory.path().join("missing"), 100, 2);
         assert!(sink.take(&[event(1)]).await.unwrap_err().to_string().contains("missing/audit.jsonl: No such file"));

@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn records_are_posted_in_portions_with_the_token() {
+    async fn records_are_posted_in_batches_with_the_token() {
         let (url, got) = receiver(204).await;
         assert_eq!(webhook(url).take(&events(130)).await, Ok(130));
         let got = got.lock().unwrap();
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_refusal_a_redirect_and_silence_are_no_delivery() {
+    async fn refusal_redirect_and_timeout_fail_the_delivery() {
         for status in [500, 401, 302] {
             let (url, _) = receiver(status).await;
             let refused = webhook(url).take(&events(1)).await.unwrap_err().to_string();
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_no_record_is_not_sent() {
+    async fn non_audit_events_are_not_sent() {
         let (url, got) = receiver(200).await;
         let steps = Event { object: "operation".to_owned(), action: "step.begun".to_owned(), ..Event::default() };
         assert_eq!(webhook(url).take(&[steps]).await, Ok(0));

@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn a_story_can_be_read() {
+    fn events_are_printed_readably() {
         let events = vec![
             EventRow { user: "alice".to_owned(), request: "req-1".to_owned(), ..event("cluster", "created") },
             EventRow { detail: "member 2 (new)".to_owned(), epoch: 18, member: 2, ..event("ownership", "assigned") },

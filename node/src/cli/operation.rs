@@ -344,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_says_how_long_what_and_why() {
+    fn list_shows_duration_kind_and_reason() {
         let output = list(&[row()], 100);
         for words in ["web", "90 s", "58 min to go", "provision.create failed", "connection refused"] {
             assert!(output.contains(words), "{words}: {output}");
@@ -357,7 +357,7 @@ mod tests {
     }
 
     #[test]
-    fn one_operation_is_shown_with_all_that_went_wrong() {
+    fn operation_is_shown_with_all_failed_attempts() {
         let output = show(&row());
         for words in
             ["58 min to its deadline, 3 attempts so far", "next attempt in 4 s", "reason: connection refused (broken)", "jeroboam-c1"]

@@ -181,7 +181,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_map_shows_shares_leases_and_what_is_hidden() {
+    fn map_shows_shares_leases_and_omitted_rows() {
         let member = |member, clusters| MapMember { member, clusters, weight: 100, lease_age_ms: Some(1234), ..MapMember::default() };
         let bay = |name: &str, owner| MapCluster { name: name.into(), member: owner, reason: "new".into(), ..MapCluster::default() };
         let map = Map {

@@ -124,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_sample_changes_nothing_whether_its_lines_are_switched_on_or_not() {
+    fn sample_equals_the_defaults_commented_or_not() {
         let off = sample();
         let on: String = off.lines().filter_map(|line| line.strip_prefix("#\"")).map(|rule| format!("\"{rule}\n")).collect();
         assert_eq!(on.lines().count(), DEFAULTS.len());
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn a_caller_is_told_what_it_may_do() {
+    fn policy_check_reports_allowed_and_denied_rules() {
         asked(&["cluster:create", "--role", "member"]).unwrap();
         asked(&["cluster:get", "--role", "member"]).unwrap();
         asked(&["quota:create", "--role", "admin", "--system"]).unwrap();

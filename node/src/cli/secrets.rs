@@ -136,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_missing_is_said() {
+    fn missing_keys_are_reported() {
         let row =
             |key: &str, data_keys, wraps, members: &[u64]| KeyRow { key: key.to_owned(), data_keys, wraps, members: members.to_vec() };
         let whole =

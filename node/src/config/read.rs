@@ -363,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn the_defaults_need_only_a_word_about_tls() {
+    fn defaults_need_only_a_tls_setting() {
         assert!(load(&[]).unwrap_err().starts_with("default: peer.tls_dir must name the directory"));
         let config = load(&[("peer.insecure", "true")]).unwrap();
         assert_eq!(config.api.advertise, "127.0.0.1:9511");
@@ -372,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn the_defaults_of_consensus_are_those_of_the_crate() {
+    fn raft_defaults_match_the_crate() {
         let ours = load(&[("peer.insecure", "true")]).unwrap().raft;
         // The crate's default does not wait at a bootstrap, which would slow down its tests.
         let theirs = raft::Settings { bootstrap_wait: Duration::from_millis(1_500), ..raft::Settings::default() };
@@ -380,14 +380,14 @@ mod tests {
     }
 
     #[test]
-    fn the_default_retention_is_that_of_the_state() {
+    fn retention_default_matches_the_model() {
         let ours = load(&[("peer.insecure", "true")]).unwrap();
         assert_eq!((ours.events.keep, ours.events.backlog), (model::event::RETENTION, model::event::BACKLOG));
         assert!(ours.audit.file.is_none() && ours.audit.webhook.is_none());
     }
 
     #[test]
-    fn complaints_name_key_origin_and_cure() {
+    fn errors_name_key_origin_and_fix() {
         let complaint = |key: &str, value: &str| load(&[("peer.insecure", "true"), (key, value)]).unwrap_err();
         assert_eq!(
             complaint("raft.heartbeat", "soon"),
@@ -411,7 +411,7 @@ mod tests {
     }
 
     #[test]
-    fn keystone_is_known_by_password_or_by_application_credential() {
+    fn keystone_accepts_password_or_application_credential() {
         let common = [("peer.insecure", "true"), ("keystone.auth_url", "http://k:5000/v3")];
         let password = [("keystone.username", "jeroboam"), ("keystone.password", "pw")];
         let keystone = load(&[common, password].concat()).unwrap().keystone.unwrap();
@@ -428,7 +428,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_are_in_a_file_or_in_the_barbican_of_a_cloud() {
+    fn master_keys_come_from_a_file_or_barbican() {
         let mut flags = vec![("peer.insecure", "true"), ("secrets.barbican", "jeroboam")];
         assert!(load(&flags).unwrap_err().starts_with("--set: secrets.barbican needs keystone.auth_url"));
         flags.extend([("keystone.auth_url", "http://k:5000"), ("keystone.username", "jeroboam"), ("keystone.password", "pw")]);
@@ -438,7 +438,7 @@ mod tests {
     }
 
     #[test]
-    fn the_keys_of_authorities_are_in_the_log_or_in_barbican() {
+    fn ca_keys_are_stored_in_the_log_or_barbican() {
         let store = |name| load(&[("peer.insecure", "true"), ("secrets.certificate_store", name)]);
         assert!(!store("log").unwrap().secrets.certificates_in_barbican);
         assert!(store("barbican").unwrap_err().contains("needs keystone.auth_url"));
@@ -446,7 +446,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_looked_up_without_a_cloud_or_somebody_to_ask() {
+    fn lookups_need_a_cloud_or_keystone() {
         let mut flags = vec![("peer.insecure", "true")];
         assert!(load(&flags).unwrap().lookups.is_none());
         flags.extend([("keystone.auth_url", "http://k:5000"), ("keystone.username", "jeroboam"), ("keystone.password", "pw")]);
@@ -459,7 +459,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cloud_is_told_whole_or_not_at_all() {
+    fn cloud_settings_must_be_complete_or_absent() {
         let secret = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");
         let mut flags = vec![("peer.insecure", "true")];
         assert!(load(&flags).unwrap().drivers.heat.is_none());
@@ -487,7 +487,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_to_join_with_is_shown_to_nobody() {
+    fn join_token_is_never_shown() {
         let config = load(&[("peer.insecure", "true"), ("cluster.token", "geheim")]).unwrap();
         assert_eq!(config.cluster.token.as_ref().map(openstack::Secret::expose), Some("geheim"));
         assert!(!format!("{config:?}").contains("geheim"));

@@ -39,7 +39,7 @@ mod tests {
     use crate::config::{DEFAULTS, Sources};
 
     #[test]
-    fn what_is_shown_can_be_read_again_and_hides_secrets() {
+    fn shown_config_parses_again_and_hides_secrets() {
         let secrets = SECRETS.map(|key| (key.to_owned(), "geheim".to_owned(), "--set".to_owned()));
         let flags = [secrets.to_vec(), vec![("api.listen".into(), "a:1".into(), "--listen".into())]].concat();
         let sources = Sources { flags, ..Sources::default() };

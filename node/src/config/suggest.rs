@@ -43,7 +43,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slip_is_answered_and_nonsense_is_not() {
+    fn typo_gets_a_suggestion_and_nonsense_does_not() {
         let names = ["raft.heartbeat", "api.listen", "peer.listen"];
         assert_eq!(nearest("raft.hartbeat", names.into_iter()), Some("raft.heartbeat"));
         assert_eq!(nearest("rest.listen", names.into_iter()), Some("api.listen"));

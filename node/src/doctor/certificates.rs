@@ -84,7 +84,7 @@ mod tests {
     use crate::doctor::Verdict;
 
     #[test]
-    fn one_that_ends_soon_is_to_be_replaced() {
+    fn expiring_certificate_is_flagged() {
         let day = 24 * 3600;
         let authority = CertificateAuthority::with_validity("a", 1_000_000_000_000, Duration::from_secs(100 * day)).unwrap();
         let began_s = validity(authority.certificate_pem()).unwrap().0;

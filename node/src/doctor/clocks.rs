@@ -70,7 +70,7 @@ mod tests {
     use crate::doctor::Verdict;
 
     #[test]
-    fn a_date_is_compared_with_the_moment_of_the_answer() {
+    fn date_header_is_compared_with_the_response_time() {
         let mut headers = HeaderMap::new();
         headers.insert(DATE, HeaderValue::from_static("Thu, 01 Jan 1970 00:01:40 GMT"));
         let response = HttpResponse { status: StatusCode::OK, headers, body: Bytes::new() };

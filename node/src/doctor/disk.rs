@@ -74,7 +74,7 @@ mod tests {
     use crate::doctor::Verdict;
 
     #[tokio::test]
-    async fn a_folder_is_timed_and_left_as_it_was() {
+    async fn directory_is_timed_and_left_unchanged() {
         let directory = tempfile::tempdir().unwrap();
         let finding = check(directory.path().join("not/yet/there")).await;
         assert!(finding.found.starts_with(&format!("fsync in {} takes ", directory.path().display())), "{finding:?}");
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn half_of_the_flushes_decide() {
+    fn median_fsync_time_decides() {
         let ms = Duration::from_millis;
         assert_eq!(evaluate(Path::new("/d"), vec![ms(1), ms(900), ms(2)]).found, "fsync in /d takes 2.0 ms (median), at worst 900.0 ms");
         assert_eq!(evaluate(Path::new("/d"), vec![ms(1), ms(20), ms(20)]).verdict, Verdict::Fail);

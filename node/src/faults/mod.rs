@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_is_lost_once_and_at_its_time() {
+    fn response_is_dropped_once_at_the_set_time() {
         arm("step::call::after=lost@2").unwrap();
         assert_eq!([answer(), answer(), answer()], [Ok(1), Err("lost"), Ok(1)]);
         arm("step::call::after=panic").unwrap();
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn orders_without_sense_are_refused() {
+    fn invalid_fault_commands_are_refused() {
         assert!(arm("no::such::point=kill").unwrap_err().contains("no::such::point"));
         assert!(arm("step::intent::before=lost").unwrap_err().contains("no response to lose"));
         assert!(arm("step::intent::before").is_err());

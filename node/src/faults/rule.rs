@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn orders_are_read() {
+    fn fault_rules_are_parsed() {
         assert_eq!(rule("a::b::c=kill"), ("a::b::c".to_owned(), Action::Kill, 1, false));
         assert_eq!(rule("a::b::c=lost@3+"), ("a::b::c".to_owned(), Action::Lost, 3, true));
         assert_eq!(rule("planted::x=return").1, Action::Other("return".to_owned()));

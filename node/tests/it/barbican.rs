@@ -265,7 +265,7 @@ async fn keys_are_taken_from_barbican_and_change_while_the_member_runs() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_real_cloud_gives_the_keys_as_the_small_one_does() {
+async fn real_cloud_serves_keys_like_the_mock() {
     let Ok(url) = std::env::var("JEROBOAM_TEST_OPENSTACK") else {
         println!("SKIPPED: no cloud (JEROBOAM_TEST_OPENSTACK); `scripts/openstack.sh up barbican` starts one");
         return;
@@ -280,7 +280,7 @@ async fn a_real_cloud_gives_the_keys_as_the_small_one_does() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_start_waits_for_a_barbican_that_is_busy_and_what_does_not_pass_is_said_with_its_cure() {
+async fn start_waits_for_busy_barbican_and_reports_permanent_errors() {
     let (cloud, world) = small().await;
     let mut member = Member::new(&cloud);
     let key = member.store(&[]);

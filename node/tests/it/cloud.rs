@@ -77,7 +77,7 @@ impl Keystone {
 }
 
 #[tokio::test]
-async fn an_administrator_of_the_cloud_commands_from_elsewhere_and_nobody_else() {
+async fn only_cloud_admins_can_run_remote_commands() {
     let Some(keystone) = Keystone::find() else { return };
     let directory = tempfile::tempdir().unwrap();
     let mut member = Member::new(directory.path());
@@ -110,13 +110,13 @@ async fn an_administrator_of_the_cloud_commands_from_elsewhere_and_nobody_else()
 }
 
 #[test]
-fn what_works_on_this_machine_alone_takes_no_cloud() {
+fn local_only_commands_refuse_a_cloud() {
     let refused = run(&["doctor", "--os-cloud", "lab"]);
     assert_eq!((refused.status.code(), complaint(&refused).ends_with("remove --os-cloud")), (Some(2), true));
 }
 
 #[tokio::test]
-async fn the_doctor_leads_step_by_step_to_a_domain_of_trustees() {
+async fn doctor_guides_the_trustee_domain_setup() {
     let Some(keystone) = Keystone::find() else { return };
     let directory = tempfile::tempdir().unwrap();
     let Keystone { password, word, .. } = &keystone;

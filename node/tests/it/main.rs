@@ -156,7 +156,7 @@ impl Drop for Member {
 }
 
 #[test]
-fn a_bad_configuration_is_one_line_with_its_place_and_status_two() {
+fn bad_config_prints_one_line_with_its_location_and_exits_2() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("j.toml");
     std::fs::write(&path, "[peer]\ninsecure = true\n\n[api]\nlisen = \"127.0.0.1:1\"\n").unwrap();
@@ -169,7 +169,7 @@ fn a_bad_configuration_is_one_line_with_its_place_and_status_two() {
 }
 
 #[test]
-fn an_empty_folder_needs_a_word_and_a_token_must_be_one() {
+fn empty_directory_needs_bootstrap_or_a_valid_token() {
     let directory = tempfile::tempdir().unwrap();
     let member = Member::new(directory.path());
     let output = member.command(&[]).output().unwrap();
@@ -183,7 +183,7 @@ fn an_empty_folder_needs_a_word_and_a_token_must_be_one() {
 }
 
 #[test]
-fn nobody_there_is_said_in_one_line() {
+fn missing_member_gives_a_one_line_error() {
     let directory = tempfile::tempdir().unwrap();
     let output = run(&["status", "--data-dir", directory.path().to_str().unwrap()]);
     assert_eq!(output.status.code(), Some(1));
@@ -191,7 +191,7 @@ fn nobody_there_is_said_in_one_line() {
 }
 
 #[test]
-fn a_member_serves_is_asked_stops_and_starts_again() {
+fn member_serves_stops_and_restarts() {
     let directory = tempfile::tempdir().unwrap();
     let mut member = Member::new(directory.path());
     member.start(&["--bootstrap"]);
@@ -266,7 +266,7 @@ fn until(member: &Member, arguments: &[&str], expected: &str) -> String {
 
 /// Runs every operator command against a cluster whose engine is unreachable.
 #[test]
-fn an_operator_sees_what_fails_and_finds_a_way_on() {
+fn operator_inspects_and_recovers_failed_operations() {
     let directory = tempfile::tempdir().unwrap();
     let tokens = directory.path().join("tokens.toml");
     std::fs::write(&tokens, "[[token]]\ntoken = \"secret\"\nproject_id = \"p\"\nuser_id = \"alice\"\nroles = [\"admin\"]\n").unwrap();
@@ -373,7 +373,7 @@ fn join_with_another_members_certificate_fails_before_creating_data() {
 }
 
 #[test]
-fn members_join_by_token_and_change_their_places_under_tls() {
+fn members_join_by_token_and_change_roles_under_tls() {
     let directory = tempfile::tempdir().unwrap();
     let pki = directory.path().join("pki");
     said(&run(&["pki", "init", "--dir", pki.to_str().unwrap()]));
@@ -443,7 +443,7 @@ fn members_join_by_token_and_change_their_places_under_tls() {
 }
 
 #[test]
-fn the_authority_is_made_shown_and_kept() {
+fn peer_ca_is_created_shown_and_kept() {
     let directory = tempfile::tempdir().unwrap();
     let dir = directory.path().join("pki").display().to_string();
     said(&run(&["pki", "init", "--dir", &dir]));
@@ -456,7 +456,7 @@ fn the_authority_is_made_shown_and_kept() {
 }
 
 #[test]
-fn the_manual_is_a_configuration_and_completions_complete() {
+fn config_manual_parses_and_completions_work() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("all.toml");
     std::fs::write(&path, said(&run(&["config", "defaults"])).replace("insecure = false", "insecure = true")).unwrap();
@@ -484,7 +484,7 @@ fn audited(path: &Path, kind: &str) -> Vec<(String, String)> {
 }
 
 #[test]
-fn what_happens_to_a_bay_is_told_and_audited_over_a_restart() {
+fn bay_events_and_audit_records_survive_a_restart() {
     let directory = tempfile::tempdir().unwrap();
     let tokens = directory.path().join("tokens.toml");
     std::fs::write(&tokens, "[[token]]\ntoken = \"secret\"\nproject_id = \"p\"\nuser_id = \"alice\"\nroles = [\"member\"]\n").unwrap();
@@ -557,7 +557,7 @@ fn a_member_that_crashes_leaves_no_core_dump() {
 }
 
 #[test]
-fn a_doctor_says_what_is_missing_and_then_that_all_is_well() {
+fn doctor_reports_problems_and_then_passes() {
     let directory = tempfile::tempdir().unwrap();
     let data = directory.path().display().to_string();
     let common = ["doctor", "--data-dir", &data, "--set", "peer.insecure=true", "--set", "drivers.docker.endpoint="];

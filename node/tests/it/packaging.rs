@@ -23,7 +23,7 @@ fn nested_commands_have_man_pages() {
 }
 
 #[test]
-fn systemd_is_told_of_the_start_of_liveness_and_of_the_stop() {
+fn systemd_is_notified_of_start_liveness_and_stop() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("notify");
     let socket = UnixDatagram::bind(&path).unwrap();

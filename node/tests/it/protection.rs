@@ -125,7 +125,7 @@ fn header<'a>(answer: &'a str, name: &str) -> Option<&'a str> {
 }
 
 #[test]
-fn a_request_that_could_be_another_one_is_refused_and_nothing_follows_it() {
+fn ambiguous_request_is_refused_and_closes_the_connection() {
     let member = Member::start(&[]).ready();
     let hidden = "GET /v1/nodes HTTP/1.1\r\nhost: a\r\nx-auth-token: member\r\n\r\n";
     let post = "POST /v1/nodes HTTP/1.1\r\nhost: a\r\nx-auth-token: member\r\ncontent-type: application/json\r\n";
@@ -174,7 +174,7 @@ fn a_request_that_could_be_another_one_is_refused_and_nothing_follows_it() {
 }
 
 #[test]
-fn http2_is_not_spoken_and_its_beginning_holds_no_place() {
+fn http2_preface_is_refused_and_holds_no_permit() {
     let member = Member::start(&["api.header_timeout=1s"]).ready();
     for preface in ["P", "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"] {
         let mut socket = member.connect();
@@ -187,7 +187,7 @@ fn http2_is_not_spoken_and_its_beginning_holds_no_place() {
 }
 
 #[test]
-fn slow_and_large_heads_end_and_one_source_does_not_take_all_places() {
+fn slow_or_large_headers_and_connections_per_source_are_limited() {
     let set = ["api.header_timeout=1s", "api.body_timeout=1s", "api.header_bytes=16384", "api.connections_per_source=8"];
     let member = Member::start(&set).ready();
     let began = Instant::now();
@@ -214,7 +214,7 @@ fn slow_and_large_heads_end_and_one_source_does_not_take_all_places() {
 }
 
 #[test]
-fn who_asks_too_much_is_told_when_to_come_back_and_others_are_not() {
+fn rate_limit_sends_retry_after_only_to_the_offender() {
     let set = ["api.project_rate=1", "api.project_burst=5", "api.source_rate=1", "api.source_burst=20"];
     let member = Member::start(&set).ready();
     let codes = |path: &str, token: &str, times: usize| -> Vec<u16> { (0..times).map(|_| status(&member.get(path, token))).collect() };
@@ -241,7 +241,7 @@ fn who_asks_too_much_is_told_when_to_come_back_and_others_are_not() {
 }
 
 #[test]
-fn pages_of_named_origins_may_ask() {
+fn cors_allows_configured_origins() {
     let member = Member::start(&["api.cors_origins=https://dashboard.example"]).ready();
     let preflight = |origin: &str| {
         let asked = "access-control-request-method: POST\r\naccess-control-request-headers: x-auth-token";
@@ -284,7 +284,7 @@ async fn trusted(member: &Member, authority: &reqwest::Certificate) -> Result<St
 }
 
 #[tokio::test]
-async fn a_new_certificate_is_shown_without_a_restart() {
+async fn new_certificate_is_served_without_a_restart() {
     let directory = tempfile::tempdir().unwrap();
     let (certificate, key, first) = pair(directory.path());
     let files = [format!("api.tls_certificate={}", certificate.display()), format!("api.tls_key={}", key.display())];

@@ -171,7 +171,7 @@ fn keys_are(member: &Member, expected: impl Fn(&[serde_json::Value]) -> bool) {
 
 /// Secrets are read and created through both members without errors while the master key and all data keys are rotated.
 #[test]
-fn another_key_for_secrets_takes_over_under_load() {
+fn master_key_rotates_under_load() {
     let directory = tempfile::tempdir().unwrap();
     let (pki, tokens) = (directory.path().join("pki"), directory.path().join("tokens.toml"));
     said(&run(&["pki", "init", "--dir", pki.to_str().unwrap()]));

@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn age_counts_from_the_last_word_that_is_covered() {
+    async fn age_counts_from_the_last_applied_leader_contact() {
         let contact = Contact::default();
         assert_eq!(contact.age(0), None);
         contact.record(5, 5, Duration::ZERO);

@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_word_about_this_member_counts_and_it_counts_once() {
+    fn only_this_members_removal_counts_and_only_once() {
         let removal = Removal::new(MemberId(3));
         let mut removed = removal.removed();
         removal.observe(&Status::permission_denied("member 3 was removed from the Raft group"));

@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_survives_its_text_and_hides_its_secret() {
+    fn token_round_trips_and_hides_its_secret() {
         let contacts = vec![(MemberId(1), String::from("10.0.0.1:7000"))];
         let token = JoinToken { cluster: Uuid::from_u128(7), member: MemberId(4), contacts, secret: Bytes::from(vec![9; SECRET_BYTES]) };
         assert_eq!(token.to_string().parse::<JoinToken>().unwrap(), token);

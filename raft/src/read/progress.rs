@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_gives_up_leaves_nothing_behind() {
+    async fn cancelled_waiter_is_removed() {
         let progress = Progress::new(3);
         assert_eq!(progress.reached(u64::MAX).now_or_never(), None);
         assert!(progress.waiting().reached.is_empty());

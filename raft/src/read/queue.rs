@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_round_that_came_to_nothing_is_wanted_again_by_those_who_still_wait() {
+    async fn failed_round_is_retried_for_remaining_waiters() {
         let reads = ReadQueue::default();
         let (_stays, leaves) = (reads.state().unwrap(), reads.index().unwrap());
         reads.wait_for_reads().await;

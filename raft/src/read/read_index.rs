@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_word_of_a_follower_counts() {
+    fn only_followers_of_this_leader_acknowledge() {
         let vote = |term, member| Vote { leader_id: LeaderId { term, node_id: member }, committed: true };
         let claim = LeaderClaim { vote: vote(3, 1), index: 7, voters: vec![BTreeSet::from([1, 2, 3])], others: Vec::new() };
         let acks = |follower| claim.acks(1, follower);
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn a_silent_voter_is_not_asked_without_end() {
+    fn silent_voter_is_asked_a_bounded_number_of_times() {
         let rounds = Rounds::default();
         let permits: Vec<_> = (0..MAX_IN_FLIGHT).map_while(|_| rounds.permit(2)).collect();
         assert_eq!(permits.len(), MAX_IN_FLIGHT);

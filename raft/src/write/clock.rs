@@ -42,7 +42,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn it_never_goes_back() {
+    async fn clock_never_goes_back() {
         let clock = LogClock::new(1_000);
         tokio::time::advance(Duration::from_millis(50)).await;
         assert_eq!(clock.now_ms(), 1_050);

@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_first_caller_rings_for_all_even_if_it_goes_away() {
+    async fn first_caller_notifies_even_if_cancelled() {
         let notifier = CoalescingNotifier::default();
         let notified = || notifier.notified().now_or_never().is_some();
         let mut first = Box::pin(notifier.notify_coalesced());

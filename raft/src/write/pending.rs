@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn each_is_sent_once_per_link_and_answered_once() {
+    async fn write_is_sent_once_per_link_and_completed_once() {
         let pending = table(10);
         let (one, first) = accept(&pending);
         let (two, _second) = accept(&pending);
@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn bounds_hold() {
+    async fn pending_writes_are_bounded() {
         let pending = table(2);
         let (one, _a) = accept(&pending);
         let (_, _b) = accept(&pending);
@@ -308,7 +308,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn those_who_wait_learn_of_the_end() {
+    async fn waiters_are_notified_on_close() {
         let pending = table(10);
         let (_, response) = accept(&pending);
         pending.fail("disk");

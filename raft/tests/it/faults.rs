@@ -50,7 +50,7 @@ async fn a_full_disk_ends_the_member_with_a_reason() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn timings_that_cannot_work_are_refused_in_words() {
+async fn invalid_timings_give_clear_errors() {
     let disk = SimDisk::new(4);
     let store = Store::create(disk.attach(), Uuid::from_u128(9), 1).await.unwrap();
     let settings = Settings { election_min: Duration::from_millis(300), election_max: Duration::from_millis(200), ..settings() };

@@ -81,7 +81,7 @@ async fn stands_still(handle: &Handle) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_that_was_removed_is_told_whether_it_was_up_or_not() {
+async fn removed_member_is_notified_even_after_downtime() {
     let mut cluster = Cluster::of(4, settings()).await;
     let leader = cluster.leader().await;
     let others: Vec<u64> = cluster.members.keys().copied().filter(|id| *id != leader).collect();

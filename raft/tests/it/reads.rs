@@ -58,7 +58,7 @@ async fn concurrent_reads_never_go_back_and_share_rounds() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn changes_are_heard_on_every_member_in_log_order() {
+async fn changes_are_published_on_every_member_in_log_order() {
     let cluster = Cluster::of(3, settings()).await;
     let mut listeners: Vec<_> = cluster.handles().iter().map(raft::Handle::changes).collect();
     let mut written = Vec::new();
@@ -123,7 +123,7 @@ async fn members_call_each_other_and_themselves() {
 /// append arrives after a later empty append was sent.)
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[expect(clippy::disallowed_methods, reason = "the timer of the runtime cannot wait for less than a millisecond")]
-async fn a_leader_that_was_held_up_reads_nothing_old() {
+async fn paused_leader_serves_no_stale_read() {
     let cluster = Cluster::three_apart(settings()).await;
     let name = fresh_name();
     for round in 0..8_u32 {

@@ -56,7 +56,7 @@ async fn a_follower_that_was_away_too_long_catches_up_by_snapshot() {
 
 /// Such a follower must acknowledge the snapshot. If it rejected it as too old, the leader would send it nothing else.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_whose_answers_were_lost_goes_on_though_it_is_ahead_of_the_snapshot() {
+async fn follower_ahead_of_the_snapshot_continues_after_lost_responses() {
     let cluster = Cluster::of(3, Settings { keep_entries: 1, ..settings() }).await;
     // On a busy machine the leader may give the silent connection up before the follower is ahead.
     for _ in 0..10 {
@@ -86,7 +86,7 @@ async fn a_follower_whose_answers_were_lost_goes_on_though_it_is_ahead_of_the_sn
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_member_gets_a_snapshot_when_the_log_no_longer_begins_at_the_beginning() {
+async fn new_member_gets_a_snapshot_after_log_purge() {
     let mut cluster = Cluster::of_one(small_log(), None).await;
     let name = fill(&cluster, 300).await;
     purged(&cluster, 1, 100).await;

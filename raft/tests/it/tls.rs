@@ -60,7 +60,7 @@ async fn members_with_certificates_work_and_others_are_kept_out() {
 }
 
 #[test]
-fn what_is_replaced_is_replaced_in_every_clone() {
+fn replaced_certificate_applies_to_every_clone() {
     let (ca, cluster) = (authority(), Uuid::from_u128(5));
     let used = issue(&ca, cluster, MemberId(1));
     let (clone, before) = (used.clone(), format!("{used:?}"));

@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_job_that_breaks_does_not_take_the_others_with_it() {
+    fn panicking_job_does_not_affect_others() {
         let io_thread = IoThread::start().unwrap();
         io_thread.run(Box::new(|| panic!("a job that panics")));
         let (tell, told) = std::sync::mpsc::channel();

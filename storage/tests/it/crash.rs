@@ -176,7 +176,7 @@ async fn the_same_seed_does_the_same() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_install_that_a_crash_interrupts_is_whole_or_was_never() {
+async fn interrupted_install_is_atomic() {
     let source = create(SimDisk::new(1).attach()).await;
     for index in 1..=300 {
         apply(&source.state, index);

@@ -6,7 +6,7 @@ use uuid::Uuid;
 use crate::fixture::{CLUSTER, Real, create, on_both, open, refused};
 
 #[tokio::test]
-async fn every_life_has_a_number_of_its_own() {
+async fn every_open_increments_the_incarnation() {
     on_both(async |live| {
         let store = create(live()).await;
         assert_eq!((store.identity().cluster, store.identity().member, store.identity().incarnation), (CLUSTER, 3, 1));
@@ -19,7 +19,7 @@ async fn every_life_has_a_number_of_its_own() {
 }
 
 #[tokio::test]
-async fn a_foreign_folder_is_refused() {
+async fn foreign_directory_is_refused() {
     on_both(async |live| {
         drop(create(live()).await);
         let other = Uuid::from_u128(8);
@@ -35,7 +35,7 @@ async fn a_foreign_folder_is_refused() {
 }
 
 #[tokio::test]
-async fn an_empty_folder_is_refused() {
+async fn empty_directory_is_refused() {
     on_both(async |live| {
         assert!(!DataDirectory::exists(&*live()).unwrap());
         assert!(matches!(refused(live()), Error::Empty { .. }));
@@ -71,7 +71,7 @@ async fn a_damaged_identity_is_refused() {
 }
 
 #[tokio::test]
-async fn a_newer_folder_is_refused() {
+async fn newer_directory_format_is_refused() {
     on_both(async |live| {
         drop(create(live()).await);
         let newer = "jeroboam data folder\nformat = 2\nwhat = nobody knows yet\n";
@@ -85,7 +85,7 @@ async fn a_newer_folder_is_refused() {
 }
 
 #[tokio::test]
-async fn a_fenced_folder_is_refused() {
+async fn fenced_directory_is_refused() {
     on_both(async |live| {
         let mut store = create(live()).await;
         store.directory.fence("removed from the cluster by\nmember 1").unwrap();
@@ -99,7 +99,7 @@ async fn a_fenced_folder_is_refused() {
 }
 
 #[tokio::test]
-async fn a_recovery_gives_the_folder_to_another_cluster() {
+async fn recovery_assigns_a_new_cluster_id() {
     on_both(async |live| {
         let mut store = create(live()).await;
         let other = Uuid::from_u128(9);
@@ -162,7 +162,7 @@ async fn a_second_process_is_refused() {
 }
 
 #[tokio::test]
-async fn a_dead_life_writes_nothing() {
+async fn crashed_instance_cannot_write() {
     let disk = SimDisk::new(1);
     let mut old = create(disk.attach()).await;
     let new = open(disk.attach());

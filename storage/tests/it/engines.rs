@@ -142,7 +142,7 @@ fn check(engines: &[Arc<dyn Engine>; 2], spans: &[Span<Vec<u8>>]) {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 40, ..ProptestConfig::default() })]
     #[test]
-    fn both_engines_show_the_same(
+    fn both_engines_behave_the_same(
         acts in acts(),
         log in any::<bool>(),
         bounds in proptest::collection::vec((keys(), keys()), 3),
@@ -238,7 +238,7 @@ async fn a_flipped_bit_in_the_log_is_found_unless_it_is_the_torn_end() {
 }
 
 #[tokio::test]
-async fn the_simulated_disk_does_what_its_faults_say() {
+async fn simulated_disk_applies_its_faults() {
     let disk = SimDisk::new(5);
     let engine = |kind, name: &str| disk.attach().engine(name, kind, Open::Create).unwrap();
     let log = engine(Kind::Log, "a");

@@ -8,7 +8,7 @@ use storage::{Batch, Durability, Error, Family, Kind, Log, SimDisk};
 use crate::fixture::{Real, create, entries, entry, mark, on_both, open};
 
 #[tokio::test]
-async fn it_keeps_entries_votes_and_marks() {
+async fn log_keeps_entries_votes_and_marks() {
     on_both(async |live| {
         {
             let store = create(live()).await;
@@ -50,7 +50,7 @@ async fn after_a_panic_on_its_thread_every_write_fails() {
 }
 
 #[tokio::test]
-async fn it_is_readable_before_it_is_durable() {
+async fn entry_is_readable_before_it_is_durable() {
     on_both(async |live| {
         let store = create(live()).await;
         let flushed = store.log.append(entries(1..=10));
@@ -62,7 +62,7 @@ async fn it_is_readable_before_it_is_durable() {
 }
 
 #[tokio::test]
-async fn it_refuses_a_hole() {
+async fn log_refuses_a_gap() {
     on_both(async |live| {
         let store = create(live()).await;
         let log = &store.log;
@@ -226,7 +226,7 @@ fn acts() -> impl Strategy<Value = Vec<Act>> {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 300, ..ProptestConfig::default() })]
     #[test]
-    fn it_agrees_with_a_plain_list(acts in acts()) {
+    fn log_matches_a_reference_list(acts in acts()) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(follow(acts));
     }

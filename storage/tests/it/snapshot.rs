@@ -73,7 +73,7 @@ async fn a_snapshot_makes_another_member_equal() {
 }
 
 #[tokio::test]
-async fn the_old_state_goes_when_nobody_reads_it() {
+async fn old_state_is_dropped_after_its_last_reader() {
     on_pairs(async |live, other| {
         let store = create(live()).await;
         apply(&store.state, 9);
@@ -169,7 +169,7 @@ async fn wrong_chunks_are_refused() {
 }
 
 #[tokio::test]
-async fn a_listing_that_lies_is_not_installed() {
+async fn false_listing_is_not_installed() {
     let store = create(SimDisk::new(1).attach()).await;
     apply(&store.state, 9);
     let snapshot = store.snapshots.build().await.unwrap();
@@ -205,7 +205,7 @@ async fn an_older_snapshot_is_refused() {
 }
 
 #[test]
-fn listings_from_the_network_are_not_believed() {
+fn received_listings_are_validated() {
     let file = |name: &str| FileEntry { name: name.to_owned(), length: 3, crc32c: 1 };
     let listing = |files: Vec<FileEntry>| Listing { format: storage::Format::NEWEST, applied: mark(1), membership: None, files };
     assert!(Listing::decode(&listing(vec![file("a.sst"), file("b")]).encode()).is_ok());

@@ -106,33 +106,33 @@ fn an_intent_in_the_log_alone_is_not_enough() {
 }
 
 #[test]
-fn a_fence_keeps_order_but_not_from_doubling() {
+fn fence_keeps_order_but_allows_duplicates() {
     fails("with a fence", &FENCE, Property::Doubled);
     never("with a fence", &FENCE, Property::Stale);
 }
 
 #[test]
-fn create_or_adopt_never_doubles() {
+fn create_or_adopt_never_duplicates() {
     holds("with create-or-adopt", &ADOPT);
 }
 
 #[test]
-fn both_hold_for_creates() {
+fn fence_and_adoption_both_hold_for_creates() {
     holds("with both", &BOTH);
 }
 
 #[test]
-fn ours_holds_with_deletes_where_the_target_fences() {
+fn protocol_is_safe_with_deletes_and_fencing() {
     holds("ours, fenced", &OURS_FENCED);
 }
 
 #[test]
-fn ours_holds_with_deletes_where_the_target_does_not_fence() {
+fn protocol_is_safe_with_deletes_without_fencing() {
     holds("ours, unfenced", &OURS_UNFENCED);
 }
 
 #[test]
-fn without_a_fence_standing_still_before_the_call_is_not_covered() {
+fn pause_before_the_call_is_unsafe_without_a_fence() {
     fails("unfenced with a pause", &Design { pause_before_send: true, ..OURS_UNFENCED }, Property::Orphan);
 }
 
@@ -147,7 +147,7 @@ fn waiting_only_while_a_step_is_open_is_found() {
 }
 
 #[test]
-fn not_waiting_for_own_calls_without_an_answer_is_found_even_with_a_fence() {
+fn not_waiting_for_own_in_doubt_calls_is_found_even_with_a_fence() {
     fails("no wait for own calls", &Design { wait_own: false, ..OURS_FENCED }, Property::Orphan);
     fails("no wait for own calls", &Design { wait_own: false, ..OURS_UNFENCED }, Property::Orphan);
 }
@@ -183,17 +183,17 @@ fn a_member_forgiven_while_its_cluster_may_still_be_taken_is_found() {
 }
 
 #[test]
-fn ours_holds_with_hand_overs_where_the_target_fences() {
+fn protocol_is_safe_with_handovers_and_fencing() {
     holds("handing over, fenced", &HANDING_FENCED);
 }
 
 #[test]
-fn ours_holds_with_hand_overs_where_the_target_does_not_fence() {
+fn protocol_is_safe_with_handovers_without_fencing() {
     holds("handing over, unfenced", &HANDING_UNFENCED);
 }
 
 #[test]
-fn a_hand_over_needs_what_all_else_needs() {
+fn handover_needs_intents_adoption_and_waiting() {
     fails("handing over without intents", &Design { intent: false, ..HANDING_UNFENCED }, Property::Orphan);
     fails("handing over without adoption", &Design { adopt: false, ..HANDING_UNFENCED }, Property::Doubled);
     fails("handing over without a wait for earlier epochs", &Design { wait_earlier: false, ..HANDING_UNFENCED }, Property::Orphan);
@@ -215,7 +215,7 @@ fn a_release_that_closes_an_unknown_step_is_found() {
 }
 
 #[test]
-fn a_call_of_ones_own_that_hides_an_earlier_one_is_found() {
+fn own_call_hiding_an_earlier_one_is_found() {
     fails("newest unanswered only", &Design { bug: Bug::NewestUnansweredOnly, ..HANDING_UNFENCED }, Property::Orphan);
 }
 
@@ -225,12 +225,12 @@ fn suspicion_before_the_lease_has_run_out_is_found() {
 }
 
 #[test]
-fn a_grant_without_a_look_at_the_state_is_found() {
+fn grant_without_a_state_check_is_found() {
     fails("no look after grant", &Design { bug: Bug::NoLookAfterGrant, ..OURS_UNFENCED }, Property::Orphan);
 }
 
 #[test]
-fn an_assignment_to_another_start_is_found() {
+fn assignment_to_another_incarnation_is_found() {
     fails("any incarnation", &Design { bug: Bug::AnyIncarnation, ..OURS_FENCED }, Property::Orphan);
 }
 

@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn logs_that_part_and_do_not_meet_again_match() {
+    fn diverged_logs_that_never_rejoin_match() {
         let one = log(&[(3, 1, "a"), (4, 1, "b"), (5, 1, "c")]);
         let other = log(&[(4, 1, "b"), (5, 2, "d"), (6, 2, "e")]);
         assert_eq!(logs_match(&one, &other), Ok(2));
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn logs_that_meet_again_do_not_match() {
+    fn logs_that_rejoin_after_diverging_do_not_match() {
         let one = log(&[(4, 1, "b"), (5, 2, "c")]);
         assert!(logs_match(&one, &log(&[(4, 2, "x"), (5, 2, "c")])).is_err());
         assert!(logs_match(&one, &log(&[(4, 1, "b"), (5, 2, "y")])).is_err());

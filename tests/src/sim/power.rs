@@ -76,7 +76,7 @@ pub fn run(seed: u64) -> Result<Summary, String> {
         step(&mut sim, &world, &mut watch)?;
     }
     let acknowledged = acknowledged.lock().unwrap_or_else(PoisonError::into_inner).clone();
-    all_there(&world, &acknowledged)?;
+    check_acknowledged_templates(&world, &acknowledged)?;
     Ok(Summary { hash: world.trace.hash(), acknowledged: acknowledged.len(), purged })
 }
 
@@ -156,7 +156,7 @@ async fn writer(world: World, handle: Handle, acknowledged: Acknowledged) {
     }
 }
 
-fn all_there(world: &World, acknowledged: &BTreeMap<TemplateId, u64>) -> Result<(), String> {
+fn check_acknowledged_templates(world: &World, acknowledged: &BTreeMap<TemplateId, u64>) -> Result<(), String> {
     for slot in world.members.iter() {
         let handle = slot.handle().ok_or("a member is not running")?;
         let view = rest::view(&handle)?;

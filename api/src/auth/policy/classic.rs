@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_is_decided_in_its_own_words() {
+    fn bay_routes_use_bay_rules() {
         assert_eq!(rule("/v1/bays/{bay}", "cluster:delete"), "bay:delete");
         assert_eq!(rule("/v1/bays/{bay}", "cluster:force_delete"), "cluster:force_delete");
         assert_eq!(rule("/v1/baymodels", "clustertemplate:publish"), "baymodel:publish");

@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn what_lies_in_the_folder_counts_after_the_file_and_by_name() {
+    fn directory_overrides_the_file_in_name_order() {
         let directory = tempfile::tempdir().unwrap();
         let write = |name: &str, text: &str| fs::write(directory.path().join(name), text).unwrap();
         let path = directory.path().join("policy.yaml");
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_read_is_named() {
+    fn unreadable_policy_path_is_named() {
         let directory = tempfile::tempdir().unwrap();
         let told = |path: &Path| Policy::at(path).unwrap_err().to_string();
         let path = directory.path().join("policy.yaml");

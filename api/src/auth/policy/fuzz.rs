@@ -89,7 +89,7 @@ proptest! {
     }
 
     #[test]
-    fn arbitrary_words_give_an_error_or_a_bounded_check(words in vec(select(WORDS), 0..10), nesting in prop_oneof![Just(0), 0..200_usize]) {
+    fn arbitrary_input_gives_an_error_or_a_bounded_check(words in vec(select(WORDS), 0..10), nesting in prop_oneof![Just(0), 0..200_usize]) {
         let text = format!("{}{}{}", "not (".repeat(nesting), words.concat(), ")".repeat(nesting));
         if let Ok(check) = parse::text(&text, &mut Vec::new()) {
             prop_assert!(height(&check) <= 2 * parse::DEPTH + 1 && check.to_string().len() <= 2 * text.len() + 1, "{}", check);

@@ -133,7 +133,7 @@ impl Agreed {
 }
 
 #[test]
-fn ours_and_oslo_policy_agree() {
+fn decisions_match_oslo_policy() {
     let vectors = vectors();
     let context = Context { callers: vectors.callers.into_iter().map(Who::caller).collect(), targets: vectors.targets };
     let mut agreed = Agreed::default();
@@ -149,7 +149,7 @@ fn ours_and_oslo_policy_agree() {
 }
 
 #[test]
-fn ours_and_oslo_policy_agree_on_files_of_deployments() {
+fn decisions_match_oslo_policy_on_deployment_files() {
     let vectors = vectors();
     let context = Context { callers: vectors.who.into_iter().map(Who::caller).collect(), targets: vectors.objects };
     let mut agreed = Agreed::default();
@@ -166,7 +166,7 @@ fn ours_and_oslo_policy_agree_on_files_of_deployments() {
 }
 
 #[test]
-fn every_default_and_every_file_was_shown_to_oslo_policy() {
+fn golden_data_covers_every_default_and_file() {
     let vectors = vectors();
     let hint = "scripts/vectors.sh has oslo.policy decide again";
     let unseen: Vec<&str> = DEFAULTS.iter().map(|rule| rule.name).filter(|name| !vectors.usual.contains_key(*name)).collect();
@@ -177,7 +177,7 @@ fn every_default_and_every_file_was_shown_to_oslo_policy() {
 }
 
 #[test]
-fn files_that_cannot_be_used_are_refused_in_words() {
+fn unusable_files_give_clear_errors() {
     let words = BTreeMap::from([
         ("circle.yaml", "circular reference between rules: "),
         ("http.yaml", "rule cluster:create: remote checks (http:) are not supported"),

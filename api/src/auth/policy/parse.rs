@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn and_binds_closer_than_or_and_not_closest() {
+    fn precedence_is_not_then_and_then_or() {
         assert_eq!(read("role:a or role:b and role:c"), "(role:a or (role:b and role:c))");
         assert_eq!(read("(role:a or role:b) and role:c"), "((role:a or role:b) and role:c)");
         assert_eq!(read("not role:a and NOT role:b"), "(not role:a and not role:b)");
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_check_says_where() {
+    fn parse_errors_give_the_position() {
         for (rule, word) in [
             ("role:a role:b", "role:b"),
             ("role:a and", "the end"),
@@ -277,14 +277,14 @@ mod tests {
     }
 
     #[test]
-    fn a_single_slip_says_no_in_its_place_and_is_told_of() {
+    fn invalid_check_denies_and_is_reported() {
         let mut invalid_checks = Vec::new();
         assert_eq!(text("not admin or role:a", &mut invalid_checks).unwrap().to_string(), "(not ! or role:a)");
         assert_eq!(invalid_checks, [ParseError::Near("admin".to_owned())]);
     }
 
     #[test]
-    fn lists_of_old_are_alternatives_of_conditions() {
+    fn legacy_lists_are_alternatives_of_conjunctions() {
         let rule = |alternatives: &[&[&str]]| {
             let owned: Vec<Vec<String>> = alternatives.iter().map(|all| all.iter().map(|check| (*check).to_owned()).collect()).collect();
             list(&owned, &mut Vec::new()).unwrap().to_string()

@@ -10,7 +10,7 @@ fn of<'a>(project_id: &'a str, user_id: &'a str) -> Target<'a> {
 }
 
 #[test]
-fn the_defaults_stand_in_order_and_can_all_be_read() {
+fn defaults_are_sorted_and_parse() {
     assert!(DEFAULTS.is_sorted_by(|a, b| a.name < b.name));
     for rule in DEFAULTS {
         let mut invalid_checks = Vec::new();
@@ -22,7 +22,7 @@ fn the_defaults_stand_in_order_and_can_all_be_read() {
 
 /// Operators read which requests ask for a rule (`jeroboam policy sample`).
 #[test]
-fn rules_name_requests_that_there_are() {
+fn rules_name_existing_routes() {
     fn shape(path: &str) -> String {
         path.split('/').map(|part| if part.starts_with('{') { "{}" } else { part }).collect::<Vec<_>>().join("/")
     }
@@ -69,7 +69,7 @@ fn defaults_decide_by_role_project_and_user() {
 }
 
 #[test]
-fn a_token_for_no_project_does_nothing_in_projects() {
+fn unscoped_token_has_no_project_access() {
     let policy = Policy::default();
     let system = Caller { system_scope: "all".to_owned(), ..caller("", "root", &["admin"]) };
     assert!(policy.allows(&system, "quota:create", &Target::default()));
@@ -79,7 +79,7 @@ fn a_token_for_no_project_does_nothing_in_projects() {
 }
 
 #[test]
-fn a_token_for_a_domain_does_nothing_whatever_its_role() {
+fn domain_token_has_no_access_with_any_role() {
     let policy = Policy::with_file("quota:create: \"@\"\ncluster:get: \"@\"\nmine: \"@\"").unwrap();
     let domain = Caller { domain_id: "d".to_owned(), ..caller("", "root", &["admin"]) };
     for rule in DEFAULTS.iter().filter(|rule| !rule.asked.is_empty()) {
@@ -89,7 +89,7 @@ fn a_token_for_a_domain_does_nothing_whatever_its_role() {
 }
 
 #[test]
-fn what_a_file_says_of_old_names_alone_holds_for_the_new_ones() {
+fn overrides_of_deprecated_names_apply_to_new_names() {
     let file = "
 bay:create: role:builder
 bay:get: rule:cluster:get
@@ -112,7 +112,7 @@ baymodel:publish: '@'
 }
 
 #[test]
-fn before_a_target_is_known_only_what_no_target_allows_is_refused() {
+fn precheck_denies_only_if_no_target_is_allowed() {
     let who = caller("p", "u", &["member"]);
     for (check, could) in [
         ("role:member", true),
@@ -138,7 +138,7 @@ fn before_a_target_is_known_only_what_no_target_allows_is_refused() {
 }
 
 #[test]
-fn callers_have_the_names_that_files_for_magnum_use() {
+fn credentials_use_magnums_attribute_names() {
     let caller = Caller {
         user_domain_id: "d1".to_owned(),
         user_domain_name: "People".to_owned(),
@@ -176,7 +176,7 @@ fn files_are_read_as_oslo_policy_reads_them() {
 }
 
 #[test]
-fn a_file_takes_the_place_of_what_it_names() {
+fn file_overrides_only_the_rules_it_names() {
     let file = "
 # who may make clusters
 \"cluster:create\": \"role:builder and project_id:%(project_id)s\"
@@ -205,7 +205,7 @@ fn a_json_file_of_2015_is_read() {
 }
 
 #[test]
-fn a_file_that_cannot_be_used_says_why() {
+fn unusable_file_reports_the_cause() {
     for (file, word) in [
         ("a: rule:b\nb: rule:c\nc: not rule:a", "a -> b -> c -> a"),
         ("- one\n- two", "expected a map of rules"),

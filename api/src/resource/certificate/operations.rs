@@ -49,7 +49,7 @@ fn allowed(call: &Call<'_>, view: &(impl View + ?Sized), name: &str, rule: &str)
 }
 
 fn secrets_of(view: &(impl View + ?Sized), cluster: &Cluster) -> Result<ClusterSecrets, Error> {
-    cluster_secrets::query::of(view, cluster.id)?.ok_or_else(encrypt::no_authority)
+    cluster_secrets::query::of(view, cluster.id)?.ok_or_else(encrypt::no_ca_error)
 }
 
 /// Returns a CA certificate.
@@ -58,7 +58,7 @@ pub(super) async fn show(call: &Call<'_>, name: &str, purpose: Purpose) -> Resul
     let reading = call.read().await?;
     let cluster = allowed(call, &*reading.view, name, "certificate:get")?;
     let cluster_secrets = secrets_of(&*reading.view, &cluster)?;
-    let authority = cluster_secrets.authority(purpose).ok_or_else(encrypt::no_authority)?;
+    let authority = cluster_secrets.authority(purpose).ok_or_else(encrypt::no_ca_error)?;
     Ok(ClusterCertificate { cluster, certificate: authority.certificate.clone(), revision: cluster_secrets.revision })
 }
 

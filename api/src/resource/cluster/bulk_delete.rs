@@ -168,7 +168,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_filter_is_all_of_its_parts() {
+    fn filter_conditions_are_combined_with_and() {
         let cluster = Cluster {
             wanted: ClusterSpec { name: "ci-7".to_owned(), ..ClusterSpec::default() },
             status: Status::CreateFailed.into(),

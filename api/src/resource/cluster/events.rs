@@ -151,7 +151,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_is_an_entry_or_an_event_in_it() {
+    fn cursor_is_an_index_with_optional_event_offset() {
         assert_eq!(parse_cursor("7"), Some((7, u32::MAX)));
         assert_eq!(parse_cursor("7:0"), Some((7, 0)));
         for bad in ["", ":", "7:", ":7", "7:x", "-1", "7:4294967296"] {

@@ -31,7 +31,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_kind_of_failure_decides_whose_fault_it_is() {
+    fn failure_kind_decides_client_or_server_error() {
         for (kind, failure, status) in [
             (Kind::ContainerCreate, Failure::Refused, 400),
             (Kind::ContainerCreate, Failure::Gone, 400),

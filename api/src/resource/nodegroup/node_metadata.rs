@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn taints_survive_their_document() {
+    fn taints_round_trip_through_json() {
         let list = |text: &str| taints(Given::Set(Value::parse(text.as_bytes()).unwrap()));
         let read = list(r#"[{"key":"a","value":"b","effect":"NoExecute"},{"key":"c","value":null,"effect":"NoSchedule"}]"#).unwrap();
         assert_eq!(taints(Given::Set(document(&read))).unwrap(), read);
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_of_taints_are_as_long_as_those_of_kubernetes() {
+    fn taint_length_limits_match_kubernetes() {
         let of = |key: usize, value: usize| {
             let text = |length| Value::Text("x".repeat(length));
             let effect = Value::Text("NoExecute".to_owned());

@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pause_says_who_when_and_how_it_goes_on() {
+    fn pause_shows_user_time_and_how_to_resume() {
         let id = OperationId::new(uuid::Uuid::from_u128(7));
         let event = Event { user_id: "alice".to_owned(), at_ms: 1_700_000_000_000, ..Event::default() };
         let known = words(&Blocked::Paused { event: Some(Box::new(event)), waiting: 3 }, id);
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wait_says_what_is_waited_for() {
+    fn wait_shows_its_cause() {
         let down: Vec<String> = (1..=7).map(|number| format!("node-{number}")).collect();
         let full = words(&Blocked::Full { group: "workers".to_owned(), down, most: 2 }, OperationId::default());
         for part in

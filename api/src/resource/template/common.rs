@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn what_clients_of_2016_send_is_read() {
+    fn requests_of_2016_clients_are_parsed() {
         let spec = read_text(
             r#"{"name":"k8sbaymodel","flavor_id":"m1.small","master_flavor_id":null,"image_id":"fedora-21-atomic","keypair_id":"testkey",
                 "external_network_id":"ext-1","fixed_network":null,"network_driver":null,"volume_driver":null,"dns_nameserver":"8.8.8.8",
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wish_survives_its_document() {
+    fn spec_round_trips_through_json() {
         let spec = read_text(
             r#"{"coe":"swarm","image_id":"i","name":"n","labels":{"a":1},"apiserver_port":2376,"tags":"","floating_ip_enabled":"no",
                 "dns_nameserver":"1.1.1.1, 9.9.9.9","public":true,"docker_storage_driver":"devicemapper","docker_volume_size":3}"#,
@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_no_sense_is_named() {
+    fn invalid_fields_are_named() {
         for (text, word) in [
             (r#"{"image_id":"i"}"#, "coe is mandatory"),
             (r#"{"coe":"dcos","image_id":"i"}"#, "coe must be one of"),

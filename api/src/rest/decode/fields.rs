@@ -382,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn all_complaints_come_at_once() {
+    fn all_field_errors_are_reported_together() {
         let mut fields = fields(r#"{"name": 7, "count": "x", "flag": "maybe", "uuid": null, "labels": {"a": [1]}, "nonsense": 1}"#);
         fields.text("name");
         fields.integer("count", 1, 9);
@@ -397,7 +397,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_reader_asks_for_is_noted() {
+    fn requested_fields_are_recorded() {
         let notes = Fields::known(|fields| {
             fields.ignore(&["status"]);
             fields.required("image_id");
@@ -459,14 +459,14 @@ mod tests {
     }
 
     #[test]
-    fn dictionaries_hold_texts() {
+    fn dictionary_values_are_strings() {
         let mut fields = fields(r#"{"labels": {"a": true, "b": 1.5, "c": 3, "d": "x"}}"#);
         let labels = fields.dictionary("labels").some().unwrap();
         assert_eq!(labels.values().collect::<Vec<_>>(), ["True", "1.5", "3", "x"]);
     }
 
     #[test]
-    fn dictionaries_are_as_large_as_those_of_magnum() {
+    fn dictionary_size_limits_match_magnum() {
         let of = |length: usize| fields(&format!(r#"{{"labels": {{"a": "{}"}}}}"#, "x".repeat(length)));
         assert!(of(ENTRIES_BYTES - 1).dictionary("labels").some().is_some());
         let mut large = of(ENTRIES_BYTES);

@@ -197,7 +197,7 @@ mod tests {
 
     /// A body's worth of keys. A quadratic duplicate check would take half a minute.
     #[test]
-    fn many_entries_take_no_longer_than_few_each() {
+    fn parse_time_is_linear_in_entries() {
         let many = |entry: fn(u32) -> String| (0..100_000).map(entry).collect::<Vec<_>>().join(",");
         let began = std::time::Instant::now();
         for read in [parse(&format!("{{{}}}", many(|number| format!("'{number}':1")))), pairs(&many(|number| format!("{number}=1")))] {
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn pairs_are_labels() {
+    fn key_value_pairs_parse_as_labels() {
         assert_eq!(pairs("a=1,b=x=y"), Some(Value::Map(vec![("a".into(), text("1")), ("b".into(), text("x=y"))])));
         for bad in ["", "a", "a=1,a=2", "=1", "{'a=1'}"] {
             assert_eq!(pairs(bad), None, "{bad}");

@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn integers_come_in_many_dresses() {
+    fn integers_parse_from_several_forms() {
         let text = |text: &str| Value::Text(text.to_owned());
         for (value, expected) in [
             (Value::Integer(3), Some(3)),
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn booleans_are_words_too() {
+    fn booleans_parse_from_strings() {
         for yes in ["1", "T", "true", "True", "ON", "y", "Yes"] {
             assert_eq!(word(yes), Some(true), "{yes}");
         }

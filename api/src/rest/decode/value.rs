@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_what_is_ambiguous() {
+    fn refuses_ambiguous_json() {
         for text in [
             r#"{"a":1,"a":1}"#,
             r#"{"a":1} x"#,

@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_burst_then_the_rate() {
+    async fn allows_a_burst_then_the_rate() {
         let buckets = Buckets::new(Some(RATE));
         assert_eq!(taken(&buckets, 1, 100), 5);
         assert_eq!(buckets.take(&1), Err(Duration::from_millis(100)));
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_is_remembered_is_bounded() {
+    async fn tracked_keys_are_bounded() {
         let buckets = Buckets::new(Some(RATE));
         for key in 0..u32::try_from(BUCKETS_MAX.get()).unwrap() + 10 {
             assert!(buckets.take(&key).is_ok());

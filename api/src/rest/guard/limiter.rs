@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_takes_all_and_administrators_find_some() {
+    fn no_caller_takes_all_permits_and_admins_have_a_reserve() {
         let limiter = Arc::new(Limiter::new(100, 16));
         let greedy = taken(&limiter, "a", false);
         let next = taken(&limiter, "b", false);
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn a_single_place_is_for_whoever_comes_first() {
+    fn single_permit_goes_to_the_first_caller() {
         let limiter = Arc::new(Limiter::new(1, 0));
         let first = limiter.take("a", false, 1);
         assert!(first.is_some() && limiter.take("a", false, 1).is_none() && limiter.take("b", false, 1).is_none());
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn several_places_are_taken_and_given_back_together() {
+    fn permits_are_acquired_and_released_together() {
         let limiter = Arc::new(Limiter::new(10, 0));
         assert!(limiter.take("a", false, 11).is_none());
         let four = limiter.take("a", false, 4);

@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn what_readers_differ_about_is_refused() {
+    fn ambiguous_framing_headers_are_refused() {
         assert!(is_sound(&[("host", "h"), ("content-length", "3")]));
         assert!(is_sound(&[("host", "h"), ("transfer-encoding", "Chunked")]));
         for bad in [
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_is_for_one_host() {
+    fn request_must_name_one_host() {
         assert!(is_sound_to("http://H:9511/v1/nodes", &[("host", "h:9511")]));
         for other in ["i", "h", "h:80", ""] {
             assert!(!is_sound_to("http://h:9511/v1/nodes", &[("host", other)]), "{other}");
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_listener_saw_counts() {
+    fn ambiguity_seen_by_the_listener_is_refused() {
         let peer = Peer::default();
         let mut parts = Request::builder().header("host", "h").body(()).unwrap().into_parts().0;
         parts.extensions.insert(peer.clone());

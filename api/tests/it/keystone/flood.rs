@@ -12,7 +12,7 @@ use crate::server::Server;
 const FLOOD: usize = 200;
 
 #[tokio::test]
-async fn a_source_that_has_had_enough_has_few_of_its_tokens_asked_about() {
+async fn rate_limited_source_causes_few_validations() {
     let double = MockKeystone::start().await;
     double.knows("root", TokenOwner { user: "root", of: TokenScope::Project("cloud"), roles: &["admin", "member", "reader"] });
     let keystone = Keystone::new(double.session(Limits::default()), KeystoneSettings::default(), Arc::new(OsWallClock));

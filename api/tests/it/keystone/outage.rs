@@ -240,7 +240,7 @@ fn expected(phase: &str, kind: &str) -> &'static [&'static str] {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whatever_keystone_does_who_was_known_goes_on_and_the_others_are_told_to_wait() {
+async fn keystone_outage_serves_cached_tokens_and_asks_others_to_retry() {
     let mut bed = bed().await;
     let mut clients = JoinSet::new();
     let known = (0..KNOWN).map(Kind::Known);

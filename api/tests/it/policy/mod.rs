@@ -106,7 +106,7 @@ async fn play(cast: Callers) {
 }
 
 #[test]
-fn every_rule_that_requests_ask_for_has_a_line_and_a_request() {
+fn every_checked_rule_has_a_table_row_and_a_request() {
     assert!(REQUESTS.iter().all(Request::is_served));
     let asked: Vec<&str> = DEFAULTS.iter().filter(|rule| !rule.asked.is_empty()).map(|rule| rule.name).collect();
     let table = table();
@@ -145,7 +145,7 @@ fn under(stage: &Fixture, rule: &str, check: &str) -> Router {
 
 /// A rule that no request checks would only appear to be enforced.
 #[tokio::test]
-async fn a_rule_that_is_closed_is_closed_for_its_request() {
+async fn deny_rule_blocks_its_request() {
     let stage = Fixture::set(callers::doubled().await).await;
     for request in REQUESTS {
         let router = under(&stage, request.rule, "!");
@@ -156,16 +156,16 @@ async fn a_rule_that_is_closed_is_closed_for_its_request() {
 }
 
 /// Whether a rule is evaluated on the request's target, not just on the caller.
-fn is_about_a_thing(request: &Request) -> bool {
+fn targets_an_object(request: &Request) -> bool {
     let other = ["_all_projects", "_health_status"].iter().any(|end| request.rule.ends_with(end));
     THINGS.iter().any(|kind| request.rule.starts_with(kind)) && request.path.contains('<') && !other
 }
 
 /// Operators can restrict changes to an object's creator.
 #[tokio::test]
-async fn a_rule_about_a_thing_is_decided_by_the_thing_and_not_by_who_asks() {
+async fn object_rules_use_the_objects_attributes() {
     let stage = Fixture::set(callers::doubled().await).await;
-    for request in REQUESTS.iter().filter(|request| is_about_a_thing(request)) {
+    for request in REQUESTS.iter().filter(|request| targets_an_object(request)) {
         let by_maker = under(&stage, request.rule, "user_id:%(user_id)s");
         for (caller, expected) in [("member", "yes"), ("colleague", "403"), ("project-admin", "403")] {
             let (status, text) = send(&stage, &by_maker, request, caller).await;
@@ -176,7 +176,7 @@ async fn a_rule_about_a_thing_is_decided_by_the_thing_and_not_by_who_asks() {
 
 /// Bulk deletion neither deletes nor reveals clusters that the caller may not delete individually.
 #[tokio::test]
-async fn a_deletion_of_several_reaches_as_far_as_the_rule_about_each() {
+async fn bulk_delete_applies_the_rule_to_each_cluster() {
     let stage = Fixture::set(callers::doubled().await).await;
     let by_maker = under(&stage, "cluster:delete", "user_id:%(user_id)s");
     for (caller, dry, fit) in [("colleague", "true", 0), ("colleague", "false", 0), ("member", "true", 1), ("member", "false", 1)] {
@@ -187,7 +187,7 @@ async fn a_deletion_of_several_reaches_as_far_as_the_rule_about_each() {
 }
 
 #[tokio::test]
-async fn a_template_is_published_by_whom_the_rule_names() {
+async fn publish_rule_controls_template_publishing() {
     let stage = Fixture::set(callers::doubled().await).await;
     let by_maker = under(&stage, "clustertemplate:publish", "user_id:%(user_id)s");
     let path = stage.fill("/v1/clustertemplates/<template>").await;
@@ -199,7 +199,7 @@ async fn a_template_is_published_by_whom_the_rule_names() {
 
 /// Otherwise retrying a failed operation would bypass the rule for its action.
 #[tokio::test]
-async fn whoever_may_not_do_a_thing_may_not_ask_for_it_again() {
+async fn retry_needs_the_original_permission() {
     let stage = Fixture::set(callers::doubled().await).await;
     let alice = stage.cast.token("member").unwrap();
     let body = stage.fill(r#"{"image":"missing","bay_uuid":"<home>"}"#).await;

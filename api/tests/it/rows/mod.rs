@@ -40,7 +40,7 @@ const CHAPTERS: [(&str, usize); 19] = [
 ];
 
 #[tokio::test]
-async fn every_row_is_kept_and_the_page_says_how() {
+async fn every_row_holds_and_its_page_is_current() {
     let stage = fixture::Fixture::set().await;
     let (mut shown, mut wrong) = (Vec::new(), Vec::new());
     for row in table::ROWS {

@@ -79,23 +79,27 @@ const MANIFESTS: &[InvalidRequest] = &[
 
 /// Further tests of workload creation.
 const MAKING: &[&str] = &[
-    "workloads::each_kind_shows_what_its_clients_know",
-    "workloads::what_cannot_be_made_is_the_clients_or_the_engines_fault",
-    "workloads::a_manifest_is_fetched_but_not_from_everywhere",
+    "workloads::each_kind_shows_the_fields_clients_expect",
+    "workloads::failed_create_is_a_client_or_engine_error",
+    "workloads::manifest_urls_are_fetched_only_from_allowed_addresses",
 ];
 
 /// Tests of the three ways to name a workload's bay.
-const NAMING: &[&str] = &["workloads::each_kind_is_made_shown_changed_and_withdrawn", "workloads::a_name_in_several_bays_needs_the_bay"];
+const NAMING: &[&str] = &["workloads::each_kind_is_created_shown_updated_and_deleted", "workloads::a_name_in_several_bays_needs_the_bay"];
 
 /// Every row.
 pub(super) const ROWS: &[Row] = &[
-    held("R-ROOT-01", &[("GET", "/")], &["http_rules::documents_need_no_token"]),
-    held("R-ROOT-02", &[("GET", "/v1")], &["http_rules::documents_need_no_token", "src/rest/version::everything_else_is_not_acceptable"]),
-    held("R-ROOT-03", &[("GET", "/healthcheck")], &["http_rules::documents_need_no_token"]),
+    held("R-ROOT-01", &[("GET", "/")], &["http_rules::discovery_documents_need_no_token"]),
+    held(
+        "R-ROOT-02",
+        &[("GET", "/v1")],
+        &["http_rules::discovery_documents_need_no_token", "src/rest/version::other_versions_are_not_acceptable"],
+    ),
+    held("R-ROOT-03", &[("GET", "/healthcheck")], &["http_rules::discovery_documents_need_no_token"]),
     held(
         "R-ROOT-04",
         &[],
-        &["src/rest/router::paths_fit_with_and_without_slash_and_version", "rows::every_row_is_kept_and_the_page_says_how"],
+        &["src/rest/router::paths_match_with_and_without_slash_and_version", "rows::every_row_holds_and_its_page_is_current"],
     ),
     held("R-ROOT-05", &[], &["http_rules::paths_verbs_types_and_versions", "src/rest/router::unknown_paths_are_404_and_other_verbs_405"]),
     held(
@@ -103,17 +107,14 @@ pub(super) const ROWS: &[Row] = &[
         &[],
         &[
             "src/rest/version::the_header_names_one_version",
-            "src/rest/version::everything_else_is_not_acceptable",
-            "rows::every_row_is_kept_and_the_page_says_how",
+            "src/rest/version::other_versions_are_not_acceptable",
+            "rows::every_row_holds_and_its_page_is_current",
         ],
     ),
     held(
         "R-ROOT-07",
         &[],
-        &[
-            "http_rules::a_token_is_needed_and_only_the_token_counts",
-            "src/auth/keystone_tests::a_keystone_that_fails_is_no_outage_for_who_was_known",
-        ],
+        &["http_rules::a_token_is_needed_and_only_the_token_counts", "src/auth/keystone_tests::cached_tokens_survive_a_keystone_outage"],
     ),
     played("R-CLUS-01", list("/v1/clusters", OK, "cluster", true).wrong(&[path(400, "/v1/clusters?sort_key=node_count")]))
         .and(&["clusters::a_cluster_is_accepted_and_shown_at_once"]),
@@ -139,14 +140,14 @@ pub(super) const ROWS: &[Row] = &[
             ]),
     )
     .and(&[
-        "clusters::the_quota_holds",
-        "clusters::what_cannot_be_made_is_refused_at_once",
+        "clusters::quota_is_enforced",
+        "clusters::invalid_creates_are_refused_immediately",
         "tenants::public_templates_are_seen_and_not_changed",
     ]),
     played("R-CLUS-04", thing("GET", "/v1/clusters/{cluster}", OK).read().wrong(&[path(409, "/v1/clusters/twins")]))
-        .and(&["clusters::a_cluster_is_accepted_and_shown_at_once", "operations::what_went_wrong_says_of_what_kind_it_was"]),
+        .and(&["clusters::a_cluster_is_accepted_and_shown_at_once", "operations::failed_attempts_show_their_kind"]),
     played("R-CLUS-05", thing("PATCH", "/v1/clusters/{cluster}", ACCEPTED).body(SIZE).wrong(CLUSTER_PATCHES))
-        .and(&["clusters::a_cluster_lives_through_its_operations"]),
+        .and(&["clusters::cluster_lifecycle"]),
     played(
         "R-CLUS-06",
         thing("PATCH", "/v1/clusters/{cluster}", &[(1, 400), (3, 202)]).query("?rollback=True").body(SIZE).wrong(&[path(
@@ -190,7 +191,7 @@ pub(super) const ROWS: &[Row] = &[
     )
     .and(&["actions::a_cluster_is_upgraded_to_another_template"]),
     played("R-NG-01", list("/v1/clusters/{cluster}/nodegroups", &[(1, 406), (9, 200)], "nodegroup", true).unknown(404))
-        .and(&["nodegroups::groups_are_listed_by_role_and_page_by_page"]),
+        .and(&["nodegroups::groups_are_filtered_by_role_and_paged"]),
     played(
         "R-NG-02",
         thing("POST", "/v1/clusters/{cluster}/nodegroups", &[(1, 406), (9, 202)]).body(r#"{"name":"{fresh}","node_count":2}"#).own().wrong(
@@ -210,9 +211,9 @@ pub(super) const ROWS: &[Row] = &[
             ],
         ),
     )
-    .and(&["nodegroups::a_group_is_made_with_what_its_cluster_has", "nodegroups::a_cluster_without_an_address_takes_no_groups"]),
+    .and(&["nodegroups::new_group_inherits_cluster_defaults", "nodegroups::a_cluster_without_an_address_takes_no_groups"]),
     played("R-NG-03", thing("GET", "/v1/clusters/{cluster}/nodegroups/{nodegroup}", &[(1, 406), (9, 200)]).read())
-        .and(&["nodegroups::a_group_is_made_with_what_its_cluster_has"]),
+        .and(&["nodegroups::new_group_inherits_cluster_defaults"]),
     played(
         "R-NG-04",
         thing("PATCH", "/v1/clusters/{cluster}/nodegroups/{nodegroup}", &[(1, 406), (9, 202)])
@@ -231,18 +232,18 @@ pub(super) const ROWS: &[Row] = &[
                     .with(r#"[{"op":"add","path":"/node_labels","value":"{'a': 'b'}"}]"#),
             ]),
     )
-    .and(&["nodegroups::bounds_and_marks_are_patched"]),
+    .and(&["nodegroups::bounds_labels_and_taints_are_patched"]),
     played(
         "R-NG-05",
         thing("DELETE", "/v1/clusters/{cluster}/nodegroups/{nodegroup}", &[(1, 406), (9, 204)])
             .own()
             .wrong(&[path(400, "/v1/clusters/{cluster}/nodegroups/default-worker")]),
     )
-    .and(&["nodegroups::a_group_goes_and_is_gone"]),
+    .and(&["nodegroups::node_group_is_deleted"]),
     played("R-CT-01", list("/v1/clustertemplates", OK, "template", true)).and(&["templates::pages_are_walked_by_their_links"]),
     played("R-CT-02", list("/v1/clustertemplates/detail", OK, "template", true)),
     played("R-CT-03", collection("POST", "/v1/clustertemplates", MADE).body(r#"{"coe":"swarm","image_id":"i"}"#).wrong(TEMPLATES))
-        .and(&["templates::the_client_may_choose_the_uuid_and_names_are_not_unique", "drivers::a_template_names_a_driver_there_is"]),
+        .and(&["templates::the_client_may_choose_the_uuid_and_names_are_not_unique", "drivers::template_must_name_a_known_driver"]),
     played(
         "R-CT-04",
         thing("GET", "/v1/clustertemplates/{template}", OK)
@@ -261,10 +262,8 @@ pub(super) const ROWS: &[Row] = &[
             .wrong(&[path(400, "/v1/clustertemplates/base"), path(409, "/v1/clustertemplates/twins")]),
     ),
     // The cluster's creator is allowed; other readers and members of its project are not.
-    played("R-CERT-01", thing("GET", "/v1/certificates/{cluster}", OK).own()).and(&[
-        "certificates::a_cluster_has_an_authority_for_each_purpose_from_its_first_moment",
-        "certificates::only_whoever_made_a_cluster_and_administrators_have_its_certificates",
-    ]),
+    played("R-CERT-01", thing("GET", "/v1/certificates/{cluster}", OK).own())
+        .and(&["certificates::cluster_has_a_ca_per_purpose_from_creation", "certificates::only_creator_and_admins_get_certificates"]),
     played(
         "R-CERT-02",
         collection("POST", "/v1/certificates", MADE).body(r#"{"cluster_uuid":"{home}","csr":"{csr}"}"#).foreign(400).chief(400).wrong(&[
@@ -274,7 +273,7 @@ pub(super) const ROWS: &[Row] = &[
             body(400, r#"{"cluster_uuid":"nothing","csr":"{csr}"}"#),
         ]),
     )
-    .and(&["certificates::requests_are_signed", "certificates::what_cannot_be_signed_is_refused"]),
+    .and(&["certificates::requests_are_signed", "certificates::invalid_signing_requests_are_refused"]),
     played(
         "R-CERT-03",
         thing("PATCH", "/v1/certificates/{cluster}", ACCEPTED).on(Subject::Grouped).own().wrong(&[
@@ -283,7 +282,7 @@ pub(super) const ROWS: &[Row] = &[
             body(400, r#"{"a":1}"#),
         ]),
     )
-    .and(&["actions::an_authority_is_replaced", "certificates::until_a_rotation_has_succeeded_the_old_authorities_sign"]),
+    .and(&["actions::ca_is_rotated", "certificates::old_cas_sign_until_rotation_succeeds"]),
     played(
         "R-CRED-01",
         thing("PATCH", "/v1/credentials/{cluster}", &[(1, 406), (12, 202)])
@@ -291,9 +290,9 @@ pub(super) const ROWS: &[Row] = &[
             .own()
             .wrong(&[body(400, r#"{"a":1}"#), path(400, "/v1/credentials/{home}")]),
     )
-    .and(&["credentials::members_replace_them_and_an_administrator_alone_does_not"]),
+    .and(&["credentials::project_member_rotates_credentials_but_admin_role_alone_cannot"]),
     played("R-QUO-01", list("/v1/quotas", OK, "project", true).admin())
-        .and(&["quotas::lists_go_by_whole_numbers_and_stay_in_the_project_unless_told"]),
+        .and(&["quotas::quota_lists_use_integer_markers_and_default_to_the_project"]),
     played(
         "R-QUO-02",
         collection("POST", "/v1/quotas", MADE).body(r#"{"project_id":"{fresh}"}"#).admin().wrong(&[
@@ -304,7 +303,7 @@ pub(super) const ROWS: &[Row] = &[
             body(409, r#"{"project_id":"{project}"}"#),
         ]),
     )
-    .and(&["quotas::a_quota_from_its_making_to_its_end"]),
+    .and(&["quotas::quota_lifecycle"]),
     played(
         "R-QUO-03",
         thing("GET", "/v1/quotas/{project}/{resource}", OK)
@@ -314,7 +313,7 @@ pub(super) const ROWS: &[Row] = &[
             .wrong(&[path(403, "/v1/quotas/b/Cluster").as_("member")]),
     )
     .also(&[("GET", "/v1/quotas/{project}")])
-    .and(&["quotas::what_makes_no_sense_is_a_400"]),
+    .and(&["quotas::invalid_quotas_give_400"]),
     played(
         "R-QUO-04",
         thing("PATCH", "/v1/quotas/{project}/{resource}", ACCEPTED).body(r#"{"hard_limit":3}"#).admin().nobodys().wrong(&[
@@ -323,15 +322,15 @@ pub(super) const ROWS: &[Row] = &[
             body(400, r#"{"created_at":"2020-01-01"}"#),
         ]),
     )
-    .and(&["quotas::a_quota_from_its_making_to_its_end"]),
+    .and(&["quotas::quota_lifecycle"]),
     played("R-QUO-05", thing("DELETE", "/v1/quotas/{project}/{resource}", GONE).admin().nobodys()),
     played(
         "R-STAT-01",
         collection("GET", "/v1/stats", OK).read().wrong(&[path(400, "/v1/stats?type=pod"), path(403, "/v1/stats?project_id=b")]),
     )
-    .and(&["quotas::stats_count_clusters_and_all_their_machines"]),
+    .and(&["quotas::stats_count_clusters_and_all_their_nodes"]),
     played("R-MSV-01", collection("GET", "/v1/mservices", OK).admin())
-        .and(&["tenants::roles_decide", "services::all_members_are_shown_as_one_where_that_is_configured"]),
+        .and(&["tenants::roles_control_access", "services::all_members_are_shown_as_one_where_that_is_configured"]),
     played("R-FED-01", list("/v1/federations", OK, "federation", false)),
     played("R-FED-02", list("/v1/federations/detail", OK, "federation", false)),
     played(
@@ -350,9 +349,9 @@ pub(super) const ROWS: &[Row] = &[
                 body(409, r#"{"hostcluster_id":"twins","properties":{"dns-zone":"z"}}"#),
             ]),
     )
-    .and(&["federations::a_federation_is_kept_and_promises_nothing"]),
+    .and(&["federations::federation_is_stored_without_side_effects"]),
     played("R-FED-04", thing("GET", "/v1/federations/{federation}", OK).read().own())
-        .and(&["federations::a_federation_is_kept_and_promises_nothing"]),
+        .and(&["federations::federation_is_stored_without_side_effects"]),
     played(
         "R-FED-05",
         thing("PATCH", "/v1/federations/{federation}", ACCEPTED)
@@ -369,10 +368,10 @@ pub(super) const ROWS: &[Row] = &[
     )
     .and(&["federations::clusters_join_once_and_leave"]),
     played("R-FED-06", thing("DELETE", "/v1/federations/{federation}", GONE).own()),
-    played("R-BM-01", list("/v1/baymodels", OK, "template", true)).and(&["templates::one_row_in_two_vocabularies"]),
+    played("R-BM-01", list("/v1/baymodels", OK, "template", true)).and(&["templates::template_and_baymodel_are_one_object"]),
     played("R-BM-02", list("/v1/baymodels/detail", OK, "template", true)),
     played("R-BM-03", collection("POST", "/v1/baymodels", MADE).body(r#"{"coe":"swarm","image_id":"i"}"#).wrong(TEMPLATES))
-        .and(&["templates::one_row_in_two_vocabularies"]),
+        .and(&["templates::template_and_baymodel_are_one_object"]),
     played("R-BM-04", thing("GET", "/v1/baymodels/{baymodel}", OK).read().wrong(&[path(409, "/v1/baymodels/twins")])),
     played("R-BM-05", thing("PATCH", "/v1/baymodels/{baymodel}", OK).body(NAME).wrong(PATCHES)),
     played("R-BM-06", thing("DELETE", "/v1/baymodels/{baymodel}", GONE).wrong(&[path(400, "/v1/baymodels/base")])),
@@ -393,7 +392,7 @@ pub(super) const ROWS: &[Row] = &[
                 body(409, r#"{"baymodel_id":"twins"}"#),
             ]),
     )
-    .and(&["clusters::versions_decide_what_bays_and_zeroes_mean"]),
+    .and(&["clusters::microversion_decides_bay_status_codes_and_zero_values"]),
     played("R-BAY-04", thing("GET", "/v1/bays/{bay}", OK).read().wrong(&[path(409, "/v1/bays/twins")])),
     played(
         "R-BAY-05",
@@ -430,7 +429,7 @@ pub(super) const ROWS: &[Row] = &[
         .and(NAMING),
     played("R-RC-06", thing("DELETE", "/v1/rcs/{rc}", GONE).own()).also(&[("DELETE", "/v1/rcs/{rc}/{bay}")]).and(NAMING),
     played("R-CON-01", list("/v1/containers", OK, "container", false).wrong(&[path(404, "/v1/containers?bay_ident=nothing")]))
-        .and(&["containers::a_status_is_what_the_owner_sees"]),
+        .and(&["containers::status_comes_from_the_owners_observation"]),
     played("R-CON-02", list("/v1/containers/detail", OK, "container", false)),
     played(
         "R-CON-03",
@@ -450,17 +449,17 @@ pub(super) const ROWS: &[Row] = &[
                 body(503, r#"{"image":"away","bay_uuid":"{home}"}"#),
             ]),
     )
-    .and(&["containers::a_container_is_made_stopped_and_acted_on", "containers::whose_fault_a_failure_is_decides_the_status"]),
-    played("R-CON-04", thing("GET", "/v1/containers/{container}", OK).read().own()).and(&["containers::a_status_is_what_the_owner_sees"]),
+    .and(&["containers::container_create_stop_and_actions", "containers::failure_cause_decides_the_status_code"]),
+    played("R-CON-04", thing("GET", "/v1/containers/{container}", OK).read().own())
+        .and(&["containers::status_comes_from_the_owners_observation"]),
     played("R-CON-05", thing("PATCH", "/v1/containers/{container}", OK).body(NAME).own().wrong(PATCHES)),
     played("R-CON-06", thing("DELETE", "/v1/containers/{container}", GONE).own()),
-    played("R-CON-07", thing("PUT", "/v1/containers/{container}/start", OK).own())
-        .and(&["containers::a_container_is_made_stopped_and_acted_on"]),
+    played("R-CON-07", thing("PUT", "/v1/containers/{container}/start", OK).own()).and(&["containers::container_create_stop_and_actions"]),
     played("R-CON-08", thing("PUT", "/v1/containers/{container}/stop", OK).own()),
     played("R-CON-09", thing("PUT", "/v1/containers/{container}/reboot", OK).own()),
     played("R-CON-10", thing("PUT", "/v1/containers/{container}/pause", OK).own()),
     played("R-CON-11", thing("PUT", "/v1/containers/{container}/unpause", OK).on(Subject::Paused).own())
-        .and(&["containers::a_container_is_made_stopped_and_acted_on"]),
+        .and(&["containers::container_create_stop_and_actions"]),
     played("R-CON-12", thing("GET", "/v1/containers/{container}/logs", OK).read().own()),
     played(
         "R-CON-13",
@@ -470,7 +469,7 @@ pub(super) const ROWS: &[Row] = &[
             path(409, "/v1/containers/{container}/execute?command=fail"),
         ]),
     )
-    .and(&["containers::a_container_is_made_stopped_and_acted_on"]),
+    .and(&["containers::container_create_stop_and_actions"]),
     played("R-NOD-01", list("/v1/nodes", OK, "node", false)),
     played("R-NOD-02", list("/v1/nodes/detail", OK, "node", false)),
     played(
@@ -488,7 +487,7 @@ pub(super) const ROWS: &[Row] = &[
         thing("PATCH", "/v1/nodes/{node}", OK).body(r#"[{"op":"replace","path":"/type","value":"bare"}]"#).own().wrong(PATCHES),
     ),
     played("R-NOD-06", thing("DELETE", "/v1/nodes/{node}", GONE).own()),
-    played("R-X509-01", list("/v1/x509keypairs", OK, "keypair", false)).and(&["keypairs::lists_go_page_by_page"]),
+    played("R-X509-01", list("/v1/x509keypairs", OK, "keypair", false)).and(&["keypairs::key_pair_lists_are_paged"]),
     played("R-X509-02", list("/v1/x509keypairs/detail", OK, "keypair", false)),
     played(
         "R-X509-03",
@@ -502,31 +501,31 @@ pub(super) const ROWS: &[Row] = &[
                 body(400, r#"{"bay_uuid":"nothing","ca_cert":"a","certificate":"b","private_key":"c"}"#),
             ]),
     )
-    .and(&["keypairs::what_makes_no_sense_is_refused", "keypairs::a_repeated_request_makes_one_key_pair"]),
+    .and(&["keypairs::invalid_input_is_refused", "keypairs::repeated_request_creates_one_key_pair"]),
     played("R-X509-04", thing("GET", "/v1/x509keypairs/{keypair}", OK).read().own())
-        .and(&["keypairs::the_private_key_is_shown_to_its_maker_and_to_administrators"]),
-    played("R-X509-05", thing("DELETE", "/v1/x509keypairs/{keypair}", GONE).own()).and(&["keypairs::a_key_pair_is_kept_and_removed"]),
+        .and(&["keypairs::private_key_is_shown_to_creator_and_admins"]),
+    played("R-X509-05", thing("DELETE", "/v1/x509keypairs/{keypair}", GONE).own()).and(&["keypairs::key_pair_is_stored_and_deleted"]),
     held(
         "R-GEN-01",
         &[],
         &[
             "templates::pages_are_walked_by_their_links",
-            "quotas::lists_go_by_whole_numbers_and_stay_in_the_project_unless_told",
-            "src/rest/page::pages_together_are_the_list",
+            "quotas::quota_lists_use_integer_markers_and_default_to_the_project",
+            "src/rest/page::pages_concatenate_to_the_full_list",
         ],
     ),
     held(
         "R-GEN-02",
         &[],
-        &["templates::the_client_may_choose_the_uuid_and_names_are_not_unique", "rows::every_row_is_kept_and_the_page_says_how"],
+        &["templates::the_client_may_choose_the_uuid_and_names_are_not_unique", "rows::every_row_holds_and_its_page_is_current"],
     ),
     held(
         "R-GEN-03",
         &[],
         &[
             "src/rest/patch::operations_apply_in_order",
-            "src/rest/patch::dictionaries_travel_in_texts",
-            "src/rest/patch::what_is_wrong_is_refused",
+            "src/rest/patch::dictionaries_can_be_patched_as_strings",
+            "src/rest/patch::invalid_patches_are_refused",
             "src/rest/decode/literal::python_and_json_are_read",
         ],
     ),
@@ -534,10 +533,10 @@ pub(super) const ROWS: &[Row] = &[
         "R-GEN-04",
         &[],
         &[
-            "src/rest/decode/fields::all_complaints_come_at_once",
+            "src/rest/decode/fields::all_field_errors_are_reported_together",
             "src/rest/decode/fields::null_is_not_absent",
-            "src/rest/decode/scalar::integers_come_in_many_dresses",
-            "src/rest/decode/scalar::booleans_are_words_too",
+            "src/rest/decode/scalar::integers_parse_from_several_forms",
+            "src/rest/decode/scalar::booleans_parse_from_strings",
             "src/rest/decode/scalar::labels_are_printed_as_python_does",
         ],
     ),
@@ -545,7 +544,7 @@ pub(super) const ROWS: &[Row] = &[
         "R-GEN-05",
         &[],
         &[
-            "src/error::one_body_serves_three_generations",
+            "src/error::error_body_serves_three_client_generations",
             "src/error::the_token_check_and_versions_have_their_own_forms",
             "bad_input::bad_bodies_on_every_route",
         ],
@@ -554,45 +553,42 @@ pub(super) const ROWS: &[Row] = &[
         "R-GEN-06",
         &[],
         &[
-            "rows::every_row_is_kept_and_the_page_says_how",
-            "tenants::roles_decide",
+            "rows::every_row_holds_and_its_page_is_current",
+            "tenants::roles_control_access",
             "src/auth/policy/tests::defaults_decide_by_role_project_and_user",
-            "src/auth/policy/golden::ours_and_oslo_policy_agree",
+            "src/auth/policy/golden::decisions_match_oslo_policy",
         ],
     ),
     held(
         "R-GEN-07",
         &[],
         &[
-            "http_rules::links_name_the_host_that_was_asked",
+            "http_rules::links_use_the_request_host",
             "src/rest/link::forwarded_headers_count_only_when_trusted",
-            "src/rest/time::the_offset_is_always_there",
-            "rows::every_row_is_kept_and_the_page_says_how",
+            "src/rest/time::timestamps_always_include_the_offset",
+            "rows::every_row_holds_and_its_page_is_current",
         ],
     ),
-    held("R-GEN-08", &[], &["http_rules::paths_verbs_types_and_versions", "rows::every_row_is_kept_and_the_page_says_how"]),
-    held("J-ROOT-01", &[("GET", "/livez"), ("GET", "/readyz"), ("GET", "/metrics")], &["http_rules::documents_need_no_token"]),
+    held("R-GEN-08", &[], &["http_rules::paths_verbs_types_and_versions", "rows::every_row_holds_and_its_page_is_current"]),
+    held("J-ROOT-01", &[("GET", "/livez"), ("GET", "/readyz"), ("GET", "/metrics")], &["http_rules::discovery_documents_need_no_token"]),
     held(
         "J-ROOT-02",
         &[("GET", "/openapi.json"), ("GET", "/docs")],
-        &["openapi::the_document_has_every_route_and_the_page_may_read_it", "openapi::the_fields_of_bodies_are_those_that_are_read"],
+        &["openapi::the_document_has_every_route_and_the_page_may_read_it", "openapi::documented_body_fields_match_the_parsers"],
     ),
     held(
         "J-CLUS-01",
         &[("DELETE", "/v1/clusters")],
-        &[
-            "several::what_fits_is_deleted_within_the_bound_and_nothing_else",
-            "several::other_projects_are_not_looked_at_even_by_administrators",
-        ],
+        &["several::bulk_delete_removes_only_matches_up_to_the_limit", "several::bulk_delete_ignores_other_projects_even_for_admins"],
     ),
     held(
         "J-CLUS-02",
         &[],
         &[
-            "dry_run::a_create_is_shown_whole_and_nothing_is_made",
-            "dry_run::a_dry_run_meets_the_refusals_of_the_request",
-            "dry_run::sizes_changes_and_upgrades_are_rehearsed",
-            "dry_run::what_has_no_dry_run_says_so_and_does_nothing",
+            "dry_run::dry_run_shows_the_create_without_applying_it",
+            "dry_run::dry_run_gives_the_same_errors_as_the_request",
+            "dry_run::resize_patch_and_upgrade_support_dry_run",
+            "dry_run::unsupported_dry_run_is_refused_without_effect",
         ],
     ),
     held("J-CERT-01", &[("GET", "/v1/clusters/{cluster}/kubeconfig")], &["certificates::a_kubeconfig_is_ready_to_use"]),
@@ -601,12 +597,11 @@ pub(super) const ROWS: &[Row] = &[
         &[],
         &[
             "certificates::a_member_without_the_key_serves_all_but_secrets",
-            "certificates::a_member_with_another_key_can_neither_open_nor_seal",
+            "certificates::member_with_wrong_key_cannot_encrypt_or_decrypt",
             "secret_leaks::no_file_holds_a_secret",
         ],
     ),
-    played("J-POD-01", thing("GET", "/v1/pods/{pod}/logs", OK).read().own())
-        .and(&["workloads::a_pod_shows_what_it_writes_and_runs_commands_once"]),
+    played("J-POD-01", thing("GET", "/v1/pods/{pod}/logs", OK).read().own()).and(&["workloads::pod_serves_logs_and_runs_commands_once"]),
     played(
         "J-POD-02",
         thing("PUT", "/v1/pods/{pod}/execute", OK)
@@ -614,9 +609,9 @@ pub(super) const ROWS: &[Row] = &[
             .own()
             .wrong(&[path(400, "/v1/pods/{pod}/execute"), path(409, "/v1/pods/{pod}/execute?command=fail")]),
     )
-    .and(&["workloads::a_pod_shows_what_it_writes_and_runs_commands_once"]),
+    .and(&["workloads::pod_serves_logs_and_runs_commands_once"]),
     played("J-EVENT-01", thing("GET", "/v1/clusters/{cluster}/events", OK).read())
-        .and(&["events::a_clusters_story_is_told_in_pages_to_those_who_may_see_it"]),
+        .and(&["events::cluster_events_are_paged_and_access_checked"]),
     played("J-OP-01", thing("GET", "/v1/clusters/{cluster}/operations", OK).read())
         .and(&["operations::an_operation_is_shown_cancelled_and_retried"]),
     held(
@@ -631,7 +626,7 @@ pub(super) const ROWS: &[Row] = &[
     held(
         "J-OP-03",
         &[("POST", "/v1/operations/{operation}/pause"), ("POST", "/v1/operations/{operation}/resume")],
-        &["actions::an_upgrade_is_paused_and_goes_on"],
+        &["actions::upgrade_pauses_and_resumes"],
     ),
     held(
         "J-ADMIN-01",
@@ -641,7 +636,7 @@ pub(super) const ROWS: &[Row] = &[
             ("POST", "/v1/jeroboam/snapshot"),
             ("GET", "/v1/jeroboam/members"),
         ],
-        &["admin::the_state_of_the_group_is_told_to_administrators"],
+        &["admin::admins_see_raft_group_status"],
     ),
     held(
         "J-ADMIN-02",
@@ -670,26 +665,15 @@ pub(super) const ROWS: &[Row] = &[
     held(
         "J-ADMIN-04",
         &[("GET", "/v1/jeroboam/operations"), ("GET", "/v1/jeroboam/orphans"), ("POST", "/v1/jeroboam/clusters/{cluster}/reset-status")],
-        &[
-            "admin::the_state_of_the_group_is_told_to_administrators",
-            "operations::a_second_resize_takes_the_place_of_the_first",
-            "actions::an_upgrade_is_paused_and_goes_on",
-        ],
+        &["admin::admins_see_raft_group_status", "operations::second_resize_supersedes_the_first", "actions::upgrade_pauses_and_resumes"],
     ),
-    held("J-ADMIN-05", &[("POST", "/v1/jeroboam/control")], &["admin::commands_are_carried_out_for_administrators_in_their_name"]),
+    held("J-ADMIN-05", &[("POST", "/v1/jeroboam/control")], &["admin::admin_commands_run_as_the_caller"]),
     held(
         "J-EVENT-02",
         &[("GET", "/v1/jeroboam/events"), ("GET", "/v1/jeroboam/audit")],
-        &[
-            "admin::the_state_of_the_group_is_told_to_administrators",
-            "events::audit_records_are_streamed_to_administrators_under_ids_that_stay",
-        ],
+        &["admin::admins_see_raft_group_status", "events::audit_records_stream_to_admins_with_stable_ids"],
     ),
-    held(
-        "J-EVENT-03",
-        &[("GET", "/v1/jeroboam/watch")],
-        &["watching::a_watcher_sees_its_projects_changes_in_order_and_goes_on_where_it_was"],
-    ),
+    held("J-EVENT-03", &[("GET", "/v1/jeroboam/watch")], &["watching::watch_streams_project_changes_in_order_and_resumes"]),
     held(
         "J-EVENT-04",
         &[("GET", "/v1/jeroboam/sinks"), ("DELETE", "/v1/jeroboam/sinks/{sink}")],

@@ -114,7 +114,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 400, ..ProptestConfig::default() })]
 
     #[test]
-    fn it_is_the_same_when_what_stays_for_certain_is_only_summed(members in candidates(), entries in entries(60), goal in 0..4_usize) {
+    fn incremental_plan_matches_full_plan(members in candidates(), entries in entries(60), goal in 0..4_usize) {
         let goal = [Goal::Urgent, Goal::Requested, Goal::Bounded, Goal::Even][goal];
         let mut kept: ClusterIndex = entries.iter().cloned().collect();
         prop_assert_eq!(kept.plan(&members, goal), plan(&members, &entries, goal));
@@ -133,7 +133,7 @@ proptest! {
     }
 
     #[test]
-    fn it_is_the_same_in_any_order(members in candidates(), entries in entries(60), goal in 0..4_usize) {
+    fn plan_is_independent_of_input_order(members in candidates(), entries in entries(60), goal in 0..4_usize) {
         let goal = [Goal::Urgent, Goal::Requested, Goal::Bounded, Goal::Even][goal];
         let planned = plan(&members, &entries, goal);
         let (mut other_members, mut other_holdings) = (members.clone(), entries.clone());
@@ -146,7 +146,7 @@ proptest! {
     }
 
     #[test]
-    fn only_those_that_can_are_given_anything(members in candidates(), entries in entries(60)) {
+    fn only_eligible_members_get_clusters(members in candidates(), entries in entries(60)) {
         let planned = plan(&members, &entries, Goal::Even);
         for one in planned.assign.iter().chain(&planned.handover) {
             let entry = entries.iter().find(|entry| entry.cluster == one.cluster).unwrap();
@@ -161,7 +161,7 @@ proptest! {
     }
 
     #[test]
-    fn who_can_go_on_is_asked_and_who_cannot_is_not(members in candidates(), entries in entries(60)) {
+    fn only_live_owners_are_asked_to_hand_over(members in candidates(), entries in entries(60)) {
         let planned = plan(&members, &entries, Goal::Even);
         let goes_on = |entry: &ClusterEntry| entry.owner.is_some_and(|(owner, incarnation)| {
             members.iter().any(|member| member.member == owner && member.incarnation == incarnation && member.lease_status != LeaseStatus::Lost)
@@ -194,7 +194,7 @@ proptest! {
     }
 
     #[test]
-    fn nothing_moves_that_need_not((members, mut entries) in peaceful(80)) {
+    fn no_unnecessary_moves((members, mut entries) in peaceful(80)) {
         entries.retain(|entry| !entry.wait);
         let entries = settled(&members, entries);
         // A lost member's clusters move, and no other.
@@ -206,7 +206,7 @@ proptest! {
     }
 
     #[test]
-    fn the_worst_is_within_the_bound_wherever_single_moves_lead((members, entries) in peaceful(120)) {
+    fn max_load_is_within_the_bound_if_a_single_move_can_help((members, entries) in peaceful(120)) {
         let then: Vec<ClusterEntry> = settled(&members, entries).into_iter().filter(|entry| entry.owner.is_some()).collect();
         let loads = loads(&members, &then);
         let total: u64 = loads.values().sum();
@@ -228,7 +228,7 @@ proptest! {
     }
 
     #[test]
-    fn balance_takes_the_fewest_moves_there_are(counts in proptest::collection::vec(0_u64..40, 2..6)) {
+    fn balance_uses_the_fewest_moves(counts in proptest::collection::vec(0_u64..40, 2..6)) {
         let members: Vec<Candidate> = (1..).zip(&counts).map(|(number, _)| member(number, LeaseStatus::Present)).collect();
         let owners = (1..).zip(&counts).flat_map(|(owner, count)| (0..*count).map(move |_| owner));
         let entries: Vec<ClusterEntry> = (0..).zip(owners).map(|(number, owner)| held(number, owner)).collect();

@@ -74,7 +74,7 @@ fn weights_count() {
 }
 
 #[test]
-fn work_counts_not_the_number() {
+fn balance_uses_load_not_cluster_count() {
     let large = ClusterEntry { work: work(100, 0), ..new(0) };
     let many = (1..=20).map(new);
     let plan = plan(&three(), &std::iter::once(large).chain(many).collect::<Vec<_>>(), Goal::Urgent);
@@ -83,7 +83,7 @@ fn work_counts_not_the_number() {
 }
 
 #[test]
-fn only_what_a_lost_member_had_moves() {
+fn only_a_lost_members_clusters_move() {
     let mut members = three();
     members[2].lease_status = LeaseStatus::Lost;
     let entries: Vec<_> = (0..9).map(|number| held(number, 1 + u64::try_from(number % 3).unwrap_or(0))).collect();
@@ -94,7 +94,7 @@ fn only_what_a_lost_member_had_moves() {
 }
 
 #[test]
-fn a_silent_member_keeps_what_it_has_and_gets_nothing() {
+fn silent_member_keeps_its_clusters_and_gets_no_more() {
     let mut members = three();
     members[2].lease_status = LeaseStatus::Silent;
     let plan = plan(&members, &[held(1, 3), new(2), new(3)], Goal::Urgent);
@@ -102,7 +102,7 @@ fn a_silent_member_keeps_what_it_has_and_gets_nothing() {
 }
 
 #[test]
-fn a_restarted_member_gets_its_own_back_under_a_new_epoch_at_once() {
+fn restarted_member_regains_its_clusters_under_a_new_epoch() {
     let mut members = three();
     members[0].incarnation = 2;
     let plan = plan(&members, &[held(1, 1), held(2, 1), held(3, 2)], Goal::Urgent);
@@ -113,7 +113,7 @@ fn a_restarted_member_gets_its_own_back_under_a_new_epoch_at_once() {
 }
 
 #[test]
-fn a_restarted_member_that_does_not_ask_loses_them() {
+fn restarted_member_without_a_lease_loses_its_clusters() {
     let mut members = three();
     members[0].incarnation = 2;
     members[0].lease_status = LeaseStatus::Silent;
@@ -122,7 +122,7 @@ fn a_restarted_member_that_does_not_ask_loses_them() {
 }
 
 #[test]
-fn what_may_still_be_acted_for_is_not_assigned() {
+fn cluster_with_a_possibly_active_owner_is_not_assigned() {
     let waits = ClusterEntry { wait: true, epoch: 4, reason: Reason::Removed, ..new(1) };
     assert!(plan(&three(), &[waits], Goal::Bounded).is_empty());
 }
@@ -154,7 +154,7 @@ fn a_member_without_the_driver_gets_none() {
 }
 
 #[test]
-fn draining_is_asked_for_not_taken() {
+fn drain_uses_handover_not_reassignment() {
     let mut members = three();
     members[0].draining = true;
     let entries = [held(1, 1), held(2, 1), held(3, 2)];
@@ -168,7 +168,7 @@ fn draining_is_asked_for_not_taken() {
 }
 
 #[test]
-fn draining_everybody_moves_nothing() {
+fn draining_all_members_moves_nothing() {
     let mut members = three();
     members.iter_mut().for_each(|member| member.draining = true);
     let planned = plan(&members, &[held(1, 1)], Goal::Bounded);
@@ -177,7 +177,7 @@ fn draining_everybody_moves_nothing() {
 }
 
 #[test]
-fn balance_moves_no_more_than_makes_it_even() {
+fn balance_stops_once_even() {
     let entries: Vec<_> = (0..6).map(|number| held(number, 1)).collect();
     let planned = plan(&three(), &entries, Goal::Bounded);
     assert_eq!(planned.handover.len(), 4);
@@ -188,7 +188,7 @@ fn balance_moves_no_more_than_makes_it_even() {
 }
 
 #[test]
-fn within_the_bound_nothing_moves_unless_evenness_is_asked_for() {
+fn no_moves_within_the_bound_unless_requested() {
     // 11, 10 and 9 of 10: the worst has 1.1 times the mean.
     let entries: Vec<_> = (0..30)
         .map(|number| {
@@ -210,7 +210,7 @@ fn within_the_bound_nothing_moves_unless_evenness_is_asked_for() {
 }
 
 #[test]
-fn the_lightest_cluster_that_is_enough_goes_and_among_equals_the_youngest() {
+fn lightest_sufficient_cluster_moves_and_newest_breaks_ties() {
     let heavy = |number, work| ClusterEntry { work, ..held(number, 1) };
     let entries = [heavy(1, 100), heavy(2, 40), heavy(3, 40), heavy(4, 20), ClusterEntry { work: 100, ..held(5, 2) }];
     let planned = plan(&three()[..2], &entries, Goal::Bounded);
@@ -227,7 +227,7 @@ fn a_pin_is_obeyed() {
 }
 
 #[test]
-fn what_is_pinned_does_not_move_for_balance() {
+fn pinned_clusters_do_not_move_for_balance() {
     let entries: Vec<_> = (0..6).map(|number| if number < 4 { pinned(held(number, 1), 1) } else { held(number, 1) }).collect();
     let planned = plan(&three(), &entries, Goal::Even);
     assert_eq!(planned.handover.len(), 2, "the two that are free");
@@ -261,7 +261,7 @@ fn a_cluster_goes_to_its_zone_while_that_is_within_the_bound() {
 }
 
 #[test]
-fn at_equal_shares_the_zone_with_less_goes_first() {
+fn less_loaded_zone_wins_ties() {
     let mut members = three();
     members[0].zone = "a".to_owned();
     members[1].zone = "a".to_owned();
@@ -277,7 +277,7 @@ fn a_large_plan_goes_in_batches() {
 }
 
 #[test]
-fn what_is_in_the_midst_of_something_comes_with_the_first_of_many_entries() {
+fn busy_clusters_go_in_the_first_batch() {
     let mut plan = plan(&three(), &(0..2500).map(new).collect::<Vec<_>>(), Goal::Urgent);
     assert!(plan.needs_several_entries());
     let busy = [id(7), id(2400)];

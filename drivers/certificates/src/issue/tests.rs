@@ -50,7 +50,7 @@ fn as_client(authority: &CertificateAuthority, issued: &Issued, now: UnixTime) -
 }
 
 #[test]
-fn an_issued_certificate_serves_both_ends() {
+fn issued_certificate_works_for_client_and_server() {
     let authority = CertificateAuthority::new("circle", NOW_MS).unwrap();
     let issued = authority.issue(&request(&["member-1.c0ffee", "127.0.0.1", "::1"])).unwrap();
     for name in ["member-1.c0ffee", "127.0.0.1", "::1"] {
@@ -60,7 +60,7 @@ fn an_issued_certificate_serves_both_ends() {
 }
 
 #[test]
-fn another_name_another_circle_and_another_time_are_refused() {
+fn wrong_name_ca_or_time_is_refused() {
     let authority = CertificateAuthority::new("circle", NOW_MS).unwrap();
     let issued = authority.issue(&request(&["member-1.c0ffee"])).unwrap();
     as_server(&authority, &issued, "member-2.c0ffee", at(0)).unwrap_err();
@@ -72,7 +72,7 @@ fn another_name_another_circle_and_another_time_are_refused() {
 }
 
 #[test]
-fn an_authority_read_back_goes_on_signing_for_the_same_circle() {
+fn reloaded_ca_keeps_signing_for_the_same_chain() {
     let first = CertificateAuthority::new("circle", NOW_MS).unwrap();
     let again = CertificateAuthority::from_pem(first.certificate_pem(), first.key().pem()).unwrap();
     assert_eq!((again.name(), again.period), ("circle", first.period));
@@ -81,7 +81,7 @@ fn an_authority_read_back_goes_on_signing_for_the_same_circle() {
 }
 
 #[test]
-fn an_authority_must_own_its_key_and_be_one() {
+fn ca_must_be_a_ca_and_match_its_key() {
     let authority = CertificateAuthority::new("circle", NOW_MS).unwrap();
     let other = CertificateAuthority::new("other", NOW_MS).unwrap();
     let issued = authority.issue(&request(&["a"])).unwrap();
@@ -94,7 +94,7 @@ fn an_authority_must_own_its_key_and_be_one() {
 }
 
 #[test]
-fn nothing_outlives_its_authority_and_nothing_is_signed_after_it() {
+fn certificates_never_outlive_their_ca() {
     let authority = CertificateAuthority::new("circle", NOW_MS).unwrap();
     let long = Request { valid: 100 * 365 * DAY, ..request(&["a"]) };
     let issued = authority.issue(&long).unwrap();
@@ -108,7 +108,7 @@ fn nothing_outlives_its_authority_and_nothing_is_signed_after_it() {
 }
 
 #[test]
-fn names_that_stand_for_nobody_are_refused() {
+fn invalid_subject_names_are_refused() {
     let authority = CertificateAuthority::new("circle", NOW_MS).unwrap();
     for names in [&[][..], &[""], &["a b"], &["good", "*.bad"], &["-a"], &["a..b"], &["ä.example"]] {
         assert!(matches!(authority.issue(&request(names)).unwrap_err(), Error::Name(_)), "{names:?}");
@@ -159,7 +159,7 @@ fn pair(valid_from_ms: u64) -> (CertificateAuthority, Issued) {
 
 #[test]
 #[expect(clippy::disallowed_methods, reason = "rustls compares with the machine's clock in a handshake")]
-fn two_ends_shake_hands_only_within_one_circle() {
+fn handshake_succeeds_only_under_the_same_ca() {
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap();
     let now_ms = u64::try_from(now.as_millis()).unwrap();
     let (authority, first) = pair(now_ms);

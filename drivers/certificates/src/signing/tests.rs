@@ -95,7 +95,7 @@ fn keys_of_all_common_kinds_are_signed() {
 }
 
 #[test]
-fn names_and_usages_are_taken_over() {
+fn names_and_usages_are_copied() {
     let mut params = admin();
     params.subject_alt_names = vec![SanType::DnsName("*.example".try_into().unwrap()), SanType::IpAddress([192, 0, 2, 1].into())];
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature, KeyUsagePurpose::KeyEncipherment];
@@ -111,7 +111,7 @@ fn names_and_usages_are_taken_over() {
 }
 
 #[test]
-fn nobody_gets_the_right_to_sign() {
+fn ca_rights_are_never_granted() {
     let critical = changed(|params| params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained));
     assert!(why(&pem(&critical)).contains("marks CA:TRUE as critical"));
     let usage = changed(|params| params.key_usages = vec![KeyUsagePurpose::KeyCertSign]);
@@ -136,7 +136,7 @@ fn unknown_extensions_are_left_out_or_refused() {
 }
 
 #[test]
-fn subjects_are_plain_and_stand_for_somebody() {
+fn subjects_must_be_plain_and_not_empty() {
     assert!(why(&pem(&subject(&[]))).contains("subject is empty"));
     assert!(why(&pem(&subject(&[(DnType::CommonName, "a\u{7}b")]))).contains("control character"));
     assert!(why(&pem(&subject(&[(DnType::CommonName, "")]))).contains("1 to 255"));
@@ -150,7 +150,7 @@ fn subjects_are_plain_and_stand_for_somebody() {
 }
 
 #[test]
-fn what_is_no_request_is_refused() {
+fn malformed_csr_is_refused() {
     let good = pem(&admin());
     for (text, word) in [
         ("", "not in PEM form"),
@@ -199,7 +199,7 @@ fn base64(bytes: &[u8]) -> String {
 }
 
 #[test]
-fn weak_keys_and_times_past_are_refused() {
+fn weak_keys_and_past_expiry_are_refused() {
     let late = SigningOptions { now_ms: NOW_MS + 6 * 365 * 24 * 3600 * 1000, ..TERMS };
     let request = SigningRequest::from_pem(&pem(&admin())).unwrap();
     assert!(matches!(authority().sign(&request, &late), Err(Error::CaNotValid { .. })));

@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn what_json_cannot_express_is_named() {
+    fn yaml_without_a_json_form_is_named() {
         for (text, cause) in [("a: .inf", "infinity"), ("~: a", "null"), ("a: {{ name }}", "template"), ("a: !!int x", "tag")] {
             assert!(convert(text).unwrap_err().cause.contains(cause), "{text}");
         }

@@ -40,7 +40,7 @@ async fn refused(url: &str, reach: &AddressPolicy) -> String {
 }
 
 #[tokio::test]
-async fn a_manifest_is_brought_also_over_a_redirect() {
+async fn manifest_is_fetched_through_a_redirect() {
     let there = server(vec![answer("200 OK", "", "kind: Pod")]).await;
     let url = server(vec![answer("302 Found", &format!("Location: {there}/pod.yaml\r\n"), "")]).await;
     assert_eq!(fetch(&format!("{url}/a"), &here()).await.unwrap(), "kind: Pod");
@@ -57,7 +57,7 @@ async fn a_fetched_manifest_is_decoded_or_the_cause_is_named() {
 }
 
 #[tokio::test]
-async fn nobody_is_sent_to_this_machine_in_any_spelling_or_by_a_redirect() {
+async fn loopback_is_refused_in_any_spelling_or_by_redirect() {
     let url = server(vec![answer("200 OK", "", "secret")]).await;
     let port = url.rsplit(':').next().unwrap().to_owned();
     for host in ["127.0.0.1", "localhost", "[::1]", "2130706433", "0x7f.1", "[::ffff:127.0.0.1]", "0", "169.254.169.254"] {
@@ -72,7 +72,7 @@ async fn nobody_is_sent_to_this_machine_in_any_spelling_or_by_a_redirect() {
 }
 
 #[tokio::test]
-async fn nobody_is_sent_to_this_machine_by_its_address_on_the_network() {
+async fn own_network_address_is_refused() {
     // Nothing is sent: a way into the world would begin there.
     let socket = std::net::UdpSocket::bind("0.0.0.0:0").unwrap();
     if socket.connect("192.0.2.1:9").is_err() {
@@ -90,7 +90,7 @@ async fn nobody_is_sent_to_this_machine_by_its_address_on_the_network() {
 }
 
 #[tokio::test]
-async fn what_another_side_decides_has_bounds() {
+async fn server_responses_are_bounded() {
     let large = server(vec![answer("200 OK", "", &"x".repeat(600_000))]).await;
     assert!(refused(&large, &here()).await.contains("longer than 524288 bytes"));
     let endless = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n".iter().copied();
@@ -107,7 +107,7 @@ async fn what_another_side_decides_has_bounds() {
 }
 
 #[tokio::test]
-async fn a_server_that_says_nothing_is_not_waited_for() {
+async fn silent_server_times_out() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let (began, reach) = (Instant::now(), here());

@@ -39,7 +39,7 @@ fn ann() -> Credentials {
 }
 
 #[test]
-fn a_named_cloud_is_its_entry_with_its_secrets_laid_over_it() {
+fn named_cloud_merges_its_secure_entry() {
     let from_windows = format!("\u{feff}{}", CLOUDS.replace('\n', "\r\n"));
     for clouds in [CLOUDS, &from_windows] {
         let files = [("clouds.yaml", clouds), ("secure.yaml", "clouds: {lab: {auth: {password: 0070}}}")];
@@ -53,7 +53,7 @@ fn a_named_cloud_is_its_entry_with_its_secrets_laid_over_it() {
 }
 
 #[test]
-fn variables_are_a_cloud_when_they_say_where_it_is() {
+fn variables_define_a_cloud_if_they_give_an_auth_url() {
     let of = |variables: &str| found(&[], &format!("OS_AUTH_URL=http://lab {variables}")).unwrap().unwrap().credentials().unwrap();
     assert_eq!(of("OS_CLOUD= OS_PROJECT_ID= OS_USERNAME=ann OS_PASSWORD=0070 OS_TENANT_NAME=ops OS_USER_DOMAIN_NAME=Staff"), ann());
     assert_eq!(of("OS_TOKEN=t OS_SYSTEM_SCOPE=all"), Credentials::Token { token: Secret::new("t"), scope: Scope::System });
@@ -69,7 +69,7 @@ fn the_password_of_another_cloud_is_not_sent_to_a_named_cloud() {
 }
 
 #[test]
-fn what_is_wrong_is_named_as_it_is_written_and_no_secret_with_it() {
+fn errors_name_the_option_as_written_and_hide_secrets() {
     assert_eq!(complaint(&[], "OS_AUTH_URL=http://lab OS_USERNAME=ann"), "OS_PASSWORD is missing");
     assert!(
         complaint(&[], "OS_AUTH_URL=http://lab OS_AUTH_TYPE=v3oidcpassword").starts_with("OS_AUTH_TYPE is v3oidcpassword, which is not")

@@ -4,7 +4,7 @@ use serde_json::json;
 use crate::cloud::Cloud;
 
 #[tokio::test]
-async fn balancers_of_a_cluster_are_found_by_tag_and_by_what_kubernetes_wrote() {
+async fn balancers_are_found_by_tag_and_kubernetes_description() {
     let cloud = Cloud::start().await;
     let session = cloud.session();
     cloud.with(|world| {
@@ -24,7 +24,7 @@ async fn balancers_of_a_cluster_are_found_by_tag_and_by_what_kubernetes_wrote() 
 }
 
 #[tokio::test]
-async fn a_balancer_that_is_being_changed_goes_later() {
+async fn busy_balancer_is_deleted_later() {
     let cloud = Cloud::start().await;
     let session = cloud.session();
     cloud.with(|world| world.all("loadbalancers").push(json!({ "id": "api", "provisioning_status": "PENDING_UPDATE" })));
@@ -38,7 +38,7 @@ async fn a_balancer_that_is_being_changed_goes_later() {
 }
 
 #[tokio::test]
-async fn a_balancer_takes_along_the_addresses_that_kubernetes_made_for_it() {
+async fn balancer_deletion_removes_its_kubernetes_floating_ips() {
     let cloud = Cloud::start().await;
     let session = cloud.session();
     cloud.with(|world| {

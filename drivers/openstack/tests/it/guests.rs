@@ -9,7 +9,7 @@ fn guest(cloud: &Cloud, known: Option<Arc<openstack::Token>>) -> Session {
 }
 
 #[tokio::test]
-async fn a_guest_is_asked_who_he_is_once_and_acts_as_himself() {
+async fn guest_token_is_validated_once_and_used_for_calls() {
     let cloud = Cloud::start().await;
     cloud.with(|world| world.keypairs.insert("bobs".to_owned()));
     let session = guest(&cloud, None);
@@ -27,7 +27,7 @@ async fn a_guest_is_asked_who_he_is_once_and_acts_as_himself() {
 }
 
 #[tokio::test]
-async fn a_guest_whose_token_has_ended_is_not_let_in_under_another() {
+async fn expired_guest_token_is_not_replaced() {
     let cloud = Cloud::start().await;
     let session = guest(&cloud, None);
     nova::has_keypair(&session, "bobs").await.unwrap();

@@ -6,7 +6,7 @@ use crate::cloud::Cloud;
 const ID: &str = "11111111-2222-3333-4444-555555555555";
 
 #[tokio::test]
-async fn a_flavor_is_found_by_id_and_by_name_on_whatever_page_it_is() {
+async fn flavor_is_found_by_id_and_name_on_any_page() {
     let cloud = Cloud::start().await;
     let session = cloud.session();
     cloud.with(|world| {
@@ -24,7 +24,7 @@ async fn a_flavor_is_found_by_id_and_by_name_on_whatever_page_it_is() {
 }
 
 #[tokio::test]
-async fn a_key_pair_is_there_or_not_and_its_name_leads_nowhere_else() {
+async fn key_pair_lookup_escapes_its_name() {
     let cloud = Cloud::start().await;
     let session = cloud.session();
     cloud.with(|world| world.keypairs.insert("ops".to_owned()));

@@ -65,7 +65,7 @@ async fn real_networks_are_found_by_name_and_by_id() {
 }
 
 #[tokio::test]
-async fn a_volume_is_made_once_in_a_real_cinder_and_goes() {
+async fn real_cinder_volume_is_created_once_and_deleted() {
     let Some(cloud) = Real::find() else { return };
     let (session, word) = (cloud.user("demo"), word());
     let Some(limits) = there(cinder::limits(&session).await) else { return };
@@ -102,7 +102,7 @@ async fn real_images_and_flavors_are_found() {
 }
 
 #[tokio::test]
-async fn a_real_trust_is_lent_once_and_taken_back() {
+async fn real_trust_is_created_once_and_revoked() {
     let Some(cloud) = Real::find() else { return };
     let word = word();
     let trustees = DomainRef::Name("trustees".to_owned());
@@ -137,7 +137,7 @@ async fn a_real_trust_is_lent_once_and_taken_back() {
 }
 
 #[tokio::test]
-async fn real_secrets_and_balancers_are_asked_for_in_their_own_ways() {
+async fn real_secret_and_balancer_requests_work() {
     let Some(cloud) = Real::find() else { return };
     let (session, word) = (cloud.user("demo"), word());
     if there(barbican::named(&session, &word).await).is_some() {

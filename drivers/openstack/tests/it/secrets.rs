@@ -6,7 +6,7 @@ use openstack::{
 use crate::cloud::Cloud;
 
 #[tokio::test]
-async fn a_secret_is_kept_under_its_name_and_the_token_goes_where_the_catalog_says() {
+async fn secret_is_stored_by_name_at_the_catalog_endpoint() {
     let cloud = Cloud::start().await;
     let session = cloud.session();
     assert!(barbican::named(&session, "c1-ca").await.unwrap().is_empty());
@@ -22,7 +22,7 @@ async fn a_secret_is_kept_under_its_name_and_the_token_goes_where_the_catalog_sa
 }
 
 #[tokio::test]
-async fn of_several_secrets_of_one_name_the_newest_goes_first() {
+async fn newest_secret_of_a_name_comes_first() {
     let cloud = Cloud::start().await;
     let session = cloud.session();
     let mut made = Vec::new();

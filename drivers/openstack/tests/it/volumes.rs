@@ -14,7 +14,7 @@ fn marks() -> BTreeMap<String, String> {
 }
 
 #[tokio::test]
-async fn a_volume_is_made_once_and_is_not_another_clusters() {
+async fn volume_is_created_once_per_cluster() {
     let cloud = Cloud::start().await;
     let session = cloud.session();
     let marks = marks();
@@ -29,7 +29,7 @@ async fn a_volume_is_made_once_and_is_not_another_clusters() {
 }
 
 #[tokio::test]
-async fn a_quota_that_is_used_up_is_told_in_cinders_words() {
+async fn exhausted_quota_gives_cinders_message() {
     let cloud = Cloud::start().await;
     let marks = marks();
     let spec = Spec { name: "data", size: 1000, volume_type: None, zone: None, marks: &marks };
@@ -39,7 +39,7 @@ async fn a_quota_that_is_used_up_is_told_in_cinders_words() {
 }
 
 #[tokio::test]
-async fn volumes_go_as_soon_as_machines_have_let_go_of_them() {
+async fn volumes_are_deleted_once_detached() {
     let cloud = Cloud::start().await;
     let session = cloud.session();
     let marks = marks();
@@ -59,7 +59,7 @@ async fn volumes_go_as_soon_as_machines_have_let_go_of_them() {
 }
 
 #[tokio::test]
-async fn a_machine_has_a_volume_until_it_is_taken_off() {
+async fn volume_stays_attached_until_detached() {
     let cloud = Cloud::start().await;
     let session = cloud.session();
     let marks = marks();
@@ -77,7 +77,7 @@ async fn a_machine_has_a_volume_until_it_is_taken_off() {
 }
 
 #[tokio::test]
-async fn why_a_volume_is_in_error_is_cinders_to_say() {
+async fn volume_error_reason_comes_from_cinder() {
     let cloud = Cloud::start().await;
     let session = cloud.session();
     assert_eq!(cinder::error_message(&session, "v1").await.unwrap(), None);

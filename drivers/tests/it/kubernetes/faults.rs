@@ -27,20 +27,20 @@ fn play(fake: &Fake, trouble: contract::InjectedFault) {
 }
 
 #[tokio::test]
-async fn a_troubled_server() {
+async fn kubernetes_server_faults() {
     let fake = Fake::start().await;
     let place = place(engine(&fake.address), "i", cluster(7), 1_000);
     contract::engine_faults(&place, |trouble| play(&fake, trouble)).await.unwrap();
 }
 
 #[tokio::test]
-async fn clusters_on_a_troubled_server() {
+async fn attach_provisioner_faults() {
     let fake = Fake::start().await;
     contract::provisioner_faults(&attached(&fake), &bay(1), 1, |trouble| play(&fake, trouble)).await.unwrap();
 }
 
 #[tokio::test]
-async fn a_create_whose_answer_was_lost_is_adopted_by_the_next_owner_and_not_made_again() {
+async fn lost_create_is_adopted_by_the_next_owner() {
     let fake = Fake::start().await;
     let engine = engine(&fake.address);
     fake.script(Method::POST, ServerFault::Lost);
@@ -52,7 +52,7 @@ async fn a_create_whose_answer_was_lost_is_adopted_by_the_next_owner_and_not_mad
 }
 
 #[tokio::test]
-async fn who_meets_another_one_looks_again_and_gives_up_in_the_end() {
+async fn conflict_is_retried_a_bounded_number_of_times() {
     let fake = Fake::start().await;
     let engine = engine(&fake.address);
     engine.apply(&mark(1), &pod("web")).await.unwrap();
@@ -67,7 +67,7 @@ async fn who_meets_another_one_looks_again_and_gives_up_in_the_end() {
 }
 
 #[tokio::test]
-async fn a_change_that_was_sent_before_a_newer_owner_came_does_nothing_after_it() {
+async fn delayed_change_has_no_effect_after_a_newer_owner() {
     let fake = Fake::start().await;
     let engine = engine(&fake.address);
     engine.apply(&mark(1), &pod("web")).await.unwrap();
@@ -86,7 +86,7 @@ async fn a_change_that_was_sent_before_a_newer_owner_came_does_nothing_after_it(
 }
 
 #[tokio::test]
-async fn what_goes_and_comes_back_between_look_and_call_is_not_removed() {
+async fn object_recreated_between_read_and_delete_is_kept() {
     let fake = Fake::start().await;
     let engine = engine(&fake.address);
     engine.apply(&mark(1), &pod("web")).await.unwrap();
@@ -96,7 +96,7 @@ async fn what_goes_and_comes_back_between_look_and_call_is_not_removed() {
 }
 
 #[tokio::test]
-async fn a_thing_of_that_name_that_is_not_ours_is_left_alone() {
+async fn foreign_object_with_the_same_name_is_left_alone() {
     let fake = Fake::start().await;
     let engine = engine(&fake.address);
     fake.world(|world| world.set(WEB, json!({"kind": "Pod", "metadata": {"name": "web"}})));
@@ -107,7 +107,7 @@ async fn a_thing_of_that_name_that_is_not_ours_is_left_alone() {
 }
 
 #[tokio::test]
-async fn refused_busy_broken_and_gone_are_told_apart() {
+async fn refused_busy_broken_and_gone_are_distinguished() {
     let fake = Fake::start().await;
     let engine = engine(&fake.address);
     for (code, class) in
@@ -127,7 +127,7 @@ async fn refused_busy_broken_and_gone_are_told_apart() {
 }
 
 #[tokio::test]
-async fn a_list_that_is_forgotten_on_the_way_is_begun_anew() {
+async fn expired_list_is_restarted() {
     let fake = Fake::start().await;
     let engine = engine(&fake.address);
     for name in ["a", "b", "c"] {
@@ -144,7 +144,7 @@ async fn a_list_that_is_forgotten_on_the_way_is_begun_anew() {
 }
 
 #[tokio::test]
-async fn a_slow_answer_ends_within_its_bound_and_nobody_knows() {
+async fn slow_response_times_out_as_unknown() {
     let fake = Fake::start().await;
     let engine = engine(&fake.address);
     fake.script(Method::GET, ServerFault::Slow(Duration::from_secs(60)));
@@ -155,7 +155,7 @@ async fn a_slow_answer_ends_within_its_bound_and_nobody_knows() {
 }
 
 #[tokio::test]
-async fn a_call_that_is_dropped_may_be_made_again() {
+async fn dropped_call_can_be_repeated() {
     let fake = Fake::start().await;
     let engine = engine(&fake.address);
     fake.script(Method::POST, ServerFault::Slow(Duration::from_secs(60)));

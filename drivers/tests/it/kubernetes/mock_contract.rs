@@ -25,7 +25,7 @@ async fn the_contract_of_workloads_holds() {
 }
 
 #[tokio::test]
-async fn machines_and_health_are_shown() {
+async fn nodes_and_health_are_reported() {
     let fake = Fake::start().await;
     let engine = engine(&fake.address);
     let place = place(engine.clone(), "i", cluster(7), 1_000);
@@ -40,7 +40,7 @@ async fn machines_and_health_are_shown() {
 }
 
 #[tokio::test]
-async fn every_call_says_who_calls() {
+async fn every_call_identifies_its_caller() {
     let fake = Fake::start().await;
     let caller = Caller { member: MemberId(3), incarnation: 2, cluster: cluster(7), epoch: 812, operation: None, step: "look" };
     caller.makes(async { engine(&fake.address).look().await }).await.unwrap();
@@ -48,7 +48,7 @@ async fn every_call_says_who_calls() {
 }
 
 #[tokio::test]
-async fn a_second_manifest_takes_away_what_the_first_one_said() {
+async fn second_manifest_removes_fields_of_the_first() {
     let fake = Fake::start().await;
     let engine = engine(&fake.address);
     engine.apply(&mark(1), &pod("web")).await.unwrap();
@@ -63,7 +63,7 @@ async fn next(hints: &mut Hints) -> About {
 }
 
 #[tokio::test]
-async fn a_watch_tells_of_machines_and_of_ours_and_goes_on_after_what_was_forgotten() {
+async fn watch_reports_nodes_and_own_objects_and_resumes_after_expiry() {
     let fake = Fake::start().await;
     let engine = engine(&fake.address);
     let mut hints = engine.watch().unwrap().hints;
@@ -139,7 +139,7 @@ async fn bays_on_one_server_have_a_namespace_each_and_see_nothing_of_each_other(
 }
 
 #[tokio::test]
-async fn pods_of_no_machine_are_taken_for_the_outside() {
+async fn network_policy_treats_non_pod_addresses_as_external() {
     let fake = Fake::start().await;
     // The server lists two at a time.
     let mut third = fake::node("n3", "True");
@@ -155,19 +155,19 @@ async fn pods_of_no_machine_are_taken_for_the_outside() {
 }
 
 #[tokio::test]
-async fn a_cluster_is_made_once_on_a_server_of_somebody() {
+async fn cluster_is_created_once_on_an_external_server() {
     let fake = Fake::start().await;
     contract::provisioner(&attached(&fake), [&bay(1), &bay(2)], "i", 1 << 40).await.unwrap();
 }
 
 #[tokio::test]
-async fn machines_of_somebodys_server_are_left_alone() {
+async fn nodes_of_an_external_server_are_left_alone() {
     let fake = Fake::start().await;
     contract::without_nodes(&attached(&fake), &bay(1), 1).await.unwrap();
 }
 
 #[tokio::test]
-async fn a_controllers_size_is_what_its_manifest_says() {
+async fn controller_replicas_follow_the_manifest() {
     let fake = Fake::start().await;
     let engine = engine(&fake.address);
     let mut rc = pod("many");

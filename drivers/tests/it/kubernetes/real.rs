@@ -69,7 +69,7 @@ async fn inhabit<F: Future<Output = CheckResult>>(part: impl FnOnce(contract::Fi
 }
 
 #[tokio::test]
-async fn it_describes_itself() {
+async fn server_describes_itself() {
     inhabit(|place| async move {
         contract::observation(&place).await?;
         contract::machines(&place).await.map(drop)
@@ -83,7 +83,7 @@ async fn the_contract_of_workloads_holds() {
 }
 
 #[tokio::test]
-async fn what_happens_is_told() {
+async fn changes_emit_events() {
     let cluster = ClusterId::new(Uuid::from_u128(fresh()));
     let Some(engine) = engine(cluster) else { return };
     let mark = Mark { cluster, epoch: 1, operation: Uuid::from_u128(1).into() };
@@ -109,7 +109,7 @@ async fn what_happens_is_told() {
 }
 
 #[tokio::test]
-async fn a_watch_that_the_server_has_forgotten_is_begun_anew() {
+async fn expired_watch_is_restarted() {
     let cluster = ClusterId::new(Uuid::from_u128(fresh()));
     let Some(engine) = engine(cluster) else { return };
     let (between, watcher) = troubled(cluster).await;
@@ -138,7 +138,7 @@ async fn a_watch_that_the_server_has_forgotten_is_begun_anew() {
 
 /// Uses a service, because no controller changes one.
 #[tokio::test]
-async fn an_apply_that_meets_another_change_looks_again() {
+async fn conflicting_apply_is_retried() {
     let cluster = ClusterId::new(Uuid::from_u128(fresh()));
     let Some(engine) = engine(cluster) else { return };
     let (between, late) = troubled(cluster).await;

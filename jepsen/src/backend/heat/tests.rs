@@ -47,7 +47,7 @@ impl Cloud {
 }
 
 #[test]
-fn a_name_is_unique_and_a_stack_takes_its_time() {
+fn stack_names_are_unique_and_creation_takes_time() {
     let mut cloud = Cloud::new();
     let (status, made) = cloud.create("a", "1");
     assert_eq!(status, 201);
@@ -74,7 +74,7 @@ fn a_name_is_unique_and_a_stack_takes_its_time() {
 }
 
 #[test]
-fn machines_are_removed_by_id_and_numbers_are_not_used_again() {
+fn nodes_are_removed_by_id_and_indexes_are_not_reused() {
     let mut cloud = Cloud::new();
     let (_, made) = cloud.create("a", "1");
     let full = format!("/a/{}", made["stack"]["id"].as_str().unwrap());
@@ -124,7 +124,7 @@ fn groups_come_and_go_with_the_template() {
 }
 
 #[test]
-fn a_volume_is_one_machines_and_only_a_free_one_goes() {
+fn volume_attaches_to_one_node_and_is_deleted_only_when_free() {
     let mut cloud = Cloud::new();
     let (_, made) = cloud.create("a", "1");
     cloud.wait();
@@ -152,7 +152,7 @@ fn a_volume_is_one_machines_and_only_a_free_one_goes() {
 }
 
 #[test]
-fn who_is_not_known_is_not_served() {
+fn unauthenticated_requests_are_refused() {
     let mut cloud = Cloud::new();
     cloud.heat.identity.revoke();
     assert_eq!(cloud.ask("GET", "", &Value::Null).0, 401);

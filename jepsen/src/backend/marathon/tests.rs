@@ -36,7 +36,7 @@ impl Rig {
 }
 
 #[test]
-fn a_deployment_locks_its_app_until_its_end_or_until_it_is_broken_off() {
+fn deployment_locks_its_app_until_done_or_cancelled() {
     let mut rig = Rig::default();
     assert_eq!(rig.make("/a", &["run"]), 201);
     let (status, body) = rig.ask("PUT", "/v2/apps/a", &json!({"instances": 1}));
@@ -53,7 +53,7 @@ fn a_deployment_locks_its_app_until_its_end_or_until_it_is_broken_off() {
 }
 
 #[test]
-fn a_removed_app_is_out_of_sight_while_its_deployment_goes_on() {
+fn removed_app_is_hidden_during_its_deployment() {
     let mut rig = Rig::default();
     rig.make("/a", &["run"]);
     rig.wait();
@@ -68,7 +68,7 @@ fn a_removed_app_is_out_of_sight_while_its_deployment_goes_on() {
 }
 
 #[test]
-fn a_change_of_the_number_replaces_nothing_and_any_other_does() {
+fn only_scaling_keeps_existing_tasks() {
     let mut rig = Rig::default();
     rig.make("/a", &["run"]);
     rig.wait();
@@ -85,7 +85,7 @@ fn a_change_of_the_number_replaces_nothing_and_any_other_does() {
 }
 
 #[test]
-fn what_ends_is_remembered_and_what_never_runs_is_never_finished() {
+fn exits_are_recorded_and_unstartable_apps_never_finish() {
     let mut rig = Rig::default();
     for (id, args) in [("/ends", ["sh", "-c", "exit 3"]), ("/never", ["/no/such", "x", "y"])] {
         rig.make(id, &args);
@@ -103,7 +103,7 @@ fn what_ends_is_remembered_and_what_never_runs_is_never_finished() {
 }
 
 #[test]
-fn what_is_not_described_is_refused() {
+fn invalid_app_definitions_are_refused() {
     let mut rig = Rig::default();
     let whole = json!({"id": "/a", "cmd": "x"});
     for (key, value, path) in [
@@ -132,7 +132,7 @@ fn what_is_not_described_is_refused() {
 }
 
 #[test]
-fn who_is_not_known_is_not_served() {
+fn unauthenticated_requests_are_refused() {
     let mut rig = Rig::default();
     rig.marathon.authorization = Some("Basic x".to_owned());
     assert_eq!(rig.ask("GET", "/v2/info", &Value::Null).0, 401);

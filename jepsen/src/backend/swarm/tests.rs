@@ -16,7 +16,7 @@ fn spec(replicas: u64, round: u64) -> Value {
 }
 
 #[test]
-fn an_update_of_what_was_changed_meanwhile_is_refused() {
+fn stale_update_is_refused() {
     let mut swarm = Swarm::default();
     assert_eq!(ask(&mut swarm, 1, "POST", "/v1.41/services/create", &spec(0, 0)).0, 201);
     assert_eq!(ask(&mut swarm, 1, "POST", "/services/create", &spec(0, 0)).0, 409);

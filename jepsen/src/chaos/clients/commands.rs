@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn what_every_client_types_can_be_read_and_leaves_nothing_behind() {
+    fn client_scripts_parse_and_clean_up() {
         for client in CLIENTS {
             let steps = read(client.name, client.commands).unwrap();
             let removes = |words: &str| words.contains("delete") || words.contains("absent");

@@ -137,7 +137,7 @@ MIIBsomething
 ";
 
     #[test]
-    fn the_same_answer_at_another_time_is_the_same() {
+    fn masked_responses_are_equal_across_time() {
         let two = "
 +---------------+--+
 | uuid     | name  |    status |
@@ -158,7 +158,7 @@ and longer
     }
 
     #[test]
-    fn anything_else_is_a_difference() {
+    fn other_differences_are_detected() {
         for (from, to) in [
             ("| web  |", "| wob  |"),
             ("wide | CREATE_COMPLETE", "wide | CREATE_FAILED"),
@@ -174,7 +174,7 @@ and longer
     }
 
     #[test]
-    fn words_of_each_kind() {
+    fn masks_each_kind_of_value() {
         for (text, masked) in [
             ("req-0b8c6a55-2f4e-4a07-b4c5-5f7f3c9fbd10", "req-<uuid>"),
             ("0b8c6a55-2f4e-4a07-b4c5-5f7f3c9fbd10a", "0b8c6a55-2f4e-4a07-b4c5-5f7f3c9fbd10a"),

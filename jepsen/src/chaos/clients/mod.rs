@@ -105,7 +105,7 @@ pub fn names() -> Vec<&'static str> {
 pub async fn run(options: &Options, prerequisites: &Prerequisites, plan: &Plan) -> Result<Summary, Error> {
     let clients = chosen(plan, prerequisites)?;
     let containers = clients.iter().any(|client| client.commands.contains("container-create"));
-    if containers && !(docker::is_there().await && docker::has_image(&options.image).await) {
+    if containers && !(docker::is_available().await && docker::has_image(&options.image).await) {
         return Err(Error::Setup(format!(
             "the old clients create containers, but no Docker Engine with the image {} is reachable",
             options.image

@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn what_must_be_done_is_not_refused_and_what_must_be_refused_is() {
+    fn expected_successes_and_refusals_are_checked() {
         let step = |expected| Step::Type(Role::Member, expected, "magnum bay-delete web".to_owned());
         let done = ended(0, "accepted");
         let refusals = [ended(1, ""), ended(0, "Delete for bay web failed: no"), ended(0, "| status | CREATE_FAILED |")];
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn another_end_or_another_answer_is_found() {
+    fn different_exit_or_response_is_detected() {
         let healthy = ended(0, "| name | web |\n| status | CREATE_COMPLETE |");
         assert_eq!(otherwise(&healthy, &ended(0, "| status  | CREATE_COMPLETE |\n| name | web |")), None);
         assert!(otherwise(&healthy, &ended(1, "503 Service Unavailable")).unwrap().contains("503"));

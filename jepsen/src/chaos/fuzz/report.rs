@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn counts_are_summed_and_what_is_wrong_is_kept() {
+    fn counts_are_summed_and_findings_kept() {
         let text = concat!(
             "{\"calls\": 3, \"statuses\": {\"200\": 2, \"404\": 1}}\n",
             "{\"wrong\": \"no answer\", \"url\": \"/v1\"}\n",

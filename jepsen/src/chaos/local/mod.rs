@@ -94,7 +94,7 @@ impl Run<'_> {
         self.change(Method::PATCH, format!("/v1/certificates/{}", self.bay), None).await?;
         let (asked, killed) = tokio::join!(ask_until_new(&user, &master), async {
             for phase in ["both", "new"] {
-                until(&format!("rotation phase {phase}"), async || Ok(is_told(&master, phase).await)).await?;
+                until(&format!("rotation phase {phase}"), async || Ok(is_in_rotation_phase(&master, phase).await)).await?;
                 self.harness.fail_over(&self.bay).await?;
             }
             self.wait_until_idle("UPDATE_COMPLETE").await
@@ -211,7 +211,7 @@ async fn ask_until_new(user: &User, master: &str) -> Vec<bool> {
     let (mut asked, end) = (Vec::new(), Instant::now() + WORK);
     loop {
         let served = user.is_served().await;
-        if is_told(master, "new").await || Instant::now() > end {
+        if is_in_rotation_phase(master, "new").await || Instant::now() > end {
             return asked;
         }
         asked.push(served);
@@ -220,7 +220,7 @@ async fn ask_until_new(user: &User, master: &str) -> Vec<bool> {
 }
 
 /// Returns whether a machine is currently configured for this rotation phase.
-async fn is_told(machine: &str, phase: &str) -> bool {
+async fn is_in_rotation_phase(machine: &str, phase: &str) -> bool {
     docker::succeeds(machine, &["grep", "-q", &format!("rotation\":\"{phase}"), "/etc/jeroboam/told"]).await
 }
 

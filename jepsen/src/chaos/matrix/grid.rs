@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn only_cells_that_were_reached_and_well_pass() {
+    fn only_reached_and_healthy_cells_pass() {
         let well = Outcome { tried: true, reached: true, accepted: 2, ended: 2, ..Outcome::default() };
         assert_eq!(verdict(&vec![well.clone(); 3]), Verdict::True);
         let missed = Outcome { reached: false, ..well.clone() };

@@ -65,7 +65,7 @@ const LOST: u32 = 5;
 pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     let started = Instant::now();
     let mut rng = RandomSource::seeded(options.seed).fork("matrix");
-    if plan.docker && !(docker::is_there().await && docker::has_image(&options.image).await) {
+    if plan.docker && !(docker::is_available().await && docker::has_image(&options.image).await) {
         return Err(Error::Setup(format!(
             "no Docker Engine with the image {} is reachable; pass --without-docker to skip the cells that need it",
             options.image
@@ -262,7 +262,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_cell_is_somebodys_and_samples_are_numbered_anew() {
+    fn every_cell_is_assigned_and_samples_are_renumbered() {
         let points: Vec<_> = POINTS.iter().map(|point| (point, true)).collect();
         let mut rng = RandomSource::seeded(1);
         let cells = cell::all(&points, &Fault::ALL, 3, true, &mut rng);

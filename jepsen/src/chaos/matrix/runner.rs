@@ -565,7 +565,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_life_owns_is_held_against_the_last_cell() {
+    fn unowned_calls_count_against_the_last_cell() {
         let bays = BTreeMap::from([("a".to_owned(), 3)]);
         let calls = vec![made(1, Some("a")), made(2, Some("doomed")), made(3, Some("doomed")), made(4, None)];
         let judged = by_cell(calls, false, &bays, 9);

@@ -100,7 +100,7 @@ async fn play(behind: usize) -> Observations {
 }
 
 #[tokio::test]
-async fn an_honest_product_shows_every_write() {
+async fn correct_product_shows_every_write() {
     let seen = play(0).await;
     assert!(seen.stale.is_empty() && seen.failed.is_empty(), "{seen:?}");
     assert_eq!(seen.pairs.len(), 60);

@@ -197,7 +197,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_beyond_its_goal_is_said_in_the_table_and_in_words() {
+    fn missed_goals_appear_in_the_table_and_findings() {
         let shape = Shape { voters: 3, learners: 0 };
         let mut figures = Figures::default();
         figures.lease(5.0);

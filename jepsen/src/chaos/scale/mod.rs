@@ -148,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_shape_is_what_it_says() {
+    fn shape_round_trips_through_text() {
         for shape in SHAPES {
             assert_eq!(shape.to_string().parse(), Ok(shape));
         }

@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn a_look_is_due_once_in_an_interval() {
+    fn one_poll_is_due_per_interval() {
         assert_eq!(judged(&[(5, 1), (36, 1), (70, 1), (105, 1)]), (0, 0));
         assert_eq!(judged(&[(5, 1), (20, 1), (50, 1), (85, 1)]), (1, 0), "twice in an interval");
         assert_eq!(judged(&[(5, 1), (70, 1), (105, 1)]), (0, 1), "an interval without a look");

@@ -122,7 +122,7 @@ AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA
 ";
 
     #[test]
-    fn texts_are_found_wherever_they_stand() {
+    fn secrets_are_found_at_any_position() {
         let mut needles = Needles::default();
         needles.add("one", "abcdefghij");
         needles.add("two", "abcdefghxy");
@@ -146,7 +146,7 @@ AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA
     }
 
     #[test]
-    fn a_key_that_is_not_known_is_found_by_its_form() {
+    fn unknown_key_is_found_by_its_format() {
         let mut needles = Needles::default();
         needles.add_any_key();
         assert_eq!(needles.found(PEM.as_bytes()), BTreeSet::from(["a private key in PEM", "a private key in base64"]));
@@ -154,7 +154,7 @@ AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA
     }
 
     #[test]
-    fn files_of_all_folders_are_searched() {
+    fn all_directories_are_searched() {
         let directory = tempfile::tempdir().unwrap();
         std::fs::create_dir_all(directory.path().join("a/b")).unwrap();
         for file in ["one", "a/two", "a/b/three"] {

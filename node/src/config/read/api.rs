@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn tls_has_two_files_and_origins_are_origins() {
+    fn tls_needs_two_files_and_origins_are_validated() {
         assert!(load(&[]).unwrap().tls.is_none());
         assert!(load(&[("api.tls_certificate", "a.pem")]).unwrap_err().contains("api.tls_key must name the key"));
         assert!(load(&[("api.tls_key", "a.key")]).unwrap_err().contains("api.tls_certificate must name the certificate"));

@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn trusts_are_lent_where_a_domain_and_its_administrator_are_named() {
+    fn trusts_need_a_domain_and_its_admin() {
         assert_eq!(load(&[]).unwrap(), None);
         let mut flags = vec![("keystone.trustee_domain_name", "trustees")];
         assert!(load(&flags).unwrap_err().contains("keystone.trustee_domain_admin_password_file must name a file"));

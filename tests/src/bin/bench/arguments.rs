@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_cannot_be_measured_is_refused() {
+    fn invalid_benchmark_arguments_are_refused() {
         let wrong = [["--seconds", "0"], ["--connections", "1,0"], ["--connections", "many"], ["--fast", "1"]];
         for words in wrong {
             assert!(Arguments::try_parse_from(["bench", words[0], words[1]]).is_err(), "{words:?}");

@@ -150,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn connections_are_shared_out_whole() {
+    fn connections_are_divided_without_remainder() {
         for connections in [1, 2, 3, 16, 64, 256] {
             assert_eq!(shares(connections, 3).iter().sum::<u32>(), connections);
         }

@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_complaint_is_shown() {
+    fn first_failure_message_is_shown() {
         let text = "running 1 test\n\nthread 'a' panicked at x.rs:1:2:\nassertion failed: left\n  left: 1\nthread 'a' panicked at y\nmore";
         assert_eq!(complaint(text), "assertion failed: left");
         assert_eq!(complaint(""), "it failed without a word");

@@ -47,10 +47,7 @@ pub(crate) const BUGS: [Bug; 11] = [
         name: "m6",
         what: "neither apply nor the owner checks the epoch",
         place: "model/src/ownership/query.rs",
-        checks: &[
-            model("operation::an_old_epoch_reports_nothing"),
-            conducting("fencing::what_an_owner_that_was_cut_off_reports_late_does_not_count"),
-        ],
+        checks: &[model("operation::an_old_epoch_reports_nothing"), conducting("fencing::late_report_of_a_partitioned_owner_is_ignored")],
     },
     Bug {
         name: "m6-mark",
@@ -63,7 +60,7 @@ pub(crate) const BUGS: [Bug; 11] = [
         what: "a restarted member gets its cluster back under the old epoch",
         place: "model/src/ownership/apply.rs",
         checks: &[
-            model("ownership::a_new_start_of_the_same_member_gets_an_epoch_of_its_own"),
+            model("ownership::new_incarnation_gets_its_own_epoch"),
             conducting("group::a_restarted_member_gets_its_bay_back_under_a_new_epoch_without_waiting"),
         ],
     },
@@ -72,24 +69,21 @@ pub(crate) const BUGS: [Bug; 11] = [
         what: "the call is made before its intent is in the log",
         place: "conductor/src/reconcile/step.rs",
         checks: &[
-            conducting("fencing::a_call_that_is_out_stands_in_the_log_when_its_owner_dies"),
-            conducting("fencing::a_deletion_reckons_with_a_call_whose_owner_died_in_it"),
+            conducting("fencing::in_flight_call_is_in_the_log_when_its_owner_dies"),
+            conducting("fencing::deletion_waits_for_a_dead_owners_call"),
         ],
     },
     Bug {
         name: "m9",
         what: "a resumed step creates a duplicate instead of adopting the resource",
         place: "drivers/src/docker/containers.rs",
-        checks: &[Check {
-            package: "drivers",
-            test: "adopting::a_create_whose_answer_was_lost_is_adopted_by_the_next_owner_and_not_made_again",
-        }],
+        checks: &[Check { package: "drivers", test: "adopting::lost_create_is_adopted_by_the_next_owner" }],
     },
     Bug {
         name: "m10",
         what: "a deletion removes the record before the backend confirms it",
         place: "conductor/src/reconcile/step.rs",
-        checks: &[conducting("fencing::a_record_goes_only_when_the_outside_has_gone")],
+        checks: &[conducting("fencing::record_is_removed_only_after_backend_resources")],
     },
     Bug {
         name: "m11",
@@ -102,21 +96,21 @@ pub(crate) const BUGS: [Bug; 11] = [
         what: "the quota is checked in the API instead of in apply",
         place: "model/src/cluster/create.rs",
         checks: &[
-            model("quota::a_quota_is_never_passed_and_a_deletion_makes_room"),
-            Check { package: "api", test: "clusters::of_many_creates_at_once_the_quota_lets_exactly_its_number_through" },
+            model("quota::quota_is_never_exceeded_and_deletion_frees_it"),
+            Check { package: "api", test: "clusters::concurrent_creates_fill_the_quota_exactly" },
         ],
     },
     Bug {
         name: "m17",
         what: "a superseded operation still writes its cluster's status",
         place: "model/src/operation/apply.rs",
-        checks: &[model("recovery::what_was_superseded_ends_late_and_moves_no_status")],
+        checks: &[model("recovery::late_end_of_a_superseded_operation_keeps_the_status")],
     },
     Bug {
         name: "m18",
         what: "a lease is counted from the response instead of the request",
         place: "conductor/src/ownership/renew.rs",
-        checks: &[conducting("fencing::a_lease_runs_from_when_it_was_asked_for_however_late_the_answer_comes")],
+        checks: &[conducting("fencing::lease_runs_from_the_request_despite_a_late_response")],
     },
 ];
 

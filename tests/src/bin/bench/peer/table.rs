@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn goals_are_held_against_the_least_that_was_recorded() {
+    fn goals_use_the_lowest_recorded_figure() {
         let last = |row: Row| goals(&[row], (1, 1)).lines().nth(2).unwrap_or_default().rsplit("| ").next().unwrap_or_default().to_owned();
         assert_eq!(last(row(Kind::Get, 16, 100.0)), "met |");
         assert_eq!(last(row(Kind::Get, 1, 101.0)), "MISSED |");
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn recorded_figures_stand_where_they_were_taken() {
+    fn recorded_figures_appear_at_their_load() {
         let text = markdown(&[row(Kind::MakeCluster, 16, 1000.0), row(Kind::MakeCluster, 64, 1000.0)], (1, 2));
         assert!(text.contains("| POST cluster | 16 | 7.4 | 100 | 1330 | 1.00 | 2.0 | 375 | 1.000 | 375 × | 0 |"), "{text}");
         assert!(text.contains("| POST cluster | 64 | - | 100 | - |"), "{text}");
