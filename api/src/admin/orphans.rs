@@ -59,7 +59,10 @@ pub struct Row {
 /// Scans for orphans on all `members` concurrently.
 pub async fn outside(handle: &Handle, members: &[Member], deadline: Instant) -> Outside {
     let until = deadline.min(Instant::now() + SCAN_TIMEOUT);
-    let asked = members.iter().map(|member| async { (member.number, ask(handle, member.id(), until).await) });
+    let asked = members
+        .iter()
+        .filter(|member| !member.is_invitation())
+        .map(|member| async { (member.number, ask(handle, member.id(), until).await) });
     merge(join_all(asked).await)
 }
 
@@ -115,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_two_members_see_is_one_thing_and_who_is_silent_is_named() {
+    fn merges_member_reports_and_names_silent_members() {
         let thing = Orphan { driver: "local".to_owned(), what: "network".to_owned(), id: "n1".to_owned(), ..Orphan::default() };
         let other = Orphan { id: "n2".to_owned(), ..thing.clone() };
         let first = OrphanReport { things: vec![thing.clone()], unseen: Vec::new() };

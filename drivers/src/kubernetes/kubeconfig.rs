@@ -82,6 +82,14 @@ fn current_server(text: &str, directory: &Path) -> Result<Server, String> {
         Some((name, None)) if address.starts_with("https://") => return Err(format!("the user {name} is not in users")),
         _ => Identity::Anonymous,
     };
+    if let Some((name, _)) = user {
+        if file.auth_infos.iter().filter(|entry| entry.name == name).count() > 1 {
+            tracing::warn!(user = name, "the kubeconfig has several users of this name; using the first");
+        }
+        if matches!(identity, Identity::Anonymous) {
+            tracing::warn!(user = name, "the kubeconfig has no credentials for this user; connecting anonymously");
+        }
+    }
     Ok(Server { address, access: Access { authority, identity } })
 }
 
@@ -124,6 +132,9 @@ fn identity(user: &AuthInfo, directory: &Path) -> Result<Identity, String> {
     }
     if let Some(path) = non_empty(user.token_file.as_deref()) {
         let token = input::read_token(&directory.join(path)).map_err(|error| format!("tokenFile {error}"))?;
+        if token.is_empty() {
+            return Err(format!("tokenFile {path} is empty"));
+        }
         return Ok(Identity::Token(token.to_string()));
     }
     match (non_empty(user.username.as_deref()), expose(user.password.as_ref())) {
@@ -173,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_server_is_shown_is_read() {
+    fn kubeconfig_credentials_are_read() {
         let [certificate, key] =
             ["CERTIFICATE", "PRIVATE KEY"].map(|label| format!("-----BEGIN {label}-----\nQUJD\n-----END {label}-----\n"));
         let [certificate_data, key_data] = [&certificate, &key].map(|pem| BASE64.encode(format!("\u{feff}{pem}")));
@@ -201,6 +212,12 @@ mod tests {
     }
 
     #[test]
+    fn an_empty_token_file_is_refused() {
+        let error = server("", "tokenFile: /dev/null").unwrap_err().to_string();
+        assert!(error.contains("tokenFile /dev/null is empty"), "{error}");
+    }
+
+    #[test]
     fn errors_quote_no_secret() {
         for user in ["token: [planted]", "token: planted, as-groups: planted"] {
             let error = server("", user).unwrap_err().to_string();
@@ -209,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_done_is_refused_in_words() {
+    fn unsupported_kubeconfig_features_give_clear_errors() {
         for (cluster, user, words) in [
             (", insecure-skip-tls-verify: true", "", "not to check"),
             ("", "exec: {command: sh}", "not run"),

@@ -68,7 +68,11 @@ fn headline(report: &Report) -> String {
     };
     let quorum = voters / 2 + 1;
     let bays = if report.bays_total == 1 { "1 cluster".to_owned() } else { format!("{} clusters", report.bays_total) };
-    let age = report.stale_ms.map_or_else(String::new, |age| format!("stale: as member {} saw it {age} ms ago or earlier\n", report.asked));
+    let age = match report.stale_ms {
+        None => String::new(),
+        Some(u64::MAX) => format!("stale: member {} has not reached a quorum since it started\n", report.asked),
+        Some(age) => format!("stale: as member {} saw it {age} ms ago or earlier\n", report.asked),
+    };
     let upgrade = report.upgrade.as_ref().and_then(super::upgrade::pending).unwrap_or_default();
     let alarms: String = report.alarms.iter().map(|alarm| format!("alarm: {alarm}\n")).collect();
     format!(
@@ -130,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn the_headline_says_how_far_the_next_loss_is() {
+    fn headline_shows_failure_tolerance() {
         let mut report = report();
         assert!(headline(&report).contains("degraded, one more failure loses the quorum"), "{}", headline(&report));
         report.members.iter_mut().for_each(|member| member.reachable = true);
@@ -140,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn a_remembered_leader_without_a_quorum_is_an_outage() {
+    fn stale_leader_without_a_quorum_is_an_outage() {
         let mut report = Report { stale_ms: Some(900), ..report() };
         assert_eq!(outage(&report), None);
         report.members[1].reachable = false;
@@ -149,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn the_tables_line_up_and_say_what_is_hidden() {
+    fn tables_align_and_note_omitted_rows() {
         let shown = members(&report()) + &bays(&report());
         assert!(shown.lines().all(|line| line == line.trim_end()), "{shown}");
         assert!(shown.contains("unreachable") && shown.contains("… and 1 more (--clusters 2)"), "{shown}");

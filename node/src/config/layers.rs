@@ -206,7 +206,9 @@ fn flatten(text: &str, name: &str) -> Result<Vec<(String, Value, usize)>, Error>
     let line_at = |offset: usize| text.get(..offset).map_or(1, |before| before.matches('\n').count() + 1);
     let table = DeTable::parse(text).map_err(|error| {
         let (line, hint) = input::locate(text, error.span().map_or(0, |span| span.start));
-        Error(format!("{name}:{line}: {}{hint}", error.message()))
+        // Only a key is repeated; any other text could be a secret.
+        let key = error.span().and_then(|span| text.get(span)).filter(|_| error.message() == "duplicate key");
+        Error(format!("{name}:{line}: {}{}{hint}", error.message(), key.map(|key| format!(" {key}")).unwrap_or_default()))
     })?;
     let mut found = Vec::new();
     walk("", table.get_ref(), &mut |key, value, offset| {
@@ -258,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn later_layers_win_and_say_who_they_are() {
+    fn later_layers_win_and_record_their_origin() {
         let (_directory, mut sources) = file("[api]\nlisten = \"file:1\"\nadvertise = \"file:2\"\ntokens = \"file\"\n");
         sources.environment = vec![
             ("PATH".into(), "x".into()),
