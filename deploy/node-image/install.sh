@@ -1,0 +1,29 @@
+#!/usr/bin/env bash
+# Turns a Debian root file system that has the packages of packages.txt into a Kubernetes node, with the layout of Kubernetes' image-builder.
+# PROGRAMS holds bin/{kubeadm,kubelet,kubectl,crictl,helm} and the CNI plugins in cni/; download.sh makes such a directory.
+set -euo pipefail
+[ $# = 2 ] || { echo "usage: install.sh ROOT PROGRAMS" >&2; exit 2; }
+root=$1 programs=$2
+files=$(dirname "$(realpath "$0")")/files
+
+# put PATH: writes standard input to a new file in the image.
+put() { install -Dm644 /dev/stdin "$root$1"; }
+
+install -m755 -t "$root/usr/bin" "$programs"/bin/{kubeadm,kubelet,kubectl}
+install -m755 -t "$root/usr/local/bin" "$programs/bin/helm"
+# Only for people who debug a node.
+[ ! -e "$programs/bin/crictl" ] || install -m755 -t "$root/usr/local/bin" "$programs/bin/crictl"
+install -Dm755 -t "$root/opt/cni/bin" "$programs"/cni/*
+mkdir -p "$root"/etc/{kubernetes/manifests,cni/net.d,containerd/{conf.d,certs.d}}
+
+version=$("$programs/bin/kubeadm" version -o short)
+pause=$("$programs/bin/kubeadm" config images list --kubernetes-version "$version" | grep /pause:)
+sed "s,@PAUSE@,$pause," "$files/containerd.toml" | put /etc/containerd/config.toml
+put /usr/lib/systemd/system/kubelet.service <"$files/kubelet.service"
+put /usr/lib/systemd/system/kubelet.service.d/10-kubeadm.conf <"$files/10-kubeadm.conf"
+echo 'KUBELET_EXTRA_ARGS=' | put /etc/default/kubelet
+echo 'runtime-endpoint: unix:///run/containerd/containerd.sock' | put /etc/crictl.yaml
+echo "$version" | put /etc/kubernetes-version
+printf '%s\n' overlay br_netfilter | put /etc/modules-load.d/kubernetes.conf
+printf '%s = 1\n' net.ipv4.ip_forward net.bridge.bridge-nf-call-ip{,6}tables | put /etc/sysctl.d/99-kubernetes.conf
+systemctl --quiet --root="$root" enable containerd kubelet
