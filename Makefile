@@ -37,7 +37,7 @@ kubernetes: ; @scripts/chaos.sh local && scripts/chaos.sh kubernetes
 kubelet: ; @scripts/kubelet.sh
 # make boot        the boot scripts of a swarm's and a Kubernetes' machines, in containers
 boot: ; @scripts/boot.sh swarm-mode && scripts/boot.sh kubernetes
-# make openstack   drivers and members against a real OpenStack, with owners killed; half an hour
+# make openstack   drivers and members against a real OpenStack, with owners killed; then clusters on a test cloud whose servers boot
 openstack: ; @scripts/cloud.sh
 # make conformance Magnum's tempest plugin, OpenTofu and Horizon's API layer against three members behind a real Keystone
 conformance: ; @scripts/install.sh && scripts/cargo.sh build --workspace --bins --locked && scripts/conformance.sh

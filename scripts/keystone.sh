@@ -83,6 +83,7 @@ case "${1:-}" in
         configure
         start
         ;;
+    install) install_it ;;
     env) echo "JEROBOAM_TEST_KEYSTONE=$url JEROBOAM_TEST_KEYSTONE_PASSWORD=$password" ;;
     down)
         ours || exit 0
@@ -91,5 +92,5 @@ case "${1:-}" in
         for _ in $(seq 100); do [ -d "/proc/$pid" ] || break; sleep 0.1; done
         rm -rf "$run"
         ;;
-    *) fail "usage: keystone.sh up | env | down" ;;
+    *) fail "usage: keystone.sh up | install | env | down" ;;
 esac

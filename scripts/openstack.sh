@@ -35,6 +35,12 @@ for file in maria rabbit neutron cinder heat glance nova barbican octavia magnum
     . "$parts/$file.sh"
 done
 
+# machines.sh replaces these two with a profile: settings that override the generated ones, and processes that start before the services.
+profile_configure() { :; }
+profile_start() { :; }
+# shellcheck disable=SC1090 # machines/profile.sh
+[ -z "${JEROBOAM_OPENSTACK_PROFILE:-}" ] || . "$JEROBOAM_OPENSTACK_PROFILE"
+
 # What a service says to Keystone of itself: the lines of a section.
 as_service() {
     cat <<CONF
@@ -141,6 +147,7 @@ prepare() {
     [ -e "$run/prepared" ] && return 0
     mkdir -p "$etc"
     for name in neutron cinder heat glance nova barbican octavia; do "${name}_configure"; done
+    profile_configure
     if [ -e "$schema" ]; then
         tar -C "$run" -xf "$schema"
     else
@@ -183,6 +190,7 @@ up() {
     prepare
     maria_start
     rabbit_start
+    profile_start
     for name in $services; do "${name}_start"; done
     # shellcheck disable=SC2086 # pairs are words
     quietly things "$venv/bin/python" "$parts/seed.py" things $pairs

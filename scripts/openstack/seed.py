@@ -14,6 +14,7 @@ import urllib.request
 KEYSTONE = os.environ["JEROBOAM_TEST_KEYSTONE"]
 PASSWORD = os.environ["JEROBOAM_TEST_KEYSTONE_PASSWORD"]
 REGION = "here"
+HOST = os.environ.get("JEROBOAM_OPENSTACK_CATALOG_HOST", "127.0.0.1")
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIJ1m4sMZzAF8rBLfeFeVGIAyDnA9G3QPJmcfGgm7yPbz test"
 # What a service is called in the catalog (Heat looks for Cinder under a name of old), and what its endpoint ends in.
 CATALOG = {
@@ -87,7 +88,7 @@ class Keystone:
         for kind in kinds:
             found = must("GET", f"{KEYSTONE}/services?type={kind}", token=self.token)["services"]
             service = found[0]["id"] if found else self.make("service", {"type": kind, "name": name})
-            self.reaches(service, f"http://127.0.0.1:{port}{path}")
+            self.reaches(service, f"http://{HOST}:{port}{path}")
 
     def reaches(self, service, url):
         there = must("GET", f"{KEYSTONE}/endpoints?service_id={service}", token=self.token)["endpoints"]

@@ -1,0 +1,102 @@
+"""A Nova driver whose servers are containers. The fake driver supplies the host's inventory."""
+
+from typing import Any
+
+from nova import exception
+from nova.compute import power_state
+from nova.virt import driver, fake, hardware
+
+from .machine import Machine
+
+# The longest wait for a server to shut down cleanly, in seconds.
+GRACE = 20
+
+
+def port_settings(vif: Any) -> dict[str, Any]:
+    subnets = [subnet for subnet in vif["network"]["subnets"] if subnet["version"] == 4]
+    return {
+        "mac": vif["address"],
+        "mtu": vif["network"].get_meta("mtu") or 1500,
+        "addresses": [f"{ip['address']}/{subnet['cidr'].partition('/')[2]}" for subnet in subnets for ip in subnet["ips"]],
+        "gateway": next((subnet["gateway"]["address"] for subnet in subnets if subnet["gateway"]), None),
+        "dns": [server["address"] for subnet in subnets for server in subnet["dns"]],
+    }
+
+
+def existing(instance: Any) -> Machine:
+    machine = Machine(instance.uuid)
+    if not machine.state:
+        raise exception.InstanceNotFound(instance_id=instance.uuid)
+    return machine
+
+
+class Driver(fake.FakeDriverWithoutFakeNodes):
+    vcpus, memory_mb, local_gb = 100, 200_000, 2000
+
+    def list_instances(self) -> list[str]:
+        return [machine.state["name"] for machine in Machine.all()]
+
+    def list_instance_uuids(self) -> list[str]:
+        return [machine.uuid for machine in Machine.all()]
+
+    def get_info(self, instance: Any, use_cache: bool = True) -> hardware.InstanceInfo:
+        return hardware.InstanceInfo(state=power_state.RUNNING if existing(instance).pid() else power_state.SHUTDOWN)
+
+    def get_console_output(self, context: Any, instance: Any) -> str:
+        return existing(instance).console_log()
+
+    def spawn(
+        self,
+        context: Any,
+        instance: Any,
+        image_meta: Any,
+        injected_files: Any,
+        admin_password: Any,
+        allocations: Any,
+        network_info: Any = None,
+        block_device_info: Any = None,
+        power_on: bool = True,
+        accel_info: Any = None,
+    ) -> None:
+        # Glance holds no bytes; a property names the root file system. Cinder copies it to a boot volume.
+        image = instance.system_metadata.get("image_test_cloud_root")
+        if not image:
+            raise exception.ImageUnacceptable(image_id=instance.image_ref, reason="it lacks the property test_cloud_root")
+        disks = driver.block_device_info_get_mapping(block_device_info)
+        volumes = {disk["connection_info"]["serial"]: disk for disk in disks}
+        boot_volume = next((volume for volume, disk in volumes.items() if disk["boot_index"] == 0), None)
+        machine = Machine(instance.uuid)
+        machine.create(instance.name, image, boot_volume)
+        for vif in network_info or ():
+            machine.add_port(vif["id"], port_settings(vif))
+        for volume, disk in volumes.items():
+            if volume != boot_volume:
+                self.attach_volume(context, disk["connection_info"], instance, disk["mount_device"])
+        if power_on:
+            existing(instance).start()
+
+    def destroy(self, context: Any, instance: Any, *args: Any, **kwargs: Any) -> None:
+        Machine(instance.uuid).remove()
+
+    def power_off(self, instance: Any, timeout: int = 0, retry_interval: int = 0) -> None:
+        existing(instance).stop(min(timeout, GRACE))
+
+    def power_on(self, context: Any, instance: Any, *args: Any, **kwargs: Any) -> None:
+        existing(instance).start()
+
+    def reboot(self, context: Any, instance: Any, network_info: Any, reboot_type: str, *args: Any, **kwargs: Any) -> None:
+        machine = existing(instance)
+        machine.stop(GRACE if reboot_type == "SOFT" else 0)
+        machine.start()
+
+    def attach_volume(self, context: Any, connection_info: Any, instance: Any, mountpoint: str, *args: Any, **kwargs: Any) -> None:
+        existing(instance).attach(connection_info["serial"], mountpoint.removeprefix("/dev/"))
+
+    def detach_volume(self, context: Any, connection_info: Any, instance: Any, *args: Any, **kwargs: Any) -> None:
+        Machine(instance.uuid).detach(connection_info["serial"])
+
+    def attach_interface(self, context: Any, instance: Any, image_meta: Any, vif: Any) -> None:
+        existing(instance).add_port(vif["id"], port_settings(vif))
+
+    def detach_interface(self, context: Any, instance: Any, vif: Any) -> None:
+        Machine(instance.uuid).remove_port(vif["id"])

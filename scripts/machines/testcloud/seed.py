@@ -1,0 +1,65 @@
+"""Adds what the test cloud has beyond openstack.sh's: catalog entries that servers can reach, images and flavors. Safe to run again."""
+
+import os
+from typing import Any
+
+from . import api
+
+OUTSIDE = os.environ["JEROBOAM_OPENSTACK_CATALOG_HOST"]
+IMAGES = ["kubernetes", "kubernetes-next", "kubernetes-broken", "kubernetes-classic", "swarm"]
+# Servers are not limited to their flavor. One without a disk boots only from a volume.
+FLAVORS = {"node": 10, "node-diskless": 0}
+cloud = api.admin()
+
+
+def call(method: str, service: str, path: str, **options: Any) -> Any:
+    where = {"service_type": service, "interface": "internal"}
+    answer = cloud.request(path, method, endpoint_filter=where, **options)
+    return answer.json() if answer.content else None
+
+
+def set_endpoint(kind: str, name: str, url: str) -> None:
+    found = call("GET", "identity", f"/services?type={kind}")["services"]
+    service = found[0] if found else call("POST", "identity", "/services", json={"service": {"type": kind, "name": name}})["service"]
+    present = {entry["interface"]: entry["id"] for entry in call("GET", "identity", f"/endpoints?service_id={service['id']}")["endpoints"]}
+    for interface in ("public", "internal"):
+        endpoint = {"endpoint": {"service_id": service["id"], "interface": interface, "region_id": "here", "url": url}}
+        if interface in present:
+            call("PATCH", "identity", f"/endpoints/{present[interface]}", json=endpoint)
+        else:
+            call("POST", "identity", "/endpoints", json=endpoint)
+
+
+def add_images() -> None:
+    for name in IMAGES:
+        if not call("GET", "image", f"/v2/images?name={name}")["images"]:
+            image = {"name": name, "disk_format": "raw", "container_format": "bare", "visibility": "public"}
+            made = call("POST", "image", "/v2/images", json={**image, "os_distro": "ubuntu", "test_cloud_root": name})
+            call("PUT", "image", f"/v2/images/{made['id']}/file", data=bytes(1024), headers={"Content-Type": "application/octet-stream"})
+
+
+def add_flavors() -> None:
+    present = {flavor["name"] for flavor in call("GET", "compute", "/flavors")["flavors"]}
+    for name, disk in FLAVORS.items():
+        if name not in present:
+            call("POST", "compute", "/flavors", json={"flavor": {"name": name, "ram": 2048, "vcpus": 2, "disk": disk}})
+
+
+def let_members_into_tenants() -> None:
+    """The Heat driver's user, which `tenant_projects` needs in every tenant's project."""
+
+    def find(kind: str, name: str) -> str | None:
+        return next((entry["id"] for entry in call("GET", "identity", f"/{kind}s?name={name}")[f"{kind}s"]), None)
+
+    user = {"name": "jeroboam", "domain_id": "default", "password": os.environ["JEROBOAM_TEST_KEYSTONE_PASSWORD"]}
+    user_id = find("user", "jeroboam") or call("POST", "identity", "/users", json={"user": user})["user"]["id"]
+    grants = [(project, role) for project in ("demo", "other") for role in ("member", "load-balancer_member")]
+    for project, role in [*grants, ("service", "member"), ("service", "service")]:
+        call("PUT", "identity", f"/projects/{find('project', project)}/users/{user_id}/roles/{find('role', role)}")
+
+
+set_endpoint("identity", "keystone", os.environ["JEROBOAM_TEST_KEYSTONE"].replace("127.0.0.1", OUTSIDE))
+set_endpoint("container-infra", "magnum", f"http://{OUTSIDE}:9511/v1")
+add_images()
+add_flavors()
+let_members_into_tenants()
