@@ -1,0 +1,184 @@
+# The built-in add-on catalog. docs/add-ons.md describes the keys; drivers.heat.addon_catalog overrides them.
+# The versions suit Kubernetes 1.34.
+
+# For images without helm. The checksums are those of Helm's release notes.
+helm:
+  x86_64:
+    url: https://get.helm.sh/helm-v3.19.0-linux-amd64.tar.gz
+    sha256: a7f81ce08007091b86d8bd696eb4d86b8d0f2e1b9f6c714be62f82f96a594496
+  aarch64:
+    url: https://get.helm.sh/helm-v3.19.0-linux-arm64.tar.gz
+    sha256: 440cf7add0aee27ebc93fada965523c1dc2e0ab340d4348da2215737fc0d76ad
+
+addons:
+  flannel:
+    network_driver: flannel
+    label: flannel_chart_enabled
+    repository: https://flannel-io.github.io/flannel
+    chart: flannel
+    version: v0.28.9
+    version_label: flannel_tag
+    namespace: kube-flannel
+    values:
+      podCidr: ${pod_cidr}
+      flannel: { backend: vxlan }
+    label_values:
+      container_infra_prefix:
+        flannel:
+          image: { repository: "${value}/flannel" }
+          flannel_cni: { image: { repository: "${value}/flannel-cni-plugin" } }
+
+  calico:
+    network_driver: calico
+    repository: https://docs.tigera.io/calico/charts
+    chart: tigera-operator
+    version: v3.31.5
+    version_label: calico_tag
+    namespace: tigera-operator
+    workload_namespace: calico-system
+    values:
+      installation:
+        calicoNetwork:
+          # Neutron's port security drops unencapsulated pod traffic, and IP-in-IP would need BGP and a rule for its protocol.
+          bgp: Disabled
+          nodeAddressAutodetectionV4: { kubernetes: NodeInternalIP }
+          ipPools:
+            - { cidr: "${pod_cidr}", encapsulation: VXLAN, natOutgoing: Enabled }
+      goldmane: { enabled: false }
+      whisker: { enabled: false }
+    label_values:
+      container_infra_prefix:
+        tigeraOperator: { registry: "${value}" }
+        installation: { registry: "${value}/" }
+
+  cilium:
+    network_driver: cilium
+    repository: https://helm.cilium.io
+    chart: cilium
+    version: 1.19.3
+    version_label: cilium_tag
+    namespace: kube-system
+    values:
+      # Each node uses the pod range that the controller manager gave it.
+      ipam: { mode: kubernetes }
+      routingMode: tunnel
+      tunnelProtocol: vxlan
+      # Two replicas need two nodes.
+      operator: { replicas: 1 }
+      hubble: { enabled: false }
+    label_values:
+      container_infra_prefix:
+        # Copying an image to a mirror often changes its digest.
+        image: { repository: "${value}/cilium", useDigest: false }
+        envoy: { image: { repository: "${value}/cilium-envoy", useDigest: false } }
+        operator: { image: { repository: "${value}/cilium-operator", useDigest: false } }
+
+  cloud-controller:
+    label: cloud_provider_enabled
+    cloud_config: true
+    repository: https://kubernetes.github.io/cloud-provider-openstack
+    chart: openstack-cloud-controller-manager
+    version: 2.34.2
+    namespace: kube-system
+    values:
+      # The name ends the description of each load balancer, by which a deletion of the cluster finds it.
+      cluster: { name: "${cluster_id}" }
+      secret: { enabled: true, create: false, name: cloud-controller-cloud-config }
+      enabledControllers: [cloud-node, cloud-node-lifecycle, service]
+      nodeSelector: { node-role.kubernetes.io/control-plane: "" }
+      # It must run on nodes that are not ready: a pod network may wait for the addresses that it sets.
+      tolerations: [{ operator: Exists }]
+      priorityClassName: system-node-critical
+      # The chart would mount the masters' private keys.
+      extraVolumes: []
+      extraVolumeMounts: []
+    label_values:
+      cloud_provider_tag: { image: { tag: "${value}" } }
+      container_infra_prefix: { image: { repository: "${value}/openstack-cloud-controller-manager" } }
+
+  cinder-csi:
+    label: cinder_csi_enabled
+    cloud_config: true
+    repository: https://kubernetes.github.io/cloud-provider-openstack
+    chart: openstack-cinder-csi
+    version: 2.34.3
+    namespace: kube-system
+    values:
+      clusterID: ${cluster_id}
+      secret: { enabled: true, hostMount: false, create: false, name: cinder-csi-cloud-config }
+      storageClass: { delete: { isDefault: true } }
+      csi:
+        plugin:
+          volumes: []
+          volumeMounts: [{ name: cloud-config, mountPath: /etc/config, readOnly: true }]
+          controllerPlugin:
+            nodeSelector: &masters { node-role.kubernetes.io/control-plane: "" }
+            tolerations: &master_taint [{ key: node-role.kubernetes.io/control-plane, effect: NoSchedule }]
+    label_values:
+      cinder_csi_plugin_tag: { csi: { plugin: { image: { tag: "${value}" } } } }
+      csi_attacher_tag: { csi: { attacher: { image: { tag: "${value}" } } } }
+      csi_liveness_probe_tag: { csi: { livenessprobe: { image: { tag: "${value}" } } } }
+      csi_node_driver_registrar_tag: { csi: { nodeDriverRegistrar: { image: { tag: "${value}" } } } }
+      csi_provisioner_tag: { csi: { provisioner: { image: { tag: "${value}" } } } }
+      csi_resizer_tag: { csi: { resizer: { image: { tag: "${value}" } } } }
+      csi_snapshotter_tag: { csi: { snapshotter: { image: { tag: "${value}" } } } }
+      container_infra_prefix:
+        csi:
+          plugin: { image: { repository: "${value}/cinder-csi-plugin" } }
+          attacher: { image: { repository: "${value}/csi-attacher" } }
+          livenessprobe: { image: { repository: "${value}/livenessprobe" } }
+          nodeDriverRegistrar: { image: { repository: "${value}/csi-node-driver-registrar" } }
+          provisioner: { image: { repository: "${value}/csi-provisioner" } }
+          resizer: { image: { repository: "${value}/csi-resizer" } }
+          snapshotter: { image: { repository: "${value}/csi-snapshotter" } }
+
+  metrics-server:
+    label: metrics_server_enabled
+    repository: https://kubernetes-sigs.github.io/metrics-server
+    chart: metrics-server
+    version: 3.13.0
+    version_label: metrics_server_chart_tag
+    namespace: kube-system
+    values:
+      # With kubeadm, a kubelet's serving certificate is self-signed.
+      args: [--kubelet-insecure-tls]
+      tolerations: *master_taint
+    label_values:
+      container_infra_prefix: { image: { repository: "${value}/metrics-server" } }
+
+  # cloud-provider-openstack publishes no chart for its webhook.
+  keystone-auth:
+    label: keystone_auth_enabled
+    repository: https://catalyst-cloud.github.io/capi-plugin-helm-charts
+    chart: k8s-keystone-auth
+    version: 1.5.1
+    namespace: kube-system
+    values:
+      openstackAuthUrl: ${auth_url}
+      projectId: ${project_id}
+      keystoneAuthListenAddress: 127.0.0.1:8443
+    label_values:
+      k8s_keystone_auth_tag: { image: { tag: "${value}" } }
+      container_infra_prefix: { image: { repository: "${value}/k8s-keystone-auth" } }
+
+  autoscaler:
+    label: auto_scaling_enabled
+    cloud_config: true
+    repository: https://kubernetes.github.io/autoscaler
+    chart: cluster-autoscaler
+    version: 9.53.0
+    namespace: kube-system
+    values:
+      cloudProvider: magnum
+      # It scales each group that has this role and a max_node_count.
+      autoDiscovery: { clusterName: "${cluster_id}", roles: [worker] }
+      # The chart always mounts this file from the host. The later flag selects the Secret's, which has the region.
+      cloudConfigPath: /etc/openstack/cloud.conf
+      extraArgs: { cloud-config: /etc/config/cloud.conf }
+      extraVolumeSecrets: { cloud-config: { name: autoscaler-cloud-config, mountPath: /etc/config } }
+      magnumCABundlePath: ""
+      nodeSelector: *masters
+      tolerations: *master_taint
+    label_values:
+      autoscaler_tag: { image: { tag: "${value}" } }
+      container_infra_prefix: { image: { repository: "${value}/cluster-autoscaler" } }

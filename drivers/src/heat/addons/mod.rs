@@ -1,0 +1,189 @@
+//! Kubernetes add-ons: Helm charts from a [`Catalog`], selected by the cluster's labels.
+//!
+//! The driver only plans. The plan's manifest goes into the masters' user data, and `boot/addons.sh` installs it. Its lines are:
+//!
+//! ```text
+//! helm MACHINE URL SHA256
+//! config LINE-OF-CLOUD.CONF
+//! addon NAME NAMESPACE WORKLOAD-NAMESPACE|- cloud|- REPOSITORY CHART VERSION VALUES-AS-JSON
+//! ```
+
+mod catalog;
+mod labels;
+mod values;
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+pub use self::catalog::Catalog;
+use self::{
+    catalog::{Addon, DEFAULT},
+    labels::{CLOUD_PROVIDER, KEYSTONE_AUTH},
+};
+use super::settings::Settings;
+use crate::{desired::DesiredCluster, error::Error};
+
+/// The share of Nova's user data that the manifest may take.
+const MAX_MANIFEST_BYTES: usize = 8000;
+/// The port of the Keystone webhook on each master.
+const KEYSTONE_AUTH_PORT: u32 = 8443;
+
+/// The add-ons of one cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Plan {
+    /// The input of `boot/addons.sh`; empty without add-ons.
+    pub(super) manifest: String,
+    /// Whether kubelets must wait for the cloud controller.
+    pub(super) external_cloud_provider: bool,
+    /// Whether the API servers must call the Keystone webhook.
+    pub(super) keystone_auth: bool,
+    /// Whether a chart provides the pod network.
+    pub(super) own_network: bool,
+}
+
+/// Returns whether a label selects or configures a built-in add-on.
+pub(super) fn honours(label: &str) -> bool {
+    // The API copies max_node_count to the default worker group, where the autoscaler finds it.
+    matches!(label, "max_node_count" | "octavia_lb_healthcheck")
+        || DEFAULT.addons.values().flat_map(Addon::labels).any(|known| known == label)
+}
+
+/// Validates the labels of the built-in add-ons. The API calls this without knowing the catalog of the cluster's future owner.
+pub(super) fn check(desired: &DesiredCluster) -> Result<(), Error> {
+    for (_, addon) in DEFAULT.selected(desired)? {
+        for label in addon.label_values.keys() {
+            labels::value(desired, label)?;
+        }
+        if let Some(label) = &addon.version_label {
+            labels::word(desired, label)?;
+        }
+        if addon.cloud_config {
+            labels::load_balancer_section(desired)?;
+        }
+        if addon.label.as_deref() == Some(KEYSTONE_AUTH) && desired.template.apiserver_port == Some(KEYSTONE_AUTH_PORT) {
+            let message = format!("label {KEYSTONE_AUTH} needs port {KEYSTONE_AUTH_PORT} of the masters; use another apiserver_port");
+            return Err(Error::Refused(message));
+        }
+    }
+    Ok(())
+}
+
+impl Catalog {
+    /// Plans the add-ons of a new cluster. Fails if a label is invalid, or asks for something that this installation cannot provide.
+    pub(super) fn plan(&self, desired: &DesiredCluster, settings: &Settings, pod_cidr: &str) -> Result<Plan, Error> {
+        check(desired)?;
+        let selected = self.selected(desired)?;
+        check_complete(desired, &selected)?;
+        if selected.is_empty() {
+            return Ok(Plan::default());
+        }
+        let mut lines: Vec<_> = self.helm.iter().map(|(machine, helm)| format!("helm {machine} {} {}", helm.url, helm.sha256)).collect();
+        if let Some((name, addon)) = selected.iter().find(|(_, addon)| addon.cloud_config) {
+            check_cloud_access(name, addon, desired, settings)?;
+            lines.extend(labels::load_balancer_section(desired)?.iter().map(|line| format!("config {line}")));
+        }
+        let cluster_id = desired.id.to_string();
+        let auth_url = desired.trust.as_ref().map_or(&settings.auth_url, |trust| &trust.auth_url);
+        let known = BTreeMap::from([
+            ("auth_url", auth_url.as_str()),
+            ("cluster_id", &cluster_id),
+            ("pod_cidr", pod_cidr),
+            ("project_id", &desired.project_id),
+        ]);
+        for (name, addon) in &selected {
+            lines.push(addon.line(name, desired, &known)?);
+        }
+        let manifest = lines.join("\n");
+        if manifest.len() > MAX_MANIFEST_BYTES {
+            return Err(Error::Refused(format!(
+                "the add-ons' settings take {} bytes of the masters' user data, and the limit is {MAX_MANIFEST_BYTES}; turn an add-on off, \
+                 or shorten its labels or its values in drivers.heat.addon_catalog",
+                manifest.len()
+            )));
+        }
+        let has = |label| selected.iter().any(|(_, addon)| addon.label.as_deref() == Some(label));
+        Ok(Plan {
+            manifest,
+            external_cloud_provider: has(CLOUD_PROVIDER),
+            keystone_auth: has(KEYSTONE_AUTH),
+            own_network: selected.iter().any(|(_, addon)| addon.network_driver.is_some()),
+        })
+    }
+
+    /// Returns the add-ons that a cluster asks for. The pod network and the cloud controller come first, because pods wait for them.
+    fn selected(&self, desired: &DesiredCluster) -> Result<Vec<(&str, &Addon)>, Error> {
+        let mut selected = Vec::new();
+        for (name, addon) in self.addons.iter().filter(|_| desired.coe == "kubernetes") {
+            if labels::selects(desired, addon)? {
+                selected.push((name.as_str(), addon));
+            }
+        }
+        selected.sort_by_key(|(_, addon)| (addon.network_driver.is_none(), addon.label.as_deref() != Some(CLOUD_PROVIDER)));
+        Ok(selected)
+    }
+}
+
+/// Rejects a request for a built-in add-on that the operator has removed, so that it is not silently ignored.
+fn check_complete(desired: &DesiredCluster, selected: &[(&str, &Addon)]) -> Result<(), Error> {
+    for (_, wanted) in DEFAULT.selected(desired)? {
+        let provides = |addon: &Addon| match &wanted.network_driver {
+            Some(_) => addon.network_driver == wanted.network_driver,
+            None => addon.label == wanted.label,
+        };
+        if !selected.iter().any(|(_, addon)| provides(addon)) {
+            return Err(Error::Refused(format!("drivers.heat.addon_catalog has no add-on for {}", wanted.trigger())));
+        }
+    }
+    Ok(())
+}
+
+/// Checks that the cluster's trust exists, and reaches the project of its servers and stack.
+fn check_cloud_access(name: &str, addon: &Addon, desired: &DesiredCluster, settings: &Settings) -> Result<(), Error> {
+    let missing = match (&desired.trust, settings.tenant_projects) {
+        (Some(_), true) => return Ok(()),
+        (_, false) => "the cluster's servers in the cluster's own project, which requires the setting drivers.heat.tenant_projects",
+        (None, true) => "a Keystone trust, which requires the setting keystone.trustee_domain_name",
+    };
+    Err(Error::Refused(format!("the add-on {name} needs {missing}; ask the operator, or create the cluster without {}", addon.trigger())))
+}
+
+impl Addon {
+    /// Names the part of a request that selects it.
+    fn trigger(&self) -> String {
+        match &self.label {
+            Some(label) => format!("label {label}"),
+            None => format!("network_driver {}", self.network_driver.as_deref().unwrap_or_default()),
+        }
+    }
+
+    /// Returns its line of the manifest.
+    fn line(&self, name: &str, desired: &DesiredCluster, known: &BTreeMap<&str, &str>) -> Result<String, Error> {
+        let mut merged = values::expand(&self.values, known).map_err(Error::Refused)?;
+        for (label, more) in &self.label_values {
+            let Some(value) = labels::value(desired, label)? else { continue };
+            let mut known = known.clone();
+            known.insert(values::VALUE, value);
+            values::merge(&mut merged, values::expand(more, &known).map_err(Error::Refused)?);
+        }
+        let version = self.version_label.as_ref().map(|label| labels::word(desired, label)).transpose()?.flatten();
+        let fields = [
+            "addon",
+            name,
+            &self.namespace,
+            self.workload_namespace.as_deref().unwrap_or("-"),
+            if self.cloud_config { "cloud" } else { "-" },
+            self.repository.trim_end_matches('/'),
+            &self.chart,
+            version.unwrap_or(&self.version),
+            // Heat would replace %index% with the master's index.
+            &Value::Object(merged).to_string().replace('%', "\\u0025"),
+        ];
+        Ok(fields.join(" "))
+    }
+}
+
+#[cfg(test)]
+mod script_tests;
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,69 @@
+//! Helm values: merging, and placeholders such as `${cluster_id}`.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Map, Value};
+
+/// The placeholders of all values.
+pub(super) const PLACEHOLDERS: [&str; 4] = ["auth_url", "cluster_id", "pod_cidr", "project_id"];
+/// The placeholder for the label's value in `label_values`.
+pub(super) const VALUE: &str = "value";
+
+/// The longest label value that reaches a chart.
+pub(super) const MAX_VALUE: usize = 128;
+
+/// Merges as Helm merges values files: mappings key by key, and anything else by replacement.
+pub(super) fn merge(base: &mut Map<String, Value>, overrides: Map<String, Value>) {
+    for (key, value) in overrides {
+        match (base.get_mut(&key), value) {
+            (Some(Value::Object(inner)), Value::Object(value)) => merge(inner, value),
+            (_, value) => drop(base.insert(key, value)),
+        }
+    }
+}
+
+/// Replaces the placeholders in all strings. Fails for an unknown one.
+pub(super) fn expand(values: &Map<String, Value>, known: &BTreeMap<&str, &str>) -> Result<Map<String, Value>, String> {
+    values.iter().map(|(key, value)| Ok((key.clone(), expand_value(value, known)?))).collect()
+}
+
+fn expand_value(value: &Value, known: &BTreeMap<&str, &str>) -> Result<Value, String> {
+    Ok(match value {
+        Value::String(text) => expand_text(text, known)?.into(),
+        Value::Array(items) => Value::Array(items.iter().map(|item| expand_value(item, known)).collect::<Result<_, _>>()?),
+        Value::Object(values) => expand(values, known)?.into(),
+        other => other.clone(),
+    })
+}
+
+/// Makes one pass, so a replacement is never expanded again. `$${` stands for a literal `${`.
+fn expand_text(mut text: &str, known: &BTreeMap<&str, &str>) -> Result<String, String> {
+    let mut expanded = String::new();
+    while let Some((before, after)) = text.split_once("${") {
+        expanded.push_str(before);
+        if before.ends_with('$') {
+            expanded.push('{');
+            text = after;
+            continue;
+        }
+        let (name, rest) = after.split_once('}').ok_or("a placeholder lacks its }; write $${ for a literal ${")?;
+        let names = || known.keys().copied().collect::<Vec<_>>().join(", ");
+        expanded.push_str(known.get(name).ok_or_else(|| format!("unknown placeholder ${{{name}}}; use one of {}", names()))?);
+        text = rest;
+    }
+    Ok(expanded + text)
+}
+
+/// Whether a text can be a chart's name, a version or an image tag.
+pub(super) fn is_word(text: &str) -> bool {
+    is_inert(text) && !text.contains([':', '/', '@'])
+}
+
+/// Whether a text means nothing to YAML, a command line or a Go template. JSON quoting is not enough, because charts paste values into
+/// their manifests unquoted, and pass some through `tpl`.
+pub(super) fn is_inert(text: &str) -> bool {
+    text.len() <= MAX_VALUE
+        && text.starts_with(|first: char| first.is_ascii_alphanumeric())
+        && !text.ends_with(':')
+        && text.chars().all(|letter| letter.is_ascii_alphanumeric() || "._+-:/@".contains(letter))
+}
