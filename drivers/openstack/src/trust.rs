@@ -16,7 +16,7 @@ use crate::{
     page,
     removal::Removal,
     session::{Session, Target, ensure_success, invalid_response, read_at},
-    token::Named,
+    token::{Named, Token},
 };
 
 const TARGET: Target = Target::KEYSTONE;
@@ -79,13 +79,38 @@ pub async fn named(session: &Session, domain: &str, name: &str) -> Result<Option
 /// Fails if the request fails or Keystone rejects it (404: the user lacks a role; 403: the token may not create trusts, as with an
 /// application credential).
 pub async fn delegate(session: &Session, spec: Spec<'_>) -> Result<String, Error> {
-    let granted = session.granted().await?;
-    let trustor = granted.token.user.id.as_str();
-    let project = granted.token.project.as_ref().map(|project| project.id.as_str());
+    let token = &session.granted().await?.token;
+    // Older releases of Keystone accept an unrestricted application credential, so it is tried.
+    match find_or_create(session, token, spec).await {
+        Err(Error::Refused { service, status: 403, .. }) if token.application_credential.is_some() => {
+            let message = "an application credential may not create trusts; authenticate with a password or single sign-on instead";
+            Err(Error::Refused { service, status: 403, message: message.to_owned() })
+        }
+        result => result,
+    }
+}
+
+/// Whether Keystone lets the session's token list its user's trusts. Since the fix for CVE-2026-43000, it forbids every trust operation
+/// to application credentials, even to unrestricted ones.
+///
+/// # Errors
+/// Fails if the request to Keystone fails.
+pub async fn may_list(session: &Session) -> Result<bool, Error> {
+    let path = trusts_path(&session.granted().await?.token.user.id);
+    let response = session.ask(TARGET, Method::GET, &path, None, &[]).await?;
+    if response.status == StatusCode::FORBIDDEN { Ok(false) } else { ensure_success(TARGET.name, response).map(|_| true) }
+}
+
+fn trusts_path(trustor: &str) -> String {
+    format!("/OS-TRUST/trusts?trustor_user_id={}", encoded(trustor))
+}
+
+async fn find_or_create(session: &Session, token: &Token, spec: Spec<'_>) -> Result<String, Error> {
+    let trustor = token.user.id.as_str();
+    let project = token.project.as_ref().map(|project| project.id.as_str());
     let project = project.ok_or_else(|| Error::Settings("creating a trust requires a project-scoped token".to_owned()))?;
     // Do not also filter by trustee: Keystone would return the union.
-    let path = format!("/OS-TRUST/trusts?trustor_user_id={}", encoded(trustor));
-    let found: Vec<Trust> = page::all(session, TARGET, &path, "trusts").await?;
+    let found: Vec<Trust> = page::all(session, TARGET, &trusts_path(trustor), "trusts").await?;
     let fits = |trust: &Trust| trust.trustee_user_id == spec.trustee && trust.project_id.as_deref() == Some(project) && trust.impersonation;
     for trust in found.iter().filter(|trust| fits(trust)) {
         if delegates(session, trust, spec.roles).await? {

@@ -7,7 +7,7 @@ use std::{sync::Arc, time::Duration};
 
 use http::Method;
 use model::id::ClusterId;
-use openstack::{HttpResponse, HttpTransport, Interface, Limits, Session, Target, nova, octavia};
+use openstack::{HttpResponse, HttpTransport, Limits, Session, Target, nova, octavia};
 use serde_json::Value;
 
 use crate::{caller::CallerTransport, desired::DesiredCluster, error::Error, heat::settings::Settings};
@@ -29,7 +29,7 @@ impl Cloud {
     pub(super) fn new(settings: &Settings) -> Result<Self, Error> {
         let wire = HttpTransport::new(LIMITS, settings.authorities.as_deref()).map_err(transport_error)?;
         let session = Session::new(&settings.auth_url, settings.credentials.clone(), Arc::new(CallerTransport(wire)));
-        Ok(Self { session: session.at(Interface::Public, settings.region.clone()) })
+        Ok(Self { session: session.at(settings.interface, settings.region.clone()) })
     }
 
     /// Sends a request to Heat. `path` is percent-encoded and relative to the project. Any status but 401 is `Ok`.
@@ -106,6 +106,8 @@ pub(super) fn transport_error(error: openstack::Error) -> Error {
 mod tests {
     use bytes::Bytes;
     use http::{HeaderMap, StatusCode};
+    use openstack::Interface;
+    use serde_json::json;
 
     use super::*;
     use crate::error::Class;
@@ -115,8 +117,24 @@ mod tests {
         refused(&HttpResponse { status, headers: HeaderMap::new(), body: Bytes::from_static(body.as_bytes()) }).class()
     }
 
+    #[tokio::test]
+    async fn heat_is_called_at_the_configured_interface() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let endpoints = ["public", "internal"].map(|name| json!({"interface": name, "region_id": "here", "url": format!("{url}/{name}")}));
+        let token = json!({"token": {"user": {"id": "u"}, "catalog": [{"type": "orchestration", "endpoints": endpoints}],
+            "issued_at": "2026-01-01T00:00:00Z", "expires_at": "2026-01-01T01:00:00Z"}});
+        let login = axum::routing::post(move || std::future::ready((StatusCode::CREATED, [("x-subject-token", "t")], token.to_string())));
+        let router = axum::Router::new().route("/v3/auth/tokens", login).fallback(async |uri: http::Uri| uri.to_string());
+        tokio::spawn(async move { axum::serve(listener, router).await.unwrap() });
+        for (interface, path) in [(Interface::Public, "/public/stacks"), (Interface::Internal, "/internal/stacks")] {
+            let cloud = Cloud::new(&Settings { auth_url: format!("{url}/v3"), interface, ..Settings::example() }).unwrap();
+            assert_eq!(cloud.ask(Method::GET, "/stacks", None).await.unwrap().body, path);
+        }
+    }
+
     #[test]
-    fn an_answer_is_classed_by_its_status() {
+    fn response_is_classified_by_status() {
         let classes = [400, 404, 409, 429, 500, 502, 503].map(|status| class(status, "{}"));
         let busy = Class::Busy;
         assert_eq!(classes, [Class::Refused, Class::Gone, Class::Refused, busy, Class::Broken, Class::Timeout, busy]);
@@ -124,14 +142,14 @@ mod tests {
     }
 
     #[test]
-    fn a_keystone_that_gives_no_token_makes_no_stack_gone() {
+    fn keystone_failure_does_not_mean_the_stack_is_gone() {
         let keystone = |status| openstack::Error::Refused { service: "Keystone".to_owned(), status, message: "no".to_owned() };
         let classes = [404, 500, 503, 504].map(|status| transport_error(keystone(status)).class());
         assert_eq!(classes, [Class::Refused, Class::Broken, Class::Busy, Class::Broken]);
     }
 
     #[test]
-    fn only_a_request_that_nobody_received_has_certainly_had_no_effect() {
+    fn only_an_unsent_request_certainly_had_no_effect() {
         let (service, reason) = ("Heat".to_owned(), "reset".to_owned());
         let lost = openstack::Error::Lost { service: service.clone(), reason: reason.clone() };
         assert!(transport_error(lost).outcome_unknown());

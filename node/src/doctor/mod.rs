@@ -47,6 +47,7 @@ pub(crate) async fn examine(config: &Config) -> Vec<Finding> {
     let (findings, clocks): (Vec<_>, Vec<_>) = join_all(checks).await.into_iter().unzip();
     let mut findings = findings.concat();
     findings.extend(clocks::evaluate(&clocks.concat()));
+    findings.extend(config.drivers.heat.as_ref().and_then(heat::node_authorities));
     findings.extend(certificates::check(config, OsWallClock.now_ms()));
     findings
 }
@@ -100,6 +101,7 @@ async fn heat_cloud(config: &Config) -> CheckResult {
         findings.extend(services::check(&session, &[service], Requirement::Optional { without }).await.0);
     }
     findings.extend(heat::check(&session, &granted.token).await);
+    findings.extend(heat::stack_limit(&session, &granted.token, settings).await);
     // With lookups enabled, the authentication check has covered the images.
     if config.lookups.is_none() {
         findings.extend(images_of(&session, &services).await);

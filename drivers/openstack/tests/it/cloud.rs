@@ -21,6 +21,9 @@ use crate::world::{MockRequest, World};
 /// The one project of the tests.
 pub(crate) const PROJECT: &str = "p1";
 
+/// The user whose token comes from an unrestricted application credential.
+pub(crate) const APPLICATION: &str = "pipeline";
+
 type Shared = Arc<Mutex<World>>;
 
 /// The fake cloud. Its tasks end with the test's runtime.
@@ -78,26 +81,32 @@ async fn answer(
     world.journal.push(format!("{method} {uri}"));
     let path = uri.path().to_owned();
     if path == "/v3/auth/tokens" && method == Method::POST {
-        return with_token(json_answer(201, &token(&url, "alice")), "token-alice");
+        return with_token(json_response(201, &token(&url, "alice")), "token-alice");
     }
     let user = header("x-auth-token").strip_prefix("token-").map(str::to_owned);
     let Some(user) = user.filter(|user| !world.ended.contains(user)) else {
-        return json_answer(401, &json!({ "error": { "code": 401, "message": "no such token", "title": "Unauthorized" } }));
+        return json_response(401, &json!({ "error": { "code": 401, "message": "no such token", "title": "Unauthorized" } }));
     };
     if path == "/v3/auth/tokens" {
         assert_eq!(header("x-subject-token"), header("x-auth-token"), "of a token about itself");
-        return json_answer(200, &token(&url, &user));
+        return json_response(200, &token(&url, &user));
+    }
+    if user == APPLICATION && path.starts_with("/v3/OS-TRUST/") {
+        return json_response(
+            403,
+            &json!({ "error": { "code": 403, "message": "You are not authorized to perform the requested action." } }),
+        );
     }
     let asked = MockRequest { method, path, query, body, accept: header("accept"), user };
     let (status, body) = world.answer(&asked);
     match body {
         Value::String(text) => Response::builder().status(status).body(Body::from(text)).unwrap(),
         Value::Null => Response::builder().status(status).body(Body::empty()).unwrap(),
-        body => json_answer(status, &body),
+        body => json_response(status, &body),
     }
 }
 
-fn json_answer(status: u16, body: &Value) -> Response {
+fn json_response(status: u16, body: &Value) -> Response {
     let status = StatusCode::from_u16(status).unwrap();
     Response::builder().status(status).header("content-type", "application/json").body(Body::from(body.to_string())).unwrap()
 }
@@ -113,6 +122,7 @@ fn token(url: &str, user: &str) -> Value {
     json!({ "token": {
         "user": { "id": user, "name": user, "domain": { "id": "default" } },
         "project": { "id": PROJECT, "name": "alpha", "domain": { "id": "default" } },
+        "application_credential": (user == APPLICATION).then(|| json!({ "id": "a1", "restricted": false })),
         "roles": [{ "id": "1", "name": "member" }],
         "issued_at": "2026-01-01T00:00:00.000000Z", "expires_at": "2026-01-01T01:00:00.000000Z",
         "catalog": [

@@ -1,7 +1,7 @@
-use openstack::{Removal, Secret, trust};
+use openstack::{Removal, Secret, Session, trust};
 use serde_json::json;
 
-use crate::cloud::{Cloud, PROJECT};
+use crate::cloud::{APPLICATION, Cloud, PROJECT};
 
 #[tokio::test]
 async fn a_trustee_is_adopted_with_a_new_password() {
@@ -21,7 +21,7 @@ async fn a_trustee_is_adopted_with_a_new_password() {
 }
 
 #[tokio::test]
-async fn roles_are_lent_once_and_taken_back() {
+async fn roles_are_delegated_once_and_revoked() {
     let cloud = Cloud::start().await;
     let session = cloud.session();
     let elsewhere = json!({ "id": "t0", "trustor_user_id": "alice", "trustee_user_id": "u1", "project_id": "p2", "impersonation": true,
@@ -42,11 +42,21 @@ async fn roles_are_lent_once_and_taken_back() {
 }
 
 #[tokio::test]
-async fn nothing_stays_lent_to_a_trustee_that_is_dismissed() {
+async fn deleted_trustee_keeps_no_trust() {
     let cloud = Cloud::start().await;
     let session = cloud.session();
     let trustee = trust::trustee(&session, "d1", "c1", &Secret::new("pw")).await.unwrap();
     trust::delegate(&session, trust::Spec { trustee: &trustee, roles: &["member"] }).await.unwrap();
     trust::delete_trustee(&session, &trustee).await.unwrap();
     assert_eq!(cloud.with(|world| world.all("trusts").len()), 0);
+}
+
+#[tokio::test]
+async fn a_caller_with_an_application_credential_is_told_why_there_is_no_trust() {
+    let cloud = Cloud::start().await;
+    let caller = Session::guest(&cloud.url, Secret::new(format!("token-{APPLICATION}")), None, Cloud::wire());
+    let error = trust::delegate(&caller, trust::Spec { trustee: "u1", roles: &["member"] }).await.unwrap_err();
+    assert!(error.to_string().contains("an application credential may not create trusts; authenticate with a password"), "{error}");
+    assert!(!error.is_transient());
+    assert_eq!((trust::may_list(&caller).await, trust::may_list(&cloud.session()).await), (Ok(false), Ok(true)));
 }

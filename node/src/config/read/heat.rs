@@ -13,15 +13,26 @@ impl Reader<'_> {
         }
         let api_cidr = self.optional("drivers.heat.api_cidr", |read, key| Ok(read.text(key)?.trim().to_owned()))?;
         let missing = "must name the members' network, such as 10.1.0.0/24; cluster engines without TLS are reachable only from there";
+        let certificates = |key| self.optional(key, |read, key| Ok(read.ca_file(key)?.into_bytes()));
+        let authorities = certificates("drivers.heat.ca_file")?;
+        let interface = self.text("drivers.heat.interface")?.parse();
         Ok(heat::Settings {
             auth_url: auth_url.to_owned(),
             region: self.optional("drivers.heat.region", |read, key| Ok(read.text(key)?.to_owned()))?,
+            interface: interface.map_err(|error: String| self.invalid("drivers.heat.interface", &error))?,
             credentials: self.cloud_credentials()?,
             tenant_projects: self.flag("drivers.heat.tenant_projects")?,
-            authorities: self.optional("drivers.heat.ca_file", |read, key| Ok(read.ca_file(key)?.into_bytes()))?,
+            node_authorities: certificates("drivers.heat.node_ca_file")?.or_else(|| authorities.clone()),
+            authorities,
             poll: self.duration("drivers.heat.poll")?,
             api_cidr: api_cidr.ok_or_else(|| self.invalid("drivers.heat.api_cidr", missing))?,
+            addons: self.optional("drivers.heat.addon_catalog", Self::addon_catalog)?.unwrap_or_default(),
         })
+    }
+
+    fn addon_catalog(&self, key: &str) -> Result<heat::addons::Catalog, Error> {
+        let (path, text) = (self.text(key)?, self.file(key, input::read)?);
+        heat::addons::Catalog::with_overrides(&text).map_err(|reason| self.invalid(key, &format!("{path}: {reason}")))
     }
 
     /// Reads an application credential, or else a user with a project.
@@ -44,5 +55,44 @@ impl Reader<'_> {
                 domain: DomainRef::Name(text("drivers.heat.project_domain")?),
             },
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::{Config, Sources};
+
+    fn load(flags: &[(&str, &str)]) -> Result<heat::Settings, String> {
+        let common = [
+            ("peer.insecure", "true"),
+            ("drivers.heat.auth_url", "http://k:5000/v3"),
+            ("drivers.heat.user", "jeroboam"),
+            ("drivers.heat.password_file", concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml")),
+            ("drivers.heat.project", "service"),
+            ("drivers.heat.api_cidr", "10.1.0.0/24"),
+        ];
+        let flags = common.iter().chain(flags).map(|(key, value)| ((*key).into(), (*value).into(), "--set".into()));
+        let config = Config::load(&Sources { flags: flags.collect(), ..Sources::default() });
+        config.map(|config| config.drivers.heat.unwrap()).map_err(|error| error.0)
+    }
+
+    #[test]
+    fn the_interface_is_public_unless_another_is_named() {
+        assert_eq!(load(&[]).unwrap().interface, openstack::Interface::Public);
+        assert_eq!(load(&[("drivers.heat.interface", "internal")]).unwrap().interface, openstack::Interface::Internal);
+        assert!(load(&[("drivers.heat.interface", "private")]).unwrap_err().contains("drivers.heat.interface private is not a valid"));
+    }
+
+    #[test]
+    fn the_add_on_catalog_is_validated_at_start() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let flags = [("drivers.heat.addon_catalog", file.path().to_str().unwrap())];
+        std::fs::write(&file, "\u{feff}mirror: http://mirror.example\r\n").unwrap();
+        assert_eq!(Ok(load(&flags).unwrap().addons), heat::addons::Catalog::with_overrides("mirror: http://mirror.example"));
+        assert_ne!(load(&flags).unwrap().addons, load(&[]).unwrap().addons);
+        std::fs::write(&file, "mirrors: []").unwrap();
+        let error = load(&flags).unwrap_err();
+        assert!(error.contains(&format!("drivers.heat.addon_catalog {}: unknown field `mirrors`", flags[0].1)), "{error}");
     }
 }
