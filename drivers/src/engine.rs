@@ -43,7 +43,18 @@
 //! * An object with a newer epoch than the mark's is not touched: [`Error::Refused`].
 //! * Logs and exec address one container of a pod, by default the first.
 //!
+//! # Nodes
+//! An engine that [drains](Engine::drains) knows every running node by the provisioner's name.
+//!
+//! * `drain` cordons the nodes, stores a [`Cordon`] with each, and makes one round of evictions. A node that the engine does not know is
+//!   drained, and so is one that is not ready, after one round.
+//! * `uncordon` removes the cordon, and leaves a node unschedulable if it was so before the drain.
+//! * Neither touches a node that was cordoned under a newer epoch: [`Error::Refused`].
+//! * `remove_node` acts on the engine's ID, and succeeds if that is gone.
+//!
 //! An unsupported call fails with [`Error::Refused`], as the default methods do.
+
+mod nodes;
 
 use std::sync::Arc;
 
@@ -52,6 +63,7 @@ use futures::{future::BoxFuture, stream::BoxStream};
 use model::id::{ClusterId, ContainerId, WorkloadId};
 
 pub use bytes::Bytes;
+pub use nodes::{Cordon, Drain, EngineNode, NodeDrain, NodeReport};
 
 use crate::{
     desired::{DesiredCluster, DesiredContainer},
@@ -107,6 +119,31 @@ pub trait Engine: Send + Sync {
     /// Returns a watch that has not connected yet, or `None` if the engine has no events.
     fn watch(&self) -> Option<Watch> {
         None
+    }
+
+    /// Returns whether nodes must be drained before they are taken out of service, and removed from the engine afterwards.
+    fn drains(&self) -> bool {
+        false
+    }
+
+    /// Returns the state of the API and the nodes. Timeout: [`limit::LOOK`].
+    async fn node_report(&self) -> Result<NodeReport, Error> {
+        self.look().await.map(NodeReport::from)
+    }
+
+    /// Cordons nodes and moves their workloads away. Timeout: [`limit::CHANGE`].
+    async fn drain(&self, _mark: &Mark, _nodes: &[NodeDrain]) -> Result<Drain, Error> {
+        unsupported("draining nodes")
+    }
+
+    /// Undoes the cordon of [`drain`](Self::drain). Timeout: [`limit::CHANGE`].
+    async fn uncordon(&self, _mark: &Mark, _node: &EngineNode) -> Result<(), Error> {
+        unsupported("draining nodes")
+    }
+
+    /// Removes a node whose server is gone. Timeout: [`limit::REMOVE`].
+    async fn remove_node(&self, _mark: &Mark, _node: &EngineNode) -> Result<(), Error> {
+        unsupported("removing nodes")
     }
 
     /// Lists the cluster's containers in any state, ordered by ID, for adoption and the orphan sweep. Timeout: [`limit::LOOK`].

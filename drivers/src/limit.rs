@@ -15,11 +15,11 @@ pub const GRACE: Duration = Duration::from_secs(10);
 pub const PULL: Duration = Duration::from_secs(300);
 /// Timeout for creating a container, including the pull.
 pub const CREATE: Duration = Duration::from_secs(30 + PULL.as_secs());
-/// Timeout for starting, pausing or unpausing a container, and for applying a workload.
+/// Timeout for starting, pausing or unpausing a container, for applying a workload, and for one round of a drain.
 pub const CHANGE: Duration = Duration::from_secs(30);
 /// Timeout for stopping or restarting a container, including the grace period.
 pub const STOP: Duration = Duration::from_secs(20 + GRACE.as_secs());
-/// Timeout for removing a container or a workload.
+/// Timeout for removing a container, a workload or an engine's node.
 pub const REMOVE: Duration = Duration::from_secs(30);
 /// Timeout for opening a log or exec stream.
 pub const OPEN: Duration = Duration::from_secs(10);

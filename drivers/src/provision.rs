@@ -13,6 +13,8 @@
 //!   an order that leaves the rest findable after an interruption, and succeeds if nothing is left. Both act by the backend's IDs.
 //! * A provisioner with node groups lists its nodes, and removes, replaces or upgrades those that are named by its IDs. These calls are
 //!   idempotent, and take no other node out of service. A provisioner without groups returns `None` from `nodes`, and rejects these calls.
+//! * The conductor drains nodes before these calls, and derives its progress from `nodes`. A node's ID or image must therefore change no
+//!   later than its server is touched, and `surge` and `upgrade` must leave a node alone that already has the template's image.
 //! * `update` also creates and deletes additional node groups, if supported. A group that is being deleted has no nodes afterwards.
 //! * Cinder volumes are attached before the engine creates their container, and removed after it. A volume that the user named by ID is
 //!   only detached.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use drivers::{DesiredCluster, Error, Mark, Phase, Progress, Provisioned, Provisioner};
+use drivers::{DesiredCluster, Error, Mark, Phase, Progress, Provisioned};
 use model::operation::Kind;
 
 use crate::{
@@ -19,7 +19,7 @@ use crate::{
 /// Progress of a call that can be repeated at once.
 const SOON: Progress<()> = Progress::Working { poll_after: Duration::from_millis(100) };
 
-/// Makes one call for a step. All of these calls are idempotent.
+/// Makes one call for a step that changes no nodes. All of these calls are idempotent.
 pub(crate) async fn call(
     shared: &Shared,
     (step, kind, job): (&str, Kind, &Job),
@@ -56,20 +56,7 @@ async fn provision(shared: &Shared, (kind, job): (Kind, &Job), mark: &Mark, desi
             Ok(to_effect(provisioner.rotate(mark, &kept, job.credentials).await?))
         }
         Kind::ClusterRotate => Ok(to_effect(provisioner.rotate(mark, desired, job.credentials).await?)),
-        Kind::ClusterUpgrade => {
-            let to = job.to.as_ref().ok_or_else(|| Error::Refused("the upgrade's target template has been deleted".to_owned()))?;
-            Ok(to_effect(provisioner.upgrade(mark, desired, to, &job.nodes).await?))
-        }
-        Kind::ClusterHeal => replace(&*provisioner, mark, desired, &job.nodes).await,
-        _ if job.nodes.is_empty() => provisioned_effect(provisioner.update(mark, desired).await?),
-        _ => Ok(to_effect(provisioner.remove_nodes(mark, desired, &job.nodes).await?)),
-    }
-}
-
-async fn replace(provisioner: &dyn Provisioner, mark: &Mark, desired: &DesiredCluster, nodes: &[String]) -> Result<Effect, Error> {
-    match nodes {
-        [node] => Ok(to_effect(provisioner.replace_node(mark, desired, node).await?)),
-        _ => Err(Error::Refused("only one node can be replaced at a time".to_owned())),
+        other => Err(Error::Refused(format!("{} has no such step", other.word()))),
     }
 }
 
@@ -80,7 +67,7 @@ fn to_effect(progress: Progress<()>) -> Effect {
     }
 }
 
-fn provisioned_effect(progress: Progress<Provisioned>) -> Result<Effect, Error> {
+pub(super) fn provisioned_effect(progress: Progress<Provisioned>) -> Result<Effect, Error> {
     match progress {
         Progress::Working { poll_after } => Ok(Effect { again: Some(poll_after), ..Effect::default() }),
         Progress::Done(Provisioned { phase: Phase::Failed(reason), .. }) => Err(Error::Refused(reason)),

@@ -1,18 +1,28 @@
 //! The inputs of a step on a cluster.
 
+use drivers::Provisioned;
 use model::{
-    View,
+    View, cluster,
     cluster_secrets::{self, ClusterSecrets, Trustor},
-    operation::{self, Kind, Operation},
+    node::{self, Node},
+    operation::{self, Kind, Machine, Operation},
     tables::Fault,
     template::{self, TemplateSpec},
 };
 
+use crate::reconcile::cluster_view;
+
 /// Inputs of a call besides the spec, read from the state after the intent was recorded.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Job {
-    /// Backend IDs of the nodes in the current batch.
-    pub(super) nodes: Vec<String>,
+    /// The nodes in the current batch.
+    pub(super) batch: Vec<Machine>,
+    /// The nodes of later batches.
+    pub(super) waiting: Vec<Machine>,
+    /// The records of all nodes, if the operation may change nodes.
+    pub(super) recorded: Vec<Node>,
+    /// The recorded endpoint, if the operation may change nodes.
+    pub(super) provisioned: Option<Provisioned>,
     /// The target template of an upgrade.
     pub(super) to: Option<TemplateSpec>,
     /// The generation of a rotation's credentials.
@@ -30,9 +40,15 @@ impl Job {
         let to = operation.template.map(|id| template::query::by_id(view, id)).transpose()?.flatten();
         let trusts = operation.returns || passes_trust(operation.kind());
         let cluster_secrets = if trusts { cluster_secrets::query::of(view, operation.cluster)? } else { None };
-        let batch = operation.roll.map(|roll| roll.batch).unwrap_or_default();
+        let changes_nodes = operation.kind().rolls();
+        let cluster = if changes_nodes { cluster::query::by_id(view, operation.cluster)? } else { None };
+        let recorded = if changes_nodes { node::query::of_cluster(view, operation.cluster)? } else { Vec::new() };
+        let roll = operation.roll.unwrap_or_default();
         Ok(Self {
-            nodes: batch.into_iter().map(|machine| machine.external_id).collect(),
+            batch: roll.batch,
+            waiting: roll.waiting,
+            recorded,
+            provisioned: cluster.as_ref().and_then(cluster_view::provisioned),
             to: to.map(|template| template.spec),
             credentials: operation.credentials,
             trustor: operation.trustor,

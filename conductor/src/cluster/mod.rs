@@ -1,13 +1,15 @@
 //! Operations on a cluster itself: create, update, delete.
 //!
-//! [`decide`] is pure. `act` calls the provisioner, `trust` Keystone and `deposit` Barbican; `observe` converts driver observations to
-//! records.
+//! [`decide`] is pure. `act` calls the provisioner, `trust` Keystone and `deposit` Barbican; `nodes` runs the steps that take nodes
+//! out of service; `observe` converts driver observations to records.
 
 pub mod decide;
 
 pub(crate) mod job;
 
 pub(crate) mod act;
+
+pub(crate) mod nodes;
 
 pub(crate) mod observe;
 

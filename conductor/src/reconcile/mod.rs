@@ -29,6 +29,8 @@ pub(crate) mod worker_handle;
 
 pub(crate) mod effect;
 
+pub(crate) mod pacer;
+
 pub(crate) mod step;
 
 pub(crate) mod worker;

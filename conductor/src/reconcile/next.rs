@@ -111,12 +111,12 @@ impl Facts {
     }
 }
 
-/// Whether the node to be replaced became ready again before healing started.
+/// Whether the node to be replaced became ready again before healing started. One that a user has named is replaced in any case.
 fn recovered(operation: &Operation, nodes: &[Node]) -> bool {
     let Some(roll) = operation.roll.as_ref().filter(|roll| operation.kind() == Kind::ClusterHeal && roll.batch.is_empty()) else {
         return false;
     };
-    !roll.waiting.iter().any(|machine| nodes.iter().any(|node| machine.is(node) && node.not_ready))
+    !roll.waiting.iter().any(|machine| machine.pinned || nodes.iter().any(|node| machine.is(node) && node.not_ready))
 }
 
 /// Returns the recorded step of this name.

@@ -9,18 +9,18 @@
 
 use std::{sync::Arc, time::Duration};
 
-use drivers::{Class, DesiredCluster, Engine, Error, Mark, Provisioned};
+use drivers::{Class, DesiredCluster, Engine, Error, Mark, Provisioned, limit};
 use model::{
     command::{Command, Observation, StepBegin, StepEnd},
     container::Container,
     id::ClusterId,
-    operation::{Failure, Kind, Operation, State, StepOutcome},
+    operation::{self, Failure, Kind, Operation, State, StepOutcome},
     peer::{Ended, Output},
     workload::Workload,
 };
 use tokio::{
     sync::mpsc,
-    time::{Instant, sleep},
+    time::{sleep, timeout},
 };
 use tokio_util::sync::CancellationToken;
 
@@ -31,7 +31,8 @@ use crate::{
     reconcile::{
         effect::Effect,
         in_doubt,
-        next::{Plan, RENEWED},
+        next::Plan,
+        pacer::Pacer,
         retry::{self, Verdict},
     },
     shared::Shared,
@@ -171,8 +172,12 @@ impl Step {
     async fn call_backend(&self, step: &str, job: &Job) -> Result<Effect, Error> {
         let mark = Mark { cluster: self.cluster, epoch: self.epoch, operation: self.operation.id };
         model::fault_point!("step::call::before");
-        let mut renew_at = Instant::now() + RENEWED;
+        let mut pacer = Pacer::new(&self.shared, self.intent(true));
         self.verify_engine(step).await?;
+        if let Some(desired) = self.changes_nodes(step) {
+            let effect = Box::pin(cluster::nodes::run(&self.shared, (step, job), &mark, desired, pacer)).await?;
+            return self.with_nodes(desired, effect).await;
+        }
         loop {
             let effect = match &self.act {
                 Act::Cluster(desired) => cluster::act::call(&self.shared, (step, self.operation.kind(), job), &mark, desired).await?,
@@ -184,16 +189,18 @@ impl Step {
                     workload::act::call_workload(engine, &mark, &self.operation, workload, caller.clone()).await?
                 }
             };
-            model::fault_point!("step::call::after", Err(Error::Timeout("the answer was lost".to_owned())));
-            let Some(again) = effect.again else { return Ok(self.with_nodes(effect).await) };
-            sleep(again).await;
-            if Instant::now() >= renew_at {
-                renew_at = Instant::now() + RENEWED;
-                let renewed = self.shared.write(self.intent(true)).await;
-                if !matches!(renewed, Ok(Ok(_))) {
-                    return Err(Error::Broken("failed to extend the step's time limit in the log".to_owned()));
-                }
+            pacer.called(effect.again).await?;
+            if effect.again.is_none() {
+                return Ok(effect);
             }
+        }
+    }
+
+    /// Returns the cluster's spec if the step may take nodes out of service.
+    fn changes_nodes(&self, step: &str) -> Option<&DesiredCluster> {
+        match &self.act {
+            Act::Cluster(desired) if cluster::nodes::changes_nodes(step) => Some(desired),
+            _ => None,
         }
     }
 
@@ -208,19 +215,40 @@ impl Step {
         placement::verify(&self.shared, self.cluster, self.epoch, intent).await.map(drop)
     }
 
-    /// Adds the nodes observed after a batch, from which the next batch is picked. On failure the next poll supplies them.
-    async fn with_nodes(&self, effect: Effect) -> Effect {
-        let Act::Cluster(desired) = &self.act else { return effect };
+    /// Adds the nodes observed after a batch. The next batch is picked from them, so without them the attempt fails.
+    async fn with_nodes(&self, desired: &DesiredCluster, effect: Effect) -> Result<Effect, Error> {
         if !self.plan.batch {
-            return effect;
+            return Ok(effect);
         }
         match cluster::observe::nodes(&self.shared, desired).await {
-            Ok(nodes) => Effect { nodes, ..effect },
-            Err(error) => {
-                tracing::debug!(cluster = %self.cluster, %error, "failed to list the nodes after a batch");
-                effect
-            }
+            Ok(nodes) => Ok(Effect { nodes, ..effect }),
+            Err(error) => Err(Error::Broken(format!("failed to list the nodes after a batch: {error}"))),
         }
+    }
+
+    /// Uncordons the nodes of an operation that ends unfinished, if the backends allow it. Otherwise the next change of nodes does.
+    async fn release_nodes(&self) {
+        let Some(desired) = self.changes_nodes(self.plan.name) else { return };
+        let Some(hold) = self.shared.lease.hold(self.epoch) else { return };
+        let Ok(Some(job)) = self.job_to_release().await else { return };
+        let mark = Mark { cluster: self.cluster, epoch: self.epoch, operation: self.operation.id };
+        let caller = self.shared.caller(self.cluster, self.epoch, self.plan.name).at(self.operation.id, self.plan.name);
+        let release = Box::pin(timeout(limit::CHANGE, cluster::nodes::release(&self.shared, &job, &mark, desired)));
+        let error = match self.shared.lease.guard(hold, caller.makes(release)).await {
+            Ok(Ok(Ok(()))) => return,
+            Ok(Ok(Err(error))) => error.to_string(),
+            Ok(Err(_)) => "timed out".to_owned(),
+            Err(_) => "the owner's lease expired".to_owned(),
+        };
+        tracing::warn!(cluster = %self.cluster, error, "failed to uncordon the nodes of an unfinished operation");
+    }
+
+    /// Returns `None` if the epoch is over, or if a successor continues the batch or deletes the cluster.
+    async fn job_to_release(&self) -> Result<Option<Job>, TaskError> {
+        let view = self.shared.view().await?;
+        let superseded = operation::query::by_id(&*view, self.operation.id)?.is_none_or(|now| now.state() == State::Superseded);
+        let owned = self.shared.epoch_in(&view, self.cluster)? == Some(self.epoch);
+        Ok(if owned && !superseded { Some(Job::read(&*view, &self.operation)?) } else { None })
     }
 
     async fn record(&self, response: CallResult) -> Result<AttemptResult, TaskError> {
@@ -247,6 +275,9 @@ impl Step {
                 (end, AttemptResult { in_doubt: Some(residual), ..AttemptResult::DONE })
             }
         };
+        if end.outcome() != StepOutcome::Done && (end.ends.is_some() || self.overtaken.is_cancelled()) {
+            self.release_nodes().await;
+        }
         self.report(end).await?;
         Ok(attempt_result)
     }

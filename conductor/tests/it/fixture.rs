@@ -66,6 +66,7 @@ impl Counting {
             secrets: None,
             template_revision: 0,
             warning: None,
+            max_node_count: None,
         }
     }
 }
@@ -183,7 +184,7 @@ impl Fixture {
         });
         let record = record.await.unwrap();
         let member = member::Member {
-            drivers: ["local", "racks", "secured"].map(str::to_owned).into(),
+            drivers: ["fleet", "local", "racks", "secured"].map(str::to_owned).into(),
             incarnation: self.handle.incarnation(),
             version_max: model::VERSION,
             ..record
@@ -319,7 +320,7 @@ impl Fixture {
     }
 
     /// Creates a container and waits for it; also returns the bay's ID.
-    pub(crate) async fn made_container(&self, cluster: ClusterId) -> ContainerId {
+    pub(crate) async fn created_container(&self, cluster: ClusterId) -> ContainerId {
         let (id, operation) = self.begin_container(cluster).await;
         assert_eq!(self.ended(operation).await.state(), operation::State::Succeeded);
         id

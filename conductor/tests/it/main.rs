@@ -7,8 +7,10 @@ mod delayed_leases;
 mod draining;
 mod fencing;
 mod fixture;
+mod fleet;
 mod group;
 mod listening;
+mod node_operations;
 mod node_pool;
 mod outbox;
 mod overlap;
@@ -19,6 +21,7 @@ mod recovery;
 mod rolling;
 mod scripted;
 mod secured;
+mod stacks;
 mod trusts;
 mod volumes;
 mod workloads;
@@ -50,7 +53,7 @@ fn soon() -> Instant {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_bay_is_assigned_made_and_looked_at() {
+async fn bay_is_assigned_created_and_polled() {
     let rig = Fixture::new().await;
     let id = rig.bay().await;
     let cluster = rig.cluster(id).await.unwrap();
@@ -65,10 +68,10 @@ async fn a_bay_is_assigned_made_and_looked_at() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_container_is_led_through_its_life() {
+async fn container_lifecycle() {
     let rig = Fixture::new().await;
     let bay = rig.bay().await;
-    let id = rig.made_container(bay).await;
+    let id = rig.created_container(bay).await;
     for (kind, status) in [(Kind::ContainerStart, ContainerStatus::Running), (Kind::ContainerStop, ContainerStatus::Stopped)] {
         let operation = rig.act(id, kind).await;
         assert_eq!((operation.state(), operation.steps.len()), (State::Succeeded, 1));
@@ -81,7 +84,7 @@ async fn a_container_is_led_through_its_life() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn every_call_carries_the_epoch_and_stands_in_the_log_first() {
+async fn every_call_carries_the_epoch_and_is_logged_first() {
     let rig = Fixture::new().await;
     let bay = rig.bay().await;
     let epoch = rig.read(|view| ownership::query::of(view, bay).unwrap().unwrap().epoch).await;
@@ -97,19 +100,19 @@ async fn every_call_carries_the_epoch_and_stands_in_the_log_first() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lost_answer_makes_nothing_twice() {
+async fn lost_response_creates_no_duplicate() {
     let rig = Fixture::new().await;
     rig.outside.script("provision.create", ScriptedFault::AnswerLost);
     let bay = rig.bay().await;
     rig.outside.script("create", ScriptedFault::AnswerLost);
-    rig.made_container(bay).await;
+    rig.created_container(bay).await;
     assert_eq!((rig.outside.count("create"), rig.outside.containers().len()), (2, 1));
     assert_eq!((rig.outside.count("provision.create"), rig.outside.networks()), (2, 1));
     assert_eq!(rig.outside.made(), 2);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_refusal_fails_the_operation_with_the_backends_words() {
+async fn refusal_fails_the_operation_with_the_backend_message() {
     let rig = Fixture::new().await;
     let bay = rig.bay().await;
     rig.outside.script("create", ScriptedFault::Fails(Error::Refused("no such image: nonsense".to_owned())));
@@ -121,10 +124,10 @@ async fn a_refusal_fails_the_operation_with_the_backends_words() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_broken_backend_is_tried_again_until_the_deadline_and_never_for_ever() {
+async fn broken_backend_is_retried_until_the_deadline() {
     let rig = Fixture::new().await;
     let bay = rig.bay().await;
-    let id = rig.made_container(bay).await;
+    let id = rig.created_container(bay).await;
     for _ in 0..50 {
         rig.outside.script("start", ScriptedFault::Fails(Error::Broken("connection refused".to_owned())));
     }
@@ -139,7 +142,7 @@ async fn a_broken_backend_is_tried_again_until_the_deadline_and_never_for_ever()
 async fn a_call_that_hangs_is_ended_by_the_deadline() {
     let rig = Fixture::new().await;
     let bay = rig.bay().await;
-    let id = rig.made_container(bay).await;
+    let id = rig.created_container(bay).await;
     rig.outside.script("start", ScriptedFault::Hangs);
     let operation = rig.act(id, Kind::ContainerStart).await;
     assert_eq!((operation.state(), operation.reason.as_deref()), (State::Failed, Some("timed out after 60 s")));
@@ -148,7 +151,7 @@ async fn a_call_that_hangs_is_ended_by_the_deadline() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn after_a_crash_the_new_epoch_finishes_what_the_old_one_began() {
+async fn new_epoch_finishes_interrupted_work_after_a_crash() {
     let rig = Fixture::new().await;
     let bay = rig.bay().await;
     let before = rig.read(|view| ownership::query::of(view, bay).unwrap().unwrap()).await;
@@ -169,7 +172,7 @@ async fn after_a_crash_the_new_epoch_finishes_what_the_old_one_began() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_new_epochs_first_act_is_to_list_what_carries_the_tag() {
+async fn new_epoch_first_lists_tagged_resources() {
     let rig = Fixture::new().await;
     let bay = rig.bay().await;
     rig.outside.script("create", ScriptedFault::Hangs);
@@ -210,7 +213,7 @@ async fn a_delete_waits_for_ones_own_late_create() {
     let bay = rig.bay().await;
     sleep(Duration::from_secs(60)).await;
     rig.outside.script("create", ScriptedFault::Late(Duration::from_secs(8)));
-    let id = rig.made_container(bay).await;
+    let id = rig.created_container(bay).await;
     assert_eq!(rig.act(id, Kind::ContainerDelete).await.state(), State::Succeeded);
     let deleted = Instant::now();
     assert!(rig.outside.containers().is_empty());
@@ -226,7 +229,7 @@ async fn without_the_wait_there_is_an_orphan_until_the_next_sweep() {
     let bay = rig.bay().await;
     sleep(Duration::from_secs(60)).await;
     rig.outside.script("create", ScriptedFault::Late(Duration::from_secs(8)));
-    let id = rig.made_container(bay).await;
+    let id = rig.created_container(bay).await;
     assert_eq!(rig.act(id, Kind::ContainerDelete).await.state(), State::Succeeded);
     sleep(Duration::from_secs(60)).await;
     assert_eq!(rig.outside.made(), 3, "the network, the container, and the late create's");
@@ -237,7 +240,7 @@ async fn without_the_wait_there_is_an_orphan_until_the_next_sweep() {
 async fn a_reboot_that_was_interrupted_is_not_repeated() {
     let rig = Fixture::new().await;
     let bay = rig.bay().await;
-    let id = rig.made_container(bay).await;
+    let id = rig.created_container(bay).await;
     rig.outside.script("reboot", ScriptedFault::Hangs);
     let (operation, _) = rig.begin_act(id, Kind::ContainerReboot).await;
     while rig.outside.count("reboot") == 0 {
@@ -252,20 +255,20 @@ async fn a_reboot_that_was_interrupted_is_not_repeated() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_reboot_without_an_answer_ends_as_unknown() {
+async fn reboot_without_a_response_ends_as_unknown() {
     let rig = Fixture::new().await;
     let bay = rig.bay().await;
-    let id = rig.made_container(bay).await;
+    let id = rig.created_container(bay).await;
     rig.outside.script("reboot", ScriptedFault::AnswerLost);
     assert_eq!(rig.act(id, Kind::ContainerReboot).await.state(), State::Unknown);
     assert_eq!(rig.outside.count("reboot"), 1);
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_execute_streams_to_whoever_came() {
+async fn exec_streams_to_its_reader() {
     let rig = Fixture::new().await;
     let bay = rig.bay().await;
-    let id = rig.made_container(bay).await;
+    let id = rig.created_container(bay).await;
     let (operation, index) = rig.begin_act(id, Kind::ContainerExecute).await;
     let request: Bytes = ExecuteRequest { operation, index }.encode_to_vec().into();
     let mut stream = rig.handle.call_stream(rig.member(), method::EXECUTE, request.clone(), soon()).await.unwrap();
@@ -285,10 +288,10 @@ async fn an_execute_streams_to_whoever_came() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn whoever_came_hears_that_a_busy_engine_runs_nothing() {
+async fn exec_reader_is_told_that_the_engine_is_busy() {
     let rig = Fixture::new().await;
     let bay = rig.bay().await;
-    let id = rig.made_container(bay).await;
+    let id = rig.created_container(bay).await;
     let busy = Error::Busy { reason: "too many requests".to_owned(), retry_after: Duration::from_secs(1) };
     rig.outside.script("execute", ScriptedFault::Fails(busy));
     let (operation, index) = rig.begin_act(id, Kind::ContainerExecute).await;
@@ -302,20 +305,20 @@ async fn whoever_came_hears_that_a_busy_engine_runs_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_execute_nobody_comes_for_fails_without_running() {
+async fn exec_without_a_reader_fails_without_running() {
     let rig = Fixture::new().await;
     let bay = rig.bay().await;
-    let id = rig.made_container(bay).await;
+    let id = rig.created_container(bay).await;
     let operation = rig.act(id, Kind::ContainerExecute).await;
     assert_eq!((operation.state(), operation.reason.as_deref()), (State::Failed, Some("no client connected to read the output")));
     assert_eq!(rig.outside.count("execute"), 0);
 }
 
 #[tokio::test(start_paused = true)]
-async fn looks_and_logs_come_from_the_owner() {
+async fn observations_and_logs_come_from_the_owner() {
     let rig = Fixture::new().await;
     let bay = rig.bay().await;
-    let id = rig.made_container(bay).await;
+    let id = rig.created_container(bay).await;
     let request = LogsRequest { container: id, ..LogsRequest::default() }.encode_to_vec().into();
     let stream = rig.handle.call_stream(rig.member(), method::LOGS, request, soon()).await.unwrap();
     let pieces: Vec<_> = stream.map(|piece| Output::decode(piece.unwrap()).unwrap().data).collect().await;
@@ -334,10 +337,10 @@ async fn looks_and_logs_come_from_the_owner() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn orphans_are_swept_and_strange_states_are_seen() {
+async fn orphans_are_swept_and_unexpected_states_are_observed() {
     let rig = Fixture::new().await;
     let bay = rig.bay().await;
-    let id = rig.made_container(bay).await;
+    let id = rig.created_container(bay).await;
     rig.outside.plant(bay, ContainerId::new(rig.uuid()));
     rig.outside.set_status(id, ContainerStatus::Running);
     assert_eq!(rig.outside.containers().len(), 2);
@@ -368,7 +371,7 @@ async fn a_silent_engine_is_unhealthy_and_recovers() {
 async fn a_quiet_bay_writes_nothing_into_the_log() {
     let rig = Fixture::new().await;
     let bay = rig.bay().await;
-    rig.made_container(bay).await;
+    rig.created_container(bay).await;
     sleep(Duration::from_secs(70)).await;
     let before = rig.handle.status().applied;
     sleep(Duration::from_secs(300)).await;
@@ -377,10 +380,10 @@ async fn a_quiet_bay_writes_nothing_into_the_log() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn deleting_a_bay_overtakes_what_runs_in_it_and_leaves_nothing() {
+async fn bay_deletion_supersedes_running_work_and_leaves_nothing() {
     let rig = Fixture::new().await;
     let bay = rig.bay().await;
-    rig.made_container(bay).await;
+    rig.created_container(bay).await;
     rig.outside.script("create", ScriptedFault::Hangs);
     let (_, hanging) = rig.begin_container(bay).await;
     while rig.outside.count("create") < 2 {
@@ -396,7 +399,7 @@ async fn deleting_a_bay_overtakes_what_runs_in_it_and_leaves_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stop_gives_everything_back() {
+async fn shutdown_releases_all_clusters() {
     let mut rig = Fixture::new().await;
     let bay = rig.bay().await;
     rig.outside.script("create", ScriptedFault::Slow(Duration::from_secs(3)));
@@ -412,7 +415,7 @@ async fn a_stop_gives_everything_back() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stop_does_not_wait_for_ever() {
+async fn shutdown_has_a_timeout() {
     let mut rig = Fixture::with(Settings { stop: Duration::from_secs(3), ..Settings::default() }).await;
     let bay = rig.bay().await;
     rig.outside.script("create", ScriptedFault::Hangs);
@@ -426,7 +429,7 @@ async fn a_stop_does_not_wait_for_ever() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_status_says_what_is_owned() {
+async fn status_lists_owned_clusters() {
     let rig = Fixture::new().await;
     let bay = rig.bay().await;
     let request = StatusRequest {}.encode_to_vec().into();

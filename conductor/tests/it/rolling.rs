@@ -70,7 +70,7 @@ async fn batch(rig: &Fixture, id: OperationId, number: u32, what: &str) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn named_machines_go_batch_by_batch_though_every_owner_dies() {
+async fn named_nodes_are_removed_in_batches_across_owner_crashes() {
     let mut rig = Fixture::new().await;
     let bay = racks(&rig, &[]).await;
     let operation = resize(&rig, bay, 1, &[NAMES[0], NAMES[2], NAMES[1]], 2).await;
@@ -87,7 +87,7 @@ async fn named_machines_go_batch_by_batch_though_every_owner_dies() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_upgrade_is_paused_between_batches_and_goes_on() {
+async fn upgrade_pauses_between_batches_and_resumes() {
     let mut rig = Fixture::new().await;
     let bay = racks(&rig, &[]).await;
     let id = upgrade(&rig, bay, 2).await;
@@ -112,7 +112,7 @@ async fn while_an_upgrade_is_paused_containers_are_served() {
     let id = upgrade(&rig, bay, 2).await;
     batch(&rig, id, 1, "nodes.upgrade").await;
     rig.done(Command::OperationPause(OperationPause { operation: id, paused: true })).await;
-    let container = rig.made_container(bay).await;
+    let container = rig.created_container(bay).await;
     assert_eq!(rig.act(container, Kind::ContainerStart).await.state(), State::Succeeded);
     assert!(operation(&rig, id).await.open());
     rig.done(Command::OperationPause(OperationPause { operation: id, paused: false })).await;
@@ -120,7 +120,7 @@ async fn while_an_upgrade_is_paused_containers_are_served() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_upgrade_that_breaks_machines_stops_by_itself() {
+async fn upgrade_stops_when_it_breaks_nodes() {
     let rig = Fixture::new().await;
     let bay = racks(&rig, &[]).await;
     for name in [NAMES[3], NAMES[4]] {
@@ -137,6 +137,33 @@ async fn an_upgrade_that_breaks_machines_stops_by_itself() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_engine_that_does_not_drain_still_stops_an_upgrade_at_a_node_that_is_down() {
+    let rig = Fixture::new().await;
+    let bay = racks(&rig, &[("node_ready_timeout", "30")]).await;
+    let id = upgrade(&rig, bay, 1).await;
+    batch(&rig, id, 2, "nodes.upgrade").await;
+    rig.outside.world(|world| world.reported_down.push(NAMES[0].to_owned()));
+    let ended = rig.ended(id).await;
+    assert_eq!((ended.state(), ended.roll.unwrap().done), (State::Failed, 1));
+    assert!(ended.reason.unwrap().ends_with(&format!("node {} is not ready", NAMES[0])));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_batch_is_not_done_until_its_nodes_were_observed() {
+    let rig = Fixture::new().await;
+    let bay = racks(&rig, &[]).await;
+    let id = resize(&rig, bay, 3, &[NAMES[0], NAMES[1]], 1).await;
+    batch(&rig, id, 1, "nodes.remove").await;
+    for _ in 0..100 {
+        rig.outside.script("look", ScriptedFault::Fails(Error::Broken("connection refused".to_owned())));
+    }
+    sleep(Duration::from_secs(30)).await;
+    assert_eq!((operation(&rig, id).await.roll.unwrap().done, rig.outside.gone()), (0, vec![NAMES[0].to_owned()]));
+    rig.outside.heal();
+    assert_eq!(rig.ended(id).await.state(), State::Succeeded);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_late_call_of_a_batch_is_waited_out_before_the_next_batch() {
     let rig = Fixture::new().await;
     let bay = racks(&rig, &[]).await;
@@ -148,7 +175,7 @@ async fn a_late_call_of_a_batch_is_waited_out_before_the_next_batch() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_batch_that_fails_ends_the_operation_and_is_first_when_it_is_done_again() {
+async fn failed_batch_ends_the_operation_and_is_retried_first() {
     let rig = Fixture::new().await;
     let bay = racks(&rig, &[]).await;
     rig.outside.script("nodes.remove", ScriptedFault::Fails(Error::Refused("the server is locked".to_owned())));
@@ -173,7 +200,7 @@ async fn credentials_are_replaced() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_stays_away_is_replaced_once_though_owners_die() {
+async fn missing_node_is_replaced_once_across_owner_crashes() {
     let mut rig = Fixture::new().await;
     let bay = racks(&rig, &[("auto_healing_enabled", "true"), ("auto_healing_after", "120")]).await;
     rig.outside.set_ready(bay, NAMES[1], false);
@@ -212,7 +239,7 @@ async fn a_node_that_stays_away_is_replaced_once_though_owners_die() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_failed_machine_of_a_bay_that_could_not_be_deleted_costs_the_log_nothing() {
+async fn failed_node_of_an_undeletable_bay_causes_no_log_writes() {
     let rig = Fixture::new().await;
     let bay = racks(&rig, &[("auto_healing_enabled", "true"), ("auto_healing_after", "60")]).await;
     rig.outside.script("provision.delete", ScriptedFault::Fails(Error::Refused("it is locked".to_owned())));
@@ -229,7 +256,7 @@ async fn a_failed_machine_of_a_bay_that_could_not_be_deleted_costs_the_log_nothi
 }
 
 #[tokio::test]
-async fn machines_in_groups_pass_the_contract() {
+async fn grouped_nodes_pass_the_contract() {
     let outside = crate::scripted::ScriptedBackend::default();
     let registry = outside.registry();
     let desired = drivers::DesiredCluster {
@@ -245,7 +272,7 @@ async fn machines_in_groups_pass_the_contract() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn node_groups_come_and_go_with_their_machines_though_the_owner_dies() {
+async fn node_groups_are_created_and_deleted_across_owner_crashes() {
     let mut rig = Fixture::new().await;
     let bay = racks(&rig, &[]).await;
     let (group, made, gone) = (NodeGroupId::new(rig.uuid()), OperationId::new(rig.uuid()), OperationId::new(rig.uuid()));
@@ -267,7 +294,7 @@ async fn node_groups_come_and_go_with_their_machines_though_the_owner_dies() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_failed_machine_of_a_group_that_is_to_go_is_left_alone_and_hides_no_other_one() {
+async fn failed_node_in_a_deleting_group_is_skipped_and_hides_no_other() {
     let rig = Fixture::new().await;
     let bay = racks(&rig, &[("auto_healing_enabled", "true"), ("auto_healing_after", "60")]).await;
     let (group, made, gone) = (NodeGroupId::new(rig.uuid()), OperationId::new(rig.uuid()), OperationId::new(rig.uuid()));
@@ -289,7 +316,7 @@ async fn a_failed_machine_of_a_group_that_is_to_go_is_left_alone_and_hides_no_ot
 }
 
 #[tokio::test(start_paused = true)]
-async fn machines_that_a_failed_growth_has_made_go_with_its_rollback() {
+async fn rollback_removes_nodes_of_a_failed_scale_up() {
     let rig = Fixture::new().await;
     let bay = racks(&rig, &[]).await;
     // The machines are made before this call fails.

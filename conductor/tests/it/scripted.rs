@@ -26,8 +26,10 @@ use model::{
 use tokio::sync::{Notify, broadcast};
 
 use crate::{
+    fleet::{self, Fleet, FleetDriver},
     node_pool::{GroupProvisioner, NodePool},
     secured::Secured,
+    stacks::{Stack, Stacks},
 };
 
 /// A fault injected into the next call of a name.
@@ -77,6 +79,12 @@ pub(crate) struct World {
     sick: bool,
     /// Machines in groups.
     pub(crate) racks: NodePool,
+    /// The servers of the driver `heat`.
+    pub(crate) stack: Stack,
+    /// Nodes that the engine reports as down.
+    pub(crate) reported_down: Vec<String>,
+    /// The servers and Nodes of a cluster whose engine drains.
+    pub(crate) fleet: Fleet,
     /// The client certificate last presented to each cluster's engine.
     pub(crate) shown: BTreeMap<ClusterId, Option<Access>>,
     /// Keystone trustees by name, each with its trustor's token.
@@ -102,6 +110,8 @@ impl ScriptedBackend {
         let registry =
             Registry::new().with_provisioner("local", Arc::new(self.clone())).with_provisioner("racks", GroupProvisioner::shared(self));
         let registry = registry.with_provisioner("secured", Arc::new(Secured(self.clone())));
+        let registry = registry.with_provisioner(fleet::DRIVER, Arc::new(FleetDriver(self.clone())));
+        let registry = registry.with_provisioner("heat", Arc::new(Stacks(self.clone())));
         let registry = registry.with_trusts(Arc::new(self.clone()));
         registry.with_connector("swarm", Arc::new(self.clone())).with_connector("kubernetes", Arc::new(self.clone()))
     }
@@ -240,7 +250,7 @@ impl ScriptedBackend {
 
 impl World {
     /// Whether something was made for this cluster.
-    pub(crate) fn made_for(&self, cluster: ClusterId) -> bool {
+    pub(crate) fn created_for(&self, cluster: ClusterId) -> bool {
         self.networks.contains_key(&cluster)
     }
 
@@ -326,9 +336,14 @@ impl World {
     }
 }
 
+fn node(name: &str, ready: bool) -> ObservedNode {
+    ObservedNode { external_id: name.to_owned(), name: name.to_owned(), ready, ..ObservedNode::default() }
+}
+
 fn found(number: u64) -> Provisioned {
     Provisioned {
         backend_id: format!("network-{number}"),
+        group_backend_ids: BTreeMap::new(),
         phase: Phase::Ready,
         api_address: Some("memory://".to_owned()),
         network: Some(format!("network-{number}")),
@@ -403,6 +418,9 @@ impl ScriptedBackend {
 impl Connector for ScriptedBackend {
     fn connect(&self, cluster: &DesiredCluster, _provisioned: &Provisioned) -> Result<Arc<dyn Engine>, Error> {
         self.world(|world| world.shown.insert(cluster.id, cluster.access.clone()));
+        if cluster.driver == fleet::DRIVER {
+            return Ok(Arc::new(FleetDriver(self.clone())));
+        }
         Ok(Arc::new(self.clone()))
     }
 }
@@ -423,12 +441,7 @@ impl Engine for ScriptedBackend {
                 coe_version: Some("27.0".to_owned()),
                 health: Some(if words == "ok" { Health::Healthy } else { Health::Unhealthy }),
                 health_reason: BTreeMap::from([("api".to_owned(), words)]),
-                nodes: vec![ObservedNode {
-                    external_id: "host".to_owned(),
-                    name: "host".to_owned(),
-                    ready: true,
-                    ..ObservedNode::default()
-                }],
+                nodes: [node("host", true)].into_iter().chain(world.reported_down.iter().map(|name| node(name, false))).collect(),
                 ..ObservedEngine::default()
             })
         })

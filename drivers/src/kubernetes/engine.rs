@@ -13,13 +13,15 @@ use serde_json::Value;
 
 use crate::{
     docker,
-    engine::{Bytes, Engine, Execution, LogOptions, Watch},
+    engine::{Bytes, Drain, Engine, EngineNode, Execution, LogOptions, NodeDrain, NodeReport, Watch},
     error::Error,
     kubernetes::{
-        apply,
-        client::{Client, Payload, encoded, with_timeout},
+        addons, apply,
+        client::{Client, Payload, with_timeout},
+        cordon, drain,
         error::{CallError, ErrorResponse},
-        object::{self, DEFAULT, list, text},
+        list::list_all,
+        object::{self, DEFAULT, text},
         observe, output, pod_security, watch,
     },
     limit,
@@ -29,10 +31,8 @@ use crate::{
     workload::{DesiredWorkload, ObservedWorkload, WorkloadName},
 };
 
-/// Items per page of a list.
-const PAGE_SIZE: usize = 500;
-/// Attempts at a list whose continue token expires.
-const MAX_RELISTS: u32 = 3;
+/// The list of nodes.
+const NODES: &str = "/api/v1/nodes?";
 
 /// One cluster's Kubernetes API.
 #[derive(Clone, Debug)]
@@ -83,50 +83,45 @@ impl KubernetesEngine {
         observe::workload(kind, object, self.tenant_namespace(text(object, "/metadata/namespace")?)?)
     }
 
-    async fn describe(&self) -> Result<ObservedEngine, CallError> {
-        let version = self.client.object(Method::GET, "/version", &Payload::Nothing).await?;
-        let readiness = match self.client.bytes(Method::GET, "/readyz", &Payload::Nothing).await {
-            Ok(_) => "ok".to_owned(),
-            // The server responds, but reports that it is not ready.
-            Err(CallError::Response(ErrorResponse { status: 500.., message, .. })) => message,
-            Err(failure) => return Err(failure),
-        };
-        let nodes = self.list_all("/api/v1/nodes?").await?;
-        Ok(observe::engine(&version, &readiness, &nodes))
-    }
-
-    /// Lists all pages, and restarts if the continue token expires. `path` must end in `?` or `&`.
-    async fn list_all(&self, path: &str) -> Result<Vec<Value>, CallError> {
-        let mut attempt = 1;
-        loop {
-            match self.list_pages(path).await {
-                Err(failure) if failure.is(410) && attempt < MAX_RELISTS => attempt += 1,
-                list_all => return list_all,
-            }
+    /// Returns `ok`, or why the server is not ready.
+    async fn readiness(&self) -> Result<String, CallError> {
+        match self.client.bytes(Method::GET, "/readyz", &Payload::Nothing).await {
+            Ok(_) => Ok("ok".to_owned()),
+            Err(CallError::Response(ErrorResponse { status: 500.., message, .. })) => Ok(message),
+            Err(failure) => Err(failure),
         }
     }
 
-    async fn list_pages(&self, path: &str) -> Result<Vec<Value>, CallError> {
-        let mut items = Vec::new();
-        let mut next = String::new();
-        loop {
-            let page = self.client.object(Method::GET, &format!("{path}limit={PAGE_SIZE}{next}"), &Payload::Nothing).await?;
-            items.extend_from_slice(list(&page, "/items"));
-            if items.len() > limit::WORKLOADS {
-                return Err(Error::Broken(format!("cannot list more than {} objects of one kind", limit::WORKLOADS)).into());
-            }
-            match text(&page, "/metadata/continue") {
-                Some(more) => next = format!("&continue={}", encoded(more)),
-                None => return Ok(items),
-            }
+    async fn describe(&self) -> Result<ObservedEngine, CallError> {
+        let version = self.client.object(Method::GET, "/version", &Payload::Nothing).await?;
+        let readiness = self.readiness().await?;
+        let mut observed = observe::engine(&version, &readiness, &list_all(&self.client, NODES).await?);
+        if self.namespace_on_server.is_none()
+            && let Some(config_map) = self.client.get(addons::PATH).await?
+        {
+            addons::add_health(&mut observed, &config_map);
+        }
+        Ok(observed)
+    }
+
+    async fn report(&self) -> Result<NodeReport, CallError> {
+        let api_problem = Some(self.readiness().await?).filter(|readiness| readiness != "ok").map(|text| observe::shortened(&text));
+        Ok(NodeReport { api_problem, nodes: list_all(&self.client, NODES).await?.iter().map(cordon::engine_node).collect() })
+    }
+
+    /// Returns the client for a change to nodes. Those of a shared server are not the cluster's.
+    fn node_client(&self) -> Result<&Client, Error> {
+        match self.namespace_on_server {
+            None => Ok(&self.client),
+            Some(_) => Err(Error::Refused("this cluster shares its Kubernetes API with others and has no nodes of its own".to_owned())),
         }
     }
 
     async fn all(&self, cluster: ClusterId) -> Result<Vec<ObservedWorkload>, CallError> {
         let mut observed = Vec::new();
         for kind in WorkloadKind::ALL {
-            let list_all = self.list_all(&format!("{}&", object::list_path(kind, cluster))).await?;
-            observed.extend(list_all.iter().filter_map(|object| self.observed(kind, object)));
+            let objects = list_all(&self.client, &format!("{}&", object::list_path(kind, cluster))).await?;
+            observed.extend(objects.iter().filter_map(|object| self.observed(kind, object)));
         }
         observed.sort_by_key(|observed| observed.id);
         Ok(observed)
@@ -142,6 +137,26 @@ impl Engine for KubernetesEngine {
     fn watch(&self) -> Option<Watch> {
         let endpoint = format!("{} {}", self.client.address(), self.cluster);
         Some(Watch { endpoint, hints: watch::hints(&self.client, self.cluster) })
+    }
+
+    fn drains(&self) -> bool {
+        self.namespace_on_server.is_none()
+    }
+
+    async fn node_report(&self) -> Result<NodeReport, Error> {
+        with_timeout(limit::LOOK, "list the nodes", self.report()).await
+    }
+
+    async fn drain(&self, mark: &Mark, nodes: &[NodeDrain]) -> Result<Drain, Error> {
+        with_timeout(limit::CHANGE, "evict the pods", Box::pin(drain::drain(self.node_client()?, mark, nodes))).await
+    }
+
+    async fn uncordon(&self, mark: &Mark, node: &EngineNode) -> Result<(), Error> {
+        with_timeout(limit::CHANGE, "uncordon the node", cordon::uncordon(self.node_client()?, mark, &node.name)).await
+    }
+
+    async fn remove_node(&self, _mark: &Mark, node: &EngineNode) -> Result<(), Error> {
+        with_timeout(limit::REMOVE, "delete the node", cordon::delete(self.node_client()?, node)).await
     }
 
     async fn workloads(&self, cluster: ClusterId) -> Result<Vec<ObservedWorkload>, Error> {

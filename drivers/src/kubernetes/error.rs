@@ -4,7 +4,10 @@ use std::{error::Error as Source, time::Duration};
 
 use serde_json::Value;
 
-use crate::error::Error;
+use crate::{
+    error::Error,
+    kubernetes::object::{list, text},
+};
 
 /// Backoff after an overload response without `Retry-After`.
 const OVERLOAD_BACKOFF: Duration = Duration::from_secs(2);
@@ -40,12 +43,18 @@ impl ErrorResponse {
         let message =
             reported.as_ref().and_then(|reported| reported.get("message")).and_then(Value::as_str).filter(|message| !message.is_empty());
         let message = match message {
-            Some(message) => message.to_owned(),
+            Some(message) => [message].into_iter().chain(reported.iter().flat_map(budgets)).collect::<Vec<_>>().join(" "),
             None => format!("HTTP {status}: {}", String::from_utf8_lossy(body).trim().chars().take(MAX_EXCERPT).collect::<String>()),
         };
         let seconds = retry_after.and_then(|seconds| seconds.parse().ok()).map(Duration::from_secs);
         Self { status, message, retry_after: seconds.map(|pause| pause.min(MAX_RETRY_AFTER)) }
     }
+}
+
+/// Returns the causes that name the PodDisruptionBudget of a refused eviction, which the message itself does not.
+fn budgets(status: &Value) -> impl Iterator<Item = &str> {
+    let causes = list(status, "/details/causes").iter();
+    causes.filter(|cause| text(cause, "/reason") == Some("DisruptionBudget")).filter_map(|cause| text(cause, "/message"))
 }
 
 impl CallError {
@@ -130,7 +139,7 @@ mod tests {
     use crate::error::Class;
 
     #[test]
-    fn an_answer_is_classed_by_its_status() {
+    fn response_is_classified_by_status() {
         let class = |status| Error::from(CallError::Response(ErrorResponse::read(status, b"", None))).class();
         assert_eq!(
             [400, 401, 403, 404, 409, 410, 422, 429, 500, 502, 503, 504].map(class),
@@ -152,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn the_words_are_the_servers() {
+    fn error_keeps_the_server_message() {
         let reported = ErrorResponse::read(404, br#"{"kind":"Status","message":"pods \"web\" not found"}"#, None);
         assert_eq!(reported.message, "pods \"web\" not found");
         assert_eq!(ErrorResponse::read(500, b" [+]ping ok\n", None).message, "HTTP 500: [+]ping ok");

@@ -6,22 +6,30 @@
 //! and caches are not used.
 //!
 //! # Invariants
-//! * An object is ours if its labels have our cluster and workload IDs. No other object is ever changed.
+//! * An object is ours if its labels have our cluster and workload IDs. No workload call changes another object.
 //! * A create fails if the name is taken, an apply carries the `resourceVersion` that was read, and a delete the `uid`. The epoch
 //!   annotation is checked before each change. So a former owner's call, however late, gets 409 or finds a newer epoch (`apply.rs`).
 //! * An unreachable server is an error of the poll. A server or node that reports a problem makes the cluster unhealthy.
 //! * A watch only yields hints (`watch.rs`), so relisting after 410 loses nothing.
 //!
+//! # Nodes
+//! The nodes of a cluster with its own server are cordoned (`cordon.rs`) and drained (`drain.rs`), which needs `policy/v1` of 1.22. That is
+//! the one case in which objects without our labels are changed. The state of its add-ons is part of its health (`addons.rs`).
+//!
 //! # Namespaces
 //! A cluster with its own server has all namespaces. On a shared server ([`attach`](crate::attach)) it has one, which its users call
 //! `default`. A network policy isolates it (`policy.rs`), and manifests that could reach the nodes are rejected (`pod_security.rs`).
 
+mod addons;
 pub(crate) mod apply;
 pub(crate) mod client;
 pub(crate) mod connector;
+mod cordon;
+mod drain;
 mod engine;
 pub(crate) mod error;
 pub mod kubeconfig;
+mod list;
 pub(crate) mod object;
 mod observe;
 mod output;

@@ -17,6 +17,9 @@ use crate::{
 /// The old and the current label of master nodes.
 const MASTERS: [&str; 2] = ["node-role.kubernetes.io/master", "node-role.kubernetes.io/control-plane"];
 
+/// The most characters that [`shortened`] keeps.
+const MAX_REASON: usize = 400;
+
 /// Builds the cluster's state from `/version`, `/readyz` (`ok` or its error message) and the nodes.
 pub(crate) fn engine(version: &Value, readiness: &str, nodes: &[Value]) -> ObservedEngine {
     let mut machines: Vec<ObservedNode> = nodes.iter().map(node).collect();
@@ -43,7 +46,12 @@ pub(crate) fn readiness_of(node: &Value) -> &str {
     ready.and_then(|ready| text(ready, "/status")).unwrap_or("Unknown")
 }
 
-fn node(node: &Value) -> ObservedNode {
+/// Cuts text that a tenant controls to one line of limited length, for a status reason.
+pub(super) fn shortened(text: &str) -> String {
+    text.chars().take(MAX_REASON).map(|letter| if letter.is_control() { ' ' } else { letter }).collect()
+}
+
+pub(super) fn node(node: &Value) -> ObservedNode {
     let labels = node.pointer("/metadata/labels");
     let addresses = list(node, "/status/addresses");
     let address = addresses.iter().find(|address| text(address, "/type") == Some("InternalIP"));
@@ -191,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_is_as_well_as_its_api_and_all_of_its_machines() {
+    fn cluster_health_covers_the_api_and_all_nodes() {
         let version = json!({"gitVersion": "v1.20.2"});
         let observed = engine(&version, "ok", &[machine("b", "True"), machine("a", "True")]);
         assert_eq!(
@@ -221,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_says_where_it_runs_and_why_it_does_not() {
+    fn pod_status_gives_its_node_or_failure_reason() {
         let running = observed(WorkloadKind::Pod, json!({"spec": {"nodeName": "n1"}, "status": {"phase": "Running", "podIP": "10.1.0.2"}}));
         assert_eq!(
             (running.status, running.host.as_deref(), running.address.as_deref()),
@@ -239,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn a_controller_has_arrived_when_all_its_pods_are_ready_and_a_service_when_it_has_its_address() {
+    fn controller_needs_ready_pods_and_service_needs_an_address() {
         let controller = |replicas, ready| {
             let status = json!({"replicas": replicas, "readyReplicas": ready});
             observed(WorkloadKind::ReplicationController, json!({"spec": {"replicas": 3}, "status": status}))

@@ -84,7 +84,12 @@ pub(super) async fn join(client: &Client, machines: &[Machine]) -> Result<bool, 
     for machine in machines {
         up &= call_script(client, machine, &["said", "boot"], "").await?.is_some();
     }
-    let Some(master) = master(machines).filter(|_| up) else { return Ok(false) };
+    Ok(up && delete_other_nodes(client, machines).await?)
+}
+
+/// Deletes the Node objects of all but these nodes. Returns false if the master could not do that yet.
+pub(super) async fn delete_other_nodes(client: &Client, machines: &[Machine]) -> Result<bool, Error> {
+    let Some(master) = master(machines) else { return Ok(false) };
     let keep: Vec<&str> = ["keep_nodes"].into_iter().chain(machines.iter().map(|machine| machine.name.as_str())).collect();
     Ok(call_script(client, master, &keep, "").await?.is_some())
 }
@@ -152,7 +157,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_machine_says_one_line_or_nothing_yet() {
+    fn node_reply_is_success_failure_or_pending() {
         assert_eq!(parse_reply("SUCCESS token\nEND\nreboot").unwrap().as_deref(), Some("token"));
         assert_eq!([parse_reply("").unwrap(), parse_reply("no such file").unwrap()], [None, None]);
         assert!(parse_reply("FAILURE the image lacks the program etcd\n").unwrap_err().to_string().contains("lacks the program etcd"));

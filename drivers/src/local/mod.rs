@@ -76,6 +76,7 @@ impl Local {
         let host = self.client.host();
         Provisioned {
             backend_id: network.id.clone(),
+            group_backend_ids: std::collections::BTreeMap::new(),
             phase: Phase::Ready,
             api_address: Some(self.client.address().to_owned()),
             network: Some(network.id),
@@ -254,6 +255,11 @@ impl Provisioner for Local {
         if has_machines(cluster) {
             let replace = async {
                 self.remove_workers(cluster, &[node.to_owned()]).await?;
+                // The new container may get the old one's name, and has the host's boot ID. Only a new Node object tells them apart.
+                let existing = machines::list(&self.client, cluster.id).await?;
+                if cluster.coe == KUBERNETES && !kubernetes::delete_other_nodes(&self.client, &existing).await? {
+                    return Ok(Progress::Working { poll_after: RETRY_AFTER });
+                }
                 self.reconcile(mark, cluster, self.network(cluster).await?).await
             };
             return Ok(match with_timeout(limit::PROVISION, "replace the node", replace).await? {
@@ -293,6 +299,7 @@ fn of_machines(cluster: &DesiredCluster, network: networks::Found, machines: &[M
     let ready = !master_addresses.is_empty() && machines.iter().all(|machine| machine.address.is_some());
     Provisioned {
         backend_id: network.id.clone(),
+        group_backend_ids: std::collections::BTreeMap::new(),
         phase: if ready { Phase::Ready } else { Phase::Working },
         api_address: master_addresses.first().map(|address| endpoint(address)),
         network: Some(network.id),

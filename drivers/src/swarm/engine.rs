@@ -11,6 +11,7 @@ use tokio::time::Instant;
 
 use super::{
     address::node_endpoint,
+    nodes,
     observe::{self, ObservedService},
     services::{self, Change, LAST_REQUEST_RESERVE, manager_error},
     volumes,
@@ -18,7 +19,7 @@ use super::{
 use crate::{
     desired::{DesiredCluster, DesiredContainer},
     docker::{Client, DockerConnector, events, output, with_timeout},
-    engine::{Connector, Engine, Execution, LogOptions, Watch},
+    engine::{Connector, Drain, Engine, EngineNode, Execution, LogOptions, NodeDrain, NodeReport, Watch},
     error::Error,
     limit,
     mark::Mark,
@@ -78,6 +79,26 @@ impl Engine for SwarmEngine {
     /// Covers only containers on the manager; changes on other nodes wait for the next poll.
     fn watch(&self) -> Option<Watch> {
         Some(Watch { endpoint: self.manager.address().to_owned(), hints: events::hints(&self.manager) })
+    }
+
+    fn drains(&self) -> bool {
+        true
+    }
+
+    async fn node_report(&self) -> Result<NodeReport, Error> {
+        with_timeout(limit::LOOK, "list the swarm's nodes", nodes::report(&self.manager)).await
+    }
+
+    async fn drain(&self, mark: &Mark, requests: &[NodeDrain]) -> Result<Drain, Error> {
+        with_timeout(limit::CHANGE, "drain the nodes", Box::pin(nodes::drain(&self.manager, mark, requests))).await
+    }
+
+    async fn uncordon(&self, mark: &Mark, node: &EngineNode) -> Result<(), Error> {
+        with_timeout(limit::CHANGE, "activate the node", Box::pin(nodes::restore(&self.manager, mark, &node.id))).await
+    }
+
+    async fn remove_node(&self, _mark: &Mark, node: &EngineNode) -> Result<(), Error> {
+        with_timeout(limit::REMOVE, "remove the node", Box::pin(nodes::remove(&self.manager, &node.id))).await
     }
 
     async fn containers(&self, cluster: ClusterId) -> Result<Vec<ObservedContainer>, Error> {

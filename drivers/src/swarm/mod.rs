@@ -13,6 +13,7 @@
 
 mod address;
 mod engine;
+mod nodes;
 mod observe;
 mod services;
 mod spec;

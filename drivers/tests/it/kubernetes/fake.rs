@@ -15,7 +15,7 @@ use axum::{
     response::Response,
 };
 use futures::{StreamExt, stream};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use tokio::sync::Notify;
 
 /// A fault for the next request with a given method.
@@ -45,6 +45,8 @@ pub(crate) struct World {
     pub(crate) epoch: Option<String>,
     pub(crate) sick: bool,
     pub(crate) lists: usize,
+    /// The disruption budgets that allow no eviction, by the path of their pod.
+    pub(crate) budgets: BTreeMap<String, String>,
 }
 
 #[derive(Clone, Default)]
@@ -197,6 +199,7 @@ fn act(world: &mut World, method: &Method, path: &str, query: &BTreeMap<String, 
         (_, "GET") if world.objects.contains_key(path) => (StatusCode::OK, world.objects[path].clone()),
         (_, "GET") if listing(path) => list(world, path, query),
         (_, "GET") => status(404, "not found"),
+        (_, "POST") if path.ends_with("/eviction") => evict(world, path.trim_end_matches("/eviction"), &said),
         (_, "POST") => post(world, path, manager, said),
         (_, "PATCH") if kind.starts_with("application/apply-patch") => apply(world, path, manager, said),
         (_, "PATCH") => merge(world, path, &said),
@@ -212,6 +215,10 @@ fn listing(path: &str) -> bool {
 
 fn fits(object: &Value, query: &BTreeMap<String, String>) -> bool {
     let labels = object["metadata"]["labels"].as_object().cloned().unwrap_or_default();
+    let node = query.get("fieldSelector").and_then(|selector| selector.strip_prefix("spec.nodeName="));
+    if node.is_some_and(|node| object["spec"]["nodeName"] != node) {
+        return false;
+    }
     query.get("labelSelector").is_none_or(|selector| {
         selector.split(',').all(|wanted| match wanted.split_once('=') {
             Some((key, value)) => labels.get(key).and_then(Value::as_str) == Some(value),
@@ -328,15 +335,44 @@ fn merge(world: &mut World, path: &str, said: &Value) -> MockResponse {
     if let Some(refused) = versioned(&object, said) {
         return refused;
     }
-    let changes: Map<String, Value> = said["metadata"].as_object().cloned().unwrap_or_default();
-    for (key, value) in changes {
-        match (&mut object["metadata"][&key], value) {
-            (Value::Object(entries), Value::Object(more)) => entries.extend(more),
-            (field, value) => *field = value,
-        }
-    }
+    merge_into(&mut object, said);
     world.set(path, object);
     (StatusCode::OK, world.objects[path].clone())
+}
+
+/// Applies a JSON merge patch (RFC 7386).
+fn merge_into(target: &mut Value, patch: &Value) {
+    let Value::Object(changes) = patch else { return target.clone_from(patch) };
+    if !target.is_object() {
+        *target = json!({});
+    }
+    for (key, value) in changes {
+        if value.is_null() {
+            target.as_object_mut().unwrap().remove(key);
+        } else {
+            merge_into(&mut target[key], value);
+        }
+    }
+}
+
+/// Marks a pod as terminating, unless a budget forbids that. The test plays the kubelet that ends it.
+fn evict(world: &mut World, path: &str, eviction: &Value) -> MockResponse {
+    let Some(mut pod) = world.objects.get(path).cloned() else { return status(404, "not found") };
+    if eviction["apiVersion"] != "policy/v1" || eviction["metadata"]["name"] != pod["metadata"]["name"] {
+        return status(400, "not an Eviction of this pod");
+    }
+    if eviction["deleteOptions"]["preconditions"]["uid"] != pod["metadata"]["uid"] {
+        return status(409, "the precondition does not hold");
+    }
+    if let Some(budget) = world.budgets.get(path) {
+        let (code, mut refusal) = status(429, "Cannot evict pod as it would violate the pod's disruption budget.");
+        let message = format!("The disruption budget {budget} needs 1 healthy pods and has 1 currently");
+        refusal["details"] = json!({"causes": [{"reason": "DisruptionBudget", "message": message}]});
+        return (code, refusal);
+    }
+    pod["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z");
+    world.set(path, pod);
+    (StatusCode::CREATED, json!({"kind": "Status", "status": "Success"}))
 }
 
 fn delete(world: &mut World, path: &str, said: &Value) -> MockResponse {

@@ -4,6 +4,7 @@ mod fake;
 mod fault_proxy;
 mod faults;
 mod mock_contract;
+mod nodes;
 mod pod_security;
 mod real;
 

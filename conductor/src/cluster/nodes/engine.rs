@@ -1,0 +1,154 @@
+//! The engine's part in a change of nodes.
+//!
+//! An engine that fails or is silent is waited for like a node that is not ready: its API is down whenever a master is rebuilt.
+
+use std::sync::Arc;
+
+use drivers::{
+    DesiredCluster, Engine, Error, Mark, ObservedNode,
+    engine::{Drain, NodeDrain, NodeReport},
+};
+use model::operation::Machine;
+
+use super::{NodeChange, survey, wait::Wait};
+use crate::{cluster::job::Job, shared::Shared};
+
+/// Connects to the cluster's recorded endpoint, which a change of nodes does not move.
+pub(super) async fn connect(shared: &Shared, desired: &DesiredCluster, job: &Job) -> Result<Arc<dyn Engine>, Error> {
+    let unknown = || Error::Broken("the address of the cluster's API is not known yet".to_owned());
+    shared.connect(desired, job.provisioned.as_ref().ok_or_else(unknown)?).await
+}
+
+/// Whether the cluster's engine drains nodes. If connecting fails the answer is yes, so that the error stops any removal.
+pub(super) async fn drains(shared: &Shared, desired: &DesiredCluster, job: &Job) -> bool {
+    job.provisioned.is_some() && connect(shared, desired, job).await.ok().is_none_or(|engine| engine.drains())
+}
+
+/// Uncordons the nodes that were not changed after their drain, or have come back since.
+pub(super) async fn uncordon(engine: &dyn Engine, mark: &Mark, listed: &[ObservedNode], report: &NodeReport) -> Result<(), Error> {
+    for node in survey::to_uncordon(listed, report) {
+        engine.uncordon(mark, node).await?;
+    }
+    Ok(())
+}
+
+fn unavailable(error: &Error) -> String {
+    format!("the cluster's API is unavailable: {error}")
+}
+
+impl NodeChange<'_> {
+    async fn engine(&self) -> Result<Arc<dyn Engine>, Error> {
+        connect(self.shared, self.desired, self.job).await
+    }
+
+    /// Asks the engine for its nodes. The inner error is a reason to wait.
+    pub(super) async fn report(&self) -> Result<Result<NodeReport, String>, Error> {
+        Ok(self.engine().await?.node_report().await.map_err(|error| unavailable(&error)))
+    }
+
+    /// Polls the engine until `problem` finds nothing in its report.
+    async fn await_no(&mut self, goal: String, problem: impl Fn(&NodeReport) -> Option<String>) -> Result<NodeReport, Error> {
+        let wait = Wait::for_readiness(self.desired, goal);
+        loop {
+            let reason = match self.report().await? {
+                Ok(report) => match problem(&report) {
+                    None => return Ok(report),
+                    Some(reason) => reason,
+                },
+                Err(reason) => reason,
+            };
+            self.wait(&wait, &reason).await?;
+        }
+    }
+
+    /// Waits until the engine responds.
+    pub(super) async fn await_report(&mut self) -> Result<NodeReport, Error> {
+        self.await_no("the cluster's API to respond".to_owned(), |_| None).await
+    }
+
+    /// Waits until the API and all masters outside the batch are ready.
+    pub(super) async fn await_masters(&mut self, listed: &[ObservedNode], batch: &[Machine]) -> Result<(), Error> {
+        let outside = |node: &&ObservedNode| node.master && !batch.iter().any(|machine| machine.name == node.name);
+        let masters: Vec<ObservedNode> = listed.iter().filter(outside).cloned().collect();
+        let goal = format!("a healthy control plane before changing {}", survey::named(batch.iter().map(|machine| &machine.name)));
+        self.await_no(goal, |report| survey::api_problem(report).or_else(|| survey::not_up(listed, &masters, report, true))).await?;
+        Ok(())
+    }
+
+    /// Waits until these nodes are ready.
+    pub(super) async fn await_ready(&mut self, listed: &[ObservedNode], nodes: &[ObservedNode]) -> Result<(), Error> {
+        if !nodes.is_empty() {
+            self.await_no(ready_goal(nodes), |report| survey::not_up(listed, nodes, report, true)).await?;
+        }
+        Ok(())
+    }
+
+    /// Cordons these nodes, and waits until their workloads have left.
+    pub(super) async fn drain(&mut self, nodes: &[ObservedNode]) -> Result<(), Error> {
+        if nodes.is_empty() {
+            return Ok(());
+        }
+        let request = |node: &ObservedNode| NodeDrain { name: node.name.clone(), server: survey::server(node) };
+        let requests: Vec<NodeDrain> = nodes.iter().map(request).collect();
+        let wait = Wait::for_drain(self.desired, format!("{} to drain", survey::named(nodes.iter().map(|node| &node.name))));
+        self.pacer.renew().await?;
+        loop {
+            let reason = match self.engine().await?.drain(self.mark, &requests).await {
+                Ok(Drain::Done) => return Ok(()),
+                Ok(Drain::Waiting(reason)) => reason,
+                Err(error) => unavailable(&error),
+            };
+            self.wait(&wait, &reason).await?;
+        }
+    }
+
+    /// Ends a batch that the provisioner has finished: deletes the old nodes from the engine, and waits until the `new` ones are ready.
+    pub(super) async fn settle(&mut self, listed: &[ObservedNode], batch: &[Machine], new: &[ObservedNode]) -> Result<(), Error> {
+        let wait = Wait::for_readiness(
+            self.desired,
+            if new.is_empty() { "the engine to delete the removed nodes".to_owned() } else { ready_goal(new) },
+        );
+        let masters = batch.iter().any(|machine| machine.master);
+        self.pacer.renew().await?;
+        loop {
+            let reason = match self.tidy(&*self.engine().await?, listed, batch).await {
+                Ok(report) => {
+                    survey::not_up(listed, new, &report, self.drains).or_else(|| survey::api_problem(&report).filter(|_| masters))
+                }
+                Err(error) => Some(unavailable(&error)),
+            };
+            let Some(reason) = reason else { return Ok(()) };
+            self.wait(&wait, &reason).await?;
+        }
+    }
+
+    /// Cleans up after earlier operations and versions, without waiting.
+    pub(super) async fn sweep(&mut self) -> Result<(), Error> {
+        self.pacer.renew().await?;
+        let Some(listed) = self.provisioner.nodes(self.desired).await? else { return Ok(()) };
+        self.tidy(&*self.engine().await?, &listed, &[]).await.map(drop)
+    }
+
+    /// Deletes the engine's nodes whose servers are gone, and uncordons those that are in service. Returns the report from before.
+    async fn tidy(&self, engine: &dyn Engine, listed: &[ObservedNode], batch: &[Machine]) -> Result<NodeReport, Error> {
+        let report = engine.node_report().await?;
+        if self.drains {
+            for node in survey::to_delete(listed, batch, &report) {
+                engine.remove_node(self.mark, node).await?;
+            }
+            uncordon(engine, self.mark, listed, &report).await?;
+        }
+        Ok(report)
+    }
+
+    /// Pauses before the next poll, or fails with `reason` if the time is up.
+    async fn wait(&mut self, wait: &Wait, reason: &str) -> Result<(), Error> {
+        let pause = wait.next_pause(self.shared, self.mark.operation, reason).await?;
+        self.pacer.pause(pause).await
+    }
+}
+
+fn ready_goal(nodes: &[ObservedNode]) -> String {
+    // The newest first, because the list may be cut.
+    format!("{} to become ready", survey::named(nodes.iter().rev().map(|node| &node.name)))
+}

@@ -1,0 +1,220 @@
+//! The steps that remove, replace or upgrade nodes, with the engine's part: drain before, delete and wait for readiness afterwards.
+//!
+//! A step is one sequence of idempotent calls, and nothing records how far it has come. A new owner or attempt starts from the top and
+//! skips what the backends show as done: only a node that the provisioner still lists with its old ID and image is drained, and the cordon
+//! that the engine keeps tells a rebuilt node from its stale status. The provisioner's nodes are listed a few times per batch; waiting polls
+//! only the engine.
+//!
+//! `survey` has the pure decisions, `engine` the waits for the engine, and `wait` their time limits.
+
+mod engine;
+mod survey;
+mod wait;
+
+use std::{future::Future, time::Duration};
+
+use drivers::{DesiredCluster, Error, Mark, ObservedNode, Phase, Progress, Provisioner};
+use model::{operation::Machine, template::TemplateSpec};
+
+use crate::{
+    cluster::{
+        act::provisioned_effect,
+        decide::{REMOVE_NODES, REPLACE_NODE, UPDATE, UPGRADE, UPGRADE_NODES},
+        job::Job,
+        observe,
+    },
+    reconcile::{effect::Effect, pacer::Pacer},
+    shared::Shared,
+};
+
+/// The shortest pause before a busy provisioner is asked again.
+const MIN_PAUSE: Duration = Duration::from_millis(100);
+
+/// The time that workloads evicted from the only master, such as the cluster's DNS, get to start elsewhere. Without an API they could not.
+const RESCHEDULING: Duration = Duration::from_secs(30);
+
+/// Whether a step may take nodes out of service.
+pub(crate) fn changes_nodes(step: &str) -> bool {
+    [REMOVE_NODES, REPLACE_NODE, UPGRADE_NODES, UPDATE, UPGRADE].contains(&step)
+}
+
+/// One attempt at a step that changes nodes.
+pub(crate) struct NodeChange<'a> {
+    shared: &'a Shared,
+    provisioner: &'a dyn Provisioner,
+    mark: &'a Mark,
+    desired: &'a DesiredCluster,
+    job: &'a Job,
+    pacer: Pacer<'a>,
+    /// Whether the engine drains its nodes.
+    drains: bool,
+}
+
+/// Runs a step for which [`changes_nodes`] holds, until it has finished.
+pub(crate) async fn run(
+    shared: &Shared,
+    (step, job): (&str, &Job),
+    mark: &Mark,
+    desired: &DesiredCluster,
+    pacer: Pacer<'_>,
+) -> Result<Effect, Error> {
+    let provisioner = shared.registry.provisioner(desired)?;
+    let drains = engine::drains(shared, desired, job).await;
+    let mut change = NodeChange { shared, provisioner: &*provisioner, mark, desired, job, pacer, drains };
+    match step {
+        REMOVE_NODES => change.remove(&job.batch).await?,
+        REPLACE_NODE => change.replace().await?,
+        UPGRADE_NODES => change.upgrade(&job.batch).await?,
+        UPGRADE => change.upgrade_rest().await?,
+        _ => return change.update().await,
+    }
+    Ok(Effect::default())
+}
+
+/// Uncordons the nodes that a failed or cancelled operation has drained but not changed.
+pub(crate) async fn release(shared: &Shared, job: &Job, mark: &Mark, desired: &DesiredCluster) -> Result<(), Error> {
+    if !engine::drains(shared, desired, job).await {
+        return Ok(());
+    }
+    let Some(listed) = shared.registry.provisioner(desired)?.nodes(desired).await? else { return Ok(()) };
+    let engine = engine::connect(shared, desired, job).await?;
+    engine::uncordon(&*engine, mark, &listed, &engine.node_report().await?).await
+}
+
+fn ids(batch: &[Machine]) -> Vec<String> {
+    batch.iter().map(|machine| machine.external_id.clone()).collect()
+}
+
+impl<'a> NodeChange<'a> {
+    async fn remove(&mut self, batch: &[Machine]) -> Result<(), Error> {
+        let (provisioner, mark, desired, ids) = (self.provisioner, self.mark, self.desired, ids(batch));
+        if self.drains {
+            let leaving = survey::of_batch(&self.list().await?, batch);
+            self.drain(&leaving).await?;
+        }
+        self.until_done(|| provisioner.remove_nodes(mark, desired, &ids)).await?;
+        if self.drains {
+            let listed = self.list().await?;
+            self.settle(&listed, batch, &[]).await?;
+        }
+        Ok(())
+    }
+
+    async fn replace(&mut self) -> Result<(), Error> {
+        let (provisioner, mark, desired, job) = (self.provisioner, self.mark, self.desired, self.job);
+        let [machine] = job.batch.as_slice() else { return Err(Error::Refused("only one node can be replaced at a time".to_owned())) };
+        if self.drains {
+            let listed = self.list().await?;
+            let leaving = survey::of_batch(&listed, &job.batch);
+            if machine.master && !leaving.is_empty() {
+                self.await_masters(&listed, &job.batch).await?;
+            }
+            self.drain(&leaving).await?;
+        }
+        self.until_done(|| provisioner.replace_node(mark, desired, &machine.external_id)).await?;
+        let listed = self.list().await?;
+        self.settle(&listed, &job.batch, survey::replacement(&listed, machine, &job.recorded).as_slice()).await
+    }
+
+    async fn upgrade(&mut self, batch: &[Machine]) -> Result<(), Error> {
+        let (provisioner, mark, desired, to, ids) = (self.provisioner, self.mark, self.desired, self.target()?, ids(batch));
+        if self.drains {
+            self.prepare_upgrade(batch, to).await?;
+        } else {
+            self.until_done(|| provisioner.surge(mark, desired, to, &ids)).await?;
+        }
+        self.until_done(|| provisioner.upgrade(mark, desired, to, &ids)).await?;
+        let listed = self.list().await?;
+        self.settle(&listed, batch, &survey::upgraded(&listed, batch, &self.job.waiting, &to.image_id)).await
+    }
+
+    /// Adds the batch's new nodes, and drains the old ones once the new ones are ready. A broken image thus costs no running worker.
+    async fn prepare_upgrade(&mut self, batch: &[Machine], to: &TemplateSpec) -> Result<(), Error> {
+        let (provisioner, mark, desired, ids) = (self.provisioner, self.mark, self.desired, ids(batch));
+        let listed = self.list().await?;
+        let mut outdated = survey::of_batch(&listed, batch);
+        outdated.retain(|node| !survey::has_image(node, &to.image_id));
+        let Some(first) = outdated.first() else { return Ok(()) };
+        let only_master = first.master && listed.iter().filter(|node| node.master).count() == 1;
+        // An earlier upgrade has broken the only master. Its API cannot respond until another image is installed.
+        if only_master && survey::left_by_failed_upgrade(desired, first) && self.report().await?.is_err() {
+            return Ok(());
+        }
+        self.await_masters(&listed, batch).await?;
+        self.until_done(|| provisioner.surge(mark, desired, to, &ids)).await?;
+        let listed = self.list().await?;
+        let mut added = survey::upgraded(&listed, batch, &self.job.waiting, &to.image_id);
+        added.retain(|node| !ids.contains(&node.external_id));
+        self.await_ready(&listed, &added).await?;
+        self.drain(&outdated).await?;
+        if only_master && listed.len() > 1 {
+            self.pacer.pause(RESCHEDULING).await?;
+        }
+        // Another master may have failed during the drain.
+        self.await_masters(&listed, batch).await
+    }
+
+    /// Ends an upgrade. The provisioner would rebuild nodes that no batch covered all at once, so they get a batch each first.
+    async fn upgrade_rest(&mut self) -> Result<(), Error> {
+        let (provisioner, mark, desired, to) = (self.provisioner, self.mark, self.desired, self.target()?);
+        if self.drains {
+            let listed = self.list().await?;
+            let report = self.await_report().await?;
+            for machine in survey::not_upgraded(desired, &listed, &report, &to.image_id) {
+                self.upgrade(&[machine]).await?;
+            }
+        }
+        self.until_done(|| provisioner.upgrade(mark, desired, to, &[])).await
+    }
+
+    /// Reconciles the cluster with its spec. A group can have more nodes than the records showed when the batches were planned, as after
+    /// a failed upgrade. The provisioner would remove some of its own choice, so they are drained and removed first.
+    async fn update(&mut self) -> Result<Effect, Error> {
+        let (provisioner, mark, desired) = (self.provisioner, self.mark, self.desired);
+        if self.drains {
+            let listed = self.list().await?;
+            if survey::has_surplus(desired, &listed) {
+                let report = self.await_report().await?;
+                self.remove(&survey::surplus(desired, &listed, &report)).await?;
+            }
+        }
+        let effect = provisioned_effect(Progress::Done(self.until_done(|| provisioner.update(mark, desired)).await?))?;
+        // No node was taken out of service here, so a failure need not fail the step. The next change tries again.
+        if self.drains
+            && let Err(error) = self.sweep().await
+        {
+            tracing::debug!(cluster = %desired.id, %error, "failed to delete stale nodes from the engine");
+        }
+        Ok(effect)
+    }
+
+    fn target(&self) -> Result<&'a TemplateSpec, Error> {
+        self.job.to.as_ref().ok_or_else(|| Error::Refused("the upgrade's target template has been deleted".to_owned()))
+    }
+
+    /// Repeats a provisioner's call until it is done. The operation's deadline bounds this.
+    async fn until_done<T, F: Future<Output = Result<Progress<T>, Error>>>(&mut self, call: impl Fn() -> F) -> Result<T, Error> {
+        self.pacer.renew().await?;
+        loop {
+            match call().await? {
+                Progress::Done(result) => return self.pacer.called(None).await.map(|()| result),
+                Progress::Working { poll_after } => self.pacer.called(Some(poll_after)).await?,
+            }
+        }
+    }
+
+    /// Lists the provisioner's nodes, after the action that it may be running for an earlier attempt.
+    async fn list(&mut self) -> Result<Vec<ObservedNode>, Error> {
+        loop {
+            let retry_after = match self.provisioner.nodes(self.desired).await {
+                Err(Error::Busy { retry_after, .. }) => retry_after,
+                listed => return listed.map(Option::unwrap_or_default),
+            };
+            // A failed backend may list nothing until the next call has repaired it.
+            if self.provisioner.look(self.desired).await?.is_some_and(|found| matches!(found.phase, Phase::Failed(_))) {
+                return Ok(self.job.recorded.iter().filter_map(observe::from_record).collect());
+            }
+            self.pacer.pause(retry_after.max(MIN_PAUSE)).await?;
+        }
+    }
+}

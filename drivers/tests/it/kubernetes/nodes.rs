@@ -1,0 +1,192 @@
+//! Draining, uncordoning and deleting nodes, and the health of add-ons, against the mock server.
+
+use std::sync::Arc;
+
+use axum::http::Method;
+use drivers::{
+    Access, Class, Engine,
+    engine::{Cordon, Drain, EngineNode, NodeDrain},
+    kubernetes::{Client, KubernetesEngine},
+};
+use model::cluster::Health;
+use serde_json::{Value, json};
+
+use super::{
+    cluster, engine,
+    fake::{self, Fake, ServerFault},
+    mark,
+};
+
+const N1: &str = "/api/v1/nodes/n1";
+const ADDONS: &str = "/api/v1/namespaces/kube-system/configmaps/jeroboam-addons";
+
+fn pod_path(name: &str) -> String {
+    format!("/api/v1/namespaces/default/pods/{name}")
+}
+
+fn add_pod(fake: &Fake, name: &str, node: &str, edit: impl FnOnce(&mut Value)) {
+    let mut pod = json!({"metadata": {"name": name, "namespace": "default"}, "spec": {"nodeName": node}, "status": {"phase": "Running"}});
+    edit(&mut pod);
+    fake.world(|world| world.set(&pod_path(name), pod));
+}
+
+fn edit_n1(fake: &Fake, edit: impl FnOnce(&mut Value)) {
+    fake.world(|world| {
+        let mut node = world.objects[N1].clone();
+        edit(&mut node);
+        world.set(N1, node);
+    });
+}
+
+fn unschedulable(fake: &Fake) -> bool {
+    fake.world(|world| world.objects[N1]["spec"]["unschedulable"] == true)
+}
+
+/// Returns the names of the pods that were evicted and have not terminated yet.
+fn terminating(fake: &Fake) -> Vec<String> {
+    fake.world(|world| {
+        let pods = world.objects.values().filter(|object| object["metadata"]["deletionTimestamp"].is_string());
+        pods.map(|pod| pod["metadata"]["name"].as_str().unwrap().to_owned()).collect()
+    })
+}
+
+fn request() -> [NodeDrain; 1] {
+    [NodeDrain { name: "n1".to_owned(), server: "server image".to_owned() }]
+}
+
+async fn n1(engine: &Arc<dyn Engine>) -> EngineNode {
+    engine.node_report().await.unwrap().nodes.into_iter().find(|node| node.name == "n1").unwrap()
+}
+
+#[tokio::test]
+async fn a_drain_waits_for_the_budget_and_then_for_the_termination() {
+    let fake = Fake::start().await;
+    let engine = engine(&fake.address);
+    add_pod(&fake, "bare", "n1", |_| {});
+    add_pod(&fake, "db", "n1", |_| {});
+    add_pod(&fake, "elsewhere", "n2", |_| {});
+    add_pod(&fake, "daemon", "n1", |pod| pod["metadata"]["ownerReferences"] = json!([{"kind": "DaemonSet", "controller": true}]));
+    add_pod(&fake, "static", "n1", |pod| pod["metadata"]["annotations"] = json!({"kubernetes.io/config.mirror": "hash"}));
+    add_pod(&fake, "job", "n1", |pod| pod["status"]["phase"] = json!("Succeeded"));
+    fake.world(|world| world.budgets.insert(pod_path("db"), "db-pdb".to_owned()));
+    let Drain::Waiting(reason) = engine.drain(&mark(1), &request()).await.unwrap() else { panic!("the budget holds") };
+    assert!(reason.starts_with("pod default/db on node n1 cannot be evicted") && reason.contains("budget db-pdb needs"), "{reason}");
+    assert!(unschedulable(&fake));
+    assert_eq!(terminating(&fake), ["bare"]);
+
+    fake.world(|world| {
+        world.budgets.clear();
+        world.remove(&pod_path("bare"));
+    });
+    for _ in 0..2 {
+        let waiting = Drain::Waiting("pod default/db on node n1 is still terminating".to_owned());
+        assert_eq!(engine.drain(&mark(1), &request()).await.unwrap(), waiting);
+    }
+    assert_eq!(terminating(&fake), ["db"]);
+    fake.world(|world| world.remove(&pod_path("db")));
+    assert_eq!(engine.drain(&mark(1), &request()).await.unwrap(), Drain::Done);
+    let count = |start: &str| fake.world(|world| world.asked.iter().filter(|asked| asked.starts_with(start)).count());
+    assert_eq!([count("PATCH"), count("POST"), count("DELETE")], [1, 3, 0], "repetitions only read");
+}
+
+#[tokio::test]
+async fn a_node_that_is_down_or_unknown_is_not_waited_for() {
+    let fake = Fake::start().await;
+    let engine = engine(&fake.address);
+    fake.world(|world| world.set(N1, fake::node("n1", "Unknown")));
+    add_pod(&fake, "db", "n1", |_| {});
+    add_pod(&fake, "web", "n1", |_| {});
+    fake.world(|world| world.budgets.insert(pod_path("db"), "db-pdb".to_owned()));
+    assert_eq!(engine.drain(&mark(1), &request()).await.unwrap(), Drain::Done);
+    assert_eq!(terminating(&fake), ["web"]);
+    fake.world(|world| world.remove(N1));
+    assert_eq!(engine.drain(&mark(1), &request()).await.unwrap(), Drain::Done);
+}
+
+#[tokio::test]
+async fn only_a_boot_after_the_last_drain_counts_as_a_restart() {
+    let fake = Fake::start().await;
+    let engine = engine(&fake.address);
+    let cordon = |restarted| Some(Cordon { server: "server image".to_owned(), restarted });
+    for field in ["bootID", "machineID"] {
+        fake.script(Method::PATCH, ServerFault::Overtaken);
+        assert_eq!(engine.drain(&mark(1), &request()).await.unwrap(), Drain::Done);
+        assert_eq!(n1(&engine).await.cordon, cordon(false));
+        edit_n1(&fake, |node| node["status"]["nodeInfo"][field] = json!("another"));
+        assert_eq!(n1(&engine).await.cordon, cordon(true));
+    }
+    engine.uncordon(&mark(1), &n1(&engine).await).await.unwrap();
+    assert_eq!((n1(&engine).await.cordon, unschedulable(&fake)), (None, false));
+}
+
+#[tokio::test]
+async fn a_cordon_of_the_tenant_or_of_a_newer_owner_stays() {
+    let fake = Fake::start().await;
+    let engine = engine(&fake.address);
+    edit_n1(&fake, |node| node["spec"]["unschedulable"] = json!(true));
+    for epoch in [1, 2] {
+        engine.drain(&mark(epoch), &request()).await.unwrap();
+    }
+    let node = n1(&engine).await;
+    assert_eq!(engine.drain(&mark(1), &request()).await.unwrap_err().class(), Class::Refused);
+    assert_eq!(engine.uncordon(&mark(1), &node).await.unwrap_err().class(), Class::Refused);
+    engine.uncordon(&mark(2), &node).await.unwrap();
+    assert_eq!((n1(&engine).await.cordon, unschedulable(&fake)), (None, true));
+}
+
+#[tokio::test]
+async fn a_late_deletion_spares_a_new_node_of_the_same_name() {
+    let fake = Fake::start().await;
+    let engine = engine(&fake.address);
+    let old = n1(&engine).await;
+    for _ in 0..2 {
+        engine.remove_node(&mark(1), &old).await.unwrap();
+        assert_eq!(fake.there(N1), 0);
+    }
+    fake.world(|world| world.set(N1, json!({"metadata": {"name": "n1"}})));
+    engine.remove_node(&mark(1), &old).await.unwrap();
+    assert_eq!(fake.there(N1), 1);
+}
+
+#[tokio::test]
+async fn an_api_that_is_not_ready_is_reported() {
+    let fake = Fake::start().await;
+    let engine = engine(&fake.address);
+    assert_eq!(engine.node_report().await.unwrap().api_problem, None);
+    fake.world(|world| world.sick = true);
+    assert_eq!(engine.node_report().await.unwrap().api_problem.as_deref(), Some("[-]etcd failed"));
+}
+
+#[tokio::test]
+async fn addons_are_part_of_the_health_within_limits() {
+    let fake = Fake::start().await;
+    let engine = engine(&fake.address);
+    let look = async |data: Value| {
+        fake.world(|world| world.set(ADDONS, json!({"metadata": {"name": "jeroboam-addons"}, "data": data})));
+        let mut observed = engine.look().await.unwrap();
+        observed.health_reason.retain(|part, _| part.starts_with("addon."));
+        (observed.health.unwrap(), observed.health_reason)
+    };
+    let (health, reasons) = look(json!({"flannel": "ok\n"})).await;
+    assert_eq!((health, json!(reasons)), (Health::Healthy, json!({"addon.flannel": "ok"})));
+    let (health, reasons) = look(json!({"flannel": "ok", "csi": "failed: no\nchart"})).await;
+    assert_eq!((health, json!(reasons)), (Health::Unhealthy, json!({"addon.flannel": "ok", "addon.csi": "failed: no chart"})));
+
+    let many = (0..500).map(|number| (format!("a{number}"), json!("ok")));
+    let (health, reasons) = look(many.chain([("z".repeat(253), json!("é".repeat(10_000)))]).collect()).await;
+    assert_eq!((health, reasons.len()), (Health::Unhealthy, 32));
+    assert_eq!(reasons[&format!("addon.{}", "z".repeat(63))], "é".repeat(400));
+}
+
+#[tokio::test]
+async fn a_cluster_on_a_shared_server_has_no_nodes_and_no_addons() {
+    let fake = Fake::start().await;
+    let client = Arc::new(Client::new(&fake.address, Access::default()).unwrap());
+    let engine: Arc<dyn Engine> = Arc::new(KubernetesEngine::new(client, cluster(7), Some("tenant".to_owned())));
+    fake.world(|world| world.set(ADDONS, json!({"metadata": {"name": "jeroboam-addons"}, "data": {"csi": "installing"}})));
+    assert_eq!(engine.look().await.unwrap().health, Some(Health::Healthy));
+    assert!(!engine.drains());
+    assert_eq!(engine.drain(&mark(1), &request()).await.unwrap_err().class(), Class::Refused);
+    assert_eq!(engine.remove_node(&mark(1), &n1(&engine).await).await.unwrap_err().class(), Class::Refused);
+    assert_eq!((fake.there(N1), unschedulable(&fake)), (1, false));
+}
