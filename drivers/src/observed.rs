@@ -13,6 +13,8 @@ use model::{
 pub struct Provisioned {
     /// The backend's ID of the cluster (Magnum's `stack_id`).
     pub backend_id: String,
+    /// The backend's IDs of the node groups that are resources of their own (a node group's `stack_id`), by name.
+    pub group_backend_ids: BTreeMap<String, String>,
     /// The provisioning phase.
     pub phase: Phase,
     /// The engine's address, such as `unix:///var/run/docker.sock` or `https://10.0.0.5:6443`. Known once the cluster is ready.

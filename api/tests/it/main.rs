@@ -4,6 +4,7 @@
 mod actions;
 mod admin;
 mod admission;
+mod autoscaler;
 mod bad_input;
 mod certificates;
 mod cloud;
@@ -19,7 +20,9 @@ mod http_rules;
 mod keypairs;
 mod keystone;
 mod lookups;
+mod masters;
 mod nodegroups;
+mod observed;
 mod openapi;
 mod operations;
 mod owner;

@@ -2,10 +2,11 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use drivers::{DesiredCluster, Error, ObservedEngine, Provisioned, engine_id, limit, observed::ObservedNode};
+use drivers::{DesiredCluster, Error, ObservedEngine, Provisioned, engine_id, limit, observed::ObservedNode, registry::CATALOG};
 use model::{
-    cluster::{Cluster, Health, Observed, heal},
+    cluster::{Cluster, Health, Observed},
     command::Observation,
+    driver::{Setting, Subject},
     id::{ClusterId, NodeId},
     node::Node,
     operation::Leftover,
@@ -23,13 +24,14 @@ const TIME_LIMIT: Duration = limit::LOOK.saturating_mul(2).saturating_add(Durati
 pub(crate) struct ObservedCluster {
     pub(crate) observed: Observed,
     pub(crate) nodes: Vec<Node>,
+    group_backend_ids: BTreeMap<String, String>,
 }
 
 impl ObservedCluster {
     /// Converts this to an owner's report under `epoch`.
     pub(crate) fn observation(self, cluster: ClusterId, epoch: u64) -> Observation {
-        let Self { observed, nodes } = self;
-        Observation { cluster, epoch, observed: Some(observed), nodes, nodes_seen: true, ..Observation::default() }
+        let Self { observed, nodes, group_backend_ids } = self;
+        Observation { cluster, epoch, observed: Some(observed), nodes, nodes_seen: true, group_backend_ids, ..Observation::default() }
     }
 }
 
@@ -93,10 +95,30 @@ pub(crate) async fn endpoint(shared: &Shared, desired: &DesiredCluster, provisio
 
 async fn observe_endpoint(shared: &Shared, desired: &DesiredCluster, provisioned: &Provisioned) -> Result<ObservedCluster, Error> {
     let kept = shared.registry.provisioner(desired)?.nodes(desired).await?;
-    let seen = shared.connect(desired, provisioned).await?.look().await?;
+    let seen = shared.connect(desired, provisioned).await?.look().await.map_err(|error| with_remedy(desired, provisioned, error))?;
     // The provisioner has just found the cluster on this member's engine.
     let backend_id = engine_id::join(&provisioned.backend_id, shared.registry.engine_id(&desired.driver).await?.as_deref());
     Ok(to_records(desired.id, &Provisioned { backend_id, ..provisioned.clone() }, seen, kept))
+}
+
+/// Adds the usual cause to the error of an API that has never responded: the members have no route to its address.
+fn with_remedy(desired: &DesiredCluster, provisioned: &Provisioned, error: Error) -> Error {
+    const LABEL: &str = "master_lb_floating_ip_enabled";
+    let subject = Subject { cluster: &desired.spec, template: &desired.template };
+    let has_label = CATALOG.iter().any(|driver| driver.name() == desired.driver && driver.honours(subject, Setting::Label(LABEL)));
+    let Some(address) = provisioned.api_address.as_deref().filter(|_| has_label && desired.backend_id.is_none()) else { return error };
+    let explain = |reason: String| {
+        format!(
+            "{reason}; the nodes are up, but Jeroboam cannot reach the API at {address}. Create the cluster with master_lb_enabled and the \
+             label {LABEL}=true, or with floating_ip_enabled, and keep Jeroboam's addresses in master_lb_allowed_cidrs; or have the \
+             operator route to that address, and retry the operation"
+        )
+    };
+    match error {
+        Error::Broken(reason) => Error::Broken(explain(reason)),
+        Error::Timeout(reason) => Error::Timeout(explain(reason)),
+        error => error,
+    }
 }
 
 /// Merges readiness: a provisioner's node that the engine also knows, by name or address, must be ready in both.
@@ -152,7 +174,7 @@ pub(crate) fn to_records(
         at_ms: 0, // apply sets it, and compares without it
         network: provisioned.network.clone(),
     };
-    ObservedCluster { observed, nodes }
+    ObservedCluster { observed, nodes, group_backend_ids: provisioned.group_backend_ids.clone() }
 }
 
 /// Drops the engine's stale entries for deleted nodes. This is certain only if the engine knows all existing nodes.
@@ -164,7 +186,7 @@ fn drop_deleted_nodes(seen: &mut ObservedEngine, machines: &[ObservedNode]) {
         return;
     }
     seen.health_reason.retain(|part, _| !gone.contains(part));
-    let healthy = |(part, word): (&String, &String)| word == if part == "api" { "ok" } else { "True" };
+    let healthy = |(part, word): (&String, &String)| word == if part == "api" || part.starts_with("addon.") { "ok" } else { "True" };
     if seen.health.is_some() && seen.health_reason.iter().all(healthy) {
         seen.health = Some(Health::Healthy);
     }
@@ -184,9 +206,6 @@ fn add_readiness(seen: &mut ObservedEngine, machines: &[ObservedNode]) {
 /// Returns the last observed status with the health of a failed poll: unhealthy if the endpoint `responded`, otherwise unknown.
 pub(crate) fn after_error(cluster: &Cluster, error: &Error, responded: bool) -> Option<Observed> {
     let mut observed = cluster.observed.clone()?;
-    if heal::pushed(cluster) {
-        return Some(observed);
-    }
     let health = if responded { Health::Unhealthy } else { Health::Unknown };
     observed.health = Some(health.into());
     observed.health_reason = BTreeMap::from([("api".to_owned(), error.to_string())]);
@@ -209,7 +228,7 @@ fn record(cluster: ClusterId, seen: &ObservedNode) -> Node {
     }
 }
 
-/// Returns a note for a successful operation whose node count differs from the requested one, because the driver cannot change it.
+/// Returns a note for a successful operation whose node count differs from the requested one.
 pub(crate) fn node_count_note(desired: &DesiredCluster, records: &ObservedCluster) -> Option<String> {
     let asked = model::nodegroup::query::counts(&desired.groups).nodes;
     let grouped = records.nodes.iter().any(|node| node.group.is_some());
@@ -217,6 +236,9 @@ pub(crate) fn node_count_note(desired: &DesiredCluster, records: &ObservedCluste
         true => records.nodes.iter().filter(|node| !node.master).count(),
         false => records.observed.node_addresses.len().max(records.nodes.len().saturating_sub(records.observed.master_addresses.len())),
     };
+    if grouped && usize::try_from(asked).is_ok_and(|asked| there > asked) {
+        return Some(format!("{asked} nodes were requested, but there are {there}; resize the node group to its size to remove the rest"));
+    }
     (usize::try_from(asked) != Ok(there))
         .then(|| format!("{asked} nodes were requested, but driver {:?} has {there} and cannot change that", desired.driver))
 }
@@ -228,19 +250,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn machines_that_are_gone_make_no_cluster_ill() {
+    fn removed_nodes_do_not_make_a_cluster_unhealthy() {
         let node = |name: &str, ready: bool| ObservedNode { name: name.to_owned(), ready, ..ObservedNode::default() };
         let health = |engine: &[(&str, bool)], kept: &[&str]| {
             let word = |ready: bool| if ready { "True" } else { "Unknown" }.to_owned();
             let reason = engine.iter().map(|(name, ready)| (format!("{name}.Ready"), word(*ready)));
             let seen = ObservedEngine {
                 health: Some(if engine.iter().all(|(_, ready)| *ready) { Health::Healthy } else { Health::Unhealthy }),
-                health_reason: reason.chain([("api".to_owned(), "ok".to_owned())]).collect(),
+                health_reason: reason.chain(["api", "addon.flannel"].map(|part| (part.to_owned(), "ok".to_owned()))).collect(),
                 nodes: engine.iter().map(|(name, ready)| node(name, *ready)).collect(),
                 ..ObservedEngine::default()
             };
             let provisioned = Provisioned {
                 backend_id: String::new(),
+                group_backend_ids: BTreeMap::new(),
                 phase: Phase::Ready,
                 api_address: None,
                 network: None,
@@ -252,8 +275,8 @@ mod tests {
             let observed = to_records(ClusterId::new(Uuid::from_u128(1)), &provisioned, seen, Some(kept)).observed;
             (observed.health == Some(Health::Healthy.into()), observed.health_reason.len())
         };
-        assert_eq!(health(&[("a", true), ("b", false)], &["a"]), (true, 2), "b was removed");
-        assert_eq!(health(&[("a", true), ("b", false)], &["a", "b"]), (false, 3), "b is down");
-        assert_eq!(health(&[("x", true), ("y", false)], &["a"]), (false, 4), "nobody can tell which of them a is");
+        assert_eq!(health(&[("a", true), ("b", false)], &["a"]), (true, 3), "b was removed");
+        assert_eq!(health(&[("a", true), ("b", false)], &["a", "b"]), (false, 4), "b is down");
+        assert_eq!(health(&[("x", true), ("y", false)], &["a"]), (false, 5), "nobody can tell which of them a is");
     }
 }

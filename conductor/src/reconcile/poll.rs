@@ -12,7 +12,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use drivers::{DesiredCluster, Engine, Error, Mark, ObservedContainer, ObservedEngine, ObservedNode, ObservedWorkload, Provisioned};
 use model::{
     Page,
-    cluster::{self, Cluster, Health, heal},
+    cluster::{self, Cluster, Health, Status, heal},
     command::{ContainerObservation, Observation, WorkloadObservation},
     container::{self, Container, ContainerStatus, Wanted},
     id::{ClusterId, OperationId},
@@ -43,7 +43,7 @@ pub(crate) struct PollResult {
     asked: bool,
     containers: Option<Vec<ObservedContainer>>,
     workloads: Option<Vec<ObservedWorkload>>,
-    /// The provisioner's nodes, queried only during a rollout or with auto-healing.
+    /// The provisioner's nodes, if [`needs_node_status`].
     kept: Option<Vec<ObservedNode>>,
     /// The last applied index before the poll. Records changed later are newer than the poll.
     before: u64,
@@ -55,6 +55,11 @@ impl PollResult {
     /// Whether the engine timed out, which may be transient or the network's fault.
     pub(crate) fn timed_out(&self) -> bool {
         matches!(self.engine, Err(Error::Timeout(_)))
+    }
+
+    /// Whether both the engine and the provisioner reported the nodes.
+    pub(crate) fn has_nodes(&self) -> bool {
+        self.engine.is_ok() && self.kept.is_some()
     }
 
     /// Whether the engine is healthy and all nodes are ready.
@@ -102,9 +107,11 @@ async fn connect(shared: &Shared, cluster_view: &ClusterView, epoch: u64, provis
     shared.connect(&DesiredCluster { engine_id, ..cluster_view.desired.clone() }, provisioned).await
 }
 
-/// Whether a rollout or auto-healing needs to know which nodes are ready.
+/// Whether the recorded nodes do not suffice: a rollout or auto-healing needs to know which nodes are ready, or a failed change may have
+/// added or removed some.
 fn needs_node_status(cluster_view: &ClusterView) -> bool {
-    heal::policy(&cluster_view.cluster).is_some() || cluster_view.open.iter().any(|operation| operation.roll.is_some())
+    let failed = matches!(cluster_view.cluster.status(), Status::UpdateFailed | Status::RollbackFailed);
+    failed || heal::policy(&cluster_view.cluster).is_some() || cluster_view.open.iter().any(|operation| operation.roll.is_some())
 }
 
 /// Lists the provisioner's nodes. On failure it returns `None`, and the recorded nodes are used.
@@ -118,6 +125,13 @@ async fn provisioner_nodes(shared: &Shared, cluster_view: &ClusterView, bound: D
         }
         Err(_) => None,
     }
+}
+
+/// Asks the provisioner whether it can replace a master of this cluster.
+pub(crate) async fn replaces_masters(shared: &Shared, cluster_view: &ClusterView) -> Result<bool, Error> {
+    let asked = async { shared.registry.provisioner(&cluster_view.desired)?.replaces_masters(&cluster_view.desired).await };
+    let bound = drivers::limit::LOOK + Duration::from_secs(1);
+    timeout(bound, asked).await.map_err(|_| observe::timed_out(bound))?
 }
 
 /// Queries the provisioner before the first change under an epoch, and returns whether it responded. The next step adopts or removes any
@@ -233,11 +247,7 @@ fn cluster_diff(view: &SharedView, cluster: &Cluster, seen: &PollResult, observa
                 observation.nodes = records.nodes;
                 observation.nodes_seen = true;
             }
-            let mut observed = records.observed;
-            if heal::pushed(cluster) {
-                observed.health = None;
-            }
-            Some(observed)
+            Some(records.observed)
         }
         (Err(error), _) => observe::after_error(cluster, error, seen.asked && !seen.timed_out()),
         (Ok(_), None) => None,

@@ -61,6 +61,11 @@ fn about(subject: Subject) -> Option<About> {
     }
 }
 
+/// Whether `operation` replaces a master and has not touched it yet.
+fn is_pending_master_replacement(operation: &Operation) -> bool {
+    operation.roll.as_ref().is_some_and(|roll| roll.needs_quorum && roll.batches == 0)
+}
+
 struct Running {
     operation: OperationId,
     step_target: String,
@@ -110,6 +115,10 @@ pub(crate) struct Worker {
     inherited: bool,
     /// Nodes that were not ready at the last poll.
     down: BTreeSet<String>,
+    /// Whether the provisioner can replace a master. Polls ask only while a master is down or about to be replaced.
+    replaces_masters: bool,
+    /// The replacement of a master during which the last poll saw all nodes and got the provisioner's answer.
+    polled_for: Option<OperationId>,
 }
 
 impl Worker {
@@ -140,6 +149,8 @@ impl Worker {
             watches,
             watching: None,
             down: BTreeSet::new(),
+            replaces_masters: false,
+            polled_for: None,
         }
     }
 
@@ -281,7 +292,7 @@ impl Worker {
         if (self.poll_at <= Instant::now() || self.handle.take_poll_request()) && self.poll(&cluster_view).await? {
             return Ok(Some(Instant::now())); // the view is outdated after the poll
         }
-        let mut again = self.poll_at.min(self.heal(&cluster_view).await?);
+        let mut again = self.poll_at.min(self.heal(&cluster_view, model::meta::cluster_version(&*view)?).await?);
         for operation in self.runnable(&cluster_view) {
             again = again.min(self.advance(&cluster_view, operation).await?);
         }
@@ -311,13 +322,14 @@ impl Worker {
     ///
     /// Apply decides, so a repeated request is harmless. Only nodes that this worker has itself observed as down are requested, and only
     /// while the cluster's status permits changes.
-    async fn heal(&self, cluster_view: &ClusterView) -> Result<Instant, TaskError> {
-        let Some(after_ms) = heal::policy(&cluster_view.cluster).filter(|_| cluster_view.cluster.status().changeable()) else {
+    async fn heal(&self, cluster_view: &ClusterView, cluster_version: u32) -> Result<Instant, TaskError> {
+        let ClusterView { cluster, desired, nodes, .. } = cluster_view;
+        if !cluster.status().changeable() {
             return Ok(self.poll_at);
-        };
-        let seen = |node: &&Node| node.external_id.as_ref().is_some_and(|id| self.down.contains(id));
-        let groups = &cluster_view.desired.groups;
-        let due = cluster_view.nodes.iter().filter(seen).filter_map(|node| Some((heal::due_ms(node, groups, after_ms)?, node.id))).min();
+        }
+        let candidates = nodes.iter().filter(|node| self.is_down(node) && (!node.master || self.replaces_masters));
+        let due =
+            candidates.filter_map(|node| Some((heal::due_ms(cluster, (&desired.groups, nodes), node, cluster_version)?, node.id))).min();
         let Some((due_ms, node)) = due else { return Ok(self.poll_at) };
         let wait = due_ms.saturating_sub(self.shared.handle.now_ms());
         if wait > 0 {
@@ -330,6 +342,10 @@ impl Worker {
             Err(refusal) => tracing::debug!(cluster = %self.cluster, %node, %refusal.message, "node replacement was refused"),
         }
         Ok(Instant::now() + self.shared.jittered(Duration::from_secs(1)))
+    }
+
+    fn is_down(&self, node: &Node) -> bool {
+        node.external_id.as_ref().is_some_and(|id| self.down.contains(id))
     }
 
     /// Drops the calls of operations that were superseded, cancelled or expired.
@@ -392,6 +408,19 @@ impl Worker {
         }
         if self.running.len() >= self.shared.settings.concurrency {
             return Ok(self.poll_at); // woken when a step ends
+        }
+        if is_pending_master_replacement(operation) {
+            // The records may be minutes old, and a second master that has failed since must hold the replacement.
+            if self.polled_for != Some(operation.id) {
+                self.poll_at = self.poll_at.min(self.last_poll.0 + self.shared.settings.looks.0);
+                return Ok(self.poll_at);
+            }
+            if !self.replaces_masters {
+                let reason = "the masters of this cluster cannot admit a new one, so no node was changed; create a new cluster instead";
+                self.end(operation, State::Failed, EndDetails { reason: Some(reason.to_owned()), failure: Failure::Refused, seen: None })
+                    .await?;
+                return Ok(now);
+            }
         }
         let facts = self.facts(cluster_view, operation);
         let next = match operation.subject() {
@@ -550,6 +579,7 @@ impl Worker {
         // Applies if there is nothing to poll or the poll is interrupted.
         self.poll_at = Instant::now() + self.shared.jittered(self.shared.settings.looks.0);
         self.handle.clear_hint();
+        self.polled_for = None;
         let deleting = cluster_view.open.iter().any(|operation| operation.kind() == Kind::ClusterDelete);
         if self.inherited && (deleting || cluster_view.provisioned().is_none()) {
             self.announce_epoch(cluster_view).await?;
@@ -579,7 +609,24 @@ impl Worker {
         if let Some(changes) = changes {
             self.reports.submit(changes).await;
         }
+        if seen.has_nodes() {
+            self.ask_about_masters(cluster_view).await;
+        }
         Ok(true)
+    }
+
+    /// Asks whether the provisioner can replace a master, if one is down or about to be replaced.
+    async fn ask_about_masters(&mut self, cluster_view: &ClusterView) {
+        let pending = cluster_view.open.iter().find(|operation| is_pending_master_replacement(operation));
+        let may_heal = cluster_view.cluster.operation.is_none() && cluster_view.nodes.iter().any(|node| node.master && self.is_down(node));
+        if pending.is_none() && !may_heal {
+            return;
+        }
+        let caller = self.shared.caller(self.cluster, self.handle.epoch, "look");
+        match caller.makes(poll::replaces_masters(&self.shared, cluster_view)).await {
+            Ok(replaces_masters) => (self.replaces_masters, self.polled_for) = (replaces_masters, pending.map(|operation| operation.id)),
+            Err(error) => tracing::debug!(cluster = %self.cluster, %error, "failed to ask whether a master can be replaced"),
+        }
     }
 
     fn schedule_poll(&mut self, outcome: PollOutcome) {

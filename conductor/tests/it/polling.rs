@@ -1,14 +1,13 @@
 //! Polling: its rate, which member polls, the handling of timeouts, and its cost in log entries.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::time::Duration;
 
 use bytes::Bytes;
 use drivers::Error;
 use model::{
-    Command, View,
+    View,
     cluster::{self, Health},
-    command::{ClusterUpdate, HealthReport},
-    id::{ClusterId, ContainerId, OperationId},
+    id::{ClusterId, ContainerId},
     operation::State,
     peer::{OrphanReport, method},
 };
@@ -29,7 +28,7 @@ fn health(view: &dyn View, id: ClusterId) -> (Health, String) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn each_bay_is_looked_at_by_its_owner_only_and_seldom_when_it_stands_still() {
+async fn only_the_owner_polls_a_bay_and_rarely_when_idle() {
     let group = Group::listened(Receiver::default()).await;
     for number in 0..6 {
         group.bay(&format!("bay{number}")).await;
@@ -43,7 +42,7 @@ async fn each_bay_is_looked_at_by_its_owner_only_and_seldom_when_it_stands_still
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_lost_answer_says_nothing_and_silence_makes_health_unknown() {
+async fn one_lost_response_is_tolerated_and_silence_makes_health_unknown() {
     let rig = Fixture::new().await;
     let bay = rig.bay().await;
     sleep(Duration::from_secs(200)).await;
@@ -65,7 +64,7 @@ async fn one_lost_answer_says_nothing_and_silence_makes_health_unknown() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_storm_of_changes_makes_larger_entries_and_not_more_of_them() {
+async fn change_storm_gives_larger_entries_not_more() {
     let rig = Fixture::new().await;
     let template = rig.template(swarm()).await;
     let mut last = None;
@@ -92,7 +91,7 @@ async fn a_storm_of_changes_makes_larger_entries_and_not_more_of_them() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_bay_in_the_midst_of_an_operation_goes_on_before_many_that_stand_still_are_looked_at() {
+async fn bay_with_an_open_operation_resumes_before_idle_bays_are_polled() {
     let rig = Fixture::new().await;
     let template = rig.template(swarm()).await;
     let mut bays = Vec::new();
@@ -119,27 +118,7 @@ async fn a_bay_in_the_midst_of_an_operation_goes_on_before_many_that_stand_still
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_an_agent_in_the_cluster_says_is_left_to_it() {
-    let rig = Fixture::new().await;
-    let mut create = rig.rng.creation("local", rig.template(swarm()).await);
-    let label = |name: &str, value: &str| (name.to_owned(), value.to_owned());
-    create.spec.labels = BTreeMap::from([label("auto_healing_enabled", "True"), label("auto_healing_controller", "magnum-auto-healer")]);
-    let (bay, operation) = rig.begin_with(create).await;
-    rig.ended(operation).await;
-    let report = HealthReport {
-        health: Some(Health::Unhealthy.into()),
-        has_reason: true,
-        reason: BTreeMap::from([label("api", "as the agent says")]),
-    };
-    let update = ClusterUpdate { id: bay, health: Some(report), operation: OperationId::new(rig.uuid()), ..ClusterUpdate::default() };
-    rig.done(Command::ClusterUpdate(update)).await;
-    (0..3).for_each(|_| rig.outside.script("look", ScriptedFault::Fails(Error::Broken("connection refused".to_owned()))));
-    sleep(Duration::from_secs(300)).await;
-    assert_eq!(rig.read(|view| health(view, bay)).await, (Health::Unhealthy, "as the agent says".to_owned()));
-}
-
-#[tokio::test(start_paused = true)]
-async fn health_that_nobody_can_look_at_becomes_unknown_until_somebody_does() {
+async fn health_is_unknown_until_polling_resumes() {
     let mut group = Group::listened(Receiver::default()).await;
     let (bay, owner) = group.bay_of_a_follower().await;
     for number in [1, 2, 3] {
@@ -166,10 +145,10 @@ async fn strays(rig: &Fixture) -> (Vec<(String, ClusterId)>, Vec<String>) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_carries_the_tag_of_a_bay_that_is_not_there_is_shown_and_left_alone() {
+async fn orphans_of_unknown_bays_are_reported_and_kept() {
     let rig = Fixture::new().await;
     let bay = rig.bay().await;
-    rig.made_container(bay).await;
+    rig.created_container(bay).await;
     assert_eq!(strays(&rig).await, (vec![], vec![]), "what a bay has is its owner's");
     let gone = ClusterId::new(rig.uuid());
     rig.outside.leave(gone);

@@ -1,6 +1,7 @@
 //! Resize and upgrade: `POST /v1/clusters/{cluster}/actions/…`.
 //!
-//! In addition to Magnum's fields, a resize accepts `max_batch_size`: the most departing nodes that may be out of service at once.
+//! In addition to Magnum's fields, a resize accepts `max_batch_size`: the most departing nodes that may be out of service at once. A resize
+//! of the masters to their current number replaces the one master that it names.
 
 use http::StatusCode;
 use model::{
@@ -8,7 +9,7 @@ use model::{
     cluster::Cluster,
     command::{ClusterResize, ClusterUpgrade},
     id::{NodeGroupId, OperationId},
-    nodegroup::NodeGroup,
+    nodegroup::{NodeGroup, ROLE_MASTER},
     template,
 };
 use serde::Serialize;
@@ -124,13 +125,19 @@ pub(crate) async fn resize(call: &Call<'_>) -> Result<Reply, Error> {
     let mut fields = call.fields()?;
     let Resize { node_count, remove, named, max_batch_size } = read_resize(&mut fields, call.version);
     fields.finish()?;
-    let changed = operations::act(call, call.own_scope(), |_, details, expected_revision| {
+    let changed = operations::act(call, call.own_scope(), |view, details, expected_revision| {
         operations::allow(call, "cluster:resize", &details.cluster)?;
         admission::group_size(call, &details.cluster.driver, &details.cluster.coe, node_count)?;
+        let group = group(details, named.as_deref())?;
+        let same_masters = |other: &NodeGroup| Some(other.id) == group && other.role == ROLE_MASTER && other.node_count == node_count;
+        if !remove.is_empty() && details.groups.iter().any(same_masters) {
+            let template = template::query::by_id(view, details.cluster.template_id)?.unwrap_or_default();
+            admission::replace_master(call, &details.cluster, &template.spec, model::meta::cluster_version(view)?)?;
+        }
         Ok(Command::ClusterResize(ClusterResize {
             id: details.cluster.id,
             expected_revision,
-            group: group(details, named.as_deref())?,
+            group,
             node_count,
             remove: remove.clone(),
             max_batch_size,

@@ -251,7 +251,9 @@ fn compose_create(call: &Call<'_>, view: &dyn View, request: CreateRequest) -> R
     privileged::allow(call, &driver, &template.spec.coe)?;
     let (node_count, master_count) = (request.node_count, request.master_count);
     let spec = inherit(call, request, &template);
-    let warning = admission::create(call, &driver, Subject { cluster: &spec, template: &template.spec }, (master_count, node_count))?;
+    let subject = Subject { cluster: &spec, template: &template.spec };
+    let warning = admission::create(call, &driver, subject, (master_count, node_count))?;
+    let max_node_count = admission::max_node_count(call, &driver, subject, node_count)?;
     let id = ClusterId::new(call.uuid());
     let command = ClusterCreate {
         id,
@@ -264,10 +266,11 @@ fn compose_create(call: &Call<'_>, view: &dyn View, request: CreateRequest) -> R
         operation: OperationId::new(call.uuid()),
         driver: driver.clone(),
         default_quota: call.app.settings.default_quota,
-        secrets: trust::first(call, (id, &driver), encrypt::first_authorities(call, view, id, &template.spec.coe)?)?,
+        secrets: trust::first(call, (id, &driver), encrypt::initial_cas(call, view, id, &template.spec.coe)?)?,
         // Apply copies the COE from the template, which must therefore still be the one that was checked above.
         template_revision: if privileged::restricted(call, &driver) { template.revision } else { 0 },
         warning,
+        max_node_count,
     };
     let cluster = Cluster {
         id,

@@ -35,7 +35,7 @@ pub(super) struct NodeGroupDetails {
     /// Labels of its cluster.
     pub(super) inherited: BTreeMap<String, String>,
     pub(super) project_id: String,
-    /// The cluster's backend id; only for default groups.
+    /// The group's own backend id. A default group without one shows the cluster's.
     pub(super) backend_id: Option<String>,
     pub(super) addresses: Vec<String>,
 }
@@ -48,10 +48,11 @@ impl NodeGroupDetails {
             let nodes = node::query::of_cluster(view, cluster.id)?.into_iter();
             nodes.filter(|node| node.group.as_ref() == Some(&group.name)).filter_map(|node| node.address).collect()
         };
+        let of_cluster = cluster.observed.as_ref().and_then(driver::backend_id).filter(|_| group.is_default);
         Ok(Self {
             inherited: cluster.wanted.labels.clone(),
             project_id: cluster.project_id.clone(),
-            backend_id: cluster.observed.as_ref().and_then(driver::backend_id).filter(|_| group.is_default).map(str::to_owned),
+            backend_id: group.backend_id.as_deref().or(of_cluster).map(str::to_owned),
             group,
             addresses,
         })

@@ -38,6 +38,10 @@ pub(super) fn allow(call: &Call<'_>, view: &(impl View + ?Sized), operation: &Op
         Subject::Cluster => {
             let Some(cluster) = cluster::query::by_id(view, operation.cluster)? else { return Ok(()) };
             clusters::allow(call, &rule(kind, None), &cluster)?;
+            // A resize can ask for the replacement of a master too.
+            if operation.roll.as_ref().is_some_and(|roll| roll.needs_quorum) {
+                clusters::allow(call, "cluster:resize", &cluster)?;
+            }
             if kind == Kind::ClusterCreate {
                 privileged::allow(call, &cluster.driver, &cluster.coe)?;
             }
@@ -61,7 +65,7 @@ mod tests {
     use crate::auth::policy::DEFAULTS;
 
     #[test]
-    fn whatever_may_be_asked_for_again_has_a_rule() {
+    fn every_retryable_operation_has_a_rule() {
         let kinds: Vec<Kind> = (0..1000).filter_map(|number| Kind::try_from(number).ok()).collect();
         assert!(kinds.len() > 20, "{kinds:?}");
         for kind in kinds {
