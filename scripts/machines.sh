@@ -66,6 +66,7 @@ start() {
 }
 
 down() {
+    ! is_inside || fail "the test cloud cannot be stopped from inside"
     if running; then
         with_services "$python" -m testcloud.machine || echo "machines: not every server could be removed" >&2
         destroy_namespaces

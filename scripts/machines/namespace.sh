@@ -2,15 +2,17 @@
 # Sourced by machines.sh: the namespaces that hold the whole test cloud.
 
 # The first process names the state directory, so a reused process id is not taken for it.
-running() { [ -s "$run/init.pid" ] && grep -qsF "$run" "/proc/$(cat "$run/init.pid")/cmdline"; }
+is_first_process() { grep -qsxzF "$run" "/proc/$1/cmdline"; }
+is_inside() { is_first_process 1; }
+running() { is_inside || { [ -s "$run/init.pid" ] && is_first_process "$(cat "$run/init.pid")"; }; }
 
 # inside COMMAND…: proxies of the caller cannot be reached from there.
 inside() {
     running || fail "the test cloud is not running; start it with: scripts/machines.sh up"
-    local variables
+    local variables enter=()
     mapfile -t variables < <(settings)
-    nsenter --target "$(cat "$run/init.pid")" --net --mount --pid --wd="$PWD" \
-        env -u http_proxy -u https_proxy -u HTTP_PROXY -u HTTPS_PROXY -u all_proxy -u ALL_PROXY "${variables[@]}" "$@"
+    is_inside || enter=(nsenter --target "$(cat "$run/init.pid")" --net --mount --pid --wd="$PWD")
+    "${enter[@]}" env -u http_proxy -u https_proxy -u HTTP_PROXY -u HTTPS_PROXY -u all_proxy -u ALL_PROXY "${variables[@]}" "$@"
 }
 
 create_namespaces() {
