@@ -106,5 +106,5 @@ fn root_volume(labels: &BTreeMap<String, String>) -> u64 {
 
 fn diskless(flavor: &str) -> Error {
     let flavor = shortened(flavor);
-    Error::invalid(format!("the flavor {flavor} has no root disk; choose a flavor with one"))
+    Error::invalid(format!("the flavor {flavor} has no root disk; choose a flavor with one, or set the label {ROOT_VOLUME}"))
 }

@@ -85,6 +85,7 @@ pub(crate) fn provisioned(cluster: &Cluster) -> Option<Provisioned> {
     observed.api_address.as_ref()?;
     Some(Provisioned {
         backend_id: observed.backend_id.clone().unwrap_or_default(),
+        group_backend_ids: BTreeMap::new(),
         phase: Phase::Ready,
         api_address: observed.api_address.clone(),
         network: observed.network.clone(),

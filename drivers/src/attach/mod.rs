@@ -224,6 +224,7 @@ async fn label_pod_security(client: &Client, cluster: ClusterId, namespace: &Val
 fn provisioned(client: &Client, cluster: ClusterId, meta: &Metadata) -> Provisioned {
     Provisioned {
         backend_id: meta.uid.clone(),
+        group_backend_ids: BTreeMap::new(),
         phase: if meta.deleting { Phase::Deleting } else { Phase::Ready },
         api_address: Some(client.address().to_owned()),
         network: Some(namespace(cluster)),
@@ -325,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn a_label_says_which_server_where_there_are_several() {
+    fn label_selects_among_several_servers() {
         let address = |attach: &Attach, name| attach.server(&named(name)).map(|client| client.address().to_owned()).ok();
         assert_eq!(address(&attach(&["a"]), None).as_deref(), Some("https://a:6443"));
         let two = attach(&["a", "b"]);

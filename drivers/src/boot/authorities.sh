@@ -57,7 +57,8 @@ follow_authorities() {
         said=$(metadata || true)
         renew "$said"
         answer "$said" SUCCESS 'has the authorities'
-        sleep "$pause"
+        # Nodes should switch to the new CA at about the same time, so they poll faster before that.
+        if [[ $said == *'"both"'* ]]; then sleep $((pause < 4 ? pause : 4)); else sleep "$pause"; fi
     done
 }
 

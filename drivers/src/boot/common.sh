@@ -148,7 +148,7 @@ keep() {
 
 # Programs that ask for something outside do so through the user's proxies, and never to get to the cluster itself.
 proxies() {
-    local near="localhost,127.0.0.1,169.254.169.254,$ADDRESS,${MASTERS// /,},$BALANCER,$PODS,10.254.0.0/16,.svc,.local"
+    local near="localhost,127.0.0.1,169.254.169.254,$ADDRESS,${MASTERS// /,},$BALANCER,$PODS,${SERVICES:+$SERVICES,}10.254.0.0/16,.svc,.local"
     [ -n "$PROXY$PROXY_TLS" ] || return 0
     printf '%s=%s\n' HTTP_PROXY "$PROXY" HTTPS_PROXY "$PROXY_TLS" NO_PROXY "$near,$PROXY_NOT" \
         http_proxy "$PROXY" https_proxy "$PROXY_TLS" no_proxy "$near,$PROXY_NOT" >"$folder/proxy"
@@ -187,6 +187,7 @@ entrust() {
         umask 077
         vouchers >"$cloud/ca.crt"
         printf '[Global]\nauth-url=%s\nuser-id=%s\npassword=%s\ntrust-id=%s\nca-file=%s\n' "${trust[@]}" "$cloud/ca.crt" >"$cloud/cloud.conf.new"
+        [ -z "${REGION:-}" ] || echo "region=$REGION" >>"$cloud/cloud.conf.new"
         printf 'clouds:\n  openstack:\n    auth_type: v3password\n    auth: {auth_url: "%s", user_id: "%s", password: "%s", trust_id: "%s"}\n    cacert: %s\n' \
             "${trust[@]}" "$cloud/ca.crt" >"$cloud/clouds.yaml.new"
     )
@@ -224,7 +225,7 @@ prepare() {
 signal() {
     local reason body proxy trusted="$folder/trusted.crt"
     reason=$(printf '%s' "$2" | tr -c '[:alnum:] .,:;/()_=-' ' ' | cut -c -400)
-    body="{\"id\": \"boot\", \"status\": \"$1\", \"reason\": \"$reason\"}"
+    body="{\"id\": \"boot\", \"status\": \"$1\", \"reason\": \"$reason\", \"data\": \"${SIGNAL_DATA:-}\"}"
     vouchers >"$trusted"
     for _ in $(seq 60); do
         # The cloud may be near, or behind the user's proxy.

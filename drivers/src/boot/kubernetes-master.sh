@@ -100,6 +100,7 @@ recertify() {
 
 boot() {
     local signing=system:certificates.k8s.io:certificatesigningrequests
+    [ -z "${NEEDS_KUBEADM:-}" ] || fail "$NEEDS_KUBEADM needs an image with kubeadm and without the program kube-proxy"
     need etcd kube-apiserver kube-controller-manager kube-scheduler
     retire etcd kube-apiserver kube-controller-manager kube-scheduler
     # Stacks of former times have no key of their own for the tokens of service accounts.

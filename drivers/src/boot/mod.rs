@@ -3,9 +3,17 @@
 //! A provisioner appends the node's settings and files (`take`, `hold`) and the line `up "$@"`. Nova servers and local containers run the
 //! same scripts except for [`CONTAINER`], so testing one covers most of the other.
 //!
-//! The scripts install nothing: the image must contain the programs, and a node reports any that are missing.
+//! The image must contain the programs, and a node reports any that are missing. Kubernetes has two kinds of images: those with kubeadm,
+//! and those with the control plane as host programs. [`kubeadm_or_host_programs`] lets the node choose.
 
 pub(crate) mod rotation;
+
+use std::io::Write as _;
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use flate2::{Compression, write::GzEncoder};
+
+use crate::error::Error;
 
 const COMMON: &str = include_str!("common.sh");
 const AUTHORITIES: &str = include_str!("authorities.sh");
@@ -30,6 +38,13 @@ pub(crate) const KUBERNETES: Scripts = Scripts {
     minion: &[COMMON, AUTHORITIES, NODE, include_str!("kubernetes-minion.sh")],
 };
 
+const KUBEADM_NODE: &str = concat!(include_str!("kubeadm.sh"), include_str!("kubeadm-network.sh"));
+
+const KUBEADM: Scripts = Scripts {
+    master: &[KUBEADM_NODE, include_str!("kubeadm-master.sh"), include_str!("kubeadm-maintenance.sh"), include_str!("addons.sh")],
+    minion: &[KUBEADM_NODE, include_str!("kubeadm-worker.sh")],
+};
+
 pub(crate) const MESOS: Scripts =
     Scripts { master: &[COMMON, include_str!("mesos-master.sh")], minion: &[COMMON, include_str!("mesos-minion.sh")] };
 
@@ -39,6 +54,26 @@ pub(crate) const SWARM_MODE: Scripts = Scripts {
     master: &[COMMON, AUTHORITIES, DOOR, DOCKER, JOIN, include_str!("swarm-master.sh")],
     minion: &[COMMON, AUTHORITIES, DOOR, DOCKER, JOIN, include_str!("swarm-minion.sh")],
 };
+
+/// Returns the master's and the worker's script for both kinds of Kubernetes images.
+pub(crate) fn kubeadm_or_host_programs() -> [String; 2] {
+    let script = |host_programs: &[&str], kubeadm: &[&str]| {
+        let own: String = host_programs.iter().copied().filter(|part| ![COMMON, AUTHORITIES].contains(part)).collect();
+        // Images for kubeadm run kube-proxy as a container.
+        let script = format!("{COMMON}{AUTHORITIES}\nif command -v kube-proxy >/dev/null; then{own}\nelse\n{}\nfi\n", kubeadm.concat());
+        // Comments would take a third of the compressed script.
+        script.split_inclusive('\n').filter(|line| !line.trim_start().starts_with("# ")).collect()
+    };
+    [script(KUBERNETES.master, KUBEADM.master), script(KUBERNETES.minion, KUBEADM.minion)]
+}
+
+/// Returns a script that evaluates `script`. Nova limits user data to 48 KiB, which also has to hold certificates and add-on values.
+pub(crate) fn compressed(script: &str) -> Result<String, Error> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
+    let gzip = encoder.write_all(script.as_bytes()).and_then(|()| encoder.finish());
+    let gzip = gzip.map_err(|error| Error::Broken(format!("failed to compress the boot script: {error}")))?;
+    Ok(format!("#!/bin/bash\neval \"$(base64 -d <<<'{}' | gzip -d)\"\n", STANDARD.encode(gzip)))
+}
 
 #[cfg(test)]
 mod tests;

@@ -17,7 +17,7 @@ use super::*;
 const LONGEST: usize = 65_535 / 4 * 3;
 
 #[test]
-fn boot_scripts_are_scripts_and_fit_into_what_a_machine_is_told() {
+fn boot_scripts_are_valid_and_fit_in_user_data() {
     for (coe, scripts) in [("kubernetes", KUBERNETES), ("mesos", MESOS), ("swarm", SWARM), ("swarm-mode", SWARM_MODE)] {
         for (name, text) in [("master", scripts.master.concat()), ("minion", scripts.minion.concat())] {
             assert!(text.starts_with("#!/bin/bash\n") && text.contains("\nboot() {"), "{coe} {name}");
@@ -28,6 +28,23 @@ fn boot_scripts_are_scripts_and_fit_into_what_a_machine_is_told() {
             assert!(runs(Command::new("bash").args(["-n", "-s"]), &text), "{coe} {name}");
         }
     }
+}
+
+#[test]
+fn kubeadm_scripts_leave_room_in_the_user_data() {
+    // The limits for the cloud's CAs and the add-ons, and the cluster's keys and settings.
+    const REST: usize = 12_000 + 8_000 + 7_000;
+    for script in kubeadm_or_host_programs() {
+        assert!(runs(Command::new("bash").args(["-n", "-s"]), &script));
+        let compressed = compressed(&script).unwrap();
+        assert!(compressed.len() + REST < LONGEST, "{} bytes", compressed.len());
+    }
+}
+
+#[test]
+fn a_compressed_script_defines_its_functions_unchanged() {
+    let script = compressed("answer() { cat <<'END'\n$1 \"quoted\" \\\nEND\n}\n").unwrap();
+    assert!(runs(Command::new("bash").arg("-s"), &(script + r#"[ "$(answer)" = '$1 "quoted" \' ]"#)));
 }
 
 fn runs(bash: &mut Command, text: &str) -> bool {
@@ -45,7 +62,7 @@ fn followed(etc: &Path, birth: &str, response: &str) -> String {
 }
 
 #[test]
-fn a_machine_learns_of_a_later_trust_by_itself() {
+fn node_picks_up_a_new_trust() {
     let etc = std::env::temp_dir().join(format!("jeroboam-trust-{}", std::process::id()));
     let told = |trust: &str| {
         let names = ["auth_url", "trustee_password", "trustee_user_id", "trust_id"];
@@ -63,7 +80,7 @@ fn a_machine_learns_of_a_later_trust_by_itself() {
 }
 
 #[test]
-fn a_machine_takes_each_authority_that_its_cloud_tells_of_and_says_so_once() {
+fn node_adopts_each_ca_and_signals_once() {
     let etc = std::env::temp_dir().join(format!("jeroboam-door-{}", std::process::id()));
     let directory = etc.join("jeroboam");
     let stand_ins = r#"

@@ -1,23 +1,20 @@
 //! The requests that the Heat driver supports, and the labels and fields that reach its stacks.
 
-use std::net::Ipv4Addr;
-
 use model::{
+    defaults,
     driver::{Capabilities, Setting, Subject},
     nodegroup::NodeGroup,
 };
 
 use super::{
-    NAME,
+    NAME, addons,
     coe::{self, Coe},
-    node_labels, parameters,
+    kubeadm, labels, node_labels, parameters,
+    server_group::ServerGroup,
 };
 use crate::desired::DesiredCluster;
 
 const KUBERNETES: &str = "kubernetes";
-
-/// The service range of the boot scripts.
-const SERVICE_RANGE: (Ipv4Addr, u32) = (Ipv4Addr::new(10, 254, 0, 0), 16);
 
 /// The declaration of the driver `heat`.
 #[derive(Debug)]
@@ -46,9 +43,12 @@ impl Capabilities for HeatCapabilities {
 
     fn honours(&self, Subject { cluster, template }: Subject<'_>, setting: Setting<'_>) -> bool {
         let (kubernetes, own_network) = (template.coe == KUBERNETES, cluster.fixed_network.is_none());
+        let enabled = |label| labels::get(&cluster.labels, label).and_then(defaults::boolean) == Some(true);
         match setting {
-            Setting::Label("auto_healing_enabled" | "master_lb_floating_ip_enabled" | "docker_volume_type")
-            | Setting::Group("flavor_id" | "image_id" | "docker_volume_size" | "docker_volume_type")
+            Setting::Label("auto_healing_enabled" | "auto_healing_controller" | "master_lb_floating_ip_enabled")
+            | Setting::Group("flavor_id" | "image_id" | "docker_volume_size")
+            | Setting::Label("docker_volume_type" | "availability_zone" | "boot_volume_size" | "boot_volume_type")
+            | Setting::Group("docker_volume_type" | "availability_zone" | "boot_volume_size" | "boot_volume_type")
             | Setting::Field(
                 "keypair"
                 | "flavor_id"
@@ -63,13 +63,35 @@ impl Capabilities for HeatCapabilities {
                 | "https_proxy"
                 | "no_proxy",
             ) => true,
-            Setting::Label("flannel_network_cidr") | Setting::Field("discovery_url") | Setting::Group("node_labels" | "node_taints") => {
-                kubernetes
+            Setting::Label(
+                "service_cluster_ip_range"
+                | "kube_tag"
+                | "container_infra_prefix"
+                | "admission_control_list"
+                | "kubelet_options"
+                | "kubeapi_options"
+                | "kubecontroller_options"
+                | "kubescheduler_options"
+                | "etcd_volume_size"
+                | "etcd_volume_type"
+                | "server_group_policies",
+            )
+            | Setting::Field("discovery_url" | "network_driver" | "insecure_registry")
+            | Setting::Group("node_labels" | "node_taints" | "server_group_policies") => kubernetes,
+            Setting::Label("octavia_provider" | "octavia_lb_algorithm" | "octavia_lb_healthcheck") => {
+                cluster.master_lb_enabled || (kubernetes && enabled("cloud_provider_enabled"))
+            }
+            Setting::Label(name) if labels::ALLOWED_CIDRS.contains(&name) => {
+                Coe::of(&template.coe).and_then(|coe| coe.api(template)).is_ok_and(|api| api.secured)
             }
             Setting::Label("fixed_subnet_cidr") | Setting::Field("dns_nameserver") => own_network,
             Setting::Field("fixed_subnet") => !own_network,
-            // Kubernetes needs the Cinder CSI plugin, which is not installed.
-            Setting::Field("volume_driver") => !kubernetes,
+            // In Kubernetes, the label cinder_csi_enabled installs the volume driver.
+            Setting::Field("volume_driver") => !kubernetes || enabled("cinder_csi_enabled"),
+            Setting::Label(name) => {
+                kubernetes
+                    && (addons::honours(name) || name == kubeadm::pod_range_label(&cluster.labels, template.network_driver.as_deref()))
+            }
             _ => false,
         }
     }
@@ -87,17 +109,15 @@ impl Capabilities for HeatCapabilities {
         if let Some((field, _)) = lines.iter().find(|(_, value)| value.as_ref().is_some_and(|value| value.contains(char::is_control))) {
             return Err(format!("{field} must not contain line breaks or other control characters"));
         }
-        // The controller manager gives each node a /24 of the pod range, and at most 2^16 of them.
-        if let Some(pods) = range(subject, "flannel_network_cidr", 24)?.filter(|_| template.coe == KUBERNETES)
-            && overlap(pods, SERVICE_RANGE)
-        {
-            return Err(format!("label flannel_network_cidr overlaps the service range {}/{}", SERVICE_RANGE.0, SERVICE_RANGE.1));
-        }
-        range(subject, "fixed_subnet_cidr", 29).map(drop)
+        Ok(())
     }
 
     fn check_new_group(&self, subject: Subject<'_>, group: &NodeGroup) -> Result<(), String> {
-        parameters::volume(&desired(subject), group.docker_volume_size).map(drop).map_err(|error| error.to_string())
+        let volume = parameters::volume(&desired(subject), group.docker_volume_size);
+        volume
+            .and_then(|_| labels::placement(&group.labels, ServerGroup::of(group), group.node_count))
+            .map(drop)
+            .map_err(|error| error.to_string())
     }
 
     fn check_node_labels(&self, subject: Subject<'_>, group: &NodeGroup) -> Result<(), String> {
@@ -113,7 +133,10 @@ impl Capabilities for HeatCapabilities {
     }
 
     fn check_upgrade(&self, Subject { cluster, template }: Subject<'_>, masters: bool) -> Result<(), String> {
-        if masters && cluster.docker_volume_size.is_none() && Coe::of(&template.coe).is_ok_and(|coe| coe.stateful) {
+        // Kubernetes masters behind a load balancer may be able to rejoin each other; the stack tells, before any node is touched.
+        let etcd_survives = template.coe == KUBERNETES
+            && (cluster.master_lb_enabled || labels::get(&cluster.labels, "etcd_volume_size").is_some_and(|size| size != "0"));
+        if masters && cluster.docker_volume_size.is_none() && !etcd_survives && Coe::of(&template.coe).is_ok_and(|coe| coe.stateful) {
             return Err(
                 "cannot upgrade: the cluster was created without docker_volume_size, so rebuilding its masters would erase its state; \
                         create a new cluster instead"
@@ -121,6 +144,13 @@ impl Capabilities for HeatCapabilities {
             );
         }
         Ok(())
+    }
+
+    fn check_master_replacement(&self, subject: Subject<'_>) -> Result<(), String> {
+        if subject.template.coe == KUBERNETES {
+            return Ok(());
+        }
+        Err(format!("cannot replace a master: driver heat does that only for the COE {KUBERNETES}"))
     }
 
     fn check_ca_rotation(&self) -> Result<(), String> {
@@ -143,18 +173,4 @@ impl Capabilities for HeatCapabilities {
 
 fn desired(Subject { cluster, template }: Subject<'_>) -> DesiredCluster {
     DesiredCluster { coe: template.coe.clone(), spec: cluster.clone(), template: template.clone(), ..DesiredCluster::default() }
-}
-
-/// The IPv4 range of a label, if it is set.
-fn range(subject: Subject<'_>, label: &str, longest_prefix: u32) -> Result<Option<(Ipv4Addr, u32)>, String> {
-    let Some(text) = parameters::label(subject.cluster, label) else { return Ok(None) };
-    let parsed = text.split_once('/').and_then(|(address, prefix)| Some((address.parse().ok()?, prefix.parse().ok()?)));
-    match parsed.filter(|(_, prefix)| (8..=longest_prefix).contains(prefix)) {
-        Some(range) => Ok(Some(range)),
-        None => Err(format!("label {label} must be an IPv4 CIDR with a prefix length from 8 to {longest_prefix}, such as 10.100.0.0/16")),
-    }
-}
-
-fn overlap(one: (Ipv4Addr, u32), other: (Ipv4Addr, u32)) -> bool {
-    (one.0.to_bits() ^ other.0.to_bits()).leading_zeros() >= one.1.min(other.1)
 }

@@ -13,6 +13,8 @@ pub(super) const NAMES: [&str; 4] = ["kubernetes", "mesos", "swarm", "swarm-mode
 const NODE: &str = include_str!("template/node.yaml");
 /// The nested template of each master's port.
 const PLACE: &str = include_str!("template/place.yaml");
+/// The nested template of each group of Kubernetes workers.
+const WORKERS: &str = include_str!("template/workers.yaml");
 
 /// The stack properties of one COE.
 #[derive(Debug)]
@@ -72,10 +74,12 @@ impl Coe {
         Ok(Api { scheme, port: template.apiserver_port.unwrap_or(port), secured })
     }
 
-    /// Returns the files that the Heat template refers to.
-    pub(super) fn files(&self) -> BTreeMap<&'static str, String> {
-        let templates = [("node.yaml", NODE.to_owned()), ("place.yaml", PLACE.to_owned())];
-        templates.into_iter().chain([("master.sh", self.scripts.master.concat()), ("minion.sh", self.scripts.minion.concat())]).collect()
+    /// Returns the files that the Heat template refers to. Only the nodes of a `nested` stack can boot with kubeadm.
+    pub(super) fn files(&self, nested: bool) -> Result<BTreeMap<&'static str, String>, Error> {
+        let [master, minion] =
+            if nested { boot::kubeadm_or_host_programs() } else { [self.scripts.master, self.scripts.minion].map(<[_]>::concat) };
+        let templates = [("node.yaml", NODE), ("place.yaml", PLACE), ("workers.yaml", WORKERS)].map(|(name, text)| (name, text.to_owned()));
+        Ok(templates.into_iter().chain([("master.sh", boot::compressed(&master)?), ("minion.sh", boot::compressed(&minion)?)]).collect())
     }
 }
 
@@ -90,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn an_engine_speaks_tls_unless_it_cannot_or_need_not() {
+    fn engine_uses_tls_unless_unsupported_or_disabled() {
         let api = |name: &str, tls_disabled: bool, apiserver_port: Option<u32>| {
             let api = Coe::of(name).unwrap().api(&TemplateSpec { tls_disabled, apiserver_port, ..TemplateSpec::default() });
             api.map(|api| format!("{}:{}", api.scheme, api.port)).ok()

@@ -1,21 +1,23 @@
-//! Pure functions that read a stack's nodes, and compute the parameters that remove, replace or upgrade them.
+//! Pure functions that read a stack's nodes, and compute the parameters that remove or replace them.
 
-use std::{collections::BTreeSet, net::IpAddr};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
+};
 
-use model::{cluster::Status, template::TemplateSpec};
+use model::operation::Machine;
 use serde_json::{Map, Value, json};
 
 use super::{
-    coe::Coe,
-    parameters::{self, REMOVED, VOLUME},
+    kubeadm::{self, KUBE_TAG},
+    protection::GENERATIONS,
     server_group::ServerGroup,
     stack::Stack,
 };
-use crate::{
-    desired::DesiredCluster,
-    error::Error,
-    observed::{ObservedNode, Phase},
-};
+use crate::{desired::DesiredCluster, error::Error, observed::ObservedNode};
+
+/// The parameter with the IDs of the servers to remove.
+pub(super) const REMOVED: &str = "minions_to_remove";
 
 /// Returns the IDs of failed resources and of their siblings: a server whose boot or volume failed is unusable.
 pub(super) fn broken(resources: &[Value]) -> BTreeSet<String> {
@@ -57,66 +59,98 @@ pub(super) fn nodes(desired: &DesiredCluster, stack: &Stack, server_group: Serve
     stack.by_number(&server_group.key("ids")).into_iter().map(node).collect()
 }
 
+/// Returns the image of the node with this index.
+pub(super) fn image(stack: &Stack, server_group: ServerGroup, index: u64) -> Option<String> {
+    stack.map(&server_group.key("images")).remove(&index.to_string()).or_else(|| stack.parameter(&server_group.key("image")))
+}
+
+/// Returns the parameters that give a group's new nodes the image `new`, while its existing nodes keep theirs.
+pub(super) fn default_image(stack: &Stack, server_group: ServerGroup, new: &str) -> Map<String, Value> {
+    let existing = stack.by_number(&server_group.key("ids"));
+    // If a failed stack does not list its nodes, a new default would rebuild them.
+    if existing.is_empty() && stack.number(&server_group.count()) > 0 {
+        return Map::new();
+    }
+    let own = existing.into_keys().filter_map(|index| Some((index.to_string(), image(stack, server_group, index)?)));
+    let own: BTreeMap<String, String> = own.filter(|(_, image)| image != new).collect();
+    Map::from_iter([(server_group.key("image"), json!(new)), (server_group.key("images"), json!(own))])
+}
+
+/// Returns the parameters that undo the default image of a failed upgrade, for an update that may add nodes to a group.
+pub(super) fn restore_default_image(desired: &DesiredCluster, stack: &Stack, server_group: ServerGroup) -> Map<String, Value> {
+    if server_group.is_replaced(stack) { default_image(stack, server_group, server_group.image(desired)) } else { Map::new() }
+}
+
 /// The parameters that remove `nodes`. A group shrinks no further than to its requested size; Heat replaces the rest in the same update.
-pub(super) fn removal(desired: &DesiredCluster, stack: &Stack, nodes: &[String]) -> Result<Map<String, Value>, Error> {
+pub(super) fn removal(desired: &DesiredCluster, stack: &Stack, nodes: &[String]) -> Map<String, Value> {
     let (mut changes, mut removed) = (Map::new(), Vec::new());
     for server_group in ServerGroup::all(stack).into_iter().filter(|server_group| *server_group != ServerGroup::Masters) {
         let existing = stack.by_number(&server_group.key("ids"));
-        let left = existing.values().filter(|id| !nodes.contains(id)).count();
+        // The autoscaler names a node that has no server by its index.
+        let own = |(group, _): &(_, _)| server_group.is_replaced(stack) && server_group.group(desired) == Some(*group);
+        let named = nodes.iter().filter_map(|node| Machine::unobserved_index(node)).filter(own).map(|(_, index)| index);
+        let indexes: BTreeSet<u64> = named.filter(|index| existing.contains_key(index)).collect();
+        let left = existing.iter().filter(|(index, id)| !nodes.contains(id) && !indexes.contains(index)).count();
         if left < existing.len() {
-            let requested = desired.groups.iter().find(|group| ServerGroup::of(group) == server_group).map_or(0, |group| group.node_count);
-            changes.insert(server_group.count(), json!(usize::try_from(requested).unwrap_or(usize::MAX).clamp(left, existing.len())));
+            changes.insert(server_group.count(), json!(server_group.size(desired).clamp(left, existing.len())));
+            changes.extend(restore_default_image(desired, stack, server_group));
             removed.extend(existing.into_values().filter(|id| nodes.contains(id)));
+        }
+        if !indexes.is_empty() {
+            changes.insert(server_group.key("indexes_to_remove"), indexes.iter().map(u64::to_string).collect());
         }
     }
     if !removed.is_empty() {
         changes.insert(REMOVED.to_owned(), json!(removed));
     }
-    Ok(changes)
+    changes
 }
 
-/// Returns the parameters that replace a worker: it is removed while the group keeps its size.
-pub(super) fn replacement(stack: &Stack, node: &str) -> Result<Map<String, Value>, Error> {
-    let holds = |server_group: &ServerGroup| stack.by_number(&server_group.key("ids")).values().any(|id| id == node);
-    match ServerGroup::all(stack).into_iter().find(holds) {
-        Some(ServerGroup::Masters) => Err(Error::Refused("cannot replace a master: existing masters cannot admit a new one".to_owned())),
+/// Returns the parameters that replace a node. A worker is removed while its group keeps its size; a master gets a new server at its port.
+pub(super) fn replacement(desired: &DesiredCluster, stack: &Stack, node: &str) -> Result<Map<String, Value>, Error> {
+    let find = |server_group: ServerGroup| {
+        stack.by_number(&server_group.key("ids")).into_iter().find(|(_, id)| id == node).map(|(index, _)| (server_group, index.to_string()))
+    };
+    match ServerGroup::all(stack).into_iter().find_map(find) {
+        Some((ServerGroup::Masters, _)) if !stack.masters_can_rejoin() => {
+            Err(Error::Refused("cannot replace a master: that needs at least three masters that have booted with kubeadm".to_owned()))
+        }
+        Some((masters @ ServerGroup::Masters, index)) => {
+            let (mut generations, mut images) = (stack.map(GENERATIONS), stack.map(&masters.key("images")));
+            let generation = generations.get(&index).and_then(|text| text.parse::<u64>().ok()).unwrap_or(0);
+            generations.insert(index.clone(), generation.saturating_add(1).to_string());
+            // The master may have failed because of an upgrade's image.
+            images.insert(index, masters.image(desired).to_owned());
+            Ok(Map::from_iter([
+                (GENERATIONS.to_owned(), json!(generations)),
+                (masters.key("images"), json!(images)),
+                (KUBE_TAG.to_owned(), kubeadm::version(&desired.spec.labels)?.into()),
+            ]))
+        }
+        // A surplus node of a failed upgrade gets no successor.
+        Some((server_group, _)) if server_group.is_replaced(stack) => Ok(removal(desired, stack, &[node.to_owned()])),
         Some(_) => Ok(Map::from_iter([(REMOVED.to_owned(), json!([node]))])),
         None => Ok(Map::new()),
     }
 }
 
-/// Fails if rebuilding one of `nodes` would erase the cluster's state, because it is a master without a volume.
-pub(super) fn check_master_volumes(desired: &DesiredCluster, stack: &Stack, nodes: &[String]) -> Result<(), Error> {
-    let named = stack.by_number(&ServerGroup::Masters.key("ids")).values().any(|id| nodes.contains(id));
-    if named && Coe::of(&desired.coe)?.stateful && stack.parameter(VOLUME).is_none_or(|size| size == "0") {
-        let message =
-            "cannot upgrade: without docker_volume_size, rebuilding the masters would erase the cluster's state; create a new cluster";
-        return Err(Error::Refused(message.to_owned()));
-    }
-    Ok(())
-}
-
-/// Returns the parameters that set the image of `nodes` or, if that is empty, the default image of the groups being updated. The default
-/// also rebuilds nodes that were added after the batches were planned.
-pub(super) fn images(desired: &DesiredCluster, stack: &Stack, to: &TemplateSpec, nodes: &[String]) -> Map<String, Value> {
-    if nodes.is_empty() {
-        let due = desired.groups.iter().filter(|group| group.status() == Status::UpdateInProgress);
-        let images = due.map(|group| (ServerGroup::of(group).key("image"), json!(to.image_id)));
-        return parameters::missing(stack, images.collect());
-    }
-    let mut wanted = Map::new();
-    for server_group in ServerGroup::all(stack) {
-        let (before, existing) = (stack.map(&server_group.key("images")), stack.by_number(&server_group.key("ids")));
-        let mut own = before.clone();
-        let named = existing.iter().filter(|(_, id)| nodes.contains(id));
-        own.extend(named.map(|(number, _)| (number.to_string(), to.image_id.clone())));
-        // Indexes are never reused, so entries of removed nodes would accumulate. A failed stack may not list all nodes.
-        if own != before {
-            own.retain(|number, _| {
-                stack.phase() != Some(Phase::Ready) || number.parse::<u64>().is_ok_and(|number| existing.contains_key(&number))
-            });
-            wanted.insert(server_group.key("images"), json!(own));
+/// Adds to an update's `parameters` the removal of workers that a failed upgrade added and that did not boot. They would fail every update.
+pub(super) fn remove_failed_surplus(
+    desired: &DesiredCluster,
+    stack: &Stack,
+    broken: &BTreeSet<String>,
+    parameters: &mut Map<String, Value>,
+) {
+    let mut removed: BTreeSet<String> =
+        parameters.get(REMOVED).and_then(|ids| serde_json::from_value(ids.clone()).ok()).unwrap_or_default();
+    let kept = ServerGroup::all(stack).into_iter().filter(|group| group.is_replaced(stack) && group.record(desired).is_some());
+    for server_group in kept {
+        let existing = stack.by_number(&server_group.key("ids"));
+        let failed: Vec<_> = existing.values().skip(server_group.size(desired)).filter(|id| broken.contains(*id)).cloned().collect();
+        if !failed.is_empty() {
+            parameters.entry(server_group.count()).or_insert_with(|| json!(existing.len().saturating_sub(failed.len())));
+            removed.extend(failed);
+            parameters.insert(REMOVED.to_owned(), json!(removed));
         }
     }
-    wanted
 }

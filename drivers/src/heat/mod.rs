@@ -10,9 +10,11 @@
 //! stack's, so it is idempotent. For a failed stack, the operation in its tags tells a repetition, which gets Heat's reason, from a new
 //! operation, which retries. Heat rejects concurrent actions with 409, which becomes [`Error::Busy`].
 //!
-//! Nodes are identified by server ID, and Heat gives each a never reused index. They are removed by ID (`minions_to_remove`) and upgraded
-//! by a per-index image, which rebuilds exactly those. A node is not ready if a stack check found it broken. After boot, only new trusts
-//! and CAs (`rotation`) reach a node. Cinder volumes for containers are attached outside the stack (`volumes`).
+//! Nodes are identified by server ID, and Heat gives each a never reused index. They are removed by ID (`machines`), and replaced or
+//! rebuilt with a per-index image (`upgrade`). No other update replaces a master (`protection`). A node is not ready if a stack check found
+//! it broken. After boot, only join tokens, trusts and CAs (`rotation`) reach a node, through its metadata.
+//!
+//! Cinder volumes for containers are attached outside the stack (`volumes`).
 //!
 //! # Limitations
 //! * The driver does not run `openstack stack check`. A check locks the stack, so it needs a logged step: a poll may come from a stale
@@ -20,33 +22,37 @@
 //! * Changed node group labels and taints do not reach existing nodes.
 //! * Heat has no compare-and-swap, so there is no fencing.
 
+pub mod addons;
 mod addresses;
 mod capabilities;
 mod cloud;
 mod coe;
+mod kubeadm;
+mod labels;
 mod machines;
 mod node_labels;
 mod parameters;
 mod project;
 mod projects;
+mod protection;
 mod rotation;
 mod server_group;
 pub mod settings;
 mod stack;
 mod trust;
+mod upgrade;
 mod volumes;
 
 use std::{future::Future, time::Duration};
 
 use async_trait::async_trait;
-use futures::{StreamExt as _, TryStreamExt as _, stream};
 use model::template::TemplateSpec;
 
 pub use capabilities::HeatCapabilities;
 pub use settings::Settings;
 
 use self::{
-    machines::{check_master_volumes, images, removal, replacement},
+    machines::{removal, replacement},
     project::{Outcome, provisioned},
     projects::Projects,
     rotation::Rotation,
@@ -64,9 +70,6 @@ use crate::{
 
 /// The driver name.
 pub const NAME: &str = "heat";
-
-/// Projects that are listed concurrently.
-const CONCURRENCY: usize = 8;
 
 /// Builds the driver.
 pub(crate) fn build(settings: Option<Settings>) -> Result<Components, Error> {
@@ -100,7 +103,7 @@ impl Provisioner for Heat {
 
     async fn look(&self, cluster: &DesiredCluster) -> Result<Option<Provisioned>, Error> {
         with_timeout(limit::LOOK, "return the stack", async {
-            Ok(self.projects.of(cluster).find(cluster).await?.map(|stack| provisioned(&stack)))
+            Ok(self.projects.of(cluster).find(cluster).await?.map(|stack| provisioned(cluster, &stack)))
         })
         .await
     }
@@ -112,15 +115,10 @@ impl Provisioner for Heat {
     async fn update(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<Provisioned>, Error> {
         let project = self.projects.of(cluster);
         let update = async {
-            Ok(
-                match project
-                    .reconcile(mark, project.require_stack(cluster).await?, |stack| parameters::group_changes(cluster, stack))
-                    .await?
-                {
-                    Outcome::Ready(stack) => Progress::Done(provisioned(&stack)),
-                    Outcome::Working => project.working(),
-                },
-            )
+            Ok(match project.reconcile(mark, cluster, |stack| parameters::group_changes(cluster, stack)).await? {
+                Outcome::Ready(stack) => Progress::Done(provisioned(cluster, &stack)),
+                Outcome::Working => project.working(),
+            })
         };
         with_timeout(limit::PROVISION, "update the stack", update).await
     }
@@ -135,14 +133,7 @@ impl Provisioner for Heat {
     }
 
     async fn tagged(&self) -> Result<Vec<TaggedResource>, Error> {
-        let list = async {
-            let mut lists = Vec::new();
-            for project in self.projects.all().await? {
-                lists.push(async move { Ok::<_, Error>([project.all().await?, project.tagged_volumes().await?].concat()) });
-            }
-            stream::iter(lists).buffered(CONCURRENCY).try_concat().await
-        };
-        with_timeout(limit::LOOK, "list the stacks and volumes", list).await
+        with_timeout(limit::LOOK, "list the stacks and volumes", self.projects.tagged()).await
     }
 
     async fn nodes(&self, cluster: &DesiredCluster) -> Result<Option<Vec<ObservedNode>>, Error> {
@@ -153,7 +144,7 @@ impl Provisioner for Heat {
         with_timeout(
             limit::PROVISION,
             "remove the nodes",
-            self.projects.of(cluster).reconcile_parameters(mark, cluster, |stack| removal(cluster, stack, nodes)),
+            self.projects.of(cluster).reconcile_parameters(mark, cluster, |stack| Ok(removal(cluster, stack, nodes))),
         )
         .await
     }
@@ -162,13 +153,23 @@ impl Provisioner for Heat {
         with_timeout(
             limit::PROVISION,
             "replace the node",
-            self.projects.of(cluster).reconcile_parameters(mark, cluster, |stack| replacement(stack, node)),
+            self.projects.of(cluster).reconcile_parameters(mark, cluster, |stack| replacement(cluster, stack, node)),
         )
         .await
     }
 
+    async fn replaces_masters(&self, cluster: &DesiredCluster) -> Result<bool, Error> {
+        let stack = with_timeout(limit::LOOK, "return the stack", self.projects.of(cluster).require_stack(cluster)).await?;
+        Ok(stack.masters_can_rejoin())
+    }
+
+    async fn surge(&self, mark: &Mark, cluster: &DesiredCluster, to: &TemplateSpec, nodes: &[String]) -> Result<Progress<()>, Error> {
+        let wanted = |stack: &Stack| upgrade::surge(cluster, stack, to, nodes);
+        with_timeout(limit::PROVISION, "add the new nodes", self.projects.of(cluster).reconcile_parameters(mark, cluster, wanted)).await
+    }
+
     async fn upgrade(&self, mark: &Mark, cluster: &DesiredCluster, to: &TemplateSpec, nodes: &[String]) -> Result<Progress<()>, Error> {
-        let wanted = |stack: &Stack| check_master_volumes(cluster, stack, nodes).map(|()| images(cluster, stack, to, nodes));
+        let wanted = |stack: &Stack| upgrade::images(cluster, stack, to, nodes);
         with_timeout(limit::PROVISION, "upgrade the nodes", self.projects.of(cluster).reconcile_parameters(mark, cluster, wanted)).await
     }
 
@@ -176,7 +177,7 @@ impl Provisioner for Heat {
         let project = self.projects.of(cluster);
         let rotate = async {
             let Some(rotation) = Rotation::of(cluster).await? else { return Ok(Progress::Done(())) };
-            Ok(match project.reconcile(mark, project.require_stack(cluster).await?, |stack| rotation.next(mark, stack)).await? {
+            Ok(match project.reconcile(mark, cluster, |stack| rotation.next(mark, stack)).await? {
                 Outcome::Ready(_) => Progress::Done(()),
                 Outcome::Working => project.working(),
             })

@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn machines_are_marked_with_their_group() {
+    fn nodes_are_labelled_with_their_group() {
         let pool = group("pool", ("example.com/tier", ""), ("only", Some("gpu")));
         let message = "magnum.openstack.org/nodegroup=pool,magnum.openstack.org/role=gpu,example.com/tier=";
         assert_eq!((labels(&pool).unwrap().as_str(), taints(&pool).unwrap().as_str()), (message, "only=gpu:NoSchedule"));
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_kubelet_would_not_take_is_refused() {
+    fn invalid_labels_and_taints_are_refused() {
         for (key, value) in
             [("a", "b,c=d"), ("a", "b\nPREFIX=x"), ("a b", ""), ("-a", ""), ("/a", ""), ("Example.com/a", ""), ("a/b/c", "")]
         {

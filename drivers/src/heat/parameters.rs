@@ -7,8 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use certificates::PrivateKey;
-use model::{cluster::ClusterSpec, cluster_secrets::Purpose, defaults, nodegroup::NodeGroup};
+use model::{cluster_secrets::Purpose, defaults, nodegroup::NodeGroup};
 use serde_json::{Map, Value, json};
 
 use crate::{
@@ -16,26 +15,26 @@ use crate::{
     error::Error,
     heat::{
         coe::Coe,
-        node_labels,
+        kubeadm, labels, machines, node_labels,
+        protection::GENERATIONS,
         rotation::PHASE,
         server_group::{self, ServerGroup},
         settings::Settings,
-        stack::Stack,
+        stack::{LAYOUT, NESTED, Stack},
         trust,
     },
 };
 
-/// The IDs of the servers to remove.
-pub(super) const REMOVED: &str = "minions_to_remove";
 /// The volume size in GB for nodes of the default groups.
 pub(super) const VOLUME: &str = "docker_volume_size";
-/// The COE whose nodes have labels and taints.
-const LABELLED_COE: &str = "kubernetes";
+const KUBERNETES: &str = "kubernetes";
 
 /// The `server_type` of bare metal nodes.
 const BARE_METAL: &str = "bm";
 /// The CIDR that may reach an API with client certificate authentication.
 const ANYWHERE: &str = "0.0.0.0/0";
+/// Nova's limit of 65,535 bytes in base64, less room for the values that Heat adds.
+const MAX_USER_DATA_BYTES: usize = 65_535 / 4 * 3 - 2_500;
 /// The longest timeout of a Heat wait condition, in seconds.
 const MAX_BOOT_TIMEOUT_S: u64 = 43_200;
 
@@ -50,7 +49,7 @@ fn present(desired: &DesiredCluster, server_group: ServerGroup, group: Option<&N
     let wanted = group.map_or(1, |group| group.node_count);
     let mut present =
         Map::from_iter([(server_group.count(), json!(if server_group == ServerGroup::Masters { wanted.max(1) } else { wanted }))]);
-    if let Some(group) = group.filter(|_| desired.coe == LABELLED_COE && server_group != ServerGroup::Masters) {
+    if let Some(group) = group.filter(|_| desired.coe == KUBERNETES && server_group != ServerGroup::Masters) {
         present.insert(server_group.key("labels"), node_labels::labels(group)?.into());
         present.insert(server_group.key("taints"), node_labels::taints(group)?.into());
     }
@@ -59,9 +58,11 @@ fn present(desired: &DesiredCluster, server_group: ServerGroup, group: Option<&N
 
 /// Returns the group parameters that are sent only on creation. The default groups use the cluster's flavor and volume size.
 fn first(desired: &DesiredCluster, server_group: ServerGroup, group: Option<&NodeGroup>) -> Result<Map<String, Value>, Error> {
-    let image = group.and_then(|group| group.image_id.clone()).unwrap_or_else(|| desired.template.image_id.clone());
-    let mut first = Map::from_iter([(server_group.key("image"), image.into())]);
-    if let (ServerGroup::Additional(_), Some(group)) = (server_group, group) {
+    let additional = group.filter(|_| matches!(server_group, ServerGroup::Additional(_)));
+    let labels = additional.map_or(&desired.spec.labels, |group| &group.labels);
+    let mut first = labels::placement(labels, server_group, group.map_or(1, |group| group.node_count))?;
+    first.insert(server_group.key("image"), server_group.image(desired).into());
+    if let Some(group) = additional {
         first.insert(server_group.key("volume_size"), volume(desired, group.docker_volume_size)?.into());
         let kind = group.labels.get("docker_volume_type").map(|kind| (server_group.key("volume_type"), kind.clone().into()));
         let flavor =
@@ -85,12 +86,15 @@ pub(super) fn group_changes(desired: &DesiredCluster, stack: &Stack) -> Result<M
     let (existing, groups) = (ServerGroup::all(stack), groups(desired));
     let mut wanted = Map::new();
     for (server_group, group) in &groups {
-        wanted.extend(present(desired, *server_group, *group)?);
+        let changed = missing(stack, present(desired, *server_group, *group)?);
         if !existing.contains(server_group) {
             wanted.extend(first(desired, *server_group, *group)?);
+        } else if changed.contains_key(&server_group.count()) {
+            wanted.extend(machines::restore_default_image(desired, stack, *server_group));
         }
+        wanted.extend(changed);
     }
-    change(&desired.coe, stack, &groups.into_keys().collect(), missing(stack, wanted))
+    change(&desired.coe, stack, &groups.into_keys().collect(), wanted)
 }
 
 /// Returns the update request for these groups and parameters, empty if nothing changes. It includes the template if the groups differ, or
@@ -108,7 +112,7 @@ pub(super) fn change(
     }
     if *server_groups != ServerGroup::all(stack) || parameters.keys().any(|name| stack.parameter(name).is_none()) {
         change.insert("template".to_owned(), server_group::template(server_groups).into());
-        change.insert("files".to_owned(), json!(Coe::of(coe)?.files()));
+        change.insert("files".to_owned(), json!(Coe::of(coe)?.files(stack.is_nested())?));
     }
     if !(change.is_empty() && parameters.is_empty()) {
         change.insert("parameters".to_owned(), parameters.into());
@@ -132,7 +136,7 @@ fn all(desired: &DesiredCluster, secured: Map<String, Value>) -> Result<Map<Stri
         (VOLUME.to_owned(), volume(desired, None)?.into()),
         ("boot_timeout".to_owned(), boot_timeout.into()),
     ]);
-    let label = |name: &str| label(spec, name).map(str::to_owned);
+    let label = |name: &str| labels::get(&spec.labels, name).map(str::to_owned);
     let network_driver = || defaults::network_driver(&desired.coe).to_owned();
     let texts = [
         ("cluster_uuid", Some(desired.id.to_string())),
@@ -147,18 +151,14 @@ fn all(desired: &DesiredCluster, secured: Map<String, Value>) -> Result<Map<Stri
         ("dns_nameserver", template.dns_nameserver.clone()),
         ("docker_volume_type", label("docker_volume_type")),
         ("network_driver", Some(template.network_driver.clone().unwrap_or_else(network_driver))),
-        ("flannel_network_cidr", label("flannel_network_cidr")),
         ("fixed_network_cidr", label("fixed_subnet_cidr")),
-        (
-            "master_lb_floating_ip",
-            label("master_lb_floating_ip_enabled").and_then(|text| defaults::boolean(&text)).map(|on| on.to_string()),
-        ),
         ("discovery_url", spec.discovery_url.clone()),
         ("http_proxy", template.http_proxy.clone()),
         ("https_proxy", template.https_proxy.clone()),
         ("no_proxy", template.no_proxy.clone()),
     ];
     all.extend(texts.into_iter().filter_map(|(name, text)| Some((name.to_owned(), text?.into()))));
+    all.extend(labels::load_balancer(&spec.labels)?);
     all.extend(trust::parameters(desired.trust.as_ref()));
     Ok(all)
 }
@@ -174,11 +174,17 @@ pub(super) async fn creation(
     let coe = Coe::of(&desired.coe)?;
     validate(desired, coe)?;
     let mut parameters = all(desired, secured(desired, coe, settings).await?)?;
+    let nested = desired.coe == KUBERNETES;
+    if nested {
+        parameters.extend(kubernetes(desired, settings)?);
+    }
     parameters.extend(public_key.map(|key| ("ssh_public_key".to_owned(), key.into())));
+    let files = coe.files(nested)?;
+    check_user_data(files.get("master.sh").map_or(0, String::len), &parameters)?;
     Ok(json!({
         "stack_name": name,
         "template": server_group::template(&groups(desired).into_keys().collect()),
-        "files": coe.files(),
+        "files": files,
         "parameters": parameters,
         "tags": tags,
         // Keep failed resources for debugging and for a retry.
@@ -187,32 +193,48 @@ pub(super) async fn creation(
     }))
 }
 
+/// Fails if Nova would refuse a master's user data. Nearly all text parameters are part of it.
+fn check_user_data(script_bytes: usize, parameters: &Map<String, Value>) -> Result<(), Error> {
+    let texts: usize = parameters.values().filter_map(Value::as_str).map(str::len).sum();
+    if script_bytes.saturating_add(texts) <= MAX_USER_DATA_BYTES {
+        return Ok(());
+    }
+    Err(Error::Refused(
+        "the nodes' settings exceed Nova's limit for user data; shorten the *_options labels, no_proxy or drivers.heat.node_ca_file"
+            .to_owned(),
+    ))
+}
+
+/// Returns the parameters that only a Kubernetes stack has.
+fn kubernetes(desired: &DesiredCluster, settings: &Settings) -> Result<Map<String, Value>, Error> {
+    let mut all = kubeadm::Options::of(desired)?.parameters(desired, settings)?;
+    all.extend(labels::etcd_volume(&desired.spec.labels, desired.template.server_type == BARE_METAL)?);
+    let generations: BTreeMap<String, &str> =
+        (0..ServerGroup::Masters.size(desired).max(1)).map(|index| (index.to_string(), "0")).collect();
+    all.extend([(LAYOUT.to_owned(), json!(NESTED)), (GENERATIONS.to_owned(), json!(generations))]);
+    Ok(all)
+}
+
 /// Returns the parameters for the API's port, allowed CIDR, CA and keys.
 async fn secured(desired: &DesiredCluster, coe: &Coe, settings: &Settings) -> Result<Map<String, Value>, Error> {
     let api = coe.api(&desired.template)?;
+    let allowed = if api.secured { labels::allowed_cidrs(&desired.spec.labels)? } else { Vec::new() };
     let mut all = Map::from_iter([
         ("api_scheme".to_owned(), json!(api.scheme)),
         ("api_port".to_owned(), json!(api.port)),
-        ("api_cidr".to_owned(), json!(if api.secured { ANYWHERE } else { settings.api_cidr.as_str() })),
+        ("api_cidr".to_owned(), json!(if api.secured && allowed.is_empty() { ANYWHERE } else { settings.api_cidr.as_str() })),
+        ("allowed_cidrs".to_owned(), json!(allowed)),
     ]);
     if api.secured {
         let authority = desired.authorities.open(Purpose::Cluster).await?;
         all.insert("ca_certificate".to_owned(), json!(authority.certificate_pem()));
         all.insert("ca_key".to_owned(), json!(authority.key().pem()));
     }
-    if desired.coe == "kubernetes" {
-        let key = PrivateKey::generate().map_err(|error| Error::Broken(error.to_string()))?;
-        all.insert("accounts_key".to_owned(), json!(key.pem()));
-    }
-    if let Some(authorities) = &settings.authorities {
+    settings.check_node_authorities().map_err(Error::Refused)?;
+    if let Some(authorities) = &settings.node_authorities {
         all.insert("openstack_ca".to_owned(), json!(String::from_utf8_lossy(authorities)));
     }
     Ok(all)
-}
-
-/// A label's value; an empty one counts as not set, because forms send those.
-pub(super) fn label<'a>(spec: &'a ClusterSpec, name: &str) -> Option<&'a str> {
-    spec.labels.get(name).map(|value| value.trim()).filter(|value| !value.is_empty())
 }
 
 /// Runs the checks of [`creation`] that need no cloud.
@@ -220,6 +242,15 @@ pub(super) fn check(desired: &DesiredCluster) -> Result<(), Error> {
     let coe = Coe::of(&desired.coe)?;
     coe.api(&desired.template)?;
     volume(desired, None)?;
+    let labels = &desired.spec.labels;
+    labels::cidr(labels, "fixed_subnet_cidr", 8..=29)?;
+    labels::placement(labels, ServerGroup::Masters, 1)?;
+    labels::allowed_cidrs(labels)?;
+    labels::load_balancer(labels)?;
+    if desired.coe == KUBERNETES {
+        labels::etcd_volume(labels, desired.template.server_type == BARE_METAL)?;
+        kubeadm::Options::of(desired)?;
+    }
     validate(desired, coe)
 }
 

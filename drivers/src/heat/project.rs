@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use http::Method;
 use openstack::HttpResponse;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use super::{
     cloud::{Cloud, refused},
-    machines::{broken, nodes},
-    parameters,
+    machines::{broken, nodes, remove_failed_surplus},
+    parameters, protection,
     server_group::ServerGroup,
     settings::Settings,
     stack::{self, Stack},
@@ -42,6 +42,14 @@ pub(super) enum Outcome {
     Working,
 }
 
+/// When a stack's outputs are fetched.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Outputs {
+    Always,
+    /// Not while an action is in progress.
+    UnlessBusy,
+}
+
 impl Project {
     pub(super) fn working<T>(&self) -> Progress<T> {
         Progress::Working { poll_after: self.settings.poll }
@@ -52,8 +60,19 @@ impl Project {
     }
 
     /// Fetches a stack. A deleted stack counts as missing.
-    async fn show(&self, name: &str, id: &str) -> Result<Option<Stack>, Error> {
-        let response = self.cloud.ask(Method::GET, &format!("/stacks/{name}/{id}"), None).await?;
+    async fn show(&self, name: &str, id: &str, outputs: Outputs) -> Result<Option<Stack>, Error> {
+        // Heat asks other services to resolve outputs, which is too much for a poll.
+        if outputs == Outputs::UnlessBusy {
+            let stack = self.get(&format!("/stacks/{name}/{id}?resolve_outputs=false")).await?;
+            if stack.as_ref().is_none_or(|stack| matches!(stack.phase(), Some(Phase::Working | Phase::Deleting))) {
+                return Ok(stack);
+            }
+        }
+        self.get(&format!("/stacks/{name}/{id}")).await
+    }
+
+    async fn get(&self, path: &str) -> Result<Option<Stack>, Error> {
+        let response = self.cloud.ask(Method::GET, path, None).await?;
         match response.status.as_u16() {
             200 => {
                 let stack: Stack = read_at(&response, "/stack")?;
@@ -71,15 +90,24 @@ impl Project {
 
     /// Finds a cluster's stack by its recorded ID, or else by its tag.
     pub(super) async fn find(&self, desired: &DesiredCluster) -> Result<Option<Stack>, Error> {
+        self.find_with(desired, Outputs::Always).await
+    }
+
+    /// Finds a cluster's stack, which has no outputs while an action is in progress. Fails if there is none.
+    async fn poll(&self, desired: &DesiredCluster) -> Result<Stack, Error> {
+        self.find_with(desired, Outputs::UnlessBusy).await?.ok_or_else(|| gone(desired))
+    }
+
+    async fn find_with(&self, desired: &DesiredCluster, outputs: Outputs) -> Result<Option<Stack>, Error> {
         let name = name(desired);
         if let Some(id) = desired.backend_id.as_deref().filter(|id| is_id(id))
-            && let Some(stack) = self.show(&name, id).await?
+            && let Some(stack) = self.show(&name, id, outputs).await?
         {
             return Ok(Some(stack));
         }
         let found = self.list(&format!("tags={}", encoded(&stack::tag(desired.id)))).await?;
         match found.into_iter().find(|stack| stack.name == name) {
-            Some(stack) => self.show(&stack.name, &stack.id).await,
+            Some(stack) => self.show(&stack.name, &stack.id, outputs).await,
             None => Ok(None),
         }
     }
@@ -98,19 +126,21 @@ impl Project {
     }
 
     pub(super) async fn require_stack(&self, desired: &DesiredCluster) -> Result<Stack, Error> {
-        self.find(desired).await?.ok_or_else(|| Error::Gone(format!("the Heat stack of cluster {} does not exist", desired.id)))
+        self.find(desired).await?.ok_or_else(|| gone(desired))
     }
 
     pub(super) async fn create_or_adopt(&self, mark: &Mark, desired: &DesiredCluster) -> Result<Progress<Provisioned>, Error> {
-        let Some(stack) = self.find(desired).await? else { return self.create_stack(mark, desired).await };
+        let Some(stack) = self.find_with(desired, Outputs::UnlessBusy).await? else { return self.create_stack(mark, desired).await };
         if let (Some(Phase::Failed(reason)), true) = (stack.phase(), stack.is_of(mark)) {
-            return Ok(Progress::Done(Provisioned { phase: Phase::Failed(reason), ..provisioned(&stack) }));
+            return Ok(Progress::Done(Provisioned { phase: Phase::Failed(reason), ..provisioned(desired, &stack) }));
         }
-        // A stack that failed in another operation is retried by an update.
-        Ok(match self.reconcile(mark, stack, |_| Ok(Map::new())).await? {
-            Outcome::Ready(stack) => Progress::Done(provisioned(&stack)),
-            Outcome::Working => self.working(),
-        })
+        match stack.phase() {
+            Some(Phase::Working) => Ok(self.working()),
+            Some(Phase::Ready) => Ok(Progress::Done(provisioned(desired, &stack))),
+            // It failed in another operation. An update retries it, and may replace masters, which have no data yet.
+            Some(Phase::Failed(_)) => self.patch(mark, &stack, Map::new()).await.map(|()| self.working()),
+            Some(Phase::Deleting) | None => Err(being_deleted(&stack)),
+        }
     }
 
     /// Creates the stack. A 409 means a concurrent create, a stack that is being deleted, or a foreign stack of that name.
@@ -136,24 +166,50 @@ impl Project {
     pub(super) async fn reconcile(
         &self,
         mark: &Mark,
-        stack: Stack,
+        desired: &DesiredCluster,
         wanted: impl FnOnce(&Stack) -> Result<Map<String, Value>, Error>,
     ) -> Result<Outcome, Error> {
+        let stack = self.poll(desired).await?;
         let failed = match stack.phase() {
             Some(Phase::Working) => return Ok(Outcome::Working),
             Some(Phase::Failed(reason)) if stack.is_of(mark) => return Err(Error::Refused(reason)),
             Some(Phase::Failed(_)) => true,
             Some(Phase::Ready) => false,
-            Some(Phase::Deleting) | None => return Err(Error::Gone(format!("the stack {} is being deleted", stack.name))),
+            Some(Phase::Deleting) | None => return Err(being_deleted(&stack)),
         };
         let mut change = wanted(&stack)?;
         if change.is_empty() && !failed {
             return Ok(Outcome::Ready(stack));
         }
+        if stack.status.ends_with("_FAILED") {
+            let mut resources = self.resources(&stack).await?;
+            self.clear_failed_checks(&resources).await?;
+            resources.retain(|row| !protection::has_failed_check(row));
+            if let Value::Object(parameters) = change.entry("parameters").or_insert_with(|| json!({})) {
+                remove_failed_surplus(desired, &stack, &broken(&resources), parameters);
+            }
+        }
+        protection::protect(&stack, &mut change);
+        self.patch(mark, &stack, change).await.map(|()| Outcome::Working)
+    }
+
+    /// Marks the resources that a stack check has failed as healthy, so that the next update does not replace them.
+    async fn clear_failed_checks(&self, resources: &[Value]) -> Result<(), Error> {
+        for path in protection::failed_checks(resources) {
+            let response = self.cloud.ask(Method::PATCH, &path, Some(&json!({"mark_unhealthy": false}))).await?;
+            if !response.status.is_success() {
+                return Err(refused(&response));
+            }
+        }
+        Ok(())
+    }
+
+    /// Starts an update of the stack.
+    async fn patch(&self, mark: &Mark, stack: &Stack, mut change: Map<String, Value>) -> Result<(), Error> {
         change.extend([("tags".to_owned(), stack::tags(mark).into()), ("disable_rollback".to_owned(), true.into())]);
         let response = self.cloud.ask(Method::PATCH, &format!("/stacks/{}/{}", stack.name, stack.id), Some(&change.into())).await?;
         match response.status.as_u16() {
-            200..=202 => Ok(Outcome::Working),
+            200..=202 => Ok(()),
             409 => Err(self.busy(response.message())),
             _ => Err(refused(&response)),
         }
@@ -167,14 +223,14 @@ impl Project {
         wanted: impl FnOnce(&Stack) -> Result<Map<String, Value>, Error>,
     ) -> Result<Progress<()>, Error> {
         let change = |stack: &Stack| parameters::change(&desired.coe, stack, &ServerGroup::all(stack), wanted(stack)?);
-        Ok(match self.reconcile(mark, self.require_stack(desired).await?, change).await? {
+        Ok(match self.reconcile(mark, desired, change).await? {
             Outcome::Ready(_) => Progress::Done(()),
             Outcome::Working => self.working(),
         })
     }
 
     pub(super) async fn delete_stack(&self, desired: &DesiredCluster) -> Result<Progress<()>, Error> {
-        let Some(stack) = self.find(desired).await? else {
+        let Some(stack) = self.find_with(desired, Outputs::UnlessBusy).await? else {
             // Volumes can be deleted only after the servers that they are attached to.
             return Ok(if self.sweep_volumes(desired).await? { Progress::Done(()) } else { self.working() });
         };
@@ -194,28 +250,36 @@ impl Project {
     }
 
     pub(super) async fn machines(&self, desired: &DesiredCluster) -> Result<Vec<ObservedNode>, Error> {
-        let stack = self.require_stack(desired).await?;
+        let stack = self.poll(desired).await?;
         // After a failed update the nodes still exist, and broken ones must be replaced.
         if stack.phase() != Some(Phase::Ready) && stack.status != "UPDATE_FAILED" {
             return Err(self.busy(stack.reason()));
         }
-        let path = format!("/stacks/{}/{}/resources?nested_depth=2", stack.name, stack.id);
-        let response = self.cloud.ask(Method::GET, &path, None).await?;
-        if response.status.as_u16() != 200 {
-            return Err(refused(&response));
-        }
-        let resources: Vec<Value> = read_at(&response, "/resources")?;
-        let broken = broken(&resources);
+        let broken = broken(&self.resources(&stack).await?);
         let mut nodes: Vec<ObservedNode> =
             ServerGroup::all(&stack).into_iter().flat_map(|server_group| nodes(desired, &stack, server_group, &broken)).collect();
         nodes.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(nodes)
+    }
+
+    /// Lists the stack's resources down to those of its nodes.
+    async fn resources(&self, stack: &Stack) -> Result<Vec<Value>, Error> {
+        let response = self.cloud.ask(Method::GET, &format!("/stacks/{}/{}/resources?nested_depth=3", stack.name, stack.id), None).await?;
+        if response.status.as_u16() == 200 { read_at(&response, "/resources") } else { Err(refused(&response)) }
     }
 }
 
 /// Returns the stack's name. Heat requires a leading letter and at most 255 characters of a restricted set.
 fn name(desired: &DesiredCluster) -> String {
     format!("jeroboam-{}", desired.id)
+}
+
+fn being_deleted(stack: &Stack) -> Error {
+    Error::Gone(format!("the stack {} is being deleted", stack.name))
+}
+
+fn gone(desired: &DesiredCluster) -> Error {
+    Error::Gone(format!("the Heat stack of cluster {} does not exist", desired.id))
 }
 
 /// Returns whether `id` is safe in a URL path.
@@ -236,13 +300,18 @@ fn read_at<T: serde::de::DeserializeOwned>(response: &HttpResponse, pointer: &st
 }
 
 /// Converts a stack to the cluster's observed state.
-pub(super) fn provisioned(stack: &Stack) -> Provisioned {
+pub(super) fn provisioned(desired: &DesiredCluster, stack: &Stack) -> Provisioned {
     let addresses = |masters: bool| {
         let server_groups = ServerGroup::all(stack).into_iter().filter(|server_group| (*server_group == ServerGroup::Masters) == masters);
         server_groups.flat_map(|server_group| stack.by_number(&server_group.key("addresses")).into_values()).collect::<Vec<_>>()
     };
+    let group_stack = |server_group: ServerGroup| {
+        let id = stack.output(&server_group.key("stack"))?.as_str().filter(|id| is_id(id))?;
+        Some((server_group.group(desired)?.to_owned(), id.to_owned()))
+    };
     Provisioned {
         backend_id: stack.id.clone(),
+        group_backend_ids: ServerGroup::all(stack).into_iter().filter_map(group_stack).collect(),
         phase: stack.phase().unwrap_or(Phase::Deleting),
         api_address: stack.output("api_address").and_then(Value::as_str).map(str::to_owned),
         network: None,

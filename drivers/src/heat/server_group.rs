@@ -3,8 +3,9 @@
 //! Every stack has masters and minions (workers). Each additional node group adds a copy of `group.yaml` to the template, with the group's
 //! serial number as a suffix on all names.
 //!
-//! Magnum uses a stack per node group. That would require passing the join token and other settings between stacks, preventing duplicates,
-//! and ordering deletions. With one stack Heat does all that. It runs one action at a time, but so does a cluster.
+//! Magnum uses a top-level stack per node group. That would require passing the join token and other settings between stacks, preventing
+//! duplicates, and ordering deletions. With one stack Heat does all that. It runs one action at a time, but so does a cluster. Groups of
+//! Kubernetes workers are nested stacks, because the cluster autoscaler expects a stack per group.
 
 use std::collections::BTreeSet;
 
@@ -51,8 +52,28 @@ impl ServerGroup {
         match self {
             Self::Masters => Some(DEFAULT_MASTER),
             Self::Minions => Some(DEFAULT_WORKER),
-            Self::Additional(_) => desired.groups.iter().find(|group| Self::of(group) == self).map(|group| group.name.as_str()),
+            Self::Additional(_) => self.record(desired).map(|group| group.name.as_str()),
         }
+    }
+
+    /// Returns the node group, unless the cluster no longer has it.
+    pub(super) fn record(self, desired: &DesiredCluster) -> Option<&NodeGroup> {
+        desired.groups.iter().find(|group| Self::of(group) == self)
+    }
+
+    /// Returns the requested number of nodes.
+    pub(super) fn size(self, desired: &DesiredCluster) -> usize {
+        self.record(desired).map_or(0, |group| usize::try_from(group.node_count).unwrap_or(usize::MAX))
+    }
+
+    /// Returns the image of new nodes, outside an upgrade.
+    pub(super) fn image(self, desired: &DesiredCluster) -> &str {
+        self.record(desired).and_then(|group| group.image_id.as_deref()).unwrap_or(&desired.template.image_id)
+    }
+
+    /// Returns whether an upgrade replaces this group's nodes, rather than rebuilding them.
+    pub(super) fn is_replaced(self, stack: &Stack) -> bool {
+        self != Self::Masters && stack.is_nested()
     }
 
     /// Returns the name of the size parameter.

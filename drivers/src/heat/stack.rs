@@ -10,6 +10,11 @@ use crate::{
     observed::{Phase, TaggedResource},
 };
 
+/// The parameter that says where a stack's workers are.
+pub(super) const LAYOUT: &str = "layout";
+/// The layout in which each group of workers is a nested stack.
+pub(super) const NESTED: &str = "nested";
+
 /// A stack. Lists leave out parameters and outputs.
 #[derive(Clone, Debug, Deserialize)]
 pub(super) struct Stack {
@@ -102,6 +107,21 @@ impl Stack {
         }
     }
 
+    /// Returns a numeric parameter, or 0.
+    pub(super) fn number(&self, name: &str) -> u64 {
+        self.parameter(name).and_then(|text| text.parse().ok()).unwrap_or(0)
+    }
+
+    /// Returns whether each group of workers is a nested stack. That holds for Kubernetes stacks that are newer than release 0.1.0.
+    pub(super) fn is_nested(&self) -> bool {
+        self.parameter(LAYOUT).as_deref() == Some(NESTED)
+    }
+
+    /// Returns whether a master without its data can rejoin the others: they have booted with kubeadm, and keep a quorum without it.
+    pub(super) fn masters_can_rejoin(&self) -> bool {
+        self.number("number_of_masters") >= 3 && self.output("master_signal_data").is_some_and(|data| data.to_string().contains("kubeadm"))
+    }
+
     /// Returns a map parameter, such as the per-node images.
     pub(super) fn map(&self, name: &str) -> BTreeMap<String, String> {
         match self.parameters.get(name) {
@@ -136,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn a_status_says_where_a_stack_stands() {
+    fn stack_status_is_parsed() {
         let failed = Some(Phase::Failed("No valid host".to_owned()));
         for (status, phase) in [
             ("CREATE_IN_PROGRESS", Some(Phase::Working)),

@@ -18,11 +18,13 @@ use serde_json::{Map, Value, json};
 
 use super::{
     coe,
-    parameters::{self, REMOVED},
+    machines::{self, REMOVED},
+    parameters,
     rotation::Rotation,
     server_group::ServerGroup,
     settings::Settings,
     stack::{self, Stack},
+    upgrade,
 };
 use crate::{authorities::CertificateAuthorities, desired::DesiredCluster, error::Error, mark::Mark, trust::Trust};
 
@@ -35,6 +37,9 @@ fn settings() -> Settings {
         poll: std::time::Duration::from_secs(1),
         tenant_projects: false,
         api_cidr: "10.9.0.0/24".to_owned(),
+        interface: openstack::Interface::Public,
+        node_authorities: Some(b"the cloud's".to_vec()),
+        addons: super::addons::Catalog::default(),
     }
 }
 
@@ -63,7 +68,20 @@ fn pool(serial: u64) -> NodeGroup {
 /// A cluster with every field set.
 fn desired(coe: &str) -> DesiredCluster {
     let given = || Some("said".to_owned());
-    let labels = ["docker_volume_type", "flannel_network_cidr"].map(|label| (label.to_owned(), "said".to_owned()));
+    let labels = [
+        ("docker_volume_type", "fast"),
+        ("flannel_network_cidr", "10.64.0.0/16"),
+        ("availability_zone", "east"),
+        ("boot_volume_size", "20"),
+        ("boot_volume_type", "fast"),
+        ("server_group_policies", "anti-affinity"),
+        ("etcd_volume_size", "2"),
+        ("etcd_volume_type", "fast"),
+        ("octavia_provider", "ovn"),
+        ("octavia_lb_healthcheck", "false"),
+        ("master_lb_floating_ip_enabled", "true"),
+    ];
+    let labels = labels.map(|(name, value)| (name.to_owned(), value.to_owned()));
     DesiredCluster {
         coe: coe.to_owned(),
         spec: ClusterSpec {
@@ -146,12 +164,15 @@ fn used<'v>(template: &'v Value, functions: &[&str]) -> BTreeSet<&'v str> {
 }
 
 #[test]
-fn templates_name_only_what_they_have() {
+fn template_references_resolve() {
     let body = creation(&desired("kubernetes")).unwrap();
     let files = keys(&body["files"]);
     let texts = files.iter().filter(|name| name.ends_with(".yaml")).map(|name| &body["files"][name]);
     for template in texts.chain([&body["template"]]).map(parsed) {
-        let parameters = used(&template, &["get_param"]);
+        let mut parameters = used(&template, &["get_param"]);
+        parameters.remove("OS::stack_id");
+        // Only the driver reads this one.
+        parameters.extend(template["parameters"].get("replaceable_masters").map(|_| "replaceable_masters"));
         assert_eq!(parameters, keys(&template["parameters"]), "each parameter is there, and of use");
         let resources = used(&template["resources"], &["get_resource", "get_attr", "depends_on"]);
         assert!(resources.is_subset(&keys(&template["resources"])), "{resources:?}");
@@ -162,7 +183,7 @@ fn templates_name_only_what_they_have() {
 }
 
 #[test]
-fn a_machine_is_told_what_it_asks_for() {
+fn node_templates_get_the_parameters_they_declare() {
     let body = creation(&desired("kubernetes")).unwrap();
     let cluster = parsed(&body["template"]);
     for group in ["places", "masters", "minions", "minions_17", "minions_4"] {
@@ -177,7 +198,7 @@ fn a_machine_is_told_what_it_asks_for() {
 }
 
 #[test]
-fn the_template_knows_what_it_is_told_and_gives_what_is_read() {
+fn template_declares_the_parameters_and_outputs_in_use() {
     for coe in coe::NAMES {
         let body = creation(&desired(coe)).unwrap();
         let template = parsed(&body["template"]);
@@ -191,14 +212,15 @@ fn the_template_knows_what_it_is_told_and_gives_what_is_read() {
         let read = server_groups
             .iter()
             .flat_map(|server_group| [server_group.key("ids"), server_group.key("addresses")])
-            .chain(["api_address".to_owned()]);
+            .chain(server_groups[1..].iter().map(|server_group| server_group.key("stack")))
+            .chain(["api_address", "master_signal_data"].map(str::to_owned));
         let read: Vec<String> = read.collect();
         assert_eq!(keys(&template["outputs"]), read.iter().map(String::as_str).collect::<BTreeSet<_>>());
     }
 }
 
 #[test]
-fn a_template_has_the_groups_there_are_to_be() {
+fn template_has_the_desired_groups() {
     let reconcile = |desired: &DesiredCluster, stack: &Stack| Value::Object(parameters::group_changes(desired, stack).unwrap());
     let mut desired = desired("kubernetes");
     let stack = shown(&desired, |_| true);
@@ -220,7 +242,7 @@ fn a_template_has_the_groups_there_are_to_be() {
 }
 
 #[test]
-fn a_stack_of_former_times_gets_the_template_of_today_when_it_needs_it() {
+fn old_stack_gets_the_current_template_when_needed() {
     let desired = desired("kubernetes");
     let old = shown(&desired, |name| !name.starts_with("trust") && name != "auth_url");
     let change = |parameters: Value| {
@@ -236,7 +258,7 @@ fn a_stack_of_former_times_gets_the_template_of_today_when_it_needs_it() {
 }
 
 #[test]
-fn what_changes_of_a_machine_that_is_there_changes_in_place() {
+fn existing_nodes_are_updated_in_place() {
     let body = creation(&desired("kubernetes")).unwrap();
     let node = parsed(&body["files"]["node.yaml"]);
     let server = &node["resources"]["server"]["properties"];
@@ -261,7 +283,7 @@ fn mark(operation: u128) -> Mark {
 }
 
 #[test]
-fn a_rotation_goes_on_where_its_stack_stands() {
+fn rotation_resumes_from_the_stack_state() {
     let desired = DesiredCluster { authorities: authorities(true), ..desired("swarm") };
     let rotation = rotation_of(&desired).unwrap().unwrap();
     let next =
@@ -277,7 +299,7 @@ fn a_rotation_goes_on_where_its_stack_stands() {
 }
 
 #[test]
-fn machines_are_told_whom_to_trust_in_texts_that_nova_takes() {
+fn trusted_cas_fit_in_nova_metadata() {
     let desired = DesiredCluster { authorities: authorities(true), ..desired("swarm") };
     let rotation = rotation_of(&desired).unwrap().unwrap();
     let known = parsed(&creation(&desired).unwrap()["template"]);
@@ -299,7 +321,7 @@ fn machines_are_told_whom_to_trust_in_texts_that_nova_takes() {
 }
 
 #[test]
-fn a_volume_of_no_named_type_does_not_speak_of_one() {
+fn volume_without_a_type_omits_the_property() {
     let body = creation(&desired("kubernetes")).unwrap();
     let node = parsed(&body["files"]["node.yaml"]);
     let types = ["volume", "usual_volume"].map(|volume| node["resources"][volume]["properties"].get("volume_type"));
@@ -308,7 +330,7 @@ fn a_volume_of_no_named_type_does_not_speak_of_one() {
 }
 
 #[test]
-fn an_engine_without_tls_is_reached_by_the_members_only() {
+fn engine_without_tls_is_reachable_only_by_members() {
     let cidr = |coe: &str, tls_disabled: bool| {
         let mut desired = desired(coe);
         desired.template.tls_disabled = tls_disabled;
@@ -327,7 +349,7 @@ fn an_engine_without_tls_is_reached_by_the_members_only() {
 }
 
 #[test]
-fn what_no_stack_can_be_is_refused_in_words() {
+fn invalid_stack_specs_give_clear_errors() {
     let refused = |coe: &str, change: fn(&mut DesiredCluster)| {
         let mut desired = desired(coe);
         change(&mut desired);
@@ -351,7 +373,7 @@ fn what_no_stack_can_be_is_refused_in_words() {
 }
 
 #[test]
-fn a_machine_whose_boot_failed_is_broken() {
+fn node_with_a_failed_boot_is_broken() {
     let row = |stack: &str, id: &str, status: &str| {
         let links = json!([{"rel": "self", "href": format!("{stack}/{id}")}, {"rel": "stack", "href": stack}]);
         json!({"physical_resource_id": id, "resource_status": status, "links": links})
@@ -363,5 +385,85 @@ fn a_machine_whose_boot_failed_is_broken() {
         row("second", "two", "CREATE_COMPLETE"),
         json!({"physical_resource_id": "three", "resource_status": "CHECK_FAILED"}),
     ];
-    assert_eq!(super::machines::broken(&rows), BTreeSet::from(["one", "signs of one", "three"].map(str::to_owned)));
+    assert_eq!(machines::broken(&rows), BTreeSet::from(["one", "signs of one", "three"].map(str::to_owned)));
+}
+
+#[test]
+fn allowed_cidrs_close_the_api_to_all_others() {
+    let mut desired = desired("kubernetes");
+    desired.spec.labels.insert("master_lb_allowed_cidrs".to_owned(), "192.0.2.0/24".to_owned());
+    let parameters = &creation(&desired).unwrap()["parameters"];
+    assert_eq!((&parameters["api_cidr"], &parameters["allowed_cidrs"]), (&json!("10.9.0.0/24"), &json!(["192.0.2.0/24"])));
+}
+
+/// A nested stack with one master, and workers of these IDs by index.
+fn nested(status: &str, workers: &[&str], extra: &Value) -> Stack {
+    let mut parameters = json!({"layout": "nested", "number_of_masters": "1", "number_of_minions": workers.len().to_string(),
+        "master_image": "old", "minion_image": "old"});
+    parameters.as_object_mut().unwrap().extend(extra.as_object().unwrap().clone());
+    let ids: BTreeMap<String, _> = workers.iter().enumerate().map(|(index, id)| (index.to_string(), id)).collect();
+    let outputs = json!([{"output_key": "minion_ids", "output_value": ids}, {"output_key": "master_ids", "output_value": {"0": "m"}},
+        {"output_key": "master_signal_data", "output_value": r#"{"boot": "kubeadm"}"#}]);
+    serde_json::from_value(json!({"id": "1", "stack_name": "n", "stack_status": status, "parameters": parameters, "outputs": outputs}))
+        .unwrap()
+}
+
+/// A cluster with two workers of the image `old`, and the template of an upgrade.
+fn before_upgrade() -> (DesiredCluster, TemplateSpec) {
+    let mut desired = desired("kubernetes");
+    desired.template.image_id = "old".to_owned();
+    desired.groups = vec![NodeGroup { name: "default-worker".to_owned(), node_count: 2, ..NodeGroup::default() }];
+    (desired, TemplateSpec { image_id: "new".to_owned(), ..TemplateSpec::default() })
+}
+
+#[test]
+fn an_upgrade_adds_a_worker_before_it_removes_one_and_rebuilds_none() {
+    let ((desired, to), batch) = (before_upgrade(), ["a".to_owned()]);
+    let pins = json!({"0": "old", "1": "old"});
+    let surge = upgrade::surge(&desired, &nested("CREATE_COMPLETE", &["a", "b"], &json!({})), &to, &batch).unwrap();
+    assert_eq!(Value::Object(surge), json!({"number_of_minions": 3, "minion_image": "new", "minion_images": pins}));
+    let surged = nested("UPDATE_COMPLETE", &["a", "b", "c"], &json!({"minion_image": "new", "minion_images": pins}));
+    assert!(upgrade::surge(&desired, &surged, &to, &batch).unwrap().is_empty(), "a new owner adds no second node");
+    let removal = upgrade::images(&desired, &surged, &to, &batch).unwrap();
+    assert_eq!(Value::Object(removal), json!({"number_of_minions": 2, REMOVED: ["a"], "minion_image": "new", "minion_images": pins}));
+    assert!(upgrade::images(&desired, &surged, &to, &["c".to_owned()]).unwrap().is_empty());
+}
+
+#[test]
+fn a_failed_upgrade_leaves_neither_its_image_nor_its_node_to_later_updates() {
+    let (mut desired, _) = before_upgrade();
+    let failed = nested("UPDATE_FAILED", &["a", "b", "c"], &json!({"minion_image": "broken", "minion_images": {"0": "old", "1": "old"}}));
+    let mut parameters = Map::new();
+    machines::remove_failed_surplus(&desired, &failed, &["b", "c"].map(str::to_owned).into(), &mut parameters);
+    assert_eq!(Value::Object(parameters), json!({"number_of_minions": 2, REMOVED: ["c"]}));
+    desired.groups[0].node_count = 4;
+    let resize = parameters::group_changes(&desired, &failed).unwrap();
+    assert_eq!((&resize["parameters"]["minion_image"], &resize["parameters"]["minion_images"]), (&json!("old"), &json!({"2": "broken"})));
+}
+
+#[test]
+fn a_master_is_replaced_only_if_the_others_keep_a_quorum() {
+    let (desired, to) = before_upgrade();
+    let (one, three) = (nested("CREATE_COMPLETE", &[], &json!({})), nested("CREATE_COMPLETE", &[], &json!({"number_of_masters": "3"})));
+    assert!(machines::replacement(&desired, &one, "m").is_err());
+    assert!(upgrade::surge(&desired, &one, &to, &["m".to_owned()]).is_err(), "the refusal comes before the drain");
+    assert_eq!(machines::replacement(&desired, &three, "m").unwrap()["master_generations"], json!({"0": "1"}));
+    assert_eq!(upgrade::images(&desired, &three, &to, &["m".to_owned()]).unwrap()["master_images"], json!({"0": "new"}));
+}
+
+#[test]
+fn a_node_without_a_server_is_removed_by_its_index() {
+    let (mut desired, _) = before_upgrade();
+    desired.groups[0].node_count = 1;
+    let stack = nested("UPDATE_FAILED", &["server", "b"], &json!({}));
+    let removal = machines::removal(&desired, &stack, &["index:0:default-worker".to_owned()]);
+    assert_eq!((&removal["number_of_minions"], &removal["minion_indexes_to_remove"]), (&json!(1), &json!(["0"])));
+    assert!(machines::removal(&desired, &stack, &["index:7:default-worker".to_owned(), "index:0:pool".to_owned()]).is_empty());
+}
+
+#[test]
+fn settings_that_exceed_the_user_data_are_refused() {
+    let mut desired = desired("kubernetes");
+    desired.template.no_proxy = Some("a".repeat(40_000));
+    assert!(creation(&desired).unwrap_err().to_string().contains("user data"));
 }

@@ -44,7 +44,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stack_is_told_of_each_trust_once() {
+    fn stack_gets_each_trust_once() {
         let current = parameters(Some(&trust("t2")));
         let all = json!({"auth_url": "http://k", "trustee_user_id": "u", "trustee_password": "pw", "trust_id": "t2"});
         assert_eq!(Value::Object(current.clone()), all);

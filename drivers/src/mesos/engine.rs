@@ -152,6 +152,7 @@ mod tests {
         let connector = MesosConnector::default();
         let mut provisioned = Provisioned {
             backend_id: "x".to_owned(),
+            group_backend_ids: BTreeMap::new(),
             phase: Phase::Ready,
             api_address: Some("http://one:8080".to_owned()),
             network: None,

@@ -180,6 +180,7 @@ fn is_of(app: &App, cluster: ClusterId) -> bool {
 fn provisioned(client: &Client, record: &App) -> Provisioned {
     Provisioned {
         backend_id: record.id.clone(),
+        group_backend_ids: BTreeMap::new(),
         phase: Phase::Ready,
         api_address: Some(client.address().to_owned()),
         network: None,
@@ -248,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn a_label_says_which_marathon_where_there_are_several() {
+    fn label_selects_among_several_marathons() {
         let named = |name: Option<&str>| {
             let mut desired = DesiredCluster::default();
             desired.template.labels.extend(name.map(|name| (LABEL.to_owned(), name.to_owned())));

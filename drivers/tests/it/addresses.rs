@@ -25,6 +25,9 @@ fn settings(api_cidr: &str) -> Settings {
         authorities: None,
         poll: Duration::from_secs(1),
         api_cidr: api_cidr.to_owned(),
+        interface: openstack::Interface::Public,
+        node_authorities: None,
+        addons: heat::addons::Catalog::default(),
     };
     Settings { heat: Some(heat), ..Settings::default() }
 }
@@ -36,6 +39,7 @@ fn desired(driver: &str, coe: &str) -> DesiredCluster {
 pub(crate) fn at(address: &str) -> Provisioned {
     Provisioned {
         backend_id: "stack".to_owned(),
+        group_backend_ids: std::collections::BTreeMap::new(),
         phase: Phase::Ready,
         api_address: Some(address.to_owned()),
         network: None,

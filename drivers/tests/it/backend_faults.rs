@@ -33,6 +33,9 @@ impl Harness {
             poll: Duration::from_millis(10),
             tenant_projects: false,
             api_cidr: "127.0.0.0/8".to_owned(),
+            interface: openstack::Interface::Public,
+            node_authorities: None,
+            addons: heat::addons::Catalog::default(),
         };
         let server = mesos::Server { address: backend.marathon(), masters: vec![backend.marathon()], ..mesos::Server::default() };
         let settings = Settings {
@@ -59,6 +62,7 @@ impl Harness {
         let desired = desired("", coe);
         let provisioned = Provisioned {
             backend_id: "given".to_owned(),
+            group_backend_ids: std::collections::BTreeMap::new(),
             phase: Phase::Ready,
             api_address: Some(address),
             network: None,
@@ -77,37 +81,37 @@ fn desired(driver: &str, coe: &str) -> DesiredCluster {
 }
 
 #[tokio::test]
-async fn a_docker_engine() {
+async fn docker_engine_faults() {
     let rig = Harness::new().await;
     contract::engine_faults(&rig.place("swarm", rig.backend.endpoint()), |trouble| rig.play(trouble)).await.unwrap();
 }
 
 #[tokio::test]
-async fn a_manager_of_a_swarm() {
+async fn swarm_manager_faults() {
     let rig = Harness::new().await;
     contract::engine_faults(&rig.place("swarm-mode", rig.backend.endpoint()), |trouble| rig.play(trouble)).await.unwrap();
 }
 
 #[tokio::test]
-async fn a_marathon() {
+async fn marathon_faults() {
     let rig = Harness::new().await;
     contract::engine_faults(&rig.place("mesos", rig.backend.marathon()), |trouble| rig.play(trouble)).await.unwrap();
 }
 
 #[tokio::test]
-async fn clusters_on_a_docker_engine() {
+async fn docker_provisioner_faults() {
     let rig = Harness::new().await;
     contract::provisioner_faults(&rig.registry, &desired("local", "swarm"), 1, |trouble| rig.play(trouble)).await.unwrap();
 }
 
 #[tokio::test]
-async fn clusters_as_stacks() {
+async fn heat_provisioner_faults() {
     let rig = Harness::new().await;
     contract::provisioner_faults(&rig.registry, &desired("heat", "swarm"), 1, |trouble| rig.play(trouble)).await.unwrap();
 }
 
 #[tokio::test]
-async fn clusters_on_a_marathon() {
+async fn marathon_provisioner_faults() {
     let rig = Harness::new().await;
     contract::provisioner_faults(&rig.registry, &desired("marathon", "mesos"), 1, |trouble| rig.play(trouble)).await.unwrap();
 }

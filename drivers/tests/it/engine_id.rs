@@ -42,6 +42,7 @@ async fn a_member_reaches_a_bay_through_its_own_endpoint() {
     let desired = DesiredCluster { driver: "local".to_owned(), coe: "swarm".to_owned(), ..DesiredCluster::default() };
     let created_by_another_member = Provisioned {
         backend_id: "network".to_owned(),
+        group_backend_ids: std::collections::BTreeMap::new(),
         phase: Phase::Ready,
         api_address: Some("unix:///nonexistent/docker.sock".to_owned()),
         network: None,

@@ -57,6 +57,9 @@ impl Cloud {
             poll: SOON,
             tenant_projects: false,
             api_cidr: "127.0.0.0/8".to_owned(),
+            interface: openstack::Interface::Public,
+            node_authorities: None,
+            addons: heat::addons::Catalog::default(),
         };
         Registry::standard(&Settings { heat: Some(heat), ..Settings::default() }).unwrap()
     }
@@ -101,6 +104,9 @@ fn somewhere() -> heat::Settings {
         poll: SOON,
         tenant_projects: false,
         api_cidr: "127.0.0.0/8".to_owned(),
+        interface: openstack::Interface::Public,
+        node_authorities: None,
+        addons: heat::addons::Catalog::default(),
     }
 }
 
@@ -126,7 +132,7 @@ async fn made(provisioner: &dyn Provisioner, desired: &DesiredCluster, operation
 }
 
 #[tokio::test]
-async fn a_cluster_is_made_once() {
+async fn cluster_is_created_once() {
     let cloud = Cloud::new().await;
     let (one, other) = (DesiredCluster { groups: Vec::new(), ..desired(1) }, desired(2));
     contract::provisioner(&cloud.member(password()), [&one, &other], "busybox", 1 << 40).await.unwrap();
@@ -134,21 +140,21 @@ async fn a_cluster_is_made_once() {
 }
 
 #[tokio::test]
-async fn machines_are_worked_on_by_name() {
+async fn node_operations_target_nodes_by_name() {
     let cloud = Cloud::new().await;
     contract::nodes(&cloud.member(password()), &desired(1), 1 << 40).await.unwrap();
     assert_eq!(cloud.stacks(&desired(1)), (1, 0));
 }
 
 #[tokio::test]
-async fn node_groups_come_and_go_in_the_stack_of_their_cluster() {
+async fn node_groups_are_added_to_and_removed_from_the_stack() {
     let cloud = Cloud::new().await;
     contract::groups(&cloud.member(password()), &desired(1), 1 << 40).await.unwrap();
     assert_eq!(cloud.stacks(&desired(1)), (1, 0));
 }
 
 #[tokio::test]
-async fn an_upgrade_reaches_the_groups_whose_turn_it_is() {
+async fn upgrade_changes_only_the_current_groups() {
     let cloud = Cloud::new().await;
     let (provisioner, mut desired) = (cloud.provisioner(), desired(1));
     let pool = NodeGroup { serial: 7, name: "pool".to_owned(), node_count: 2, image_id: Some("own".to_owned()), ..NodeGroup::default() };
@@ -177,7 +183,7 @@ async fn an_upgrade_reaches_the_groups_whose_turn_it_is() {
 }
 
 #[tokio::test]
-async fn a_later_trust_reaches_the_machines_that_are_there() {
+async fn new_trust_reaches_existing_nodes() {
     let cloud = Cloud::new().await;
     let provisioner = cloud.provisioner();
     let delegated = |id: &str| {
@@ -213,7 +219,7 @@ fn authorities(desired: &DesiredCluster) -> (CertificateAuthorities, Certificate
 }
 
 #[tokio::test]
-async fn other_authorities_come_phase_by_phase_whoever_owns_the_cluster() {
+async fn ca_rotation_advances_by_phase_across_owners() {
     let cloud = Cloud::new().await;
     let mut desired = DesiredCluster { coe: "swarm-mode".to_owned(), ..desired(1) };
     desired.template.tls_disabled = false;
@@ -244,7 +250,7 @@ async fn other_authorities_come_phase_by_phase_whoever_owns_the_cluster() {
 }
 
 #[tokio::test]
-async fn a_rotation_that_machines_do_not_follow_says_why_and_is_begun_anew() {
+async fn stalled_rotation_reports_why_and_restarts() {
     let cloud = Cloud::new().await;
     let (provisioner, mut desired) = (cloud.provisioner(), desired(1));
     desired.template.tls_disabled = false;
@@ -266,7 +272,7 @@ async fn a_rotation_that_machines_do_not_follow_says_why_and_is_begun_anew() {
 }
 
 #[tokio::test]
-async fn two_members_and_an_answer_that_is_lost_make_one_stack() {
+async fn two_members_and_a_lost_response_create_one_stack() {
     let cloud = Cloud::with(Script { lost: 100, ..Script::default() }).await;
     let (one, other, desired) = (cloud.provisioner(), cloud.provisioner(), desired(1));
     let error = one.create(&mark(&desired, 1, 1), &desired).await.unwrap_err();
@@ -281,7 +287,7 @@ async fn two_members_and_an_answer_that_is_lost_make_one_stack() {
 }
 
 #[tokio::test]
-async fn a_stack_that_fails_says_why_and_another_operation_leads_it_on() {
+async fn failed_stack_reports_why_and_the_next_operation_resumes_it() {
     let cloud = Cloud::with(Script { stack_failed: 100, ..Script::default() }).await;
     let (provisioner, desired) = (cloud.provisioner(), desired(1));
     let failed = made(&*provisioner, &desired, 1).await.unwrap();
@@ -310,7 +316,7 @@ async fn a_stack_that_fails_says_why_and_another_operation_leads_it_on() {
 }
 
 #[tokio::test]
-async fn tokens_end_and_come_anew_once_for_all() {
+async fn expired_token_is_renewed_once_for_all_calls() {
     let cloud = Cloud::new().await;
     let application = Credentials::Application { id: "conductor-credential".to_owned(), secret: Secret::new(SECRET) };
     let (provisioner, desired) = (cloud.member(application).provisioner(&desired(1)).unwrap(), desired(1));
@@ -331,7 +337,7 @@ async fn tokens_end_and_come_anew_once_for_all() {
 }
 
 #[tokio::test]
-async fn who_is_not_known_is_told_so_and_no_secret_is_shown() {
+async fn auth_failure_is_reported_without_secrets() {
     let cloud = Cloud::new().await;
     let wrong = Credentials::Application { id: "conductor-credential".to_owned(), secret: Secret::new("guessed") };
     assert!(!format!("{wrong:?}").contains("guessed"));
@@ -374,7 +380,7 @@ async fn every_stack_with_a_tag_is_listed_however_many_there_are() {
 }
 
 #[tokio::test]
-async fn a_broken_machine_is_seen_and_a_busy_stack_says_so() {
+async fn broken_node_and_busy_stack_are_reported() {
     let cloud = Cloud::new().await;
     let (provisioner, desired) = (cloud.provisioner(), desired(1));
     made(&*provisioner, &desired, 1).await.unwrap();
@@ -399,7 +405,7 @@ async fn a_broken_machine_is_seen_and_a_busy_stack_says_so() {
 }
 
 #[tokio::test]
-async fn images_of_machines_that_are_gone_are_forgotten_with_the_next_upgrade() {
+async fn next_upgrade_drops_images_of_removed_nodes() {
     let cloud = Cloud::new().await;
     let (provisioner, desired) = (cloud.provisioner(), desired(1));
     made(&*provisioner, &desired, 1).await.unwrap();
@@ -420,7 +426,7 @@ async fn images_of_machines_that_are_gone_are_forgotten_with_the_next_upgrade() 
 }
 
 #[tokio::test]
-async fn a_master_that_would_forget_its_cluster_keeps_its_image() {
+async fn master_keeps_its_image_if_a_rebuild_would_lose_state() {
     let cloud = Cloud::new().await;
     let provisioner = cloud.provisioner();
     for (number, docker_volume_size) in [(1, None), (2, Some(5))] {
@@ -476,7 +482,7 @@ async fn a_stack_with_an_invalid_address_is_not_contacted_but_can_be_deleted() {
 }
 
 #[test]
-fn settings_that_are_wrong_are_named() {
+fn invalid_settings_are_named() {
     let said = |settings: &Settings| Registry::standard(settings).unwrap_err().to_string();
     let local = said(&Settings { local: Some("docker.sock".to_owned()), ..Settings::default() });
     assert!(local.starts_with("drivers.docker.endpoint: "), "{local}");
@@ -486,7 +492,7 @@ fn settings_that_are_wrong_are_named() {
 }
 
 #[tokio::test]
-async fn a_cloud_that_is_not_there_is_said_so() {
+async fn unreachable_cloud_is_reported() {
     let registry = Registry::standard(&Settings { heat: Some(somewhere()), ..Settings::default() }).unwrap();
     let error = registry.provisioner(&desired(1)).unwrap().look(&desired(1)).await.unwrap_err();
     assert_eq!(error.class(), Class::Broken);

@@ -51,6 +51,7 @@ impl Harness {
     fn at(&self, marathon: &str, master: &str) -> Arc<dyn Engine> {
         let provisioned = Provisioned {
             backend_id: "given".to_owned(),
+            group_backend_ids: std::collections::BTreeMap::new(),
             phase: Phase::Ready,
             api_address: Some(marathon.to_owned()),
             network: None,
@@ -85,7 +86,7 @@ impl Harness {
 
 /// One cluster is made once on a Marathon that is there already, and all of it goes.
 #[tokio::test]
-async fn a_cluster_is_made_once_on_a_marathon_of_somebody() {
+async fn cluster_is_created_once_on_an_external_marathon() {
     let backend = Backend::start(Clock::start(), RandomSource::seeded(1), Script::default(), Journal::default()).await.unwrap();
     backend.meddle(|world| world.marathon.authorization = Some("Basic bWU6Z2VoZWlt".to_owned()));
     let identity = Identity::Password { user: "me".to_owned(), password: "geheim".to_owned() };
@@ -116,18 +117,18 @@ async fn an_engine_describes_itself() {
 containers!(holds);
 
 #[tokio::test]
-async fn workloads_are_led_and_withdrawn() {
+async fn workloads_are_applied_and_deleted() {
     holds(|place| async move { contract::workloads(&place).await }).await;
 }
 
 #[tokio::test]
-async fn every_machine_is_said_to_be_well_or_not() {
+async fn every_node_reports_health() {
     holds(|place| async move { contract::machines(&place).await.map(drop) }).await;
 }
 
 /// Pause, logs and exec are rejected with an explanation.
 #[tokio::test]
-async fn what_marathon_does_not_have_is_refused() {
+async fn features_marathon_lacks_are_refused() {
     let rig = Harness::new().await;
     let (engine, mark, id) = (rig.engine(), rig.mark(1, 1), container().id);
     let answers = [
@@ -146,7 +147,7 @@ fn container() -> DesiredContainer {
 }
 
 #[tokio::test]
-async fn what_was_lost_on_the_way_back_is_adopted_and_not_done_again() {
+async fn change_with_a_lost_response_is_adopted_not_repeated() {
     let rig = Harness::new().await;
     let (engine, desired) = (rig.engine(), container());
     rig.backend.play(Script { lost: 100, ..Script::default() });
@@ -171,7 +172,7 @@ async fn what_was_lost_on_the_way_back_is_adopted_and_not_done_again() {
 }
 
 #[tokio::test]
-async fn a_lock_is_waited_for_by_its_own_operation_and_broken_by_the_next_one() {
+async fn deployment_lock_is_awaited_by_its_operation_and_forced_by_the_next() {
     let rig = Harness::new().await;
     let (engine, desired) = (rig.engine(), container());
     engine.create(&rig.mark(3, 1), &desired).await.unwrap();
@@ -188,7 +189,7 @@ async fn a_lock_is_waited_for_by_its_own_operation_and_broken_by_the_next_one() 
 }
 
 #[tokio::test]
-async fn what_a_newer_owner_changed_is_not_touched() {
+async fn newer_owners_changes_are_kept() {
     let rig = Harness::new().await;
     let (engine, desired) = (rig.engine(), container());
     engine.create(&rig.mark(3, 1), &desired).await.unwrap();
@@ -238,7 +239,7 @@ async fn put(rig: &Harness, id: &str, body: &Value) {
 }
 
 #[tokio::test]
-async fn a_lost_agent_is_not_well_and_a_master_that_is_gone_is_said() {
+async fn lost_agent_and_unreachable_master_are_reported() {
     let rig = Harness::new().await;
     rig.backend.meddle(|world| world.marathon.agents.insert("agent-2".to_owned(), false));
     let seen = rig.engine().look().await.unwrap();
@@ -249,7 +250,7 @@ async fn a_lost_agent_is_not_well_and_a_master_that_is_gone_is_said() {
 }
 
 #[tokio::test]
-async fn credentials_are_shown_and_wrong_ones_are_said() {
+async fn credentials_are_sent_and_wrong_ones_reported() {
     let mut rig = Harness::new().await;
     rig.backend.meddle(|world| world.marathon.authorization = Some("Basic bWU6Z2VoZWlt".to_owned()));
     let error = rig.engine().look().await.unwrap_err();
@@ -286,7 +287,7 @@ async fn behind_tls(plain: &str, authority: &CertificateAuthority) -> String {
 }
 
 #[tokio::test]
-async fn a_marathon_behind_tls_is_asked_only_if_its_authority_is_trusted() {
+async fn marathon_over_tls_needs_a_trusted_ca() {
     let mut rig = Harness::new().await;
     let [own, strange] = ["own", "strange"].map(|name| CertificateAuthority::new(name, now_ms()).unwrap());
     rig.desired.access = Some(Access { authority: Some(own.certificate_pem().to_owned()), identity: Identity::Anonymous });
@@ -304,7 +305,7 @@ async fn a_marathon_behind_tls_is_asked_only_if_its_authority_is_trusted() {
 }
 
 #[tokio::test]
-async fn a_marathon_that_fails_is_told_from_one_that_is_silent_or_gone() {
+async fn failing_silent_and_unreachable_marathon_are_distinguished() {
     let rig = Harness::with(Script { failed: 100, ..Script::default() }).await;
     let engine = rig.engine();
     assert_eq!(engine.create(&rig.mark(1, 1), &container()).await.unwrap_err().class(), Class::Broken);
@@ -366,7 +367,7 @@ fn tasks(rig: &Harness, seen: &ObservedWorkload) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn pods_are_led_to_their_manifest_and_scaled_without_replacing_any() {
+async fn pods_are_reconciled_and_scaled_without_replacement() {
     let rig = Harness::new().await;
     let engine = rig.engine();
     let seen = applied(&engine, &rig.mark(3, 1), &pods("nginx:1", 3)).await.unwrap();
@@ -395,7 +396,7 @@ async fn pods_are_led_to_their_manifest_and_scaled_without_replacing_any() {
 }
 
 #[tokio::test]
-async fn a_service_gives_ports_to_what_it_selects_whichever_came_first() {
+async fn service_ports_apply_in_either_creation_order() {
     for service_first in [true, false] {
         let rig = Harness::new().await;
         let engine = rig.engine();
@@ -415,7 +416,7 @@ async fn a_service_gives_ports_to_what_it_selects_whichever_came_first() {
 }
 
 #[tokio::test]
-async fn a_pod_that_does_not_come_to_run_says_why() {
+async fn pod_that_never_starts_reports_why() {
     let rig = Harness::new().await;
     let engine = rig.engine();
     let pod = workload(WorkloadKind::Pod, 23, json!({"spec": {"containers": [{"name": "web", "image": "registry.invalid/web"}]}}));

@@ -82,6 +82,9 @@ impl Cloud {
             poll: SOON,
             tenant_projects: false,
             api_cidr: "10.9.0.0/24".to_owned(),
+            interface: openstack::Interface::Public,
+            node_authorities: None,
+            addons: heat::addons::Catalog::default(),
         };
         let registry = Registry::standard(&Settings { heat: Some(heat), ..Settings::default() }).unwrap();
         Some(Self { session, provisioner: registry.provisioner(&desired("swarm", 0)).unwrap() })
@@ -365,7 +368,7 @@ async fn kept(cloud: &Cloud, desired: &DesiredCluster) {
 static PROJECT: Mutex<()> = Mutex::const_new(());
 
 #[tokio::test]
-async fn a_kubernetes_lives_in_a_real_cloud_and_leaves_nothing_behind() {
+async fn kubernetes_lifecycle_on_a_real_cloud_leaves_nothing() {
     let Some(cloud) = Cloud::find() else { return };
     let _alone = PROJECT.lock().await;
     let before = cloud.things().await;

@@ -33,6 +33,7 @@ impl Harness {
     fn engine(&self) -> Arc<dyn Engine> {
         let provisioned = Provisioned {
             backend_id: "given".to_owned(),
+            group_backend_ids: std::collections::BTreeMap::new(),
             phase: Phase::Ready,
             api_address: Some(self.backend.endpoint()),
             network: None,
@@ -71,7 +72,7 @@ fn container() -> DesiredContainer {
 }
 
 #[tokio::test]
-async fn a_change_whose_answer_was_lost_is_not_asked_for_again() {
+async fn change_with_a_lost_response_is_not_repeated() {
     let rig = Harness::new().await;
     let (engine, desired) = (rig.engine(), container());
     engine.create(&rig.mark(3, 1), &desired).await.unwrap();
@@ -83,7 +84,7 @@ async fn a_change_whose_answer_was_lost_is_not_asked_for_again() {
 }
 
 #[tokio::test]
-async fn what_a_newer_owner_changed_is_not_touched() {
+async fn newer_owners_changes_are_kept() {
     let rig = Harness::new().await;
     let (engine, desired) = (rig.engine(), container());
     engine.create(&rig.mark(3, 1), &desired).await.unwrap();
@@ -99,7 +100,7 @@ async fn what_a_newer_owner_changed_is_not_touched() {
 }
 
 #[tokio::test]
-async fn who_comes_second_with_an_old_version_looks_again() {
+async fn version_conflict_is_retried() {
     let rig = Harness::new().await;
     let (engine, desired) = (rig.engine(), container());
     engine.create(&rig.mark(3, 1), &desired).await.unwrap();
@@ -113,7 +114,7 @@ async fn who_comes_second_with_an_old_version_looks_again() {
 }
 
 #[tokio::test]
-async fn volumes_are_removed_from_the_machines_and_those_with_names_are_refused() {
+async fn volumes_are_removed_from_nodes_and_named_ones_refused() {
     let rig = Harness::new().await;
     let (engine, mut desired) = (rig.engine(), container());
     desired.spec.volumes = vec![Volume { mount_path: "/data".to_owned(), ..Volume::default() }];

@@ -58,6 +58,9 @@ impl Cloud {
                 poll: SOON,
                 tenant_projects: false,
                 api_cidr: "127.0.0.0/8".to_owned(),
+                interface: openstack::Interface::Public,
+                node_authorities: None,
+                addons: heat::addons::Catalog::default(),
             };
             let registry = Registry::standard(&Settings { heat: Some(heat), ..Settings::default() }).unwrap();
             registry.provisioner(&desired).unwrap()
@@ -134,7 +137,7 @@ fn delegated(id: &str) -> Volume {
 }
 
 #[tokio::test]
-async fn volumes_are_made_once_and_go_with_their_container_whoever_hears_of_it() {
+async fn volumes_are_created_once_and_deleted_despite_lost_responses() {
     let cloud = Cloud::new().await;
     let container = container(7, vec![sized(1), Volume { mount_path: "/more".to_owned(), ..sized(2) }]);
     cloud.backend.play(Script { lost: 50, ..Script::default() });
@@ -153,7 +156,7 @@ async fn volumes_are_made_once_and_go_with_their_container_whoever_hears_of_it()
 }
 
 #[tokio::test]
-async fn a_container_gets_its_volumes_where_its_engine_wants_it_to_run() {
+async fn volumes_attach_to_the_node_the_engine_chooses() {
     let cloud = Cloud::new().await;
     let nodes = cloud.members[0].nodes(&cloud.desired).await.unwrap().unwrap();
     let (one, other) = (&nodes[1], &nodes[2]);
@@ -164,7 +167,7 @@ async fn a_container_gets_its_volumes_where_its_engine_wants_it_to_run() {
 }
 
 #[tokio::test]
-async fn what_cinder_refuses_it_says_itself() {
+async fn cinder_refusals_keep_their_message() {
     let cloud = Cloud::new().await;
     let slow = Volume { volume_type: Some("slow".to_owned()), ..sized(1) };
     for (volume, words) in [(sized(5000), "VolumeSizeExceedsAvailableQuota"), (slow, "Volume type with name slow could not be found")] {
@@ -177,7 +180,7 @@ async fn what_cinder_refuses_it_says_itself() {
 }
 
 #[tokio::test]
-async fn a_volume_that_cinder_cannot_make_says_why_and_another_attempt_makes_another_one() {
+async fn failed_volume_reports_why_and_retry_creates_another() {
     let cloud = Cloud::new().await;
     let container = container(7, vec![sized(1)]);
     cloud.backend.play(Script { stack_failed: 100, ..Script::default() });
@@ -190,7 +193,7 @@ async fn a_volume_that_cinder_cannot_make_says_why_and_another_attempt_makes_ano
 }
 
 #[tokio::test]
-async fn a_volume_is_lent_by_its_owner_and_stays() {
+async fn existing_volume_needs_its_owner_and_is_kept() {
     let cloud = Cloud::new().await;
     let (own, foreign) = (cloud.plant(PROJECT), cloud.plant("somebody's"));
     let borrower = container(7, vec![delegated(&own), sized(1)]);
@@ -208,7 +211,7 @@ async fn a_volume_is_lent_by_its_owner_and_stays() {
 }
 
 #[tokio::test]
-async fn what_containers_had_goes_with_their_cluster() {
+async fn container_volumes_are_deleted_with_the_cluster() {
     let cloud = Cloud::new().await;
     let own = cloud.plant(PROJECT);
     cloud.attached(&container(7, vec![sized(1), delegated(&own)])).await.unwrap();

@@ -192,6 +192,7 @@ impl Cloud {
         let (number, (_, epoch)) = world.networks.iter().find(|(_, (owner, _))| *owner == cluster)?;
         Some(Provisioned {
             backend_id: number.to_string(),
+            group_backend_ids: BTreeMap::new(),
             phase: Phase::Ready,
             api_address: Some("sim://engine".to_owned()),
             network: Some(number.to_string()),

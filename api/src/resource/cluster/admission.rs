@@ -5,11 +5,13 @@
 use std::collections::BTreeMap;
 
 use model::{
+    Class,
     cluster::{Cluster, ClusterSpec},
     defaults,
     driver::{Setting, Subject},
     nodegroup::NodeGroup,
     template::TemplateSpec,
+    version::Gate,
 };
 
 use super::{driver, labels};
@@ -37,6 +39,34 @@ pub(super) fn create(call: &Call<'_>, driver: &str, subject: Subject<'_>, (maste
     let fields = cluster_fields(subject).into_iter().filter(|field| ignores(call, driver, subject, Setting::Field(field)));
     ignored.extend(fields.map(|field| format!("field {field}")));
     Ok(warning(driver, &ignored))
+}
+
+/// Returns the upper bound of a new cluster's `default-worker`. The autoscaler discovers only groups that have one.
+///
+/// # Errors
+/// 400 if the cluster starts with more workers.
+pub(super) fn max_node_count(call: &Call<'_>, driver: &str, subject: Subject<'_>, workers: u32) -> Result<Option<u32>, Error> {
+    let labels = &subject.cluster.labels;
+    let enabled = labels.get("auto_scaling_enabled").is_some_and(|value| defaults::boolean(value.trim()) == Some(true));
+    let autoscales = enabled && !ignores(call, driver, subject, Setting::Label("auto_scaling_enabled"));
+    match labels.get("max_node_count").and_then(|max| max.parse::<u32>().ok()).filter(|max| autoscales && *max != 0) {
+        Some(max) if max < workers => {
+            Err(Error::invalid(format!("node_count is {workers}, but the label max_node_count allows at most {max}")))
+        }
+        max => Ok(max),
+    }
+}
+
+/// Checks the replacement of a master. Apply checks the quorum.
+///
+/// # Errors
+/// 400 if the driver cannot do it, and 409 below the cluster version that can.
+pub(super) fn replace_master(call: &Call<'_>, cluster: &Cluster, template: &TemplateSpec, cluster_version: u32) -> Result<(), Error> {
+    driver::check(call, &cluster.driver, |driver| driver.check_master_replacement(Subject { cluster: &cluster.wanted, template }))?;
+    if !Gate::MasterReplacement.is_open(cluster_version) {
+        return Err(Error::class(Class::Conflict, "masters cannot be replaced until the operator has run `jeroboam upgrade finalize`"));
+    }
+    Ok(())
 }
 
 /// Checks the size of a node group, on every route that sets one.
@@ -106,11 +136,12 @@ pub(super) fn upgrade(
     if let Some(field) = set(fixed).next().filter(|_| from.coe == to.coe) {
         return Err(Error::invalid(format!("cannot upgrade: the new template has a different {field}; create a new cluster instead")));
     }
-    // An upgrade changes the image and the healing policy. All other settings of a node are fixed when it is created.
+    // An upgrade changes the image, the Kubernetes version and the healing policy. All other settings of a node are fixed when it is created.
     let changed = changed(&from.labels, &to.labels);
     labels::validate(&changed)?;
     let mut ignored = Vec::new();
-    for (name, value) in labels::requested(&changed).filter(|(name, _)| *name != "auto_healing_enabled") {
+    let applies = |name| name == "auto_healing_enabled" || (name == "kube_tag" && !ignores(call, driver, subject, Setting::Label(name)));
+    for (name, value) in labels::requested(&changed).filter(|(name, _)| !applies(*name)) {
         ignored.push(ignored_label(name, value, "in an upgrade")?);
     }
     ignored.extend(set(template_fields(from, to)).chain(set(inherited_fields(from, to))).map(|field| format!("field {field}")));
@@ -152,8 +183,10 @@ fn ignored_label(name: &str, value: &str, context: &str) -> Result<String, Error
         )));
     }
     Ok(match (name, value) {
-        ("auto_healing_controller", "magnum-auto-healer") => format!("label {name} (install the agent yourself; built-in healing is off)"),
-        ("availability_zone", _) => format!("label {name} (it selects the owning member's zone, not the nodes')"),
+        ("auto_healing_controller", "magnum-auto-healer") => {
+            format!("label {name} (no agent is installed; auto_healing_enabled alone decides)")
+        }
+        ("availability_zone", _) => format!("label {name} (it selects only the owning member's zone)"),
         _ => format!("label {name}"),
     })
 }

@@ -14,7 +14,8 @@ use crate::{
 const MAGNUM: &str = include_str!("magnum_labels.txt");
 
 const BOOLEANS: [&str; 2] = ["auto_healing_enabled", "master_lb_floating_ip_enabled"];
-const INTEGERS: [&str; 4] = ["auto_healing_after", "boot_volume_size", "max_node_count", "min_node_count"];
+const INTEGERS: [&str; 6] =
+    ["auto_healing_after", "boot_volume_size", "max_node_count", "min_node_count", "node_drain_timeout", "node_ready_timeout"];
 
 /// Checks the values of the labels that Jeroboam reads. An empty value counts as not set, because forms send those.
 ///

@@ -1,4 +1,4 @@
-heat_template_version: 2018-08-31
+heat_template_version: 2021-04-16
 
 description: >
   A Jeroboam cluster of any COE, with its own or the user's network, masters with an optional load balancer, and minions.
@@ -181,6 +181,85 @@ parameters:
     description: Phase of a CA rotation, in which nodes trust both CAs or only the new one
     constraints:
       - allowed_values: ['', both, new]
+  # The defaults of the following parameters leave the resources of older stacks as they are.
+  layout:
+    type: string
+    default: flat
+    description: With nested, each group of workers is a stack of workers.yaml, and nodes can boot with kubeadm
+    constraints:
+      - allowed_values: [flat, nested]
+  update_serial:
+    type: number
+    default: 0
+    description: The number of updates since the cluster was created
+  master_generations:
+    type: json
+    default: {}
+    description: Counters by index; incrementing one replaces that master's server
+  replaceable_masters:
+    type: comma_delimited_list
+    default: []
+    description: Indexes of the masters that the last update was allowed to replace; only Jeroboam reads it
+  minion_indexes_to_remove:
+    type: comma_delimited_list
+    default: []
+    description: Indexes of default workers to remove, for those that have no server
+  master_availability_zone:
+    type: string
+    default: ''
+  minion_availability_zone:
+    type: string
+    default: ''
+  master_boot_volume_size:
+    type: number
+    default: 0
+  minion_boot_volume_size:
+    type: number
+    default: 0
+  master_boot_volume_type:
+    type: string
+    default: ''
+  minion_boot_volume_type:
+    type: string
+    default: ''
+  master_server_group_policy:
+    type: string
+    default: ''
+  minion_server_group_policy:
+    type: string
+    default: ''
+  etcd_volume_size:
+    type: number
+    default: 0
+    description: Size of each master's volume in GB; 0 to follow docker_volume_size
+  etcd_volume_type:
+    type: string
+    default: ''
+  allowed_cidrs:
+    type: comma_delimited_list
+    default: []
+    description: If set, only these, api_cidr and the nodes' subnet may reach the cluster's API
+  octavia_provider:
+    type: string
+    default: ''
+  octavia_lb_algorithm:
+    type: string
+    default: ROUND_ROBIN
+  octavia_lb_healthcheck:
+    type: boolean
+    default: true
+  kube_tag:
+    type: string
+    default: ''
+  node_settings:
+    type: string
+    default: ''
+    description: Further settings for the boot scripts, one NAME=value per line
+  master_files:
+    type: string
+    default: ''
+    hidden: true
+    description: Lines of the masters' boot script that write their keys and the list of add-ons
   # Additional groups add parameters: group.yaml
 
 conditions:
@@ -192,6 +271,17 @@ conditions:
   own_network: { equals: [{ get_param: fixed_network }, ''] }
   floating: { equals: [{ get_param: floating_ip_enabled }, true] }
   balanced: { equals: [{ get_param: master_lb_enabled }, true] }
+  flat: { equals: [{ get_param: layout }, flat] }
+  nested: { not: flat }
+  rotating: { not: { equals: [{ get_param: rotation }, ''] } }
+  grouped_masters: { not: { equals: [{ get_param: master_server_group_policy }, ''] } }
+  etcd_volume: { not: { equals: [{ get_param: etcd_volume_size }, 0] } }
+  restricted: { not: { equals: [{ get_param: allowed_cidrs }, []] } }
+  has_provider: { not: { equals: [{ get_param: octavia_provider }, ''] } }
+  ovn: { equals: [{ get_param: octavia_provider }, ovn] }
+  # OVN has no allowed_cidrs, but it keeps the client's address, so the masters' security group applies.
+  restricted_listener: { and: [restricted, { not: ovn }] }
+  monitored: { and: [balanced, { equals: [{ get_param: octavia_lb_healthcheck }, true] }] }
   balancer_public: { equals: [{ get_param: master_lb_floating_ip }, 'true'] }
   balancer_like_nodes: { and: [floating, { equals: [{ get_param: master_lb_floating_ip }, ''] }] }
   balanced_outside: { and: [balanced, { or: [balancer_public, balancer_like_nodes] }] }
@@ -265,6 +355,21 @@ resources:
                   remote_group_id: { get_resource: machine_group }
                 - { <<: *from_machines, protocol: udp, port_range_min: 8472, port_range_max: 8472 }
               - []
+          # Cilium's health checks and Hubble, Calico's Typha and VXLAN.
+          - if:
+              - nested
+              - - { <<: *from_machines, port_range_min: 4240, port_range_max: 4240 }
+                - { <<: *from_machines, port_range_min: 4244, port_range_max: 4244 }
+                - { <<: *from_machines, port_range_min: 5473, port_range_max: 5473 }
+                - { <<: *from_machines, protocol: udp, port_range_min: 4789, port_range_max: 4789 }
+              - []
+          - repeat:
+              for_each: { <%cidr%>: { get_param: allowed_cidrs } }
+              template:
+                protocol: tcp
+                port_range_min: { get_param: api_port }
+                port_range_max: { get_param: api_port }
+                remote_ip_prefix: <%cidr%>
           - if:
               - swarm_mode
               - - { <<: *from_machines, port_range_min: 2377, port_range_max: 2377 }
@@ -311,12 +416,24 @@ resources:
           server_type: { get_param: server_type }
           security_groups: [{ get_resource: machine_group }, { get_resource: master_group }]
 
+  # Nodes and an amphora connect to the API from the nodes' subnet.
+  api_from_subnet:
+    type: OS::Neutron::SecurityGroupRule
+    condition: restricted
+    properties:
+      security_group: { get_resource: master_group }
+      protocol: tcp
+      port_range_min: { get_param: api_port }
+      port_range_max: { get_param: api_port }
+      remote_ip_prefix: &subnet_cidr { get_attr: [places, resource.0, cidr] }
+
   balancer:
     type: OS::Octavia::LoadBalancer
     condition: balanced
     properties:
       description: { list_join: [' ', [API of the cluster, { get_param: cluster_uuid }]] }
       vip_subnet: *subnet
+      provider: { if: [has_provider, { get_param: octavia_provider }] }
 
   listener:
     type: OS::Octavia::Listener
@@ -325,6 +442,7 @@ resources:
       loadbalancer: { get_resource: balancer }
       protocol: TCP
       protocol_port: { get_param: api_port }
+      allowed_cidrs: { if: [restricted_listener, { list_concat_unique: [{ get_param: allowed_cidrs }, [{ get_param: api_cidr }, *subnet_cidr]] }] }
 
   pool:
     type: OS::Octavia::Pool
@@ -332,11 +450,11 @@ resources:
     properties:
       listener: { get_resource: listener }
       protocol: TCP
-      lb_algorithm: ROUND_ROBIN
+      lb_algorithm: { get_param: octavia_lb_algorithm }
 
   monitor:
     type: OS::Octavia::HealthMonitor
-    condition: balanced
+    condition: monitored
     properties:
       pool: { get_resource: pool }
       type: TCP
@@ -359,12 +477,27 @@ resources:
       name: { list_join: ['-', [jeroboam, { get_param: cluster_uuid }]] }
       public_key: { get_param: ssh_public_key }
 
-  # The token with which a node authenticates to a master.
+  # The token with which a node of a host-program image authenticates to a master.
   join_token:
     type: OS::Heat::RandomString
     condition: kubernetes
     properties:
       length: 32
+
+  # The token with which a kubeadm worker joins. Each update generates a new one, and the masters let it expire.
+  bootstrap_token:
+    type: OS::Heat::RandomString
+    condition: nested
+    properties:
+      length: 22
+      character_classes: [{ class: lowercase }, { class: digits }]
+      salt: { str_replace: { template: update $serial, params: { $serial: { get_param: update_serial } } } }
+
+  master_server_group:
+    type: OS::Nova::ServerGroup
+    condition: grouped_masters
+    properties:
+      policies: [{ get_param: master_server_group_policy }]
 
   masters:
     type: OS::Heat::ResourceGroup
@@ -408,6 +541,9 @@ resources:
                   PROXY=$http_proxy
                   PROXY_TLS=$https_proxy
                   PROXY_NOT=$no_proxy
+                  BOOT_TIMEOUT=$boot_timeout
+                  BOOTSTRAP_TOKEN=$bootstrap_token
+                  $node_settings
                 params:
                   $cluster_uuid: { get_param: cluster_uuid }
                   $api_port: { get_param: api_port }
@@ -421,6 +557,9 @@ resources:
                   $http_proxy: { get_param: http_proxy }
                   $https_proxy: { get_param: https_proxy }
                   $no_proxy: { get_param: no_proxy }
+                  $boot_timeout: { get_param: boot_timeout }
+                  $bootstrap_token: &bootstrap_token { if: [nested, { get_attr: [bootstrap_token, value] }, ''] }
+                  $node_settings: { get_param: node_settings }
           role: master
           prefix: master
           image: { get_param: master_image }
@@ -433,9 +572,26 @@ resources:
           ca_key: { get_param: ca_key }
           accounts_key: { get_param: accounts_key }
           authority: { get_param: authority }
+          files: { get_param: master_files }
+          generations: { get_param: master_generations }
+          availability_zone: { get_param: master_availability_zone }
+          boot_volume_size: { get_param: master_boot_volume_size }
+          boot_volume_type: { get_param: master_boot_volume_type }
+          volume_size: { if: [etcd_volume, { get_param: etcd_volume_size }, { get_param: docker_volume_size }] }
+          volume_type: { if: [etcd_volume, { get_param: etcd_volume_type }, { get_param: docker_volume_type }] }
+          server_group: { if: [grouped_masters, { get_resource: master_server_group }, ''] }
+          subnet: { if: [ovn, *subnet, ''] }
+          metadata:
+            if:
+              - nested
+              - jeroboam.bootstrap_token: *bootstrap_token
+                jeroboam.kube_tag: { get_param: kube_tag }
+                jeroboam.update_serial: { str_replace: { template: $serial, params: { $serial: { get_param: update_serial } } } }
+              - {}
 
   minions:
     type: OS::Heat::ResourceGroup
+    condition: flat
     depends_on: router_interface
     properties:
       count: { get_param: number_of_minions }
@@ -452,12 +608,27 @@ resources:
           flavor: { get_param: minion_flavor }
           labels: { get_param: minion_labels }
           taints: { get_param: minion_taints }
+          availability_zone: { get_param: minion_availability_zone }
+          boot_volume_size: { get_param: minion_boot_volume_size }
+          boot_volume_type: { get_param: minion_boot_volume_type }
           network: *network
           subnet: *subnet
           security_groups: [{ get_resource: machine_group }, { get_resource: minion_group }]
           # Kubernetes minions run untrusted workloads, so the masters sign their certificates.
           ca_key: { if: [kubernetes, '', { get_param: ca_key }] }
           authority: { map_merge: [{ get_param: authority }, { if: [kubernetes, { jeroboam.ca.key: '' }, {}] }] }
+          # A worker needs a token again to get a certificate of the new CA.
+          metadata: { if: [{ and: [nested, rotating] }, { jeroboam.bootstrap_token: *bootstrap_token }, {}] }
+
+  workers:
+    type: workers.yaml
+    condition: nested
+    depends_on: router_interface
+    properties:
+      count: { get_param: number_of_minions }
+      to_remove: { list_concat: [{ get_param: minions_to_remove }, { get_param: minion_indexes_to_remove }] }
+      server_group_policy: { get_param: minion_server_group_policy }
+      node: *minion
   # Additional groups add resources: group.yaml
 
 outputs:
@@ -479,11 +650,17 @@ outputs:
     value: { get_attr: [masters, refs_map] }
   minion_ids:
     description: Server IDs of the minions, by index
-    value: { get_attr: [minions, refs_map] }
+    value: { if: [flat, { get_attr: [minions, refs_map] }, { get_attr: [workers, ids] }] }
   master_addresses:
     description: Addresses of the masters, by index
     value: { get_attr: [masters, attributes, address] }
   minion_addresses:
     description: Addresses of the minions, by index
-    value: { get_attr: [minions, attributes, address] }
+    value: { if: [flat, { get_attr: [minions, attributes, address] }, { get_attr: [workers, addresses] }] }
+  minion_stack:
+    description: ID of the workers' nested stack
+    value: { if: [flat, null, { get_attr: [workers, stack_id] }] }
+  master_signal_data:
+    description: Contains "kubeadm" if the masters have booted with it
+    value: { get_attr: [masters, resource.0, signal_data] }
   # Additional groups add outputs: group.yaml

@@ -1,6 +1,6 @@
-heat_template_version: 2018-08-31
+heat_template_version: 2021-04-16
 
-description: One machine of a cluster; its id is that of its server.
+description: One node of a cluster. Its ID is its server's.
 
 parameters:
   role:
@@ -9,7 +9,7 @@ parameters:
       - allowed_values: [master, minion]
   prefix:
     type: string
-    description: With what its name begins in its cluster; the rest is its number
+    description: The node's name without its index
   number:
     type: string
   cluster_uuid:
@@ -29,11 +29,11 @@ parameters:
   ports:
     type: comma_delimited_list
     default: ''
-    description: Those of all masters, by their numbers
+    description: The ports of all masters, by index
   addresses:
     type: comma_delimited_list
     default: ''
-    description: Those of all masters, by their numbers
+    description: The addresses of all masters, by index
   pool:
     type: string
     default: ''
@@ -44,7 +44,7 @@ parameters:
   network:
     type: string
     default: ''
-    description: Where a minion gets a port
+    description: The network of a minion's port
   subnet:
     type: string
     default: ''
@@ -79,6 +79,32 @@ parameters:
     default: ''
   boot_timeout:
     type: number
+  availability_zone:
+    type: string
+    default: ''
+  boot_volume_size:
+    type: number
+    default: 0
+  boot_volume_type:
+    type: string
+    default: ''
+  server_group:
+    type: string
+    default: ''
+  generations:
+    type: json
+    default: {}
+    description: Counters by index; incrementing one replaces that server
+  metadata:
+    type: json
+    default: {}
+    hidden: true
+    description: Further server metadata
+  files:
+    type: string
+    default: ''
+    hidden: true
+    description: Lines of the boot script that write further files
   labels:
     type: string
     default: ''
@@ -89,16 +115,16 @@ parameters:
     type: json
     default: {}
     hidden: true
-    description: By what it may ask the cloud in its user's name
+    description: The cluster's Keystone trust, as server metadata
   authority:
     type: json
     default: {}
     hidden: true
-    description: What it trusts, and signs with, in the place of what it was told at its birth
+    description: CA certificates and key after a CA rotation, as server metadata
   rotation:
     type: string
     default: ''
-    description: The phase of a rotation of authorities that it has to say it has followed
+    description: The phase of a CA rotation that the node must confirm
     constraints:
       - allowed_values: ['', both, new]
 
@@ -112,13 +138,20 @@ conditions:
   has_volume_type: { not: { equals: [{ get_param: volume_type }, ''] } }
   typed_volume: { and: [has_volume, has_volume_type] }
   usual_volume: { and: [has_volume, { not: has_volume_type }] }
+  has_zone: { not: { equals: [{ get_param: availability_zone }, ''] } }
+  local_disk: { equals: [{ get_param: boot_volume_size }, 0] }
+  boot_volume: { not: local_disk }
+  has_boot_volume_type: { not: { equals: [{ get_param: boot_volume_type }, ''] } }
+  has_server_group: { not: { equals: [{ get_param: server_group }, ''] } }
+  has_generation: { not: { equals: [{ get_param: generations }, {}] } }
+  has_hints: { or: [has_server_group, has_generation] }
   floating: { equals: [{ get_param: floating_ip_enabled }, true] }
   balanced: { not: { equals: [{ get_param: pool }, ''] } }
   both: { equals: [{ get_param: rotation }, both] }
   new: { equals: [{ get_param: rotation }, new] }
 
 resources:
-  # A master has one already.
+  # A master's port is in place.yaml.
   port:
     type: OS::Neutron::Port
     condition: minion
@@ -142,8 +175,9 @@ resources:
       pool: { get_param: pool }
       address: &address { if: [master, { get_param: [addresses, { get_param: number }] }, { get_attr: [port, fixed_ips, 0, ip_address] }] }
       protocol_port: { get_param: api_port }
+      subnet: { if: [has_subnet, { get_param: subnet }] }
 
-  # Heat takes a null for the type that has no name, and refuses that: who names no type must not speak of one.
+  # Two resources, because existing stacks have them under these names.
   volume:
     type: OS::Cinder::Volume
     condition: typed_volume
@@ -171,29 +205,49 @@ resources:
     properties:
       name:
         list_join: ['-', [jeroboam, { get_param: cluster_uuid }, { get_param: prefix }, { get_param: number }]]
-      # A machine keeps its server when it gets another image: it is rebuilt.
+      # A new image rebuilds the server. With a boot volume, Heat replaces the server instead.
       image_update_policy: REBUILD
+      # An `if` without a second value omits the property. A null would differ from it, and replace the servers of older stacks.
       image:
-        yaql:
-          expression: $.data.images.get($.data.number, $.data.image)
-          data:
-            images: { get_param: images }
-            number: { get_param: number }
-            image: { get_param: image }
+        if:
+          - local_disk
+          - &image
+            yaql:
+              expression: $.data.images.get($.data.number, $.data.image)
+              data:
+                images: { get_param: images }
+                number: { get_param: number }
+                image: { get_param: image }
+      block_device_mapping_v2:
+        if:
+          - boot_volume
+          - - image: *image
+              boot_index: 0
+              delete_on_termination: true
+              volume_size: { get_param: boot_volume_size }
+              volume_type: { if: [has_boot_volume_type, { get_param: boot_volume_type }] }
+      availability_zone: { if: [has_zone, { get_param: availability_zone }] }
+      # Nova ignores the generation, but Heat replaces a server whose hints change.
+      scheduler_hints:
+        if:
+          - has_hints
+          - group: { if: [has_server_group, { get_param: server_group }] }
+            jeroboam_generation: { if: [has_generation, { get_param: [generations, { get_param: number }] }] }
       flavor: { get_param: flavor }
       key_name: { if: [has_key, { get_param: ssh_key_name }, null] }
       networks:
         - port: *port
       config_drive: { if: [virtual, false, true] }
-      # This changes without the machine, which asks for it again and again.
+      # Heat updates the metadata in place, and the node polls it.
       metadata:
         map_merge:
           - jeroboam.cluster: { get_param: cluster_uuid }
           - { get_param: trust }
           - { get_param: authority }
+          - { get_param: metadata }
           - jeroboam.rotation: { get_param: rotation }
             jeroboam.signal_token: { if: [both, { get_attr: [both, token] }, { if: [new, { get_attr: [new, token] }, ''] }] }
-      # What it was told at its birth is not told again: otherwise each change of the cluster would replace all machines.
+      # Otherwise every change of the cluster would replace all servers.
       user_data_update_policy: IGNORE
       user_data_format: RAW
       user_data:
@@ -238,13 +292,14 @@ resources:
             - hold cloud.crt <<'END'
             - { get_param: openstack_ca }
             - END
+            - { get_param: files }
             - up "$@"
             - ''
 
   signal:
     type: OS::Heat::WaitConditionHandle
 
-  # The machine says by itself that it is up, or why not.
+  # The node signals that it is up, or the reason why it is not.
   boot:
     type: OS::Heat::WaitCondition
     depends_on: server
@@ -252,8 +307,8 @@ resources:
       handle: { get_resource: signal }
       timeout: { get_param: boot_timeout }
 
-  # With each phase of a rotation comes a handle of its own, because the token of the first one is over long since. What a machine waits for when it does
-  # not follow is read in the reason of its stack, so it is called by that.
+  # Each phase of a CA rotation has its own handle, because the token of the boot signal has expired. The names of the wait conditions appear in
+  # the status reason.
   both:
     type: OS::Heat::WaitConditionHandle
     condition: both
@@ -282,5 +337,7 @@ outputs:
   OS::stack_id:
     value: { get_resource: server }
   address:
-    description: The address at which it is reached
+    description: The floating IP, or else the fixed IP
     value: { if: [floating, { get_attr: [floating_ip, floating_ip_address] }, *address] }
+  signal_data:
+    value: { get_attr: [boot, data] }

@@ -1,6 +1,6 @@
 heat_template_version: 2018-08-31
 
-description: The place of a master in the network.
+description: A master's port, which outlives its server.
 
 parameters:
   network:
@@ -30,3 +30,5 @@ outputs:
     value: { get_resource: port }
   address:
     value: { get_attr: [port, fixed_ips, 0, ip_address] }
+  cidr:
+    value: { get_attr: [port, subnets, 0, cidr] }

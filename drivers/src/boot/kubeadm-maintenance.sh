@@ -1,0 +1,81 @@
+
+# The services of a running kubeadm master: join tokens, certificate renewal, add-ons, and its part of a CA rotation.
+# shellcheck shell=bash disable=SC2154,SC2153 # common.sh and the node's settings define these variables
+
+# Each stack update puts a new token into the masters' metadata. It is created once, and expires when a booting node would time out.
+issue_tokens() {
+    local token
+    while :; do
+        token=$(metadata_value bootstrap_token "$(server_metadata)")
+        if [ -n "$token" ] && [ "$token" != "$(cat "$folder/token" 2>/dev/null)" ]; then
+            if kube -n kube-system get secret "bootstrap-token-${token:0:6}" >/dev/null 2>&1 ||
+                kubeadm token create "${token:0:6}.${token:6}" --ttl "${BOOT_TIMEOUT}s" --kubeconfig "$KUBECONFIG" >/dev/null; then
+                echo "$token" >"$folder/token"
+            fi
+        fi
+        sleep "$pause"
+    done
+}
+
+keep_addons() {
+    while :; do
+        bash "$folder/boot" reconcile_addons
+        sleep 60
+    done
+}
+
+# kubeadm's certificates last one year. Masters renew them some days apart, because that restarts their control plane.
+renew_if_expiring() {
+    ! openssl x509 -checkend $(((90 + 3 * NUMBER) * 86400)) -noout -in "$pki/apiserver.crt" || return 0
+    # A rotation reissues the certificates itself, and kubeadm cannot sign while two CAs are trusted.
+    [ "$(grep -c 'BEGIN CERTIFICATE' "$pki/ca.crt")" = 1 ] || return 0
+    kubeadm certs renew all --config "$folder/init.yaml" && kill_containers etcd kube-apiserver kube-controller-manager kube-scheduler
+}
+
+renew_expiring_certificates() {
+    while :; do
+        renew_if_expiring
+        sleep 86400
+    done
+}
+
+pods_get_both_cas() { [ "$(kube -n kube-system get configmap kube-root-ca.crt -o 'jsonpath={.data.ca\.crt}' | grep -c 'BEGIN CERTIFICATE')" = 2 ]; }
+
+# Pods read the CA when they start. The annotation is the same on all masters, so the pods restart once.
+restart_system_pods() {
+    local workload digest
+    digest=$(sha256sum <"$folder/ca.crt" | cut -c -16)
+    for workload in $(kube -n kube-system get daemonsets,deployments -o name); do
+        kube -n kube-system patch "$workload" -p "{\"spec\": {\"template\": {\"metadata\": {\"annotations\": {\"jeroboam.ca\": \"$digest\"}}}}}"
+    done
+    # A workload that was broken before must not block the rotation.
+    timeout 180 kubectl -n kube-system rollout status daemonsets,deployments || true
+}
+
+# Joining nodes take the CA from this ConfigMap.
+publish_cluster_info() {
+    local file="$folder/cluster-info.yaml"
+    printf 'apiVersion: v1\nkind: Config\nclusters:\n- {name: "", cluster: {server: "https://%s", certificate-authority-data: %s}}\n' \
+        "$(endpoint)" "$(base64 -w 0 "$pki/ca.crt")" >"$file"
+    kube -n kube-public create configmap cluster-info --from-file "kubeconfig=$file" --dry-run=client -o yaml | kube replace -f -
+}
+
+recertify() {
+    install_ca
+    install_signer
+    if same_signer; then
+        kill_containers kube-controller-manager
+        await 300 "the publication of both CAs to the pods" pods_get_both_cas
+        restart_system_pods
+        return
+    fi
+    rm -f "$pki"/apiserver{,-kubelet-client}.{crt,key} /etc/kubernetes/{admin,super-admin,controller-manager,scheduler}.conf
+    for phase in certs/apiserver certs/apiserver-kubelet-client kubeconfig/{admin,controller-manager,scheduler}; do
+        run_kubeadm init phase "${phase%/*}" "${phase#*/}" --config "$folder/init.yaml"
+    done
+    # Only a restart closes the connections of clients that are no longer trusted.
+    kill_containers kube-apiserver kube-controller-manager kube-scheduler
+    await 300 "the API server" api_is_ready "$ADDRESS"
+    publish_cluster_info
+    renew_kubelet_certificate "$ADDRESS:$API_PORT"
+}
