@@ -1,0 +1,176 @@
+"""A tenant's view of the test cloud. Changes go through the unmodified `openstack` client and kubectl; polls use the REST APIs."""
+
+import json
+import os
+import signal
+import subprocess
+import time
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any, TypeVar
+
+import openstack
+
+Json = dict[str, Any]
+T = TypeVar("T")
+
+ROOT = Path(__file__).resolve().parents[2]
+MEMBERS = Path(os.environ["TEST_CLOUD_MEMBERS"])
+WORK = Path(os.environ["TEST_CLOUD_HOME"]) / "run" / "campaign"
+OPERATION_TIMEOUT_S = 2400
+
+
+def run(*command: str, stdin: str | None = None, cwd: Path | None = None, timeout_s: float = 600) -> str:
+    result = subprocess.run(command, input=stdin, cwd=cwd, capture_output=True, text=True, timeout=timeout_s)
+    assert result.returncode == 0, f"{' '.join(command)}: {result.stdout}{result.stderr}"
+    return result.stdout.strip()
+
+
+def machines(*arguments: str) -> str:
+    return run(str(ROOT / "scripts/machines.sh"), *arguments)
+
+
+def log(message: str) -> None:
+    print(f"  {time.strftime('%H:%M:%S')} {message}", flush=True)
+
+
+def eventually(what: str, check: Callable[[], T | None], timeout_s: float = 300) -> T:
+    """Polls until `check` returns a true value. A failed assertion, and so a failed command, counts as not yet."""
+    deadline, last = time.monotonic() + timeout_s, ""
+    while time.monotonic() < deadline:
+        try:
+            if result := check():
+                return result
+        except AssertionError as error:
+            last = f": {error}"
+        time.sleep(3)
+    raise AssertionError(f"timed out waiting for {what}{last}")
+
+
+class Tenant:
+    def __init__(self, name: str) -> None:
+        self.name = name
+        self.api = openstack.connect(cloud=name)
+
+    def cli(self, *arguments: str) -> str:
+        return run("openstack", "--os-cloud", self.name, *arguments)
+
+    def magnum(self, method: str, path: str, body: Json | None = None) -> Any:
+        """A read is repeated, because a member may just have been killed."""
+        url = self.api.session.get_endpoint(service_type="container-infra", interface="public") + path
+        retries = 8 if method == "GET" else 0
+        headers = {"OpenStack-API-Version": "container-infra latest"}
+        response = self.api.session.request(
+            url, method, json=body, headers=headers, connect_retries=retries, status_code_retries=retries, retriable_status_codes=[502, 503]
+        )
+        return response.json() if response.content else None
+
+    def template(self, name: str, image: str, *options: str, coe: str = "kubernetes") -> str:
+        """Creates a cluster template unless it exists."""
+        if not any(found["name"] == name for found in self.magnum("GET", "/clustertemplates")["clustertemplates"]):
+            common = ["--coe", coe, "--image", image, "--external-network", "public", "--flavor", "node", "--master-flavor", "node"]
+            self.cli("coe", "cluster", "template", "create", name, *common, *options)
+        return name
+
+    def resources(self) -> set[str]:
+        """Everything in the project that a cluster could leave behind."""
+        api, own = self.api, {"project_id": self.api.current_project_id}
+        lists = {
+            "server": api.compute.servers(),
+            "server group": api.compute.server_groups(),
+            "volume": api.block_storage.volumes(),
+            "stack": api.orchestration.stacks(),
+            "load balancer": api.load_balancer.load_balancers(),
+            "network": api.network.networks(**own),
+            "router": api.network.routers(**own),
+            "port": api.network.ports(**own),
+            "floating IP": api.network.ips(**own),
+            "security group": (group for group in api.network.security_groups(**own) if group.name != "default"),
+        }
+        return {f"{kind} {item.id}" for kind, items in lists.items() for item in items}
+
+
+class Cluster:
+    def __init__(self, tenant: Tenant, name: str) -> None:
+        self.tenant, self.name = tenant, name
+        self.directory = WORK / name
+
+    def show(self) -> Json:
+        return self.tenant.magnum("GET", f"/clusters/{self.name}")
+
+    def exists(self) -> bool:
+        return any(found["name"] == self.name for found in self.tenant.magnum("GET", "/clusters")["clusters"])
+
+    def wait(self, status: str, kill_owner_after_s: float | None = None) -> Json:
+        """Waits for the end of the current operation, which must be `status`."""
+        start = time.monotonic()
+        while (shown := self.show())["status"].endswith("_IN_PROGRESS"):
+            waited = time.monotonic() - start
+            assert waited < OPERATION_TIMEOUT_S, f"{self.name} is still {shown['status']}"
+            if kill_owner_after_s is not None and waited >= kill_owner_after_s and self.kill_owner(shown["uuid"]):
+                kill_owner_after_s = None
+            time.sleep(2)
+        assert shown["status"] == status, f"{self.name} is {shown['status']}, not {status}: {shown['status_reason']}"
+        log(f"{self.name}: {status} after {time.monotonic() - start:.0f} s")
+        return shown
+
+    def change(self, *command: str, status: str = "UPDATE_COMPLETE") -> Json:
+        """Runs `openstack coe COMMAND…`, and kills the cluster's owner during the operation."""
+        self.tenant.cli("coe", *command)
+        return self.wait(status, kill_owner_after_s=6)
+
+    def create(self, template: str, *options: str) -> Json:
+        return self.change("cluster", "create", self.name, "--cluster-template", template, *options, status="CREATE_COMPLETE")
+
+    def delete(self) -> None:
+        uuid = self.show()["uuid"]
+        self.tenant.cli("coe", "cluster", "delete", self.name)
+        self.kill_owner(uuid)
+        eventually(f"the deletion of {self.name}", lambda: not self.exists(), OPERATION_TIMEOUT_S)
+
+    def kill_owner(self, uuid: str) -> bool:
+        """Kills the owner with SIGKILL, and restarts it once its lease has expired."""
+        rows = Tenant("admin").magnum("GET", "/jeroboam/ownership")["ownership"]
+        owner = next((row["member"] for row in rows if row["cluster"] == uuid), None)
+        if owner:
+            os.kill(int((MEMBERS / f"member-{owner}.pid").read_text()), signal.SIGKILL)
+            log(f"{self.name}: killed its owner, member {owner}")
+            time.sleep(8)
+            machines("member", str(owner))
+        return bool(owner)
+
+    def configure(self) -> None:
+        self.directory.mkdir(parents=True, exist_ok=True)
+        self.tenant.cli("coe", "cluster", "config", self.name, "--dir", str(self.directory), "--force")
+
+    def kubectl(self, *arguments: str, stdin: str | None = None) -> str:
+        return run("kubectl", "--kubeconfig", str(self.directory / "config"), "--request-timeout", "30s", *arguments, stdin=stdin)
+
+    def get(self, *arguments: str) -> Json:
+        return json.loads(self.kubectl("get", *arguments, "-o", "json"))
+
+    def apply(self, *objects: Json) -> None:
+        self.kubectl("apply", "-f", "-", stdin=json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
+
+    def nodes(self, prefix: str = "") -> dict[str, Json]:
+        """The Nodes by name, all of which must be ready and schedulable."""
+        nodes = {node["metadata"]["name"]: node for node in self.get("nodes")["items"]}
+        for name, node in nodes.items():
+            assert is_ready(node) and not node["spec"].get("unschedulable"), f"{name} is not ready, or is cordoned"
+        return {name: node for name, node in nodes.items() if name.startswith(prefix)}
+
+    def servers(self, prefix: str = "") -> dict[str, str]:
+        """The server IDs by node name, from the Nodes' provider IDs."""
+        return {name: node["spec"]["providerID"].removeprefix("openstack:///") for name, node in self.nodes(prefix).items()}
+
+    def wait_healthy(self) -> Json:
+        def healthy() -> Json:
+            shown = self.show()
+            assert shown["health_status"] == "HEALTHY", shown["health_status_reason"]
+            return shown["health_status_reason"]
+
+        return eventually(f"{self.name} to be healthy", healthy)
+
+
+def is_ready(item: Json) -> bool:
+    return any(found["type"] == "Ready" and found["status"] == "True" for found in item["status"].get("conditions", []))

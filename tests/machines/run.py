@@ -1,0 +1,371 @@
+"""Runs clusters on the test cloud whose servers boot, and kills the owner during each operation.
+
+usage: scripts/machines.sh in python tests/machines/run.py [STEP…]
+
+The steps run in order, and later ones use the clusters of earlier ones. After a failure, the remaining steps can be named.
+"""
+
+import json
+import os
+import socket
+import sys
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+import autoscaler
+from cloud import MEMBERS, ROOT, WORK, Cluster, Tenant, eventually, log, machines, run
+from workloads import Availability, deploy_web, fetch, pod, start
+
+demo, other, admin = Tenant("demo"), Tenant("other"), Tenant("admin")
+# One master with an etcd volume, and three masters without volumes behind a load balancer.
+web, ha = Cluster(demo, "web"), Cluster(other, "ha")
+
+STEPS: dict[str, Callable[[], None]] = {}
+
+
+def step(function: Callable[[], None]) -> Callable[[], None]:
+    STEPS[function.__name__] = function
+    return function
+
+
+def inventory() -> set[str]:
+    identity = admin.api.identity
+    trustees = {f"trustee {user.id}" for user in identity.users(domain_id=identity.find_domain("trustees").id)}
+    return demo.resources() | other.resources() | trustees
+
+
+def web_template(name: str, image: str, kube_tag: str) -> str:
+    labels = {
+        "kube_tag": kube_tag,
+        "etcd_volume_size": "1",
+        "availability_zone": "nova",
+        "service_cluster_ip_range": "10.200.0.0/20",
+        "flannel_network_cidr": "10.64.0.0/16",
+        "kubelet_options": "--max-pods=50",
+        "admission_control_list": "DenyServiceExternalIPs",
+        "auto_healing_enabled": "true",
+        "auto_healing_controller": "magnum-auto-healer",
+        "auto_healing_after": "90",
+        "hello_enabled": "true",
+        "hello_greeting": "hi",
+    }
+    options = [word for name, value in labels.items() for word in ("--labels", f"{name}={value}")]
+    return demo.template(name, image, "--insecure-registry", "registry.example.org:5000", *options)
+
+
+def ha_template(name: str, image: str) -> str:
+    labels = "master_lb_floating_ip_enabled=true,master_lb_allowed_cidrs=192.0.2.0/24,fixed_subnet_cidr=10.7.0.0/24,node_ready_timeout=240"
+    return other.template(name, image, "--master-lb-enabled", "--floating-ip-disabled", "--labels", labels)
+
+
+def connects(server: str, address: str, port: int) -> bool:
+    return machines("exec", server, "bash", "-c", f"timeout 5 bash -c '</dev/tcp/{address}/{port}' 2>/dev/null; echo $?") == "0"
+
+
+def etcd_members(cluster: Cluster) -> dict[str, int]:
+    pki = "/etc/kubernetes/pki/etcd"
+    command = ["etcdctl", f"--cacert={pki}/ca.crt", f"--cert={pki}/peer.crt", f"--key={pki}/peer.key", "member", "list", "-w", "json"]
+    members = json.loads(cluster.kubectl("-n", "kube-system", "exec", "etcd-master-000000", "--", *command))["members"]
+    assert not any(member.get("isLearner") for member in members), members
+    return {member["name"]: member["ID"] for member in members}
+
+
+@step
+def prepare() -> None:
+    """Publishes a Helm chart, adds it to the members' catalog, and records the cloud's resources."""
+    files, chart = Path(os.environ["TEST_CLOUD_FILES"]), ROOT / "tests/machines/chart"
+    WORK.mkdir(exist_ok=True)
+    run("helm", "package", str(chart / "hello"), "-d", str(files))
+    run("helm", "repo", "index", str(files))
+    (WORK / "catalog.yaml").write_text((chart / "catalog.yaml").read_text().replace("@REPOSITORY@", os.environ["TEST_CLOUD_FILES_URL"]))
+    config = MEMBERS / "jeroboam.toml"
+    if "addon_catalog" not in config.read_text():
+        config.write_text(config.read_text().replace("[drivers.heat]\n", f'[drivers.heat]\naddon_catalog = "{WORK}/catalog.yaml"\n'))
+    (WORK / "jeroboam").write_bytes((MEMBERS / "jeroboam").read_bytes())
+    (WORK / "jeroboam").chmod(0o755)
+    machines("members", str(WORK / "jeroboam"))
+    (WORK / "inventory.json").write_text(json.dumps(sorted(inventory())))
+
+
+@step
+def create() -> None:
+    web.create(web_template("v1", "kubernetes", "v1.34.0"), "--node-count", "2")
+
+
+@step
+def services() -> None:
+    """A Deployment is reached by its service name from another node, and the labels and the add-on have taken effect."""
+    web.configure()
+    nodes = web.nodes()
+    assert list(nodes) == ["master-000000", "minion-000000", "minion-000001"], list(nodes)
+    assert set(web.servers().values()) <= {server.id for server in demo.api.compute.servers()}
+    assert all(node["status"]["capacity"]["pods"] == "50" and node["spec"]["podCIDR"].startswith("10.64.") for node in nodes.values())
+    assert web.get("service", "kubernetes")["spec"]["clusterIP"] == "10.200.0.1"
+    assert "requestheader-client-ca-file" in web.get("-n", "kube-system", "configmap", "extension-apiserver-authentication")["data"]
+    assert "NodeRestriction,DenyServiceExternalIPs" in json.dumps(web.get("-n", "kube-system", "pod", "kube-apiserver-master-000000"))
+    tokens = web.get("-n", "kube-system", "secrets", "--field-selector", "type=bootstrap.kubernetes.io/token")["items"]
+    assert tokens and all("expiration" in token["data"] for token in tokens), "join tokens expire"
+    deploy_web(web)
+    start(web, pod("client", "master-000000"))
+    assert eventually("the service", lambda: fetch(web, "client", "web")).startswith("minion-")
+    assert eventually("the add-on", lambda: fetch(web, "client", "hello.hello")) == f"hi from {web.show()['uuid']}"
+    assert web.wait_healthy()["addon.hello"] == "ok"
+    web.kubectl("delete", "pod", "client")
+
+
+@step
+def volume() -> None:
+    """Data on a Cinder volume is read back after its pod has moved. There is no CSI plugin here, so the test attaches the volume."""
+    disk = demo.api.create_volume(1, name="data", wait=True)
+    size = {"storage": "1Gi"}
+    holder = {"nodeSelectorTerms": [{"matchExpressions": [{"key": "has-data", "operator": "Exists"}]}]}
+    common = {"accessModes": ["ReadWriteOnce"], "storageClassName": "attached"}
+    local = {"path": f"/dev/disk/by-id/virtio-{disk.id[:20]}", "fsType": "ext4"}
+    specs = {
+        "PersistentVolume": common | {"capacity": size, "local": local, "nodeAffinity": {"required": holder}},
+        "PersistentVolumeClaim": common | {"resources": {"requests": size}},
+    }
+    web.apply(*({"apiVersion": "v1", "kind": kind, "metadata": {"name": "data"}, "spec": spec} for kind, spec in specs.items()))
+    for turn, (node, server) in enumerate(web.servers("minion").items()):
+        demo.cli("server", "add", "volume", server, disk.id)
+        demo.api.block_storage.wait_for_status(disk, "in-use")
+        web.kubectl("label", "node", node, "has-data=")
+        assert start(web, pod("db", None, volume_claim="data"))["spec"]["nodeName"] == node
+        if turn == 0:
+            web.kubectl("exec", "db", "--", "sh", "-c", f"echo {disk.id} >/data/proof")
+        assert web.kubectl("exec", "db", "--", "cat", "/data/proof") == disk.id
+        web.kubectl("delete", "pod", "db")
+        web.kubectl("label", "node", node, "has-data-")
+        eventually("the unmount", lambda server=server: "local-volume" not in machines("exec", server, "cat", "/proc/mounts"))
+        demo.cli("server", "remove", "volume", server, disk.id)
+        demo.api.block_storage.wait_for_status(disk, "available")
+    web.kubectl("delete", "pvc/data", "pv/data")
+    demo.api.delete_volume(disk.id, wait=True)
+
+
+@step
+def group() -> None:
+    """A further group, whose flavor has no disk."""
+    labels = "boot_volume_size=5,server_group_policies=soft-anti-affinity"
+    with Availability(web):
+        web.change(
+            "nodegroup", "create", "web", "pool", "--node-count", "1", "--flavor", "node-diskless", "--labels", labels, "--merge-labels"
+        )
+    (node,) = web.get("nodes", "-l", "magnum.openstack.org/nodegroup=pool")["items"]
+    server = demo.api.compute.get_server(web.servers()[node["metadata"]["name"]])
+    assert len(server.attached_volumes) == 1 and not server.image.id, server
+    assert any(server.id in found.member_ids for found in demo.api.compute.server_groups())
+
+
+@step
+def resize() -> None:
+    """Removes the node that a plain resize would keep, then grows again and deletes the further group."""
+    before = web.servers()
+    with Availability(web):
+        web.change("cluster", "resize", "web", "1", "--nodes-to-remove", "minion-000000")
+        assert web.servers() == {name: server for name, server in before.items() if name != "minion-000000"}
+        web.change("cluster", "resize", "web", "2")
+        web.change("nodegroup", "delete", "web", "pool")
+    assert list(web.nodes()) == ["master-000000", "minion-000001", "minion-000002"]
+
+
+@step
+def autoscale() -> None:
+    demo.cli("coe", "nodegroup", "update", "web", "default-worker", "replace", "/max_node_count=4")
+    cloud_conf = machines("exec", web.servers()["master-000000"], "cat", "/etc/openstack/cloud.conf")
+    with Availability(web):
+        log(str(autoscaler.replay(cloud_conf, web.show()["uuid"], lambda: web.get("nodes"))))
+    web.wait("UPDATE_COMPLETE")
+
+
+@step
+def heal() -> None:
+    before = web.servers("minion")
+    broken = min(before)
+    with Availability(web):
+        demo.cli("server", "stop", before[broken])
+        eventually("the healing to begin", lambda: web.show()["status"] == "UPDATE_IN_PROGRESS", 600)
+        web.wait("UPDATE_COMPLETE", kill_owner_after_s=6)
+    after = web.servers("minion")
+    assert len(after) == 2 and before.keys() - after.keys() == {broken}, after
+
+
+@step
+def rotate() -> None:
+    """The old kubeconfig stops working, and no node is replaced."""
+    before = web.servers()
+    with Availability(web):
+        web.change("ca", "rotate", "web")
+    try:
+        web.kubectl("get", "nodes", "--insecure-skip-tls-verify")
+    except AssertionError as error:
+        assert "must be logged in" in str(error), error
+    else:
+        raise AssertionError("the old client certificate is still accepted")
+    web.configure()
+    assert eventually("the nodes", web.servers) == before
+    start(web, pod("client", "master-000000"))
+    # A new service shows that CoreDNS and kube-proxy still follow the API.
+    web.kubectl("expose", "deployment", "web", "--name", "rotated", "--port", "80", "--target-port", "8080")
+    assert eventually("the new service", lambda: fetch(web, "client", "rotated")).startswith("minion-")
+    web.kubectl("delete", "pod/client", "service/rotated")
+
+
+@step
+def upgrade() -> None:
+    before = web.servers()
+    with Availability(web):
+        web.change("cluster", "upgrade", "web", web_template("v2", "kubernetes-next", "v1.34.3"))
+    nodes, after = web.nodes(), web.servers()
+    assert len(nodes) == 3 and {node["status"]["nodeInfo"]["kubeletVersion"] for node in nodes.values()} == {"v1.34.3"}
+    assert after.keys() & before.keys() == {"master-000000"}, "workers are replaced"
+    assert json.loads(web.kubectl("get", "--raw", "/version"))["gitVersion"] == "v1.34.3"
+    assert web.get("-n", "kube-system", "daemonset", "kube-proxy")["spec"]["template"]["spec"]["containers"][0]["image"].endswith("v1.34.3")
+    web.wait_healthy()
+
+
+@step
+def stack_check() -> None:
+    """A check while the only master is stopped must not make the next resize replace it."""
+    master, deployment = web.servers()["master-000000"], web.get("deployment", "web")["metadata"]["uid"]
+    stack = web.show()["stack_id"]
+    demo.cli("server", "stop", master)
+    eventually("the master to stop", lambda: demo.api.compute.get_server(master).status == "SHUTOFF")
+    demo.cli("stack", "check", stack)
+    eventually("the check to fail", lambda: demo.api.orchestration.get_stack(stack, resolve_outputs=False).status == "CHECK_FAILED")
+    demo.cli("server", "start", master)
+    web.change("cluster", "resize", "web", "3")
+    servers = eventually("the nodes", web.servers)
+    assert servers["master-000000"] == master and len(servers) == 4, servers
+    assert web.get("deployment", "web")["metadata"]["uid"] == deployment
+
+
+@step
+def renew() -> None:
+    """A master renews certificates that expire soon."""
+    master, certificate = web.servers()["master-000000"], "/etc/kubernetes/pki/apiserver.crt"
+    signer = "-CA /etc/kubernetes/pki/signer.crt -CAkey /etc/kubernetes/pki/ca.key"
+    machines(
+        "exec", master, "bash", "-ec", f"openssl x509 -in {certificate} {signer} -days 10 -out /tmp/short; mv /tmp/short {certificate}"
+    )
+    machines("exec", master, "systemctl", "restart", "jeroboam-renewal")
+    eventually("the renewal", lambda: machines("exec", master, "openssl", "x509", "-in", certificate, "-checkend", str(300 * 86400)))
+    time.sleep(5)
+    eventually("the nodes", web.servers)
+
+
+@step
+def create_ha() -> None:
+    ha.create(ha_template("ha-v1", "kubernetes"), "--master-count", "3", "--node-count", "1")
+
+
+@step
+def isolation() -> None:
+    """Two tenants' clusters cannot reach each other, and only allowed networks reach a restricted API."""
+    ha.configure()
+    assert len(etcd_members(ha)) == 3 and len(ha.nodes()) == 4
+    (group,) = other.api.compute.server_groups()
+    assert set(group.member_ids) == set(ha.servers("master").values())
+    sources, addresses = {}, {}
+    for cluster in (web, ha):
+        name, node = min(cluster.nodes("minion").items())
+        sources[cluster] = cluster.servers()[name]
+        listener = start(cluster, pod("listener", name, "exec httpd -f -p 8080"))["status"]["podIP"]
+        master = cluster.nodes()["master-000000"]
+        addresses[cluster] = [(listener, 8080), *((found["status"]["addresses"][0]["address"], 10250) for found in (node, master))]
+    for cluster, foreign in ((web, ha), (ha, web)):
+        assert all(connects(sources[cluster], *address) for address in addresses[cluster]), "a cluster reaches itself"
+        assert not any(connects(sources[cluster], *address) for address in addresses[foreign])
+    public = web.show()["master_addresses"][0]
+    assert connects(sources[ha], public, 6443) and not any(connects(sources[ha], public, port) for port in (2379, 10250))
+    restricted = ha.show()["api_address"].removeprefix("https://").removesuffix(":6443")
+    socket.create_connection((restricted, 6443), 5).close()
+    assert not connects(sources[web], restricted, 6443)
+    web.kubectl("delete", "pod", "listener")
+
+
+@step
+def delete_web() -> None:
+    web.delete()
+
+
+@step
+def replace_master() -> None:
+    """Replaces the master that initialized the cluster."""
+    before, members = ha.servers(), etcd_members(ha)
+    namespace = ha.get("namespace", "default")["metadata"]["uid"]
+    ha.change("cluster", "resize", "ha", "3", "--nodegroup", "default-master", "--nodes-to-remove", before["master-000000"])
+    after, new_members = eventually("the nodes", ha.servers), eventually("etcd", lambda: etcd_members(ha))
+    assert after.keys() == before.keys() and [name for name in after if after[name] != before[name]] == ["master-000000"], after
+    assert new_members.keys() == members.keys() and [name for name in members if members[name] != new_members[name]] == ["master-000000"]
+    assert ha.get("namespace", "default")["metadata"]["uid"] == namespace
+
+
+@step
+def broken_upgrade() -> None:
+    """An upgrade to a broken image stops at its first batch, and an upgrade to the previous template repairs that master."""
+    before = ha.servers()
+    shown = ha.change("cluster", "upgrade", "ha", ha_template("ha-broken", "kubernetes-broken"), status="UPDATE_FAILED")
+    log(shown["status_reason"])
+    broken = other.api.image.find_image("kubernetes-broken").id
+    changed = [server.id for server in other.api.compute.servers() if server.image.id == broken]
+    assert changed == [before["master-000000"]] and "master-000000" in shown["status_reason"], changed
+    ha.change("cluster", "upgrade", "ha", "ha-v1")
+    assert eventually("the nodes", ha.servers) == before and len(etcd_members(ha)) == 3
+
+
+@step
+def delete_ha() -> None:
+    ha.delete()
+
+
+@step
+def swarm() -> None:
+    """A container of a swarm writes to a Cinder volume."""
+    cluster = Cluster(demo, "swarm")
+    cluster.create(demo.template("swarm", "swarm", "--volume-driver", "cinder", coe="swarm-mode"), "--node-count", "1")
+    command, volumes = "sh -c 'echo written >/data/proof; sync; sleep 86400'", [{"mount_path": "/data", "size": 1}]
+    demo.magnum("POST", "/containers", {"name": "db", "bay_uuid": "swarm", "image": "busybox:1", "command": command, "volumes": volumes})
+    demo.magnum("PUT", "/containers/db/start")
+    (disk,) = [found for found in demo.api.block_storage.volumes() if "jeroboam.container" in found.metadata]
+    device = f"/dev/disk/by-id/virtio-{disk.id[:20]}"
+    read = f'cat "$(findmnt -fno TARGET {device})"/proof'
+    assert eventually("the data", lambda: machines("exec", disk.attachments[0]["server_id"], "bash", "-c", read)) == "written"
+    cluster.delete()
+
+
+@step
+def host_programs() -> None:
+    """An image with the control plane as host programs still boots."""
+    cluster = Cluster(demo, "classic")
+    cluster.create(demo.template("classic", "kubernetes-classic"), "--node-count", "1")
+    cluster.configure()
+    assert len(cluster.nodes()) == 2 and not cluster.get("-n", "kube-system", "pods")["items"]
+    cluster.delete()
+
+
+@step
+def leftovers() -> None:
+    before = set(json.loads((WORK / "inventory.json").read_text()))
+
+    def nothing_left() -> bool:
+        left = inventory() - before
+        assert not left, sorted(left)
+        return True
+
+    eventually("the cloud to be as before", nothing_left, 60)
+
+
+def main(names: list[str]) -> None:
+    if unknown := [name for name in names if name not in STEPS]:
+        sys.exit(f"unknown steps: {' '.join(unknown)}; the steps are: {' '.join(STEPS)}")
+    for name in names or STEPS:
+        print(name, flush=True)
+        began = time.monotonic()
+        STEPS[name]()
+        print(f"{name}: ok, {time.monotonic() - began:.0f} s", flush=True)
+
+
+if __name__ == "__main__":
+    main(sys.argv[1:])

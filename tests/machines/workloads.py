@@ -1,0 +1,103 @@
+"""The workloads of the campaign, and a client that keeps requesting one of them."""
+
+import http.client
+import threading
+import time
+
+from cloud import Cluster, Json, eventually, is_ready, log
+
+IMAGE = "registry.k8s.io/busybox:1"
+NODE_PORT = 30080
+
+
+def pod(name: str, node: str | None, script: str = "sleep 86400", volume_claim: str | None = None) -> Json:
+    container: Json = {"name": name, "image": IMAGE, "command": ["sh", "-c", script]}
+    spec: Json = {"containers": [container], "terminationGracePeriodSeconds": 1}
+    if node:
+        spec["nodeName"] = node
+    if volume_claim:
+        container["volumeMounts"] = [{"name": "data", "mountPath": "/data"}]
+        spec["volumes"] = [{"name": "data", "persistentVolumeClaim": {"claimName": volume_claim}}]
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "labels": {"app": name}}, "spec": spec}
+
+
+def start(cluster: Cluster, manifest: Json) -> Json:
+    name = manifest["metadata"]["name"]
+    cluster.kubectl("delete", "pod", name, "--ignore-not-found")
+    eventually(f"pod {name} to be accepted", lambda: cluster.apply(manifest) or True)
+    return eventually(f"pod {name}", lambda: found if is_ready(found := cluster.get("pod", name)) else None)
+
+
+def deploy_web(cluster: Cluster) -> None:
+    """Two replicas that respond with their node's name. A node's port leads only to its own pods, so a response proves one of them."""
+    labels = {"app": "web"}
+    template = pod("web", None, "mkdir /www; echo $NODE >/www/index.html; exec httpd -f -p 8080 -h /www")
+    template["spec"]["containers"][0] |= {
+        "env": [{"name": "NODE", "valueFrom": {"fieldRef": {"fieldPath": "spec.nodeName"}}}],
+        "readinessProbe": {"tcpSocket": {"port": 8080}, "periodSeconds": 2, "timeoutSeconds": 5},
+    }
+    apart = {"labelSelector": {"matchLabels": labels}, "topologyKey": "kubernetes.io/hostname"}
+    template["spec"]["affinity"] = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [apart]}}
+    deployment = {
+        "replicas": 2,
+        "selector": {"matchLabels": labels},
+        "template": {"metadata": {"labels": labels}, "spec": template["spec"]},
+    }
+    port = {"port": 80, "targetPort": 8080, "nodePort": NODE_PORT}
+    service = {"type": "NodePort", "externalTrafficPolicy": "Local", "selector": labels, "ports": [port]}
+    budget = {"minAvailable": 1, "selector": {"matchLabels": labels}}
+    kinds = [("apps/v1", "Deployment", deployment), ("v1", "Service", service), ("policy/v1", "PodDisruptionBudget", budget)]
+    cluster.apply(*({"apiVersion": version, "kind": kind, "metadata": {"name": "web"}, "spec": spec} for version, kind, spec in kinds))
+    wait_for_web(cluster)
+
+
+def wait_for_web(cluster: Cluster) -> None:
+    eventually("two replicas", lambda: cluster.get("deployment", "web")["status"].get("readyReplicas") == 2)
+
+
+def fetch(cluster: Cluster, client: str, host: str) -> str:
+    return cluster.kubectl("exec", client, "--", "timeout", "5", "wget", "-qO-", f"http://{host}/")
+
+
+class Availability:
+    """Requests `web` twice a second from outside, trying each node as a load balancer would. Fails if a round gets no response."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self.cluster, self.rounds = cluster, 0
+        self.failures: list[str] = []
+        self.addresses: list[str] = []
+        self.stop = threading.Event()
+        self.thread = threading.Thread(target=self.probe, daemon=True)
+
+    def __enter__(self) -> None:
+        wait_for_web(self.cluster)
+        self.thread.start()
+
+    def __exit__(self, error: object, *_: object) -> None:
+        alive = self.thread.is_alive()
+        self.stop.set()
+        self.thread.join()
+        log(f"web responded in {self.rounds - len(self.failures)} of {self.rounds} rounds")
+        assert error or (alive and self.rounds and not self.failures), f"web did not respond at {self.failures}"
+
+    def probe(self) -> None:
+        while not self.stop.wait(0.5):
+            self.rounds += 1
+            if not self.any_responds():
+                self.addresses = [ip.floating_ip_address for ip in self.cluster.tenant.api.network.ips()]
+                if not self.any_responds():
+                    self.failures.append(time.strftime("%H:%M:%S"))
+
+    def any_responds(self) -> bool:
+        for address in self.addresses:
+            connection = http.client.HTTPConnection(address, NODE_PORT, timeout=2)
+            try:
+                connection.request("GET", "/")
+                if connection.getresponse().read().startswith(b"minion-"):
+                    self.addresses = [address, *(other for other in self.addresses if other != address)]
+                    return True
+            except (OSError, http.client.HTTPException):
+                continue
+            finally:
+                connection.close()
+        return False
