@@ -277,13 +277,10 @@ class ClusterOptions(unittest.TestCase):
             "max_node_count": 3,
             "auto_healing_enabled": False,
             "master_lb_floating_ip_enabled": True,
+            "api_master_lb_allowed_cidrs": "127.0.0.0/8,192.0.2.0/24",
             "team": "a",
         }
         fields = {"master_lb_enabled": True, "master_count": 3, "node_count": 2, "flavor_id": "m1.medium"} | private_network()
-        # The Heat driver cannot restrict the API's source addresses, and must not create a cluster that looks restricted.
-        restricted = labels | {"api_master_lb_allowed_cidrs": "127.0.0.0/8,192.0.2.0/24"}
-        with self.assertRaisesRegex(AssertionError, r"security label api_master_lb_allowed_cidrs is not supported.*\(HTTP 400\)"):
-            member.create_cluster("restricted", template_id, restricted, **fields)
         cluster_id = member.create_cluster("every-option", template_id, labels, **fields)
         cluster = member.wait(cluster_id, "CREATE_COMPLETE")
         expect(cluster, **fields)

@@ -67,13 +67,13 @@ async fn horizons_form_creates_a_cluster_and_ignored_settings_are_reported() {
         "name": "web", "keypair": "", "discovery_url": "", "create_timeout": "60", "master_lb_enabled": "False", "node_count": "2",
         "labels": {
             "availability_zone": "", "auto_scaling_enabled": false, "auto_healing_enabled": true, "master_lb_floating_ip_enabled": false,
-            "kube_tag": "v1.30.1", "team": "blue",
+            "kube_tag": "v1.30.1", "etcd_tag": "v3.5.1", "team": "blue",
         },
     });
     let cluster = complete(&server, &json!({"network_driver": "cilium", "docker_storage_driver": "overlay2"}), &form).await;
     let shown = server.get(&cluster).send().await.json();
     assert_eq!((&shown["discovery_url"], &shown["keypair"], &shown["labels"]["team"]), (&Value::Null, &Value::Null, &json!("blue")));
-    let expected = "no effect with driver heat: label kube_tag, field network_driver, field docker_storage_driver";
+    let expected = "no effect with driver heat: label etcd_tag, field docker_storage_driver";
     assert_eq!(warnings(&server, &cluster).await, [expected]);
     let plain = complete(&server, &json!({}), &json!({"flavor_id": "big", "labels": {"fixed_subnet_cidr": "10.9.0.0/24"}})).await;
     assert_eq!(warnings(&server, &plain).await, Vec::<String>::new());
@@ -97,8 +97,11 @@ async fn a_cluster_that_cannot_be_created_is_refused_at_once() {
         (json!({}), label("min_node_count", "2"), "at least 2"),
         (json!({}), label("flannel_network_cidr", "10.100.0.0/28"), "flannel_network_cidr"),
         (json!({}), label("flannel_network_cidr", "10.0.0.0/8"), "overlaps"),
-        (json!({}), label("master_lb_allowed_cidrs", "192.0.2.0/24"), "security label"),
-        (label("api_master_lb_allowed_cidrs", "192.0.2.0/24"), json!({}), "security label"),
+        (json!({}), label("master_lb_allowed_cidrs", "192.0.2.0"), "IPv4 CIDRs"),
+        (json!({}), label("kubelet_options", "max-pods=50"), "kubelet_options"),
+        (json!({}), label("selinux_mode", "enforcing"), "security label"),
+        (json!({"driver": "attach"}), label("master_lb_allowed_cidrs", "192.0.2.0/24"), "security label"),
+        (json!({"coe": "mesos", "driver": "heat", "labels": {"api_master_lb_allowed_cidrs": "192.0.2.0/24"}}), json!({}), "security label"),
         (json!({"driver": "racks"}), label("admission_control_list", "NodeRestriction"), "security label"),
     ] {
         refused(create(&server, &template, &cluster).await, cause);
@@ -122,8 +125,8 @@ async fn an_upgrade_or_rotation_that_cannot_work_is_refused_at_once() {
     refused(upgrade(&cluster, json!({"tls_disabled": true})).await, "different tls_disabled");
     refused(upgrade(&cluster, json!({"driver": "attach"})).await, "different driver");
     refused(upgrade(&cluster, json!({"labels": {"master_lb_allowed_cidrs": "192.0.2.0/24"}})).await, "security label");
-    upgrade(&cluster, json!({"image_id": "next", "flavor_id": "big", "labels": {"kube_tag": "v2"}})).await.is(202);
-    assert_eq!(warnings(&server, &cluster).await, ["no effect in an upgrade: label kube_tag, field flavor_id"]);
+    upgrade(&cluster, json!({"image_id": "next", "flavor_id": "big", "labels": {"kube_tag": "v1.34.3", "etcd_tag": "v2"}})).await.is(202);
+    assert_eq!(warnings(&server, &cluster).await, ["no effect in an upgrade: label etcd_tag, field flavor_id"]);
 }
 
 #[tokio::test]
@@ -145,11 +148,9 @@ async fn node_groups_are_checked_like_clusters() {
     };
     refused(patch("front end").await, "tier");
     patch("front").await.is(202);
-    post(&server, &groups, r#"{"name": "g", "labels": {"availability_zone": "b"}}"#).await.is(202);
+    post(&server, &groups, r#"{"name": "g", "labels": {"availability_zone": "b", "kube_tag": "v1.34.3"}}"#).await.is(202);
     let warnings = warnings(&server, &cluster).await;
-    assert!(
-        warnings[0].ends_with("apply to new nodes only") && warnings[1].contains("g: no effect with driver heat: label availability_zone")
-    );
+    assert!(warnings[0].ends_with("apply to new nodes only") && warnings[1].ends_with("g: no effect with driver heat: label kube_tag"));
 }
 
 #[tokio::test]

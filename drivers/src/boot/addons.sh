@@ -138,6 +138,7 @@ addon_available() {
 # Takes one add-on a step further. The last line of its output is the state, or after a failure the reason.
 addon_step() {
     local spec revisions secret uid status installed expected workloads more=
+    [ "$cloud" != unavailable ] || { echo "$values"; return 1; }
     [ "$cloud" = - ] || addon_secret || return 1
     spec=$(sha256sum <<<"$repository $chart $version $values" | cut -c -32)
     # Helm stores each revision of a release in a Secret.

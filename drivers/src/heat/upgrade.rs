@@ -39,7 +39,11 @@ fn outdated(stack: &Stack, server_group: ServerGroup, to: &TemplateSpec, nodes: 
 
 /// Returns the parameters that add a successor for each worker of `nodes` that will be replaced.
 pub(super) fn surge(desired: &DesiredCluster, stack: &Stack, to: &TemplateSpec, nodes: &[String]) -> Result<Map<String, Value>, Error> {
+    // The refusals of `images` come here too, before any node is drained.
     check_masters(desired, stack, nodes)?;
+    if stack.is_nested() {
+        kubeadm::version(&to.labels)?;
+    }
     let mut wanted = Map::new();
     for server_group in ServerGroup::all(stack).into_iter().filter(|server_group| server_group.is_replaced(stack)) {
         let size = server_group.size(desired);

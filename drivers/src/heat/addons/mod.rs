@@ -6,6 +6,7 @@
 //! helm MACHINE URL SHA256
 //! config LINE-OF-CLOUD.CONF
 //! addon NAME NAMESPACE WORKLOAD-NAMESPACE|- cloud|- REPOSITORY CHART VERSION VALUES-AS-JSON
+//! addon NAME - - unavailable - - - REASON
 //! ```
 
 mod catalog;
@@ -73,14 +74,19 @@ impl Catalog {
     /// Plans the add-ons of a new cluster. Fails if a label is invalid, or asks for something that this installation cannot provide.
     pub(super) fn plan(&self, desired: &DesiredCluster, settings: &Settings, pod_cidr: &str) -> Result<Plan, Error> {
         check(desired)?;
-        let selected = self.selected(desired)?;
+        let mut selected = self.selected(desired)?;
         check_complete(desired, &selected)?;
         if selected.is_empty() {
             return Ok(Plan::default());
         }
         let mut lines: Vec<_> = self.helm.iter().map(|(machine, helm)| format!("helm {machine} {} {}", helm.url, helm.sha256)).collect();
-        if let Some((name, addon)) = selected.iter().find(|(_, addon)| addon.cloud_config) {
-            check_cloud_access(name, addon, desired, settings)?;
+        // Many templates have these labels. Their clusters work without the add-on, and report its absence in their health.
+        if let Some(missing) = missing_cloud_access(desired, settings) {
+            let unavailable = selected.extract_if(.., |(_, addon)| addon.cloud_config && addon.network_driver.is_none());
+            lines
+                .extend(unavailable.map(|(name, addon)| format!("addon {name} - - unavailable - - - {} needs {missing}", addon.trigger())));
+        }
+        if selected.iter().any(|(_, addon)| addon.cloud_config) {
             lines.extend(labels::load_balancer_section(desired)?.iter().map(|line| format!("config {line}")));
         }
         let cluster_id = desired.id.to_string();
@@ -138,14 +144,13 @@ fn check_complete(desired: &DesiredCluster, selected: &[(&str, &Addon)]) -> Resu
     Ok(())
 }
 
-/// Checks that the cluster's trust exists, and reaches the project of its servers and stack.
-fn check_cloud_access(name: &str, addon: &Addon, desired: &DesiredCluster, settings: &Settings) -> Result<(), Error> {
-    let missing = match (&desired.trust, settings.tenant_projects) {
-        (Some(_), true) => return Ok(()),
-        (_, false) => "the cluster's servers in the cluster's own project, which requires the setting drivers.heat.tenant_projects",
-        (None, true) => "a Keystone trust, which requires the setting keystone.trustee_domain_name",
-    };
-    Err(Error::Refused(format!("the add-on {name} needs {missing}; ask the operator, or create the cluster without {}", addon.trigger())))
+/// Returns the reason why the cluster's trust cannot reach its servers and stack, if any.
+fn missing_cloud_access(desired: &DesiredCluster, settings: &Settings) -> Option<&'static str> {
+    match (&desired.trust, settings.tenant_projects) {
+        (Some(_), true) => None,
+        (_, false) => Some("the servers in the project of the cluster (setting drivers.heat.tenant_projects)"),
+        (None, true) => Some("a Keystone trust (setting keystone.trustee_domain_name)"),
+    }
 }
 
 impl Addon {

@@ -120,8 +120,10 @@ fn cloud_add_ons_need_a_trust_and_tenant_projects() {
         let untrusted = DesiredCluster { trust: None, ..desired.clone() };
         for (desired, settings, key) in [(desired, shared, "drivers.heat.tenant_projects"), (untrusted, settings(), "trustee_domain_name")]
         {
-            let error = Catalog::default().plan(&desired, &settings, PODS).unwrap_err();
-            assert!(error.is_final() && error.to_string().contains(key) && error.to_string().contains(label), "{error}");
+            let plan = Catalog::default().plan(&desired, &settings, PODS).unwrap();
+            let lines: Vec<_> = plan.manifest.lines().filter(|line| line.starts_with("addon ")).collect();
+            assert!(matches!(lines[..], [line] if [" unavailable ", key, label].iter().all(|word| line.contains(word))), "{lines:?}");
+            assert!(!plan.external_cloud_provider, "nodes would wait for a controller that never comes");
         }
     }
     let keystone = DesiredCluster { trust: None, ..cluster("flannel", &[("keystone_auth_enabled", "true")]) };
