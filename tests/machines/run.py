@@ -154,7 +154,7 @@ def group() -> None:
         )
     (node,) = web.get("nodes", "-l", "magnum.openstack.org/nodegroup=pool")["items"]
     server = demo.api.compute.get_server(web.servers()[node["metadata"]["name"]])
-    assert len(server.attached_volumes) == 1 and not server.image.id, server
+    assert len(server.attached_volumes) == 1 and not server.image.get("id"), server
     assert any(server.id in found.member_ids for found in demo.api.compute.server_groups())
 
 
@@ -309,7 +309,7 @@ def broken_upgrade() -> None:
     shown = ha.change("cluster", "upgrade", "ha", ha_template("ha-broken", "kubernetes-broken"), status="UPDATE_FAILED")
     log(shown["status_reason"])
     broken = other.api.image.find_image("kubernetes-broken").id
-    changed = [server.id for server in other.api.compute.servers() if server.image.id == broken]
+    changed = [server.id for server in other.api.compute.servers() if server.image.get("id") == broken]
     assert changed == [before["master-000000"]] and "master-000000" in shown["status_reason"], changed
     ha.change("cluster", "upgrade", "ha", "ha-v1")
     assert eventually("the nodes", ha.servers) == before and len(etcd_members(ha)) == 3
