@@ -23,7 +23,8 @@ async fn cluster() -> (OwnedCluster, String) {
 }
 
 async fn see_stack(cluster: &OwnedCluster, group: &str, stack: &str) {
-    let observed = Some(Observed { backend_id: Some("cluster".to_owned()), ..Observed::default() });
+    let api_address = Some("https://192.0.2.1:6443".to_owned());
+    let observed = Some(Observed { backend_id: Some("cluster".to_owned()), api_address, ..Observed::default() });
     let group_backend_ids = [(group.to_owned(), stack.to_owned())].into();
     cluster.observe(Observation { observed, group_backend_ids, ..Observation::default() }).await;
 }

@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use async_trait::async_trait;
 use drivers::{
-    DesiredCluster, Engine, Error, Mark, ObservedEngine, ObservedNode, Progress, Provisioned, Provisioner,
+    DesiredCluster, Engine, Error, Mark, ObservedEngine, ObservedNode, Progress, Provisioned, Provisioner, TaggedResource,
     engine::{Cordon, Drain, EngineNode, NodeDrain, NodeReport},
 };
 use model::{cluster::Health, nodegroup::DEFAULT_MASTER, template::TemplateSpec};
@@ -259,6 +259,10 @@ impl FleetDriver {
 impl Provisioner for FleetDriver {
     fn coes(&self) -> &[&'static str] {
         &["kubernetes"]
+    }
+    async fn tagged(&self) -> Result<Vec<TaggedResource>, Error> {
+        // Its clusters are the scripted backend's, which lists them under its own driver.
+        Ok(Vec::new())
     }
     async fn look(&self, cluster: &DesiredCluster) -> Result<Option<Provisioned>, Error> {
         Provisioner::look(&self.0, cluster).await

@@ -319,7 +319,8 @@ async fn a_node_that_no_batch_covers_is_upgraded_like_the_others() {
         fleet.in_place = true;
         fleet.add(DEFAULT_WORKER, "old", None);
     });
-    cluster.succeeds(upgrade).await;
+    let ended = cluster.ended(upgrade).await;
+    assert!(ended.state() == State::Succeeded && ended.reason.unwrap().starts_with("2 nodes were requested, but there are 3"));
     assert!(cluster.events().ends_with(&format!("{}, {}", rebuilt("worker-1"), rebuilt("worker-2"))));
 }
 

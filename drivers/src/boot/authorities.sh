@@ -50,7 +50,7 @@ answer() {
 
 # Whoever cannot follow says why, and is started anew. A shell within this one may fail without harm, so it says nothing.
 follow_authorities() {
-    local said=''
+    local said='' interval
     set -eEuo pipefail
     trap '[ "$BASH_SUBSHELL" != 0 ] || { answer "$said" FAILURE "has failed: $BASH_COMMAND $(cat "$folder/reason")"; sleep 60; }' ERR
     while :; do
@@ -58,7 +58,9 @@ follow_authorities() {
         renew "$said"
         answer "$said" SUCCESS 'has the authorities'
         # Nodes should switch to the new CA at about the same time, so they poll faster before that.
-        if [[ $said == *'"both"'* ]]; then sleep $((pause < 4 ? pause : 4)); else sleep "$pause"; fi
+        interval=$pause
+        [[ $said != *'"both"'* ]] || interval=$((pause < 4 ? pause : 4))
+        sleep "$interval"
     done
 }
 

@@ -290,6 +290,19 @@ async fn renewed(cloud: &Cloud, desired: &DesiredCluster) {
     assert!(!cloud.things().await["servers"].contains(&named[0]));
 }
 
+/// An upgrade adds a Kubernetes worker with the new image, then removes the named one, and rebuilds no server.
+async fn replaced_by_upgrade(cloud: &Cloud, desired: &DesiredCluster) {
+    let to = TemplateSpec { image_id: "no-distro".to_owned(), ..desired.template.clone() };
+    let (mut before, upgrade) = (cloud.images(desired).await, mark(desired, 8));
+    let named: Vec<String> = cloud.minions(desired).await.into_iter().take(1).collect();
+    cloud.settled(desired, Boot::Well, async || cloud.provisioner.surge(&upgrade, desired, &to, &named).await).await.unwrap();
+    assert_eq!(cloud.images(desired).await.len(), before.len() + 1);
+    cloud.settled(desired, Boot::Well, async || cloud.provisioner.upgrade(&upgrade, desired, &to, &named).await).await.unwrap();
+    let old = before.remove(&named[0]).unwrap();
+    let (kept, new): (BTreeMap<_, _>, BTreeMap<_, _>) = cloud.images(desired).await.into_iter().partition(|(_, image)| *image == old);
+    assert!(kept == before && new.len() == 1 && !new.contains_key(&named[0]), "{kept:?} {new:?}");
+}
+
 /// Creates a load balancer in the cluster's subnet, as Kubernetes does for a service. Returns `None` if there is no Octavia.
 async fn burdened(cloud: &Cloud, desired: &DesiredCluster) -> Option<Balancer> {
     let subnets: Value = cloud.session.get(Target::NEUTRON, &format!("/subnets?tags=jeroboam.cluster%3D{}", desired.id)).await.unwrap();
@@ -346,7 +359,7 @@ async fn kept(cloud: &Cloud, desired: &DesiredCluster) {
         id: Uuid::from_u128((u128::from(std::process::id()) << 64) + number).into(),
         spec: ContainerSpec { volumes, ..ContainerSpec::default() },
         project_id: project_id.clone(),
-        machine: Some("minion-000000".to_owned()),
+        machine: Some("minion-000001".to_owned()),
     };
     let attached = async |epoch: u64, container: &DesiredContainer| {
         let mark = Mark { epoch, ..mark(desired, 10) };
@@ -404,7 +417,7 @@ async fn stacks_of_every_kind_in_a_real_cloud_leave_nothing_behind() {
     let balancer = burdened(&cloud, &kubernetes).await;
     pooled(&cloud, &mut kubernetes).await;
     turned(&cloud, &kubernetes).await;
-    renewed(&cloud, &kubernetes).await;
+    replaced_by_upgrade(&cloud, &kubernetes).await;
     if let Some(balancer) = &balancer {
         unburdened(&cloud, &kubernetes, balancer).await;
     }
@@ -415,6 +428,7 @@ async fn stacks_of_every_kind_in_a_real_cloud_leave_nothing_behind() {
         assert_eq!(cloud.made(&desired, 1, Boot::Well).await.phase, Phase::Ready, "{coe}");
         if coe == "swarm-mode" {
             turned(&cloud, &desired).await;
+            renewed(&cloud, &desired).await;
             kept(&cloud, &desired).await;
         }
         cloud.gone(&desired).await;
