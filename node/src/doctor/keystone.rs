@@ -44,7 +44,7 @@ pub(super) fn tokens(config: &config::Api) -> Finding {
         }
         (Some(file), Ok(tokens)) if tokens.is_empty() => {
             let found = format!("{} contains no token, so every request is rejected", file.display());
-            Finding::fail(CHECK, found, "add a token; `jeroboam config defaults` shows the format")
+            Finding::note(CHECK, found, "add a token; `jeroboam config defaults` shows the format")
         }
         (Some(file), Ok(_)) => Finding::good(CHECK, format!("static tokens are read from {}", file.display())),
         (Some(_), Err(error)) => Finding::fail(CHECK, error, "correct the file; `jeroboam config defaults` shows its format"),
