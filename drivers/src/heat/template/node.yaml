@@ -138,6 +138,8 @@ conditions:
   has_volume_type: { not: { equals: [{ get_param: volume_type }, ''] } }
   typed_volume: { and: [has_volume, has_volume_type] }
   usual_volume: { and: [has_volume, { not: has_volume_type }] }
+  # A missing key yields ''. Do not use yaql here: Heat's threads share one parser, and expressions fail at random.
+  common_image: { equals: [{ get_param: [images, { get_param: number }] }, ''] }
   has_zone: { not: { equals: [{ get_param: availability_zone }, ''] } }
   local_disk: { equals: [{ get_param: boot_volume_size }, 0] }
   boot_volume: { not: local_disk }
@@ -211,13 +213,7 @@ resources:
       image:
         if:
           - local_disk
-          - &image
-            yaql:
-              expression: $.data.images.get($.data.number, $.data.image)
-              data:
-                images: { get_param: images }
-                number: { get_param: number }
-                image: { get_param: image }
+          - &image { if: [common_image, { get_param: image }, { get_param: [images, { get_param: number }] }] }
       block_device_mapping_v2:
         if:
           - boot_volume
