@@ -60,6 +60,17 @@ publish_cluster_info() {
     kube -n kube-public create configmap cluster-info --from-file "kubeconfig=$file" --dry-run=client -o yaml | kube replace -f -
 }
 
+# The kubeconfigs are replaced by renaming. If one were missing when its container restarts, the runtime would create a directory there.
+reissue_certificates() {
+    local name staging="$folder/kubeconfigs"
+    rm -rf "$pki"/apiserver{,-kubelet-client}.{crt,key} /etc/kubernetes/super-admin.conf "$staging"
+    for name in apiserver apiserver-kubelet-client; do run_kubeadm init phase certs "$name" --config "$folder/init.yaml"; done
+    for name in admin controller-manager scheduler; do
+        run_kubeadm init phase kubeconfig "$name" --config "$folder/init.yaml" --kubeconfig-dir "$staging"
+    done
+    mv "$staging"/*.conf /etc/kubernetes
+}
+
 recertify() {
     install_ca
     install_signer
@@ -69,10 +80,7 @@ recertify() {
         restart_system_pods
         return
     fi
-    rm -f "$pki"/apiserver{,-kubelet-client}.{crt,key} /etc/kubernetes/{admin,super-admin,controller-manager,scheduler}.conf
-    for phase in certs/apiserver certs/apiserver-kubelet-client kubeconfig/{admin,controller-manager,scheduler}; do
-        run_kubeadm init phase "${phase%/*}" "${phase#*/}" --config "$folder/init.yaml"
-    done
+    reissue_certificates
     # Only a restart closes the connections of clients that are no longer trusted.
     kill_containers kube-apiserver kube-controller-manager kube-scheduler
     await 300 "the API server" api_is_ready "$ADDRESS"
