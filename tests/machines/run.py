@@ -229,7 +229,7 @@ def upgrade() -> None:
 def stack_check() -> None:
     """A check while the only master is stopped must not make the next resize replace it."""
     master, deployment = web.servers()["master-000000"], web.get("deployment", "web")["metadata"]["uid"]
-    stack = web.show()["stack_id"]
+    stack = demo.api.orchestration.find_stack(f"jeroboam-{web.show()['uuid']}").id
     demo.cli("server", "stop", master)
     eventually("the master to stop", lambda: demo.api.compute.get_server(master).status == "SHUTOFF")
     demo.cli("stack", "check", stack)
