@@ -223,14 +223,17 @@ prepare() {
 
 # signal SUCCESS|FAILURE REASON: what became of this machine, for Heat. The same id each time, so that the last word counts.
 signal() {
-    local reason body proxy trusted="$folder/trusted.crt"
+    local reason body proxy status refusals=0 trusted="$folder/trusted.crt"
     reason=$(printf '%s' "$2" | tr -c '[:alnum:] .,:;/()_=-' ' ' | cut -c -400)
     body="{\"id\": \"boot\", \"status\": \"$1\", \"reason\": \"$reason\", \"data\": \"${SIGNAL_DATA:-}\"}"
     vouchers >"$trusted"
     for _ in $(seq 60); do
         # The cloud may be near, or behind the user's proxy.
         for proxy in '' "$PROXY"; do
-            curl -sf -m 30 -x "$proxy" --cacert "$trusted" -H "X-Auth-Token: $SIGNAL_TOKEN" -H 'Content-Type: application/json' -d "$body" "$SIGNAL_URL" && return
+            status=$(curl -sf -m 30 -o /dev/null -w '%{http_code}' -x "$proxy" --cacert "$trusted" -H "X-Auth-Token: $SIGNAL_TOKEN" \
+                -H 'Content-Type: application/json' -d "$body" "$SIGNAL_URL") && return
+            # The token has expired or the handle is gone, as after a rebuild or a restarted rotation. Retrying would only delay the node.
+            [[ $status != 40[134] ]] || [ $((++refusals)) -lt 6 ] || return 0
         done
         sleep 10
     done

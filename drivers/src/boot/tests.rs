@@ -47,6 +47,19 @@ fn a_compressed_script_defines_its_functions_unchanged() {
     assert!(runs(Command::new("bash").arg("-s"), &(script + r#"[ "$(answer)" = '$1 "quoted" \' ]"#)));
 }
 
+#[test]
+fn a_signal_that_heat_refuses_is_given_up_early() {
+    let etc = std::env::temp_dir().join(format!("jeroboam-signal-{}", std::process::id()));
+    for (status, attempts) in [("404", 6), ("503", 120)] {
+        let stand_ins = format!(
+            "curl() {{ echo >>$folder/{status}; echo {status}; return 22; }}\nsleep() {{ :; }}\nsignal SUCCESS up\n\
+             [ $(wc -l <$folder/{status}) = {attempts} ]\n"
+        );
+        assert!(runs(Command::new("bash").arg("-s"), &(COMMON.replace("/etc/", &format!("{}/", etc.display())) + &stand_ins)), "{status}");
+    }
+    fs::remove_dir_all(&etc).unwrap();
+}
+
 fn runs(bash: &mut Command, text: &str) -> bool {
     let mut bash = bash.stdin(Stdio::piped()).spawn().unwrap();
     bash.stdin.take().unwrap().write_all(text.as_bytes()).unwrap();
