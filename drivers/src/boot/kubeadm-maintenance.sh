@@ -24,11 +24,11 @@ keep_addons() {
     done
 }
 
+trusts_two_cas() { [ "$(grep -c 'BEGIN CERTIFICATE' "$pki/ca.crt")" = 2 ]; }
+
 # kubeadm's certificates last one year. Masters renew them some days apart, because that restarts their control plane.
 renew_if_expiring() {
     ! openssl x509 -checkend $(((90 + 3 * NUMBER) * 86400)) -noout -in "$pki/apiserver.crt" || return 0
-    # A rotation reissues the certificates itself, and kubeadm cannot sign while two CAs are trusted.
-    [ "$(grep -c 'BEGIN CERTIFICATE' "$pki/ca.crt")" = 1 ] || return 0
     kubeadm certs renew all --config "$folder/init.yaml" && kill_containers etcd kube-apiserver kube-controller-manager kube-scheduler
 }
 
@@ -39,7 +39,7 @@ renew_expiring_certificates() {
     done
 }
 
-pods_get_both_cas() { [ "$(kube -n kube-system get configmap kube-root-ca.crt -o 'jsonpath={.data.ca\.crt}' | grep -c 'BEGIN CERTIFICATE')" = 2 ]; }
+pods_get_both_cas() { [ "$(kube -n kube-system get configmap kube-root-ca.crt -o 'jsonpath={.data.ca\.crt}')" = "$(cat "$pki/ca.crt")" ]; }
 
 # Pods read the CA when they start. The annotation is the same on all masters, so the pods restart once.
 restart_system_pods() {
@@ -71,19 +71,21 @@ reissue_certificates() {
     mv "$staging"/*.conf /etc/kubernetes
 }
 
-recertify() {
-    install_ca
-    install_signer
-    if same_signer; then
-        kill_containers kube-controller-manager
-        await 300 "the publication of both CAs to the pods" pods_get_both_cas
-        restart_system_pods
-        return
-    fi
+switch_signer() {
     reissue_certificates
     # Only a restart closes the connections of clients that are no longer trusted.
     kill_containers kube-apiserver kube-controller-manager kube-scheduler
-    await 300 "the API server" api_is_ready "$ADDRESS"
+    await 600 "the API server" api_is_ready "$ADDRESS"
     publish_cluster_info
     renew_kubelet_certificate "$ADDRESS:$API_PORT"
+}
+
+# A rotation that follows a failed one does both at once: it returns to the old signer, and introduces another new CA.
+recertify() {
+    install_ca
+    install_signer
+    if same_signer; then kill_containers kube-controller-manager; else switch_signer; fi
+    trusts_two_cas || return 0
+    await 600 "the publication of both CAs to the pods" pods_get_both_cas
+    restart_system_pods
 }
