@@ -83,11 +83,10 @@ failSwapOn: false
 CONFIG
 }
 
-# Prints the address of another master whose API server, and so etcd's quorum, is up.
-healthy_peer() {
-    local address
-    for address in $MASTERS; do
-        if [ "$address" != "$ADDRESS" ] && api_is_ready "$address" >/dev/null 2>&1; then echo "$address" && return; fi
+# Sets $peer to the address of another master whose API server, and so etcd's quorum, is up.
+find_peer() {
+    for peer in $MASTERS; do
+        if [ "$peer" != "$ADDRESS" ] && api_is_ready "$peer" >/dev/null 2>&1; then return 0; fi
     done
     return 1
 }
@@ -105,8 +104,7 @@ remove_etcd_member() {
 # join_masters METADATA
 join_masters() {
     local peer
-    await 1800 "the API server of another master" healthy_peer
-    peer=$(healthy_peer)
+    await 1800 "the API server of another master" find_peer
     # The certificates have this master's addresses, which the cluster's shared configuration lacks.
     run_kubeadm init phase certs all --config "$folder/init.yaml"
     remove_etcd_member "$peer"
@@ -166,7 +164,7 @@ CONFIG
 
 # start_control_plane METADATA
 start_control_plane() {
-    local addresses
+    local addresses peer
     read -ra addresses <<<"$MASTERS"
     keep /var/lib/etcd
     mkdir -p /var/lib/etcd
@@ -176,7 +174,7 @@ start_control_plane() {
     if [ "$(metadata_value update_serial "$1")" != 0 ]; then
         if [ "${#addresses[@]}" = 1 ]; then initialize "$1"; else join_masters "$1"; fi
     elif [ "$NUMBER" = 0 ]; then
-        if healthy_peer; then join_masters "$1"; else initialize "$1"; fi
+        if find_peer; then join_masters "$1"; else initialize "$1"; fi
     else
         # etcd admits one new member at a time.
         await 1800 "the previous master" api_is_ready "${addresses[NUMBER - 1]}"
