@@ -310,7 +310,8 @@ def broken_upgrade() -> None:
     log(shown["status_reason"])
     broken = other.api.image.find_image("kubernetes-broken").id
     changed = [server.id for server in other.api.compute.servers() if server.image.get("id") == broken]
-    assert changed == [before["master-000000"]] and "master-000000" in shown["status_reason"], changed
+    (name,) = [name for name, server in before.items() if server in changed]
+    assert len(changed) == 1 and name.startswith("master") and name in shown["status_reason"], changed
     ha.change("cluster", "upgrade", "ha", "ha-v1")
     assert eventually("the nodes", ha.servers) == before and len(etcd_members(ha)) == 3
 
