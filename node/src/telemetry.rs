@@ -2,16 +2,34 @@
 
 use std::io::IsTerminal as _;
 
-use tracing_subscriber::{EnvFilter, fmt, layer::SubscriberExt as _, util::SubscriberInitExt as _};
+use tracing_subscriber::{EnvFilter, Registry, fmt, layer::SubscriberExt as _, reload, util::SubscriberInitExt as _};
 
 use crate::config::{Error, Format, Log};
+
+/// Changes the log filter of the running process.
+#[derive(Clone, Debug)]
+pub(crate) struct LogFilter(reload::Handle<EnvFilter, Registry>);
+
+impl LogFilter {
+    /// Replaces the filter.
+    ///
+    /// # Errors
+    /// Fails if the directives are invalid. The old filter then stays.
+    pub(crate) fn set(&self, directives: &str) -> Result<(), Error> {
+        self.0.reload(parse(directives)?).map_err(|error| Error(format!("log.filter: {error}")))
+    }
+}
+
+fn parse(directives: &str) -> Result<EnvFilter, Error> {
+    EnvFilter::try_new(directives).map_err(|error| Error(format!("log.filter: {error}")))
+}
 
 /// Starts logging for the whole process.
 ///
 /// # Errors
 /// Fails if the filter is invalid or logging has already started.
-pub(crate) fn start(log: &Log) -> Result<(), Error> {
-    let filter = EnvFilter::try_new(&log.filter).map_err(|error| Error(format!("log.filter: {error}")))?;
+pub(crate) fn start(log: &Log) -> Result<LogFilter, Error> {
+    let (filter, handle) = reload::Layer::new(parse(&log.filter)?);
     let registry = tracing_subscriber::registry().with(filter);
     let started = match log.format {
         Format::Human => {
@@ -20,5 +38,5 @@ pub(crate) fn start(log: &Log) -> Result<(), Error> {
         }
         Format::Json => registry.with(fmt::layer().json().flatten_event(true).with_writer(std::io::stderr)).try_init(),
     };
-    started.map_err(|error| Error(format!("failed to start logging: {error}")))
+    started.map(|()| LogFilter(handle)).map_err(|error| Error(format!("failed to start logging: {error}")))
 }
