@@ -122,7 +122,8 @@ impl Session {
     }
 
     /// Sends the requests for every service but Keystone to this endpoint instead of the catalog's.
-    pub(crate) fn with_endpoint(mut self, endpoint: Option<&str>) -> Self {
+    #[must_use]
+    pub fn with_endpoint(mut self, endpoint: Option<&str>) -> Self {
         self.endpoint_override = endpoint.map(|url| url.trim_end_matches('/').to_owned());
         self
     }
