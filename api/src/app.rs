@@ -1,19 +1,19 @@
 //! State shared by all requests.
 
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError, RwLock, Weak};
 
 use raft::Handle;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    auth::{Caller, Identity, Policy},
+    auth::{Caller, Identity, Policy, Tokens},
     metrics::Metrics,
     rest::{
         guard::{Guard, limiter::Limiter},
         reply::SMALL,
     },
-    settings::Settings,
+    settings::{Limits, Settings},
 };
 
 /// Extra watch permits reserved for administrators.
@@ -23,16 +23,18 @@ const ADMIN_RESERVE: usize = 16;
 #[derive(Clone, Debug)]
 pub struct App {
     pub(crate) shared: Arc<Shared>,
+    current: Arc<RwLock<Arc<Shared>>>,
 }
 
-/// The state behind an [`App`].
-#[derive(Debug)]
+/// The state behind an [`App`]. A reload replaces it as a whole, so a request sees one version of the policy, the tokens and the limits.
+#[derive(Clone, Debug)]
 pub(crate) struct Shared {
+    current: Weak<RwLock<Arc<Self>>>,
     pub(crate) handle: Handle,
     pub(crate) identity: Identity,
-    pub(crate) policy: Policy,
+    pub(crate) policy: Arc<Policy>,
     pub(crate) settings: Settings,
-    pub(crate) metrics: Metrics,
+    pub(crate) metrics: Arc<Metrics>,
     pub(crate) guard: Guard,
     /// Limits concurrent watches.
     pub(crate) watches: Arc<Limiter>,
@@ -44,6 +46,14 @@ pub(crate) struct Shared {
     pub(crate) stopping: CancellationToken,
 }
 
+impl Shared {
+    /// Returns the state that has replaced this one, if there was a reload since. Requests that last, such as watches, switch to it.
+    pub(crate) fn reloaded(self: &Arc<Self>) -> Option<Arc<Self>> {
+        let current = self.current.upgrade()?.read().unwrap_or_else(PoisonError::into_inner).clone();
+        (!Arc::ptr_eq(&current, self)).then_some(current)
+    }
+}
+
 impl App {
     /// Creates the API on top of a member's Raft handle.
     pub fn new(handle: Handle, identity: Identity, policy: Policy, settings: Settings) -> Self {
@@ -51,12 +61,13 @@ impl App {
         let room = settings.max_waiting_bytes / SMALL;
         let large_responses = Arc::new(Limiter::new(room, room / 8));
         let guard = Guard::new(&settings);
-        let shared = Shared {
+        let shared = |current: &Weak<_>| Shared {
+            current: current.clone(),
             handle: handle.fail_fast(),
             identity,
-            policy,
+            policy: Arc::new(policy),
             settings,
-            metrics: Metrics::default(),
+            metrics: Arc::default(),
             guard,
             watches,
             large_responses,
@@ -64,22 +75,44 @@ impl App {
             started: Instant::now(),
             stopping: CancellationToken::new(),
         };
-        Self { shared: Arc::new(shared) }
+        let current = Arc::new_cyclic(|current| RwLock::new(Arc::new(shared(current))));
+        let shared = current.read().unwrap_or_else(PoisonError::into_inner).clone();
+        Self { shared, current }
+    }
+
+    /// Returns the state for a new request.
+    pub(crate) fn shared(&self) -> Arc<Shared> {
+        self.current.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Replaces the policy, the limits and, if given, the static tokens, all at once. Running requests finish with the old ones.
+    pub fn reload(&self, policy: Policy, tokens: Option<Tokens>, limits: Limits) {
+        let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
+        let settings = current.settings.clone().with_limits(limits);
+        current.watches.resize(settings.max_watches);
+        *current = Arc::new(Shared {
+            identity: tokens.map_or_else(|| current.identity.clone(), |tokens| Identity::Tokens(Arc::new(tokens))),
+            policy: Arc::new(policy),
+            guard: current.guard.with_rates(&settings),
+            settings,
+            ..Shared::clone(&current)
+        });
     }
 
     /// Starts a graceful shutdown: readiness fails, and watches end after their buffered events. Other requests are still served until the
     /// listener stops accepting them.
     pub fn stop(&self) {
-        self.shared.stopping.cancel();
+        self.shared().stopping.cancel();
     }
 
     /// Adds a metrics source that is called on every scrape. It returns whole families (`# TYPE` and samples) as text, without `# EOF`.
     pub fn add_metrics(&self, source: impl Fn() -> String + Send + Sync + 'static) {
-        self.shared.metrics.add(Box::new(source));
+        self.shared().metrics.add(Box::new(source));
     }
 
     /// Renders all of this member's metrics, for a separate metrics listener.
     pub fn metrics(&self) -> String {
-        self.shared.metrics.render(&self.shared.handle)
+        let shared = self.shared();
+        shared.metrics.render(&shared.handle)
     }
 }

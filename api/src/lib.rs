@@ -47,4 +47,4 @@ pub use resource::cluster::NODES_MAX;
 pub use resource::operation::held;
 pub use rest::guard::{Framing, Peer, Rate, cors::is_origin, grouped};
 pub use rest::router::{router, routes};
-pub use settings::{DefaultQuotas, Drivers, Settings};
+pub use settings::{DefaultQuotas, Drivers, Limits, Settings};

@@ -124,3 +124,39 @@ impl Default for Settings {
         }
     }
 }
+
+/// The [`Settings`] that [`App::reload`](crate::App::reload) can change, under the same names.
+#[derive(Clone, Debug)]
+#[expect(missing_docs, reason = "documented in Settings")]
+pub struct Limits {
+    pub source_rate: Option<Rate>,
+    pub project_rate: Option<Rate>,
+    pub default_quota: u32,
+    pub default_quotas: DefaultQuotas,
+    pub max_limit: usize,
+    pub max_body_bytes: usize,
+    pub max_watches: usize,
+    pub body_timeout: Duration,
+    pub request_timeout: Duration,
+    pub container_timeout: Duration,
+}
+
+impl Settings {
+    /// Returns these settings with other limits.
+    #[must_use]
+    pub fn with_limits(self, limits: Limits) -> Self {
+        Self {
+            source_rate: limits.source_rate,
+            project_rate: limits.project_rate,
+            default_quota: limits.default_quota,
+            default_quotas: limits.default_quotas,
+            max_limit: limits.max_limit,
+            max_body_bytes: limits.max_body_bytes,
+            max_watches: limits.max_watches,
+            body_timeout: limits.body_timeout,
+            request_timeout: limits.request_timeout,
+            container_timeout: limits.container_timeout,
+            ..self
+        }
+    }
+}

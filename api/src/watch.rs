@@ -176,10 +176,11 @@ impl Watch {
         }
     }
 
-    /// Whether the token still authorizes the stream. Validations are cached, so this rarely calls Keystone.
+    /// Whether the token and the policy still authorize the stream. Validations are cached, so this rarely calls Keystone.
     async fn is_open(&mut self) -> bool {
+        let reloaded = self.app.reloaded().map(|app| self.app = app).is_some();
         let Ok(Some(caller)) = self.app.identity.caller(self.token.expose()).await else { return false };
-        if Arc::ptr_eq(&caller, &self.caller) {
+        if !reloaded && Arc::ptr_eq(&caller, &self.caller) {
             return true;
         }
         let policy = &self.app.policy;

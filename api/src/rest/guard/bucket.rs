@@ -6,7 +6,7 @@
 use std::{
     hash::Hash,
     num::NonZeroUsize,
-    sync::{Mutex, PoisonError},
+    sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
 
@@ -32,16 +32,21 @@ impl Rate {
     }
 }
 
-/// One bucket per key. Unlimited if there is no rate.
-#[derive(Debug)]
+/// One bucket per key. Unlimited if there is no rate. Clones share the buckets.
+#[derive(Clone, Debug)]
 pub(super) struct Buckets<K: Hash + Eq> {
     rate: Option<Rate>,
-    full_at: Mutex<LruCache<K, Instant>>,
+    full_at: Arc<Mutex<LruCache<K, Instant>>>,
 }
 
 impl<K: Hash + Eq + Clone> Buckets<K> {
     pub(super) fn new(rate: Option<Rate>) -> Self {
-        Self { rate, full_at: Mutex::new(LruCache::new(BUCKETS_MAX)) }
+        Self { rate, full_at: Arc::new(Mutex::new(LruCache::new(BUCKETS_MAX))) }
+    }
+
+    /// Returns the same buckets if the rate is unchanged, and full ones otherwise: a debt at a low rate would outlast a raised limit.
+    pub(super) fn with_rate(&self, rate: Option<Rate>) -> Self {
+        if rate == self.rate { self.clone() } else { Self::new(rate) }
     }
 
     /// Whether a limit is configured.
@@ -89,6 +94,14 @@ mod tests {
         assert_eq!(passed, 20, "two seconds at ten a second");
         tokio::time::advance(Duration::from_secs(3600)).await;
         assert_eq!(taken(&buckets, 1, 100), 5, "a long rest gives one burst and no more");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_changed_rate_refills_the_buckets() {
+        let buckets = Buckets::new(Some(RATE));
+        assert_eq!(taken(&buckets, 1, 100), 5);
+        assert_eq!(taken(&buckets.with_rate(Some(RATE)), 1, 100), 0);
+        assert_eq!(taken(&buckets.with_rate(Some(Rate { burst: 7, ..RATE })), 1, 100), 7);
     }
 
     #[tokio::test(start_paused = true)]

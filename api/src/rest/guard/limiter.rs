@@ -5,13 +5,16 @@
 
 use std::{
     collections::HashMap,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicUsize, Ordering},
+    },
 };
 
 /// A pool of permits, shared fairly between projects.
 #[derive(Debug)]
 pub(crate) struct Limiter {
-    capacity: usize,
+    capacity: AtomicUsize,
     /// Extra permits for administrators.
     admin_reserve: usize,
     /// Permits in use, by project.
@@ -28,7 +31,12 @@ pub(crate) struct Permit {
 
 impl Limiter {
     pub(crate) fn new(capacity: usize, admin_reserve: usize) -> Self {
-        Self { capacity, admin_reserve, held: Mutex::default() }
+        Self { capacity: AtomicUsize::new(capacity), admin_reserve, held: Mutex::default() }
+    }
+
+    /// Changes the capacity. Permits that are in use stay valid.
+    pub(crate) fn resize(&self, capacity: usize) {
+        self.capacity.store(capacity, Ordering::Relaxed);
     }
 
     /// Takes `size` permits for a project, if available.
@@ -36,10 +44,11 @@ impl Limiter {
         let mut held = self.held.lock().unwrap_or_else(PoisonError::into_inner);
         let taken: usize = held.values().sum();
         let own = held.get(project).copied().unwrap_or(0);
+        let capacity = self.capacity.load(Ordering::Relaxed);
         let free = if admin {
-            self.capacity.saturating_add(self.admin_reserve).saturating_sub(taken)
+            capacity.saturating_add(self.admin_reserve).saturating_sub(taken)
         } else {
-            self.capacity.saturating_sub(taken).saturating_sub(own)
+            capacity.saturating_sub(taken).saturating_sub(own)
         };
         (size <= free).then(|| {
             held.insert(project.to_owned(), own + size);
@@ -89,6 +98,16 @@ mod tests {
         assert!(first.is_some() && limiter.take("a", false, 1).is_none() && limiter.take("b", false, 1).is_none());
         drop(first);
         assert!(limiter.take("b", false, 1).is_some());
+    }
+
+    #[test]
+    fn permits_in_use_count_after_a_resize() {
+        let limiter = Arc::new(Limiter::new(4, 0));
+        let _three = limiter.take("a", false, 3).unwrap();
+        limiter.resize(2);
+        assert!(limiter.take("b", false, 1).is_none());
+        limiter.resize(6);
+        assert!(limiter.take("b", false, 4).is_none() && limiter.take("b", false, 3).is_some());
     }
 
     #[test]

@@ -36,7 +36,7 @@ const UNKNOWN_TOKEN_RATE: Rate = Rate { per_second: 1, burst: 10 };
 const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 
 /// Rate limiter state for sources and projects.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Guard {
     sources: Buckets<IpAddr>,
     unknown_tokens: Buckets<IpAddr>,
@@ -51,6 +51,16 @@ impl Guard {
             unknown_tokens: Buckets::new(settings.source_rate.map(|_| UNKNOWN_TOKEN_RATE)),
             projects: Buckets::new(settings.project_rate),
             trust_forwarded: settings.trust_forwarded,
+        }
+    }
+
+    /// Returns a guard with the rates of `settings`. A limit that is unchanged keeps its counts.
+    pub(crate) fn with_rates(&self, settings: &Settings) -> Self {
+        Self {
+            sources: self.sources.with_rate(settings.source_rate),
+            unknown_tokens: self.unknown_tokens.with_rate(settings.source_rate.map(|_| UNKNOWN_TOKEN_RATE)),
+            projects: self.projects.with_rate(settings.project_rate),
+            trust_forwarded: self.trust_forwarded,
         }
     }
 
