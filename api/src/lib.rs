@@ -43,6 +43,7 @@ pub use admin::{
 pub use app::App;
 pub use auth::{Caller, Error as TokenError, Identity, Keystone, KeystoneSettings, Policy, Tokens, policy};
 pub use lookup::{Lookups, Service as LookupService, Settings as LookupSettings};
+pub use metrics::exposition;
 pub use resource::cluster::NODES_MAX;
 pub use resource::operation::held;
 pub use rest::guard::{Framing, Peer, Rate, cors::is_origin, grouped};

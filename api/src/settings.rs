@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use model::{driver::Capabilities, quota::Resource};
 use openstack::KeyStore;
 use secrets::Keyring;
+use traces::Tracer;
 
 use crate::{admin::control::Control, lookup::Lookups, rest::guard::Rate};
 
@@ -85,6 +86,8 @@ pub struct Settings {
     pub reach: manifest::AddressPolicy,
     /// Executes remote CLI commands. Default: none are accepted.
     pub control: Option<Arc<dyn Control>>,
+    /// Records a span for each request. Off by default.
+    pub tracer: Tracer,
 }
 
 impl Default for Settings {
@@ -121,6 +124,7 @@ impl Default for Settings {
             cors_origins: Vec::new(),
             reach: manifest::AddressPolicy::default(),
             control: None,
+            tracer: Tracer::default(),
         }
     }
 }

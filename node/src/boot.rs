@@ -25,6 +25,7 @@ use crate::{
     registration,
     reload::{self, ReloadJob},
     serve::RestServer,
+    telemetry::otlp,
     tls::Tls,
 };
 
@@ -38,6 +39,7 @@ pub struct Running {
     pub(crate) serve: Task,
     pub(crate) control_socket: Task,
     pub(crate) registration: Task,
+    pub(crate) traces: Task,
     pub(crate) reload: Task,
 }
 
@@ -117,6 +119,7 @@ pub async fn boot(config: Config, platform: Platform) -> Result<Running, Error> 
     require_key_for_trusts(&config, keyring.as_ref())?;
     let (registry, key_store) = (registry(&config)?, barbican::key_store(&config)?);
     let tls = config.api.tls.as_ref().map(|tls| Tls::load(&tls.certificate, &tls.key)).transpose()?;
+    let (tracer, exporter) = otlp::tracer(config.tracing.as_ref(), &platform)?;
     let listen = platform.network.listen(&config.api.listen).await;
     let listener = listen.map_err(address_error(&config.api.listen, "api.listen"))?;
     let started = membership::start(&config, &platform).await?;
@@ -124,17 +127,29 @@ pub async fn boot(config: Config, platform: Platform) -> Result<Running, Error> 
     let handle = started.member.handle();
     encryption::require_active_key(keyring.as_ref(), &handle).await?;
     let opens_secrets = keyring.is_some();
-    let settings = conductor::Settings { keyring: keyring.clone(), key_store: key_store.clone(), ..conductor_settings(&config) };
+    let settings = conductor::Settings {
+        keyring: keyring.clone(),
+        key_store: key_store.clone(),
+        tracer: tracer.clone(),
+        ..conductor_settings(&config)
+    };
     let conductor = Conductor::new(handle.clone(), registry.clone(), settings, platform.rng.clone());
     let conductor = conductor.with_sinks(audit::sinks(&config.audit, &config.member.name, handle.cluster())?);
     handle.serve(Arc::new(PeerRouter::new(handle.clone(), keyring.clone(), conductor.answers())));
     let (fatal, fatal_reason) = watch::channel(None);
     let handler = Arc::new(ControlHandler::new(handle.clone(), config.peer.tls_dir.is_none(), keyring.clone()));
-    let settings = api::Settings { keyring: keyring.clone(), key_store, lookups, control: Some(handler.clone()), ..api_settings(&config) };
+    let settings = api::Settings {
+        keyring: keyring.clone(),
+        key_store,
+        lookups,
+        control: Some(handler.clone()),
+        tracer: tracer.clone(),
+        ..api_settings(&config)
+    };
     let app = App::new(handle.clone(), identity, policy, settings);
-    let counters = conductor.metrics();
-    let own = handle.member().0;
-    app.add_metrics(move || metrics::conductor(own, &counters.counts()));
+    metrics::register(&app, &handle, conductor.metrics());
+    let export = |stop| otlp::task(exporter, (tracer, &app), (&handle, &config.member.name), stop);
+    let traces = Task::start(&platform, ("trace exporter", &fatal), export);
     let mut reload_jobs = reload_jobs(&config, tls.as_ref(), started.tls.as_ref());
     reload_jobs.extend(keyring.and_then(|keyring| encryption::reload_job(&config, keyring)));
     let serve = RestServer::new(listener, api::router(app.clone()), config.api.clone(), tls);
@@ -148,6 +163,7 @@ pub async fn boot(config: Config, platform: Platform) -> Result<Running, Error> 
         app,
         conductor: Task::start(&platform, ("conductor", &fatal), |stop| run_conductor(conductor, stop, fatal.clone())),
         fatal_reason,
+        traces,
         serve: Task::start(&platform, ("REST listener", &fatal), |stop| serve.run(stop, limit)),
         control_socket: Task::start(&platform, ("control socket", &fatal), |stop| control_socket.run(handler, stop)),
         registration: Task::start(&platform, ("registration", &fatal), |stop| registration::run(handle, record, registry, promote, stop)),

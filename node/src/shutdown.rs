@@ -19,7 +19,7 @@ const GRACE: Duration = Duration::from_secs(2);
 /// Stops all components.
 pub(crate) async fn stop(running: Running, limits: config::Stop) {
     let started = Instant::now();
-    let Running { member, app, conductor, serve, control_socket, registration, reload, .. } = running;
+    let Running { member, app, conductor, serve, control_socket, registration, reload, traces, .. } = running;
     app.stop();
     registration.stop(GRACE).await;
     reload.stop(GRACE).await;
@@ -28,6 +28,7 @@ pub(crate) async fn stop(running: Running, limits: config::Stop) {
     let limit = limits.conductor + GRACE;
     step("conductor", limit, conductor.stop(limit)).await;
     step("raft", limits.raft, member.stop()).await;
+    traces.stop(GRACE).await;
     control_socket.stop(GRACE).await;
     tracing::info!(took_ms = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX), "the member has stopped");
 }

@@ -18,7 +18,11 @@ pub(super) const LINES: &[Line] = &[
     plain("GET /healthcheck", "200 Health; 503 Health", "Alias of /readyz."),
     plain("GET /livez", "200 Health", "Liveness probe."),
     plain("GET /readyz", "200 Health; 503 Health", "Readiness probe: whether this member can serve requests."),
-    plain("GET /metrics", "200 *application/openmetrics-text; version=1.0.0; charset=utf-8", "Prometheus metrics."),
+    plain(
+        "GET /metrics",
+        "200 *application/openmetrics-text; version=1.0.0; charset=utf-8",
+        "Prometheus metrics. `Accept: text/plain; version=0.0.4` selects the older text format.",
+    ),
     plain("GET /openapi.json", "200 any", "This document."),
     plain("GET /docs", "200 *text/html; charset=utf-8", "This document as HTML."),
     plain("GET /v1/clustertemplates", "200 {clustertemplates: [ClusterTemplate], next?: text}", "Lists cluster templates."),

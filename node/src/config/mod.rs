@@ -63,6 +63,8 @@ pub struct Config {
     pub stop: Stop,
     /// Logging.
     pub log: Log,
+    /// The export of traces; `None` if it is off.
+    pub tracing: Option<crate::telemetry::otlp::Settings>,
 }
 
 /// `[member]`

@@ -6,6 +6,7 @@ mod heat;
 mod keystone;
 mod lookups;
 mod marathon;
+mod otlp;
 mod quota;
 mod trusts;
 
@@ -49,6 +50,7 @@ pub(super) fn config(layers: &Layers) -> Result<Config, Error> {
         runtime: read.runtime()?,
         stop: read.stop()?,
         log: read.log()?,
+        tracing: read.tracing()?,
     })
 }
 
