@@ -18,6 +18,7 @@ use crate::{
     Error, audit, barbican, certificates,
     config::{self, Config},
     control::{ControlHandler, ControlSocket},
+    diagnostics::{self, Diagnostics},
     encryption, identity,
     membership::{self, address_error},
     metrics,
@@ -110,7 +111,7 @@ impl Task {
 ///
 /// # Errors
 /// Fails if the configuration, keys, addresses or data directory cannot be used, or joining fails.
-pub async fn boot(config: Config, platform: Platform) -> Result<Running, Error> {
+pub(crate) async fn boot(config: Config, platform: Platform, diagnostics: &Arc<Diagnostics>) -> Result<Running, Error> {
     let identity = identity::identity(&config, &platform)?;
     let policy = identity::rules(config.api.policy.as_deref())?;
     policy.warnings().iter().for_each(|warning| tracing::warn!("api.policy: {warning}"));
@@ -135,9 +136,10 @@ pub async fn boot(config: Config, platform: Platform) -> Result<Running, Error> 
     };
     let conductor = Conductor::new(handle.clone(), registry.clone(), settings, platform.rng.clone());
     let conductor = conductor.with_sinks(audit::sinks(&config.audit, &config.member.name, handle.cluster())?);
-    handle.serve(Arc::new(PeerRouter::new(handle.clone(), keyring.clone(), conductor.answers())));
+    handle.serve(Arc::new(PeerRouter::new(handle.clone(), keyring.clone(), conductor.answers(), Arc::downgrade(diagnostics))));
     let (fatal, fatal_reason) = watch::channel(None);
-    let handler = Arc::new(ControlHandler::new(handle.clone(), config.peer.tls_dir.is_none(), keyring.clone()));
+    let handler =
+        Arc::new(ControlHandler::new(handle.clone(), config.peer.tls_dir.is_none(), keyring.clone(), Arc::downgrade(diagnostics)));
     let settings = api::Settings {
         keyring: keyring.clone(),
         key_store,
@@ -147,6 +149,7 @@ pub async fn boot(config: Config, platform: Platform) -> Result<Running, Error> 
         ..api_settings(&config)
     };
     let app = App::new(handle.clone(), identity, policy, settings);
+    diagnostics.attach(handle.clone(), app.clone());
     metrics::register(&app, &handle, conductor.metrics());
     let export = |stop| otlp::task(exporter, (tracer, &app), (&handle, &config.member.name), stop);
     let traces = Task::start(&platform, ("trace exporter", &fatal), export);
@@ -223,19 +226,9 @@ fn api_settings(config: &Config) -> api::Settings {
     api::Settings {
         name: config.member.name.clone(),
         scheme: if config.api.tls.is_some() { "https".to_owned() } else { defaults.scheme },
-        max_limit: config.api.page,
-        source_rate: config.api.source_rate,
-        project_rate: config.api.project_rate,
         cors_origins: config.api.cors_origins.clone(),
         advertised: config.api.advertise.clone(),
         trust_forwarded: config.api.trust_forwarded,
-        request_timeout: config.api.request_timeout,
-        body_timeout: config.api.body_timeout,
-        max_body_bytes: config.api.body_bytes,
-        container_timeout: config.api.container_timeout,
-        max_watches: config.api.watches,
-        default_quota: config.api.default_quota,
-        default_quotas: config.quotas.clone(),
         drivers: config.api.drivers.clone(),
         tenant_machines: config.tenant_machines,
         one_service: config.api.one_service,
@@ -245,6 +238,7 @@ fn api_settings(config: &Config) -> api::Settings {
         auth_uri: config.keystone.as_ref().map_or(defaults.auth_uri, |keystone| keystone.advertised.clone()),
         ..defaults
     }
+    .with_limits(diagnostics::limits(config))
 }
 
 #[cfg(test)]

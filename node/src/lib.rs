@@ -5,7 +5,7 @@
 //! * `run` is the server's main function: [`boot`] starts the components on the runtimes of `runtime`, and `shutdown` stops them.
 //! * `serve` is the REST listener, with `tls`, `source_limit`, `client` and `framing`.
 //! * [`certificates`], `encryption` and `barbican` load certificates and master keys; `reload` polls them for changes.
-//! * `doctor` runs preflight checks.
+//! * `doctor` runs preflight checks. `diagnostics` writes reports and reloads the configuration, on the signals of `signals`.
 //!
 //! Invariants:
 //! * Raft has its own runtime and thread; nothing else is spawned there.
@@ -22,6 +22,7 @@ pub mod config;
 pub mod control;
 mod core_dumps;
 mod dev;
+mod diagnostics;
 mod doctor;
 mod encryption;
 mod error;

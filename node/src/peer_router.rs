@@ -1,25 +1,29 @@
-//! Routes peer RPCs: the status RPC is handled here, all others by the conductor.
+//! Routes peer RPCs: the status and diagnostics RPCs are handled here, all others by the conductor.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use model::MemberId;
 use raft::{ByteStream, CallHandler, Handle, Refused};
 use secrets::Keyring;
 
-use crate::control;
+use crate::{
+    control,
+    diagnostics::{self, Diagnostics},
+};
 
 /// The handler of all peer RPCs.
 pub struct PeerRouter {
     handle: Handle,
     keyring: Option<Keyring>,
     conductor: Arc<dyn CallHandler>,
+    diagnostics: Weak<Diagnostics>,
 }
 
 impl PeerRouter {
     /// Wraps the conductor's handler.
-    pub fn new(handle: Handle, keyring: Option<Keyring>, conductor: Arc<dyn CallHandler>) -> Self {
-        Self { handle, keyring, conductor }
+    pub(crate) fn new(handle: Handle, keyring: Option<Keyring>, conductor: Arc<dyn CallHandler>, diagnostics: Weak<Diagnostics>) -> Self {
+        Self { handle, keyring, conductor, diagnostics }
     }
 }
 
@@ -34,6 +38,9 @@ impl CallHandler for PeerRouter {
     async fn call(&self, from: MemberId, method: &str, body: Bytes) -> Result<Bytes, Refused> {
         if method == control::METHOD {
             return Ok(control::encode_local_status(&self.handle, self.keyring.as_ref()));
+        }
+        if method == diagnostics::METHOD {
+            return diagnostics::respond(&self.diagnostics).await;
         }
         self.conductor.call(from, method, body).await
     }

@@ -4,7 +4,17 @@ use std::{sync::Arc, time::Duration};
 
 use raft::platform::{Executor, OsRandom, OsWallClock, Platform, Tcp};
 
-use crate::{Error, boot, config::Config, core_dumps, open_files, runtime::Runtimes, shutdown, signals::Signals, systemd, telemetry};
+use crate::{
+    Error, boot,
+    config::Config,
+    core_dumps,
+    diagnostics::Diagnostics,
+    open_files,
+    runtime::Runtimes,
+    shutdown,
+    signals::{SignalThread, Signals},
+    systemd, telemetry,
+};
 
 /// The time that blocking tasks get to finish after shutdown.
 const BLOCKING_GRACE: Duration = Duration::from_millis(500);
@@ -17,7 +27,7 @@ pub(crate) fn run(mut config: Config, listening: impl FnOnce() -> Result<(), Err
     if !config.runtime.core_dumps {
         core_dumps::forbid()?;
     }
-    telemetry::start(&config.log)?;
+    let log_filter = telemetry::start(&config.log)?;
     open_files::fit(&mut config);
     let runtimes = Runtimes::start(config.runtime)?;
     let platform = Platform {
@@ -27,7 +37,11 @@ pub(crate) fn run(mut config: Config, listening: impl FnOnce() -> Result<(), Err
         raft: Executor::new(runtimes.raft.handle().clone()),
         rest: Executor::new(runtimes.rest.handle().clone()),
     };
-    let ended = runtimes.rest.block_on(run_until_stopped(config, platform, listening));
+    let watched = vec![("rest", runtimes.rest.handle().clone()), ("raft", runtimes.raft.handle().clone())];
+    let diagnostics = Arc::new(Diagnostics::new(&config, log_filter, watched));
+    let signal_thread = SignalThread::start(diagnostics.clone()).map_err(Error::system("failed to start the signal thread"))?;
+    let ended = runtimes.rest.block_on(run_until_stopped(config, platform, &diagnostics, listening));
+    drop((signal_thread, diagnostics));
     if let Err(error @ Error::Fatal(_)) = &ended {
         tracing::error!(%error, "exiting after a fatal error");
     }
@@ -36,11 +50,16 @@ pub(crate) fn run(mut config: Config, listening: impl FnOnce() -> Result<(), Err
     ended
 }
 
-async fn run_until_stopped(config: Config, platform: Platform, listening: impl FnOnce() -> Result<(), Error>) -> Result<(), Error> {
+async fn run_until_stopped(
+    config: Config,
+    platform: Platform,
+    diagnostics: &Arc<Diagnostics>,
+    listening: impl FnOnce() -> Result<(), Error>,
+) -> Result<(), Error> {
     let mut signals = Signals::new()?;
     let limits = config.stop;
     let running = tokio::select! {
-        running = boot::boot(config, platform) => running?,
+        running = boot::boot(config, platform, diagnostics) => running?,
         name = signals.next() => {
             tracing::info!(signal = name, "stopped during startup");
             return Ok(());

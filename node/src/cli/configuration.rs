@@ -2,10 +2,12 @@
 
 use clap::Subcommand;
 
-use super::{Common, table::print};
+use super::{Common, output::Output};
 use crate::{
     Error,
-    config::{self, Config, Layers},
+    config::{self, Config, Layers, Sources},
+    control::{self, Request},
+    diagnostics::Reloaded,
 };
 
 #[derive(Debug, Subcommand)]
@@ -14,18 +16,35 @@ pub(super) enum Configuration {
     Show,
     /// Print the configuration reference: every key with its default and description
     Defaults,
+    /// Make the local member reload its policy, tokens, limits and log level, as SIGHUP does; fails if it rejects them
+    Reload,
 }
 
 impl Configuration {
-    pub(super) fn run(&self, common: &Common) -> Result<(), Error> {
+    pub(super) fn run(&self, common: &Common, output: Output) -> Result<(), Error> {
         match self {
-            Self::Defaults => print(config::DEFAULTS),
+            Self::Defaults => output.print(&config::show_json(&Layers::load(&Sources::default())?), config::DEFAULTS),
+            Self::Reload => {
+                let reloaded: Reloaded = control::call(&common.directory()?, &Request::Reload)?;
+                output.print(&reloaded, &describe(&reloaded))
+            }
             Self::Show => {
                 let sources = common.sources(Vec::new())?;
-                print(&config::show(&Layers::load(&sources)?))?;
+                let layers = Layers::load(&sources)?;
+                output.print(&config::show_json(&layers), &config::show(&layers))?;
                 Config::load(&sources)?;
                 Ok(())
             }
         }
     }
+}
+
+fn describe(reloaded: &Reloaded) -> String {
+    let mut text = "reloaded the configuration, the policy and the tokens\n".to_owned();
+    for (label, keys) in [("changed", &reloaded.applied), ("changed, but in effect only after a restart", &reloaded.restart_required)] {
+        if !keys.is_empty() {
+            text += &format!("{label}: {}\n", keys.join(", "));
+        }
+    }
+    reloaded.warnings.iter().fold(text, |text, warning| format!("{text}warning: {warning}\n"))
 }

@@ -1,10 +1,12 @@
 //! `jeroboam-faulty fault`: only in the test build.
 
 use clap::Subcommand;
+use serde_json::json;
 
 use super::{
     Common,
-    table::{print, table, text},
+    output::Output,
+    table::{table, text},
 };
 use crate::{
     Error,
@@ -16,11 +18,7 @@ use crate::{
 #[derive(Debug, Subcommand)]
 pub(super) enum Fault {
     /// List all fault points
-    Points {
-        /// Print JSON
-        #[arg(long)]
-        json: bool,
-    },
+    Points,
     /// Arm rules such as step::call::after=kill@2 (actions: panic, kill, stop, lost)
     Arm {
         /// The rules, separated by semicolons
@@ -33,26 +31,24 @@ pub(super) enum Fault {
 }
 
 impl Fault {
-    pub(super) fn run(&self, common: &Common) -> Result<(), Error> {
+    pub(super) fn run(&self, common: &Common, output: Output) -> Result<(), Error> {
         match self {
-            Self::Points { json } => print(&points(*json)),
-            Self::Arm { orders } => common.call(&Request::Fault { orders: orders.clone() }).map(|Empty {}| ()),
-            Self::Clear => common.call(&Request::FaultClear).map(|Empty {}| ()),
+            Self::Points => output.print(&faults::points(), &points()),
+            Self::Arm { orders } => {
+                common.call(&Request::Fault { orders: orders.clone() }).and_then(|Empty {}| output.print(&json!({"armed": orders}), ""))
+            }
+            Self::Clear => common.call(&Request::FaultClear).and_then(|Empty {}| output.print(&json!({}), "")),
             Self::Armed => {
                 let armed: Vec<String> = common.call(&Request::Faults)?;
-                print(&armed.iter().map(|name| format!("{name}\n")).collect::<String>())
+                output.print(&armed, &armed.iter().map(|name| format!("{name}\n")).collect::<String>())
             }
         }
     }
 }
 
-fn points(json: bool) -> String {
-    let all = faults::points();
-    if json {
-        return serde_json::json!(all).to_string() + "\n";
-    }
+fn points() -> String {
     let mut rows = table(&["POINT", "RESPONSE", "DESCRIPTION"]);
-    for point in all {
+    for point in faults::points() {
         rows.add_row(vec![point.name, if point.answer { "yes" } else { "-" }.to_owned(), point.moment]);
     }
     text(&rows)

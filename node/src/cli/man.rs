@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, CommandFactory as _};
 
+use super::output::Output;
 use crate::Error;
 
 /// Writes a man page for each command, for example: jeroboam man /usr/local/share/man/man1
@@ -12,12 +13,15 @@ pub(super) struct Man {
     /// The directory for the pages; it is created if needed
     #[arg(value_name = "DIR")]
     directory: PathBuf,
+    #[command(flatten)]
+    output: Output,
 }
 
 impl Man {
     pub(super) fn run(&self) -> Result<(), Error> {
         std::fs::create_dir_all(&self.directory)
             .and_then(|()| clap_mangen::generate_to(super::Cli::command(), &self.directory))
-            .map_err(Error::system(format!("failed to write man pages to {}", self.directory.display())))
+            .map_err(Error::system(format!("failed to write man pages to {}", self.directory.display())))?;
+        self.output.print(&serde_json::json!({"directory": self.directory.to_string_lossy()}), "")
     }
 }

@@ -1,10 +1,12 @@
 //! `jeroboam member`
 
 use clap::Subcommand;
+use serde_json::json;
 
 use super::{
     Common,
-    table::{coloured, print, table, text},
+    output::Output,
+    table::{coloured, table, text},
 };
 use crate::{
     Error,
@@ -15,11 +17,7 @@ use crate::{
 #[derive(Debug, Subcommand)]
 pub(super) enum Member {
     /// List the members
-    List {
-        /// Print JSON
-        #[arg(long)]
-        json: bool,
-    },
+    List,
     /// Create a join token for one new member, and print the command that starts it
     Add {
         /// How long the token is valid
@@ -77,10 +75,10 @@ pub(super) enum Member {
 }
 
 impl Member {
-    pub(super) fn run(&self, common: &Common) -> Result<(), Error> {
+    pub(super) fn run(&self, common: &Common, output: Output) -> Result<(), Error> {
         let (request, done) = match *self {
-            Self::List { json } => return list(common, json),
-            Self::Add { valid, quiet } => return add(common, valid, quiet),
+            Self::List => return list(common, output),
+            Self::Add { valid, quiet } => return add(common, output, valid, quiet),
             Self::Promote { member } => (Request::Promote { member }, format!("member {member} is now a voter")),
             Self::Demote { member } => (Request::Demote { member }, format!("member {member} is now a learner")),
             Self::Replace { old, new } => (Request::Replace { old, new }, format!("member {new} has replaced member {old}")),
@@ -98,16 +96,14 @@ impl Member {
             Self::Undrain { member } => (Request::Drain { member, draining: false }, format!("member {member} accepts clusters again")),
         };
         let Empty {} = common.call(&request)?;
-        print(&format!("{done}\n"))
+        // The request names the change and the members that it concerns.
+        output.print(&request, &format!("{done}\n"))
     }
 }
 
-fn list(common: &Common, json: bool) -> Result<(), Error> {
+fn list(common: &Common, output: Output) -> Result<(), Error> {
     let report: Report = common.call(&Request::Status { bays: 0 })?;
-    if json {
-        return print(&(serde_json::json!(report.members).to_string() + "\n"));
-    }
-    print(&members(&report))
+    output.print(&report.members, &members(&report))
 }
 
 /// Formats the table of members.
@@ -147,10 +143,12 @@ pub(super) fn members(report: &Report) -> String {
     text(&rows)
 }
 
-fn add(common: &Common, valid: std::time::Duration, quiet: bool) -> Result<(), Error> {
-    let invitation: Invitation = common.call(&Request::Token { valid_ms: u64::try_from(valid.as_millis()).unwrap_or(u64::MAX) })?;
+fn add(common: &Common, output: Output, valid: std::time::Duration, quiet: bool) -> Result<(), Error> {
+    let valid_ms = u64::try_from(valid.as_millis()).unwrap_or(u64::MAX);
+    let invitation: Invitation = common.call(&Request::Token { valid_ms })?;
+    let result = json!({"member": invitation.member, "token": invitation.token, "insecure": invitation.insecure, "valid_ms": valid_ms});
     if quiet {
-        return print(&format!("{}\n", invitation.token));
+        return output.print(&result, &format!("{}\n", invitation.token));
     }
     let (security, certificates) = if invitation.insecure {
         ("--insecure", "Start the new member with:\n\n".to_owned())
@@ -164,15 +162,18 @@ fn add(common: &Common, valid: std::time::Duration, quiet: bool) -> Result<(), E
         );
         ("--tls-dir CERTIFICATES", first)
     };
-    print(&format!(
-        "Join token for member number {}, valid once and for {}:\n\n    {}\n\n{certificates}    \
+    output.print(
+        &result,
+        &format!(
+            "Join token for member number {}, valid once and for {}:\n\n    {}\n\n{certificates}    \
          jeroboam server --data-dir DIR --listen HOST:9511 --peer-listen HOST:9512 {security} --token {}\n\n\
          It becomes a voter automatically once it has caught up (unless cluster.promote = false).\n",
-        invitation.member,
-        format_duration(valid),
-        invitation.token,
-        invitation.token,
-    ))
+            invitation.member,
+            format_duration(valid),
+            invitation.token,
+            invitation.token,
+        ),
+    )
 }
 
 fn parse_duration(text: &str) -> Result<std::time::Duration, String> {

@@ -1,14 +1,15 @@
 //! The command line.
 //!
-//! `server` runs a member. `status`, `events`, `member`, `ownership`, `operation`, `secrets`, `upgrade` and `snapshot` call a running
+//! `server` runs a member. `status`, `events`, `member`, `ownership`, `operation`, `secrets`, `upgrade`, `snapshot` and `debug` call a running
 //! member: locally through the socket in its data directory (see [`crate::control`]), as the member's user or root; remotely as a cloud
 //! administrator, with `clouds.yaml` or the `OS_*` variables. `doctor`, `pki`, `policy`, `recover`, `completion`, `man`, `config` and
 //! `secrets store` need no running member.
 //!
-//! A failure prints one line, `jeroboam: …`, on standard error and sets the exit status ([`crate::Error::exit_code`]).
+//! Every command takes `--json`. A failure prints one line, `jeroboam: …`, on standard error and sets the exit status ([`crate::Error::exit_code`]).
 
 mod completion;
 mod configuration;
+mod debug;
 mod doctor;
 mod events;
 #[cfg(feature = "faults")]
@@ -16,6 +17,7 @@ mod fault;
 mod man;
 mod member;
 mod operation;
+mod output;
 mod ownership;
 mod pki;
 mod policy;
@@ -32,6 +34,7 @@ use std::{ffi::OsString, path::PathBuf, process::ExitCode};
 use clap::{Args, Parser, Subcommand};
 use openstack::Profile;
 
+use self::output::Group;
 use crate::{
     Error,
     config::{Layers, Sources},
@@ -86,26 +89,19 @@ enum Command {
     /// Show a cluster's event history
     Events(events::Events),
     /// List, add, promote, demote, replace, remove or drain members
-    #[command(subcommand)]
-    Member(member::Member),
+    Member(Group<member::Member>),
     /// Show cluster ownership and planned moves; rebalance, or pin clusters to members
-    #[command(subcommand)]
-    Ownership(ownership::Ownership),
+    Ownership(Group<ownership::Ownership>),
     /// List, show, retry, cancel or supersede operations; resolve stuck ones
-    #[command(subcommand)]
-    Operation(operation::Operation),
+    Operation(Group<operation::Operation>),
     /// Create the peer CA and member certificates
-    #[command(subcommand)]
-    Pki(pki::Pki),
+    Pki(Group<pki::Pki>),
     /// Show, rotate or store the keys that encrypt cluster secrets
-    #[command(subcommand)]
-    Secrets(secrets::Secrets),
+    Secrets(Group<secrets::Secrets>),
     /// List, print or test the access policy (needs no running member)
-    #[command(subcommand)]
-    Policy(policy::Policy),
+    Policy(Group<policy::Policy>),
     /// Show the progress of a rolling upgrade, or finalize it
-    #[command(subcommand)]
-    Upgrade(upgrade::Upgrade),
+    Upgrade(Group<upgrade::Upgrade>),
     /// Take a snapshot of the state and compact the Raft log
     Snapshot(snapshot::Snapshot),
     /// Recover from permanent quorum loss, using one member's data directory (offline)
@@ -114,20 +110,21 @@ enum Command {
     Completion(completion::Completion),
     /// Write man pages into a directory
     Man(man::Man),
-    /// Show the effective configuration, or all keys with their defaults
-    #[command(subcommand)]
-    Config(configuration::Configuration),
+    /// Collect Guru Meditation Reports and metrics for a bug report
+    Debug(Group<debug::Diagnose>),
+    /// Show the effective configuration or all defaults, or make a running member reload it
+    Config(Group<configuration::Configuration>),
     /// Inject faults into this test build
     #[cfg(feature = "faults")]
-    #[command(subcommand)]
-    Fault(fault::Fault),
+    Fault(Group<fault::Fault>),
 }
 
 impl Command {
     fn needs_running_member(&self) -> bool {
         match self {
-            Self::Secrets(secrets) => !matches!(secrets, secrets::Secrets::Store { .. }),
+            Self::Secrets(secrets) => !matches!(secrets.command, secrets::Secrets::Store { .. }),
             Self::Status(_)
+            | Self::Debug(_)
             | Self::Events(_)
             | Self::Member(_)
             | Self::Ownership(_)
@@ -168,20 +165,21 @@ fn run(cli: &Cli) -> Result<ExitCode, Error> {
         Command::Doctor(doctor) => doctor.run(common),
         Command::Status(status) => status.run(common),
         Command::Events(events) => events.run(common),
-        Command::Member(member) => member.run(common),
-        Command::Ownership(ownership) => ownership.run(common),
-        Command::Operation(operation) => operation.run(common),
-        Command::Pki(pki) => pki.run(),
-        Command::Secrets(secrets) => secrets.run(common),
-        Command::Policy(policy) => policy.run(common),
-        Command::Upgrade(upgrade) => upgrade.run(common),
+        Command::Member(Group { command, output }) => command.run(common, *output),
+        Command::Ownership(Group { command, output }) => command.run(common, *output),
+        Command::Operation(Group { command, output }) => command.run(common, *output),
+        Command::Pki(Group { command, output }) => command.run(*output),
+        Command::Secrets(Group { command, output }) => command.run(common, *output),
+        Command::Policy(Group { command, output }) => command.run(common, *output),
+        Command::Upgrade(Group { command, output }) => command.run(common, *output),
         Command::Snapshot(snapshot) => snapshot.run(common),
         Command::Recover(recover) => recover.run(common),
         Command::Completion(completion) => completion.run(),
+        Command::Debug(Group { command, output }) => command.run(common, *output),
         Command::Man(man) => man.run(),
-        Command::Config(configuration) => configuration.run(common),
+        Command::Config(Group { command, output }) => command.run(common, *output),
         #[cfg(feature = "faults")]
-        Command::Fault(fault) => fault.run(common),
+        Command::Fault(Group { command, output }) => command.run(common, *output),
     }
     .map(|()| ExitCode::SUCCESS)
 }
@@ -256,6 +254,23 @@ mod tests {
             }
         }
         check(&Cli::command(), "jeroboam");
+    }
+
+    #[test]
+    fn every_command_has_json() {
+        fn without_json(command: &clap::Command, path: &str) -> Vec<String> {
+            let inner = command.get_subcommands().filter(|inner| inner.get_name() != "help");
+            let mut found: Vec<_> = inner.flat_map(|inner| without_json(inner, &format!("{path} {}", inner.get_name()))).collect();
+            if !command.has_subcommands() && command.get_arguments().all(|argument| argument.get_long() != Some("json")) {
+                found.push(path.to_owned());
+            }
+            found
+        }
+        // Building copies a group's flags to its commands. The root has no --json, so each command or group has to declare and read it.
+        let mut root = Cli::command();
+        root.build();
+        assert!(root.get_arguments().all(|argument| argument.get_long() != Some("json")));
+        assert_eq!(without_json(&root, "jeroboam"), [] as [&str; 0]);
     }
 
     #[test]

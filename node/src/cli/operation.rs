@@ -1,10 +1,12 @@
 //! `jeroboam operation`
 
 use clap::Subcommand;
+use serde_json::json;
 
 use super::{
     Common,
-    table::{coloured, print, table, text},
+    output::Output,
+    table::{coloured, table, text},
 };
 use crate::{
     Error,
@@ -25,17 +27,11 @@ pub(super) enum Operation {
         /// The maximum number of operations
         #[arg(long, default_value_t = 100, value_name = "NUMBER")]
         limit: u32,
-        /// Print JSON
-        #[arg(long)]
-        json: bool,
     },
     /// Show an operation with its steps and failed attempts
     Show {
         /// The operation's ID
         operation: String,
-        /// Print JSON
-        #[arg(long)]
-        json: bool,
     },
     /// Retry an operation that failed, was cancelled, or has an unknown outcome
     Retry {
@@ -90,65 +86,62 @@ pub(super) enum Operation {
         /// The maximum number of forced deletions
         #[arg(long, default_value_t = 100, value_name = "NUMBER")]
         limit: u32,
-        /// Print JSON
-        #[arg(long)]
-        json: bool,
     },
 }
 
 impl Operation {
-    pub(super) fn run(&self, common: &Common) -> Result<(), Error> {
+    pub(super) fn run(&self, common: &Common, output: Output) -> Result<(), Error> {
         match self {
-            Self::List { bay, stuck, limit, json } => {
+            Self::List { bay, stuck, limit } => {
                 let request = Request::Operations { cluster: bay.clone(), stuck: *stuck, limit: *limit };
                 let rows: Vec<OperationRow> = common.call(&request)?;
-                print(&if *json { as_json(&rows) } else { list(&rows, *limit) })
+                output.print(&rows, &list(&rows, *limit))
             }
-            Self::Show { operation, json } => {
+            Self::Show { operation } => {
                 let row: OperationRow = common.call(&Request::Operation { id: operation.clone() })?;
-                print(&if *json { as_json(&row) } else { show(&row) })
+                output.print(&row, &show(&row))
             }
             Self::Retry { operation } => {
                 let row: OperationRow = common.call(&Request::Retry { id: operation.clone() })?;
-                print(&format!("retrying as operation {}; see: jeroboam operation show {}\n", row.id, row.id))
+                output.print(&row, &format!("retrying as operation {}; see: jeroboam operation show {}\n", row.id, row.id))
             }
             Self::Cancel { operation } => {
                 let row: OperationRow = common.call(&Request::Cancel { id: operation.clone() })?;
-                print(&format!("{} of cluster {} is cancelled\n", row.kind, bay(&row)))
+                output.print(&row, &format!("{} of cluster {} is cancelled\n", row.kind, bay(&row)))
             }
             Self::Supersede { operation, node_count, delete: _ } => {
                 let by = node_count.map_or(Successor::Delete, Successor::Resize);
                 let row: OperationRow = common.call(&Request::Supersede { id: operation.clone(), by })?;
-                print(&format!("superseded by a {}; see: jeroboam operation show {}\n", row.kind, row.id))
+                output.print(&row, &format!("superseded by a {}; see: jeroboam operation show {}\n", row.kind, row.id))
             }
             Self::Pause { operation } => {
                 let row: OperationRow = common.call(&Request::Pause { id: operation.clone(), paused: true })?;
-                print(&format!("{} of cluster {} is paused: {}\n", row.kind, bay(&row), rollout_progress(&row)))
+                output.print(&row, &format!("{} of cluster {} is paused: {}\n", row.kind, bay(&row), rollout_progress(&row)))
             }
             Self::Resume { operation } => {
                 let row: OperationRow = common.call(&Request::Pause { id: operation.clone(), paused: false })?;
-                print(&format!("{} of cluster {} is resumed: {}\n", row.kind, bay(&row), rollout_progress(&row)))
+                output.print(&row, &format!("{} of cluster {} is resumed: {}\n", row.kind, bay(&row), rollout_progress(&row)))
             }
             Self::ForceDelete { bay: name } => {
                 let row: OperationRow = common.call(&Request::ForceDelete { cluster: name.clone() })?;
                 let within = format_duration(row.left_ms);
-                print(&format!("cluster {name} will be deleted within {within}; for leftovers see: jeroboam operation show {}\n", row.id))
+                output.print(
+                    &row,
+                    &format!("cluster {name} will be deleted within {within}; for leftovers see: jeroboam operation show {}\n", row.id),
+                )
             }
             Self::ResetStatus { bay, status, reason } => {
                 let request = Request::ResetStatus { cluster: bay.clone(), status: status.clone(), reason: reason.clone() };
                 let Empty {} = common.call(&request)?;
-                print(&format!("cluster {bay} is now {}\n", status.to_uppercase()))
+                let status = status.to_uppercase();
+                output.print(&json!({"cluster": bay, "status": status}), &format!("cluster {bay} is now {status}\n"))
             }
-            Self::Orphans { limit, json } => {
+            Self::Orphans { limit } => {
                 let found: Orphans = common.call(&Request::Orphans { limit: *limit })?;
-                print(&if *json { as_json(&found) } else { orphans(&found) })
+                output.print(&found, &orphans(&found))
             }
         }
     }
-}
-
-fn as_json(value: &impl serde::Serialize) -> String {
-    serde_json::json!(value).to_string() + "\n"
 }
 
 /// Returns the cluster's name, or its ID if it has been deleted.

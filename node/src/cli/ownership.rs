@@ -8,7 +8,8 @@ use clap::Subcommand;
 
 use super::{
     Common,
-    table::{coloured, print, table, text},
+    output::Output,
+    table::{coloured, table, text},
 };
 use crate::{
     Error,
@@ -28,9 +29,6 @@ pub(super) enum Ownership {
         /// The maximum number of clusters to list
         #[arg(long = "clusters", visible_alias = "bays", default_value_t = 40, value_name = "NUMBER")]
         bays: usize,
-        /// Print JSON
-        #[arg(long)]
-        json: bool,
     },
     /// Show which clusters the leader would move and why, without moving any
     Plan {
@@ -46,9 +44,6 @@ pub(super) enum Ownership {
         /// The maximum number of moves to list
         #[arg(long, default_value_t = 40, value_name = "NUMBER")]
         limit: u32,
-        /// Print JSON
-        #[arg(long)]
-        json: bool,
     },
     /// Balance the load as evenly as possible, by hand-over; without this it stays within 1.15 times the mean
     Rebalance {
@@ -73,16 +68,16 @@ pub(super) enum Ownership {
 }
 
 impl Ownership {
-    pub(super) fn run(&self, common: &Common) -> Result<(), Error> {
+    pub(super) fn run(&self, common: &Common, output: Output) -> Result<(), Error> {
         match self {
-            Self::Map { member, bays, json } => {
+            Self::Map { member, bays } => {
                 let mut map: Map = common.call(&Request::Map)?;
                 if let Some(member) = member {
                     map.ownership.retain(|row| row.member == Some(*member));
                 }
-                print(&if *json { serde_json::json!(map).to_string() + "\n" } else { render_map(&map, *bays) })
+                output.print(&map, &render_map(&map, *bays))
             }
-            Self::Plan { even, without, drain, limit, json } => {
+            Self::Plan { even, without, drain, limit } => {
                 let question = match (even, without, drain) {
                     (true, ..) => Scenario::Even,
                     (_, Some(member), _) => Scenario::Without(*member),
@@ -90,22 +85,22 @@ impl Ownership {
                     _ => Scenario::Now,
                 };
                 let planned: Planned = common.call(&Request::Plan { question, limit: *limit })?;
-                print(&if *json { serde_json::json!(planned).to_string() + "\n" } else { planned.text })
+                output.print(&planned, &planned.text)
             }
             Self::Rebalance { dry_run } => {
                 let request = if *dry_run { Request::Plan { question: Scenario::Even, limit: 40 } } else { Request::Rebalance };
                 let planned: Planned = common.call(&request)?;
                 let done = if *dry_run || planned.total == 0 { "" } else { "\nrebalancing; see: jeroboam ownership map\n" };
-                print(&format!("{}{done}", planned.text))
+                output.print(&planned, &format!("{}{done}", planned.text))
             }
             Self::Pin { bay, member } => {
                 let pinned: Pinned = common.call(&Request::Pin { bay: bay.clone(), member: Some(*member) })?;
-                let remark = pinned.remark.map_or_else(String::new, |remark| format!("not in effect yet: {remark}\n"));
-                print(&format!("cluster {} is pinned to member {member}\n{remark}", pinned.bay))
+                let remark = pinned.remark.as_ref().map_or_else(String::new, |remark| format!("not in effect yet: {remark}\n"));
+                output.print(&pinned, &format!("cluster {} is pinned to member {member}\n{remark}", pinned.bay))
             }
             Self::Unpin { bay } => {
                 let pinned: Pinned = common.call(&Request::Pin { bay: bay.clone(), member: None })?;
-                print(&format!("cluster {} is unpinned\n", pinned.bay))
+                output.print(&pinned, &format!("cluster {} is unpinned\n", pinned.bay))
             }
         }
     }

@@ -4,10 +4,15 @@ use std::{path::PathBuf, time::Duration};
 
 use clap::Subcommand;
 use model::MemberId;
+use serde::Serialize;
+use serde_json::json;
 use uuid::Uuid;
 use x509_parser::{pem::parse_x509_pem, prelude::GeneralName};
 
-use super::table::{print, table, text};
+use super::{
+    output::Output,
+    table::{print, table, text},
+};
 use crate::{Error, certificates, config::duration};
 
 #[derive(Debug, Subcommand)]
@@ -51,25 +56,34 @@ pub(super) enum Pki {
 }
 
 impl Pki {
-    pub(super) fn run(&self) -> Result<(), Error> {
+    pub(super) fn run(&self, output: Output) -> Result<(), Error> {
         match self {
             Self::Init { dir } => {
                 let cluster = certificates::init(dir)?;
-                print(&format!(
+                output.print(&json!({"group": cluster, "directory": dir.to_string_lossy()}), &format!(
                     "created the CA of Raft group {cluster} in {}\nkeep ca.key off the members; every member needs secrets.key; back up both\n",
                     dir.display()
                 ))
             }
             Self::Member { numbers, dir, names, valid, cluster } => {
+                let mut issued = Vec::new();
                 for number in numbers {
                     let spec = certificates::Spec { member: MemberId(*number), names: names.clone(), valid: *valid, cluster: *cluster };
-                    print(&format!("{}\n", certificates::issue(dir, &spec)?.display()))?;
+                    let directory = certificates::issue(dir, &spec)?.display().to_string();
+                    // Text is printed at once, so that it is not lost if a later number fails.
+                    if !output.json {
+                        print(&format!("{directory}\n"))?;
+                    }
+                    issued.push(json!({"member": number, "directory": directory}));
                 }
-                Ok(())
+                output.print(&issued, "")
             }
             Self::Key { file } => {
                 certificates::create_master_key(file)?;
-                print(&format!("created {}; copy it to every member (secrets.key_file)\n", file.display()))
+                output.print(
+                    &json!({"file": file.to_string_lossy()}),
+                    &format!("created {}; copy it to every member (secrets.key_file)\n", file.display()),
+                )
             }
             Self::Show { dir } => {
                 let mut rows = table(&["FILE", "NAME", "ALTERNATIVE NAMES", "ISSUER", "EXPIRES"]);
@@ -78,10 +92,13 @@ impl Pki {
                 if certificates.is_empty() {
                     return Err(Error::Certificates(format!("there are no certificates in {}", dir.display())));
                 }
-                for (path, pem) in certificates {
-                    rows.add_row(describe(&path.display().to_string(), &pem)?);
+                let described = certificates.iter().map(|(path, pem)| describe(&path.display().to_string(), pem));
+                let described = described.collect::<Result<Vec<_>, _>>()?;
+                for row in &described {
+                    let expires = row.expires.strftime("%Y-%m-%d").to_string();
+                    rows.add_row([&row.file, &row.name, &row.alternative_names.join(", "), &row.issuer, &expires]);
                 }
-                print(&text(&rows))
+                output.print(&described, &text(&rows))
             }
         }
     }
@@ -96,7 +113,16 @@ fn member_directories(dir: &PathBuf) -> Vec<PathBuf> {
     directories
 }
 
-fn describe(path: &str, pem: &str) -> Result<Vec<String>, Error> {
+#[derive(Serialize)]
+struct CertificateRow {
+    file: String,
+    name: String,
+    alternative_names: Vec<String>,
+    issuer: String,
+    expires: jiff::Timestamp,
+}
+
+fn describe(path: &str, pem: &str) -> Result<CertificateRow, Error> {
     let odd = |error: &dyn std::fmt::Display| Error::Certificates(format!("{path} is not a valid certificate: {error}"));
     let (_, block) = parse_x509_pem(pem.as_bytes()).map_err(|error| odd(&error))?;
     let parsed = block.parse_x509().map_err(|error| odd(&error))?;
@@ -113,8 +139,8 @@ fn describe(path: &str, pem: &str) -> Result<Vec<String>, Error> {
     let common = |name: &x509_parser::x509::X509Name<'_>| {
         name.iter_common_name().next().and_then(|name| name.as_str().ok()).unwrap_or("-").to_owned()
     };
-    let stands_for = names.collect::<Vec<_>>().join(", ");
-    Ok(vec![path.to_owned(), common(parsed.subject()), stands_for, common(parsed.issuer()), until.strftime("%Y-%m-%d").to_string()])
+    let (name, issuer) = (common(parsed.subject()), common(parsed.issuer()));
+    Ok(CertificateRow { file: path.to_owned(), name, alternative_names: names.collect(), issuer, expires: until })
 }
 
 fn parse_duration(text: &str) -> Result<Duration, String> {

@@ -4,10 +4,12 @@ use std::fmt::Write as _;
 
 use api::policy::{DEFAULTS, Policy as Rules, Target};
 use clap::Subcommand;
+use serde_json::json;
 
 use super::{
     Common,
-    table::{print, table, text},
+    output::Output,
+    table::{table, text},
 };
 use crate::{Error, config::Layers, identity};
 
@@ -48,9 +50,11 @@ pub(super) struct Check {
 }
 
 impl Policy {
-    pub(super) fn run(&self, common: &Common) -> Result<(), Error> {
+    pub(super) fn run(&self, common: &Common, output: Output) -> Result<(), Error> {
         if let Self::Sample = self {
-            return print(&sample());
+            let rules =
+                DEFAULTS.iter().map(|rule| json!({"rule": rule.name, "check": rule.check, "description": rule.what, "routes": rule.asked}));
+            return output.print(&rules.collect::<Vec<_>>(), &sample());
         }
         let config = Layers::load(&common.sources(Vec::new())?)?.policy()?;
         let rules = identity::rules(config.as_deref())?;
@@ -58,14 +62,14 @@ impl Policy {
             eprintln!("jeroboam: warning: {warning}");
         }
         match self {
-            Self::Check(check) => check.run(&rules),
-            _ => list(&rules),
+            Self::Check(check) => check.run(&rules, output),
+            _ => list(&rules, output),
         }
     }
 }
 
 impl Check {
-    fn run(&self, rules: &Rules) -> Result<(), Error> {
+    fn run(&self, rules: &Rules, output: Output) -> Result<(), Error> {
         let (project, scope) = if self.system { ("", "all") } else { (self.project.as_str(), "") };
         let caller = api::Caller {
             project_id: project.to_owned(),
@@ -84,26 +88,33 @@ impl Check {
             eprintln!("jeroboam: warning: there is no rule {rule}; see: jeroboam policy list");
         }
         match &self.rule {
-            Some(rule) if rules.allows(&caller, rule, &target) => print(&format!("{rule}: allowed\n")),
-            Some(rule) => Err(Error::Refused(format!("{rule}: not allowed"))),
+            Some(rule) if rules.allows(&caller, rule, &target) => {
+                output.print(&json!({"rule": rule, "allowed": true}), &format!("{rule}: allowed\n"))
+            }
+            Some(rule) => {
+                output.print(&json!({"rule": rule, "allowed": false}), "")?;
+                Err(Error::Refused(format!("{rule}: not allowed")))
+            }
             None => {
                 let asked = DEFAULTS.iter().filter(|rule| !rule.asked.is_empty());
-                let allowed = asked.filter(|rule| rules.allows(&caller, rule.name, &target));
-                print(&allowed.fold(String::new(), |all, rule| all + rule.name + "\n"))
+                let allowed: Vec<_> = asked.map(|rule| rule.name).filter(|rule| rules.allows(&caller, rule, &target)).collect();
+                output.print(&allowed, &allowed.iter().fold(String::new(), |all, rule| all + rule + "\n"))
             }
         }
     }
 }
 
-fn list(rules: &Rules) -> Result<(), Error> {
+fn list(rules: &Rules, output: Output) -> Result<(), Error> {
     let mut lines = table(&["RULE", "CHECK", "FROM"]);
     let defaults = Rules::default();
     let default_rules: std::collections::BTreeMap<_, _> = defaults.rules().collect();
+    let mut rows = Vec::new();
     for (name, check) in rules.rules() {
         let from = if default_rules.get(name) == Some(&check) { "default" } else { "file" };
         lines.add_row([name, &check, from]);
+        rows.push(json!({"rule": name, "check": check, "source": from}));
     }
-    print(&text(&lines))
+    output.print(&rows, &text(&lines))
 }
 
 fn sample() -> String {
@@ -143,7 +154,7 @@ mod tests {
             #[command(flatten)]
             check: Check,
         }
-        Line::parse_from([&["check"][..], arguments].concat()).check.run(&Rules::default())
+        Line::parse_from([&["check"][..], arguments].concat()).check.run(&Rules::default(), Output::default())
     }
 
     #[test]

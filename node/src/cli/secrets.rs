@@ -4,10 +4,12 @@ use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use secrets::{Keyring, Secret};
+use serde_json::json;
 
 use super::{
     Common,
-    table::{print, table, text},
+    output::Output,
+    table::{table, text},
 };
 use crate::{
     Error,
@@ -19,11 +21,7 @@ use crate::{
 #[derive(Debug, Subcommand)]
 pub(super) enum Secrets {
     /// Show which master keys wrap the clusters' data keys, and which members have them
-    Status {
-        /// Print JSON
-        #[arg(long)]
-        json: bool,
-    },
+    Status,
     /// Rewrap all data keys with this member's first master key (first in secrets.key_file, or newest in Barbican), without downtime
     Rotate {
         /// Rotate even if some members have not confirmed the key; a member that lacks it can no longer decrypt secrets
@@ -46,33 +44,34 @@ pub(super) enum Secrets {
 }
 
 impl Secrets {
-    pub(super) fn run(&self, common: &Common) -> Result<(), Error> {
+    pub(super) fn run(&self, common: &Common, output: Output) -> Result<(), Error> {
         match self {
-            Self::Status { json } => {
+            Self::Status => {
                 let encryption: EncryptionStatus = common.call(&Request::Secrets)?;
-                print(&if *json { serde_json::json!(encryption).to_string() + "\n" } else { status(&encryption) })
+                output.print(&encryption, &status(&encryption))
             }
             Self::Rotate { unasked } => {
-                let Rotated { to, data_keys, .. } = common.call(&Request::SecretsRotate { unasked: *unasked })?;
-                print(&format!("{data_keys} data keys rewrapped; all now use {to}; see: jeroboam secrets status\n"))
+                let rotated: Rotated = common.call(&Request::SecretsRotate { unasked: *unasked })?;
+                let Rotated { to, data_keys, .. } = &rotated;
+                output.print(&rotated, &format!("{data_keys} data keys rewrapped; all now use {to}; see: jeroboam secrets status\n"))
             }
             Self::Reencrypt { bay } => {
                 let Reencryption { bays, kept } = common.call(&Request::SecretsReseal { bay: bay.clone() })?;
-                print(&format!("clusters with a new data key: {bays}\n"))?;
-                kept.iter().try_for_each(|reason| print(&format!("{reason}\n")))?;
+                let text = kept.iter().fold(format!("clusters with a new data key: {bays}\n"), |text, reason| text + reason + "\n");
+                output.print(&json!({"reencrypted": bays, "failed": kept}), &text)?;
                 if kept.is_empty() {
                     Ok(())
                 } else {
                     Err(Error::Refused(format!("clusters that could not be re-encrypted: {}", kept.len())))
                 }
             }
-            Self::Store { file } => store(&Config::load(&common.sources(Vec::new())?)?, file.as_deref()),
+            Self::Store { file } => store(&Config::load(&common.sources(Vec::new())?)?, file.as_deref(), output),
         }
     }
 }
 
 /// Uploads the keys in `file` to Barbican, or a new key that never touches a disk.
-fn store(config: &Config, file: Option<&Path>) -> Result<(), Error> {
+fn store(config: &Config, file: Option<&Path>, output: Output) -> Result<(), Error> {
     let missing = || config::Error("set secrets.barbican to the name of the master keys in Barbican".to_owned());
     let barbican = BarbicanKeys::from_config(config)?.ok_or_else(missing)?;
     let text = match file {
@@ -82,10 +81,13 @@ fn store(config: &Config, file: Option<&Path>) -> Result<(), Error> {
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Error::system("failed to start the async runtime"))?;
     let stored = runtime.block_on(barbican.store(&text)).map_err(|error| Error::Keys(error.to_string()))?;
-    print(&format!(
-        "Barbican has {}; running members load it within secrets.key_reload, see: jeroboam secrets status\n",
-        stored.names().join(" and ")
-    ))
+    output.print(
+        &json!({"keys": stored.names()}),
+        &format!(
+            "Barbican has {}; running members load it within secrets.key_reload, see: jeroboam secrets status\n",
+            stored.names().join(" and ")
+        ),
+    )
 }
 
 fn numbers(members: &[u64]) -> String {

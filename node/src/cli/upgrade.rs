@@ -1,11 +1,11 @@
 //! `jeroboam upgrade`
 
 use clap::Subcommand;
-use serde_json::json;
 
 use super::{
     Common,
-    table::{coloured, print, table, text},
+    output::Output,
+    table::{coloured, table, text},
 };
 use crate::{
     Error,
@@ -15,29 +15,21 @@ use crate::{
 #[derive(Debug, Subcommand)]
 pub(super) enum Upgrade {
     /// Show the cluster version, each member's program, and whether an upgrade can be finalized
-    Status {
-        /// Print JSON
-        #[arg(long)]
-        json: bool,
-    },
+    Status,
     /// Raise the cluster version once all members run the new program; a rollback is impossible afterwards
-    Finalize {
-        /// Print JSON
-        #[arg(long)]
-        json: bool,
-    },
+    Finalize,
 }
 
 impl Upgrade {
-    pub(super) fn run(&self, common: &Common) -> Result<(), Error> {
+    pub(super) fn run(&self, common: &Common, output: Output) -> Result<(), Error> {
         match *self {
-            Self::Status { json } => status(common, json),
-            Self::Finalize { json } => finalize(common, json),
+            Self::Status => status(common, output),
+            Self::Finalize => finalize(common, output),
         }
     }
 }
 
-fn status(common: &Common, json: bool) -> Result<(), Error> {
+fn status(common: &Common, output: Output) -> Result<(), Error> {
     let report: Report = common.call(&Request::Status { bays: 0 })?;
     let Some(upgrade) = &report.upgrade else {
         let (member, program) = (report.asked, &report.program);
@@ -45,9 +37,6 @@ fn status(common: &Common, json: bool) -> Result<(), Error> {
             "member {member} runs version {program}, which cannot report on upgrades; ask an upgraded member"
         )));
     };
-    if json {
-        return print(&format!("{}\n", json!(upgrade)));
-    }
     let mut rows = table(&["MEMBER", "NAME", "PROGRAM", "STATE"]);
     for member in report.members.iter().filter(|member| member.role != "invited") {
         let current = !upgrade.outdated_members.contains(&member.number);
@@ -55,19 +44,18 @@ fn status(common: &Common, json: bool) -> Result<(), Error> {
         rows.add_row(vec![member.number.to_string().into(), member.name.clone().into(), member.program.clone().into(), state]);
     }
     let headline = pending(upgrade).unwrap_or_else(|| format!("cluster version {}; no upgrade is pending\n", upgrade.cluster_version));
-    print(&format!("{headline}\n{}", text(&rows)))
+    output.print(upgrade, &format!("{headline}\n{}", text(&rows)))
 }
 
-fn finalize(common: &Common, json: bool) -> Result<(), Error> {
+fn finalize(common: &Common, output: Output) -> Result<(), Error> {
     let finalized: Finalized = common.call(&Request::FinalizeUpgrade)?;
     let Finalized { previous_version, cluster_version } = finalized;
-    print(&if json {
-        format!("{}\n", json!(finalized))
-    } else if previous_version == cluster_version {
+    let text = if previous_version == cluster_version {
         format!("the cluster version is already {cluster_version}\n")
     } else {
         format!("raised the cluster version from {previous_version} to {cluster_version}\n")
-    })
+    };
+    output.print(&finalized, &text)
 }
 
 /// Describes the next step of an unfinished upgrade, if any.

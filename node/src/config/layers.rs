@@ -52,9 +52,10 @@ impl fmt::Display for Origin {
     }
 }
 
-/// All keys with their effective values. `Debug` prints the same as `config show`, without secrets.
+/// All keys with their effective values. `Debug` omits secrets.
 #[derive(Clone)]
 pub struct Layers {
+    sources: Sources,
     values: BTreeMap<String, (Value, Origin)>,
     /// The values set under a former name, by that name. [`Layers::load`] merges them into `values`.
     former: BTreeMap<&'static str, (Value, Origin)>,
@@ -62,7 +63,7 @@ pub struct Layers {
 
 impl fmt::Debug for Layers {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&super::show(self))
+        super::redacted(self).fmt(f)
     }
 }
 
@@ -91,7 +92,7 @@ impl Layers {
     /// # Errors
     /// Fails on an unreadable file, an unknown key, a value of the wrong type, or different values for the two names of a renamed key.
     pub fn load(sources: &Sources) -> Result<Self, Error> {
-        let mut layers = Self { values: BTreeMap::new(), former: BTreeMap::new() };
+        let mut layers = Self { sources: sources.clone(), values: BTreeMap::new(), former: BTreeMap::new() };
         for (key, value, _) in flatten(DEFAULTS, "default.toml")? {
             layers.values.insert(key, (value, Origin::Default));
         }
@@ -142,6 +143,19 @@ impl Layers {
     /// Fails if the key is unknown.
     pub fn origin(&self, key: &str) -> Result<&Origin, Error> {
         Ok(self.get(key)?.1)
+    }
+
+    /// Returns the sources that these values were read from.
+    pub(crate) const fn sources(&self) -> &Sources {
+        &self.sources
+    }
+
+    /// Takes the values of the `wanted` keys from `newer`. Returns the keys that changed, and those that differ but were not taken.
+    pub(crate) fn adopt(&mut self, newer: &Self, wanted: impl Fn(&str) -> bool) -> (Vec<String>, Vec<String>) {
+        let differs = |(key, (value, _)): &(&String, &(Value, Origin))| self.values.get(*key).is_none_or(|(own, _)| own != value);
+        let changed = newer.values.iter().filter(differs).map(|(key, _)| key.clone()).partition(|key| wanted(key));
+        self.values.extend(newer.values.iter().filter(|(key, _)| wanted(key)).map(|(key, entry)| (key.clone(), entry.clone())));
+        changed
     }
 
     /// Iterates over all keys in alphabetical order.

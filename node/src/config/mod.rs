@@ -4,10 +4,11 @@
 //! this crate has no other defaults. Each layer is flattened to dotted keys that record their origin before they are read into [`Config`],
 //! so an error can name the line, variable or flag.
 //!
-//! `layers` merges the sources, `read` validates the values, and `show` prints them.
+//! `layers` merges the sources, `read` validates the values, `show` prints them, and `redact` prepares them for reports.
 
 mod layers;
 mod read;
+mod redact;
 mod show;
 mod suggest;
 mod value;
@@ -15,7 +16,9 @@ mod value;
 use std::{path::PathBuf, time::Duration};
 
 pub use layers::{Layers, Origin, Sources};
+pub(crate) use redact::redacted;
 pub use show::show;
+pub(crate) use show::show_json;
 pub(crate) use value::{duration, is_dialable};
 
 /// The configuration reference: every key with its default and description.
@@ -29,6 +32,8 @@ pub struct Error(pub String);
 /// A validated configuration.
 #[derive(Clone, Debug)]
 pub struct Config {
+    /// The values that this configuration was read from.
+    pub layers: Layers,
     /// The member's identity and data directory.
     pub member: Member,
     /// The REST API.
@@ -297,6 +302,8 @@ pub struct Log {
     pub format: Format,
     /// Directives of `tracing_subscriber::EnvFilter`.
     pub filter: String,
+    /// The directory for Guru Meditation Reports; `None` for standard error.
+    pub report_dir: Option<PathBuf>,
 }
 
 /// The format of log lines.

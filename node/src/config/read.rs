@@ -27,6 +27,7 @@ pub(super) fn config(layers: &Layers) -> Result<Config, Error> {
     let read = Reader(layers);
     let keystone = read.keystone()?;
     Ok(Config {
+        layers: layers.clone(),
         member: read.member()?,
         api: read.api()?,
         quotas: read.quotas()?,
@@ -247,7 +248,7 @@ impl Reader<'_> {
         };
         let filter = self.text("log.filter")?.to_owned();
         tracing_subscriber::EnvFilter::try_new(&filter).map_err(|error| self.invalid("log.filter", &error.to_string()))?;
-        Ok(Log { format, filter })
+        Ok(Log { format, filter, report_dir: self.path("log.report_dir")? })
     }
 
     fn docker_endpoint(&self, key: &str) -> Result<String, Error> {

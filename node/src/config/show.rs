@@ -8,7 +8,7 @@ use super::{
 };
 
 /// Keys whose values are redacted.
-const SECRETS: [&str; 4] =
+pub(super) const SECRETS: [&str; 4] =
     ["cluster.token", "keystone.application_credential_secret", "keystone.password", "keystone.trustee_domain_admin_password"];
 
 /// Formats all keys as valid TOML, with the origin of each non-default value as a comment.
@@ -23,14 +23,25 @@ pub fn show(layers: &Layers) -> String {
             let _ok = writeln!(text, "{gap}[{table}]");
             section = table;
         }
-        let secret = SECRETS.contains(&key) && *value != Value::Text(String::new());
-        let shown = if secret { "\"…\"".to_owned() } else { value.to_string() };
+        let shown = visible(key, value);
         let _ok = match origin {
             Origin::Default => writeln!(text, "{name} = {shown}"),
             other => writeln!(text, "{name} = {shown}  # {other}"),
         };
     }
     text
+}
+
+/// Maps each key to its value and origin.
+pub(crate) fn show_json(layers: &Layers) -> serde_json::Value {
+    layers
+        .iter()
+        .map(|(key, value, origin)| (key, serde_json::json!({"value": visible(key, value).to_json(), "source": origin.to_string()})))
+        .collect()
+}
+
+fn visible(key: &str, value: &Value) -> Value {
+    if SECRETS.contains(&key) && *value != Value::Text(String::new()) { Value::Text("…".to_owned()) } else { value.clone() }
 }
 
 #[cfg(test)]
@@ -44,7 +55,7 @@ mod tests {
         let flags = [secrets.to_vec(), vec![("api.listen".into(), "a:1".into(), "--listen".into())]].concat();
         let sources = Sources { flags, ..Sources::default() };
         let layers = Layers::load(&sources).unwrap();
-        assert!(!format!("{sources:?} {layers:?}").contains("geheim"));
+        assert!(!format!("{sources:?} {layers:?} {}", show_json(&layers)).contains("geheim"));
         let shown = show(&layers);
         assert!(!shown.contains("geheim"), "{shown}");
         assert!(shown.contains("listen = \"a:1\"  # --listen"), "{shown}");

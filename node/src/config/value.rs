@@ -26,6 +26,16 @@ impl Value {
         }
     }
 
+    /// Returns the value as JSON.
+    pub(super) fn to_json(&self) -> serde_json::Value {
+        match self {
+            Self::Text(text) => text.as_str().into(),
+            Self::Number(number) => (*number).into(),
+            Self::Flag(flag) => (*flag).into(),
+            Self::List(list) => list.as_slice().into(),
+        }
+    }
+
     /// Parses the text of a variable or flag as this value's type.
     pub(super) fn parse_like(&self, text: &str) -> Option<Self> {
         Some(match self {

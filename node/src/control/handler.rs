@@ -1,6 +1,6 @@
 //! Handles control requests, each as a call on the Raft handle or a command in the log.
 
-use std::time::Duration;
+use std::{sync::Weak, time::Duration};
 
 use api::{Control, Operator};
 use async_trait::async_trait;
@@ -17,6 +17,7 @@ use super::{
     report,
     wire::{Digest, Empty},
 };
+use crate::diagnostics::{self, Diagnostics};
 
 /// A change of the membership waits for a learner to catch up at most this long.
 const MEMBERSHIP_TIMEOUT: Duration = Duration::from_secs(60);
@@ -30,12 +31,13 @@ pub struct ControlHandler {
     handle: Handle,
     insecure: bool,
     keyring: Option<Keyring>,
+    diagnostics: Weak<Diagnostics>,
 }
 
 impl ControlHandler {
     /// Creates a handler. `insecure` means that peers connect without TLS; `keyring` holds the master keys.
-    pub const fn new(handle: Handle, insecure: bool, keyring: Option<Keyring>) -> Self {
-        Self { handle, insecure, keyring }
+    pub(crate) const fn new(handle: Handle, insecure: bool, keyring: Option<Keyring>, diagnostics: Weak<Diagnostics>) -> Self {
+        Self { handle, insecure, keyring, diagnostics }
     }
 
     /// Handles a request from the control socket. Events attribute it to an operator at this member.
@@ -76,6 +78,8 @@ impl ControlHandler {
             Request::SecretsRotate { unasked } => return done(keys::rotate(handle, operator, self.keyring()?, unasked).await?),
             Request::SecretsReseal { bay } => return done(reencrypt(handle, operator, self.keyring()?, bay.as_deref()).await?),
             Request::Drain { member, draining } => return self.drain(operator, member, draining).await,
+            Request::Diagnostics { member } => return done(diagnostics::collect(handle, member.map_or(handle.member(), MemberId)).await?),
+            Request::Reload => return self.reload().await,
             Request::Map => return done(ownership::map(handle).await?),
             Request::Plan { question, limit } => return done(ownership::plan(handle, question, limit).await?),
             Request::Rebalance => return done(ownership::rebalance(handle).await?),
@@ -110,6 +114,11 @@ impl ControlHandler {
     async fn invite(&self, valid: Duration) -> Result<Reply, String> {
         let token = self.handle.create_token(valid, Instant::now() + REQUEST_TIMEOUT).await.map_err(error_message)?;
         done(Invitation { member: token.member.0, token: token.to_string(), insecure: self.insecure })
+    }
+
+    async fn reload(&self) -> Result<Reply, String> {
+        let reloaded = diagnostics::upgrade(&self.diagnostics)?.reload().await;
+        done(reloaded.map_err(|error| format!("{error}; nothing was reloaded"))?)
     }
 
     async fn snapshot(&self) -> Result<Reply, String> {

@@ -154,6 +154,13 @@ pub enum Request {
     Snapshot,
     /// Compute a digest of this member's state: [`Digest`](struct@Digest).
     Digest,
+    /// Fetch a member's Guru Meditation Report and metrics.
+    Diagnostics {
+        /// The member's number; `None` for the queried member.
+        member: Option<u64>,
+    },
+    /// Reload this member's configuration, as SIGHUP does.
+    Reload,
     /// Arm fault points.
     #[cfg(feature = "faults")]
     Fault {
@@ -171,7 +178,7 @@ pub enum Request {
 impl Request {
     /// Returns whether the request targets one specific member, which a client behind a load balancer cannot choose.
     pub(super) fn targets_one_member(&self) -> bool {
-        matches!(self, Self::Snapshot | Self::Digest | Self::SecretsRotate { .. } | Self::SecretsReseal { .. })
+        matches!(self, Self::Snapshot | Self::Digest | Self::Reload | Self::SecretsRotate { .. } | Self::SecretsReseal { .. })
     }
 }
 
