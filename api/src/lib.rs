@@ -24,6 +24,7 @@ mod admin;
 mod app;
 pub mod audit;
 mod auth;
+mod console;
 mod discovery;
 mod encrypt;
 mod error;

@@ -64,6 +64,8 @@ pub struct Settings {
     pub tenant_machines: bool,
     /// Whether `/v1/mservices` merges all members into one row, for tools that expect a single conductor. Default: one row per member.
     pub one_service: bool,
+    /// Whether the web console is served. Default: yes.
+    pub console: bool,
     /// Lifetime of a join token. Default 1 h.
     pub join_token_life: Duration,
     /// Validates the OpenStack resources that templates and clusters refer to. Default: no validation.
@@ -113,6 +115,7 @@ impl Default for Settings {
             drivers: Drivers::default(),
             tenant_machines: false,
             one_service: false,
+            console: true,
             join_token_life: Duration::from_secs(3600),
             lookups: None,
             keyring: None,

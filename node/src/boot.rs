@@ -232,6 +232,7 @@ fn api_settings(config: &Config) -> api::Settings {
         drivers: config.api.drivers.clone(),
         tenant_machines: config.tenant_machines,
         one_service: config.api.one_service,
+        console: config.api.console,
         reach: config.api.reach.clone(),
         trusts: config.drivers.trusts.is_some(),
         catalog: drivers::registry::CATALOG,

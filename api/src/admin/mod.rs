@@ -7,6 +7,7 @@ pub(crate) mod members;
 pub(crate) mod operations;
 pub mod orphans;
 pub mod ownership;
+pub(crate) mod ownership_summary;
 pub mod plan;
 pub(crate) mod sinks;
 pub(crate) mod status;

@@ -167,6 +167,22 @@ impl Keystone {
         is_caller || slot.is_some_and(|slot| self.known(&slot, self.settings.cache_ttl).is_some())
     }
 
+    /// The service user's session.
+    pub(crate) const fn session(&self) -> &Session {
+        &self.session
+    }
+
+    /// The time limit of a call to Keystone.
+    pub(crate) const fn timeout(&self) -> Duration {
+        self.settings.wait
+    }
+
+    /// Drops the cached result of a revoked token. Other members accept it until theirs expires.
+    pub(crate) fn forget(&self, token: &str) {
+        let digest: [u8; 32] = Sha256::digest(token.as_bytes()).into();
+        lock(&self.callers).pop(&digest);
+    }
+
     /// Whether the project exists. Fails if Keystone is unavailable.
     pub(crate) async fn has_project(&self, id: &str) -> Result<bool, Unavailable> {
         let found = timeout(self.settings.wait, keystone::has_project(&self.session, id)).await;

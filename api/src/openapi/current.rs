@@ -35,7 +35,7 @@ pub(super) const LINES: &[Line] = &[
     plain("GET /v1/clustertemplates/{template}", "200 ClusterTemplate", "Shows a template, by id or name."),
     patch("PATCH /v1/clustertemplates/{template}", "200 ClusterTemplate", "Updates a template that no cluster uses."),
     plain("DELETE /v1/clustertemplates/{template}", "204", "Deletes a template that no cluster uses."),
-    plain("GET /v1/clusters", "200 {clusters: [ClusterRow], next?: text}", "Lists clusters."),
+    plain("GET /v1/clusters", "200 {clusters: [ClusterRow], next?: text}", "Lists clusters, optionally by name (ci-*) and status (*_FAILED)."),
     fields("POST /v1/clusters", cluster::declare_fields, "202 Accepted", "Creates a cluster."),
     plain(
         "DELETE /v1/clusters",
@@ -61,6 +61,7 @@ pub(super) const LINES: &[Line] = &[
         "200 Kubeconfig",
         "Returns a kubeconfig with a newly issued client key and certificate; Kubernetes clusters only.",
     ),
+    plain("GET /v1/clusters/{cluster}/nodes", "200 {nodes: [ClusterNode], next?: text}", "Lists a cluster's nodes as last observed."),
     plain("PATCH /v1/credentials/{cluster}", "202 Accepted", "Rotates a cluster's credentials and keeps its CA (from 1.12 on)."),
     plain(
         "GET /v1/clusters/{cluster}/nodegroups",
@@ -119,6 +120,11 @@ pub(super) const LINES: &[Line] = &[
         "GET /v1/jeroboam/ownership",
         "200 {leader: int?, members: [Carrier], ownership: [Owned], unowned: int}",
         "Shows which member owns each cluster.",
+    ),
+    plain(
+        "GET /v1/jeroboam/ownership/summary",
+        "200 {total: int, counts: [ConditionCount], clusters: [ClusterCondition]?}",
+        "Counts the clusters by owner and condition, and lists them if there are at most 500.",
     ),
     fields("POST /v1/jeroboam/ownership/{cluster}/pin", admin::ownership::declare_fields, "200 Pinned", "Pins a cluster to a member."),
     plain("POST /v1/jeroboam/ownership/{cluster}/unpin", "200 Pinned", "Unpins a cluster."),
@@ -183,6 +189,10 @@ pub(super) const SCHEMAS: &[Named] = &[
          is_default: bool, stack_id: text?, status: text, status_reason: text?, version: text?, merge_labels: bool, labels_overridden: map, \
          labels_added: map, labels_skipped: map, node_labels: map, node_taints: [Taint], created_at: time, updated_at: time?",
     ),
+    (
+        "ClusterNode",
+        "uuid: uuid, name: text?, address: text?, external_id: text?, nodegroup: text?, role: text, ready: bool, created_at: time",
+    ),
     ("Taint", "key: text, value?: text, effect: text"),
     ("FederationRow", "uuid: uuid, name: text, hostcluster_id: uuid, member_ids: [uuid], status: text, properties: map, links: [Link]"),
     (
@@ -246,6 +256,8 @@ pub(super) const SCHEMAS: &[Named] = &[
          pinned: int",
     ),
     ("Owned", "cluster: uuid, name: text, member: int?, incarnation: int, epoch: int, reason: text, since_ms: int, pin: int?"),
+    ("ConditionCount", "member: int?, condition: text, clusters: int"),
+    ("ClusterCondition", "cluster: uuid, name: text, member: int?, condition: text"),
     ("Pinned", "cluster: uuid, pin: int?, remark: text?"),
     ("Plan", "text: text, total: int, moves: [Move], members: [Seat], stuck: [Remark], unmet: [Remark]"),
     ("Move", "cluster: uuid, name: text, from: int?, to: int, reason: text, why: text, handover: bool"),

@@ -134,6 +134,8 @@ pub struct Api {
     pub drivers: api::Drivers,
     /// Whether the list of services shows all members as one.
     pub one_service: bool,
+    /// Whether the web console is served.
+    pub console: bool,
     /// The addresses that a `manifest_url` may resolve to.
     pub reach: manifest::AddressPolicy,
 }

@@ -33,6 +33,10 @@ pub use wire::{Framing, Peer};
 /// The rate at which a source over its limit may present uncached tokens.
 const UNKNOWN_TOKEN_RATE: Rate = Rate { per_second: 1, burst: 10 };
 
+/// The rates of console logins, per source and in total. Each login makes Keystone hash a password, so they cannot be turned off.
+const LOGIN_RATE: Rate = Rate { per_second: 1, burst: 10 };
+const ALL_LOGINS_RATE: Rate = Rate { per_second: 10, burst: 50 };
+
 const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 
 /// Rate limiter state for sources and projects.
@@ -41,6 +45,8 @@ pub(crate) struct Guard {
     sources: Buckets<IpAddr>,
     unknown_tokens: Buckets<IpAddr>,
     projects: Buckets<String>,
+    logins: Buckets<Option<IpAddr>>,
+    all_logins: Buckets<()>,
     trust_forwarded: bool,
 }
 
@@ -50,6 +56,8 @@ impl Guard {
             sources: Buckets::new(settings.source_rate),
             unknown_tokens: Buckets::new(settings.source_rate.map(|_| UNKNOWN_TOKEN_RATE)),
             projects: Buckets::new(settings.project_rate),
+            logins: Buckets::new(Some(LOGIN_RATE)),
+            all_logins: Buckets::new(Some(ALL_LOGINS_RATE)),
             trust_forwarded: settings.trust_forwarded,
         }
     }
@@ -60,7 +68,7 @@ impl Guard {
             sources: self.sources.with_rate(settings.source_rate),
             unknown_tokens: self.unknown_tokens.with_rate(settings.source_rate.map(|_| UNKNOWN_TOKEN_RATE)),
             projects: self.projects.with_rate(settings.project_rate),
-            trust_forwarded: self.trust_forwarded,
+            ..self.clone()
         }
     }
 
@@ -75,6 +83,12 @@ impl Guard {
     /// Counts an uncached token from a source that is over its limit. The error is the retry delay.
     pub(crate) fn unknown_token(&self, parts: &Parts) -> Result<(), Duration> {
         source(parts, self.trust_forwarded).map_or(Ok(()), |source| self.unknown_tokens.take(&source))
+    }
+
+    /// Counts a console login. Fails with 429.
+    pub(crate) fn login(&self, parts: &Parts) -> Result<(), Error> {
+        let counted = self.logins.take(&source(parts, self.trust_forwarded)).and_then(|()| self.all_logins.take(&()));
+        counted.map_err(|after| Error::too_many(after, "too many login attempts; wait a moment and try again"))
     }
 
     /// Counts a request against its project, or its user if the token has no project. Fails with 429.

@@ -673,6 +673,8 @@ pub(super) const ROWS: &[Row] = &[
         &[("GET", "/v1/jeroboam/events"), ("GET", "/v1/jeroboam/audit")],
         &["admin::admins_see_raft_group_status", "events::audit_records_stream_to_admins_with_stable_ids"],
     ),
+    held("J-CONSOLE-01", &[("GET", "/v1/clusters/{cluster}/nodes")], &["console::nodes_are_paged_and_hidden_from_other_projects"]),
+    held("J-CONSOLE-02", &[("GET", "/v1/jeroboam/ownership/summary")], &["console::ownership_summary_counts_clusters_by_owner"]),
     held("J-EVENT-03", &[("GET", "/v1/jeroboam/watch")], &["watching::watch_streams_project_changes_in_order_and_resumes"]),
     held(
         "J-EVENT-04",

@@ -33,6 +33,7 @@ impl Reader<'_> {
                 default: Some(self.text("api.default_driver")?.to_owned()).filter(|name| !name.is_empty()),
             },
             one_service: self.flag("api.one_service")?,
+            console: self.flag("api.console")?,
             reach: self.reach("api.manifest_allow")?,
         })
     }
