@@ -19,7 +19,7 @@ use crate::{
     config::{self, Config},
     control::{ControlHandler, ControlSocket},
     diagnostics::{self, Diagnostics},
-    encryption, identity,
+    discovery, encryption, identity,
     membership::{self, address_error},
     metrics,
     peer_router::PeerRouter,
@@ -40,6 +40,7 @@ pub struct Running {
     pub(crate) serve: Task,
     pub(crate) control_socket: Task,
     pub(crate) registration: Task,
+    pub(crate) discovery: Task,
     pub(crate) traces: Task,
     pub(crate) reload: Task,
 }
@@ -154,6 +155,7 @@ pub(crate) async fn boot(config: Config, platform: Platform, diagnostics: &Arc<D
     let export = |stop| otlp::task(exporter, (tracer, &app), (&handle, &config.member.name), stop);
     let traces = Task::start(&platform, ("trace exporter", &fatal), export);
     let mut reload_jobs = reload_jobs(&config, tls.as_ref(), started.tls.as_ref());
+    reload_jobs.extend(started.discovery.as_ref().map(|discovery| discovery.reload_job(config.peer.tls_reload)));
     reload_jobs.extend(keyring.and_then(|keyring| encryption::reload_job(&config, keyring)));
     let serve = RestServer::new(listener, api::router(app.clone()), config.api.clone(), tls);
     let limit = config.stop.requests;
@@ -169,6 +171,7 @@ pub(crate) async fn boot(config: Config, platform: Platform, diagnostics: &Arc<D
         traces,
         serve: Task::start(&platform, ("REST listener", &fatal), |stop| serve.run(stop, limit)),
         control_socket: Task::start(&platform, ("control socket", &fatal), |stop| control_socket.run(handler, stop)),
+        discovery: Task::start(&platform, ("discovery", &fatal), |stop| discovery::run(started.discovery, stop)),
         registration: Task::start(&platform, ("registration", &fatal), |stop| registration::run(handle, record, registry, promote, stop)),
         reload: Task::start(&platform, ("reload", &fatal), |stop| reload::run(reload_jobs, keys, stop)),
     })

@@ -5,6 +5,7 @@
 //! * `run` is the server's main function: [`boot`] starts the components on the runtimes of `runtime`, and `shutdown` stops them.
 //! * `serve` is the REST listener, with `tls`, `source_limit`, `client` and `framing`.
 //! * [`certificates`], `encryption` and `barbican` load certificates and master keys; `reload` polls them for changes.
+//! * `membership` restarts, creates or joins the Raft group; `discovery` does so from DNS names, without tokens.
 //! * `doctor` runs preflight checks. `diagnostics` writes reports and reloads the configuration, on the signals of `signals`.
 //!
 //! Invariants:
@@ -23,6 +24,7 @@ pub mod control;
 mod core_dumps;
 mod dev;
 mod diagnostics;
+mod discovery;
 mod doctor;
 mod encryption;
 mod error;

@@ -19,9 +19,10 @@ const GRACE: Duration = Duration::from_secs(2);
 /// Stops all components.
 pub(crate) async fn stop(running: Running, limits: config::Stop) {
     let started = Instant::now();
-    let Running { member, app, conductor, serve, control_socket, registration, reload, traces, .. } = running;
+    let Running { member, app, conductor, serve, control_socket, registration, discovery, reload, traces, .. } = running;
     app.stop();
     registration.stop(GRACE).await;
+    discovery.stop(GRACE).await;
     reload.stop(GRACE).await;
     sleep(limits.readiness_delay).await;
     step("requests", limits.requests + GRACE, serve.stop(limits.requests + GRACE)).await;

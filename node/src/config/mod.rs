@@ -48,6 +48,8 @@ pub struct Config {
     pub peer: Peer,
     /// Bootstrapping or joining the Raft group.
     pub cluster: Cluster,
+    /// Forming the Raft group from DNS names, if enabled.
+    pub discovery: Option<Discovery>,
     /// The location of the master keys.
     pub secrets: Secrets,
     /// Consensus.
@@ -196,6 +198,17 @@ pub struct Cluster {
     pub promote: bool,
     /// Raise the cluster version without `jeroboam upgrade finalize`.
     pub auto_finalize: bool,
+}
+
+/// `[discovery]`
+#[derive(Clone, Debug)]
+pub struct Discovery {
+    /// The discovery addresses of all members. The first creates the Raft group.
+    pub peers: Vec<String>,
+    /// `host:port` to listen on.
+    pub listen: String,
+    /// `peer.tls_dir`, which holds ca.pem and ca.key.
+    pub ca_dir: PathBuf,
 }
 
 /// `[secrets]`

@@ -2,6 +2,7 @@
 
 mod api;
 mod attach;
+mod discovery;
 mod heat;
 mod keystone;
 mod lookups;
@@ -42,6 +43,7 @@ pub(super) fn config(layers: &Layers) -> Result<Config, Error> {
         lookups: read.lookups()?,
         peer: read.peer()?,
         cluster: read.cluster()?,
+        discovery: read.discovery()?,
         secrets: read.secrets()?,
         raft: read.raft()?,
         conductor: read.conductor()?,

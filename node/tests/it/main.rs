@@ -23,6 +23,7 @@ mod barbican;
 mod cloud;
 mod compatibility;
 mod dev;
+mod discovery;
 mod engine_id;
 mod input_files;
 mod packaging;
