@@ -76,6 +76,13 @@ impl DevServer {
         Ok(Self { config, token: openstack::Secret::new(&token), temporary })
     }
 
+    /// Returns the facts of the banner, for scripts.
+    pub(crate) fn summary(&self) -> serde_json::Value {
+        let data_dir = self.config.member.data_dir.to_string_lossy();
+        let api = format!("http://{}", self.config.api.listen);
+        serde_json::json!({"api": api, "token": self.token.expose(), "data_dir": data_dir, "temporary": self.temporary.is_some()})
+    }
+
     /// Returns the text to print once the server is listening.
     pub(crate) fn banner(&self) -> String {
         let (address, token) = (&self.config.api.listen, self.token.expose());
