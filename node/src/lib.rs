@@ -6,6 +6,7 @@
 //! * `serve` is the REST listener, with `tls`, `source_limit`, `client` and `framing`.
 //! * [`certificates`], `encryption` and `barbican` load certificates and master keys; `reload` polls them for changes.
 //! * `membership` restarts, creates or joins the Raft group; `discovery` does so from DNS names, without tokens.
+//! * `import` migrates from Magnum.
 //! * `doctor` runs preflight checks. `diagnostics` writes reports and reloads the configuration, on the signals of `signals`.
 //!
 //! Invariants:
@@ -34,6 +35,7 @@ mod fault_points;
 pub mod faults;
 mod framing;
 mod identity;
+mod import;
 mod membership;
 mod metrics;
 mod open_files;

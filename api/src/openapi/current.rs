@@ -131,6 +131,18 @@ pub(super) const LINES: &[Line] = &[
     plain("GET /v1/jeroboam/plan", "200 Plan", "Shows which clusters would move and why, without moving them."),
     plain("POST /v1/jeroboam/rebalance", "200 Plan", "Rebalances clusters across the members."),
     fields("POST /v1/jeroboam/control", admin::control::declare_fields, "200 any", "Runs a command of the jeroboam CLI."),
+    fields(
+        "POST /v1/jeroboam/import/clustertemplate",
+        template::import::declare_fields,
+        "200 {result: text, fields?: [text]}",
+        "Imports a template from Magnum. The result is created, unchanged or different.",
+    ),
+    fields(
+        "POST /v1/jeroboam/import/quota",
+        crate::resource::quota::import::declare_fields,
+        "200 {result: text, fields?: [text]}",
+        "Imports a quota from Magnum. The result is created, unchanged or different.",
+    ),
     plain("GET /v1/jeroboam/operations", "200 {operations: [Operation]}", "Lists open operations, or those of one cluster."),
     plain("GET /v1/jeroboam/orphans", "200 {orphans: [Orphans], strays: [Stray], unseen: [text]}", "Lists orphaned backend resources."),
     fields(

@@ -175,7 +175,7 @@ fn responses(route: &Route, line: &Line) -> Value {
     }
     if route.supports_dry_run() && !responses.contains_key("200") {
         responses.insert("200".to_owned(), response("Planned"));
-    } else if route.supports_dry_run() && route.verb != Verb::Delete {
+    } else if route.supports_dry_run() && route.verb == Verb::Patch {
         responses.insert("200".to_owned(), response(&format!("{} | Planned", response_for_status(line, "200"))));
     }
     let links = links(route);

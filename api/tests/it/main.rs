@@ -18,6 +18,7 @@ mod dry_run;
 mod events;
 mod federations;
 mod http_rules;
+mod import;
 mod keypairs;
 mod keystone;
 mod lookups;

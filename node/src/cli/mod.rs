@@ -14,6 +14,7 @@ mod doctor;
 mod events;
 #[cfg(feature = "faults")]
 mod fault;
+mod import;
 mod man;
 mod member;
 mod operation;
@@ -106,6 +107,8 @@ enum Command {
     Snapshot(snapshot::Snapshot),
     /// Recover from permanent quorum loss, using one member's data directory (offline)
     Recover(recover::Recover),
+    /// Import templates, quotas or the configuration from Magnum
+    Import(Group<import::Import>),
     /// Print a completion script for a shell
     Completion(completion::Completion),
     /// Write man pages into a directory
@@ -123,6 +126,7 @@ impl Command {
     fn needs_running_member(&self) -> bool {
         match self {
             Self::Secrets(secrets) => !matches!(secrets.command, secrets::Secrets::Store { .. }),
+            Self::Import(import) => import.command.needs_running_member(),
             Self::Status(_)
             | Self::Debug(_)
             | Self::Events(_)
@@ -173,6 +177,7 @@ fn run(cli: &Cli) -> Result<ExitCode, Error> {
         Command::Policy(Group { command, output }) => command.run(common, *output),
         Command::Upgrade(Group { command, output }) => command.run(common, *output),
         Command::Snapshot(snapshot) => snapshot.run(common),
+        Command::Import(Group { command, output }) => return command.run(common, *output),
         Command::Recover(recover) => recover.run(common),
         Command::Completion(completion) => completion.run(),
         Command::Debug(Group { command, output }) => command.run(common, *output),

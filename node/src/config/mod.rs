@@ -6,6 +6,7 @@
 //!
 //! `layers` merges the sources, `read` validates the values, `show` prints them, and `redact` prepares them for reports.
 
+mod export;
 mod layers;
 mod read;
 mod redact;
@@ -15,6 +16,7 @@ mod value;
 
 use std::{path::PathBuf, time::Duration};
 
+pub(crate) use export::export;
 pub use layers::{Layers, Origin, Sources};
 pub(crate) use redact::redacted;
 pub use show::show;

@@ -11,11 +11,11 @@ use super::{
 use crate::Error;
 
 /// The service, under all the types that catalogs have used for Magnum.
-const MEMBERS: Target =
+pub(crate) const MEMBERS: Target =
     Target { name: "Jeroboam", kinds: &["container-infra", "container-infrastructure-management", "container"], version: "/v1" };
 
 /// The service types under which `clouds.yaml` has options for Magnum. `container` is left out: there it means Zun.
-const OPTION_TYPES: [&str; 3] = ["container-infrastructure-management", "container-infrastructure", "container-infra"];
+pub(crate) const OPTION_TYPES: [&str; 3] = ["container-infrastructure-management", "container-infrastructure", "container-infra"];
 
 /// Sends a request to the endpoint in the cloud's catalog, which may be any member.
 ///
@@ -23,12 +23,15 @@ const OPTION_TYPES: [&str; 3] = ["container-infrastructure-management", "contain
 /// Fails if the profile is incomplete, or Keystone or the member is unreachable or rejects the request.
 pub fn call_cloud<A: DeserializeOwned>(profile: &Profile, request: &Request) -> Result<A, Error> {
     let session = profile.service_session(Limits { whole: TIMEOUT, ..Limits::default() }, &OPTION_TYPES)?;
+    let body = serde_json::json!({ "command": request });
+    let response = cloud_runtime(profile)?.block_on(session.call(MEMBERS, Method::POST, "/jeroboam/control", Some(&body)))?;
+    decode_reply(&response.body)
+}
+
+/// Starts a runtime for calls to the cloud, and warns if they will not verify certificates.
+pub(crate) fn cloud_runtime(profile: &Profile) -> Result<tokio::runtime::Runtime, Error> {
     if profile.is_insecure() {
         eprintln!("jeroboam: warning: server certificates are not verified, because the cloud's settings turn that off");
     }
-    let body = serde_json::json!({ "command": request });
-    let runtime =
-        tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Error::system("failed to start the async runtime"))?;
-    let response = runtime.block_on(session.call(MEMBERS, Method::POST, "/jeroboam/control", Some(&body)))?;
-    decode_reply(&response.body)
+    tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Error::system("failed to start the async runtime"))
 }

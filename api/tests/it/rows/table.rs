@@ -669,6 +669,11 @@ pub(super) const ROWS: &[Row] = &[
     ),
     held("J-ADMIN-05", &[("POST", "/v1/jeroboam/control")], &["admin::admin_commands_run_as_the_caller"]),
     held(
+        "J-IMPORT-01",
+        &[("POST", "/v1/jeroboam/import/clustertemplate"), ("POST", "/v1/jeroboam/import/quota")],
+        &["import::templates_keep_their_identity_and_are_never_overwritten", "import::quotas_keep_their_timestamps_and_are_never_overwritten"],
+    ),
+    held(
         "J-EVENT-02",
         &[("GET", "/v1/jeroboam/events"), ("GET", "/v1/jeroboam/audit")],
         &["admin::admins_see_raft_group_status", "events::audit_records_stream_to_admins_with_stable_ids"],
