@@ -15,7 +15,9 @@ use tokio::{sync::watch, task::JoinHandle, time::timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    Error, audit, barbican, certificates,
+    Error, audit,
+    backup::{Backups, Scheduler},
+    barbican, certificates,
     config::{self, Config},
     control::{ControlHandler, ControlSocket},
     diagnostics::{self, Diagnostics},
@@ -39,6 +41,7 @@ pub struct Running {
     fatal_reason: watch::Receiver<Option<String>>,
     pub(crate) serve: Task,
     pub(crate) control_socket: Task,
+    pub(crate) backups: Task,
     pub(crate) registration: Task,
     pub(crate) discovery: Task,
     pub(crate) traces: Task,
@@ -159,6 +162,8 @@ pub(crate) async fn boot(config: Config, platform: Platform, diagnostics: &Arc<D
     reload_jobs.extend(keyring.and_then(|keyring| encryption::reload_job(&config, keyring)));
     let serve = RestServer::new(listener, api::router(app.clone()), config.api.clone(), tls);
     let limit = config.stop.requests;
+    let backups = Backups::new(handle.clone(), &config);
+    let scheduler = config.backup.as_ref().map(|schedule| Scheduler::new(backups.clone(), schedule, &app));
     let control_socket = ControlSocket::open(&config.member.data_dir)?;
     let record = registration::record(&config, &handle, &platform, opens_secrets);
     let promote = started.joined && config.cluster.promote;
@@ -170,7 +175,8 @@ pub(crate) async fn boot(config: Config, platform: Platform, diagnostics: &Arc<D
         fatal_reason,
         traces,
         serve: Task::start(&platform, ("REST listener", &fatal), |stop| serve.run(stop, limit)),
-        control_socket: Task::start(&platform, ("control socket", &fatal), |stop| control_socket.run(handler, stop)),
+        control_socket: Task::start(&platform, ("control socket", &fatal), |stop| control_socket.run(handler, backups, stop)),
+        backups: Task::start(&platform, ("backup schedule", &fatal), |stop| Scheduler::run(scheduler, stop)),
         discovery: Task::start(&platform, ("discovery", &fatal), |stop| discovery::run(started.discovery, stop)),
         registration: Task::start(&platform, ("registration", &fatal), |stop| registration::run(handle, record, registry, promote, stop)),
         reload: Task::start(&platform, ("reload", &fatal), |stop| reload::run(reload_jobs, keys, stop)),

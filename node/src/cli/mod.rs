@@ -7,6 +7,7 @@
 //!
 //! Every command takes `--json`. A failure prints one line, `jeroboam: …`, on standard error and sets the exit status ([`crate::Error::exit_code`]).
 
+mod backup;
 mod completion;
 mod configuration;
 mod debug;
@@ -105,6 +106,8 @@ enum Command {
     Upgrade(Group<upgrade::Upgrade>),
     /// Take a snapshot of the state and compact the Raft log
     Snapshot(snapshot::Snapshot),
+    /// Save, verify or restore a backup of the whole state
+    Backup(backup::Backup),
     /// Recover from permanent quorum loss, using one member's data directory (offline)
     Recover(recover::Recover),
     /// Import templates, quotas or the configuration from Magnum
@@ -178,6 +181,7 @@ fn run(cli: &Cli) -> Result<ExitCode, Error> {
         Command::Upgrade(Group { command, output }) => command.run(common, *output),
         Command::Snapshot(snapshot) => snapshot.run(common),
         Command::Import(Group { command, output }) => return command.run(common, *output),
+        Command::Backup(backup) => backup.run(common),
         Command::Recover(recover) => recover.run(common),
         Command::Completion(completion) => completion.run(),
         Command::Debug(Group { command, output }) => command.run(common, *output),

@@ -62,6 +62,8 @@ pub struct Config {
     pub events: Events,
     /// Audit sinks.
     pub audit: Audit,
+    /// Scheduled backups, if enabled.
+    pub backup: Option<crate::backup::Schedule>,
     /// The drivers, and Keystone trusts for their clusters.
     pub drivers: drivers::registry::Settings,
     /// Whether Keystone users other than administrators may run privileged nodes on the Docker Engine.

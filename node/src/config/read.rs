@@ -2,6 +2,7 @@
 
 mod api;
 mod attach;
+mod backup;
 mod discovery;
 mod heat;
 mod keystone;
@@ -49,6 +50,7 @@ pub(super) fn config(layers: &Layers) -> Result<Config, Error> {
         conductor: read.conductor()?,
         events: read.events()?,
         audit: read.audit()?,
+        backup: read.backup()?,
         tenant_machines: read.flag("drivers.docker.tenant_machines")?,
         runtime: read.runtime()?,
         stop: read.stop()?,

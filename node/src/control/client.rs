@@ -24,7 +24,7 @@ pub fn call<A: DeserializeOwned>(directory: &Path, request: &Request) -> Result<
 }
 
 /// Decodes a [`Reply`].
-pub(super) fn decode_reply<A: DeserializeOwned>(response: &[u8]) -> Result<A, Error> {
+pub(crate) fn decode_reply<A: DeserializeOwned>(response: &[u8]) -> Result<A, Error> {
     let undecodable = |error: serde_json::Error| Error::Unreachable(format!("failed to decode the member's response: {error}"));
     match serde_json::from_slice(response).map_err(undecodable)? {
         Reply::Done(value) => serde_json::from_value(value).map_err(undecodable),
@@ -32,7 +32,8 @@ pub(super) fn decode_reply<A: DeserializeOwned>(response: &[u8]) -> Result<A, Er
     }
 }
 
-fn exchange(directory: &Path, request: &Request) -> Result<Vec<u8>, Error> {
+/// Sends a request, and returns the connection from which to read the response.
+pub(crate) fn send(directory: &Path, request: &Request) -> Result<UnixStream, Error> {
     let opened = std::fs::File::open(directory).map_err(Error::system(format!("data directory {}", directory.display())))?;
     let mut stream = UnixStream::connect(socket_path(&opened)).map_err(|error| match error.kind() {
         ErrorKind::NotFound | ErrorKind::ConnectionRefused => {
@@ -44,8 +45,12 @@ fn exchange(directory: &Path, request: &Request) -> Result<Vec<u8>, Error> {
     let text = serde_json::to_vec(request).map_err(|error| broken()(error.into()))?;
     stream.set_read_timeout(Some(TIMEOUT)).map_err(broken())?;
     stream.write_all(&text).and_then(|()| stream.shutdown(std::net::Shutdown::Write)).map_err(broken())?;
+    Ok(stream)
+}
+
+fn exchange(directory: &Path, request: &Request) -> Result<Vec<u8>, Error> {
     let mut response = Vec::new();
-    stream.take(MESSAGE_LIMIT).read_to_end(&mut response).map_err(broken())?;
+    send(directory, request)?.take(MESSAGE_LIMIT).read_to_end(&mut response).map_err(Error::system("control socket"))?;
     if response.is_empty() {
         return Err(Error::Unreachable("the member stopped before it responded".to_owned()));
     }

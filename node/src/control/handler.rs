@@ -54,6 +54,7 @@ impl ControlHandler {
             Request::Status { bays } => return done(report::report(handle, bays).await?),
             Request::Token { valid_ms } => return self.invite(Duration::from_millis(valid_ms)).await,
             Request::Events(asked) => return done(events::page(handle, &asked, Instant::now() + REQUEST_TIMEOUT).await?),
+            Request::Backup => return Err("a backup is saved on a member's host, with --data-dir".to_owned()),
             Request::Snapshot => return self.snapshot().await,
             Request::FinalizeUpgrade => return self.finalize_upgrade(operator).await,
             Request::Digest => {

@@ -10,8 +10,11 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::{ControlHandler, MESSAGE_LIMIT, Reply, SOCKET, client::socket_path};
-use crate::Error;
+use super::{ControlHandler, MESSAGE_LIMIT, Reply, Request, SOCKET, client::socket_path};
+use crate::{
+    Error,
+    backup::{self, Backups},
+};
 
 /// The timeout for reading a request, and for writing its response.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -46,7 +49,7 @@ impl ControlSocket {
     }
 
     /// Serves requests until `stop`, then aborts the open connections.
-    pub async fn run(self, handler: Arc<ControlHandler>, stop: CancellationToken) {
+    pub(crate) async fn run(self, handler: Arc<ControlHandler>, backups: Backups, stop: CancellationToken) {
         let mut connections = JoinSet::new();
         loop {
             tokio::select! {
@@ -57,7 +60,7 @@ impl ControlSocket {
                     }
                 }
                 accepted = self.listener.accept(), if connections.len() < MAX_CONCURRENT => match accepted {
-                    Ok((stream, _)) => { connections.spawn(serve_connection(stream, handler.clone())); }
+                    Ok((stream, _)) => { connections.spawn(serve_connection(stream, handler.clone(), backups.clone())); }
                     Err(error) => {
                         tracing::warn!(%error, "failed to accept a control connection");
                         tokio::time::sleep(Duration::from_millis(200)).await;
@@ -72,7 +75,7 @@ impl ControlSocket {
     }
 }
 
-async fn serve_connection(mut stream: UnixStream, handler: Arc<ControlHandler>) {
+async fn serve_connection(mut stream: UnixStream, handler: Arc<ControlHandler>, backups: Backups) {
     let mut text = Vec::new();
     let (read, mut write) = stream.split();
     match timeout(TIMEOUT, read.take(MESSAGE_LIMIT).read_to_end(&mut text)).await {
@@ -80,6 +83,7 @@ async fn serve_connection(mut stream: UnixStream, handler: Arc<ControlHandler>) 
         _ => return,
     }
     let reply = match serde_json::from_slice(&text) {
+        Ok(Request::Backup) => return backup::stream::send(&backups, stream).await,
         Ok(request) => handler.handle_request(request).await,
         Err(error) => Reply::Refused(format!("this member does not understand the command; it may run another version: {error}")),
     };

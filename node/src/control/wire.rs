@@ -154,6 +154,8 @@ pub enum Request {
     Snapshot,
     /// Compute a digest of this member's state: [`Digest`](struct@Digest).
     Digest,
+    /// Stream a backup. Only the control socket can carry the response.
+    Backup,
     /// Fetch a member's Guru Meditation Report and metrics.
     Diagnostics {
         /// The member's number; `None` for the queried member.
