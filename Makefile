@@ -1,5 +1,5 @@
 # Everything there is to type. Each target is one line; what it does stands in scripts/.
-.PHONY: help demo up down package test test-full check lint bench chaos fuzz planted measure swarm kubernetes kubelet boot openstack conformance doc
+.PHONY: help demo up down package test test-full check lint bench bench-backup chaos fuzz planted measure swarm kubernetes kubelet boot openstack conformance doc
 .DEFAULT_GOAL := help
 
 help: ; @sed -n 's/^# \(make .*\)/\1/p' Makefile
@@ -21,6 +21,8 @@ check: ; @scripts/check.sh
 lint: ; @scripts/lint.sh
 # make bench       creates and reads per second beside etcd's
 bench: ; @scripts/bench.sh
+# make bench-backup a backup of 1,000,000 objects under load, and the time until its restore serves
+bench-backup: ; @scripts/bench.sh backup
 # make chaos       the full campaigns on real members, with the table of fail-over times; an hour or two
 chaos: ; @scripts/chaos.sh
 # make fuzz        100,000 requests made up from the document of the API, as three roles, against three members; half an hour
