@@ -1,5 +1,5 @@
 # Everything there is to type. Each target is one line; what it does stands in scripts/.
-.PHONY: help demo up down package test test-full check lint bench bench-backup chaos fuzz planted measure swarm kubernetes kubelet boot openstack conformance doc
+.PHONY: help demo up down package test test-full check lint bench bench-backup chaos fuzz planted measure swarm kubernetes kubelet boot openstack conformance monitoring doc
 .DEFAULT_GOAL := help
 
 help: ; @sed -n 's/^# \(make .*\)/\1/p' Makefile
@@ -43,5 +43,7 @@ boot: ; @scripts/boot.sh swarm-mode && scripts/boot.sh kubernetes
 openstack: ; @scripts/cloud.sh
 # make conformance Magnum's tempest plugin, OpenTofu and Horizon's API layer against three members behind a real Keystone
 conformance: ; @scripts/install.sh && scripts/cargo.sh build --workspace --bins --locked && scripts/conformance.sh
+# make monitoring  the metrics, alert rules, dashboard and traces against a real Prometheus and an OTLP receiver
+monitoring: ; @scripts/install.sh && scripts/cargo.sh build --workspace --bins --locked && scripts/monitoring.sh
 # make doc         the developers' manual
 doc: ; @scripts/doc.sh

@@ -28,6 +28,7 @@ mod discovery;
 mod engine_id;
 mod input_files;
 mod json_output;
+mod monitoring;
 mod packaging;
 mod protection;
 mod robustness;
