@@ -152,6 +152,11 @@ impl Handle {
         self.core.status()
     }
 
+    /// Returns the load and the free space of this member's disk.
+    pub fn disk(&self) -> crate::status::DiskStatus {
+        crate::status::disk(&self.core)
+    }
+
     /// Makes a unary application call to another member, or to this one.
     ///
     /// # Errors

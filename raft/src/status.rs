@@ -118,6 +118,23 @@ pub struct Status {
     pub counters: Counters,
 }
 
+/// The load and the free space of a member's disk.
+#[derive(Clone, Copy, Debug)]
+pub struct DiskStatus {
+    /// Writes and syncs of the log since the start.
+    pub log: storage::Counters,
+    /// The file system's size, and the free bytes below which the space alarm is raised. `None` if the size is unknown.
+    pub space: Option<(storage::Space, u64)>,
+    /// Whether this member's own disk raises the space alarm.
+    pub low: bool,
+}
+
+/// Collects the disk's status from values in memory, so that a hanging disk cannot block the caller.
+pub(crate) fn disk(core: &MemberCore) -> DiskStatus {
+    let store = &core.shared.store;
+    DiskStatus { log: store.log.counters(), space: store.space.measurement(), low: store.space.is_low() }
+}
+
 /// Collects a member's status.
 pub(crate) fn of(core: &MemberCore) -> Status {
     let shared = &core.shared;

@@ -23,6 +23,7 @@ const REPORT: Duration = Duration::from_secs(3);
 #[derive(Debug, Default)]
 pub(crate) struct SpaceAlarm {
     low: AtomicBool,
+    measurement: Mutex<Option<(Space, u64)>>,
     reported: Mutex<Option<Instant>>,
 }
 
@@ -30,6 +31,7 @@ impl SpaceAlarm {
     /// Takes a measurement of this member's disk.
     pub(crate) fn measured(&self, space: Space, reserve: u64) {
         let reserve = reserve.min(space.total / 2);
+        *self.measurement.lock().unwrap_or_else(PoisonError::into_inner) = Some((space, reserve));
         let was_low = self.is_low();
         // The margin keeps the alarm from flapping.
         let low = space.available < if was_low { reserve + reserve / 8 } else { reserve };
@@ -39,6 +41,11 @@ impl SpaceAlarm {
             (true, false) => tracing::warn!(space.available, "space alarm cleared: the disk has room again"),
             _ => {}
         }
+    }
+
+    /// The last measurement, and the reserve that applied to it.
+    pub(crate) fn measurement(&self) -> Option<(Space, u64)> {
+        *self.measurement.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Whether this member's own disk is nearly full.

@@ -112,11 +112,13 @@ impl PeerTls {
         self.configs.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    pub(crate) fn client(&self) -> Arc<ClientConfig> {
+    /// Returns the current configuration for outgoing connections.
+    pub fn client(&self) -> Arc<ClientConfig> {
         self.configs().client
     }
 
-    pub(crate) fn server(&self) -> Arc<ServerConfig> {
+    /// Returns the current configuration for incoming connections. It requires a client certificate from the CA.
+    pub fn server(&self) -> Arc<ServerConfig> {
         self.configs().server
     }
 }
