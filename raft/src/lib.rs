@@ -10,6 +10,7 @@
 //! * `store`: openraft's log store and state machine, compaction, integrity checks and repair.
 //! * `transport`: gRPC and TLS between members.
 //! * `liveness`: election and heartbeat timers, readiness.
+//! * [`backup`]: online backups and their restore.
 //!
 //! # The write path
 //! [`Handle::write`] tags the command with its *origin* (member, incarnation, sequence number), adds it to the pending writes and wakes the
@@ -30,6 +31,7 @@
 //! Deliberately absent: lease-based reads, wall clocks in any decision, automatic membership changes.
 
 mod addresses;
+pub mod backup;
 pub mod boot;
 mod codec;
 mod counters;
@@ -59,7 +61,7 @@ pub use membership::{JoinToken, upgrade::Upgrade};
 pub use model::MemberId;
 pub use read::request::{Consistency, Reading};
 pub use settings::Settings;
-pub use status::{LogEntry, PeerStatus, Role, Status};
+pub use status::{DiskStatus, LogEntry, PeerStatus, Role, Status};
 pub use store::changes::{self, Changed, Changes, Committed};
 #[doc(hidden)]
 pub use transport::handler as answer;

@@ -108,10 +108,17 @@ impl DataDirectory {
             return Err(Error::Damaged { directory: disk.name(), reason: "it holds databases but the file IDENTITY is missing".into() });
         }
         disk.replace(paths::CREATING, b"a member is being created here\n")?;
-        for name in disk.list("")?.iter().filter(|name| is_ours(name) || [paths::REPAIR, paths::VERIFY].contains(&name.as_str())) {
-            disk.remove(name)?;
+        wipe(disk)
+    }
+
+    /// Undoes [`Self::begin`], unless the directory was finished.
+    pub(crate) fn abandon(disk: &dyn Disk) -> Result<(), Error> {
+        if Self::exists(disk)? {
+            return Ok(());
         }
-        Ok(())
+        wipe(disk)?;
+        disk.remove(paths::WATERMARK)?;
+        disk.remove(paths::CREATING)
     }
 
     /// Finishes creating a directory. The first open sets incarnation 1.
@@ -174,6 +181,14 @@ fn check(directory: &Arc<str>, found: &Identity, expect: Expect) -> Result<(), E
     }
     let describe = |cluster: Uuid, member: u64| -> Arc<str> { format!("member {member} of Raft group {cluster}").into() };
     Err(Error::Foreign { directory: directory.clone(), expected: describe(cluster, member), found: describe(found.cluster, found.member) })
+}
+
+fn wipe(disk: &dyn Disk) -> Result<(), Error> {
+    let names = disk.list("")?;
+    names
+        .iter()
+        .filter(|name| is_ours(name) || [paths::REPAIR, paths::VERIFY].contains(&name.as_str()))
+        .try_for_each(|name| disk.remove(name))
 }
 
 fn is_ours(name: &str) -> bool {

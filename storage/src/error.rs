@@ -65,6 +65,9 @@ pub enum Error {
         /// The problem with it.
         reason: Arc<str>,
     },
+    /// A backup cannot be written, or is not complete and intact.
+    #[error("{0}")]
+    Backup(Arc<str>),
     /// Another process uses the data directory.
     #[error("the data directory {directory} is in use by another process ({holder}); stop it first, or use another directory")]
     Locked {
@@ -143,7 +146,7 @@ impl Error {
 
     /// Returns whether the member must stop because the store cannot be trusted. False for a caller's mistake or a lost race.
     pub fn is_fatal(&self) -> bool {
-        !matches!(self, Self::Purged { .. } | Self::OutOfOrder { .. } | Self::Refused(_) | Self::Snapshot { .. })
+        !matches!(self, Self::Purged { .. } | Self::OutOfOrder { .. } | Self::Refused(_) | Self::Snapshot { .. } | Self::Backup(_))
     }
 }
 

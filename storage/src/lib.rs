@@ -8,15 +8,18 @@
 //!   flush.
 //! * [`snapshot`] builds, sends, receives and installs checkpoints of the state. [`directory`] holds the identity, and
 //!   [`format`](mod@format) the on-disk versions. [`Store`] opens all of them together.
+//! * [`backup`] is the format of backup files, and [`Restore`] creates a data directory from one.
 //!
 //! Guarantees to Raft: a write whose [`Flushed`] has resolved survives a power loss. The state survives up to [`State::flushed_applied`],
 //! and the log is purged no further. A read returns the bytes that were written, or an error.
 //!
 //! Deliberately absent: Raft's types (entries, votes and marks are opaque bytes), the meaning of rows (`model`), and any clock.
 
+pub mod backup;
 pub mod batch;
 mod checksummed;
 pub mod counters;
+mod digest;
 pub mod directory;
 pub mod disk;
 pub mod engine;
@@ -32,6 +35,7 @@ mod paths;
 mod pending;
 mod pointer;
 mod repair;
+mod restore;
 pub mod rocks;
 #[cfg(feature = "sim")]
 pub mod sim;
@@ -54,6 +58,7 @@ pub use log::Log;
 pub use mark::Mark;
 pub use pending::{Flushed, Pending};
 pub use repair::Repair;
+pub use restore::Restore;
 pub use rocks::RocksDisk;
 #[cfg(feature = "sim")]
 pub use sim::{CrashKeeps, Faults, SimDisk};

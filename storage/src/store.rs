@@ -11,7 +11,7 @@ use uuid::Uuid;
 use crate::counters::Counters;
 use crate::directory::{DataDirectory, Expect, Identity};
 use crate::disk::{Disk, Open};
-use crate::engine::Kind;
+use crate::engine::{Engine, Kind};
 use crate::error::Error;
 use crate::log::Log;
 use crate::paths;
@@ -48,13 +48,7 @@ impl Store {
     /// [`Error::Occupied`] if the directory holds a member; [`Error::Damaged`] if it holds the remains of one.
     pub async fn create(disk: Arc<dyn Disk>, cluster: Uuid, member: u64) -> Result<Self, Error> {
         DataDirectory::begin(&*disk)?;
-        let log = disk.engine(paths::LOG, Kind::Log, Open::Create)?;
-        crate::log::create(&*log).await?;
-        let directory = paths::state(1);
-        let state = disk.engine(&directory, Kind::State, Open::Create)?;
-        crate::state::create(&*state).await?;
-        drop((log, state));
-        pointer::write(&*disk, &directory)?;
+        drop(create_engines(&*disk).await?);
         DataDirectory::finish(&*disk, cluster, member)?;
         Self::open(disk, Expect { cluster: Some(cluster), member: Some(member) })
     }
@@ -109,6 +103,17 @@ impl Store {
     pub fn counters(&self) -> StoreCounters {
         StoreCounters { log: self.log.counters(), state: self.state.counters() }
     }
+}
+
+/// Creates the empty databases of a new directory, and returns the log's and the state's.
+pub(crate) async fn create_engines(disk: &dyn Disk) -> Result<(Arc<dyn Engine>, Arc<dyn Engine>), Error> {
+    let log = disk.engine(paths::LOG, Kind::Log, Open::Create)?;
+    crate::log::create(&*log).await?;
+    let directory = paths::state(1);
+    let state = disk.engine(&directory, Kind::State, Open::Create)?;
+    crate::state::create(&*state).await?;
+    pointer::write(disk, &directory)?;
+    Ok((log, state))
 }
 
 fn check(disk: &Arc<dyn Disk>, log: &Log, state: &State) -> Result<(), Error> {

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use model::{Fault, KeyRange, View, Visit, VisitEach};
-use sha2::{Digest, Sha256};
 
+use crate::digest::RowDigest;
 use crate::engine::{EngineView, Family, Range, Visitor};
 use crate::error::Error;
 use crate::mark::Mark;
@@ -36,23 +36,17 @@ impl StateView {
     /// Computes the SHA-256 of all rows in key order, except keys with a prefix in `skip`. Equal on all members at the same index. Reads
     /// the whole state, so it must not run on a latency-sensitive runtime.
     pub fn digest(&self, skip: &[&[u8]]) -> Result<[u8; 32], Error> {
-        let mut sum = Sha256::new();
-        let mut add = |bytes: &[u8]| {
-            // The length prefix keeps different splits of the same bytes apart.
-            sum.update(bytes.len().to_le_bytes());
-            sum.update(bytes);
-        };
+        let mut digest = RowDigest::default();
         self.rows(Range::ALL, &mut |key, value| {
             if !skip.iter().any(|prefix| key.starts_with(prefix)) {
-                add(key);
-                add(value);
+                digest.add(key, value);
             }
             Visit::Continue
         })?;
-        Ok(sum.finalize().into())
+        Ok(digest.finish())
     }
 
-    fn rows(&self, range: Range<'_>, visit: &mut Visitor<'_>) -> Result<(), Error> {
+    pub(crate) fn rows(&self, range: Range<'_>, visit: &mut Visitor<'_>) -> Result<(), Error> {
         self.engine.scan(Family::Rows, range, visit)
     }
 }

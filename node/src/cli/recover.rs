@@ -7,10 +7,11 @@ use raft::{
     membership::Addresses,
     platform::{OsRandom, RandomSource as _},
 };
+use serde_json::json;
 use storage::{DataDirectory, Disk, Expect, RocksDisk, Store};
 use uuid::Uuid;
 
-use super::{Common, table::print};
+use super::{Common, output::Output};
 use crate::{Error, config::Origin};
 
 /// Recovers from permanent quorum loss, using one member's data directory.
@@ -29,6 +30,8 @@ pub(super) struct Recover {
     /// The new Raft group's ID [default: random]. With TLS, certificates must be issued for this ID
     #[arg(long, value_name = "UUID")]
     cluster: Option<Uuid>,
+    #[command(flatten)]
+    output: Output,
 }
 
 impl Recover {
@@ -49,11 +52,17 @@ impl Recover {
         let applied = store.state.applied().map_or(0, |mark| mark.index);
         let last = store.log.last_index().max(applied);
         if !self.yes {
-            return print(&format!(
-                "{shown} is member {} of Raft group {}; last log entry {last}, last applied entry {applied}\n\
+            let found = json!({
+                "recovered": false, "raft_group": identity.cluster, "member": identity.member, "last_index": last, "applied_index": applied,
+            });
+            return self.output.print(
+                &found,
+                &format!(
+                    "{shown} is member {} of Raft group {}; last log entry {last}, last applied entry {applied}\n\
                  compare with the other surviving members, then run this again with --yes on the one with the longest log\n",
-                identity.member, identity.cluster
-            ));
+                    identity.member, identity.cluster
+                ),
+            );
         }
         let config = crate::config::Layers::load(&common.sources(Vec::new())?)?;
         let recorded = raft::recorded_addresses(&store).map_err(|error| Error::Directory(error.to_string()))?;
@@ -68,14 +77,20 @@ impl Recover {
         let cluster = self.cluster.unwrap_or_else(|| OsRandom.uuid());
         let done = raft::recover(store, addresses, cluster).await.map_err(|error| Error::Directory(error.to_string()))?;
         let raft::boot::Recovered { cluster, member, committed, last } = done;
-        print(&format!(
-            "{shown} is now member {member}, the only voter of the new Raft group {cluster}\n\
+        let recovered = json!({
+            "recovered": true, "raft_group": cluster, "member": member.0, "last_index": last, "committed_index": committed, "peer": peer,
+        });
+        self.output.print(
+            &recovered,
+            &format!(
+                "{shown} is now member {member}, the only voter of the new Raft group {cluster}\n\
              entries up to {last} are kept; up to {committed} were known to be committed\n\
              new members will connect to it at {peer}\n\n\
              With TLS, create its new certificate where the CA is kept, and make the printed directory its peer.tls_dir:\n\n    \
              jeroboam pki member {member} --dir PKI --cluster {cluster}\n\n\
              Then start it, run `jeroboam member remove NUMBER` for each old member, and `jeroboam member add` for each new one.\n"
-        ))
+            ),
+        )
     }
 }
 

@@ -240,7 +240,7 @@ async fn catch_panic<T>(shared: &Shared, work: impl Future<Output = io::Result<T
 }
 
 /// Encodes the applied mark for storage.
-fn mark(applied: AppliedRecord) -> Mark {
+pub(crate) fn mark(applied: AppliedRecord) -> Mark {
     Mark::new(applied.log_id.map_or(0, |id| id.index), Bytes::from(applied.encode_to_vec()))
 }
 

@@ -1,6 +1,7 @@
 //! Storage as a whole: both disks against one suite, log, state, snapshots, identity, and what crashes leave.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
+mod backup;
 mod conformance;
 mod crash;
 mod directory;
