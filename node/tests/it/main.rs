@@ -19,6 +19,7 @@ use nix::{
     unistd::Pid,
 };
 
+mod backup;
 mod barbican;
 mod cloud;
 mod compatibility;
