@@ -1,5 +1,5 @@
 # Everything there is to type. Each target is one line; what it does stands in scripts/.
-.PHONY: help demo up down package test test-full check lint bench bench-backup chaos fuzz planted measure swarm kubernetes kubelet boot openstack conformance monitoring doc
+.PHONY: help demo up down package test test-full test-console check lint bench bench-backup chaos fuzz planted measure swarm kubernetes kubelet boot openstack conformance monitoring doc
 .DEFAULT_GOAL := help
 
 help: ; @sed -n 's/^# \(make .*\)/\1/p' Makefile
@@ -15,6 +15,8 @@ package: ; @scripts/package.sh
 test: ; @scripts/test.sh
 # make test-full   the same with Kubernetes, a swarm and OpenStack, larger samples, planted bugs, upgrades and installations
 test-full: ; @scripts/test-full.sh
+# make test-console the web console in Chromium, on three members, with Keystone and with 10,000 clusters
+test-console: ; @scripts/test-console.sh
 # make check       before every commit: lints, and every test that needs no external service
 check: ; @scripts/check.sh
 # make lint        formatting and lints, warnings are errors

@@ -36,6 +36,7 @@ lint() {
     step "formatting" cargo fmt --all -- --check
     step "shellcheck" scripts/lint-shell.sh
     step "ruff" scripts/lint-python.sh
+    step "eslint and JavaScript types" scripts/lint-js.sh
     step "clippy" cargo clippy --workspace --all-targets --locked -- -D warnings
 }
 

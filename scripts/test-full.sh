@@ -41,6 +41,7 @@ step "tests" all_tests
 scripts/kubernetes.sh down
 step "examples in the API docs" cargo test --workspace --doc --locked
 step "the manual: links and quickstart" scripts/check-docs.sh
+step "the web console in Chromium" scripts/test-console.sh pages keystone
 step "metrics, alerts and traces" scripts/monitoring.sh
 step "simulation: 200 seeds of the whole product" simulate whole --seeds 0..200
 step "simulation: 1,000 seeds of power loss" simulate power --seeds 0..1000

@@ -60,7 +60,7 @@ impl Pki {
         match self {
             Self::Init { dir } => {
                 let cluster = certificates::init(dir)?;
-                output.print(&json!({"group": cluster, "directory": dir.to_string_lossy()}), &format!(
+                output.print(&json!({"raft_group": cluster, "directory": dir.to_string_lossy()}), &format!(
                     "created the CA of Raft group {cluster} in {}\nkeep ca.key off the members; every member needs secrets.key; back up both\n",
                     dir.display()
                 ))
