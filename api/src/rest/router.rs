@@ -14,7 +14,7 @@ use tower_http::catch_panic::CatchPanicLayer;
 use crate::{
     admin,
     app::App,
-    discovery,
+    console, discovery,
     error::Error,
     health, openapi,
     resource::{
@@ -105,6 +105,7 @@ impl Route {
     pub(crate) fn supports_dry_run(&self) -> bool {
         const ACTIONS: [&str; 2] = ["/v1/clusters/{cluster}/actions/resize", "/v1/clusters/{cluster}/actions/upgrade"];
         match self.verb {
+            Verb::Post if self.path.starts_with("/v1/jeroboam/import/") => true,
             Verb::Post => matches!(self.path, "/v1/bays" | "/v1/clusters") || ACTIONS.contains(&self.path),
             Verb::Patch => matches!(self.path, "/v1/bays/{bay}" | "/v1/clusters/{cluster}"),
             Verb::Delete => self.path == "/v1/clusters",
@@ -132,6 +133,7 @@ const RCS: &[&str] = &["limit", "marker", "sort_dir", "sort_key", "rc_uuid", "ba
 /// Selects the bay of a single workload.
 const BAY: &[&str] = &["bay_ident"];
 const NODES: &[&str] = &["limit", "marker", "sort_dir", "sort_key", "node_uuid"];
+const CLUSTERS: &[&str] = &["limit", "marker", "name", "sort_dir", "sort_key", "status"];
 const BULK_DELETE: &[&str] = &["cluster_template_id", "limit", "name", "status"];
 const EVENTS: &[&str] = &["after", "limit", "since", "type", "until"];
 const QUOTAS: &[&str] = &["all_tenants", "limit", "marker", "sort_dir", "sort_key"];
@@ -158,7 +160,7 @@ pub(crate) const COLLECTIONS: [&str; 16] = [
     "x509keypairs",
 ];
 
-/// Every route.
+/// Every route of the API.
 pub(crate) static ROUTES: &[Route] = &[
     line!(Get "/", NONE, Public, discovery::root),
     line!(Get "/v1", NONE, PublicVersioned, discovery::version),
@@ -186,10 +188,10 @@ pub(crate) static ROUTES: &[Route] = &[
     line!(Get "/v1/bays/{bay}", NONE, Json, cluster::classic::show),
     line!(Patch "/v1/bays/{bay}", &["rollback"], Json, cluster::classic::update),
     line!(Delete "/v1/bays/{bay}", &["force"], Json, cluster::classic::delete),
-    line!(Get "/v1/clusters", PAGE, Json, cluster::current::list),
+    line!(Get "/v1/clusters", CLUSTERS, Json, cluster::current::list),
     line!(Post "/v1/clusters", NONE, Json, cluster::current::create),
     line!(Delete "/v1/clusters", BULK_DELETE, Json, cluster::bulk_delete::delete),
-    line!(Get "/v1/clusters/detail", PAGE, Json, cluster::current::detail),
+    line!(Get "/v1/clusters/detail", CLUSTERS, Json, cluster::current::detail),
     line!(Get "/v1/clusters/{cluster}", NONE, Json, cluster::current::show),
     line!(Get "/v1/clusters/{cluster}/events", EVENTS, Json, cluster::events::list),
     line!(Patch "/v1/clusters/{cluster}", &["rollback"], Json, cluster::current::update),
@@ -198,6 +200,7 @@ pub(crate) static ROUTES: &[Route] = &[
     line!(Post "/v1/clusters/{cluster}/actions/resize", NONE, Json, cluster::actions::resize),
     line!(Post "/v1/clusters/{cluster}/actions/upgrade", NONE, Json, cluster::actions::upgrade),
     line!(Get "/v1/clusters/{cluster}/kubeconfig", NONE, Json, certificate::kubeconfig::show),
+    line!(Get "/v1/clusters/{cluster}/nodes", PAGE, Json, node::current::list),
     line!(Get "/v1/clusters/{cluster}/nodegroups", GROUPS, Json, nodegroup::current::list),
     line!(Post "/v1/clusters/{cluster}/nodegroups", NONE, Json, nodegroup::current::create),
     line!(Get "/v1/clusters/{cluster}/nodegroups/{nodegroup}", NONE, Json, nodegroup::current::show),
@@ -291,11 +294,14 @@ pub(crate) static ROUTES: &[Route] = &[
     line!(Post "/v1/jeroboam/members/{member}/undrain", NONE, Json, admin::members::undrain),
     line!(Post "/v1/jeroboam/transfer-leader", NONE, Json, admin::members::transfer_leader),
     line!(Get "/v1/jeroboam/ownership", &["member"], Json, admin::ownership::list),
+    line!(Get "/v1/jeroboam/ownership/summary", NONE, Json, admin::ownership_summary::show),
     line!(Post "/v1/jeroboam/ownership/{cluster}/pin", NONE, Json, admin::ownership::pin),
     line!(Post "/v1/jeroboam/ownership/{cluster}/unpin", NONE, Json, admin::ownership::unpin),
     line!(Get "/v1/jeroboam/plan", &["goal", "without", "drain", "limit"], Json, admin::plan::show),
     line!(Post "/v1/jeroboam/rebalance", NONE, Json, admin::plan::even),
     line!(Post "/v1/jeroboam/control", NONE, Json, admin::control::command),
+    line!(Post "/v1/jeroboam/import/clustertemplate", NONE, Json, template::import::create),
+    line!(Post "/v1/jeroboam/import/quota", NONE, Json, quota::import::create),
     line!(Get "/v1/jeroboam/operations", &["cluster", "limit", "stuck"], Json, admin::operations::list),
     line!(Get "/v1/jeroboam/orphans", &["limit"], Json, admin::orphans::show),
     line!(Post "/v1/jeroboam/clusters/{cluster}/reset-status", NONE, Json, admin::operations::reset),
@@ -304,6 +310,15 @@ pub(crate) static ROUTES: &[Route] = &[
     line!(Get "/v1/jeroboam/audit", &["after"], AnyType, watch::audit),
     line!(Get "/v1/jeroboam/sinks", NONE, Json, admin::sinks::list),
     line!(Delete "/v1/jeroboam/sinks/{sink}", NONE, Json, admin::sinks::close),
+];
+
+/// The web console's routes. They change with the console, so they are not in the OpenAPI document.
+static CONSOLE_ROUTES: &[Route] = &[
+    line!(Get "/console", NONE, Public, console::files::page),
+    line!(Get "/console/assets/{file}", NONE, Public, console::files::asset),
+    line!(Post "/console/login", NONE, Public, console::session::login),
+    line!(Post "/console/logout", NONE, Json, console::session::logout),
+    line!(Get "/console/session", NONE, Json, console::session::show),
 ];
 
 /// A matched route and its path parameters.
@@ -325,7 +340,7 @@ pub(crate) static TABLE: LazyLock<Table> = LazyLock::new(Table::default);
 impl Default for Table {
     fn default() -> Self {
         let mut by_word: HashMap<&'static str, Vec<&'static Route>> = HashMap::new();
-        for route in ROUTES {
+        for route in ROUTES.iter().chain(CONSOLE_ROUTES) {
             by_word.entry(word(route.path)).or_default().push(route);
         }
         Self { by_word }
@@ -378,6 +393,7 @@ impl Table {
 fn fits<'p>(pattern: &str, path: &'p str) -> Option<Vec<&'p str>> {
     let rest = match pattern.strip_prefix("/v1/") {
         Some(pattern_rest) => return segments(pattern_rest, path.strip_prefix("/v1/").or_else(|| path.strip_prefix('/'))?),
+        None if pattern.contains('{') => return segments(pattern, path),
         None => path,
     };
     (pattern == rest).then(Vec::new)
@@ -407,7 +423,7 @@ pub fn routes() -> Vec<(&'static str, &'static str)> {
 
 /// Builds the axum router, which dispatches every request through the table of [`routes`].
 pub fn router(app: App) -> Router {
-    let browsers = cors::layer(&app.shared.settings.cors_origins);
+    let browsers = cors::layer(&app.shared().settings.cors_origins);
     let router = Router::new().fallback(request::answer).with_state(app).layer(CatchPanicLayer::new());
     match browsers {
         Some(layer) => router.layer(layer),
@@ -464,7 +480,7 @@ mod tests {
 
     #[test]
     fn no_route_shadows_another() {
-        for route in ROUTES {
+        for route in ROUTES.iter().chain(CONSOLE_ROUTES) {
             let path = route.path.replace(['{', '}'], "");
             let found = find(route.verb.word().parse().unwrap(), &path).unwrap().0;
             assert_eq!(found, format!("{route:?}"));

@@ -15,7 +15,7 @@ use model::{
 use serde::Serialize;
 use uuid::Uuid;
 
-use super::operations;
+use super::{filter::name_matches, operations};
 use crate::{
     error::Error,
     rest::{
@@ -47,10 +47,7 @@ struct Filter {
 impl Filter {
     fn matches(&self, cluster: &Cluster) -> bool {
         let status = self.status.as_deref().is_none_or(|status| cluster.status().word().eq_ignore_ascii_case(status));
-        let name = self.name.as_deref().is_none_or(|wanted| match wanted.strip_suffix('*') {
-            Some(beginning) => cluster.wanted.name.starts_with(beginning),
-            None => cluster.wanted.name == wanted,
-        });
+        let name = self.name.as_deref().is_none_or(|pattern| name_matches(pattern, &cluster.wanted.name));
         status && name && self.template.is_none_or(|template| cluster.template_id.uuid() == template)
     }
 }

@@ -8,6 +8,7 @@ mod common;
 pub(crate) mod current;
 pub(crate) mod driver;
 pub(crate) mod events;
+mod filter;
 pub(crate) mod labels;
 pub(crate) mod operations;
 pub(crate) mod privileged;

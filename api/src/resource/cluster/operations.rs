@@ -19,7 +19,7 @@ use model::{
 use raft::Reading;
 use uuid::Uuid;
 
-use super::{admission, driver, privileged, trust};
+use super::{admission, driver, filter::ListFilter, privileged, trust};
 use crate::{
     encrypt,
     error::Error,
@@ -150,6 +150,7 @@ pub(crate) struct WriteResult {
 pub(super) async fn list(call: &Call<'_>, rule: &str, detail: bool) -> Result<(Vec<ClusterDetails>, Pager), Error> {
     let scope = call.allow_scoped(rule, if detail { "cluster:detail_all_projects" } else { "cluster:get_all_all_projects" })?;
     let mut pager = Pager::of::<Cluster>(call)?;
+    let filter = ListFilter::of(call)?;
     let reading = call.read().await?;
     let view = &*reading.view;
     let marker = match pager.marker {
@@ -158,8 +159,8 @@ pub(super) async fn list(call: &Call<'_>, rule: &str, detail: bool) -> Result<(V
     };
     let rows = pager.select_named(
         marker.as_ref(),
-        |page: &Page| query::list(view, scope, page),
-        |page: &NamePage<'_>| query::list_by_name(view, scope, page),
+        |page: &Page| filter.list(view, scope, page),
+        |page: &NamePage<'_>| filter.list_by_name(view, scope, page),
     )?;
     Ok((ClusterDetails::page(view, rows, detail)?, pager))
 }

@@ -1,0 +1,102 @@
+//! `GET /v1/jeroboam/ownership/summary`: the ownership map with each cluster's condition, in a response of bounded size.
+
+use std::collections::BTreeMap;
+
+use model::{
+    Fault, Page, Scope, View,
+    cluster::{self, Cluster, Health},
+    ownership,
+};
+use serde::Serialize;
+
+use super::RULE;
+use crate::{
+    error::Error,
+    rest::{call::Call, reply::Reply},
+};
+
+/// Above this number of clusters, the response has only counts.
+const LISTED_MAX: usize = 500;
+
+/// Clusters read before yielding to other tasks.
+const BATCH_SIZE: usize = 256;
+
+/// A cluster's status and health in one word. A status that is failed or in progress takes precedence over the health.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+enum Condition {
+    Failed,
+    InProgress,
+    Unhealthy,
+    Unknown,
+    Healthy,
+}
+
+impl Condition {
+    fn of(cluster: &Cluster) -> Self {
+        let health = cluster.observed.as_ref().and_then(|observed| Health::try_from(observed.health?).ok());
+        match health {
+            _ if cluster.status().failed() => Self::Failed,
+            _ if cluster.status().in_progress() => Self::InProgress,
+            Some(Health::Healthy) => Self::Healthy,
+            Some(Health::Unhealthy) => Self::Unhealthy,
+            Some(Health::Unknown) | None => Self::Unknown,
+        }
+    }
+}
+
+#[derive(Serialize)]
+struct Count {
+    member: Option<u64>,
+    condition: Condition,
+    clusters: u64,
+}
+
+#[derive(Serialize)]
+struct Listed {
+    cluster: uuid::Uuid,
+    name: String,
+    member: Option<u64>,
+    condition: Condition,
+}
+
+#[derive(Serialize)]
+struct Summary {
+    total: usize,
+    counts: Vec<Count>,
+    /// In order of creation; null if there are more than [`LISTED_MAX`].
+    clusters: Option<Vec<Listed>>,
+}
+
+fn describe(view: &dyn View, cluster: Cluster) -> Result<Listed, Fault> {
+    let member = ownership::query::of(view, cluster.id)?.and_then(|row| row.owner()).map(|member| member.0);
+    Ok(Listed { cluster: cluster.id.uuid(), condition: Condition::of(&cluster), name: cluster.wanted.name, member })
+}
+
+/// `GET /v1/jeroboam/ownership/summary`
+pub(crate) async fn show(call: &Call<'_>) -> Result<Reply, Error> {
+    call.allow(RULE)?;
+    let reading = call.read().await?;
+    let (mut total, mut listed) = (0, Vec::new());
+    let mut counts: BTreeMap<(Option<u64>, Condition), u64> = BTreeMap::new();
+    let mut page = Page::first(BATCH_SIZE);
+    loop {
+        let batch = cluster::query::list(&*reading.view, Scope::All, &page)?;
+        let more = batch.len() == BATCH_SIZE;
+        page.after = batch.last().map(|cluster| cluster.serial);
+        for cluster in batch {
+            let row = describe(&*reading.view, cluster)?;
+            *counts.entry((row.member, row.condition)).or_default() += 1;
+            total += 1;
+            if total <= LISTED_MAX {
+                listed.push(row);
+            }
+        }
+        if !more {
+            break;
+        }
+        tokio::task::yield_now().await;
+    }
+    let counts = counts.into_iter().map(|((member, condition), clusters)| Count { member, condition, clusters }).collect();
+    Reply::ok(&Summary { total, counts, clusters: (total <= LISTED_MAX).then_some(listed) })
+}

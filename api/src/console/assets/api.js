@@ -1,0 +1,174 @@
+// The REST API of the member that served this page, and the token that it is called with.
+
+/**
+ * @typedef {{user_id: string, user_name: string, project_id: string, project_name: string, all_projects: boolean, operator: boolean,
+ *   allowed: Record<string, boolean>}} Session
+ * @typedef {{uuid: string, name: string, status: string, status_reason: string | null, health_status: string | null,
+ *   health_status_reason: Record<string, string>, cluster_template_id: string, master_count: number, node_count: number, project_id: string,
+ *   user_id: string, api_address: string | null, coe_version: string | null, labels: Record<string, string>, created_at: string}} Cluster
+ * @typedef {{uuid: string, name: string, coe: string}} Template
+ * @typedef {{uuid: string, name: string, role: string, node_count: number, min_node_count: number, max_node_count: number | null,
+ *   flavor_id: string | null, status: string}} NodeGroup
+ * @typedef {{member: number, name: string, role: string, leader: boolean, up: boolean, draining: boolean, zone: string, api_address: string,
+ *   program: string, started_at: string}} Member
+ */
+
+/** The API's root, including the path prefix of a proxy. */
+const ROOT = new URL('../../', import.meta.url);
+const STORAGE_KEY = 'jeroboam.login';
+const TIMEOUT_MS = 30_000;
+
+/** Lets a read succeed without a quorum. */
+export const STALE = { 'Jeroboam-Consistency': 'stale' };
+
+/** A failed request. The status is 0 if there was no response. */
+export class ApiError extends Error {
+  /**
+   * @param {number} status
+   * @param {string} message
+   */
+  constructor(status, message) {
+    super(message);
+    this.status = status;
+  }
+
+  /** Whether the service failed, rather than refused. A write may then have taken effect. */
+  get unavailable() {
+    return this.status === 0 || this.status >= 500;
+  }
+}
+
+/** Dispatches `expired` when the API rejects the stored token. */
+export const loginEvents = new EventTarget();
+
+/**
+ * Returns this tab's login. `issued` is true if the console obtained the token, and so may revoke it.
+ * @returns {{token: string, issued: boolean} | null}
+ */
+export function storedLogin() {
+  return JSON.parse(sessionStorage.getItem(STORAGE_KEY) ?? 'null');
+}
+
+/** @param {ReturnType<typeof storedLogin>} login */
+export function storeLogin(login) {
+  if (login) sessionStorage.setItem(STORAGE_KEY, JSON.stringify(login));
+  else sessionStorage.removeItem(STORAGE_KEY);
+}
+
+/** @typedef {{body?: unknown, headers?: Record<string, string>, signal?: AbortSignal, token?: string}} Options */
+
+/**
+ * Sends a request without a time limit, and returns its successful response.
+ * @param {string} method
+ * @param {string} path relative to the API's root
+ * @param {Options} options
+ */
+export async function open(method, path, { body, headers, signal, token = storedLogin()?.token }) {
+  const response = await fetch(new URL(path, ROOT), {
+    method,
+    headers: {
+      'OpenStack-API-Version': 'container-infra 1.14',
+      ...(token && { 'X-Auth-Token': token }),
+      ...(body !== undefined && { 'Content-Type': 'application/json' }),
+      ...headers,
+    },
+    body: JSON.stringify(body),
+    cache: 'no-store',
+    // A redirect would carry the token along.
+    redirect: 'error',
+    signal,
+  }).catch(noResponse);
+  if (response.ok) return response;
+  if (response.status === 401 && token && token === storedLogin()?.token) loginEvents.dispatchEvent(new Event('expired'));
+  // A load balancer's error page is not JSON.
+  const fault = await response.json().catch(() => null);
+  throw new ApiError(response.status, fault?.errors?.[0]?.detail ?? fault?.error?.message ?? `The server answered ${response.status}.`);
+}
+
+/** @returns {never} */
+function noResponse() {
+  throw new ApiError(0, 'The server did not respond.');
+}
+
+/**
+ * Sends a request and returns its JSON body, or null for 204.
+ * @param {string} method
+ * @param {string} path
+ * @param {Options} options
+ * @returns {Promise<any>}
+ */
+export async function request(method, path, options = {}) {
+  const signal = AbortSignal.any([AbortSignal.timeout(TIMEOUT_MS), ...(options.signal ? [options.signal] : [])]);
+  const response = await open(method, path, { ...options, signal });
+  return response.status === 204 ? null : response.json().catch(noResponse);
+}
+
+/**
+ * Returns a function that sends writes. Repeating a write whose outcome is unknown reuses its idempotency key, so it takes effect once.
+ */
+export function createWriter() {
+  /** @type {Map<string, string>} */
+  const keys = new Map();
+  /**
+   * @param {string} method
+   * @param {string} path
+   * @param {unknown} [body]
+   */
+  return async (method, path, body) => {
+    const write = JSON.stringify([method, path, body]);
+    // crypto.randomUUID is missing on plain HTTP.
+    const key = keys.get(write) ?? crypto.getRandomValues(new Uint32Array(4)).join('-');
+    keys.delete(write);
+    try {
+      return await request(method, path, { body, headers: { 'Idempotency-Key': key } });
+    } catch (error) {
+      if (error instanceof ApiError && error.unavailable) keys.set(write, key);
+      throw error;
+    }
+  };
+}
+
+/** Makes the reads of one refresh. They are linearizable, or stale if the member has no quorum. */
+export class Reader {
+  stale = false;
+
+  /** @param {AbortSignal} signal */
+  constructor(signal) {
+    this.signal = signal;
+  }
+
+  /**
+   * @param {string} path
+   * @returns {Promise<any>}
+   */
+  async get(path) {
+    if (!this.stale) {
+      try {
+        return await request('GET', path, { signal: this.signal });
+      } catch (error) {
+        if (!(error instanceof ApiError && error.status === 503)) throw error;
+      }
+    }
+    this.stale = true;
+    return this.getLocal(path);
+  }
+
+  /**
+   * Reads the member's own state without waiting for a quorum.
+   * @param {string} path
+   */
+  getLocal(path) {
+    return request('GET', path, { signal: this.signal, headers: STALE });
+  }
+
+  /**
+   * Like `get`, but returns null if the caller may not see the resource.
+   * @param {string} path
+   */
+  getIfAllowed(path) {
+    return this.get(path).catch((error) => {
+      if (error instanceof ApiError && [403, 404].includes(error.status)) return null;
+      throw error;
+    });
+  }
+}

@@ -1,0 +1,108 @@
+// The operator's page: quorum, members and ownership. It reads the member's own state, because it is needed most without a quorum.
+
+import { h } from './dom.js';
+import { count, words } from './format.js';
+import { keepFresh } from './live.js';
+import { OwnershipMap } from './ownership-map.js';
+import { badge, card, notice, relativeTime, table } from './widgets.js';
+
+/** @import { Member } from './api.js' */
+/** @import { Summary } from './ownership-map.js' */
+/** @import { Tone } from './widgets.js' */
+/** @typedef {{member: number, name: string, leader: number | null, term: number, applied: number, voters: number[], cluster_version: number}} Status */
+
+/** No event reports that a member is down, so the members are polled. */
+const MEMBERS_INTERVAL_MS = 2000;
+
+/** The summary reads every cluster. Without an event, it is reloaded only this often. */
+const SUMMARY_INTERVAL_MS = 30_000;
+
+/**
+ * @param {Status} status
+ * @param {Member[]} members
+ * @returns {{tone: Tone, up: number, text: string}}
+ */
+function quorum(status, members) {
+  const up = members.filter((member) => member.up && status.voters.includes(member.member)).length;
+  const spare = up - Math.floor(status.voters.length / 2) - 1;
+  if (spare < 0) return { tone: 'bad', up, text: 'No quorum' };
+  if (status.leader === null) return { tone: 'bad', up, text: 'No leader' };
+  return spare === 0 ? { tone: 'warn', up, text: 'Cannot lose a voter' } : { tone: 'good', up, text: `Can lose ${count(spare, 'voter')}` };
+}
+
+/**
+ * @param {string} label
+ * @param {string} value
+ * @param {import('./dom.js').Child} remark
+ */
+function tile(label, value, remark) {
+  return h('section', { class: 'card tile', 'aria-label': label }, h('h2', {}, label), h('strong', {}, value), h('div', { class: 'muted' }, remark));
+}
+
+/** @param {Member} member */
+function stateBadge({ up, draining }) {
+  if (!up) return badge('bad', 'Down');
+  return draining ? badge('warn', 'Draining') : badge('good', 'Up');
+}
+
+/**
+ * @param {{status: Status, members: Member[], summary: Summary}} data
+ * @param {OwnershipMap} map
+ */
+function view({ status, members, summary }, map) {
+  const { tone, up, text } = quorum(status, members);
+  /** @param {string} condition */
+  const clusters = (condition) => summary.counts.reduce((sum, row) => sum + (row.condition === condition ? row.clusters : 0), 0);
+  const [failed, running] = [clusters('failed'), clusters('in_progress')];
+  const leader = tone === 'bad' ? undefined : members.find((member) => member.member === status.leader);
+  const failures = h('a', { href: '#/clusters?status=failed' }, badge('bad', `${failed.toLocaleString('en')} failed`));
+  return [
+    h('div', { class: 'problem' }, tone === 'bad' && notice('bad', `${text}: ${status.name} cannot accept changes, and its data may be outdated.`)),
+    h('div', { class: 'tiles' },
+      tile('Quorum', `${up} of ${count(status.voters.length, 'voter')}`, badge(tone, text)),
+      tile('Leader', leader?.name ?? 'None', `Term ${status.term}`),
+      tile('Clusters', summary.total.toLocaleString('en'), h('span', {}, failed > 0 && failures, ` ${running.toLocaleString('en')} in progress`)),
+      tile('Log index', status.applied.toLocaleString('en'), `Applied on ${status.name}`)),
+    map.view(summary, members, stateBadge),
+    h('div', { class: 'columns wide-first' },
+      card('Members', `Cluster version ${status.cluster_version}`, table(members, (member) => member.member, [
+        ['Name', (member) => h('b', {}, member.name)],
+        ['State', stateBadge],
+        ['Role', (member) => (member === leader ? 'Leader' : words(member.role))],
+        ['Zone', (member) => member.zone || null],
+        ['API address', (member) => h('code', {}, member.api_address)],
+        ['Version', (member) => member.program],
+        ['Started', (member) => relativeTime(member.started_at)],
+      ])),
+      map.recentMoves(summary, members)),
+  ];
+}
+
+/**
+ * @param {AbortSignal} signal
+ * @returns {import('./main.js').Page}
+ */
+export function overview(signal) {
+  const content = h('div', { class: 'stack' });
+  const map = new OwnershipMap(content, signal);
+  /** @type {{summary: Summary, at: number} | undefined} */
+  let cached;
+  void keepFresh(content, signal, {
+    async load(reader, changed) {
+      const fresh = !changed && cached && performance.now() - cached.at < SUMMARY_INTERVAL_MS ? cached : undefined;
+      cached = undefined;
+      const [status, { members }, summary] = await Promise.all([
+        reader.getLocal('v1/jeroboam/status'),
+        reader.getLocal('v1/jeroboam/members'),
+        fresh?.summary ?? reader.getLocal('v1/jeroboam/ownership/summary'),
+      ]);
+      cached = fresh ?? { summary, at: performance.now() };
+      return { status, members, summary };
+    },
+    view: (data) => view(data, map),
+    relevant: (change) => change.cluster !== null,
+    intervalMs: MEMBERS_INTERVAL_MS,
+    animate: (draw) => map.animate(draw),
+  });
+  return { content: [h('h1', {}, 'Overview'), content] };
+}

@@ -1,0 +1,75 @@
+//! The console's page, scripts and styles, embedded in the binary.
+
+use axum::body::Body;
+use http::{StatusCode, header};
+
+use super::{require_enabled, session};
+use crate::{
+    error::Error,
+    rest::{call::Call, reply::Reply},
+};
+
+/// Allows only this member's own files and API. Trusted Types without a policy make the browser reject every string that is assigned
+/// as markup, so a mistake in a script cannot turn a user's text into elements.
+const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
+    base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'";
+
+const PAGE: &str = include_str!("assets/index.html");
+
+macro_rules! embed {
+    ($($name:literal),* $(,)?) => { &[$(($name, include_str!(concat!("assets/", $name)))),*] };
+}
+
+/// The files that the page loads, by name.
+const ASSETS: &[(&str, &str)] = embed![
+    "api.js",
+    "cluster-actions.js",
+    "cluster-list.js",
+    "cluster-page.js",
+    "console.css",
+    "dialog.js",
+    "dom.js",
+    "format.js",
+    "icon.svg",
+    "live.js",
+    "login.js",
+    "main.js",
+    "overview.js",
+    "ownership-map.js",
+    "widgets.js",
+];
+
+/// `GET /console`
+pub(crate) async fn page(call: &Call<'_>) -> Result<Reply, Error> {
+    require_enabled(call)?;
+    let login = if session::keystone(call).is_some() { "keystone" } else { "token" };
+    let page = PAGE.replace("{prefix}", path_prefix(&call.base)).replace("{login}", login);
+    Ok(reply("text/html; charset=utf-8", Body::from(page)))
+}
+
+/// `GET /console/assets/{file}`
+pub(crate) async fn asset(call: &Call<'_>) -> Result<Reply, Error> {
+    require_enabled(call)?;
+    let (name, text) = ASSETS.iter().find(|(name, _)| *name == call.param(0)).ok_or_else(Error::path)?;
+    let content_type = match name.rsplit('.').next() {
+        Some("css") => "text/css; charset=utf-8",
+        Some("svg") => "image/svg+xml",
+        _ => "text/javascript; charset=utf-8",
+    };
+    Ok(reply(content_type, Body::from(*text)))
+}
+
+/// Returns the path under which a proxy publishes the API. [`crate::rest::link::base`] admits no character that HTML would interpret.
+fn path_prefix(base: &str) -> &str {
+    let host_and_path = base.split_once("://").map_or(base, |(_, rest)| rest);
+    host_and_path.find('/').and_then(|start| host_and_path.get(start..)).unwrap_or_default()
+}
+
+/// The files are not cached, because their names stay the same across an upgrade.
+fn reply(content_type: &'static str, body: Body) -> Reply {
+    Reply::of(StatusCode::OK, content_type, body)
+        .with(header::CONTENT_SECURITY_POLICY, CONTENT_SECURITY_POLICY)
+        .with(header::X_CONTENT_TYPE_OPTIONS, "nosniff")
+        .with(header::REFERRER_POLICY, "no-referrer")
+        .with(header::CACHE_CONTROL, "no-cache")
+}

@@ -1,0 +1,144 @@
+//! The web console's routes, and the API additions that it uses. `tests/console` tests the pages in a browser.
+
+use std::{path::Path, sync::Arc};
+
+use api::{Identity, Keystone, KeystoneSettings};
+use axum::Router;
+use openstack::Limits;
+use raft::platform::OsWallClock;
+use serde_json::{Value, json};
+
+use crate::{
+    clusters::with_template,
+    keystone::mock::{FailureMode, MockKeystone},
+    observed::{OwnedCluster, node},
+    server::{Answer, Server},
+};
+
+const LOGIN: &str = r#"{"username":"u","password":"hunter2","project_name":"p","user_domain_name":"d","project_domain_name":"d"}"#;
+
+fn names(answer: &Answer, collection: &str) -> Vec<String> {
+    answer.json()[collection].as_array().unwrap().iter().map(|row| row["name"].as_str().unwrap().to_owned()).collect()
+}
+
+fn next_path(answer: &Answer) -> String {
+    let next = answer.json()["next"].as_str().unwrap().to_owned();
+    format!("/v1/{}", next.split_once("/v1/").unwrap().1)
+}
+
+#[tokio::test]
+async fn every_file_is_served_with_a_strict_policy_unless_the_console_is_off() {
+    let server = Server::start().await;
+    let (on, off) = (server.beside(|_| ()), server.beside(|settings| settings.console = false));
+    for entry in std::fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("src/console/assets")).unwrap() {
+        let name = entry.unwrap().file_name().into_string().unwrap();
+        let path = if name == "index.html" { "/console/".to_owned() } else { format!("/console/assets/{name}") };
+        let answer = server.get(&path).anonymous().send_to(&on).await.is(200);
+        let policy = answer.header("content-security-policy").unwrap();
+        assert!(policy.contains("default-src 'none'") && !policy.contains("unsafe"), "{policy}");
+        assert_eq!((answer.header("x-content-type-options"), answer.header("set-cookie")), (Some("nosniff"), None));
+        server.get(&path).anonymous().send_to(&off).await.is(404);
+    }
+    for path in ["/console/assets/missing.js", "/console/assets/..%2Fmod.rs", "/console/assets/index.html"] {
+        server.get(path).send_to(&on).await.is(404);
+    }
+    server.get("/console/session").send_to(&off).await.is(404);
+    server.post("/console/login", LOGIN).send_to(&off).await.is(404);
+    server.post("/console/login", LOGIN).send_to(&on).await.is(400);
+}
+
+#[tokio::test]
+async fn the_page_follows_only_a_plain_prefix_of_a_trusted_proxy() {
+    let server = Server::start().await;
+    let (direct, proxied) = (server.beside(|_| ()), server.beside(|settings| settings.trust_forwarded = true));
+    for (router, prefix, expected) in [(&proxied, "/magnum/", "/magnum"), (&proxied, "/\"><b>", ""), (&direct, "/magnum", "")] {
+        let page = server.get("/console").header("x-forwarded-prefix", prefix).send_to(router).await.is(200).text;
+        assert!(page.contains(&format!("src=\"{expected}/console/assets/main.js\"")), "{page}");
+    }
+}
+
+#[tokio::test]
+async fn the_session_reflects_the_policy() {
+    let server = Server::start().await;
+    let router = server.beside(|_| ());
+    server.get("/console/session").anonymous().send_to(&router).await.is(401);
+    for (token, operator, creates) in [("admin", true, true), ("member", false, true), ("reader", false, false)] {
+        let session = server.get("/console/session").as_(token).send_to(&router).await.is(200).json();
+        assert_eq!((&session["operator"], &session["allowed"]["cluster:create"]), (&json!(operator), &json!(creates)), "{token}");
+    }
+}
+
+#[tokio::test]
+async fn logins_hide_keystone_failures_and_are_rate_limited() {
+    let mock = MockKeystone::start().await;
+    let keystone = Keystone::new(mock.session(Limits::default()), KeystoneSettings::default(), Arc::new(OsWallClock));
+    let identity = Identity::Keystone(Arc::new(keystone));
+    let server = Server::start().await;
+    let router: Router = api::router(api::App::new(server.handle.clone(), identity, api::Policy::default(), api::Settings::default()));
+    let login = async |body: &str| server.post("/console/login", body).anonymous().send_to(&router).await;
+
+    let issued = login(LOGIN).await.is(201);
+    assert!(issued.json()["token"].is_string());
+    assert_eq!((issued.header("cache-control"), issued.header("set-cookie")), (Some("no-store"), None));
+    let elsewhere = login(&LOGIN.replace('{', r#"{"auth_url":"http://keystone.invalid","#)).await.is(400);
+    assert!(elsewhere.text.contains("unknown field") && !elsewhere.text.contains("hunter2"), "{}", elsewhere.text);
+    mock.feels(FailureMode::Broken);
+    assert!(!login(LOGIN).await.is(503).text.contains("database"));
+
+    for _ in 0..100 {
+        let answer = login("{}").await;
+        if answer.status == 429 {
+            return assert!(answer.header("retry-after").is_some());
+        }
+    }
+    panic!("100 logins at once were admitted");
+}
+
+#[tokio::test]
+async fn cluster_lists_are_filtered_by_name_and_status() {
+    let server = with_template().await;
+    for name in ["web-2", "db", "web-1", "web"] {
+        server.post("/v1/clusters", &json!({"name": name, "cluster_template_id": "t"}).to_string()).send().await.is(202);
+    }
+    let reset = r#"{"status":"CREATE_FAILED","reason":"test"}"#;
+    server.post("/v1/jeroboam/clusters/web-1/reset-status", reset).as_("admin").send().await.is(200);
+    let list = async |query: &str| server.get(&format!("/v1/clusters{query}")).send().await.is(200);
+    for (query, expected) in [
+        ("?name=web", &["web"][..]),
+        ("?name=web*", &["web-2", "web-1", "web"]),
+        ("/detail?name=web*&sort_key=name&sort_dir=desc", &["web-2", "web-1", "web"]),
+        ("?status=*_failed", &["web-1"]),
+        ("?status=CREATE_IN_PROGRESS&name=web*&sort_key=status", &["web-2", "web"]),
+        ("?status=ADOPT_COMPLETE", &[]),
+    ] {
+        assert_eq!(names(&list(query).await, "clusters"), expected, "{query}");
+    }
+    let second = server.get(&next_path(&list("?name=web*&limit=1").await)).send().await.is(200);
+    assert_eq!(names(&second, "clusters"), ["web-1"]);
+    assert!(names(&server.get("/v1/clusters?name=web*").as_("other").send().await.is(200), "clusters").is_empty());
+    server.get("/v1/clusters?status=BROKEN").send().await.is(400);
+}
+
+#[tokio::test]
+async fn nodes_are_paged_and_hidden_from_other_projects() {
+    let cluster = OwnedCluster::create("heat", "swarm", json!({"name": "c"})).await;
+    cluster.see(vec![node(true, 0), model::node::Node { not_ready: true, ..node(false, 1) }]).await;
+    let (server, path) = (&cluster.server, format!("{}/nodes", cluster.path));
+    let first = server.get(&format!("{path}?limit=1")).as_("reader").send().await.is(200);
+    let second = server.get(&next_path(&first)).send().await.is(200);
+    let shown = |answer: &Answer| Value::from_iter(["name", "role", "ready"].map(|key| answer.json()["nodes"][0][key].clone()));
+    assert_eq!((shown(&first), shown(&second)), (json!(["master-000000", "master", true]), json!(["minion-000001", "worker", false])));
+    server.get(&path).as_("other").send().await.is(404);
+    server.get(&path).as_("chief").send().await.is(200);
+}
+
+#[tokio::test]
+async fn ownership_summary_counts_clusters_by_owner() {
+    let server = OwnedCluster::create("heat", "swarm", json!({"name": "owned"})).await.server;
+    server.post("/v1/clusters", r#"{"name":"waiting","cluster_template_id":"t"}"#).send().await.is(202);
+    let summary = server.get("/v1/jeroboam/ownership/summary").as_("admin").send().await.is(200);
+    assert_eq!(names(&summary, "clusters"), ["owned", "waiting"]);
+    let counts = json!([{"member": null, "condition": "in_progress", "clusters": 1}, {"member": 1, "condition": "unknown", "clusters": 1}]);
+    assert_eq!((&summary.json()["total"], &summary.json()["counts"]), (&json!(2), &counts));
+    server.get("/v1/jeroboam/ownership/summary").send().await.is(403);
+}
