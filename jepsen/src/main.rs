@@ -12,7 +12,7 @@ use std::{
 
 use clap::{Parser, Subcommand};
 use jepsen::{
-    Error, RandomSource, Verdict,
+    Error, RandomSource, Verdict, backend,
     chaos::{
         Options, authorities, balancer, calls, churn, clients, cloud, containers, durability, failover, faults, fuzz, hang, kubernetes,
         linearizable, local, matrix, membership, pairs, quick, race, rolling, scale, secrets, stacks, storm, swarm, upgrade, volumes,
@@ -342,6 +342,8 @@ enum Campaign {
         #[arg(long)]
         without_docker: bool,
     },
+    /// Serve the mock Docker, Heat and Kubernetes APIs until standard input ends, and print their addresses
+    Backend,
     /// Check a recorded register history again
     Judge {
         /// The history.jsonl of a run
@@ -385,6 +387,9 @@ async fn run(cli: Cli) -> Result<Verdict, Error> {
         return job.execute().await;
     }
     let seed = cli.seed.unwrap_or_else(RandomSource::fresh_seed);
+    if matches!(cli.campaign, Campaign::Backend) {
+        return backend::standalone::serve(seed).await.map(|()| Verdict::True);
+    }
     let binary = cli.bin.clone().map_or_else(|| find("jeroboam"), Ok)?;
     let directory = directory(&cli)?;
     room(&directory)?;
@@ -487,6 +492,7 @@ async fn campaign(campaign: &Campaign, options: &Options) -> Result<Summary, Err
         Campaign::Scenarios(plan) => faults::run_scenarios(options, plan).await,
         Campaign::SandboxedRun { .. } => Err(Error::Setup("a sandboxed run is not a campaign".to_owned())),
         Campaign::Quick { only, without_docker } => Ok(quick::run(options, only, *without_docker).await),
+        Campaign::Backend => Err(Error::Setup("the mock backend is not a campaign".to_owned())),
         Campaign::Judge { file } => Err(Error::Setup(format!("{} is checked without starting members", file.display()))),
     }
 }

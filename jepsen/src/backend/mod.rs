@@ -30,6 +30,7 @@ pub mod marathon;
 mod program;
 pub mod script;
 pub mod server;
+pub mod standalone;
 pub mod swarm;
 #[cfg(test)]
 mod tests;

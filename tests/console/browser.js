@@ -1,0 +1,94 @@
+// Drives the console in Chromium, and fails a test whose page throws, violates its Content Security Policy or contacts another host.
+
+import assert from 'node:assert/strict';
+import { chromium } from 'playwright-core';
+import { PATIENCE_MS, setting } from './members.js';
+
+/** @import { Browser, Page } from 'playwright-core' */
+
+export function launchBrowser() {
+  return chromium.launch({ executablePath: setting('CHROMIUM'), args: ['--disable-gpu', '--disable-quic'], timeout: PATIENCE_MS });
+}
+
+/**
+ * Opens the console in a new browser profile, which is closed when the test ends.
+ * @param {import('node:test').TestContext} test
+ * @param {Browser} browser
+ * @param {string} url a member's API
+ */
+export async function openConsole(test, browser, url) {
+  const context = await browser.newContext({ viewport: { width: 1280, height: 800 } });
+  context.setDefaultTimeout(PATIENCE_MS);
+  const page = await context.newPage();
+  /** @type {string[]} */
+  const problems = [];
+  page.on('pageerror', (error) => problems.push(error.message));
+  page.on('console', (message) => /Content.Security.Policy|Trusted/i.test(message.text()) && problems.push(message.text()));
+  page.on('request', (request) => new URL(request.url()).origin !== url && problems.push(`requested ${request.url()}`));
+  test.after(async () => {
+    await context.close();
+    assert.deepEqual(problems, []);
+  });
+  await page.goto(`${url}/console`);
+  return page;
+}
+
+/**
+ * @param {Page} page
+ * @param {string} name
+ */
+export function button(page, name) {
+  return page.getByRole('button', { name, exact: true });
+}
+
+/**
+ * Fills the fields with these labels, and presses Enter.
+ * @param {Page} page
+ * @param {Record<string, string>} values
+ */
+export async function submit(page, values) {
+  for (const [label, value] of Object.entries(values)) await page.locator('form').getByLabel(label, { exact: true }).fill(value);
+  await page.keyboard.press('Enter');
+}
+
+/**
+ * @param {Page} page
+ * @param {string} token
+ */
+export async function logIn(page, token) {
+  await submit(page, { Token: token });
+  await connectionIs(page, 'Live');
+}
+
+/**
+ * @param {Page} page
+ * @param {string} state
+ */
+export function connectionIs(page, state) {
+  return page.getByRole('status', { name: 'Connection' }).getByText(state).waitFor();
+}
+
+/**
+ * Changes the address after `#`, as a pasted link does.
+ * @param {Page} page
+ * @param {string} route
+ */
+export function visit(page, route) {
+  return page.goto(new URL(`#${route}`, page.url()).href);
+}
+
+/**
+ * @param {Page} page
+ * @param {string} name
+ */
+export function region(page, name) {
+  return page.getByRole('region', { name, exact: true });
+}
+
+/**
+ * Returns the names in the cluster list.
+ * @param {Page} page
+ */
+export function listedNames(page) {
+  return page.locator('tbody a').allTextContents();
+}

@@ -1,0 +1,24 @@
+// The paths are relative to the repository's root, where scripts/lint-js.sh runs.
+
+import js from '@eslint/js';
+import globals from 'globals';
+
+/** Properties that parse a string as markup. The Content Security Policy blocks them too, but only at run time. */
+const MARKUP_SINKS = ['innerHTML', 'outerHTML', 'insertAdjacentHTML', 'setHTMLUnsafe', 'createContextualFragment', 'srcdoc'];
+
+export default [
+  js.configs.recommended,
+  {
+    rules: {
+      eqeqeq: ['error', 'always', { null: 'ignore' }],
+      'no-eval': 'error',
+      'no-implied-eval': 'error',
+      'no-new-func': 'error',
+      'no-var': 'error',
+      'prefer-const': ['error', { destructuring: 'all' }],
+      'no-restricted-properties': ['error', ...MARKUP_SINKS.map((property) => ({ property, message: 'Build elements with h().' }))],
+    },
+  },
+  { files: ['api/src/console/assets/*.js'], languageOptions: { globals: globals.browser } },
+  { files: ['tests/console/*.js'], languageOptions: { globals: { ...globals.node, ...globals.browser } } },
+];

@@ -1,0 +1,249 @@
+// Every page and action, on three members with static tokens. The tests run in order and share the members.
+
+import assert from 'node:assert/strict';
+import { readFile } from 'node:fs/promises';
+import { after, before, test } from 'node:test';
+import { button, connectionIs, launchBrowser, listedNames, logIn, openConsole, region, submit, visit } from './browser.js';
+import { Group, MARKUP, until } from './members.js';
+
+/** @import { Page } from 'playwright-core' */
+
+const browser = await launchBrowser();
+const group = new Group();
+before(async () => {
+  await group.start(3);
+  await group.createTemplate('operator-token', { name: 'standard', public: true });
+});
+after(() => Promise.all([browser.close(), group.stop()]));
+
+/**
+ * @param {import('node:test').TestContext} t
+ * @param {string} token
+ */
+async function loggedIn(t, token, member = 1) {
+  const page = await openConsole(t, browser, group.member(member).url);
+  await logIn(page, token);
+  return page;
+}
+
+/**
+ * @param {Page} page
+ * @param {string} status
+ */
+function statusIs(page, status) {
+  return page.locator('.title').getByText(status, { exact: true }).waitFor();
+}
+
+/**
+ * @param {Page} page
+ * @param {string} name
+ */
+async function fillCreateDialog(page, name) {
+  await button(page, 'Create cluster').click();
+  await page.getByLabel('Template').selectOption({ label: 'standard (swarm)' });
+  await page.getByLabel('Name', { exact: true }).fill(name);
+}
+
+test('a token logs in, survives a reload, and is forgotten at logout', async (t) => {
+  const page = await openConsole(t, browser, group.member(2).url);
+  await submit(page, { Token: 'wrong' });
+  await page.getByRole('alert').getByText('This token is invalid').waitFor();
+  await logIn(page, 'blue-token');
+  await page.reload();
+  await page.getByText('No clusters yet').waitFor();
+  assert.deepEqual(await page.context().cookies(), []);
+  await button(page, 'Log out').click();
+  await button(page, 'Log in').waitFor();
+  assert.equal(await page.evaluate(() => sessionStorage.length + localStorage.length), 0);
+});
+
+test('a cluster is created, resized and deleted', async (t) => {
+  const page = await loggedIn(t, 'blue-token', 3);
+  await fillCreateDialog(page, '1st');
+  await button(page, 'Create').click();
+  await page.getByRole('dialog').getByText('name must begin with a letter').waitFor();
+  await submit(page, { Name: 'web', Workers: '2' });
+  await statusIs(page, 'Create complete');
+  const nodes = region(page, 'Nodes').locator('tbody tr');
+  await until('three nodes are shown', async () => (await nodes.count()) === 3);
+  await region(page, 'Events').getByText('cluster.created').waitFor();
+
+  await button(page, 'Resize').click();
+  await submit(page, { Nodes: '4' });
+  await statusIs(page, 'Update complete');
+  await until('five nodes are shown', async () => (await nodes.count()) === 5);
+  assert.equal(await region(page, 'Operations').locator('summary').getByText('Succeeded').count(), 2);
+
+  await button(page, 'Delete').click();
+  await submit(page, { 'Type the cluster’s name to confirm': 'other' });
+  await page.getByRole('dialog').getByText('The name is web').waitFor();
+  await submit(page, { 'Type the cluster’s name to confirm': 'web' });
+  await page.getByText('No such cluster').waitFor();
+  assert.deepEqual((await group.call('blue-token', 'GET', '/v1/clusters')).clusters, []);
+});
+
+test('a creation whose response was lost is repeated without a second cluster', async (t) => {
+  const page = await loggedIn(t, 'blue-token');
+  await page.route('**/v1/clusters', (route) => route.fetch().then(() => route.abort()), { times: 1 });
+  await fillCreateDialog(page, 'blue-once');
+  await button(page, 'Create').click();
+  await page.getByRole('dialog').getByText('did not respond').waitFor();
+  await button(page, 'Create').click();
+  await statusIs(page, 'Create complete');
+  assert.equal((await group.call('blue-token', 'GET', '/v1/clusters?name=blue-once')).clusters.length, 1);
+});
+
+test('a failed creation shows its reason and is retried', async (t) => {
+  const page = await loggedIn(t, 'blue-token');
+  await group.tellBackend('fail-stacks');
+  t.after(() => group.tellBackend('repair'));
+  const uuid = await group.createCluster('blue-token', 'blue-retried', 'standard');
+  await visit(page, `/clusters/${uuid}`);
+  await statusIs(page, 'Create failed');
+  await page.getByRole('alert').getByText((await group.call('blue-token', 'GET', `/v1/clusters/${uuid}`)).status_reason).waitFor();
+  await group.tellBackend('repair');
+  await button(page, 'Retry').click();
+  await page.getByRole('dialog').getByRole('button', { name: 'Retry' }).click();
+  await statusIs(page, 'Create complete');
+});
+
+test('a Kubernetes cluster’s kubeconfig is downloaded', async (t) => {
+  const page = await loggedIn(t, 'green-token');
+  const template = await group.createTemplate('green-token', { name: 'green-kubernetes', coe: 'kubernetes' });
+  const uuid = await group.createCluster('green-token', 'green-kube', template);
+  await visit(page, `/clusters/${uuid}`);
+  const [download] = await Promise.all([page.waitForEvent('download'), button(page, 'Download kubeconfig').click()]);
+  assert.equal(download.suggestedFilename(), 'green-kube.kubeconfig');
+  const config = JSON.parse(await readFile(await download.path(), 'utf8'));
+  assert.equal(config.clusters[0].cluster.server, (await group.call('green-token', 'GET', `/v1/clusters/${uuid}`)).api_address);
+  assert.match(atob(config.users[0].user['client-key-data']), /PRIVATE KEY/);
+});
+
+test('one tenant never sees another’s objects or the operator’s page', async (t) => {
+  const page = await openConsole(t, browser, group.member(2).url);
+  // Record all that the browser receives, including the event stream, and not only what the page shows.
+  const devtools = await page.context().newCDPSession(page);
+  let received = '';
+  devtools.on('Network.responseReceived', ({ requestId }) => {
+    const collect = (/** @type {string} */ base64) => (received += atob(base64));
+    devtools.on('Network.dataReceived', (event) => event.requestId === requestId && collect(event.data ?? ''));
+    devtools.send('Network.streamResourceContent', { requestId }).then(
+      ({ bufferedData }) => collect(bufferedData),
+      () => devtools.send('Network.getResponseBody', { requestId }).then(({ body }) => (received += body), () => {}),
+    );
+  });
+  await devtools.send('Network.enable');
+  await logIn(page, 'blue-token');
+  const foreign = await group.createCluster('green-token', 'green-secret', 'standard');
+  await group.createCluster('blue-token', 'blue-later', 'standard');
+  await page.getByRole('link', { name: 'blue-later' }).waitFor();
+  assert.deepEqual(await listedNames(page), ['blue-later', 'blue-retried', 'blue-once']);
+  await page.getByLabel('Filter by name').fill('gree');
+  await page.getByText('No cluster matches').waitFor();
+  await fillCreateDialog(page, 'unused');
+  assert.deepEqual(await page.getByLabel('Template').locator('option').allTextContents(), ['standard (swarm)']);
+  await until('the stream and the list are recorded', async () => received.includes('event: cluster.created') && received.includes('blue-once'));
+  assert.ok(!received.includes('green') && !received.includes(foreign), 'the other tenant’s data reached the browser');
+
+  await visit(page, `/clusters/${foreign}`);
+  await page.getByText('No such cluster').waitFor();
+  await visit(page, '/overview');
+  await page.getByText('No such page').waitFor();
+  assert.deepEqual(await page.getByRole('navigation').getByRole('link').allTextContents(), ['Clusters']);
+
+  await button(page, 'Log out').click();
+  await logIn(page, 'green-token');
+  await page.getByRole('link', { name: 'green-secret' }).waitFor();
+  assert.deepEqual(await listedNames(page), ['green-secret', 'green-kube']);
+});
+
+test('a reader is offered no action, and can use the keyboard alone', async (t) => {
+  const page = await loggedIn(t, 'reader-token');
+  await page.keyboard.press('/');
+  await page.keyboard.type('blue-o');
+  await until('the list is filtered', async () => (await listedNames(page)).join() === 'blue-once');
+  assert.equal(await page.getByRole('main').getByRole('button').count(), 0);
+  // Past the status filter and the two sortable headings.
+  for (let stop = 0; stop < 4; stop += 1) await page.keyboard.press('Tab');
+  await page.keyboard.press('Enter');
+  await statusIs(page, 'Create complete');
+  assert.equal(await page.getByRole('main').getByRole('button').count(), 0);
+});
+
+test('markup in names stays text', async (t) => {
+  const page = await loggedIn(t, 'markup-token');
+  const template = await group.createTemplate('markup-token', { name: `template ${MARKUP}`, flavor_id: `flavor ${MARKUP}` });
+  /** @param {string[]} prefixes */
+  async function expectText(...prefixes) {
+    for (const prefix of prefixes) await page.getByText(prefix + MARKUP).first().waitFor({ state: 'attached' });
+    assert.equal(await page.locator('img:not(.brand img)').count(), 0);
+    assert.equal(await page.evaluate(() => 'injected' in window), false);
+  }
+  await button(page, 'Create cluster').click();
+  await page.getByLabel('Template').selectOption(template);
+  await page.getByLabel('Labels').fill(`note=${MARKUP}`);
+  await expectText('template ', 'project ', 'user ');
+  await submit(page, { Name: 'marked' });
+  await statusIs(page, 'Create complete');
+  await expectText('template ', 'note=', 'flavor ');
+
+  await button(page, 'Log out').click();
+  await logIn(page, 'operator-token');
+  await visit(page, '/clusters');
+  await expectText('project ');
+  await visit(page, `/clusters?name=${encodeURIComponent(MARKUP)}`);
+  await page.getByText('No cluster matches').waitFor();
+  await expectText();
+});
+
+test('the theme follows the system until it is switched', async (t) => {
+  const page = await loggedIn(t, 'blue-token');
+  const background = () => page.evaluate(() => getComputedStyle(document.body).backgroundColor);
+  const light = await background();
+  await page.emulateMedia({ colorScheme: 'dark' });
+  assert.notEqual(await background(), light);
+  await button(page, 'Switch between light and dark').click();
+  await page.reload();
+  assert.equal(await background(), light);
+});
+
+test('clusters move on the ownership map when a member is killed', async (t) => {
+  for (let number = 0; number < 12; number += 1) await group.createCluster('green-token', `green-${number}`, 'standard');
+  const page = await loggedIn(t, 'operator-token');
+  const total = (await group.call('operator-token', 'GET', '/v1/stats')).clusters;
+  /** @param {string} name */
+  const cells = (name) => page.getByRole('group', { name }).getByRole('link');
+  await region(page, 'Quorum').getByText('Can lose 1 voter').waitFor();
+  await until('all are owned, some by member 3', async () => (await cells('member-').count()) === total && (await cells('member-3').count()) > 0);
+  const lost = await cells('member-3').evaluateAll((links) => links.map((link) => link.getAttribute('href')));
+
+  await group.kill(group.member(3));
+  await region(page, 'Quorum').getByText('Cannot lose a voter').waitFor();
+  await region(page, 'Members').getByRole('row', { name: 'member-3' }).getByText('Down').waitFor();
+  await until('the clusters have moved', async () => (await cells('member-3').count()) === 0 && (await cells('member-').count()) === total);
+  for (const href of lost) assert.match((await page.locator(`.cell[href="${href}"]`).getAttribute('title')) ?? '', /just moved/);
+  await region(page, 'Recent moves').getByText('member-3 →').first().waitFor();
+  await until('the map agrees with the API', async () => {
+    const { members } = await group.call('operator-token', 'GET', '/v1/jeroboam/ownership');
+    return (await cells('member-1').count()) === members[0].clusters && (await cells('member-2').count()) === members[1].clusters;
+  });
+});
+
+test('a lost quorum and a lost member are shown, and the pages recover', async (t) => {
+  const page = await loggedIn(t, 'operator-token');
+  await Promise.all([2, 3].map((number) => group.kill(group.member(number))));
+  await region(page, 'Quorum').getByText('No quorum').waitFor();
+  await visit(page, '/clusters');
+  await page.getByRole('alert').getByText('This member has no quorum').waitFor();
+  await page.getByRole('link', { name: 'blue-once' }).waitFor();
+
+  await group.kill(group.member(1));
+  await connectionIs(page, 'Disconnected');
+  await page.getByRole('alert').getByText('Showing the state of').waitFor();
+  await visit(page, '/overview');
+  await page.getByText('The API is unreachable').waitFor();
+
+  await group.launch(group.members);
+  await connectionIs(page, 'Live');
+  await region(page, 'Quorum').getByText('Can lose 1 voter').waitFor();
+});
