@@ -1,5 +1,5 @@
 # Everything there is to type. Each target is one line; what it does stands in scripts/.
-.PHONY: help demo up down package test test-full test-console check lint bench bench-backup chaos fuzz planted measure swarm kubernetes kubelet boot openstack conformance monitoring doc
+.PHONY: help demo up down package test test-full test-console check lint bench bench-backup chaos fuzz planted measure swarm kubernetes kubelet helm boot openstack conformance monitoring doc
 .DEFAULT_GOAL := help
 
 help: ; @sed -n 's/^# \(make .*\)/\1/p' Makefile
@@ -39,6 +39,8 @@ swarm: ; @scripts/chaos.sh swarm
 kubernetes: ; @scripts/chaos.sh local && scripts/chaos.sh kubernetes
 # make kubelet     the engine for Kubernetes against a real 1.20 whose kubelet runs containers; JEROBOAM_KUBERNETES_VERSION=1.34 before it: a real 1.34
 kubelet: ; @scripts/kubelet.sh
+# make helm        the Helm chart on a one-node Kubernetes: deleted pods and volumes, a partition, an upgrade and a recovery
+helm: ; @scripts/helm.sh
 # make boot        the boot scripts of a swarm's and a Kubernetes' machines, in containers
 boot: ; @scripts/boot.sh swarm-mode && scripts/boot.sh kubernetes
 # make openstack   drivers and members against a real OpenStack, with owners killed; then clusters on a test cloud whose servers boot
