@@ -22,7 +22,6 @@ const ADMIN_RESERVE: usize = 16;
 /// The API of one member: cheap to clone.
 #[derive(Clone, Debug)]
 pub struct App {
-    pub(crate) shared: Arc<Shared>,
     current: Arc<RwLock<Arc<Shared>>>,
 }
 
@@ -75,9 +74,7 @@ impl App {
             started: Instant::now(),
             stopping: CancellationToken::new(),
         };
-        let current = Arc::new_cyclic(|current| RwLock::new(Arc::new(shared(current))));
-        let shared = current.read().unwrap_or_else(PoisonError::into_inner).clone();
-        Self { shared, current }
+        Self { current: Arc::new_cyclic(|current| RwLock::new(Arc::new(shared(current)))) }
     }
 
     /// Returns the state for a new request.
