@@ -1,5 +1,5 @@
 # Everything there is to type. Each target is one line; what it does stands in scripts/.
-.PHONY: help demo up down package test test-full test-console check lint bench bench-backup chaos fuzz planted measure swarm kubernetes kubelet helm boot openstack conformance monitoring doc
+.PHONY: help demo up down package test test-full test-console check lint bench bench-backup chaos fuzz planted measure swarm kubernetes kubelet helm boot openstack conformance import-magnum monitoring doc
 .DEFAULT_GOAL := help
 
 help: ; @sed -n 's/^# \(make .*\)/\1/p' Makefile
@@ -49,5 +49,7 @@ openstack: ; @scripts/cloud.sh
 conformance: ; @scripts/install.sh && scripts/cargo.sh build --workspace --bins --locked && scripts/conformance.sh
 # make monitoring  the metrics, alert rules, dashboard and traces against a real Prometheus and an OTLP receiver
 monitoring: ; @scripts/install.sh && scripts/cargo.sh build --workspace --bins --locked && scripts/monitoring.sh
+# make import-magnum import templates and quotas from a real Magnum, and compare both sides through `openstack coe`
+import-magnum: ; @scripts/install.sh && scripts/cargo.sh build --workspace --bins --locked && scripts/import-magnum.sh
 # make doc         the developers' manual
 doc: ; @scripts/doc.sh

@@ -61,4 +61,6 @@ step "crash matrix: 40 cells" "$CARGO_TARGET_DIR/debug/chaos" matrix --sample 40
 step "tests on OpenStack" on_openstack
 # Reuses the OpenStack of the previous step.
 step "tempest, OpenTofu and Horizon" scripts/conformance.sh
+# Uses the OpenTofu that the previous step installs.
+step "import from Magnum" scripts/import-magnum.sh
 summarize test-full
