@@ -2,8 +2,14 @@
 //!
 //! They are reported to operators and never removed: a deleted cluster has no owner, and the resources may belong to another installation
 //! that shares the endpoint.
+//!
+//! After a restore the report also has the containers and workloads that known clusters got after the backup ([`Spared`]).
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
 
 use drivers::{Error, Provisioner, TaggedResource};
 use model::{
@@ -20,6 +26,41 @@ use crate::{error::TaskError, shared::Shared};
 /// Most orphans in one report.
 const MAX_SHOWN: usize = 1000;
 
+/// The resources without a record that this member's last polls left in place, by cluster, with the epoch of the poll.
+#[derive(Debug, Default)]
+pub(crate) struct Spared(Mutex<BTreeMap<ClusterId, (u64, Vec<Orphan>)>>);
+
+impl Spared {
+    /// Replaces a cluster's list.
+    pub(crate) fn set(&self, cluster: ClusterId, epoch: u64, mut orphans: Vec<Orphan>) {
+        if orphans.is_empty() {
+            self.clusters().remove(&cluster);
+        } else {
+            orphans.truncate(MAX_SHOWN);
+            self.clusters().insert(cluster, (epoch, orphans));
+        }
+    }
+
+    fn clusters(&self) -> MutexGuard<'_, BTreeMap<ClusterId, (u64, Vec<Orphan>)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Returns the spared resources of the clusters that this member still owns, and forgets the others.
+async fn spared(shared: &Shared) -> Result<Vec<Orphan>, TaskError> {
+    let view = shared.view().await?;
+    let lists = shared.spared.clusters().clone();
+    let mut current = Vec::new();
+    for (cluster, (epoch, orphans)) in lists {
+        match shared.epoch_in(&view, cluster)? {
+            Some(owned) if owned == epoch => current.extend(orphans),
+            Some(_) => {}
+            None => shared.spared.set(cluster, epoch, Vec::new()),
+        }
+    }
+    Ok(current)
+}
+
 /// Lists the orphans of every driver of this member.
 pub(crate) async fn find(shared: &Shared) -> Result<OrphanReport, TaskError> {
     // Read before and after listing, so that a cluster created or deleted meanwhile is not reported.
@@ -34,6 +75,7 @@ pub(crate) async fn find(shared: &Shared) -> Result<OrphanReport, TaskError> {
     known.extend(clusters(shared).await?);
     let orphans = found.into_iter().filter(|(_, thing)| !known.contains(&thing.cluster));
     let mut things: Vec<Orphan> = orphans.map(|(driver, thing)| to_orphan(driver, thing)).collect();
+    things.extend(spared(shared).await?);
     things.sort();
     things.truncate(MAX_SHOWN);
     Ok(OrphanReport { things, unseen })

@@ -13,6 +13,7 @@ use crate::{
     error::Error,
     expire,
     metrics::Metrics,
+    orphans::Spared,
     outbox::{self, Sink},
     ownership::{balancer, grants::Grants, lease::Lease, renew, stale_health},
     reconcile::{report, startup_throttle::StartupThrottle, supervisor::Supervisor, watches::Watches, worker_handle::WorkerHandles},
@@ -36,7 +37,7 @@ impl Conductor {
         let grants = Arc::new(Grants::new(settings.lease, settings.margin));
         let metrics = Arc::new(Metrics::default());
         let (lease, credentials) = (Lease::default(), Credentials::default());
-        let shared = Arc::new(Shared { handle, registry, settings, rng, lease, metrics, credentials });
+        let shared = Arc::new(Shared { handle, registry, settings, rng, lease, metrics, credentials, spared: Spared::default() });
         Self { shared, grants, handles: Arc::default(), sinks: Vec::new() }
     }
 

@@ -6,8 +6,9 @@ use drivers::Caller;
 use model::{MemberId, Refusal, command::Command, id::ClusterId, outcome::Class, ownership};
 use raft::{Consistency, Handle, Write, handle::SharedView, platform::RandomSource};
 use tokio::time::Instant;
+use traces::{Kind, Span};
 
-use crate::{credentials::Credentials, error::TaskError, metrics::Metrics, ownership::lease::Lease, settings::Settings};
+use crate::{credentials::Credentials, error::TaskError, metrics::Metrics, orphans::Spared, ownership::lease::Lease, settings::Settings};
 
 /// The Raft handle, drivers, settings and lease of this member.
 #[derive(Debug)]
@@ -19,6 +20,7 @@ pub(crate) struct Shared {
     pub(crate) lease: Lease,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) credentials: Credentials,
+    pub(crate) spared: Spared,
 }
 
 impl Shared {
@@ -39,8 +41,10 @@ impl Shared {
 
     /// Writes a command to the log. A refusal for a stale epoch becomes [`TaskError::Stale`]; others are returned in the inner result.
     pub(crate) async fn write(&self, command: Command) -> Result<Result<model::Done, Refusal>, TaskError> {
-        let written = self.handle.write(Write::system(command), self.deadline()).await?;
-        let result = written.outcome.into_result();
+        let span = Span::child(Kind::Internal, || "raft.write".to_owned());
+        let written = self.handle.write(Write::system(command), self.deadline()).await;
+        span.end_with(&written);
+        let result = written?.outcome.into_result();
         if let Err(refusal) = &result
             && refusal.class() == Class::Stale
         {

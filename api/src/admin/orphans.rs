@@ -33,13 +33,13 @@ const RESPONSE_RESERVE: Duration = Duration::from_millis(200);
 /// The merged scan results of all members.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outside {
-    /// Resources whose cluster no longer exists.
+    /// Resources whose cluster no longer exists and, after a restore, containers and workloads that are not in the backup.
     pub strays: Vec<Row>,
     /// Members or drivers that failed to scan, with the reason.
     pub unseen: Vec<String>,
 }
 
-/// A resource whose cluster no longer exists.
+/// A tagged resource that the state does not know.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Row {
     /// The cluster whose tag it carries.

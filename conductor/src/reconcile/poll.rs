@@ -4,6 +4,9 @@
 //! without a record (orphans) are removed. Only the owner removes orphans, under its lease and after a linearizable read: a deposed owner
 //! with a stale view would mistake its successor's containers for orphans. An orphan created by a late call is found by the next poll.
 //!
+//! In a Raft group that was restored from a backup, a resource without a record may be a user's work from after the backup. There the owner
+//! removes only what it can account for, and reports the rest.
+//!
 //! A cluster without an endpoint, or being deleted, is not polled. Its new owner only queries the provisioner ([`announce_epoch`]). That
 //! shows the new epoch to a fencing backend or proxy before any change, so that late calls of former owners are rejected.
 
@@ -18,6 +21,7 @@ use model::{
     id::{ClusterId, OperationId},
     node::{self, Node},
     operation::{self, Subject},
+    peer::Orphan,
     record::{self, Index},
     workload::{Workload, WorkloadStatus},
 };
@@ -303,6 +307,20 @@ impl Suspect<'_> {
         }
     }
 
+    /// Whether it may stem from the writes that a restore has lost: an earlier owner created it, for an operation that the state lacks.
+    fn may_be_newer_than_backup(&self, view: &SharedView, epoch: u64) -> Result<bool, TaskError> {
+        let (_, made_under, operation) = self.describe();
+        Ok(made_under != epoch && !self.recorded(view)? && operation::query::by_id(&**view, operation)?.is_none())
+    }
+
+    fn to_orphan(&self, cluster: &Cluster) -> Orphan {
+        let (what, name, id) = match self {
+            Self::Container(seen) => ("container", seen.name.clone(), seen.external_id.clone()),
+            Self::Workload(seen) => ("workload", seen.name.to_string(), seen.external_id.clone()),
+        };
+        Orphan { cluster: cluster.id, driver: cluster.driver.clone(), what: what.to_owned(), name, id }
+    }
+
     /// Starts removing it. If it still exists at the next poll, it is removed again.
     async fn remove(&self, engine: &dyn Engine, mark: &Mark) -> Result<(), Error> {
         match self {
@@ -320,6 +338,25 @@ fn suspects<'a>(cluster_view: &ClusterView, seen: &'a PollResult) -> Vec<Suspect
     containers.map(Suspect::Container).chain(workloads.map(Suspect::Workload)).collect()
 }
 
+/// Notes the suspects that must stay for the orphan report, and returns the others.
+async fn spare<'a>(shared: &Shared, cluster_view: &ClusterView, epoch: u64, seen: &'a PollResult) -> Result<Vec<Suspect<'a>>, TaskError> {
+    let suspects = suspects(cluster_view, seen);
+    if !raft::backup::is_after_restore(epoch) || (seen.containers.is_none() && seen.workloads.is_none()) {
+        return Ok(suspects);
+    }
+    let view = shared.view().await?;
+    let (mut spared, mut others) = (Vec::new(), Vec::new());
+    for suspect in suspects {
+        if suspect.may_be_newer_than_backup(&view, epoch)? {
+            spared.push(suspect.to_orphan(&cluster_view.cluster));
+        } else {
+            others.push(suspect);
+        }
+    }
+    shared.spared.set(cluster_view.cluster.id, epoch, spared);
+    Ok(others)
+}
+
 /// Removes the cluster's orphans and returns how many.
 pub(crate) async fn remove_orphans(
     shared: &Arc<Shared>,
@@ -327,7 +364,7 @@ pub(crate) async fn remove_orphans(
     epoch: u64,
     seen: &PollResult,
 ) -> Result<usize, TaskError> {
-    let suspects = suspects(cluster_view, seen);
+    let suspects = spare(shared, cluster_view, epoch, seen).await?;
     let Some(provisioned) = cluster_view.provisioned().filter(|_| !suspects.is_empty()) else { return Ok(0) };
     let Some(hold) = shared.lease.hold(epoch) else { return Ok(0) };
     let view = shared.fresh_view().await?;

@@ -24,9 +24,10 @@ use model::{
 };
 use raft::{
     Addresses, Boot, Consistency, Handle, Member, MemberId, Write, Written,
+    backup::{Backup, NewGroup},
     platform::{BoxedIo, Executor, Listener, Network, Platform, RandomSource, WallClock},
 };
-use storage::{Expect, SimDisk, Store};
+use storage::{Expect, SimDisk, Store, backup::Reader};
 use tokio::{
     task::JoinSet,
     time::{Instant, sleep, timeout},
@@ -205,6 +206,21 @@ impl Fixture {
         let store = Store::open(self.disk.attach(), Expect::default()).unwrap();
         let member = raft::restart(boot(store, &self.rng)).await.unwrap();
         Self::start(self.disk, self.rng, member, self.outside, (self.settings, self.receiver)).await
+    }
+
+    /// Returns a backup of the state.
+    pub(crate) async fn backup(&self) -> Vec<u8> {
+        let mut file = Vec::new();
+        Backup::begin(&self.handle, Instant::now() + LIMIT).await.unwrap().write(&mut file).unwrap();
+        file
+    }
+
+    /// Loses the member with its disk, and starts one that is restored from `backup` on the same backend.
+    pub(crate) async fn restore(self, backup: &[u8]) -> Self {
+        let disk = SimDisk::new(2);
+        let group = NewGroup { id: self.uuid(), member: None, addresses: Addresses::default(), now_ms: FixedClock.now_ms() };
+        raft::backup::restore(disk.attach(), Reader::open(backup).unwrap(), group).await.unwrap();
+        Self { disk, ..self }.crash().await
     }
 
     /// Stops the conductor gracefully; Raft keeps running.

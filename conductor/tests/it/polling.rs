@@ -160,3 +160,26 @@ async fn orphans_of_unknown_bays_are_reported_and_kept() {
     rig.outside.script("provision.tagged", ScriptedFault::Fails(Error::Broken("connection refused".to_owned())));
     assert_eq!(strays(&rig).await, (vec![], vec!["local: connection refused".to_owned()]));
 }
+
+#[tokio::test(start_paused = true)]
+async fn container_from_after_the_backup_is_reported_and_kept() {
+    let rig = Fixture::new().await;
+    let bay = rig.bay().await;
+    rig.created_container(bay).await;
+    let backup = rig.backup().await;
+    rig.created_container(bay).await;
+    let epoch = |view: &dyn View| model::ownership::query::of(view, bay).unwrap().unwrap().epoch;
+    let last_index = rig.handle.status().applied;
+
+    let rig = rig.restore(&backup).await;
+    sleep(Duration::from_secs(120)).await;
+    let new_epoch = rig.read(epoch).await;
+    assert!(new_epoch > last_index, "the old group may have used any epoch up to its last index");
+    assert_eq!((rig.outside.containers().len(), strays(&rig).await.0), (2, vec![("container".to_owned(), bay)]));
+
+    let own = drivers::Mark { cluster: bay, epoch: new_epoch, operation: model::id::OperationId::default() };
+    let id = ContainerId::new(rig.uuid());
+    rig.outside.world(|world| world.create(&own, id, "late"));
+    sleep(Duration::from_secs(120)).await;
+    assert_eq!((rig.outside.containers().len(), rig.metrics.counts().orphans), (2, 1), "the new owner's own orphan is still removed");
+}

@@ -254,7 +254,7 @@ impl World {
         self.networks.contains_key(&cluster)
     }
 
-    fn create(&mut self, mark: &Mark, id: ContainerId, name: &str) -> ObservedContainer {
+    pub(crate) fn create(&mut self, mark: &Mark, id: ContainerId, name: &str) -> ObservedContainer {
         let made = &mut self.made;
         let seen = self.containers.entry(id).or_insert_with(|| {
             *made += 1;
