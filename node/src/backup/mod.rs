@@ -23,8 +23,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 pub(crate) use file::{Reserve, Target};
-pub use schedule::Schedule;
-pub(crate) use schedule::Scheduler;
+pub(crate) use schedule::{Schedule, Scheduler};
 
 use crate::config::Config;
 

@@ -31,6 +31,15 @@ pub(crate) enum Benchmark {
     Lists,
     /// Compare with recorded Magnum figures, using tokens of a real Keystone
     Peer,
+    /// Save a backup under load and restore it; fails if a request fails or the restore takes over a minute
+    Backup {
+        /// The number of templates in the state
+        #[arg(long, default_value_t = 1_000_000, value_parser = RangedU64ValueParser::<u64>::new().range(1..=100_000_000))]
+        objects: u64,
+        /// The number of members
+        #[arg(long, default_value_t = 3, value_parser = RangedU64ValueParser::<usize>::new().range(1..=3))]
+        members: usize,
+    },
 }
 
 #[cfg(test)]

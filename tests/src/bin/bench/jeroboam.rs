@@ -3,11 +3,12 @@
 use std::{
     io::Write,
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
+    process::{Child, Command, Output, Stdio},
     time::{Duration, Instant},
 };
 
 use certificates::{CertificateAuthority, Request};
+use raft::platform::{OsRandom, RandomSource as _};
 
 use crate::{Peer, Result};
 
@@ -17,6 +18,8 @@ pub(crate) const TOKEN: &str = "bench-token";
 pub(crate) const NEIGHBOUR: &str = "neighbour-token";
 /// Objects that reads choose from.
 const READ_IDS: usize = 1000;
+/// The time limit for a member to become ready. One that joins may first receive a large snapshot.
+const START_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The members' settings.
 #[derive(Clone, Debug)]
@@ -29,13 +32,17 @@ pub(crate) struct Settings {
     pub tokens: bool,
     /// Keys of the configuration, `KEY=VALUE`.
     pub set: Vec<String>,
+    /// The backup from which the first member is restored, instead of bootstrapping.
+    pub backup: Option<PathBuf>,
+    /// The first member's number; 1 unless it is restored.
+    pub first: usize,
 }
 
 impl Default for Settings {
     /// Three members without an engine, since no bays are created.
     fn default() -> Self {
         let set = vec!["drivers.docker.endpoint=".to_owned()];
-        Self { name: "jeroboam".to_owned(), ports: vec![24511, 24521, 24531], tokens: true, set }
+        Self { name: "jeroboam".to_owned(), ports: vec![24511, 24521, 24531], tokens: true, set, backup: None, first: 1 }
     }
 }
 
@@ -44,6 +51,9 @@ pub(crate) struct Cluster {
     directory: PathBuf,
     settings: Settings,
     members: Vec<Child>,
+    program: PathBuf,
+    /// The report of `jeroboam backup restore`.
+    pub restored: Option<serde_json::Value>,
 }
 
 /// Returns the given binary, or else the one next to this executable.
@@ -56,38 +66,67 @@ impl Cluster {
         let (program, directory) = (program(given)?, directory.join(&settings.name));
         std::fs::create_dir_all(&directory)?;
         let pki = directory.join("pki");
-        let numbers = (1..=settings.ports.len()).map(|number| number.to_string());
+        let numbers = (settings.first..).take(settings.ports.len()).map(|number| number.to_string());
         finish(Command::new(&program).args(["pki", "init", "--dir"]).arg(&pki))?;
-        finish(Command::new(&program).args(["pki", "member"]).args(numbers).arg("--dir").arg(&pki))?;
+        let group = OsRandom.uuid().to_string();
+        finish(Command::new(&program).args(["pki", "member", "--cluster", &group]).args(numbers).arg("--dir").arg(&pki))?;
         let token = |token: &str, who: &str| {
             format!("[[token]]\ntoken = \"{token}\"\nproject_id = \"{who}\"\nuser_id = \"{who}\"\nroles = [\"member\"]\n\n")
         };
         std::fs::write(directory.join("tokens.toml"), token(TOKEN, "bench") + &token(NEIGHBOUR, "neighbour"))?;
         let ports = settings.ports.clone();
-        let mut cluster = Self { scripts: root.join("bench"), directory, settings, members: Vec::new() };
+        let mut cluster = Self { scripts: root.join("bench"), directory, settings, members: Vec::new(), program, restored: None };
         for (position, port) in ports.into_iter().enumerate() {
-            let entry =
-                if position == 0 { vec!["--bootstrap".to_owned()] } else { vec!["--token".to_owned(), cluster.join_token(&program)?] };
-            cluster.start_member(&program, position + 1, port, &entry)?;
+            let entry = match (position, &cluster.settings.backup) {
+                (0, None) => vec!["--bootstrap".to_owned()],
+                (0, Some(backup)) => {
+                    let (member, peer) = (cluster.settings.first.to_string(), format!("127.0.0.1:{}", port + 1));
+                    let restore = ["backup", "restore", "--json", "--cluster", &group, "--member", &member, "--peer", &peer];
+                    cluster.restored = Some(json(&cluster.command(&restore).arg(backup).output()?)?);
+                    Vec::new()
+                }
+                _ => vec!["--token".to_owned(), cluster.join_token()?],
+            };
+            cluster.start_member(cluster.settings.first + position, port, &entry)?;
         }
         Ok(cluster)
     }
 
-    fn data(&self, number: usize) -> PathBuf {
+    /// Returns a member's data directory.
+    pub(crate) fn data(&self, number: usize) -> PathBuf {
         self.directory.join(format!("member-{number}"))
     }
 
-    fn join_token(&self, program: &Path) -> Result<String> {
-        let output = Command::new(program).args(["member", "add", "--quiet", "--data-dir"]).arg(self.data(1)).output()?;
+    /// Returns a command for the first member.
+    pub(crate) fn command(&self, arguments: &[&str]) -> Command {
+        let mut command = Command::new(&self.program);
+        command.args(arguments).arg("--data-dir").arg(self.data(self.settings.first)).stdin(Stdio::null());
+        command
+    }
+
+    /// Waits until all members are voters and up.
+    pub(crate) fn wait_for_voters(&self) -> Result<()> {
+        let (end, expected) = (Instant::now() + START_TIMEOUT, format!("{0} of {0} voters up", self.members.len()));
+        while !String::from_utf8_lossy(&self.command(&["status"]).output()?.stdout).contains(&expected) {
+            if Instant::now() > end {
+                return Err(format!("the status never says {expected:?}").into());
+            }
+            std::thread::park_timeout(Duration::from_millis(500));
+        }
+        Ok(())
+    }
+
+    fn join_token(&self) -> Result<String> {
+        let output = self.command(&["member", "add", "--quiet"]).output()?;
         if !output.status.success() {
             return Err(format!("no join token: {}", String::from_utf8_lossy(&output.stderr)).into());
         }
         Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
     }
 
-    fn start_member(&mut self, program: &Path, number: usize, port: u16, entry: &[String]) -> Result<()> {
+    fn start_member(&mut self, number: usize, port: u16, entry: &[String]) -> Result<()> {
         let log = std::fs::File::create(self.directory.join(format!("member-{number}.log")))?;
-        let mut command = Command::new(program);
+        let mut command = Command::new(&self.program);
         command.args(["server", "--name", &format!("bench-{number}"), "--log-format", "human"]).arg("--data-dir").arg(self.data(number));
         if self.settings.tokens {
             command.arg("--tokens").arg(self.directory.join("tokens.toml"));
@@ -108,7 +147,7 @@ impl Cluster {
     }
 
     fn wait_until_ready(&mut self, number: usize, port: u16) -> Result<()> {
-        let end = Instant::now() + Duration::from_secs(60);
+        let end = Instant::now() + START_TIMEOUT;
         loop {
             if get(&format!("http://127.0.0.1:{port}/readyz")).is_ok() {
                 return Ok(());
@@ -152,7 +191,16 @@ fn tail(log: &str) -> String {
     lines[lines.len().saturating_sub(5)..].join("\n")
 }
 
-fn finish(command: &mut Command) -> Result<()> {
+/// Returns the JSON that a command has printed, if it succeeded.
+pub(crate) fn json(output: &Output) -> Result<serde_json::Value> {
+    if !output.status.success() {
+        return Err(String::from_utf8_lossy(&output.stderr).trim().into());
+    }
+    Ok(serde_json::from_slice(&output.stdout)?)
+}
+
+/// Runs a command, and fails unless it succeeds.
+pub(crate) fn finish(command: &mut Command) -> Result<()> {
     let output = command.stdin(Stdio::null()).output()?;
     if output.status.success() { Ok(()) } else { Err(format!("{command:?}: {}", String::from_utf8_lossy(&output.stderr)).into()) }
 }

@@ -1,6 +1,7 @@
 //! `make bench`: compares durable creates and linearizable reads with a three-node etcd, in one run on one machine.
 //!
 //! `scripts/bench.sh lists` measures pages of growing lists (`lists`), and `scripts/bench.sh peer` compares with Magnum (`peer`).
+//! `scripts/bench.sh backup` saves and restores a large state (`backup`).
 //!
 //! Absolute rates vary on a shared machine, so each load runs on both systems back to back, and the table adds their ratio and the CPU time
 //! per operation, summed over all server processes. Both systems replicate over mutual TLS, fsync before acknowledging, and are driven by
@@ -8,6 +9,7 @@
 //! reported but does not change the exit status.
 
 mod arguments;
+mod backup;
 mod etcd;
 mod goal;
 mod jeroboam;
@@ -61,6 +63,7 @@ fn run(arguments: &Arguments) -> Result<()> {
     match arguments.what {
         None => beside_etcd(arguments, root),
         Some(Benchmark::Lists) => lists::run(arguments.jeroboam.as_deref(), root),
+        Some(Benchmark::Backup { objects, members }) => backup::run(arguments.jeroboam.as_deref(), root, objects, members),
         Some(Benchmark::Peer) => peer::run(arguments, root),
     }
 }

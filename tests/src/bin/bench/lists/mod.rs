@@ -6,7 +6,7 @@
 //!
 //! The baseline for a page size is the smallest store that fills it. Memory is the member's growth during 32 concurrent pages.
 
-mod ask;
+pub(crate) mod ask;
 mod store;
 mod table;
 

@@ -67,7 +67,7 @@ pub(crate) fn run(arguments: &Arguments, root: &Path) -> Result<()> {
     ];
     let ports = vec![24711, 24721, 24731];
     eprintln!("bench: starting three members with Keystone at {}", keystone.url());
-    let settings = Settings { name: "peer".to_owned(), ports, tokens: false, set: set.to_vec() };
+    let settings = Settings { name: "peer".to_owned(), ports, tokens: false, set: set.to_vec(), ..Settings::default() };
     let cluster = Cluster::start(arguments.jeroboam.as_deref(), root, directory.path(), settings)?;
     let fixture = Fixture { cluster, keystone, runtime, seconds: arguments.seconds, engine };
     std::thread::park_timeout(IDLE);

@@ -1,0 +1,108 @@
+//! `jeroboam backup` and scheduled backups.
+
+use std::{
+    fs,
+    os::unix::fs::MetadataExt as _,
+    path::Path,
+    time::{Duration, Instant},
+};
+
+use serde_json::Value;
+
+use crate::{Member, complaint, get, post, said, send};
+
+fn json(member: &Member, arguments: &[&str]) -> Value {
+    serde_json::from_str(&said(&member.ask(&[arguments, &["--json"]].concat()))).unwrap()
+}
+
+fn create_template(member: &Member, name: &str) {
+    let created = post(&member.listen, "/v1/baymodels", &format!(r#"{{"name":"{name}","coe":"swarm","image_id":"local"}}"#));
+    assert!(created.0.contains("201"), "{created:?}");
+}
+
+fn has_template(member: &Member, name: &str) -> bool {
+    send(&member.listen, "GET", &format!("/v1/baymodels/{name}"), "").0.contains("200")
+}
+
+/// Checks that damaged copies of `file` are refused before the data directory exists.
+fn refuse_damaged_copies(member: &Member, file: &Path) {
+    let (intact, copy) = (fs::read(file).unwrap(), file.with_extension("bad"));
+    let mut flipped = intact.clone();
+    flipped[intact.len() / 2] ^= 1;
+    for (bytes, reason) in [(&flipped[..], "is damaged"), (&intact[..intact.len() - 1], "is truncated"), (b"", "not a Jeroboam backup")] {
+        fs::write(&copy, bytes).unwrap();
+        for command in ["verify", "restore"] {
+            assert!(complaint(&member.ask(&["backup", command, copy.to_str().unwrap()])).contains(reason), "{command}: {reason}");
+        }
+    }
+    assert!(!member.directory.exists());
+}
+
+#[test]
+fn restored_group_has_the_saved_objects_and_moves_past_the_old_one() {
+    let directory = tempfile::tempdir().unwrap();
+    let (tokens, path) = (directory.path().join("tokens.toml"), directory.path().join("state.backup"));
+    fs::write(&tokens, "[[token]]\ntoken = \"secret\"\nproject_id = \"p\"\nuser_id = \"alice\"\nroles = [\"admin\"]\n").unwrap();
+    let (tokens, file) = (tokens.to_str().unwrap(), path.to_str().unwrap());
+    let mut old = Member::new(&directory.path().join("old"));
+    old.start(&["--bootstrap", "--tokens", tokens, "--set", "cluster.bootstrap_wait=1ms"]);
+    old.status();
+    create_template(&old, "saved");
+    said(&old.ask(&["member", "add"]));
+    let saved = json(&old, &["backup", "save", file]);
+    create_template(&old, "lost");
+    assert_eq!(fs::metadata(file).unwrap().mode() & 0o777, 0o600);
+    assert!(complaint(&old.ask(&["backup", "save", file])).ends_with("the file exists; --force replaces it"));
+    assert_eq!(json(&old, &["backup", "verify", file]), saved);
+    assert_eq!(old.ask(&["backup", "restore", file]).status.code(), Some(3), "the directory is in use");
+    let old_index = json(&old, &["status"])["applied"].as_u64().unwrap();
+    assert_eq!(old.stop(), Some(0));
+    assert!(complaint(&old.ask(&["backup", "restore", file])).contains("never overwrites"));
+
+    let mut new = Member::new(&directory.path().join("new"));
+    refuse_damaged_copies(&new, &path);
+    let (group, other) = (saved["raft_group"].as_str().unwrap(), "00000000-0000-0000-0000-000000000001");
+    for (flag, value, reason) in [("--cluster", group, "needs a new ID"), ("--member", "2", "above 2"), ("--from", other, "comes from")] {
+        assert!(complaint(&new.ask(&["backup", "restore", file, flag, value])).contains(reason), "{flag}");
+    }
+    let restored = json(&new, &["backup", "restore", file, "--from", group, "--peer", &new.peer]);
+    assert_eq!((&restored["backup"], &restored["removed_members"]), (&saved, &serde_json::json!([1, 2])));
+    assert!(restored["raft_group"] != group && restored["index"].as_u64().unwrap() > old_index, "{restored}");
+    new.start(&["--tokens", tokens]);
+    new.status_with("member 1001 leads term");
+    create_template(&new, "new");
+
+    let mut joined = Member::new(&directory.path().join("joined"));
+    joined.start(&["--tokens", tokens, "--token", said(&new.ask(&["member", "add", "--quiet"])).trim()]);
+    assert!(joined.status_with("2 of 2 voters up").contains("1002"));
+    assert_eq!(["saved", "lost", "new"].map(|name| has_template(&joined, name)), [true, false, true]);
+}
+
+#[test]
+fn schedule_keeps_the_newest_files_and_reports_them() {
+    let directory = tempfile::tempdir().unwrap();
+    let backups = directory.path().join("backups");
+    let mut member = Member::new(directory.path());
+    let set = [&format!("backup.directory={}", backups.display()), "backup.interval=1s", "backup.keep=1", "cluster.bootstrap_wait=1ms"];
+    member.start(&[vec!["--bootstrap"], set.iter().flat_map(|pair| ["--set", pair]).collect()].concat());
+    member.status();
+    let only_file_but = |earlier: &str| {
+        let began = Instant::now();
+        loop {
+            let entries = fs::read_dir(&backups).into_iter().flatten();
+            let mut files: Vec<String> = entries.map(|entry| entry.unwrap().path().display().to_string()).collect();
+            if files.len() == 1 && files[0].ends_with(".backup") && files[0] != earlier {
+                return files.remove(0);
+            }
+            assert!(began.elapsed() < Duration::from_secs(30), "{files:?}");
+            std::thread::park_timeout(Duration::from_millis(20));
+        }
+    };
+    only_file_but(&only_file_but(""));
+    let metrics = get(&member.listen, "/metrics").1;
+    assert!(metrics.contains("\njeroboam_backup_failures_total 0\n"), "{metrics}");
+    assert!(!metrics.contains("\njeroboam_backup_last_success_timestamp_seconds 0\n") && metrics.contains("backup_last_success"));
+    assert_eq!(member.stop(), Some(0));
+    let kept = fs::read_dir(&backups).unwrap().map(|entry| entry.unwrap().path()).max().unwrap();
+    assert_eq!(json(&member, &["backup", "verify", kept.to_str().unwrap()])["member"], 1);
+}
