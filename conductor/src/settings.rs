@@ -6,6 +6,7 @@ use drivers::KeyStore;
 use drivers::limit;
 use model::operation::Kind;
 use secrets::Keyring;
+use traces::Tracer;
 
 /// Settings of the conductor. All members of a Raft group must have the same lease and margin.
 #[derive(Clone, Debug)]
@@ -45,6 +46,8 @@ pub struct Settings {
     pub keyring: Option<Keyring>,
     /// External store for CA keys. By default they are kept encrypted in the state.
     pub key_store: Option<Arc<KeyStore>>,
+    /// Records a span for each attempt at a step. Off by default.
+    pub tracer: Tracer,
 }
 
 impl Default for Settings {
@@ -68,6 +71,7 @@ impl Default for Settings {
             events: None,
             keyring: None,
             key_store: None,
+            tracer: Tracer::default(),
         }
     }
 }

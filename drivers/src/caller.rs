@@ -12,12 +12,13 @@ use std::{fmt::Display, future::Future};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use http::{HeaderMap, HeaderName, HeaderValue, Request};
+use http::{HeaderMap, HeaderName, HeaderValue, Request, StatusCode};
 use model::{
     MemberId,
     id::{ClusterId, OperationId},
 };
 use openstack::{HttpResponse, HttpTransport, Transport};
+use traces::{Kind, Span};
 
 /// Header with the member ID.
 pub const MEMBER: HeaderName = HeaderName::from_static("jeroboam-member");
@@ -91,16 +92,47 @@ impl Caller {
     }
 }
 
-/// An OpenStack transport that adds the current [`Caller`]'s headers to each request.
+/// Returns the headers that identify the current task's [`Caller`] and span.
+pub(crate) fn current_headers() -> HeaderMap {
+    let mut headers = Caller::current().map(|caller| caller.headers()).unwrap_or_default();
+    traces::inject(&mut headers);
+    headers
+}
+
+/// Sends a request to `service` with the [`current_headers`], in a span of its own. `status` reads the status of the response.
+pub(crate) async fn send<B, T, E: Display, F: Future<Output = Result<T, E>>>(
+    service: &str,
+    mut request: Request<B>,
+    send: impl FnOnce(Request<B>) -> F,
+    status: fn(&T) -> StatusCode,
+) -> Result<T, E> {
+    let mut span = Span::child(Kind::Client, || format!("{} {service}", request.method()));
+    span.text("http.request.method", request.method());
+    // Without the query, which may hold users' commands.
+    span.text("url.path", request.uri().path());
+    if let Some(host) = request.uri().host() {
+        span.text("server.address", host);
+    }
+    request.headers_mut().extend(span.scope(async { current_headers() }).await);
+    let response = send(request).await;
+    if let Ok(status) = response.as_ref().map(status) {
+        span.number("http.response.status_code", status.as_u16());
+        // A 4xx is often expected: every resource is looked up before it is created.
+        if status.is_server_error() {
+            span.fail(status);
+        }
+    }
+    span.end_with(&response);
+    response
+}
+
+/// A transport that identifies and traces each request with [`send`].
 #[derive(Debug)]
 pub(crate) struct CallerTransport(pub(crate) HttpTransport);
 
 #[async_trait]
 impl Transport for CallerTransport {
-    async fn send(&self, service: &str, mut request: Request<Bytes>) -> Result<HttpResponse, openstack::Error> {
-        if let Some(caller) = Caller::current() {
-            request.headers_mut().extend(caller.headers());
-        }
-        self.0.send(service, request).await
+    async fn send(&self, service: &str, request: Request<Bytes>) -> Result<HttpResponse, openstack::Error> {
+        send(service, request, |request| self.0.send(service, request), |response| response.status).await
     }
 }

@@ -1,4 +1,6 @@
-//! Logging, as text or JSON. Logs go to standard error; standard output is for command results.
+//! Logging, as text or JSON. Logs go to standard error; standard output is for command results. [`otlp`] exports traces.
+
+pub(crate) mod otlp;
 
 use std::io::IsTerminal as _;
 

@@ -1,11 +1,12 @@
 //! [`Call`], the argument of every handler: an authenticated request, with methods to authorize, read and write for its caller.
 
 use std::sync::{
-    Arc,
+    Arc, OnceLock,
     atomic::{AtomicU64, Ordering},
 };
 
 use bytes::Bytes;
+use http::HeaderMap;
 use model::{
     Actor, Class, Command, Done, Outcome,
     idempotency::IdempotencyRecord,
@@ -16,6 +17,7 @@ use model::{
 use openstack::Secret;
 use raft::{Consistency, Reading, Write};
 use tokio::time::Instant;
+use traces::{Kind, Span};
 use uuid::Uuid;
 
 use crate::{
@@ -36,12 +38,13 @@ pub(crate) type Params = Vec<String>;
 /// a request can lose to. The request's deadline may end it earlier.
 const ATTEMPTS: usize = 200;
 
-/// The log index and age of the state that a response reflects, recorded for its headers.
+/// The log index and age of the state that a response reflects, recorded for its headers, and the operation that it started.
 #[derive(Debug, Default)]
 pub(crate) struct ReadStamp {
     index: AtomicU64,
     /// Milliseconds plus one; 0 if not set.
     age: AtomicU64,
+    operation: OnceLock<Uuid>,
 }
 
 impl ReadStamp {
@@ -50,6 +53,9 @@ impl ReadStamp {
     }
     pub(crate) fn age_ms(&self) -> Option<u64> {
         self.age.load(Ordering::Relaxed).checked_sub(1)
+    }
+    pub(crate) fn operation(&self) -> Option<Uuid> {
+        self.operation.get().copied()
     }
     fn note(&self, index: u64) {
         self.index.store(index, Ordering::Relaxed);
@@ -74,6 +80,7 @@ pub(crate) struct Call<'a> {
     pub(crate) params: Params,
     pub(crate) query: Query,
     pub(crate) options: RequestOptions,
+    pub(crate) headers: &'a HeaderMap,
     /// The `Last-Event-ID` header.
     pub(crate) last_event: Option<String>,
     pub(crate) body: Bytes,
@@ -206,7 +213,10 @@ impl Call<'_> {
     }
 
     async fn read_as(&self, consistency: Consistency) -> Result<Reading, Error> {
-        let reading = self.app.handle.read(consistency, self.deadline).await?;
+        let span = Span::child(Kind::Internal, || "raft.read".to_owned());
+        let reading = self.app.handle.read(consistency, self.deadline).await;
+        span.end_with(&reading);
+        let reading = reading?;
         self.seen.note(reading.index);
         Ok(reading)
     }
@@ -240,11 +250,18 @@ impl Call<'_> {
         }
         let write = Write { actor: Some(self.actor_of(&command)), command, key: self.options.key.clone() };
         model::fault_point!("api::admission::before");
-        let written = self.app.handle.write(write, self.deadline).await?;
+        let span = Span::child(Kind::Internal, || "raft.write".to_owned());
+        let written = self.app.handle.write(write, self.deadline).await;
+        span.end_with(&written);
+        let written = written?;
         model::fault_point!("api::admission::after", Err(raft::Error::Timeout.into()));
         self.seen.note(written.index);
         let replayed = written.outcome.index != written.index;
-        into_applied(written.outcome, written.index, replayed)
+        let applied = into_applied(written.outcome, written.index, replayed)?;
+        if let Some(operation) = applied.operation().filter(|_| !replayed) {
+            self.seen.operation.get_or_init(|| operation);
+        }
+        Ok(applied)
     }
 
     /// Returns the outcome of an earlier request with the same idempotency key, if any. Call it before computing a command, because the

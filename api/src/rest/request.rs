@@ -11,15 +11,18 @@ use axum::{
     extract::State,
 };
 use bytes::Bytes;
-use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, header, request::Parts};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, header, request::Parts};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use openstack::Secret;
 use tokio::time::Instant;
+use traces::{Kind, Span};
+use uuid::Uuid;
 
 use crate::{
     app::{App, Shared},
     auth::Caller,
     error::Error,
+    metrics,
     rest::{
         call::{Call, ReadStamp},
         guard::wire,
@@ -57,24 +60,24 @@ struct Ids<'a> {
 /// Returns the global request id that OpenStack services pass on, `req-<uuid>`. Other values are dropped to prevent log injection.
 fn global_id(headers: &HeaderMap) -> String {
     let given = headers.get(REQUEST_ID).and_then(|id| id.to_str().ok()).map(str::trim);
-    let uuid =
-        given.and_then(|id| id.strip_prefix("req-")).filter(|uuid| uuid.len() == 36).and_then(|uuid| uuid::Uuid::try_parse(uuid).ok());
+    let uuid = given.and_then(|id| id.strip_prefix("req-")).filter(|uuid| uuid.len() == 36).and_then(|uuid| Uuid::try_parse(uuid).ok());
     uuid.map(|uuid| format!("req-{uuid}")).unwrap_or_default()
 }
 
 /// Handles every request.
 pub(crate) async fn answer(State(app): State<App>, request: Request<Body>) -> Response<Body> {
-    let app = app.shared;
+    let app = app.shared();
     let started = Instant::now();
     let (parts, body) = request.into_parts();
     let seen = ReadStamp::default();
-    let id = format!("req-{}", app.handle.platform().rng.uuid());
     let global_id = global_id(&parts.headers);
     let mut stamp = Stamp::None;
     let matched = TABLE.find(&parts.method, parts.uri.path());
     let route = matched.as_ref().map_or("none", |matched| matched.route.path);
+    let (uuid, span) = start_span(&app, &parts, matched.as_ref().ok());
+    let id = format!("req-{uuid}");
     let ids = Ids { own: &id, global: &global_id };
-    let result = serve(&app, &parts, body, matched, ids, &seen, &mut stamp).await;
+    let result = span.scope(serve(&app, &parts, body, matched, ids, &seen, &mut stamp)).await;
     let mut response = match result {
         Ok(reply) => reply.respond(),
         Err(error) => {
@@ -86,7 +89,39 @@ pub(crate) async fn answer(State(app): State<App>, request: Request<Body>) -> Re
     };
     app.metrics.answered(route, &parts.method, response.status(), started.elapsed());
     finish(&app, &parts, &mut response, &id, &seen, stamp).await;
+    end_span(span, uuid, ids, response.status(), &seen);
     response
+}
+
+/// Returns the UUID of a new request ID, and the request's span. Probes and scrapes would crowd out the other traces, and get none.
+fn start_span(app: &Shared, parts: &Parts, matched: Option<&Matched>) -> (Uuid, Span) {
+    let (random, route) = (app.handle.platform().rng.uuid(), matched.map(|matched| matched.route));
+    if route.is_some_and(|route| matches!(route.form, Form::Public | Form::PublicVersioned)) {
+        return (random, Span::default());
+    }
+    let method = metrics::named(&parts.method);
+    let name = || route.map_or_else(|| method.to_owned(), |route| format!("{method} {}", route.path));
+    let (uuid, mut span) = app.settings.tracer.request(random, &parts.headers, name);
+    span.text("http.request.method", method);
+    if let Some(route) = route {
+        span.text("http.route", route.path);
+    }
+    (uuid, span)
+}
+
+fn end_span(mut span: Span, uuid: Uuid, ids: Ids<'_>, status: StatusCode, seen: &ReadStamp) {
+    span.number("http.response.status_code", status.as_u16());
+    span.text("openstack.request_id", ids.own);
+    if !ids.global.is_empty() {
+        span.text("openstack.global_request_id", ids.global);
+    }
+    if status.is_server_error() {
+        span.fail(status);
+    }
+    match seen.operation() {
+        Some(operation) => span.end_with_operation(uuid, operation),
+        None => span.end(),
+    }
 }
 
 /// Adds the headers that every response carries.
@@ -153,6 +188,7 @@ async fn serve(
         params,
         query,
         options,
+        headers: &parts.headers,
         last_event: parts.headers.get("last-event-id").and_then(|id| id.to_str().ok()).map(str::to_owned),
         body,
         deadline,
@@ -176,6 +212,9 @@ async fn serve(
 /// administrator's token; uncached tokens from it are validated at a low rate.
 async fn admit(app: &Shared, parts: &Parts, matched: &Result<Matched, Error>) -> Result<(Arc<Caller>, bool), Error> {
     let route = matched.as_ref().ok().map(|matched| matched.route);
+    if route.is_some_and(|route| route.path == crate::console::LOGIN_PATH) {
+        app.guard.login(parts).inspect_err(|_| app.metrics.limited("source"))?;
+    }
     if route.is_some_and(|route| matches!(route.form, Form::Public | Form::PublicVersioned)) {
         return Ok((app.anonymous.clone(), false));
     }
@@ -192,7 +231,10 @@ async fn admit(app: &Shared, parts: &Parts, matched: &Result<Matched, Error>) ->
         app.guard.unknown_token(parts).map_err(rate_limited)?;
     }
     // The cause is only logged: an unauthenticated client must not learn about the systems behind this service.
-    let asked = app.identity.caller(token).await.map_err(|_| Error::busy("the identity service is unavailable; retry later"))?;
+    let span = Span::child(Kind::Internal, || "authenticate".to_owned());
+    let asked = app.identity.caller(token).await;
+    span.end_with(&asked.as_ref().map_err(|_| "the identity service is unavailable"));
+    let asked = asked.map_err(|_| Error::busy("the identity service is unavailable; retry later"))?;
     let caller = asked.ok_or_else(unknown)?;
     let admin = app.policy.admin(&caller);
     if !admin {

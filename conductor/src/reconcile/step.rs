@@ -23,6 +23,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 use tokio_util::sync::CancellationToken;
+use traces::Span;
 
 use crate::{
     cluster::{self, job::Job},
@@ -96,24 +97,41 @@ impl Step {
     pub(crate) async fn run(self) -> AttemptResult {
         let lost = self.lost.clone();
         let pause = self.shared.settings.write / 10;
-        tokio::select! {
+        let mut span = self.span();
+        let attempt = tokio::select! {
             biased;
-            () = lost.cancelled() => AttemptResult { stale: true, ..AttemptResult::DONE },
-            attempt_result = self.attempt() => match attempt_result {
-                Ok(attempt_result) => attempt_result,
-                Err(TaskError::Stale) => AttemptResult { stale: true, ..AttemptResult::DONE },
-                Err(error) => {
-                    tracing::debug!(%error, "a step was interrupted");
-                    AttemptResult { pause, ..AttemptResult::DONE }
-                }
-            },
+            () = lost.cancelled() => Err(TaskError::Stale),
+            attempt = span.scope(self.attempt()) => attempt,
+        };
+        let attempt = attempt.map(|(attempt_result, failure)| {
+            failure.into_iter().for_each(|reason| span.fail(reason));
+            attempt_result
+        });
+        span.end_with(&attempt);
+        match attempt {
+            Ok(attempt_result) => attempt_result,
+            Err(TaskError::Stale) => AttemptResult { stale: true, ..AttemptResult::DONE },
+            Err(error) => {
+                tracing::debug!(%error, "a step was interrupted");
+                AttemptResult { pause, ..AttemptResult::DONE }
+            }
         }
     }
 
-    async fn attempt(&self) -> Result<AttemptResult, TaskError> {
+    fn span(&self) -> Span {
+        let mut span = self.shared.settings.tracer.step(&self.operation.request_id, self.operation.id.uuid(), self.plan.name);
+        span.text("jeroboam.cluster.id", self.cluster);
+        span.text("jeroboam.operation.id", self.operation.id);
+        span.text("jeroboam.operation.kind", self.operation.kind().word());
+        span.number("jeroboam.epoch", self.epoch);
+        span
+    }
+
+    /// Returns the result, and the reason if the step did not succeed.
+    async fn attempt(&self) -> Result<(AttemptResult, Option<String>), TaskError> {
         model::fault_point!("step::intent::before");
         if self.shared.write(self.intent(false)).await?.is_err() {
-            return Ok(AttemptResult::DONE); // the operation has ended; the worker rereads the state
+            return Ok((AttemptResult::DONE, None)); // the operation has ended; the worker rereads the state
         }
         model::fault_point!("step::intent::after", Err(raft::Error::Timeout.into()));
         let response = self.call(self.plan.name).await?;
@@ -121,7 +139,8 @@ impl Step {
         let Some(response) = response.or_else(not_called) else {
             // Without a lease no call was made. That is certain, so even an at-most-once operation may start again.
             self.report(self.end(StepOutcome::Failed, Some(retry::NOT_CALLED.to_owned()), None)).await?;
-            return Ok(AttemptResult { pause: self.shared.settings.lease / 20, ..AttemptResult::DONE });
+            let attempt_result = AttemptResult { pause: self.shared.settings.lease / 20, ..AttemptResult::DONE };
+            return Ok((attempt_result, Some(retry::NOT_CALLED.to_owned())));
         };
         self.record(response).await
     }
@@ -251,7 +270,7 @@ impl Step {
         Ok(if owned && !superseded { Some(Job::read(&*view, &self.operation)?) } else { None })
     }
 
-    async fn record(&self, response: CallResult) -> Result<AttemptResult, TaskError> {
+    async fn record(&self, response: CallResult) -> Result<(AttemptResult, Option<String>), TaskError> {
         let kind = self.operation.kind();
         let residual = in_doubt::residual(kind, self.shared.settings.tail);
         let (end, attempt_result) = match response {
@@ -278,8 +297,9 @@ impl Step {
         if end.outcome() != StepOutcome::Done && (end.ends.is_some() || self.overtaken.is_cancelled()) {
             self.release_nodes().await;
         }
+        let failure = end.reason.clone().filter(|_| end.outcome() != StepOutcome::Done);
         self.report(end).await?;
-        Ok(attempt_result)
+        Ok((attempt_result, failure))
     }
 
     fn end(&self, outcome: StepOutcome, reason: Option<String>, ends: Option<State>) -> StepEnd {

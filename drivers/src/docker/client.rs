@@ -9,8 +9,9 @@ use std::{
 
 use bollard::errors::Error as Failure;
 use http::uri::Authority;
+use traces::{Kind, Span};
 
-use crate::{access::Access, caller::Caller, docker::transport, error::Error, limit};
+use crate::{access::Access, caller, docker::transport, error::Error, limit};
 
 /// bollard's timeout in seconds; long enough that ours always fire first.
 const LIBRARY_LIMIT_S: u64 = 3600;
@@ -87,11 +88,13 @@ impl Client {
         host.map_or_else(|| "127.0.0.1".to_owned(), |host| host.host().trim_matches(['[', ']']).to_owned())
     }
 
-    /// Returns a bollard client whose requests carry the current [`Caller`], even if they are sent later.
+    /// Returns a bollard client whose requests carry the current [`Caller`](crate::Caller), even if they are sent later.
     pub(crate) fn docker(&self) -> Result<bollard::Docker, Error> {
         let docker = self.open()?;
-        let Some(caller) = Caller::current() else { return Ok(docker) };
-        let headers = caller.headers();
+        let headers = caller::current_headers();
+        if headers.is_empty() {
+            return Ok(docker);
+        }
         Ok(docker.with_request_modifier(move |mut request| {
             request.headers_mut().extend(headers.clone());
             request
@@ -116,12 +119,15 @@ impl Client {
     }
 }
 
-/// Runs `call` with a timeout. `what` names the action in the error.
+/// Runs `call` with a timeout, in a span: bollard has no hook for the end of a single request. `what` names the action.
 pub(crate) async fn with_timeout<T>(limit: Duration, what: &str, call: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
-    match tokio::time::timeout(limit, call).await {
+    let span = Span::child(Kind::Client, || format!("Docker: {what}"));
+    let result = match span.scope(tokio::time::timeout(limit, call)).await {
         Ok(result) => result,
         Err(_) => Err(Error::Timeout(format!("the Docker Engine did not {what} within {} s", limit.as_secs()))),
-    }
+    };
+    span.end_with(&result);
+    result
 }
 
 /// Parses the host and port of an address with one of `schemes`.
@@ -178,7 +184,7 @@ fn causes(error: &dyn std::error::Error) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::error::Class;
+    use crate::{Caller, error::Class};
 
     #[test]
     fn an_address_is_a_socket_file_or_a_host_with_a_port() {

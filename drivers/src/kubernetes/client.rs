@@ -21,7 +21,7 @@ use serde_json::{Value, json};
 
 use crate::{
     access::{Access, Identity},
-    caller::Caller,
+    caller,
     error::Error,
     kubernetes::error::{CallError, ErrorResponse},
 };
@@ -101,11 +101,10 @@ impl Client {
         Ok(client)
     }
 
-    /// Creates a kube client whose requests carry the current [`Caller`], for exec, where kube builds the request.
+    /// Creates a kube client whose requests carry the current [`Caller`](crate::Caller), for exec, where kube builds the request.
     pub(crate) fn with_current_caller(&self) -> Result<kube::Client, Error> {
         let mut config = self.config()?;
-        let headers = Caller::current().map(|caller| caller.headers()).unwrap_or_default();
-        config.headers = headers.into_iter().filter_map(|(name, value)| Some((name?, value))).collect();
+        config.headers = caller::current_headers().into_iter().filter_map(|(name, value)| Some((name?, value))).collect();
         kube::Client::try_from(config).map_err(|failure| Error::from(CallError::from(failure)))
     }
 
@@ -134,11 +133,10 @@ impl Client {
         }
         let body = value.map(|value| value.to_string().into_bytes()).unwrap_or_default();
         let unsendable = |error: http::Error| Error::Refused(format!("invalid Kubernetes request: {error}"));
-        let mut request = request.header(header::ACCEPT, "application/json").body(Body::from(body)).map_err(unsendable)?;
-        if let Some(caller) = Caller::current() {
-            request.headers_mut().extend(caller.headers());
-        }
-        let response = self.kube()?.send(request).await.map_err(CallError::from)?;
+        let request = request.header(header::ACCEPT, "application/json").body(Body::from(body)).map_err(unsendable)?;
+        let kube = self.kube()?;
+        let response =
+            caller::send("Kubernetes", request, |request| kube.send(request), Response::status).await.map_err(CallError::from)?;
         if response.status().is_success() {
             return Ok(response);
         }

@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use crate::{
     access::{Access, Identity},
-    caller::Caller,
+    caller::CallerTransport,
     error::Error,
 };
 
@@ -43,7 +43,7 @@ pub(super) struct Client {
     /// The masters' base URLs.
     masters: Vec<String>,
     authorization: Option<HeaderValue>,
-    wire: HttpTransport,
+    wire: CallerTransport,
 }
 
 impl fmt::Debug for Client {
@@ -63,7 +63,7 @@ impl Client {
         let masters = given.iter().map(|address| base_url(address, scheme, MASTER_PORT)).collect::<Result<Vec<_>, _>>()?;
         let wire = HttpTransport::new(LIMITS, access.authority.as_deref().map(str::as_bytes)).map_err(transport_error)?;
         let authorization = authorization(&access.identity)?;
-        Ok(Self { address: address.to_owned(), hosts: hosts.to_vec(), access, base, masters, authorization, wire })
+        Ok(Self { address: address.to_owned(), hosts: hosts.to_vec(), access, base, masters, authorization, wire: CallerTransport(wire) })
     }
 
     /// Returns the address as configured.
@@ -116,9 +116,6 @@ impl Client {
         let mut request = request.body(body).map_err(|error| Error::Refused(format!("{url}: {error}")))?;
         if let Some(authorization) = &self.authorization {
             request.headers_mut().insert(header::AUTHORIZATION, authorization.clone());
-        }
-        if let Some(caller) = Caller::current() {
-            request.headers_mut().extend(caller.headers());
         }
         self.wire.send(service, request).await.map_err(transport_error)
     }

@@ -11,7 +11,7 @@ use tower_http::cors::{AllowOrigin, Any, CorsLayer};
 /// The time for which a browser may cache a preflight response.
 const PREFLIGHT_MAX_AGE: Duration = Duration::from_secs(600);
 
-const ALLOWED_HEADERS: [HeaderName; 10] = [
+const ALLOWED_HEADERS: [HeaderName; 11] = [
     header::ACCEPT,
     header::CONTENT_TYPE,
     header::IF_MATCH,
@@ -22,6 +22,7 @@ const ALLOWED_HEADERS: [HeaderName; 10] = [
     HeaderName::from_static("jeroboam-consistency"),
     HeaderName::from_static("jeroboam-min-index"),
     HeaderName::from_static("jeroboam-dry-run"),
+    HeaderName::from_static("traceparent"),
 ];
 
 const EXPOSED_HEADERS: [HeaderName; 10] = [
