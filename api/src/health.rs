@@ -9,6 +9,7 @@ use serde::Serialize;
 
 use crate::{
     error::Error,
+    metrics::format,
     rest::{call::Call, reply::Reply},
 };
 
@@ -38,6 +39,6 @@ pub(crate) async fn ready(call: &Call<'_>) -> Result<Reply, Error> {
 
 /// `GET /metrics`
 pub(crate) async fn metrics(call: &Call<'_>) -> Result<Reply, Error> {
-    let text = call.app.metrics.render(&call.app.handle);
-    Ok(Reply::of(StatusCode::OK, "application/openmetrics-text; version=1.0.0; charset=utf-8", Body::from(text)))
+    let (content_type, text) = format::negotiate(call.headers, call.app.metrics.render(&call.app.handle));
+    Ok(Reply::of(StatusCode::OK, content_type, Body::from(text)))
 }
