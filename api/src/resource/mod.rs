@@ -8,6 +8,7 @@ pub(crate) mod cluster;
 pub(crate) mod container;
 pub(crate) mod credential;
 pub(crate) mod federation;
+mod import;
 pub(crate) mod keypair;
 pub(crate) mod mservice;
 pub(crate) mod node;

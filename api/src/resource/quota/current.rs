@@ -77,7 +77,7 @@ fn limit(fields: &mut Fields) -> u32 {
 }
 
 /// Reads the limit, the project and the resource.
-fn read_new(fields: &mut Fields) -> (u32, String, String) {
+pub(super) fn read_new(fields: &mut Fields) -> (u32, String, String) {
     (limit(fields), fields.required("project_id"), fields.choice("resource", &Resource::ALL.map(Resource::name)).or(CLUSTER.to_owned()))
 }
 

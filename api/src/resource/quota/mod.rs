@@ -2,4 +2,5 @@
 
 pub(crate) mod current;
 pub(crate) mod defaults;
+pub(crate) mod import;
 mod operations;

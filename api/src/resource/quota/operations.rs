@@ -57,11 +57,11 @@ pub(super) async fn show(call: &Call<'_>, project: &str, resource: &str) -> Resu
     Ok(query::of(&*reading.view, project, resource)?)
 }
 
-/// Creates a quota. The handler has already authorized the caller.
-pub(super) async fn create(call: &Call<'_>, project_id: String, resource: String, hard_limit: u32) -> Result<Found, Error> {
-    let known = call.app.identity.has_project(&project_id).await.map_err(|error| Error::busy(error.to_string()))?;
+/// Checks that the project exists, and that all members know quotas for the resource.
+pub(super) async fn validate_new(call: &Call<'_>, project_id: &str, resource: &str) -> Result<(), Error> {
+    let known = call.app.identity.has_project(project_id).await.map_err(|error| Error::busy(error.to_string()))?;
     if !known {
-        return Err(Error::missing(format!("project {} could not be found", shortened(&project_id))));
+        return Err(Error::missing(format!("project {} could not be found", shortened(project_id))));
     }
     if resource != CLUSTER && !Gate::QuotasForAllResources.is_open(model::meta::cluster_version(&*call.read_newest().await?.view)?) {
         return Err(Error::class(
@@ -69,6 +69,12 @@ pub(super) async fn create(call: &Call<'_>, project_id: String, resource: String
             format!("a quota for {resource} needs cluster version 6; run `jeroboam upgrade finalize`"),
         ));
     }
+    Ok(())
+}
+
+/// Creates a quota. The handler has already authorized the caller.
+pub(super) async fn create(call: &Call<'_>, project_id: String, resource: String, hard_limit: u32) -> Result<Found, Error> {
+    validate_new(call, &project_id, &resource).await?;
     set(call, QuotaSet { project_id, resource, hard_limit, create: Some(true) }).await
 }
 

@@ -60,17 +60,22 @@ pub(super) fn read_new(body: &[u8]) -> Result<CreateRequest, Error> {
 /// Reads the fields of a create request.
 pub(super) fn read_create(fields: &mut Fields) -> CreateRequest {
     fields.read_only(&READ_ONLY);
-    let id = match fields.text("uuid") {
+    CreateRequest { id: read_id(fields).some(), spec: read(fields) }
+}
+
+/// Reads `uuid`. An invalid one is recorded as an error and returned as absent.
+pub(super) fn read_id(fields: &mut Fields) -> Given<Uuid> {
+    match fields.text("uuid") {
         Given::Set(text) => {
             let id = Uuid::try_parse(&text).ok().filter(|id| !id.is_nil());
             if id.is_none() {
                 fields.add_error("uuid must be a UUID");
             }
-            id
+            id.map_or(Given::Absent, Given::Set)
         }
-        Given::Absent | Given::Null => None,
-    };
-    CreateRequest { id, spec: read(fields) }
+        Given::Absent => Given::Absent,
+        Given::Null => Given::Null,
+    }
 }
 
 /// Applies a patch to `spec`. Fails with 400 if the patch or its result is invalid.
@@ -82,7 +87,7 @@ pub(super) fn read_patch(spec: &TemplateSpec, body: &[u8]) -> Result<TemplateSpe
 }
 
 /// Reads the spec of a new or patched template.
-fn read(fields: &mut Fields) -> TemplateSpec {
+pub(super) fn read(fields: &mut Fields) -> TemplateSpec {
     let coe = {
         let there = fields.has("coe");
         let given = fields.choice("coe", &defaults::COES);
@@ -165,7 +170,7 @@ fn volume_driver(fields: &mut Fields, coe: &str) -> Option<String> {
 }
 
 /// Converts a spec into a patch document: every mutable field, null if unset.
-fn document(spec: &TemplateSpec) -> Object {
+pub(super) fn document(spec: &TemplateSpec) -> Object {
     let text = |text: &Option<String>| Value::text(text.as_deref());
     let labels = spec.labels.iter().map(|(key, value)| (key.clone(), Value::Text(value.clone()))).collect();
     let fields = [

@@ -3,6 +3,7 @@
 pub(crate) mod classic;
 mod common;
 pub(crate) mod current;
+pub(crate) mod import;
 pub(crate) mod operations;
 
 /// Declares the request body for the OpenAPI document.

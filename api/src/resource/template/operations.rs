@@ -65,6 +65,15 @@ pub(super) async fn show(call: &Call<'_>, name: &str) -> Result<Template, Error>
     Ok(template)
 }
 
+/// Checks the labels and the driver of a new template.
+pub(super) async fn validate_new(call: &Call<'_>, spec: &TemplateSpec) -> Result<(), Error> {
+    labels::validate(&spec.labels)?;
+    if let Some(driver) = &spec.driver {
+        driver::check_exists(call, &*call.read().await?.view, driver)?;
+    }
+    Ok(())
+}
+
 /// Creates a template.
 pub(super) async fn create(call: &Call<'_>, id: Option<Uuid>, mut spec: TemplateSpec, kind: &str) -> Result<WriteResult, Error> {
     call.allow("clustertemplate:create")?;
@@ -78,10 +87,7 @@ pub(super) async fn create(call: &Call<'_>, id: Option<Uuid>, mut spec: Template
             return read_back(call, &applied, Template::default()).await;
         }
     }
-    labels::validate(&spec.labels)?;
-    if let Some(driver) = &spec.driver {
-        driver::check_exists(call, &*call.read().await?.view, driver)?;
-    }
+    validate_new(call, &spec).await?;
     lookup::template(call, &mut spec, None).await?;
     let rng = &call.app.handle.platform().rng;
     if spec.name.is_empty() {

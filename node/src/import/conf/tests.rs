@@ -1,0 +1,76 @@
+use std::time::Duration;
+
+use super::*;
+
+const SAMPLE: &str = include_str!("../../../../tests/import/magnum.conf");
+
+/// Translates files with these names and contents; those that end in `.conf` are the input.
+fn translated(files: &[(&str, &str)], with_secrets: bool) -> Result<Translation, String> {
+    let directory = tempfile::tempdir().unwrap();
+    files.iter().for_each(|(name, text)| std::fs::write(directory.path().join(name), text).unwrap());
+    let paths: Vec<_> = files.iter().filter(|(name, _)| name.ends_with(".conf")).map(|(name, _)| directory.path().join(name)).collect();
+    translate(&paths, Vec::new(), with_secrets).map_err(|error| error.0)
+}
+
+fn loaded(translation: &Translation) -> Config {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(file.path(), translation.config.as_ref().unwrap()).unwrap();
+    Config::load(&Sources { file: Some(file.path().to_owned()), ..Sources::default() }).unwrap()
+}
+
+#[test]
+fn sample_becomes_a_valid_configuration() {
+    let config = loaded(&translated(&[("magnum.conf", SAMPLE)], true).unwrap());
+    assert_eq!((config.api.listen.as_str(), config.api.page, config.api.default_quota), ("10.0.0.11:9511", 500, 5));
+    assert_eq!(config.api.cors_origins, ["https://dashboard.example", "https://console.example"]);
+    let keystone = config.keystone.unwrap();
+    assert_eq!((keystone.auth_url.as_str(), keystone.region.as_deref()), ("http://controller:5000/v3", Some("RegionOne")));
+    assert_eq!((keystone.interface, keystone.settings.cache_ttl), (openstack::Interface::Internal, Duration::from_secs(120)));
+    let openstack::Credentials::Password { password, .. } = keystone.credentials else { panic!("no password") };
+    assert_eq!(password.expose(), "service-secret $ #1");
+    assert_eq!(config.drivers.trusts.unwrap().roles, ["member", "load-balancer_member"]);
+}
+
+#[test]
+fn every_other_option_is_named_and_no_secret_is_shown() {
+    let translation = translated(&[("magnum.conf", SAMPLE)], false).unwrap();
+    loaded(&translation);
+    let keys: Vec<_> = translation.untranslated.iter().map(|option| option.key.as_str()).collect();
+    let expected = "keystone_host log_dir transport_url workers connection region_name auth_type memcached_servers driver rsa_key_size";
+    assert_eq!(keys.join(" "), expected);
+    assert!(translation.remarks().contains("[glance_client] region_name: keystone.region_name has another value, from "));
+    let all = serde_json::to_string(&translation).unwrap();
+    assert!(!all.contains("-secret ") && !all.contains("-secret@") && !all.contains("trustee-secret"), "{all}");
+}
+
+#[test]
+fn later_files_win_and_the_policy_beside_the_first_is_found() {
+    let files = [("magnum.conf", SAMPLE), ("site.conf", "[api]\nhost = ::\n"), ("policy.yaml", "")];
+    let config = loaded(&translated(&files, true).unwrap());
+    assert_eq!(config.api.listen, "[::]:9511");
+    assert!(config.api.policy.unwrap().ends_with("policy.yaml"));
+}
+
+#[test]
+fn credentials_come_from_one_section() {
+    let text = "[keystone_authtoken]\npassword = other\n[keystone_auth]\nauth_url = http://k/v2.0\nusername = m\npassword = mine\n";
+    let translation = translated(&[("magnum.conf", text)], true).unwrap();
+    let config = translation.config.as_deref().unwrap();
+    assert!(config.contains("password = \"mine\"") && config.contains("auth_url = \"http://k/v3\""), "{config}");
+    assert_eq!(translation.untranslated.len(), 1);
+}
+
+#[test]
+fn invalid_values_name_their_line() {
+    for (text, expected) in [
+        ("[api]\nport = 9511 # the usual", "magnum.conf:2 [api] port must be an integer"),
+        ("[api]\nmax_limit = 99999", "magnum.conf:2 [api] max_limit: api.max_page_size must be from 1"),
+        ("[api]\nhost = a\n port = 1", "magnum.conf:2 [api] host continues on the next line"),
+        ("[api]\nenabled_ssl = on", "magnum.conf:2 [api] enabled_ssl needs ssl_cert_file"),
+        ("[keystone_authtoken]\nauth_url = http://k\nusername = m", "keystone.password_file must name a file"),
+        ("# empty", "nothing to translate"),
+    ] {
+        let error = translated(&[("magnum.conf", text)], true).err().unwrap();
+        assert!(error.contains(expected), "{error}");
+    }
+}

@@ -1,0 +1,111 @@
+//! Copies Magnum's templates and quotas, and lists its clusters.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+use super::{
+    report::{Cluster, Outcome, Quota, Report, Template},
+    service::{Object, Service, text},
+};
+use crate::Error;
+
+/// One import.
+#[derive(Debug)]
+pub(crate) struct Import {
+    pub(crate) magnum: Service,
+    pub(crate) jeroboam: Service,
+    pub(crate) dry_run: bool,
+    pub(crate) skip_lookups: bool,
+    /// Replacements for the driver names in templates.
+    pub(crate) drivers: BTreeMap<String, String>,
+}
+
+impl Import {
+    /// Runs the import. A failure after it has begun is part of the report, which says how far it got.
+    ///
+    /// # Errors
+    /// Fails, without a change, if either side is unreachable, is the wrong service, or does not accept the user as an administrator.
+    pub(crate) async fn run(&self) -> Result<Report, Error> {
+        self.check_services().await.map_err(Error::Refused)?;
+        let mut report = Report { dry_run: self.dry_run, ..Report::default() };
+        report.error = self.copy(&mut report).await.err().map(|error| error.to_string());
+        Ok(report)
+    }
+
+    async fn check_services(&self) -> Result<(), String> {
+        const STATUS: &str = "/jeroboam/status";
+        self.jeroboam.get(STATUS).await.map_err(|error| match error.status() {
+            Some(404) => "the destination is not Jeroboam; give Jeroboam's URL with --to".to_owned(),
+            _ => error.to_string(),
+        })?;
+        // Only administrators may list the services. Anyone else would get a part of the templates without an error.
+        self.magnum.get("/mservices").await.map_err(|error| match error.status() {
+            Some(403) => format!("the import needs an administrator of Magnum: {error}"),
+            _ => error.to_string(),
+        })?;
+        match self.magnum.get(STATUS).await {
+            Ok(_) => Err("the source is Jeroboam, not Magnum; give Magnum's URL with --from".to_owned()),
+            Err(_) => Ok(()),
+        }
+    }
+
+    async fn copy(&self, report: &mut Report) -> Result<(), openstack::Error> {
+        let templates = self.magnum.list("/clustertemplates?", "clustertemplates", "uuid").await?;
+        let quotas = self.magnum.list("/quotas?all_tenants=True&", "quotas", "id").await?;
+        let mut drivers = BTreeMap::new();
+        for mut template in templates {
+            let [uuid, name, project_id, driver] = ["uuid", "name", "project_id", "driver"].map(|field| text(&template, field));
+            if let Some(replacement) = self.drivers.get(&driver) {
+                template.insert("driver".to_owned(), replacement.as_str().into());
+            }
+            template.insert("skip_lookups".to_owned(), self.skip_lookups.into());
+            let outcome = self.send("clustertemplate", template).await?;
+            drivers.insert(uuid.clone(), driver);
+            report.templates.push(Template { uuid, name, project_id, outcome });
+        }
+        report.unused_driver_mappings = self.drivers.keys().filter(|old| !drivers.values().any(|used| used == *old)).cloned().collect();
+        for quota in quotas {
+            let [project_id, resource] = ["project_id", "resource"].map(|field| text(&quota, field));
+            let hard_limit = quota.get("hard_limit").and_then(Value::as_i64);
+            report.quotas.push(Quota { project_id, resource, hard_limit, outcome: self.send("quota", quota).await? });
+        }
+        // Last, because one damaged cluster can make Magnum fail this list.
+        let clusters = self.magnum.list("/clusters/detail?", "clusters", "uuid").await?;
+        report.clusters = clusters.iter().map(|cluster| remaining(cluster, &drivers)).collect();
+        Ok(())
+    }
+
+    /// Imports one object. An error is a failure that would hit the following objects too.
+    async fn send(&self, kind: &str, object: Object) -> Result<Outcome, openstack::Error> {
+        match self.jeroboam.post(&format!("/jeroboam/import/{kind}"), &Value::Object(object), self.dry_run).await {
+            Ok(answer) => serde_json::from_value(Value::Object(answer)).map_err(|error| self.jeroboam.invalid(error.to_string())),
+            // Nothing that a template refers to gives 404, so the route is missing.
+            Err(openstack::Error::Refused { status: 404, .. }) if kind == "clustertemplate" => {
+                Err(self.jeroboam.invalid("this member cannot import; upgrade it".to_owned()))
+            }
+            Err(openstack::Error::Refused { status: 400 | 403 | 404 | 409 | 413, message, .. }) => Ok(Outcome::Refused { reason: message }),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+/// Describes a cluster that stays with Magnum. `drivers` has Magnum's driver for each template.
+fn remaining(cluster: &Object, drivers: &BTreeMap<String, String>) -> Cluster {
+    let [uuid, name, project_id, status, cluster_template_id, stack] =
+        ["uuid", "name", "project_id", "status", "cluster_template_id", "stack_id"].map(|field| text(cluster, field));
+    let driver = match drivers.get(&cluster_template_id).filter(|driver| !driver.is_empty()) {
+        Some(driver) => format!("Magnum's driver {driver}"),
+        None => "Magnum's driver".to_owned(),
+    };
+    let reason = if status == "DELETE_IN_PROGRESS" || status == "DELETE_COMPLETE" {
+        "Magnum is deleting it".to_owned()
+    } else if status.ends_with("_IN_PROGRESS") {
+        format!("{driver} is still working on it")
+    } else if stack.is_empty() {
+        "it has no stack, so there is nothing to move; delete it in Magnum".to_owned()
+    } else {
+        format!("only {driver} can change its stack {stack}, and Magnum does not export its CA keys")
+    };
+    Cluster { uuid, name, project_id, status, cluster_template_id, reason }
+}

@@ -1,0 +1,102 @@
+//! A client for Magnum's REST API, which both sides of an import serve.
+
+use std::time::Duration;
+
+use http::{HeaderName, HeaderValue, Method};
+use openstack::{Error, Session, Target};
+use serde_json::{Map, Value};
+
+/// An object as the API shows it.
+pub(super) type Object = Map<String, Value>;
+
+const VERSION: (HeaderName, HeaderValue) =
+    (HeaderName::from_static("openstack-api-version"), HeaderValue::from_static("container-infra latest"));
+const DRY_RUN: (HeaderName, HeaderValue) = (HeaderName::from_static("jeroboam-dry-run"), HeaderValue::from_static("true"));
+
+/// The waits before a request is repeated after a transient failure. Together they outlast a leader election.
+const RETRY_WAITS: [Duration; 3] = [Duration::from_millis(250), Duration::from_secs(1), Duration::from_secs(4)];
+
+/// Rows requested per page. With 64 KiB of labels in each, a page still fits the response limit.
+const PAGE_SIZE: usize = 100;
+
+/// The most rows of one list.
+const ROWS_MAX: usize = 200_000;
+
+/// Magnum or Jeroboam.
+#[derive(Debug)]
+pub(crate) struct Service {
+    session: Session,
+    target: Target,
+}
+
+impl Service {
+    /// `name` appears in errors.
+    pub(crate) fn new(name: &'static str, session: Session) -> Self {
+        Self { session, target: Target { name, ..crate::control::MEMBERS } }
+    }
+
+    pub(super) async fn get(&self, path: &str) -> Result<Object, Error> {
+        self.send(Method::GET, path, None, &[VERSION]).await
+    }
+
+    /// The route must be idempotent, because the request may be repeated.
+    pub(super) async fn post(&self, path: &str, body: &Value, dry_run: bool) -> Result<Object, Error> {
+        let headers = if dry_run { vec![VERSION, DRY_RUN] } else { vec![VERSION] };
+        self.send(Method::POST, path, Some(body), &headers).await
+    }
+
+    /// Returns the rows under `key` from all pages, oldest first. `path` ends in `?` or `&`, and `marker` names the field that pages.
+    ///
+    /// The `next` link only signals that more rows follow. Magnum drops `all_tenants` from it, and behind a proxy its host may be wrong.
+    pub(super) async fn list(&self, path: &str, key: &str, marker: &str) -> Result<Vec<Object>, Error> {
+        let mut rows: Vec<Object> = Vec::new();
+        let mut after = String::new();
+        while rows.len() <= ROWS_MAX {
+            let mut body = self.get(&format!("{path}limit={PAGE_SIZE}{after}")).await?;
+            let page = serde_json::from_value::<Vec<Object>>(body.remove(key).unwrap_or_default());
+            let page = page.map_err(|_| self.invalid(format!("the list {key} is missing")))?;
+            let last = page.last().filter(|_| body.get("next").is_some_and(Value::is_string)).map(|row| text(row, marker));
+            rows.extend(page);
+            let Some(last) = last else { return Ok(rows) };
+            let next = format!("&marker={last}");
+            if next == after || last.is_empty() || !last.chars().all(|char| char.is_ascii_hexdigit() || char == '-') {
+                return Err(self.invalid(format!("the list {key} cannot be continued after its last {marker}")));
+            }
+            after = next;
+        }
+        Err(self.invalid(format!("the list {key} has more than {ROWS_MAX} rows")))
+    }
+
+    async fn send(&self, method: Method, path: &str, body: Option<&Value>, headers: &[(HeaderName, HeaderValue)]) -> Result<Object, Error> {
+        let mut waits = RETRY_WAITS.into_iter();
+        loop {
+            let error = match self.session.ask(self.target, method.clone(), path, body, headers).await {
+                Ok(response) if response.status.is_success() => {
+                    return serde_json::from_slice(&response.body).map_err(|error| self.invalid(error.to_string()));
+                }
+                Ok(response) => {
+                    Error::Refused { service: self.target.name.to_owned(), status: response.status.as_u16(), message: response.message() }
+                }
+                Err(error) => error,
+            };
+            // Repeating a wrong password could lock the account.
+            match waits.next().filter(|_| error.is_transient() && !matches!(error, Error::Credentials(_))) {
+                Some(wait) => tokio::time::sleep(wait).await,
+                None => return Err(error),
+            }
+        }
+    }
+
+    pub(super) fn invalid(&self, reason: String) -> Error {
+        Error::InvalidResponse { service: self.target.name.to_owned(), reason }
+    }
+}
+
+/// Returns a string or number field as text; empty if it is missing or null.
+pub(super) fn text(object: &Object, field: &str) -> String {
+    match object.get(field) {
+        Some(Value::String(text)) => text.clone(),
+        Some(Value::Number(number)) => number.to_string(),
+        _ => String::new(),
+    }
+}
