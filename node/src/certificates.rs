@@ -1,7 +1,7 @@
 //! The peer PKI on disk: the CA's directory, and one directory per member, which is copied to its host.
 //!
 //! ```text
-//! PKI/ca.pem  ca.key  cluster.id  secrets.key            from `jeroboam pki init`; ca.key never leaves this directory
+//! PKI/ca.pem  ca.key  cluster.id  secrets.key            from `jeroboam pki init`; only discovery needs ca.key on members
 //! PKI/member-N/ca.pem  member.pem  member.key  cluster.id  secrets.key    from `jeroboam pki member N`; this is `peer.tls_dir`
 //! ```
 //! `secrets.key` is not a TLS key but the master key that all members share (see `encryption`). The Raft group's ID is chosen with the CA
@@ -108,9 +108,7 @@ pub struct Spec {
 /// # Errors
 /// Fails if the CA cannot be read or used, or the member already has a directory.
 pub fn issue(directory: &Path, spec: &Spec) -> Result<PathBuf, Error> {
-    let ca_pem = read_certificates(&directory.join(CA_CERTIFICATE))?;
-    let ca = CertificateAuthority::from_pem(&ca_pem, &read_key(&directory.join(CA_KEY))?)
-        .map_err(failed(&directory.join(CA_CERTIFICATE).display().to_string()))?;
+    let ca = load_ca(directory)?;
     let cluster = match spec.cluster {
         Some(cluster) => cluster,
         None => cluster_id(directory)?.ok_or_else(|| missing(directory))?,
@@ -135,7 +133,7 @@ pub fn issue(directory: &Path, spec: &Spec) -> Result<PathBuf, Error> {
     write(&staging.join(KEY), issued.key.pem(), 0o600)?;
     model::fault_point!("certificate::member::key");
     write(&staging.join(CERTIFICATE), &issued.certificate_pem, 0o644)?;
-    write(&staging.join(CA_CERTIFICATE), &ca_pem, 0o644)?;
+    write(&staging.join(CA_CERTIFICATE), ca.certificate_pem(), 0o644)?;
     write(&staging.join(CLUSTER), &format!("{cluster}\n"), 0o644)?;
     // CA directories from older releases have no master key.
     if directory.join(SECRETS).exists() {
@@ -143,6 +141,21 @@ pub fn issue(directory: &Path, spec: &Spec) -> Result<PathBuf, Error> {
     }
     rename(&staging, &target)?;
     Ok(target)
+}
+
+/// Loads the CA. The key must be that of the first certificate in `ca.pem`; further ones are only trusted.
+///
+/// # Errors
+/// Fails if a file is missing or the files do not match.
+pub(crate) fn load_ca(directory: &Path) -> Result<CertificateAuthority, Error> {
+    let path = directory.join(CA_CERTIFICATE);
+    CertificateAuthority::from_pem(&read_certificates(&path)?, &read_key(&directory.join(CA_KEY))?)
+        .map_err(failed(&path.display().to_string()))
+}
+
+/// Returns the files that [`load_ca`] reads.
+pub(crate) fn ca_files(directory: &Path) -> Vec<PathBuf> {
+    [CA_CERTIFICATE, CA_KEY].map(|name| directory.join(name)).to_vec()
 }
 
 /// Reads the Raft group's ID from a certificate directory; `None` if the file is missing.

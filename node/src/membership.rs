@@ -6,7 +6,8 @@
 //! | holds a member that never joined | its join token | join again |
 //! | empty | `cluster.bootstrap` | create a Raft group as member 1, unless members of an existing one call |
 //! | empty | a join token | join as the member that the token names |
-//! | empty | neither | fail |
+//! | empty, or never joined | `discovery.peers` | ask the peers, then create or join ([`crate::discovery`]) |
+//! | empty | none of these | fail |
 //!
 //! The directory is locked first, so a second process on it reads and changes nothing.
 
@@ -18,7 +19,11 @@ use storage::{DataDirectory, Expect, RocksDisk, Store};
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use crate::{Error, certificates, config::Config};
+use crate::{
+    Error, certificates,
+    config::{self, Config},
+    discovery::{Discovery, Found, LocalPeer},
+};
 
 /// The timeout for joining.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
@@ -31,10 +36,12 @@ const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) struct Started {
     /// The Raft node.
     pub(crate) member: Member,
-    /// Whether it joined during this start.
+    /// Whether it joined during this start. Always true with discovery, so that an interrupted promotion is repeated.
     pub(crate) joined: bool,
-    /// Its peer TLS configuration.
+    /// Its peer TLS configuration, if that was read from a member's certificate files.
     pub(crate) tls: Option<PeerTls>,
+    /// Its discovery port.
+    pub(crate) discovery: Option<Discovery>,
 }
 
 enum StartMode {
@@ -46,6 +53,9 @@ enum StartMode {
 /// Opens or creates the data directory and starts Raft on it.
 pub(crate) async fn start(config: &Config, platform: &Platform) -> Result<Started, Error> {
     let dir = RocksDisk::open(&config.member.data_dir).map_err(directory_error)?;
+    if let Some(settings) = &config.discovery {
+        return Box::pin(start_with_discovery(config, settings, dir, platform)).await;
+    }
     let (tls, expected) = match &config.peer.tls_dir {
         Some(dir) => (Some(certificates::load(dir)?), certificates::cluster_id(dir)?),
         None => (None, None),
@@ -53,18 +63,79 @@ pub(crate) async fn start(config: &Config, platform: &Platform) -> Result<Starte
     // Check the port before creating anything, so that a busy port leaves no half-initialized member.
     check_bindable(platform, &config.peer.listen, "peer.listen").await?;
     let (store, mode) = open(config, dir, expected, tls.as_ref(), platform).await?;
-    let boot = boot(config, platform, store, tls.clone());
-    let started = Instant::now();
-    let (member, joined) = match mode {
-        StartMode::Restart => (raft::restart(boot).await, false),
-        StartMode::Bootstrap => (raft::bootstrap(boot, started + config.raft.bootstrap_wait + BOOTSTRAP_TIMEOUT).await, false),
-        StartMode::Join(token) => (raft::join(boot, &token, started + JOIN_TIMEOUT).await, true),
+    let joined = matches!(mode, StartMode::Join(_));
+    let member = start_raft(config, boot(config, platform, store, tls.clone()), mode).await?;
+    Ok(Started { member, joined, tls, discovery: None })
+}
+
+async fn start_with_discovery(
+    config: &Config,
+    settings: &config::Discovery,
+    disk: Arc<RocksDisk>,
+    platform: &Platform,
+) -> Result<Started, Error> {
+    check_bindable(platform, &config.peer.listen, "peer.listen").await?;
+    // A damaged directory must fail here, before this member can tell a peer that it has no data.
+    let store = match Store::open(disk.clone(), Expect::default()) {
+        Err(storage::Error::Empty { .. }) => None,
+        opened => Some(opened.map_err(directory_error)?),
     };
-    let member = member.map_err(|error| match error {
+    let group = match &store {
+        Some(store) if has_joined(config, store)? => Some(store.identity().cluster),
+        _ => None,
+    };
+    let listener = platform.network.listen(&settings.listen).await.map_err(address_error(&settings.listen, "discovery.listen"))?;
+    let mut discovery = Discovery::new(settings, listener, &config.peer.advertise, group, platform)?;
+    let start = |local: Arc<LocalPeer>| async move {
+        let (store, mode) = match store {
+            Some(store) if group.is_some() => (store, StartMode::Restart),
+            unused => discover(&local, disk, unused).await?,
+        };
+        let tls = local.member_tls(store.identity().cluster, MemberId(store.identity().member))?;
+        let member = start_raft(config, boot(config, platform, store, Some(tls)), mode).await?;
+        local.attach(member.handle()).await.map(|()| member)
+    };
+    let member = discovery.serve_during(|local| Box::pin(start(local))).await?;
+    Ok(Started { member, joined: true, tls: None, discovery: Some(discovery) })
+}
+
+/// Gives a directory without data its identity. An `unused` store has neither a log nor a vote, so it can take any.
+async fn discover(local: &LocalPeer, disk: Arc<RocksDisk>, unused: Option<Store>) -> Result<(Store, StartMode), Error> {
+    let identity = unused.as_ref().map(|store| store.identity().clone());
+    let (cluster, member, mode) = match local.find_group(identity.as_ref()).await {
+        Found::NoGroup(cluster) => (cluster, 1, StartMode::Bootstrap),
+        Found::Group(token) => (token.cluster, token.member.0, StartMode::Join(token)),
+    };
+    let store = match unused {
+        Some(mut store) => store.directory.adopt(cluster, member).map(|()| store),
+        None => Store::create(disk, cluster, member).await,
+    };
+    Ok((store.map_err(directory_error)?, mode))
+}
+
+async fn start_raft(config: &Config, boot: Boot, mode: StartMode) -> Result<Member, Error> {
+    let started = Instant::now();
+    let member = match mode {
+        StartMode::Restart => raft::restart(boot).await,
+        StartMode::Bootstrap => raft::bootstrap(boot, started + config.raft.bootstrap_wait + BOOTSTRAP_TIMEOUT).await,
+        StartMode::Join(token) => raft::join(boot, &token, started + JOIN_TIMEOUT).await,
+    };
+    member.map_err(|error| match error {
         raft::Error::Storage(reason) => Error::Directory(reason),
         other => Error::Membership(other.to_string()),
-    })?;
-    Ok(Started { member, joined, tls })
+    })
+}
+
+/// Returns whether the store has taken part in Raft. Fails if it cannot be used.
+fn has_joined(config: &Config, store: &Store) -> Result<bool, Error> {
+    require_supported_version(config, store)?;
+    if store.log.last_index() > 0 || store.state.applied().is_some() || store.log.vote().is_some() {
+        return Ok(true);
+    }
+    match store.directory.repair().map_err(directory_error)?.filter(|repair| repair.certain) {
+        Some(repair) => Err(Error::Directory(format!("{} holds no usable log: {}", config.member.data_dir.display(), repair.reason))),
+        None => Ok(false),
+    }
 }
 
 async fn open(
@@ -77,16 +148,12 @@ async fn open(
     let token = config.cluster.token.as_ref().map(|secret| token(secret.expose(), &config.cluster.join)).transpose();
     if DataDirectory::exists(&*disk).map_err(directory_error)? {
         let store = Store::open(disk, Expect { cluster: expected, member: None }).map_err(directory_error)?;
-        require_supported_version(config, &store)?;
         let identity = store.identity();
-        if store.log.last_index() > 0 || store.state.applied().is_some() || store.log.vote().is_some() {
+        if has_joined(config, &store)? {
             if config.cluster.bootstrap && has_had_peers(&store) {
                 tracing::warn!("remove cluster.bootstrap: after a disk loss it can create a second, empty Raft group");
             }
             return Ok((store, StartMode::Restart));
-        }
-        if let Some(repair) = store.directory.repair().map_err(directory_error)?.filter(|repair| repair.certain) {
-            return Err(Error::Directory(format!("{} holds no usable log: {}", config.member.data_dir.display(), repair.reason)));
         }
         // The directory was initialized, but the join or bootstrap never completed.
         let mode = match token? {

@@ -23,6 +23,9 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
 /// The delay between attempts.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
+/// A new leader refuses a promotion until it has heard from enough voters, so a refusal is final only after this many attempts.
+const MAX_REFUSALS: u32 = 25;
+
 /// The first registration waits this long for the Docker Engine's ID.
 const ENGINE_WAIT: Duration = Duration::from_secs(2);
 /// The poll interval for that ID.
@@ -106,9 +109,13 @@ async fn register(handle: &Handle, record: Member) {
 }
 
 async fn request_promotion(handle: &Handle) {
+    let was_voter = handle.status().voters.contains_key(&handle.member());
+    let mut refusals = 0;
     loop {
         match handle.promote(handle.member(), Instant::now() + CATCH_UP_TIMEOUT).await {
+            Ok(()) if was_voter => return,
             Ok(()) => return tracing::info!("promoted to voter"),
+            Err(raft::Error::Refused(_)) if refusals < MAX_REFUSALS => refusals += 1,
             Err(raft::Error::Refused(reason)) => {
                 return tracing::warn!(reason, "this member stays a learner; see: jeroboam member promote");
             }

@@ -2,7 +2,7 @@
 
 use clap::Args;
 
-use super::{Common, table::print};
+use super::{Common, output::Output};
 use crate::{
     Error,
     config::{Config, Sources},
@@ -13,7 +13,7 @@ use crate::{
 /// Runs a member until SIGTERM or SIGINT; a second signal exits immediately.
 ///
 /// Start the first member with --bootstrap, and each further one with the --token from `jeroboam member add`. Both flags are ignored if the
-/// data directory already holds a member.
+/// data directory already holds a member. Alternatively, give all members the same --peers.
 #[derive(Args)]
 pub(super) struct Server {
     /// Run a single member for trying things out: no files to prepare, loopback only, temporary data unless --data-dir is given
@@ -52,12 +52,18 @@ pub(super) struct Server {
     /// File with the join token (cluster.token_file)
     #[arg(long, value_name = "FILE")]
     token_file: Option<String>,
+    /// Discovery addresses of all members, which then form the Raft group without tokens (discovery.peers)
+    #[arg(long, value_name = "HOST:PORT,…")]
+    peers: Option<String>,
     /// human, json or auto (log.format)
     #[arg(long, value_name = "FORMAT")]
     log_format: Option<String>,
     /// Log filter, for example debug or info,raft=debug (log.filter)
     #[arg(long, value_name = "FILTER")]
     log: Option<String>,
+    /// Log as JSON, and print the details of a --dev server as JSON
+    #[arg(long, conflicts_with = "log_format")]
+    json: bool,
 }
 
 impl Server {
@@ -68,7 +74,7 @@ impl Server {
         }
         // The machine's own configuration file belongs to its real member.
         let dev = DevServer::prepare(Sources { file: common.config.clone(), ..sources })?;
-        run(dev.config.clone(), || print(&dev.banner()))
+        run(dev.config.clone(), || Output { json: self.json }.print(&dev.summary(), &dev.banner()))
     }
 
     fn flags(&self) -> Vec<(&'static str, String, &'static str)> {
@@ -85,7 +91,9 @@ impl Server {
             ("cluster.join", self.join.clone(), "--join"),
             ("cluster.token", self.token.clone(), "--token"),
             ("cluster.token_file", self.token_file.clone(), "--token-file"),
+            ("discovery.peers", self.peers.clone(), "--peers"),
             ("log.format", self.log_format.clone(), "--log-format"),
+            ("log.format", self.json.then(|| "json".to_owned()), "--json"),
             ("log.filter", self.log.clone(), "--log"),
         ]
         .into_iter()

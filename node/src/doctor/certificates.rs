@@ -8,6 +8,7 @@ use super::Finding;
 use crate::{
     certificates::{list, load, read_certificates},
     config::Config,
+    discovery::credentials,
     tls::Tls,
 };
 
@@ -23,6 +24,7 @@ pub(super) fn check(config: &Config, now_ms: u64) -> Vec<Finding> {
     let now_s = i64::try_from(now_ms / 1000).unwrap_or(i64::MAX);
     let mut findings = Vec::new();
     match config.peer.tls_dir.as_deref().map(|directory| (directory, load(directory))) {
+        Some((directory, _)) if config.discovery.is_some() => findings.extend(shared_ca(directory, now_s)),
         None => {
             let found = "peer connections use no TLS, so anyone who can reach the peer port is treated as a member";
             findings.push(Finding::note(
@@ -46,6 +48,15 @@ pub(super) fn check(config: &Config, now_ms: u64) -> Vec<Finding> {
         });
     }
     findings
+}
+
+/// With discovery, members sign their own certificates, which last as long as the CA.
+fn shared_ca(directory: &Path, now_s: i64) -> Vec<Finding> {
+    let cure = "put a valid ca.pem and its ca.key into peer.tls_dir; see docs/helm.md#replace-the-peer-ca";
+    match credentials::check(directory) {
+        Ok(()) => list(directory).iter().map(|(path, pem)| evaluate(path, pem, now_s, cure)).collect(),
+        Err(error) => vec![Finding::fail(CHECK, error, cure)],
+    }
 }
 
 /// Checks the validity of the file's first certificate: the leaf of a chain, or the first CA of a bundle.

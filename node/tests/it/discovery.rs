@@ -1,0 +1,111 @@
+//! Members that form their Raft group from `discovery.peers`, and lose their data directories.
+
+use std::{
+    fs,
+    path::Path,
+    time::{Duration, Instant},
+};
+
+use super::{Member, complaint, free_port, post, run, said, send};
+
+struct Peer {
+    member: Member,
+    flags: Vec<String>,
+}
+
+impl Peer {
+    fn start(&mut self) {
+        fs::write(self.member.log.1.as_ref().unwrap(), "").unwrap();
+        self.member.start(&self.flags.iter().map(String::as_str).collect::<Vec<_>>());
+    }
+
+    fn kill(&mut self) {
+        let mut child = self.member.child.take().unwrap();
+        child.kill().unwrap();
+        child.wait().unwrap();
+    }
+
+    fn use_ca(&mut self, directory: &Path) {
+        self.member.security = vec!["--tls-dir".into(), directory.display().to_string()];
+    }
+
+    /// Waits until the peer logs this reason for waiting, and checks that it has not become a member.
+    fn waits_because(&self, reason: &str) {
+        let began = Instant::now();
+        loop {
+            let log = fs::read_to_string(self.member.log.1.as_ref().unwrap()).unwrap();
+            if log.contains(reason) {
+                return assert!(!self.member.directory.join("IDENTITY").exists(), "{log}");
+            }
+            assert!(began.elapsed() < Duration::from_secs(30), "no {reason:?} in: {log}");
+            std::thread::park_timeout(Duration::from_millis(20));
+        }
+    }
+}
+
+fn new_ca(directory: &Path) {
+    said(&run(&["pki", "init", "--dir", directory.to_str().unwrap()]));
+}
+
+fn peers(directory: &Path) -> [Peer; 3] {
+    let tokens = directory.join("tokens.toml");
+    fs::write(&tokens, "[[token]]\ntoken = \"secret\"\nproject_id = \"p\"\nuser_id = \"u\"\nroles = [\"admin\"]\n").unwrap();
+    new_ca(&directory.join("pki"));
+    let addresses = [0, 1, 2].map(|_| format!("127.0.0.1:{}", free_port()));
+    [0, 1, 2].map(|index| {
+        let mut member = Member::new(&directory.join(index.to_string()));
+        member.log.1 = Some(directory.join(format!("{index}.log")));
+        let flags = vec![
+            format!("--peers={}", addresses.join(",")),
+            format!("--set=discovery.listen={}", addresses[index]),
+            format!("--tokens={}", tokens.display()),
+            "--set=cluster.bootstrap_wait=1ms".to_owned(),
+        ];
+        let mut peer = Peer { member, flags };
+        peer.use_ca(&directory.join("pki"));
+        peer
+    })
+}
+
+/// The line of a data directory's identity file that starts with `field`.
+fn identity(peer: &Peer, field: &str) -> String {
+    let text = fs::read_to_string(peer.member.directory.join("IDENTITY")).unwrap();
+    text.lines().find(|line| line.starts_with(field)).unwrap().to_owned()
+}
+
+#[test]
+fn peers_form_one_group_and_a_wiped_first_peer_rejoins_under_a_new_id() {
+    let directory = tempfile::tempdir().unwrap();
+    let [mut first, mut second, mut third] = peers(directory.path());
+
+    // A process with another CA is not a peer, so its empty directory does not count.
+    new_ca(&directory.path().join("other"));
+    third.use_ca(&directory.path().join("other"));
+    [&mut first, &mut second, &mut third].into_iter().for_each(Peer::start);
+    first.waits_because("invalid peer certificate");
+    third.kill();
+    third.use_ca(&directory.path().join("pki"));
+    third.start();
+    for peer in [&mut first, &mut second, &mut third] {
+        peer.member.status_with("3 of 3 voters up");
+    }
+    let group = identity(&first, "cluster");
+    let (status, body) = post(&first.member.listen, "/v1/clustertemplates", r#"{"name": "kept", "coe": "swarm", "image_id": "i"}"#);
+    assert!(status.contains("201"), "{status} {body}");
+
+    [&mut first, &mut second, &mut third].into_iter().for_each(Peer::kill);
+    fs::remove_dir_all(&first.member.directory).unwrap();
+    first.start();
+    first.waits_because("a peer that does not answer may have data");
+    second.start();
+    first.waits_because("no leader with a quorum can be reached");
+    third.start();
+
+    first.member.status_with("3 of 3 voters up");
+    assert_eq!(identity(&first, "cluster"), group);
+    assert!(identity(&first, "member").ends_with('4'), "{}", identity(&first, "member"));
+    let (status, body) = send(&first.member.listen, "GET", "/v1/clustertemplates/kept", "");
+    assert!(status.contains("200"), "{status} {body}");
+    let gone = first.member.ask(&["member", "drain", "1"]);
+    assert!(complaint(&gone).contains("there is no member 1"), "{}", complaint(&gone));
+}
