@@ -12,6 +12,7 @@ for suite; do
 done
 
 install_npm_packages
+need_programs openssl:openssl
 if [ -z "${CHROMIUM:-}" ]; then
     need_programs chromium:chromium
     CHROMIUM=$(command -v chromium)

@@ -12,6 +12,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 /** @import { ChildProcess } from 'node:child_process' */
 /** @typedef {{name: string, url: string, flags: string[], process?: ChildProcess}} Member */
+/** @typedef {{docker: string, identity: string, application_credential_secret: string, kubernetes: string}} MockAddresses */
 
 /** The limit of every wait. It is generous, because no test measures speed. */
 export const PATIENCE_MS = 120_000;
@@ -61,6 +62,8 @@ export class Group {
   #jeroboam = join(setting('JEROBOAM_BIN_DIR'), 'jeroboam');
   #backend = spawn(join(setting('JEROBOAM_BIN_DIR'), 'chaos'), ['backend'], { stdio: ['pipe', 'pipe', 'inherit'] });
   #backendLines = createInterface(this.#backend.stdout)[Symbol.asyncIterator]();
+  /** @type {Promise<MockAddresses>} */
+  mock = this.#backendLines.next().then((line) => JSON.parse(line.value));
   /** An empty configuration keeps the members from reading this machine's own. */
   #config = ['--config', this.#write('empty.toml', '')];
 
@@ -85,7 +88,7 @@ export class Group {
    */
   async start(size, overrides = {}) {
     process.once('exit', () => this.members.forEach((member) => member.process?.kill('SIGKILL')));
-    const mock = JSON.parse((await this.#backendLines.next()).value);
+    const mock = await this.mock;
     const tokens = USERS.map(([token, project, user, role]) =>
       `[[token]]\ntoken = "${token}"\nproject_id = ${JSON.stringify(project)}\nuser_id = ${JSON.stringify(user)}\nroles = ["${role}"]\n`);
     const key = join(this.#directory, 'secrets.key');
@@ -96,6 +99,7 @@ export class Group {
       'secrets.key_file': key,
       'drivers.docker.endpoint': mock.docker,
       'drivers.heat.auth_url': mock.identity,
+      'drivers.heat.region': 'RegionOne',
       'drivers.heat.application_credential': 'conductor-credential',
       'drivers.heat.application_credential_secret_file': this.#write('credential', mock.application_credential_secret),
       'drivers.heat.api_cidr': '127.0.0.0/8',

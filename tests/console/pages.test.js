@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { after, before, test } from 'node:test';
 import { button, connectionIs, launchBrowser, listedNames, logIn, openConsole, region, submit, visit } from './browser.js';
+import { startKubernetesMaster } from './kubernetes-master.js';
 import { Group, MARKUP, until } from './members.js';
 
 /** @import { Page } from 'playwright-core' */
@@ -108,14 +109,20 @@ test('a failed creation shows its reason and is retried', async (t) => {
 });
 
 test('a Kubernetes cluster’s kubeconfig is downloaded', async (t) => {
-  const page = await loggedIn(t, 'green-token');
-  const template = await group.createTemplate('green-token', { name: 'green-kubernetes', coe: 'kubernetes' });
-  const uuid = await group.createCluster('green-token', 'green-kube', template);
-  await visit(page, `/clusters/${uuid}`);
+  const single = new Group();
+  t.after(() => single.stop());
+  const master = await startKubernetesMaster(t, await single.mock);
+  await single.start(1, { 'drivers.heat.auth_url': master.identity });
+  const uuid = await single.createCluster('green-token', 'kube', await single.createTemplate('green-token', { name: 't', coe: 'kubernetes' }));
+  await master.boot(async (csr) => (await single.call('green-token', 'POST', '/v1/certificates', { cluster_uuid: uuid, csr })).pem);
+
+  const page = await openConsole(t, browser, single.member(1).url);
+  await logIn(page, 'green-token');
+  await page.getByRole('link', { name: 'kube' }).click();
   const [download] = await Promise.all([page.waitForEvent('download'), button(page, 'Download kubeconfig').click()]);
-  assert.equal(download.suggestedFilename(), 'green-kube.kubeconfig');
+  assert.equal(download.suggestedFilename(), 'kube.kubeconfig');
   const config = JSON.parse(await readFile(await download.path(), 'utf8'));
-  assert.equal(config.clusters[0].cluster.server, (await group.call('green-token', 'GET', `/v1/clusters/${uuid}`)).api_address);
+  assert.equal(config.clusters[0].cluster.server, (await single.call('green-token', 'GET', `/v1/clusters/${uuid}`)).api_address);
   assert.match(atob(config.users[0].user['client-key-data']), /PRIVATE KEY/);
 });
 
@@ -134,7 +141,7 @@ test('one tenant never sees another’s objects or the operator’s page', async
   });
   await devtools.send('Network.enable');
   await logIn(page, 'blue-token');
-  const foreign = await group.createCluster('green-token', 'green-secret', 'standard');
+  const foreign = await group.createCluster('green-token', 'green-secret', await group.createTemplate('green-token', { name: 'green-template' }));
   await group.createCluster('blue-token', 'blue-later', 'standard');
   await page.getByRole('link', { name: 'blue-later' }).waitFor();
   assert.deepEqual(await listedNames(page), ['blue-later', 'blue-retried', 'blue-once']);
@@ -154,7 +161,7 @@ test('one tenant never sees another’s objects or the operator’s page', async
   await button(page, 'Log out').click();
   await logIn(page, 'green-token');
   await page.getByRole('link', { name: 'green-secret' }).waitFor();
-  assert.deepEqual(await listedNames(page), ['green-secret', 'green-kube']);
+  assert.deepEqual(await listedNames(page), ['green-secret']);
 });
 
 test('a reader is offered no action, and can use the keyboard alone', async (t) => {

@@ -21,7 +21,7 @@ const TIMEOUT_MS = 30_000;
 /** Lets a read succeed without a quorum. */
 export const STALE = { 'Jeroboam-Consistency': 'stale' };
 
-/** A failed request. The status is 0 if there was no response. */
+/** A failed request. The status is 0 if no member responded. */
 export class ApiError extends Error {
   /**
    * @param {number} status
@@ -80,8 +80,9 @@ export async function open(method, path, { body, headers, signal, token = stored
   }).catch(noResponse);
   if (response.ok) return response;
   if (response.status === 401 && token && token === storedLogin()?.token) loginEvents.dispatchEvent(new Event('expired'));
-  // A load balancer's error page is not JSON.
   const fault = await response.json().catch(() => null);
+  // A load balancer's error page is not JSON.
+  if (!fault && response.status >= 500) throw new ApiError(0, `A proxy answered ${response.status}.`);
   throw new ApiError(response.status, fault?.errors?.[0]?.detail ?? fault?.error?.message ?? `The server answered ${response.status}.`);
 }
 

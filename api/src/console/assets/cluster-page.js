@@ -13,7 +13,7 @@ import { badge, card, emptyState, notice, relativeTime, statusBadge, table } fro
  * @typedef {{name: string, outcome: string, attempts: number, reason: string | null, begun_ms: number, ended_ms: number | null}} Step
  * @typedef {{operation: string, kind: string, state: string, reason: string | null, stuck: string | null, container: string | null,
  *   workload: string | null, accepted_ms: number, ended_ms: number | null, request_id: string, steps: Step[]}} Operation
- * @typedef {{id: string, time: string, type: string, detail: string, reason: string | null, step: string | null}} ClusterEvent
+ * @typedef {{id: string, time: string, type: string, detail: string, reason: string | null}} ClusterEvent
  */
 
 const NODES_MAX = 500;
@@ -72,10 +72,11 @@ function heading({ cluster, template, groups, operations }, { allowed, project_i
   /** @type {(label: string, onclick: () => unknown, style?: string) => Node} */
   const button = (label, onclick, style) => h('button', { onclick, class: style, 'data-key': label }, label);
   const hasKubeconfig = cluster.api_address !== null && (template?.coe ?? 'kubernetes') === 'kubernetes';
+  const health = (cluster.health_status ?? 'UNKNOWN') === 'UNKNOWN' ? 'HEALTH_UNKNOWN' : cluster.health_status;
   // As in Magnum, even an administrator resizes only the clusters of its own project.
   const resizable = groups && cluster.project_id === project_id;
   return h('div', { class: 'heading' },
-    h('div', { class: 'title' }, h('h1', {}, cluster.name || cluster.uuid), statusBadge(cluster.status), statusBadge(cluster.health_status)),
+    h('div', { class: 'title' }, h('h1', {}, cluster.name || cluster.uuid), statusBadge(cluster.status), statusBadge(health)),
     h('div', { class: 'buttons' },
       allowed['operation:retry'] && latest && RETRYABLE.includes(latest.state) && button('Retry', () => openRetryDialog(latest), 'primary'),
       allowed['certificate:create'] && hasKubeconfig && button('Download kubeconfig', () => downloadKubeconfig(cluster)),
@@ -156,7 +157,7 @@ function eventTable(events) {
   return table(events.toReversed(), (event) => event.id, [
     ['Time', (event) => h('time', {}, dateTime(event.time))],
     ['Event', (event) => h('code', { class: 'term' }, event.type)],
-    ['Detail', (event) => [...new Set([event.detail, event.reason])].filter(Boolean).join(': ')],
+    ['Detail', ({ detail, reason }) => (reason && !detail.includes(reason) ? `${detail}: ${reason}` : detail)],
   ]);
 }
 

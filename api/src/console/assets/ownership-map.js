@@ -146,7 +146,7 @@ export class OwnershipMap {
       h('time', { class: 'muted' }, clockTime(at)),
       h('a', { href: clusterHref(cluster) }, summary.clusters?.find((owned) => owned.cluster === cluster)?.name ?? cluster.slice(0, 8)),
       h('span', {}, from !== null && memberName(from), ' → ', memberName(to)),
-      badge(reason === 'lost' ? 'warn' : 'neutral', words(reason))));
+      reason === 'lost' ? badge('warn', 'Failover') : badge('neutral', words(reason))));
     const none = h('p', { class: 'none' }, 'No cluster has moved since this page was opened.');
     return card('Recent moves', null, rows.length > 0 ? h('ol', { class: 'moves' }, rows) : none);
   }
