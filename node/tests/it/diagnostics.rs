@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeMap,
     fs,
-    io::{Read as _, Write as _},
+    io::{BufRead as _, BufReader, Read as _, Write as _},
     net::{TcpListener, TcpStream},
     path::Path,
     time::{Duration, Instant},
@@ -141,13 +141,14 @@ fn a_reload_ends_the_watches_of_revoked_tokens_only() {
     assert_eq!([status_code(&mut revoked), status_code(&mut kept)], ["200", "200"]);
     server.write("tokens.toml", &admin);
     server.json(&["config", "reload"]);
-    let created = post(&server.member.listen, "/v1/baymodels", r#"{"name":"after-reload","coe":"swarm","image_id":"i"}"#);
+    let created = post(&server.member.listen, "/v1/baymodels", r#"{"name":"t","coe":"swarm","image_id":"i"}"#);
     assert!(created.0.contains("201"), "{created:?}");
     let mut rest = String::new();
     revoked.read_to_string(&mut rest).unwrap();
-    assert!(!rest.contains("after-reload"), "{rest}");
-    let mut lines = std::io::BufRead::lines(std::io::BufReader::new(kept));
-    assert!(lines.any(|line| line.unwrap().contains("after-reload")));
+    assert!(!rest.contains("template.created"), "{rest}");
+    // Keep-alive comments would prevent a read timeout.
+    let mut lines = BufReader::new(kept).lines().map(Result::unwrap).take_while(|line| line != ": alive");
+    assert!(lines.any(|line| line == "event: template.created"));
 }
 
 fn unpack(path: &Path) -> BTreeMap<String, String> {
