@@ -35,7 +35,11 @@ pub(super) const LINES: &[Line] = &[
     plain("GET /v1/clustertemplates/{template}", "200 ClusterTemplate", "Shows a template, by id or name."),
     patch("PATCH /v1/clustertemplates/{template}", "200 ClusterTemplate", "Updates a template that no cluster uses."),
     plain("DELETE /v1/clustertemplates/{template}", "204", "Deletes a template that no cluster uses."),
-    plain("GET /v1/clusters", "200 {clusters: [ClusterRow], next?: text}", "Lists clusters, optionally by name (ci-*) and status (*_FAILED)."),
+    plain(
+        "GET /v1/clusters",
+        "200 {clusters: [ClusterRow], next?: text}",
+        "Lists clusters, optionally by name (ci-*) and status (*_FAILED).",
+    ),
     fields("POST /v1/clusters", cluster::declare_fields, "202 Accepted", "Creates a cluster."),
     plain(
         "DELETE /v1/clusters",

@@ -81,7 +81,7 @@ pub(super) enum Operation {
         #[arg(long)]
         reason: String,
     },
-    /// List orphaned resources: leftovers of forced deletions, and resources tagged with unknown clusters
+    /// List orphaned resources: leftovers of forced deletions, resources of unknown clusters, and those that a restored backup lacks
     Orphans {
         /// The maximum number of forced deletions
         #[arg(long, default_value_t = 100, value_name = "NUMBER")]
@@ -270,7 +270,8 @@ fn orphans(found: &Orphans) -> String {
     if strays.is_empty() {
         output += "no resources are tagged with an unknown cluster\n";
     } else {
-        output += "\nresources tagged with an unknown cluster (they may belong to another installation):\n";
+        output +=
+            "\nresources tagged with an unknown cluster (they may belong to another installation), or missing from a restored backup:\n";
         let mut table = table(&["CLUSTER", "DRIVER", "TYPE", "NAME", "ID", "SEEN BY"]);
         for row in strays {
             let (bay, member) = (row.cluster.to_string(), format!("member {}", row.member));

@@ -671,7 +671,10 @@ pub(super) const ROWS: &[Row] = &[
     held(
         "J-IMPORT-01",
         &[("POST", "/v1/jeroboam/import/clustertemplate"), ("POST", "/v1/jeroboam/import/quota")],
-        &["import::templates_keep_their_identity_and_are_never_overwritten", "import::quotas_keep_their_timestamps_and_are_never_overwritten"],
+        &[
+            "import::templates_keep_their_identity_and_are_never_overwritten",
+            "import::quotas_keep_their_timestamps_and_are_never_overwritten",
+        ],
     ),
     held(
         "J-EVENT-02",
