@@ -168,7 +168,9 @@ export class Group {
     };
     let [status, text] = [0, ''];
     await until(`${method} ${path} is served`, async () => {
-      const response = await fetch(this.member(1).url + path, { method, headers, body: JSON.stringify(body) });
+      // The member may have closed an idle connection just as it was reused.
+      const response = await fetch(this.member(1).url + path, { method, headers, body: JSON.stringify(body) }).catch(() => null);
+      if (!response) return false;
       [status, text] = [response.status, await response.text()];
       return status !== 503;
     });
