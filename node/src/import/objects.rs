@@ -92,8 +92,10 @@ impl Import {
 
 /// Describes a cluster that stays with Magnum. `drivers` has Magnum's driver for each template.
 fn remaining(cluster: &Object, drivers: &BTreeMap<String, String>) -> Cluster {
-    let [uuid, name, project_id, status, cluster_template_id, stack] =
-        ["uuid", "name", "project_id", "status", "cluster_template_id", "stack_id"].map(|field| text(cluster, field));
+    let [uuid, name, project_id, status, cluster_template_id] =
+        ["uuid", "name", "project_id", "status", "cluster_template_id"].map(|field| text(cluster, field));
+    // API version 1.13 renamed the field.
+    let stack = text(cluster, if cluster.contains_key("cluster_id") { "cluster_id" } else { "stack_id" });
     let driver = match drivers.get(&cluster_template_id).filter(|driver| !driver.is_empty()) {
         Some(driver) => format!("Magnum's driver {driver}"),
         None => "Magnum's driver".to_owned(),
@@ -103,7 +105,7 @@ fn remaining(cluster: &Object, drivers: &BTreeMap<String, String>) -> Cluster {
     } else if status.ends_with("_IN_PROGRESS") {
         format!("{driver} is still working on it")
     } else if stack.is_empty() {
-        "it has no stack, so there is nothing to move; delete it in Magnum".to_owned()
+        "Magnum has recorded no stack for it".to_owned()
     } else {
         format!("only {driver} can change its stack {stack}, and Magnum does not export its CA keys")
     };

@@ -63,7 +63,7 @@ fn credentials_come_from_one_section() {
 #[test]
 fn invalid_values_name_their_line() {
     for (text, expected) in [
-        ("[api]\nport = 9511 # the usual", "magnum.conf:2 [api] port must be an integer"),
+        ("[api]\nport = 9511 # the usual", "magnum.conf:2 [api] port must be an integer; a comment needs a line of its own"),
         ("[api]\nmax_limit = 99999", "magnum.conf:2 [api] max_limit: api.max_page_size must be from 1"),
         ("[api]\nhost = a\n port = 1", "magnum.conf:2 [api] host continues on the next line"),
         ("[api]\nenabled_ssl = on", "magnum.conf:2 [api] enabled_ssl needs ssl_cert_file"),

@@ -19,7 +19,8 @@ pub(super) struct Found {
 
 impl Found {
     pub(super) fn invalid(&self, reason: &str) -> Error {
-        Error(format!("{} {reason}", self.origin))
+        let hint = if self.text.contains(['#', ';']) { "; a comment needs a line of its own" } else { "" };
+        Error(format!("{} {reason}{hint}", self.origin))
     }
 
     pub(super) fn boolean(&self) -> Result<bool, Error> {
