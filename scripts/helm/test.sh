@@ -44,7 +44,7 @@ template_names() {
     local url page
     url="http://$(pod "$1" .status.podIP):9511/v1/clustertemplates"
     while [ -n "$url" ]; do
-        page=$(api --fail "$url")
+        page=$(api --fail --retry 20 --retry-delay 1 "$url") || fail "pod $1 does not list the templates"
         jq -r '.clustertemplates[].name' <<<"$page"
         url=$(jq -r '.next // ""' <<<"$page")
     done
@@ -52,12 +52,13 @@ template_names() {
 
 # verify COUNT: the group is whole, accepts new writes, and each member returns every acknowledged one.
 verify() {
-    local ordinal expected
+    local ordinal expected found
     eventually 400 "the group is not healthy" is_healthy "$1"
     eventually 120 "no write is acknowledged" acknowledged_at_least $(($(wc -l <"$acknowledged") + 10))
     expected=$(sort "$acknowledged")
     for ordinal in $(seq 0 $(($1 - 1))); do
-        expect "writes missing on pod $ordinal" "" "$(comm -23 <(echo "$expected") <(template_names "$ordinal" | sort))"
+        found=$(template_names "$ordinal" | sort)
+        expect "writes missing on pod $ordinal" "" "$(comm -23 <(echo "$expected") <(echo "$found"))"
     done
     expect "the Raft group" "$group" "$(group)"
     expect "the Secrets" "$secrets" "$(secrets)"
@@ -225,8 +226,8 @@ check_templates
 install_chart
 delete_leader_pod
 delete_one_volume
-delete_first_volume_in_a_partition
 rolling_upgrade
+delete_first_volume_in_a_partition
 reinstall
 scale_down
 recover_quorum
