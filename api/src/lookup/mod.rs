@@ -23,7 +23,7 @@ mod spec;
 use std::{sync::Arc, time::Duration};
 
 use futures::future::join_all;
-use openstack::{Secret, Session, Target, Token, keystone};
+use openstack::{Secret, Session, Target, Token, keystone, trust};
 use tokio::{
     sync::{Semaphore, SemaphorePermit},
     time::{Instant, timeout_at},
@@ -132,6 +132,17 @@ impl Lookups {
             Some(first) => Err(first),
             None => Ok(results.into_iter().flatten().collect()),
         }
+    }
+
+    /// Whether Keystone is known to forbid trusts to the caller's token. Older releases allow them to unrestricted application credentials,
+    /// so Keystone is asked.
+    pub(crate) async fn trusts_are_forbidden(&self, call: &Call<'_>) -> bool {
+        let until = call.deadline.min(Instant::now() + self.settings.wait);
+        let Ok(_permit) = self.permit(until).await else { return false };
+        let Ok(token) = self.described(&call.token, until).await else { return false };
+        let Some(restricted) = token.application_credential.as_ref().map(|credential| credential.restricted) else { return false };
+        let session = self.own.with_guest_token(call.token.clone(), token).with_request_id(&call.id);
+        restricted || timeout_at(until, trust::may_list(&session)).await == Ok(Ok(false))
     }
 
     fn known(&self, token: &Secret, reference: &Reference<'_>) -> Option<Resolved> {

@@ -44,6 +44,8 @@ pub(crate) struct World {
     pub(crate) things: BTreeMap<&'static str, Vec<Value>>,
     /// As `user/name`.
     pub(crate) keypairs: BTreeSet<&'static str>,
+    /// Whether Keystone forbids trusts to all application credentials.
+    pub(crate) forbids_trusts: bool,
     /// Expired tokens.
     pub(crate) ended: BTreeSet<String>,
     /// The request ids that services received.
@@ -96,7 +98,10 @@ impl Cloud {
         };
         let services = [("nova", "compute", "/nova/v2.1"), ("glance", "image", "/glance"), ("neutron", "network", "/neutron")];
         let catalog: Vec<Value> = services.into_iter().filter_map(service).collect();
+        // Users whose names begin with `app-` have authenticated with an application credential.
+        let credential = user.strip_prefix("app-").map(|kind| json!({ "id": "1", "restricted": kind == "restricted" }));
         json!({ "token": {
+            "application_credential": credential,
             "user": { "id": user, "name": user, "domain": { "id": "default" } },
             "project": { "id": format!("p-{user}"), "name": "project", "domain": { "id": "default" } },
             "roles": [{ "id": "1", "name": "member" }, { "id": "2", "name": "reader" }],
@@ -171,6 +176,10 @@ async fn answer(State(cloud): State<Cloud>, method: Method, uri: Uri, headers: H
             return said(404, r#"{"error": {"code": 404, "message": "it has ended"}}"#);
         }
         return said(200, &cloud.token(&subject).to_string());
+    }
+    if uri.path() == "/v3/OS-TRUST/trusts" {
+        let patched = cloud.with(|world| world.forbids_trusts);
+        return if patched { said(403, r#"{"error": {"code": 403, "message": "no"}}"#) } else { said(200, r#"{"trusts": []}"#) };
     }
     let service = uri.path().split('/').nth(1).unwrap_or_default().to_owned();
     let trouble = cloud.with(|world| world.trouble.get(service.as_str()).copied());

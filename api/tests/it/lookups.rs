@@ -12,6 +12,7 @@ use crate::{
     clusters::settled,
     owner,
     server::{Answer, Server},
+    trusts::CATALOG,
 };
 
 struct Fixture {
@@ -21,6 +22,10 @@ struct Fixture {
 
 /// A member in front of a cloud.
 async fn bed(settings: LookupSettings, takes: Duration) -> Fixture {
+    bed_with(settings, takes, |_| {}).await
+}
+
+async fn bed_with(settings: LookupSettings, takes: Duration, change: impl FnOnce(&mut api::Settings)) -> Fixture {
     let cloud = Cloud::start(takes).await;
     let wire = Arc::new(HttpTransport::new(Limits::default(), None).unwrap());
     let credentials = Credentials::Password {
@@ -31,7 +36,11 @@ async fn bed(settings: LookupSettings, takes: Duration) -> Fixture {
     let session = || Session::new(&cloud.url, credentials.clone(), wire.clone());
     let keystone = Keystone::new(session(), KeystoneSettings::default(), Arc::new(OsWallClock));
     let lookups = Lookups::new(session(), settings);
-    let server = Server::start_as(Identity::Keystone(Arc::new(keystone)), |settings| settings.lookups = Some(Arc::new(lookups))).await;
+    let server = Server::start_as(Identity::Keystone(Arc::new(keystone)), |settings| {
+        settings.lookups = Some(Arc::new(lookups));
+        change(settings);
+    })
+    .await;
     Fixture { cloud, server }
 }
 
@@ -80,6 +89,23 @@ async fn existing_resources_are_accepted_and_image_sets_the_distro() {
     bed.post("/v1/clusters", &cluster(json!({}))).await.is(202);
     let by_id = template(json!({ "name": "id", "image_id": "11111111-2222-3333-4444-555555555555" }));
     assert_eq!(bed.post("/v1/baymodels", &by_id).await.is(201).json()["cluster_distro"], "fedora-atomic");
+}
+
+#[tokio::test]
+async fn application_credential_that_cannot_create_a_trust_is_refused() {
+    let bed = bed_with(LookupSettings::default(), Duration::ZERO, |settings| (settings.trusts, settings.catalog) = (true, CATALOG)).await;
+    let create = async |user: &'static str, driver: &str| {
+        let template = json!({ "name": "t", "coe": "swarm", "image_id": "atomic", "driver": driver }).to_string();
+        let template = bed.server.post("/v1/clustertemplates", &template).as_(user).at("1.14").send().await.is(201).json();
+        bed.server.post("/v1/clusters", &cluster(json!({ "cluster_template_id": template["uuid"] }))).as_(user).send().await
+    };
+    refused(create("app-restricted", "racks").await, 403, "application credential");
+    create("app-restricted", "local").await.is(202);
+    create("app-unrestricted", "racks").await.is(202);
+    bed.cloud.with(|world| world.forbids_trusts = true);
+    refused(create("app-unrestricted", "racks").await, 403, "application credential");
+    refused(bed.server.ask("PATCH", "/v1/credentials/c").as_("app-unrestricted").at("1.12").send().await, 403, "application credential");
+    create("alice", "racks").await.is(202);
 }
 
 #[tokio::test]

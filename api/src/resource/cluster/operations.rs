@@ -232,6 +232,7 @@ async fn prepare_create(call: &Call<'_>, reading: Reading, request: CreateReques
     // Lookups can be slow; do not hold the snapshot meanwhile.
     drop(reading);
     lookup::cluster(call, &command.spec, &template.spec).await?;
+    trust::check_caller(call, command.secrets.as_ref()).await?;
     Ok(PreparedCreate { command, details, template_revision: template.revision })
 }
 

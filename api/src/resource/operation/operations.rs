@@ -146,6 +146,7 @@ pub(super) async fn retry(call: &Call<'_>, name: &str) -> Result<WriteResult, Er
         None => {
             retry_rules::allow(call, &*reading.view, &find(call, &*reading.view, name, "operation:retry")?)?;
             let (retry, secrets) = (OperationId::new(call.uuid()), trust_for_retry(call, &*reading.view, operation)?);
+            trust::check_caller(call, secrets.as_ref()).await?;
             call.write(Command::OperationRetry(OperationRetry { operation, retry, secrets })).await?
         }
     };
