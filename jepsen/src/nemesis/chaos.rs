@@ -22,6 +22,13 @@ pub struct Done {
     pub compacted: bool,
 }
 
+impl Done {
+    /// Whether the leader's process was stopped.
+    pub fn stopped_leader(&self) -> bool {
+        self.target == Target::Leader && !matches!(self.fault, Fault::Pause(_))
+    }
+}
+
 /// Draws a fault for a long run: mostly leader kills, sometimes a pause longer than the lease.
 fn mixture(rng: &mut RandomSource, lease: Duration) -> (Fault, Target) {
     match rng.between(0, 100) {
@@ -35,7 +42,8 @@ fn mixture(rng: &mut RandomSource, lease: Duration) -> (Fault, Target) {
     }
 }
 
-/// Injects and heals faults until `finished`, given their number so far, returns true.
+/// Injects and heals faults until `finished`, given their number so far, returns true. At least every fourth stops the leader, starting
+/// with the first, so that a short run proves something too.
 pub async fn until(
     cluster: &mut Cluster,
     recorder: &Recorder,
@@ -46,7 +54,8 @@ pub async fn until(
     let mut done = Vec::new();
     while !finished(done.len() as u64) {
         sleep(Duration::from_millis(rng.between(300, 2500))).await;
-        let (fault, target) = mixture(rng, lease);
+        let stops = done.iter().filter(|one| Done::stopped_leader(one)).count();
+        let (fault, target) = if stops * 4 <= done.len() { (Fault::Kill, Target::Leader) } else { mixture(rng, lease) };
         let member = target.find(cluster, rng).await?;
         let rest = Duration::from_millis(rng.between(300, 2500));
         let at = fault.install(cluster, &member, recorder)?;
