@@ -185,10 +185,7 @@ start_control_plane() {
 
 boot() {
     local metadata
-    check_image
-    metadata=$(server_metadata) || fail "cannot read the server's metadata"
-    adopt "$metadata"
-    prepare_host
+    begin_boot
     install_keys
     if [ ! -e "$folder/joined" ]; then
         start_containerd

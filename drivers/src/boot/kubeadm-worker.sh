@@ -17,10 +17,7 @@ recertify() {
 
 boot() {
     local metadata
-    check_image
-    metadata=$(server_metadata) || fail "cannot read the server's metadata"
-    adopt "$metadata"
-    prepare_host
+    begin_boot
     if [ ! -e "$folder/joined" ]; then
         start_containerd /var/lib/containerd
         clean_up

@@ -170,6 +170,14 @@ renew_kubelet_certificate() {
     restart network
 }
 
+# The first steps of every node's boot. Sets the caller's $metadata.
+begin_boot() {
+    check_image
+    metadata=$(server_metadata) || fail "cannot read the server's metadata"
+    adopt "$metadata"
+    prepare_host
+}
+
 # The last steps of every node's boot.
 finish_boot() {
     [ "$POD_NETWORK" != built-in ] || daemon network sync_pod_routes
