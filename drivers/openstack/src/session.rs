@@ -128,8 +128,7 @@ impl Session {
     }
 
     fn of(auth_url: &str, source: TokenSource, current: Option<CachedToken>, transport: Arc<dyn Transport>) -> Self {
-        let url = auth_url.trim_end_matches('/');
-        let auth_url = if url.ends_with("/v3") { url.to_owned() } else { format!("{url}/v3") };
+        let auth_url = with_version(auth_url);
         let interface = Interface::default();
         Self {
             auth_url,
@@ -173,6 +172,15 @@ impl Session {
     /// Returns Keystone's URL, with `/v3`.
     pub fn auth_url(&self) -> &str {
         &self.auth_url
+    }
+
+    /// Returns Keystone's public endpoint in the catalog, ending in `/v3`.
+    ///
+    /// # Errors
+    /// Fails if authentication fails.
+    pub async fn public_auth_url(&self) -> Result<Option<String>, Error> {
+        let granted = self.granted().await?;
+        Ok(granted.token.catalog.endpoint(Target::KEYSTONE.kinds, Interface::Public, self.region.as_deref()).map(with_version))
     }
 
     /// Returns a valid token, fetching one if necessary.
@@ -346,6 +354,11 @@ impl Session {
         }
         request.body(body.unwrap_or_default()).map_err(|error| Error::Settings(format!("{url}: {error}")))
     }
+}
+
+fn with_version(auth_url: &str) -> String {
+    let url = auth_url.trim_end_matches('/');
+    if url.ends_with("/v3") { url.to_owned() } else { format!("{url}/v3") }
 }
 
 /// Converts a status other than 2xx into [`Error::Refused`].

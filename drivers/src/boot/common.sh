@@ -221,17 +221,29 @@ prepare() {
     daemon trusts follow
 }
 
+# login_field NAME: a field of the Keystone login that Heat gives a node whose boot may outlast a token.
+login_field() { sed -n "s/.*\"$1\": *\"\([^\"]*\)\".*/\1/p" <<<"${SIGNAL_LOGIN:-}"; }
+
+# log_in CURL-OPTION…: prints a new token.
+log_in() {
+    printf '{"auth": {"identity": {"methods": ["password"], "password": {"user": {"id": "%s", "password": "%s"}}}, "scope": {"project": {"id": "%s"}}}}' \
+        "$(login_field user_id)" "$(login_field password)" "$(login_field project_id)" |
+        curl "$@" -D - -d @- "$SIGNAL_AUTH_URL/auth/tokens" | sed -n 's/^x-subject-token: *\([[:graph:]]*\).*/\1/Ip' | grep .
+}
+
 # signal SUCCESS|FAILURE REASON: what became of this machine, for Heat. The same id each time, so that the last word counts.
 signal() {
-    local reason body proxy status refusals=0 trusted="$folder/trusted.crt"
+    local reason body proxy options token status refusals=0 trusted="$folder/trusted.crt"
     reason=$(printf '%s' "$2" | tr -c '[:alnum:] .,:;/()_=-' ' ' | cut -c -400)
     body="{\"id\": \"boot\", \"status\": \"$1\", \"reason\": \"$reason\", \"data\": \"${SIGNAL_DATA:-}\"}"
     vouchers >"$trusted"
     for _ in $(seq 60); do
         # The cloud may be near, or behind the user's proxy.
         for proxy in '' "$PROXY"; do
-            status=$(curl -sf -m 30 -o /dev/null -w '%{http_code}' -x "$proxy" --cacert "$trusted" -H "X-Auth-Token: $SIGNAL_TOKEN" \
-                -H 'Content-Type: application/json' -d "$body" "$SIGNAL_URL") && return
+            options=(-sf -m 30 -o /dev/null -x "$proxy" --cacert "$trusted" -H 'Content-Type: application/json')
+            token=$SIGNAL_TOKEN
+            [ -n "$token" ] || [ -z "${SIGNAL_LOGIN:-}" ] || token=$(log_in "${options[@]}") || continue
+            status=$(curl "${options[@]}" -w '%{http_code}' -H "X-Auth-Token: $token" -d "$body" "$SIGNAL_URL") && return
             # The token has expired or the handle is gone, as after a rebuild or a restarted rotation. Retrying would only delay the node.
             [[ $status != 40[134] ]] || [ $((++refusals)) -lt 6 ] || return 0
         done
@@ -249,6 +261,7 @@ once() {
 # Brings the machine up; with arguments it calls the function that they name. Why it does not come up is told at once; it goes on trying, because
 # what it lacks may come, and then whoever asks for the same again finds it well.
 up() {
+    [ -z "${SIGNAL_LOGIN:-}" ] || SIGNAL_URL=$(login_field alarm_url)
     [ $# = 0 ] || { "$@"; return; }
     cp "$0" "$folder/boot"
     while :; do

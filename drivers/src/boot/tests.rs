@@ -60,6 +60,28 @@ fn a_signal_that_heat_refuses_is_given_up_early() {
     fs::remove_dir_all(&etc).unwrap();
 }
 
+#[test]
+fn a_node_with_a_login_signals_with_a_new_token() {
+    let etc = std::env::temp_dir().join(format!("jeroboam-login-{}", std::process::id()));
+    let login = json!({"user_id": "u", "password": "p&%^", "project_id": "j", "alarm_url": "http://heat/signal"}).to_string();
+    let stand_ins = r#"
+        curl() {
+            [ "${!#}" = http://keystone/v3/auth/tokens ] || { echo "$*" >"$folder/signal"; return; }
+            cat >"$folder/login"
+            printf 'HTTP/1.1 201 Created\r\nX-Subject-Token: fresh\r\n\r\n'
+        }
+        SIGNAL_AUTH_URL=http://keystone/v3 up signal SUCCESS up
+    "#;
+    let script = COMMON.replace("/etc/", &format!("{}/", etc.display())) + stand_ins;
+    assert!(runs(Command::new("bash").arg("-s").env("SIGNAL_LOGIN", login), &script));
+    let sent = |name: &str| fs::read_to_string(etc.join("jeroboam").join(name)).unwrap();
+    let auth = &serde_json::from_str::<serde_json::Value>(&sent("login")).unwrap()["auth"];
+    assert_eq!(auth["identity"]["password"]["user"], json!({"id": "u", "password": "p&%^"}));
+    assert_eq!(auth["scope"]["project"]["id"], "j");
+    assert!(sent("signal").contains("X-Auth-Token: fresh -d") && sent("signal").ends_with("http://heat/signal\n"), "{}", sent("signal"));
+    fs::remove_dir_all(&etc).unwrap();
+}
+
 fn runs(bash: &mut Command, text: &str) -> bool {
     let mut bash = bash.stdin(Stdio::piped()).spawn().unwrap();
     bash.stdin.take().unwrap().write_all(text.as_bytes()).unwrap();

@@ -47,6 +47,11 @@ impl Cloud {
         }
     }
 
+    /// Returns the URL at which nodes reach Keystone. The one in Heat's signal credentials is often internal.
+    pub(super) async fn public_auth_url(&self) -> Result<Option<String>, Error> {
+        self.session.public_auth_url().await.map_err(transport_error)
+    }
+
     /// Starts deleting the load balancers, and their floating IPs, that Kubernetes created for services. They are outside the stack and
     /// block the deletion of its network. Returns whether none is left.
     pub(super) async fn delete_service_load_balancers(&self, cluster: ClusterId) -> Result<bool, Error> {

@@ -37,6 +37,8 @@ const ANYWHERE: &str = "0.0.0.0/0";
 const MAX_USER_DATA_BYTES: usize = 65_535 / 4 * 3 - 2_500;
 /// The longest timeout of a Heat wait condition, in seconds.
 const MAX_BOOT_TIMEOUT_S: u64 = 43_200;
+/// The default lifetime of a Keystone token, in minutes.
+const TOKEN_LIFETIME_MIN: u64 = 60;
 
 /// Returns the desired server groups with their node groups. The two default groups always exist; groups being deleted are omitted.
 fn groups(desired: &DesiredCluster) -> BTreeMap<ServerGroup, Option<&NodeGroup>> {
@@ -163,12 +165,20 @@ fn all(desired: &DesiredCluster, secured: Map<String, Value>) -> Result<Map<Stri
     Ok(all)
 }
 
-/// Builds the stack create request. `public_key` is that of the user's key pair, if available.
+/// The inputs of a new stack that come from the cloud.
+pub(super) struct CloudInputs {
+    /// The public key of the user's key pair.
+    pub(super) public_key: Option<String>,
+    /// Keystone's public endpoint.
+    pub(super) auth_url: Option<String>,
+}
+
+/// Builds the stack create request.
 pub(super) async fn creation(
     name: &str,
     tags: &str,
     desired: &DesiredCluster,
-    public_key: Option<String>,
+    inputs: CloudInputs,
     settings: &Settings,
 ) -> Result<Value, Error> {
     let coe = Coe::of(&desired.coe)?;
@@ -178,7 +188,10 @@ pub(super) async fn creation(
     if nested {
         parameters.extend(kubernetes(desired, settings)?);
     }
-    parameters.extend(public_key.map(|key| ("ssh_public_key".to_owned(), key.into())));
+    parameters.extend(inputs.public_key.map(|key| ("ssh_public_key".to_owned(), key.into())));
+    // Heat issues a node's signal token once. Only a node that may outlast it has to reach Keystone.
+    let auth_url = inputs.auth_url.filter(|_| minutes(desired) > TOKEN_LIFETIME_MIN);
+    parameters.extend(auth_url.map(|url| ("signal_auth_url".to_owned(), url.into())));
     let files = coe.files(nested)?;
     check_user_data(files.get("master.sh").map_or(0, String::len), &parameters)?;
     Ok(json!({

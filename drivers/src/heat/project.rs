@@ -9,7 +9,8 @@ use serde_json::{Map, Value, json};
 use super::{
     cloud::{Cloud, refused},
     machines::{broken, nodes, remove_failed_surplus},
-    parameters, protection,
+    parameters::{self, CloudInputs},
+    protection,
     server_group::ServerGroup,
     settings::Settings,
     stack::{self, Stack},
@@ -146,8 +147,8 @@ impl Project {
     /// Creates the stack. A 409 means a concurrent create, a stack that is being deleted, or a foreign stack of that name.
     async fn create_stack(&self, mark: &Mark, desired: &DesiredCluster) -> Result<Progress<Provisioned>, Error> {
         let name = name(desired);
-        let public_key = self.cloud.public_key(desired).await?;
-        let body = parameters::creation(&name, &stack::tags(mark), desired, public_key, &self.settings).await?;
+        let inputs = CloudInputs { public_key: self.cloud.public_key(desired).await?, auth_url: self.cloud.public_auth_url().await? };
+        let body = parameters::creation(&name, &stack::tags(mark), desired, inputs, &self.settings).await?;
         let response = self.cloud.ask(Method::POST, "/stacks", Some(&body)).await?;
         match response.status.as_u16() {
             200..=202 => Ok(self.working()),

@@ -125,7 +125,8 @@ fn shown(desired: &DesiredCluster, has: impl Fn(&str) -> bool) -> Stack {
 }
 
 fn creation(desired: &DesiredCluster) -> Result<Value, Error> {
-    parameters::creation("name", "tags", desired, Some("ssh-ed25519 said".to_owned()), &settings()).now_or_never().unwrap()
+    let inputs = parameters::CloudInputs { public_key: Some("ssh-ed25519 said".to_owned()), auth_url: Some("http://k/v3".to_owned()) };
+    parameters::creation("name", "tags", desired, inputs, &settings()).now_or_never().unwrap()
 }
 
 fn rotation_of(desired: &DesiredCluster) -> Result<Option<Rotation>, Error> {
@@ -161,6 +162,15 @@ fn used<'v>(template: &'v Value, functions: &[&str]) -> BTreeSet<&'v str> {
     let mut found = BTreeSet::new();
     functions.iter().for_each(|function| uses(template, function, &mut found));
     found
+}
+
+#[test]
+fn nodes_log_in_only_if_their_boot_may_outlast_a_token() {
+    for (create_timeout, url) in [(None, None), (Some(60), None), (Some(61), Some("http://k/v3")), (Some(0), Some("http://k/v3"))] {
+        let mut desired = desired("kubernetes");
+        desired.spec.create_timeout = create_timeout;
+        assert_eq!(creation(&desired).unwrap()["parameters"]["signal_auth_url"].as_str(), url, "{create_timeout:?}");
+    }
 }
 
 #[test]

@@ -156,6 +156,10 @@ parameters:
     type: number
     default: 3600
     description: Seconds within which a node must signal that it has booted
+  signal_auth_url:
+    type: string
+    default: ''
+    description: Keystone URL at which a node logs in to signal that it has booted; if empty, it gets a token that may expire first
   auth_url:
     type: string
     default: ''
@@ -519,6 +523,7 @@ resources:
             ca_certificate: { get_param: ca_certificate }
             openstack_ca: { get_param: openstack_ca }
             boot_timeout: { get_param: boot_timeout }
+            signal_auth_url: { get_param: signal_auth_url }
             trust:
               jeroboam.auth_url: { get_param: auth_url }
               jeroboam.trustee_user_id: { get_param: trustee_user_id }

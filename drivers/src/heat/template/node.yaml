@@ -79,6 +79,9 @@ parameters:
     default: ''
   boot_timeout:
     type: number
+  signal_auth_url:
+    type: string
+    default: ''
   availability_zone:
     type: string
     default: ''
@@ -147,6 +150,7 @@ conditions:
   has_server_group: { not: { equals: [{ get_param: server_group }, ''] } }
   has_generation: { not: { equals: [{ get_param: generations }, {}] } }
   has_hints: { or: [has_server_group, has_generation] }
+  logs_in: { not: { equals: [{ get_param: signal_auth_url }, ''] } }
   floating: { equals: [{ get_param: floating_ip_enabled }, true] }
   balanced: { not: { equals: [{ get_param: pool }, ''] } }
   both: { equals: [{ get_param: rotation }, both] }
@@ -261,6 +265,8 @@ resources:
                   VOLUME=$volume
                   SIGNAL_URL=$signal_url
                   SIGNAL_TOKEN=$signal_token
+                  SIGNAL_AUTH_URL=$signal_auth_url
+                  SIGNAL_LOGIN=$signal_login
                   LABELS=$labels
                   TAINTS=$taints
                   TRUST=$trust
@@ -272,6 +278,8 @@ resources:
                   $volume: { if: [has_volume, *volume_id, ''] }
                   $signal_url: { get_attr: [signal, endpoint] }
                   $signal_token: { get_attr: [signal, token] }
+                  $signal_auth_url: { get_param: signal_auth_url }
+                  $signal_login: { if: [logs_in, { get_attr: [signal, signal] }, ''] }
                   $labels: { get_param: labels }
                   $taints: { get_param: taints }
                   $trust: { get_param: trust }
@@ -294,6 +302,8 @@ resources:
 
   signal:
     type: OS::Heat::WaitConditionHandle
+    properties:
+      signal_transport: { if: [logs_in, HEAT_SIGNAL] }
 
   # The node signals that it is up, or the reason why it is not.
   boot:
