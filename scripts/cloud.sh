@@ -13,6 +13,7 @@ step "drivers on a real OpenStack" cargo test --workspace --locked --test it rea
 "$CARGO_TARGET_DIR/debug/chaos" --jeroboam "$CARGO_TARGET_DIR/debug/jeroboam" cloud "$@"
 scripts/openstack.sh down
 
+previous=$(scripts/build-previous.sh)
 # It runs in namespaces and needs root.
 machines() { as_root env JEROBOAM_CACHE="$JEROBOAM_CACHE" PATH="$PATH" scripts/machines.sh "$@"; }
 machines down
@@ -20,4 +21,4 @@ trap 'machines down' EXIT
 step "a cloud whose servers boot" machines up
 step "the test cloud's own checks" machines in python -B scripts/machines/check.py
 step "three members in the test cloud" machines members "$CARGO_TARGET_DIR/debug/jeroboam"
-machines in python -B tests/machines/run.py
+machines in env JEROBOAM_PREVIOUS="$previous" python -B tests/machines/run.py

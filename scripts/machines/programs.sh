@@ -16,16 +16,17 @@ conda() {
 
 debian_mirror() {
     # shellcheck disable=SC2016 # apt expands it
-    apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' 'Identifier: Packages' | grep -m1 . || echo http://deb.debian.org/debian
+    apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' 'Identifier: Packages' | grep -m1 . || fail "apt knows no Debian mirror; run apt-get update"
 }
 
 # Debian 12 has etcd 3.4, which lacks the health endpoints that kubeadm probes. The program of Debian 14 runs on 12.
 fetch_etcd() {
-    local at="$programs/etcd" options package
+    local at="$programs/etcd" mirror options package
     [ ! -e "$at/complete" ] || return 0
     rm -rf "$at"
     mkdir -p "$at"/{lists/partial,none}
-    echo "deb $(debian_mirror) forky main" >"$at/sources.list"
+    mirror=$(debian_mirror)
+    echo "deb $mirror forky main" >"$at/sources.list"
     options=(-qq -o "Dir::Etc::SourceList=$at/sources.list" -o "Dir::Etc::SourceParts=$at/none" -o "Dir::State::Lists=$at/lists"
         -o "Dir::Cache=$at/none" -o Acquire::Languages=none -o APT::Sandbox::User=root)
     (cd "$at" && apt-get "${options[@]}" update && apt-get "${options[@]}" download etcd-server etcd-client)

@@ -48,8 +48,9 @@ def eventually(what: str, check: Callable[[], T | None], timeout_s: float = 300)
 
 
 class Tenant:
-    def __init__(self, name: str) -> None:
-        self.name = name
+    def __init__(self, name: str, endpoint: str | None = None) -> None:
+        """With `endpoint`, `magnum` calls that URL instead of the catalog's."""
+        self.name, self.endpoint = name, endpoint
         self.api = openstack.connect(cloud=name)
 
     def cli(self, *arguments: str) -> str:
@@ -57,7 +58,7 @@ class Tenant:
 
     def magnum(self, method: str, path: str, body: Json | None = None) -> Any:
         """A read is repeated, because a member may just have been killed."""
-        url = self.api.session.get_endpoint(service_type="container-infra", interface="public") + path
+        url = (self.endpoint or self.api.session.get_endpoint(service_type="container-infra", interface="public")) + path
         retries = 8 if method == "GET" else 0
         headers = {"OpenStack-API-Version": "container-infra latest"}
         response = self.api.session.request(

@@ -14,6 +14,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 import autoscaler
+import released
 from cloud import MEMBERS, ROOT, WORK, Cluster, Tenant, eventually, log, machines, run
 from workloads import Availability, deploy_web, fetch, pod, start
 
@@ -245,7 +246,7 @@ def stack_check() -> None:
 def renew() -> None:
     """A master renews certificates that expire soon."""
     master, certificate = web.servers()["master-000000"], "/etc/kubernetes/pki/apiserver.crt"
-    signer = "-CA /etc/kubernetes/pki/signer.crt -CAkey /etc/kubernetes/pki/ca.key"
+    signer = "-signkey /etc/kubernetes/pki/apiserver.key"
     machines(
         "exec", master, "bash", "-ec", f"openssl x509 -in {certificate} {signer} -days 10 -out /tmp/short; mv /tmp/short {certificate}"
     )
@@ -257,7 +258,8 @@ def renew() -> None:
 
 @step
 def create_ha() -> None:
-    ha.create(ha_template("ha-v1", "kubernetes"), "--master-count", "3", "--node-count", "1")
+    """With this timeout, the nodes log in to Keystone to signal Heat."""
+    ha.create(ha_template("ha-v1", "kubernetes"), "--master-count", "3", "--node-count", "1", "--timeout", "90")
 
 
 @step
@@ -344,6 +346,11 @@ def host_programs() -> None:
     cluster.configure()
     assert len(cluster.nodes()) == 2 and not cluster.get("-n", "kube-system", "pods")["items"]
     cluster.delete()
+
+
+@step
+def released_stack() -> None:
+    released.take_over(Path(os.environ["JEROBOAM_PREVIOUS"]))
 
 
 @step

@@ -1,0 +1,57 @@
+"""A stack that release 0.1.0 created takes the current Heat template without a change to its servers."""
+
+import os
+import shutil
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from cloud import MEMBERS, OPERATION_TIMEOUT_S, WORK, Cluster, Tenant, eventually, run
+
+HOME = WORK / "released"
+ADDRESS = "127.0.0.1:9561"
+
+
+@contextmanager
+def member(binary: Path, *options: str) -> Iterator[None]:
+    """Runs a group of one member, because the test cloud's group has a cluster version that the release does not know."""
+    paths = ["--config", HOME / "jeroboam.toml", "--data-dir", HOME / "data", "--tls-dir", HOME / "pki/member-1"]
+    command = [binary, "server", *map(str, paths), "--listen", ADDRESS, "--peer-listen", "127.0.0.1:9562", *options]
+    environment = {name: value for name, value in os.environ.items() if not name.startswith("JEROBOAM")}
+    with (HOME / "member.log").open("a") as output, subprocess.Popen(command, stderr=output, env=environment) as process:
+        try:
+            eventually("the member", lambda: run("curl", "-sf", "-w", "%{http_code}", f"http://{ADDRESS}/readyz"), 90)
+            yield
+        finally:
+            process.terminate()
+
+
+def take_over(released: Path) -> None:
+    shutil.rmtree(HOME, ignore_errors=True)
+    HOME.mkdir()
+    config = (MEMBERS / "jeroboam.toml").read_text().splitlines(keepends=True)
+    (HOME / "jeroboam.toml").write_text("".join(line for line in config if "addon_catalog" not in line))
+    run(str(released), "pki", "init", "--dir", str(HOME / "pki"))
+    run(str(released), "pki", "member", "1", "--dir", str(HOME / "pki"))
+    tenant = Tenant("other", f"http://{ADDRESS}/v1")
+    cluster = Cluster(tenant, "released")
+
+    def servers() -> set[tuple[str, str]]:
+        """A rebuild keeps a server's ID, but changes its launch time."""
+        return {(server.id, server.launched_at) for server in tenant.api.compute.servers()}
+
+    with member(released, "--bootstrap"):
+        template = {"name": "released", "coe": "kubernetes", "driver": "heat", "image_id": "kubernetes-classic"}
+        tenant.magnum("POST", "/clustertemplates", template | {"flavor_id": "node", "master_flavor_id": "node"})
+        tenant.magnum("POST", "/clusters", {"name": "released", "cluster_template_id": "released", "node_count": 1})
+        cluster.wait("CREATE_COMPLETE")
+    before = servers()
+    with member(MEMBERS / "jeroboam"):
+        tenant.magnum("POST", "/clusters/released/nodegroups", {"name": "pool", "node_count": 1})
+        cluster.wait("UPDATE_COMPLETE")
+        assert "signal_auth_url" in tenant.api.orchestration.find_stack(f"jeroboam-{cluster.show()['uuid']}").parameters, "the old template"
+        assert len(before) == 2 and before < servers(), servers()
+        cluster.wait_healthy()
+        tenant.magnum("DELETE", "/clusters/released")
+        eventually("the deletion", lambda: not cluster.exists(), OPERATION_TIMEOUT_S)
