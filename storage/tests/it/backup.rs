@@ -98,3 +98,12 @@ async fn failed_restore_leaves_no_files_and_a_running_one_is_no_member() {
     assert!(matches!(Restore::begin(disk.clone()).await, Err(Error::Occupied { .. })));
     assert_eq!(DataDirectory::peek(&*disk).unwrap().member, 3);
 }
+
+/// The file was saved from the compatibility fixture of cluster version 4. Never record it again: a new format gets a new file.
+#[test]
+fn format_version_1_stays_readable() {
+    let file = std::fs::File::open(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/format-1.backup")).unwrap();
+    let Summary { header, rows, .. } = Reader::open(file).unwrap().verify().unwrap();
+    assert_eq!((header.cluster_version, header.member, header.last_member), (4, 2, 4));
+    assert!(rows > 0 && !header.master_key.is_empty());
+}
