@@ -25,9 +25,9 @@ impl Serialize for QuotaResponse<'_> {
         let quota = self.0;
         let mut map = serializer.serialize_map(None)?;
         map.serialize_entry("id", &quota.serial)?;
+        map.serialize_entry("hard_limit", &quota.hard_limit)?;
         map.serialize_entry("project_id", &quota.project_id)?;
         map.serialize_entry("resource", &quota.resource)?;
-        map.serialize_entry("hard_limit", &quota.hard_limit)?;
         map.serialize_entry("created_at", &Timestamp(quota.created_ms))?;
         map.serialize_entry("updated_at", &quota.updated_ms.map(Timestamp))?;
         map.end()
