@@ -112,6 +112,13 @@ impl Member {
         self.child = Some(command.spawn().unwrap());
     }
 
+    /// Sends SIGKILL, and waits until the process has released its ports.
+    fn kill(&mut self) {
+        let mut child = self.child.take().unwrap();
+        child.kill().unwrap();
+        child.wait().unwrap();
+    }
+
     fn ask(&self, arguments: &[&str]) -> Output {
         run(&[arguments, &["--data-dir", self.directory.to_str().unwrap()]].concat())
     }
@@ -396,7 +403,7 @@ fn members_join_by_token_and_change_roles_under_tls() {
     said(&third.ask(&["member", "replace", "2", "3"]));
     let status = third.status_with("2 of 2 voters up");
     assert!(!status.contains("\n2 "), "{status}");
-    second.child.take().unwrap().kill().unwrap();
+    second.kill();
 
     said(&third.ask(&["member", "transfer-leader", "3"]));
     first.status_with("member 3 leads term");

@@ -97,7 +97,7 @@ fn a_planted_secret_is_found_in_no_file_snapshot_or_log() {
         assert!(said(&member.ask(&["snapshot"])).starts_with("snapshot at log index "));
     }
     // After a kill, one member replays its log and still decrypts the secret.
-    second.child.take().unwrap().kill().unwrap();
+    second.kill();
     second.start(&more);
     second.status_with("2 of 2 voters up");
     let shown = send(&second.listen, "GET", "/v1/x509keypairs/p", "");
