@@ -19,12 +19,6 @@ impl Peer {
         self.member.start(&self.flags.iter().map(String::as_str).collect::<Vec<_>>());
     }
 
-    fn kill(&mut self) {
-        let mut child = self.member.child.take().unwrap();
-        child.kill().unwrap();
-        child.wait().unwrap();
-    }
-
     fn use_ca(&mut self, directory: &Path) {
         self.member.security = vec!["--tls-dir".into(), directory.display().to_string()];
     }
@@ -83,7 +77,7 @@ fn peers_form_one_group_and_a_wiped_first_peer_rejoins_under_a_new_id() {
     third.use_ca(&directory.path().join("other"));
     [&mut first, &mut second, &mut third].into_iter().for_each(Peer::start);
     first.waits_because("invalid peer certificate");
-    third.kill();
+    third.member.kill();
     third.use_ca(&directory.path().join("pki"));
     third.start();
     for peer in [&mut first, &mut second, &mut third] {
