@@ -87,7 +87,7 @@ fn peers_form_one_group_and_a_wiped_first_peer_rejoins_under_a_new_id() {
     let (status, body) = post(&first.member.listen, "/v1/clustertemplates", r#"{"name": "kept", "coe": "swarm", "image_id": "i"}"#);
     assert!(status.contains("201"), "{status} {body}");
 
-    [&mut first, &mut second, &mut third].into_iter().for_each(Peer::kill);
+    [&mut first, &mut second, &mut third].into_iter().for_each(|peer| peer.member.kill());
     fs::remove_dir_all(&first.member.directory).unwrap();
     first.start();
     first.waits_because("a peer that does not answer may have data");
