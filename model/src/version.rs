@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// The newest cluster version this build knows.
-pub const VERSION: u32 = 9;
+pub const VERSION: u32 = 10;
 
 /// The cluster version of an empty state, and the lowest that this build writes. Older builds were never released; they stop with an error
 /// at the first entry of this version.
@@ -74,9 +74,11 @@ pub fn of(meta: &Meta) -> u32 {
 }
 
 /// Returns the cluster version that a command needs, for its proposal's `min_version`.
-pub fn needed(_command: &Command) -> u32 {
-    // When a later version adds a command or field, match it here and return that version.
-    FIRST
+pub fn needed(command: &Command) -> u32 {
+    match command {
+        Command::TemplateImport(_) | Command::QuotaImport(_) => 10,
+        _ => FIRST,
+    }
 }
 
 /// Faults if the state or the entry needs a newer build.

@@ -92,15 +92,6 @@ impl Handle {
         self.with_quorum(Box::pin(self.core.write(write, deadline)), |_| Error::Timeout).await
     }
 
-    /// As [`write`](Self::write), but the timestamps of what the command creates or changes show `wall_ms` (Unix milliseconds) instead of
-    /// the present. Ordering and deadlines are not affected.
-    ///
-    /// # Errors
-    /// As [`write`](Self::write).
-    pub async fn write_dated(&self, write: Write, wall_ms: u64, deadline: Instant) -> Result<Written, Error> {
-        self.with_quorum(Box::pin(self.core.write_dated(write, wall_ms, deadline)), |_| Error::Timeout).await
-    }
-
     /// Returns a view of the state with the given consistency.
     ///
     /// # Errors

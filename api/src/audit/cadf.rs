@@ -4,7 +4,7 @@ use model::event::Event;
 use serde::Serialize;
 use uuid::Uuid;
 
-use super::{Importer, classify::Classification};
+use super::classify::Classification;
 use crate::rest::time::{CadfTimestamp, NotificationTimestamp};
 
 /// An OpenStack notification with a CADF event in it.
@@ -99,58 +99,45 @@ struct Content<'a> {
     operation: Option<Uuid>,
     member: Option<u64>,
     epoch: Option<u64>,
-    /// Present if the object came from Magnum.
+    /// The project that an imported object belongs to, which is seldom the initiator's.
     #[serde(skip_serializing_if = "Option::is_none")]
-    imported: Option<Original<'a>>,
-}
-
-/// The project of an imported object, and the time of the change in Magnum.
-#[derive(Debug, Serialize)]
-struct Original<'a> {
-    project_id: &'a str,
-    at: CadfTimestamp,
+    imported_into: Option<&'a str>,
 }
 
 pub(super) fn record<'a>(event: &'a Event, class: Classification<'a>, group: Uuid, publisher: &str) -> Record<'a> {
     let id = Uuid::new_v5(&group, event.place().as_bytes());
-    let importer = Importer::parse(&event.global_request_id);
-    let at_ms = importer.map_or(event.at_ms, |importer| importer.at_ms);
     Record {
         message_id: id,
         publisher_id: format!("magnum.{publisher}"),
         event_type: format!("magnum.{}.{}", class.resource, class.action),
         priority: if class.outcome == "failure" { "ERROR" } else { "INFO" },
-        timestamp: NotificationTimestamp(at_ms),
+        timestamp: NotificationTimestamp(event.at_ms),
         payload: Activity {
             type_uri: "http://schemas.dmtf.org/cloud/audit/1.0/event",
             event_type: "activity",
             id,
-            event_time: CadfTimestamp(at_ms),
+            event_time: CadfTimestamp(event.at_ms),
             action: class.action,
             outcome: class.outcome,
             reason: event.reason.as_deref().map(|words| Reason { reason_type: "status_reason", reason_code: words }),
-            initiator: initiator(event, importer, group),
+            initiator: initiator(event, group),
             target: Target { type_uri: format!("service/magnum/{}", class.resource), id: target(event), name: &event.name },
             observer: Observer { type_uri: "service/magnum/cluster", id: group },
-            attachments: [Attachment { type_uri: "service/magnum/event", name: "event", content: content(event, importer.is_some()) }],
+            attachments: [Attachment { type_uri: "service/magnum/event", name: "event", content: content(event) }],
         },
     }
 }
 
 /// Returns the requesting user, or the service itself if there is none.
-fn initiator<'a>(event: &'a Event, importer: Option<Importer<'a>>, group: Uuid) -> Initiator<'a> {
-    let (user_id, project_id, global_request_id) = match importer {
-        Some(importer) => (importer.user_id, importer.project_id, importer.global_request_id),
-        None => (event.user_id.as_str(), event.user_project_id.as_str(), event.global_request_id.as_str()),
-    };
-    let person = !user_id.is_empty();
+fn initiator(event: &Event, group: Uuid) -> Initiator<'_> {
+    let person = !event.user_id.is_empty();
     Initiator {
         type_uri: if person { "service/security/account/user" } else { "service/magnum" },
-        id: if person { user_id.to_owned() } else { group.to_string() },
-        user_id,
-        project_id,
+        id: if person { event.user_id.clone() } else { group.to_string() },
+        user_id: &event.user_id,
+        project_id: &event.user_project_id,
         request_id: &event.request_id,
-        global_request_id,
+        global_request_id: &event.global_request_id,
     }
 }
 
@@ -163,7 +150,7 @@ fn target(event: &Event) -> String {
     }
 }
 
-fn content(event: &Event, imported: bool) -> Content<'_> {
+fn content(event: &Event) -> Content<'_> {
     let known = |number: u64| (number != 0).then_some(number);
     Content {
         place: event.place(),
@@ -173,6 +160,6 @@ fn content(event: &Event, imported: bool) -> Content<'_> {
         operation: event.operation.map(|operation| operation.uuid()),
         member: known(event.member),
         epoch: known(event.epoch),
-        imported: imported.then_some(Original { project_id: &event.project_id, at: CadfTimestamp(event.at_ms) }),
+        imported_into: (event.action == "imported").then_some(&event.project_id),
     }
 }

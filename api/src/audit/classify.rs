@@ -83,7 +83,7 @@ fn of_workload(event: &Event) -> Option<&str> {
 /// Maps an event's action to a CADF verb.
 fn verb(action: &str) -> &'static str {
     match action {
-        "created" | "joined" => "create",
+        "created" | "imported" | "joined" => "create",
         "deleted" | "removed" => "delete",
         "started" => "start",
         _ => "update",

@@ -9,10 +9,8 @@
 
 mod cadf;
 mod classify;
-mod importer;
 
 pub use cadf::Record;
-pub(crate) use importer::Importer;
 
 use model::event::Event;
 use uuid::Uuid;

@@ -2,12 +2,10 @@
 //!
 //! An import never overwrites: an object that exists is only compared. A request can therefore be repeated without an idempotency key.
 
-use model::{Actor, Command};
-use raft::Write;
+use model::{Actor, Class, Command};
 use serde::Serialize;
 
 use crate::{
-    audit::Importer,
     error::Error,
     rest::{call::Call, decode::Fields, dry_run, reply::Reply, time},
 };
@@ -47,7 +45,7 @@ pub(super) enum Imported {
 }
 
 impl Imported {
-    pub(super) fn reply(&self, call: &Call<'_>) -> Result<Reply, Error> {
+    fn reply(&self, call: &Call<'_>) -> Result<Reply, Error> {
         if call.options.dry_run { dry_run::listed(self) } else { Reply::ok(self) }
     }
 }
@@ -58,25 +56,22 @@ pub(super) fn allow(call: &Call<'_>, rule: &str) -> Result<(), Error> {
     call.allow(rule)
 }
 
-/// Writes `command` as `actor` and dated `wall_ms`. The audit record names the caller and the present time.
+/// Writes an import command. The policy has allowed the import, so it may reach any project.
 ///
 /// # Errors
 /// The refusal, or 503.
-pub(super) async fn write(call: &Call<'_>, actor: Actor, wall_ms: u64, command: Command) -> Result<u64, Error> {
-    if call.options.dry_run {
-        return Err(Error::internal("a dry run attempted a write"));
+pub(super) async fn write(call: &Call<'_>, command: Command) -> Result<Imported, Error> {
+    if !call.options.dry_run {
+        call.write_as(Actor { all_projects: true, ..call.actor() }, command).await?;
     }
-    let handle = &call.app.handle;
-    let importer = Importer {
-        at_ms: handle.platform().wall.now_ms(),
-        global_request_id: &call.global_id,
-        project_id: &call.caller.project_id,
-        user_id: &call.caller.user_id,
-    };
-    let actor = Actor { global_request_id: importer.to_string(), ..actor };
-    let written = handle.write_dated(Write { command, actor: Some(actor), key: None }, wall_ms, call.deadline).await?;
-    let done = written.outcome.into_result()?;
-    // Moves the response's log index past this write.
-    call.read_local().await?;
-    Ok(done.revision)
+    Ok(Imported::Created)
+}
+
+/// Runs `attempt` again if a concurrent import of the same object has won the write; it then finds the object and compares it.
+pub(super) async fn once<F: Future<Output = Result<Imported, Error>>>(call: &Call<'_>, attempt: impl Fn() -> F) -> Result<Reply, Error> {
+    match attempt().await {
+        Err(error) if error.is(Class::Conflict) => attempt().await?,
+        result => result?,
+    }
+    .reply(call)
 }

@@ -245,10 +245,18 @@ impl Call<'_> {
     /// # Errors
     /// The refusal, or 503.
     pub(crate) async fn write(&self, command: Command) -> Result<Applied, Error> {
+        self.write_as(self.actor_of(&command), command).await
+    }
+
+    /// [`Self::write`] with an actor that the handler has adjusted.
+    ///
+    /// # Errors
+    /// The refusal, or 503.
+    pub(crate) async fn write_as(&self, actor: Actor, command: Command) -> Result<Applied, Error> {
         if self.options.dry_run {
             return Err(Error::internal("a dry run attempted a write"));
         }
-        let write = Write { actor: Some(self.actor_of(&command)), command, key: self.options.key.clone() };
+        let write = Write { actor: Some(actor), command, key: self.options.key.clone() };
         model::fault_point!("api::admission::before");
         let span = Span::child(Kind::Internal, || "raft.write".to_owned());
         let written = self.app.handle.write(write, self.deadline).await;

@@ -45,13 +45,11 @@ async fn templates_keep_their_identity_and_are_never_overwritten() {
 }
 
 #[tokio::test]
-async fn an_interrupted_import_is_finished() {
-    let server = Server::start().await;
-    let first_write = with(with(template(), "ssh_authorized_key", "import in progress"), "updated_at", Value::Null);
-    import(&server, TEMPLATES, &first_write).await;
-    assert_eq!(import(&server, TEMPLATES, &template()).await["result"], "created");
-    assert_eq!(server.get(SHOWN).as_("other").send().await.is(200).json()["updated_at"], template()["updated_at"]);
-    assert_eq!(import(&server, TEMPLATES, &template()).await["result"], "unchanged");
+async fn concurrent_imports_create_a_template_once() {
+    let (server, template) = (Server::start().await, template());
+    let results = futures::future::join_all([(); 4].map(|()| import(&server, TEMPLATES, &template))).await;
+    let count = |result: &str| results.iter().filter(|response| response["result"] == result).count();
+    assert_eq!((count("created"), count("unchanged")), (1, 3));
 }
 
 #[tokio::test]
@@ -77,11 +75,11 @@ async fn the_audit_record_names_the_administrator() {
     let server = Server::start().await;
     import(&server, TEMPLATES, &template()).await;
     let mut stream = Stream::audit(&server, "admin", "?after=0").await.ok().unwrap();
-    stream.until("magnum.clustertemplate.update").await;
+    stream.until("magnum.clustertemplate.create").await;
     let record = stream.data().into_iter().find(|record| record["event_type"] == "magnum.clustertemplate.create").unwrap();
     let (payload, initiator) = (&record["payload"], &record["payload"]["initiator"]);
     assert_eq!((&initiator["id"], &initiator["project_id"], &initiator["global_request_id"]), (&json!("root"), &json!("a"), &Value::Null));
-    assert_eq!(payload["attachments"][0]["content"]["imported"], json!({"project_id": "b", "at": "2021-03-04T05:06:07.000000+0000"}));
+    assert_eq!(payload["attachments"][0]["content"]["imported_into"], "b");
     assert!(payload["eventTime"].as_str().unwrap() > "2023", "{payload}");
 }
 

@@ -40,10 +40,10 @@ pub use nodegroup::{NodeGroupCreate, NodeGroupDelete, NodeGroupUpdate};
 pub use observation::{ContainerObservation, HealthLapse, Lapsed, Observation, Observe, WorkloadObservation};
 pub use operation::{Expire, OperationCancel, OperationEnd, OperationPause, OperationRetry};
 pub use ownership::{Assign, Assignment, Balance, Pin, Release};
-pub use quota::{QuotaDelete, QuotaSet};
+pub use quota::{QuotaDelete, QuotaImport, QuotaSet};
 pub use sink::{SinkAdvance, SinkClose, SinkOpen};
 pub use step::{DelegatedTrust, StepBegin, StepEnd};
-pub use template::{TemplateCreate, TemplateDelete, TemplateUpdate};
+pub use template::{TemplateCreate, TemplateDelete, TemplateImport, TemplateUpdate};
 pub use workload::{WorkloadCreate, WorkloadDelete, WorkloadExecute, WorkloadUpdate};
 
 /// The payload of a log entry.
@@ -67,7 +67,7 @@ pub struct Proposal {
     /// The command.
     #[prost(
         oneof = "Command",
-        tags = "16, 17, 18, 19, 20, 24, 25, 26, 32, 33, 34, 40, 41, 42, 48, 49, 50, 51, 52, 53, 56, 57, 58, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 72, 73, 74, 75, 80, 81, 82, 83, 84, 85, 86, 87, 88, 89, 90, 100, 101, 102, 103, 170, 171, 172"
+        tags = "16, 17, 18, 19, 20, 24, 25, 26, 32, 33, 34, 35, 40, 41, 42, 48, 49, 50, 51, 52, 53, 56, 57, 58, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 72, 73, 74, 75, 76, 80, 81, 82, 83, 84, 85, 86, 87, 88, 89, 90, 100, 101, 102, 103, 170, 171, 172"
     )]
     pub command: Option<Command>,
 }
@@ -160,6 +160,9 @@ pub enum Command {
     /// Remove a template.
     #[prost(message, tag = "34")]
     TemplateDelete(TemplateDelete),
+    /// Create a template with its original owner and timestamps.
+    #[prost(message, tag = "35")]
+    TemplateImport(TemplateImport),
     /// Create a cluster with its two default node groups and its create operation.
     #[prost(message, tag = "40")]
     ClusterCreate(ClusterCreate),
@@ -235,6 +238,9 @@ pub enum Command {
     /// Remove a project's quota.
     #[prost(message, tag = "73")]
     QuotaDelete(QuotaDelete),
+    /// Create a quota with its original timestamps.
+    #[prost(message, tag = "76")]
+    QuotaImport(QuotaImport),
     /// Create a key pair.
     #[prost(message, tag = "74")]
     KeyPairCreate(KeyPairCreate),

@@ -19,6 +19,26 @@ pub struct QuotaSet {
     pub create: Option<bool>,
 }
 
+/// Create a quota that another service held before; refused if the project has one for this resource.
+#[derive(Clone, PartialEq, Message)]
+pub struct QuotaImport {
+    /// Keystone project.
+    #[prost(string, tag = "1")]
+    pub project_id: String,
+    /// The name of a [`crate::quota::Resource`].
+    #[prost(string, tag = "2")]
+    pub resource: String,
+    /// The limit.
+    #[prost(uint32, tag = "3")]
+    pub hard_limit: u32,
+    /// The time of its creation, in Unix milliseconds.
+    #[prost(uint64, tag = "4")]
+    pub created_ms: u64,
+    /// The time of its last update.
+    #[prost(uint64, optional, tag = "5")]
+    pub updated_ms: Option<u64>,
+}
+
 /// Remove a project's quota.
 #[derive(Clone, PartialEq, Message)]
 pub struct QuotaDelete {

@@ -18,6 +18,7 @@ pub(crate) fn validate(actor: &Actor, command: &Command) -> Result<(), Rejection
 fn key_texts(command: &Command) -> [&str; 2] {
     match command {
         Command::TemplateCreate(command) => [&command.spec.name, ""],
+        Command::TemplateImport(command) => [&command.spec.name, &command.project_id],
         Command::TemplateUpdate(command) => [&command.spec.name, ""],
         Command::ClusterCreate(command) => [&command.spec.name, ""],
         Command::ContainerCreate(command) => [&command.spec.name, ""],
@@ -27,6 +28,7 @@ fn key_texts(command: &Command) -> [&str; 2] {
         Command::KeyPairCreate(command) => [command.spec.name.as_deref().unwrap_or_default(), ""],
         Command::FederationSet(command) => [&command.federation.name, ""],
         Command::QuotaSet(command) => [&command.project_id, ""],
+        Command::QuotaImport(command) => [&command.project_id, ""],
         _ => ["", ""],
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::{
     Change,
-    command::{QuotaDelete, QuotaSet},
+    command::{QuotaDelete, QuotaImport, QuotaSet},
     context::{Abort, CommandResult, Context, done, refuse},
     event::EventDraft,
     outcome::{Class, Done},
@@ -32,7 +32,7 @@ pub(crate) fn set(context: &mut Context<'_>, command: &QuotaSet) -> CommandResul
     validate_resource(context, &command.resource)?;
     let previous = query::of(context.tables, &command.project_id, &command.resource)?;
     let quota = match (&previous, command.create) {
-        (Some(_), Some(true)) => return refuse(Class::Conflict, "quota-exists", "the project has a quota for this resource already"),
+        (Some(_), Some(true)) => return refuse_duplicate(),
         (None, Some(false)) => return refuse(Class::Missing, "quota-missing", "the project has no quota for this resource"),
         (Some(previous), _) => {
             Quota { revision: context.index, hard_limit: command.hard_limit, updated_ms: Some(context.wall_ms), ..previous.clone() }
@@ -47,10 +47,30 @@ pub(crate) fn set(context: &mut Context<'_>, command: &QuotaSet) -> CommandResul
             updated_ms: None,
         },
     };
-    record::replace(context.tables, previous.as_ref(), &quota);
+    Ok(store(context, previous.as_ref(), &quota, if previous.is_some() { "updated" } else { "created" }))
+}
+
+/// Creates a quota with its original timestamps.
+pub(crate) fn import(context: &mut Context<'_>, command: QuotaImport) -> CommandResult {
+    let QuotaImport { project_id, resource, hard_limit, created_ms, updated_ms } = command;
+    validate_resource(context, &resource)?;
+    if query::of(context.tables, &project_id, &resource)?.is_some() {
+        return refuse_duplicate();
+    }
+    let serial = context.serial(|meta| &mut meta.quotas);
+    let quota = Quota { serial, revision: context.index, project_id, resource, hard_limit, created_ms, updated_ms };
+    Ok(store(context, None, &quota, "imported"))
+}
+
+fn refuse_duplicate() -> CommandResult {
+    refuse(Class::Conflict, "quota-exists", "the project has a quota for this resource already")
+}
+
+fn store(context: &mut Context<'_>, previous: Option<&Quota>, quota: &Quota, action: &'static str) -> Done {
+    record::replace(context.tables, previous, quota);
     context.changes.push(Change::Quota);
-    context.event(draft(&quota, if previous.is_some() { "updated" } else { "created" }));
-    Ok(Done { number: quota.serial, revision: context.index, ..Done::default() })
+    context.event(draft(quota, action));
+    Done { number: quota.serial, revision: context.index, ..Done::default() }
 }
 
 /// Removes a quota.

@@ -2,7 +2,7 @@
 
 use crate::{
     Change,
-    command::{TemplateCreate, TemplateDelete, TemplateUpdate},
+    command::{TemplateCreate, TemplateDelete, TemplateImport, TemplateUpdate},
     context::{Abort, CommandResult, Context, Rejection, check_revision, done_to, refuse, require_revision},
     event::EventDraft,
     id::TemplateId,
@@ -13,25 +13,33 @@ use crate::{
     template::{Template, TemplateSpec, query},
 };
 
-/// Creates a template. The client may choose the ID, so it may be taken.
+/// Creates a template for the actor's project.
 pub(crate) fn create(context: &mut Context<'_>, command: TemplateCreate) -> CommandResult {
-    if record::exists::<Template>(context.tables, command.id.bytes())? {
-        return refuse(Class::Conflict, "template-exists", Message::Exists { noun: "template", id: command.id.uuid() });
+    let TemplateCreate { id, spec } = command;
+    let (project_id, user_id) = (context.actor.project_id.clone(), context.actor.user_id.clone());
+    insert(context, TemplateImport { id, spec, project_id, user_id, created_ms: context.wall_ms, updated_ms: None }, "created")
+}
+
+/// Creates a template with its original owner and timestamps.
+pub(crate) fn import(context: &mut Context<'_>, command: TemplateImport) -> CommandResult {
+    if !context.scope().sees(&command.project_id) {
+        return refuse(Class::Forbidden, "template-foreign", format!("template {} belongs to another project", command.id));
     }
-    counter::charge_actor(context, Resource::ClusterTemplate)?;
-    let template = Template {
-        id: command.id,
-        serial: context.serial(|meta| &mut meta.templates),
-        revision: context.index,
-        project_id: context.actor.project_id.clone(),
-        user_id: context.actor.user_id.clone(),
-        spec: command.spec,
-        created_ms: context.wall_ms,
-        updated_ms: None,
-    };
+    insert(context, command, "imported")
+}
+
+/// Stores a new template. The client may choose the ID, so it may be taken.
+fn insert(context: &mut Context<'_>, new: TemplateImport, action: &'static str) -> CommandResult {
+    let TemplateImport { id, spec, project_id, user_id, created_ms, updated_ms } = new;
+    if record::exists::<Template>(context.tables, id.bytes())? {
+        return refuse(Class::Conflict, "template-exists", Message::Exists { noun: "template", id: id.uuid() });
+    }
+    counter::charge(context, Resource::ClusterTemplate, &project_id)?;
+    let serial = context.serial(|meta| &mut meta.templates);
+    let template = Template { id, serial, revision: context.index, project_id, user_id, spec, created_ms, updated_ms };
     record::replace(context.tables, None, &template);
     context.changes.push(Change::Template(template.id));
-    context.event(EventDraft::template(&template, "created"));
+    context.event(EventDraft::template(&template, action));
     done_to(template.id.bytes(), template.revision)
 }
 

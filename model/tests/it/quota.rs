@@ -36,6 +36,18 @@ fn a_quota_is_set_changed_and_removed() {
 }
 
 #[test]
+fn import_keeps_the_times_and_never_overwrites() {
+    let new =
+        QuotaImport { project_id: "p2".to_owned(), resource: "Cluster".to_owned(), hard_limit: 3, created_ms: 7, updated_ms: Some(9) };
+    let mut world = World::at_version(10);
+    world.done(Command::QuotaImport(new.clone()));
+    assert_eq!(world.refused(Command::QuotaImport(QuotaImport { hard_limit: 4, ..new.clone() })).class(), Class::Conflict);
+    assert_eq!(world.refused(Command::QuotaImport(QuotaImport { project_id: "p\0".to_owned(), ..new })).class(), Class::Invalid);
+    let quota = query::of(&world.tables, "p2", "Cluster").unwrap().unwrap();
+    assert_eq!((quota.hard_limit, quota.created_ms, quota.updated_ms), (3, 7, Some(9)));
+}
+
+#[test]
 fn quotas_are_listed_page_by_page() {
     let mut tables = MemoryTables::default();
     for serial in 1..=30_u64 {

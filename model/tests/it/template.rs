@@ -51,6 +51,24 @@ fn template_is_created_updated_and_deleted() {
 }
 
 #[test]
+fn import_keeps_owner_and_times_and_needs_version_10() {
+    let (project_id, user_id) = ("p2".to_owned(), "u2".to_owned());
+    let new = TemplateImport { id: id(1), spec: spec("a"), project_id, user_id, created_ms: 7, updated_ms: Some(9) };
+    let import = || Command::TemplateImport(new.clone());
+    let mut world = World::at_version(9);
+    assert_eq!(world.refused_as(admin(), import()).1, "version-not-raised");
+    world.done(Command::RaiseVersion(RaiseVersion { version: 10 }));
+    assert_eq!(world.refused(import()).class(), Class::Forbidden);
+    world.try_as(admin(), import()).unwrap();
+    let template = stored(&world, 1);
+    assert_eq!(
+        (template.project_id.as_str(), template.user_id.as_str(), template.created_ms, template.updated_ms),
+        ("p2", "u2", 7, Some(9))
+    );
+    assert_eq!(world.refused_as(admin(), import()).0, Class::Conflict);
+}
+
+#[test]
 fn a_taken_id_is_refused() {
     let mut world = World::new();
     world.done(create(1, spec("a")));

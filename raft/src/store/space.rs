@@ -68,6 +68,7 @@ pub(crate) fn grows(command: &Command) -> bool {
     match command {
         Command::FederationSet(set) => set.change() != FederationChange::Delete,
         Command::TemplateCreate(_)
+        | Command::TemplateImport(_)
         | Command::TemplateUpdate(_)
         | Command::ClusterCreate(_)
         | Command::ClusterUpdate(_)

@@ -28,10 +28,6 @@ use crate::{
 
 impl MemberCore {
     pub(crate) async fn write(&self, write: Write, deadline: Instant) -> Result<Written, Error> {
-        self.write_dated(write, self.shared.platform.wall.now_ms(), deadline).await
-    }
-
-    pub(crate) async fn write_dated(&self, write: Write, wall_ms: u64, deadline: Instant) -> Result<Written, Error> {
         let shared = &self.shared;
         self.ensure_running()?;
         let Write { command, actor, key } = write;
@@ -39,8 +35,14 @@ impl MemberCore {
             let reason = "a member's disk is nearly full; reads and deletes work, and other changes will once there is space again";
             return Err(Error::NotNow(reason.to_owned()));
         }
-        let mut proposal =
-            Proposal { origin: None, actor, key, wall_ms, min_version: model::version::needed(&command), command: Some(command) };
+        let mut proposal = Proposal {
+            origin: None,
+            actor,
+            key,
+            wall_ms: shared.platform.wall.now_ms(),
+            min_version: model::version::needed(&command),
+            command: Some(command),
+        };
         let identity = shared.identity;
         let limit = shared.settings.max_command_bytes;
         let size = proposal.encoded_len();
