@@ -8,6 +8,7 @@ use prost::Message;
 
 use crate::{
     lookup::{Page, SortKey},
+    scope::Scope,
     tables::{Fault, KeyRange, Tables, View, Visit, table},
 };
 
@@ -360,6 +361,20 @@ pub fn collect<'k, R: Record>(view: &(impl View + ?Sized), keys: impl Iterator<I
 /// Returns the records with this name that match `wanted`: at most two, which is all that a lookup needs.
 pub fn named<R: Record>(view: &(impl View + ?Sized), index: Index, name: &str, wanted: impl Fn(&R) -> bool) -> Result<Vec<R>, Fault> {
     few(view, index, &text_key(name), wanted)
+}
+
+/// Returns at most two records with this name that are in the scope and match `wanted`. Other projects' records cost a project nothing.
+pub fn named_in<R: Record>(
+    view: &(impl View + ?Sized),
+    scope: Scope<'_>,
+    (by_name, by_project_and_name): (Index, Index),
+    name: &str,
+    wanted: impl Fn(&R) -> bool,
+) -> Result<Vec<R>, Fault> {
+    match scope {
+        Scope::All => named(view, by_name, name, wanted),
+        Scope::Project(project) => few(view, by_project_and_name, &[text_key(project), text_key(name)].concat(), wanted),
+    }
 }
 
 /// Returns at most two records of `index` under `sort` that match `wanted`.

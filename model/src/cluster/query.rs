@@ -21,7 +21,7 @@ pub fn find(view: &(impl View + ?Sized), ident: Ident<'_>, scope: Scope<'_>) -> 
         Ident::Id(uuid) => Ok(by_id(view, ClusterId::new(uuid))?.filter(|cluster| scope.sees(&cluster.project_id)).into()),
         Ident::Name(name) => {
             let fits = |cluster: &Cluster| cluster.wanted.name == name && scope.sees(&cluster.project_id);
-            Ok(Found::of(record::named(view, Index::ClusterByName, name, fits)?))
+            Ok(Found::of(record::named_in(view, scope, (Index::ClusterByName, Index::ClusterByProjectName), name, fits)?))
         }
     }
 }

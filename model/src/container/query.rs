@@ -20,7 +20,7 @@ pub fn find(view: &(impl View + ?Sized), ident: Ident<'_>, scope: Scope<'_>) -> 
         Ident::Id(uuid) => Ok(by_id(view, ContainerId::new(uuid))?.filter(|container| scope.sees(&container.project_id)).into()),
         Ident::Name(name) => {
             let fits = |container: &Container| container.spec.name == name && scope.sees(&container.project_id);
-            Ok(Found::of(record::named(view, Index::ContainerByName, name, fits)?))
+            Ok(Found::of(record::named_in(view, scope, (Index::ContainerByName, Index::ContainerByProjectName), name, fits)?))
         }
     }
 }

@@ -20,7 +20,7 @@ pub fn find(view: &(impl View + ?Sized), ident: Ident<'_>, scope: Scope<'_>) -> 
         Ident::Id(uuid) => Ok(by_id(view, FederationId::new(uuid))?.filter(|federation| scope.sees(&federation.project_id)).into()),
         Ident::Name(name) => {
             let fits = |federation: &Federation| federation.name == name && scope.sees(&federation.project_id);
-            Ok(Found::of(record::named(view, Index::FederationByName, name, fits)?))
+            Ok(Found::of(record::named_in(view, scope, (Index::FederationByName, Index::FederationByProjectName), name, fits)?))
         }
     }
 }

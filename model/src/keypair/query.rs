@@ -19,7 +19,7 @@ pub fn find(view: &(impl View + ?Sized), ident: Ident<'_>, project: &str) -> Res
         Ident::Id(uuid) => Ok(by_id(view, KeyPairId::new(uuid))?.filter(|pair| pair.project_id == project).into()),
         Ident::Name(name) => {
             let fits = |pair: &KeyPair| pair.spec.name.as_deref() == Some(name) && pair.project_id == project;
-            Ok(Found::of(record::named(view, Index::KeyPairByName, name, fits)?))
+            Ok(Found::of(record::few(view, Index::KeyPairByProjectName, &[text_key(project), text_key(name)].concat(), fits)?))
         }
     }
 }

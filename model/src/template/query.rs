@@ -25,7 +25,13 @@ pub fn find(view: &(impl View + ?Sized), ident: Ident<'_>, scope: Scope<'_>) -> 
         Ident::Id(uuid) => Ok(by_id(view, TemplateId::new(uuid))?.filter(|template| visible(template, scope)).into()),
         Ident::Name(name) => {
             let fits = |template: &Template| template.spec.name == name && visible(template, scope);
-            Ok(Found::of(record::named(view, Index::TemplateByName, name, fits)?))
+            let mut found = record::named_in(view, scope, (Index::TemplateByName, Index::TemplateByProjectName), name, fits)?;
+            if let Scope::Project(project) = scope
+                && found.len() < 2
+            {
+                found.extend(record::named(view, Index::TemplatePublicByName, name, |row| fits(row) && row.project_id != project)?);
+            }
+            Ok(Found::of(found))
         }
     }
 }

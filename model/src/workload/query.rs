@@ -30,8 +30,11 @@ pub fn find(
         Ident::Id(uuid) => Ok(by_id(view, WorkloadId::new(uuid))?.filter(fits).into()),
         Ident::Name(name) => {
             let named = |workload: &Workload| workload.spec.name == name && fits(workload);
-            let sort = [vec![kind.byte()], text_key(name)].concat();
-            Ok(Found::of(record::few(view, Index::WorkloadByName, &sort, named)?))
+            let (index, prefix) = match scope {
+                Scope::All => (Index::WorkloadByName, vec![kind.byte()]),
+                Scope::Project(project) => (Index::WorkloadByProjectName, by_name_of_project(kind, project)),
+            };
+            Ok(Found::of(record::few(view, index, &[prefix, text_key(name)].concat(), named)?))
         }
     }
 }
