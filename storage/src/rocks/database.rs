@@ -117,6 +117,8 @@ impl Database {
         if range.is_empty() {
             return Ok(());
         }
+        // A backup or a digest reads every block once, and would only push the blocks that requests need out of the cache.
+        options.fill_cache(!range.start.is_empty() || range.end.is_some());
         options.set_iterate_lower_bound(range.start);
         if let Some(end) = range.end {
             options.set_iterate_upper_bound(end);
