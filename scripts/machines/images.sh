@@ -19,10 +19,11 @@ in_root() {
 
 # The recipe's Debian, and what it takes to boot it as a container.
 build_debian() {
-    local root=$1
+    local root=$1 mirror
+    mirror=$(debian_mirror)
     unshare --mount mmdebstrap --quiet --variant=apt --mode=root --include="$(paste -sd, deploy/node-image/packages.txt),busybox" \
         --dpkgopt=force-unsafe-io --dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-exclude=/usr/share/locale/*/*' \
-        bookworm "$root" "deb $(debian_mirror) bookworm main"
+        bookworm "$root" "deb $mirror bookworm main"
     install -t "$root/usr/local/sbin" $guest/{container-init,disk-added}
     install -m644 $guest/cloud.cfg "$root/etc/cloud/cloud.cfg.d/90-test-cloud.cfg"
     # A server cannot load modules into its host's kernel.

@@ -376,6 +376,9 @@ pub(crate) async fn act(
     let details = ClusterDetails::of(&*reading.view, cluster)?;
     let expected_revision = call.bound_revision(details.cluster.revision)?;
     let command = command(&*reading.view, &details, expected_revision)?;
+    if let Command::ClusterCredentials(rotation) = &command {
+        trust::check_caller(call, rotation.secrets.as_ref()).await?;
+    }
     if call.options.dry_run {
         return previewed(call, &reading, command);
     }

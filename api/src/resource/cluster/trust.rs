@@ -37,26 +37,17 @@ pub(crate) fn another(call: &Call<'_>, view: &dyn View, cluster: &Cluster) -> Re
     Ok(Some(Secrets { data_key, trustor, ..Secrets::default() }))
 }
 
-/// Whether the caller may create a trust. In case of doubt the request is accepted, and the owner reports Keystone's response.
-pub(crate) async fn caller_may_delegate(call: &Call<'_>) -> bool {
-    match call.app.settings.lookups.as_ref().filter(|_| call.app.settings.trusts) {
-        Some(lookups) => !lookups.trusts_are_forbidden(call).await,
-        None => true,
-    }
-}
-
-/// Refuses a request that needs a new trust, if Keystone would not create it.
+/// Refuses a request that needs a new trust, if Keystone would not create it. Without lookups, or in case of doubt, the request is
+/// accepted, and the owner reports Keystone's response.
 ///
 /// # Errors
 /// 403 for a caller that may not delegate.
 pub(crate) async fn check_caller(call: &Call<'_>, secrets: Option<&Secrets>) -> Result<(), Error> {
     let needs_trust = secrets.is_some_and(|secrets| secrets.trustor.is_some());
-    if needs_trust && !caller_may_delegate(call).await { Err(forbidden()) } else { Ok(()) }
-}
-
-/// The error for a caller that may not delegate.
-pub(crate) fn forbidden() -> Error {
-    Error::forbidden(
-        "the cluster needs a Keystone trust, which this application credential may not create; authenticate with a password or single sign-on",
-    )
+    match &call.app.settings.lookups {
+        Some(lookups) if needs_trust && lookups.trusts_are_forbidden(call).await => Err(Error::forbidden(
+            "the cluster needs a Keystone trust, which this application credential may not create; authenticate with a password or single sign-on",
+        )),
+        _ => Ok(()),
+    }
 }

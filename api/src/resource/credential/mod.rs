@@ -13,16 +13,12 @@ pub(crate) async fn rotate(call: &Call<'_>) -> Result<Reply, Error> {
     call.allow_any("credential:rotate")?;
     call.require_version(version::CREDENTIALS)?;
     call.no_body()?;
-    let may_delegate = trust::caller_may_delegate(call).await;
     let mut attempt = 1;
     loop {
         let changed = operations::act(call, call.own_scope(), |view, details, expected_revision| {
             operations::allow(call, "credential:rotate", &details.cluster)?;
             let (id, operation) = (details.cluster.id, OperationId::new(call.uuid()));
             let secrets = trust::another(call, view, &details.cluster)?;
-            if secrets.is_some() && !may_delegate {
-                return Err(trust::forbidden());
-            }
             driver::check(call, &details.cluster.driver, |driver| driver.check_credential_rotation(secrets.is_some()))?;
             Ok(Command::ClusterCredentials(ClusterCredentials { id, expected_revision, operation, secrets }))
         });
