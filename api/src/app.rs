@@ -12,6 +12,7 @@ use crate::{
     rest::{
         guard::{Guard, limiter::Limiter},
         reply::SMALL,
+        scan::Scans,
     },
     settings::{Limits, Settings},
 };
@@ -39,6 +40,7 @@ pub(crate) struct Shared {
     pub(crate) watches: Arc<Limiter>,
     /// Limits unsent large responses, in units of [`SMALL`] bytes.
     pub(crate) large_responses: Arc<Limiter>,
+    pub(crate) scans: Arc<Scans>,
     /// The caller of public routes.
     pub(crate) anonymous: Arc<Caller>,
     pub(crate) started: Instant,
@@ -70,6 +72,7 @@ impl App {
             guard,
             watches,
             large_responses,
+            scans: Arc::default(),
             anonymous: Arc::default(),
             started: Instant::now(),
             stopping: CancellationToken::new(),

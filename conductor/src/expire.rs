@@ -76,16 +76,20 @@ async fn expire_overdue(shared: &Shared) -> Result<(), TaskError> {
 
 async fn count(shared: &Shared) -> Result<(), TaskError> {
     let view = shared.view().await?;
+    Ok(raft::platform::blocking(|| count_in(shared, &*view))?)
+}
+
+fn count_in(shared: &Shared, view: &(impl View + ?Sized)) -> Result<(), Fault> {
     let now_ms = shared.handle.now_ms();
-    let open = operation::query::all_open(&*view, COUNTED_MAX)?;
+    let open = operation::query::all_open(view, COUNTED_MAX)?;
     let mut found = BTreeMap::new();
     for operation in &open {
-        if let Some(stuck) = stuck(&*view, operation, now_ms)? {
+        if let Some(stuck) = stuck(view, operation, now_ms)? {
             *found.entry(stuck).or_insert(0) += 1;
         }
     }
     shared.metrics.set_open(open.len(), found);
-    shared.metrics.set_bays(bays(&*view, COUNTED_MAX)?);
+    shared.metrics.set_bays(bays(view, COUNTED_MAX)?);
     Ok(())
 }
 

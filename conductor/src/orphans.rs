@@ -91,10 +91,11 @@ async fn list_tagged(provisioner: &Arc<dyn Provisioner>) -> Result<Vec<TaggedRes
 async fn clusters(shared: &Shared) -> Result<BTreeSet<ClusterId>, TaskError> {
     let view = shared.fresh_view().await?;
     let mut ids = BTreeSet::new();
-    record::each(&*view, &mut |cluster: Cluster| {
+    let mut insert = |cluster: Cluster| {
         ids.insert(cluster.id);
         Visit::Continue
-    })?;
+    };
+    raft::platform::blocking(|| record::each(&*view, &mut insert))?;
     Ok(ids)
 }
 

@@ -10,8 +10,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{Error, config};
 
-/// The maximum number of blocking threads on the main runtime (drivers' file access, DNS).
-const BLOCKING: usize = 16;
+/// The maximum number of blocking threads on the main runtime (drivers' file access, DNS, scans).
+const BLOCKING: usize = 64;
 
 /// Both runtimes. They are dropped after all their tasks have stopped.
 #[derive(Debug)]
@@ -26,7 +26,7 @@ impl Runtimes {
     /// Starts both.
     pub(crate) fn start(config: config::Runtime) -> Result<Self, Error> {
         let rest = Builder::new_multi_thread()
-            .worker_threads(config.workers)
+            .worker_threads(workers(config.workers, std::thread::available_parallelism().map_or(1, usize::from)))
             .max_blocking_threads(BLOCKING)
             .thread_name("rest")
             .enable_all()
@@ -34,6 +34,11 @@ impl Runtimes {
             .map_err(Error::system("failed to start the async runtime"))?;
         Ok(Self { rest, raft: RaftThread::start(config.raft_nice).map_err(Error::system("failed to start the Raft thread"))? })
     }
+}
+
+/// Leaves a core to Raft. Beyond 16 workers the single Raft thread is the limit, and each worker only adds memory.
+fn workers(configured: usize, cores: usize) -> usize {
+    if configured == 0 { cores.saturating_sub(1).clamp(1, 16) } else { configured }
 }
 
 /// The thread that drives Raft's runtime.
@@ -84,6 +89,12 @@ fn set_priority(nice: i32) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn workers_follow_the_cores_unless_configured() {
+        assert_eq!([1, 2, 8, 96].map(|cores| workers(0, cores)), [1, 1, 7, 16]);
+        assert_eq!(workers(40, 2), 40);
+    }
 
     #[test]
     fn raft_runs_on_a_thread_of_its_own_that_ends_with_its_owner() {

@@ -18,6 +18,15 @@ use tokio::{
     task::JoinHandle,
 };
 
+/// Runs work that may take more than a few milliseconds, such as a scan. The runtime's other tasks move to another thread meanwhile.
+/// A runtime with a single thread, as in a simulation, waits for the work instead.
+pub fn blocking<T>(work: impl FnOnce() -> T) -> T {
+    match tokio::runtime::Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
+        Ok(tokio::runtime::RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
+        _ => work(),
+    }
+}
+
 /// A source of random bytes.
 pub trait RandomSource: Debug + Send + Sync + 'static {
     /// Fills `bytes` with unpredictable (production) or seeded (simulation) bytes.

@@ -31,7 +31,11 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Reply, Error> {
     let limit = super::limit(call)?;
     let only_stuck = call.query.flag("stuck")?.unwrap_or(false);
     let reading = call.read().await?;
-    let view = &*reading.view;
+    let select = || select(call, &*reading.view, limit, only_stuck);
+    if only_stuck { call.scanner().whole(select).await? } else { select() }
+}
+
+fn select(call: &Call<'_>, view: &dyn model::View, limit: usize, only_stuck: bool) -> Result<Reply, Error> {
     let now_ms = call.app.handle.now_ms();
     let mut operations: Vec<Operation> = match call.query.get("cluster") {
         None => query::all_open(view, if only_stuck { SCAN_MAX } else { limit })?,

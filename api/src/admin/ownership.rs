@@ -36,11 +36,14 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Reply, Error> {
     let leases = leases(&call.app.handle, call.deadline).await;
     let reading = call.read().await?;
     let leader = call.app.handle.leadership().borrow().leader.map(|leader| leader.0);
-    let mut map = map(&*reading.view, leader, leases.as_deref())?;
-    if let Some(member) = member {
-        map.ownership.retain(|row| row.member.unwrap_or(0) == member);
-    }
-    Reply::ok(&map)
+    let reply = || {
+        let mut map = map(&*reading.view, leader, leases.as_deref())?;
+        if let Some(member) = member {
+            map.ownership.retain(|row| row.member.unwrap_or(0) == member);
+        }
+        Reply::ok(&map)
+    };
+    call.scanner().whole(reply).await?
 }
 
 fn found(view: &(impl View + ?Sized), name: &str) -> Result<ClusterId, Error> {

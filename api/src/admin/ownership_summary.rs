@@ -18,8 +18,8 @@ use crate::{
 /// Above this number of clusters, the response has only counts.
 const LISTED_MAX: usize = 500;
 
-/// Clusters read before yielding to other tasks.
-const BATCH_SIZE: usize = 256;
+/// Clusters read at once.
+const BATCH_SIZE: usize = 128;
 
 /// A cluster's status and health in one word. A status that is failed or in progress takes precedence over the health.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -80,7 +80,7 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply, Error> {
     let (mut total, mut listed) = (0, Vec::new());
     let mut counts: BTreeMap<(Option<u64>, Condition), u64> = BTreeMap::new();
     let mut page = Page::first(BATCH_SIZE);
-    loop {
+    let step = || {
         let batch = cluster::query::list(&*reading.view, Scope::All, &page)?;
         let more = batch.len() == BATCH_SIZE;
         page.after = batch.last().map(|cluster| cluster.serial);
@@ -92,11 +92,9 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply, Error> {
                 listed.push(row);
             }
         }
-        if !more {
-            break;
-        }
-        tokio::task::yield_now().await;
-    }
+        Ok((!more).then_some(()))
+    };
+    call.scanner().run(step).await?;
     let counts = counts.into_iter().map(|((member, condition), clusters)| Count { member, condition, clusters }).collect();
     Reply::ok(&Summary { total, counts, clusters: (total <= LISTED_MAX).then_some(listed) })
 }

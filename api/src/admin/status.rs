@@ -90,7 +90,7 @@ struct Digest {
 /// `GET /v1/jeroboam/digest`: equal on all members at the same index. Reads the whole state.
 pub(crate) async fn digest(call: &Call<'_>) -> Result<Reply, Error> {
     call.allow(RULE)?;
-    let (applied, digest) = call.app.handle.digest()?;
+    let (applied, digest) = call.scanner().whole(|| call.app.handle.digest()).await??;
     Reply::ok(&Digest { applied, digest })
 }
 

@@ -27,6 +27,7 @@ use crate::{
     rest::{
         headers::{RequestOptions, Revisions},
         query::{Query, encoded},
+        scan::Scanner,
         version::Version,
     },
 };
@@ -231,6 +232,11 @@ impl Call<'_> {
             global_request_id: self.global_id.clone(),
             default_quota: None,
         }
+    }
+
+    /// Returns the runner of this request's long reads.
+    pub(crate) fn scanner(&self) -> Scanner {
+        Scanner::new(Arc::clone(&self.app.scans), &self.caller.project_id, self.deadline)
     }
 
     /// [`Self::actor`] with the default quota that applies to `command`. Administrators have none: they could raise it anyway.

@@ -15,5 +15,6 @@ pub(crate) mod query;
 pub(crate) mod reply;
 pub(crate) mod request;
 pub(crate) mod router;
+pub(crate) mod scan;
 pub(crate) mod time;
 pub(crate) mod version;

@@ -1,7 +1,7 @@
 //! Pagination of lists: limit, marker, sort order and the `next` link.
 //!
-//! Creation order and name order are indexed, so they read one page. Any other order scans every visible row and keeps one page in memory.
-//! Ties are broken by creation order, in the same direction.
+//! Creation order and name order are indexed, so they read one page. Any other order reads every visible row, as a
+//! [scan](super::scan), and keeps one page in memory. Ties are broken by creation order, in the same direction.
 //!
 //! A page ends at its row limit or after 8 MiB, so that large rows cannot exhaust a member's memory.
 
@@ -21,6 +21,7 @@ use crate::{
         json::{Writer, Written},
         query::encoded,
         reply::Reply,
+        scan::Scanner,
     },
 };
 
@@ -92,6 +93,7 @@ pub(crate) struct Pager {
     descending: bool,
     /// Whether the page ended early because of its size.
     cut: bool,
+    scanner: Scanner,
 }
 
 impl Pager {
@@ -115,108 +117,139 @@ impl Pager {
             Some("desc") => true,
             Some(_) => return Err(Error::invalid("sort_dir must be asc or desc")),
         };
-        Ok(Self { limit, marker, sort_key, descending, cut: false })
+        Ok(Self { limit, marker, sort_key, descending, cut: false, scanner: call.scanner() })
     }
 
     /// Reads the page after `marker`. `fetch` reads rows in creation order.
     ///
     /// # Errors
-    /// 500 if the state cannot be read.
-    pub(crate) fn select<R: Row + Message>(
+    /// 500 if the state cannot be read, 503 if a scan does not end in time.
+    pub(crate) async fn select<R: Row + Message>(
         &mut self,
         marker: Option<&R>,
         fetch: impl Fn(&lookup::Page) -> Result<Vec<R>, Fault>,
     ) -> Result<Vec<R>, Error> {
+        self.select_where(marker, |_| true, fetch).await
+    }
+
+    /// Like [`select`](Self::select), for the rows that `keep` accepts.
+    ///
+    /// # Errors
+    /// As `select`.
+    pub(crate) async fn select_where<R: Row + Message>(
+        &mut self,
+        marker: Option<&R>,
+        keep: impl Fn(&R) -> bool,
+        fetch: impl Fn(&lookup::Page) -> Result<Vec<R>, Fault>,
+    ) -> Result<Vec<R>, Error> {
         if self.sort_key != "id" {
-            return self.sort(marker, fetch);
+            return self.sort(marker, keep, fetch).await;
         }
         let descending = self.descending;
-        self.gather(marker, |last, limit| fetch(&lookup::Page { after: last.map(Row::serial), limit, descending }))
+        self.gather(marker, keep, |last, limit| fetch(&lookup::Page { after: last.map(Row::serial), limit, descending })).await
     }
 
     /// Like [`select`](Self::select), for rows with a name index, which `by_name` reads.
     ///
     /// # Errors
-    /// 500 if the state cannot be read.
-    pub(crate) fn select_named<R: Row + Message>(
+    /// As `select`.
+    pub(crate) async fn select_named<R: Row + Message>(
         &mut self,
         marker: Option<&R>,
         fetch: impl Fn(&lookup::Page) -> Result<Vec<R>, Fault>,
         by_name: impl Fn(&lookup::NamePage<'_>) -> Result<Vec<R>, Fault>,
     ) -> Result<Vec<R>, Error> {
+        self.select_named_where(marker, |_| true, fetch, by_name).await
+    }
+
+    /// Like [`select_named`](Self::select_named), for the rows that `keep` accepts.
+    ///
+    /// # Errors
+    /// As [`select`](Self::select).
+    pub(crate) async fn select_named_where<R: Row + Message>(
+        &mut self,
+        marker: Option<&R>,
+        keep: impl Fn(&R) -> bool,
+        fetch: impl Fn(&lookup::Page) -> Result<Vec<R>, Fault>,
+        by_name: impl Fn(&lookup::NamePage<'_>) -> Result<Vec<R>, Fault>,
+    ) -> Result<Vec<R>, Error> {
         if self.sort_key != NAME {
-            return self.select(marker, fetch);
+            return self.select_where(marker, keep, fetch).await;
         }
         let descending = self.descending;
-        self.gather(marker, |last, limit| {
+        let next = |last: Option<&R>, limit| {
             let name = match last.and_then(|row| row.column(NAME)) {
                 Some(Key::Text(name)) => name,
                 _ => String::new(),
             };
             let after = last.map(|row| (name.as_str(), row.serial()));
             by_name(&lookup::Page { after, limit, descending })
-        })
+        };
+        self.gather(marker, keep, next).await
     }
 
     /// Reads a page in an indexed order. `next` returns a number of rows after the given one.
-    fn gather<R: Row + Message>(
+    async fn gather<R: Row + Message>(
         &mut self,
         marker: Option<&R>,
+        keep: impl Fn(&R) -> bool,
         next: impl Fn(Option<&R>, usize) -> Result<Vec<R>, Fault>,
     ) -> Result<Vec<R>, Error> {
-        let (mut rows, mut bytes) = (Vec::new(), 0);
-        while rows.len() < self.limit {
-            let (had, wanted) = (rows.len(), BATCH_SIZE.min(self.limit - rows.len()));
-            let mut portion = next(rows.last().or(marker), wanted)?;
-            let more = portion.len() == wanted;
-            let last = portion.iter().position(|row| {
+        let (mut rows, mut bytes, mut last_read, mut filtered) = (Vec::new(), 0, None, false);
+        let step = || {
+            let (had, missing) = (rows.len(), self.limit - rows.len());
+            let wanted = if filtered { BATCH_SIZE } else { BATCH_SIZE.min(missing) };
+            let mut batch = next(last_read.as_ref().or(marker), wanted)?;
+            let more = batch.len() == wanted;
+            last_read = batch.last().filter(|_| more).cloned();
+            batch.retain(&keep);
+            filtered |= batch.len() < wanted;
+            batch.truncate(missing);
+            let last = batch.iter().position(|row| {
                 bytes += row.encoded_len();
                 bytes >= PAGE_BYTES_MAX
             });
             // Most pages are a single batch and rows are large, so avoid moving them.
             if had == 0 {
-                rows = portion
+                rows = batch
             } else {
-                rows.append(&mut portion)
+                rows.append(&mut batch)
             }
             if let Some(last) = last {
                 rows.truncate(had + last + 1);
-                self.cut = true;
-                break;
             }
-            if !more {
-                break;
-            }
-        }
+            Ok((last.is_some() || !more || rows.len() == self.limit).then_some(last.is_some()))
+        };
+        self.cut = self.scanner.run(step).await?;
         Ok(rows)
     }
 
     /// Reads a page in an unindexed order by scanning all rows.
-    fn sort<R: Row + Message>(
+    async fn sort<R: Row + Message>(
         &mut self,
         marker: Option<&R>,
+        keep: impl Fn(&R) -> bool,
         fetch: impl Fn(&lookup::Page) -> Result<Vec<R>, Fault>,
     ) -> Result<Vec<R>, Error> {
         let position = |row: &R| (row.column(&self.sort_key).unwrap_or(Key::None), row.serial());
         let behind = |one: &(Key, u64), other: &(Key, u64)| if self.descending { one < other } else { one > other };
         let after = marker.map(position);
         let mut kept = PageBuffer { rows: BTreeMap::new(), bytes: 0, end: None };
-        let mut page = lookup::Page { after: None, limit: BATCH_SIZE, descending: false };
-        loop {
+        let mut page = lookup::Page::first(BATCH_SIZE);
+        let step = || {
             let rows = fetch(&page)?;
-            let more = rows.len() == BATCH_SIZE;
+            let done = rows.len() < BATCH_SIZE;
             page.after = rows.last().map(Row::serial);
-            for row in rows {
+            for row in rows.into_iter().filter(&keep) {
                 let position = position(&row);
                 if after.as_ref().is_none_or(|after| behind(&position, after)) && kept.end.as_ref().is_none_or(|end| behind(end, &position))
                 {
                     kept.add(position, row, self.limit, self.descending);
                 }
             }
-            if !more {
-                break;
-            }
-        }
+            Ok(done.then_some(()))
+        };
+        self.scanner.run(step).await?;
         self.cut = kept.bytes >= PAGE_BYTES_MAX;
         let rows = kept.rows.into_values();
         Ok(if self.descending { rows.rev().collect() } else { rows.collect() })
@@ -368,17 +401,19 @@ mod tests {
     }
 
     /// Collects the serials page by page, and checks that the name index agrees with a full scan.
-    fn walk(length: usize, sort_key: &str, descending: bool, limit: usize) -> Vec<Vec<u64>> {
-        let all = things(length);
+    fn walk_where(all: &[Thing], keep: fn(&Thing) -> bool, sort_key: &str, descending: bool, limit: usize) -> Vec<Vec<u64>> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
         let mut pages = Vec::new();
         let mut marker: Option<Thing> = None;
         loop {
-            let mut pager = Pager { limit, marker: None, sort_key: sort_key.to_owned(), descending, cut: false };
+            let scanner = Scanner::new(Default::default(), "", tokio::time::Instant::now() + std::time::Duration::from_secs(60));
+            let mut pager = Pager { limit, marker: None, sort_key: sort_key.to_owned(), descending, cut: false, scanner };
             let mut named = pager.clone();
-            let fetch = |page: &lookup::Page| fetch(all.clone(), page);
-            let rows = pager.select(marker.as_ref(), fetch).unwrap();
+            let fetch = |page: &lookup::Page| fetch(all.to_vec(), page);
+            let rows = runtime.block_on(pager.select_where(marker.as_ref(), keep, fetch)).unwrap();
             assert!(rows.len() <= limit);
-            assert!(named.select_named(marker.as_ref(), fetch, |page| by_name(all.clone(), page)).unwrap() == rows);
+            let indexed = named.select_named_where(marker.as_ref(), keep, fetch, |page| by_name(all.to_vec(), page));
+            assert!(runtime.block_on(indexed).unwrap() == rows);
             assert_eq!(named.cut, pager.cut);
             pages.push(rows.iter().map(|row| row.0).collect());
             match rows.last() {
@@ -386,6 +421,18 @@ mod tests {
                 _ => return pages,
             }
         }
+    }
+
+    fn walk(length: usize, sort_key: &str, descending: bool, limit: usize) -> Vec<Vec<u64>> {
+        walk_where(&things(length), |_| true, sort_key, descending, limit)
+    }
+
+    #[test]
+    fn a_filter_fills_its_pages_from_many_batches() {
+        let all: Vec<Thing> = (1..=1600).map(|serial| Thing(serial, format!("{:04}", 2000 - serial))).collect();
+        let rare = |thing: &Thing| thing.0 % 500 < 2;
+        assert_eq!(walk_where(&all, rare, "id", false, 4), [vec![1, 500, 501, 1000], vec![1001, 1500, 1501]]);
+        assert_eq!(walk_where(&all, rare, "name", false, 5), [vec![1501, 1500, 1001, 1000, 501], vec![500, 1]]);
     }
 
     #[test]

@@ -19,6 +19,7 @@ use model::{
     record,
     tables::{Fault, Visit},
 };
+use raft::platform::blocking;
 use tokio::time::Instant;
 
 use crate::ownership::{
@@ -45,6 +46,11 @@ pub(crate) struct StateCache {
 impl StateCache {
     /// Reloads everything from `view`.
     pub(crate) fn reload(&mut self, view: &dyn View) -> Result<(), Fault> {
+        blocking(|| self.read_all(view))?;
+        self.weigh(view)
+    }
+
+    fn read_all(&mut self, view: &dyn View) -> Result<(), Fault> {
         self.read_members(view)?;
         let mut owners: BTreeMap<ClusterId, Ownership> = BTreeMap::new();
         record::each(view, &mut |row: Ownership| {
@@ -61,7 +67,7 @@ impl StateCache {
         self.removed.retain(|id, _| clusters.get(*id).is_some());
         let ids: Vec<ClusterId> = self.clusters.all().map(|entry| entry.cluster).collect();
         ids.into_iter().for_each(|id| self.note_removal(id));
-        self.weigh(view)
+        Ok(())
     }
 
     fn read_members(&mut self, view: &dyn View) -> Result<(), Fault> {
@@ -102,13 +108,15 @@ impl StateCache {
 
     /// Recomputes the work of all clusters.
     pub(crate) fn weigh(&mut self, view: &dyn View) -> Result<(), Fault> {
-        let machines = nodegroup::query::all_counts(view)?;
-        let open = operation::query::open_counts(view)?;
-        self.clusters.weigh(|id| {
-            let counts = machines.get(&id).copied().unwrap_or_default();
-            work(counts.masters.saturating_add(counts.nodes), open.get(&id).copied().unwrap_or(0))
-        });
-        Ok(())
+        blocking(|| {
+            let machines = nodegroup::query::all_counts(view)?;
+            let open = operation::query::open_counts(view)?;
+            self.clusters.weigh(|id| {
+                let counts = machines.get(&id).copied().unwrap_or_default();
+                work(counts.masters.saturating_add(counts.nodes), open.get(&id).copied().unwrap_or(0))
+            });
+            Ok(())
+        })
     }
 
     /// Delays reassigning a removed member's cluster: unlike an owner that released it, that member may still be acting.

@@ -45,7 +45,7 @@ pub(crate) async fn plan_for(shared: &Arc<Shared>, grants: &Grants, request: &Pl
     };
     prefer_key_holders(&mut candidates, &cache.members, shared.registry.securing());
     let patience = shared.settings.lease + shared.settings.margin;
-    let plan = plan(&candidates, cache.entries(patience).all(), goal);
+    let plan = raft::platform::blocking(|| plan(&candidates, cache.entries(patience).all(), goal));
     Ok(to_response(&plan, usize::try_from(request.limit).unwrap_or(usize::MAX)))
 }
 

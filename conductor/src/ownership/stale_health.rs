@@ -46,31 +46,36 @@ pub(crate) async fn run(shared: Arc<Shared>, grants: Arc<Grants>, stop: Cancella
 
 async fn mark_unknown(shared: &Shared, grants: &Grants, since: Instant) -> Result<(), TaskError> {
     let view = shared.view().await?;
-    let patience = shared.settings.unseen;
-    let mut lapsed = Vec::new();
-    if since.elapsed() >= patience {
-        let now_ms = shared.handle.now_ms();
-        let patience_ms = u64::try_from(patience.as_millis()).unwrap_or(u64::MAX);
-        for row in ownership::query::unowned(&*view, usize::MAX)? {
-            if row.since_ms.saturating_add(patience_ms) <= now_ms {
-                lapsed.extend(stale_entry(&*view, &row, "it has no owner")?);
-            }
-        }
-    }
-    for member in model::member::query::all(&*view)? {
-        if grants.silence(member.id()).is_some_and(|silence| silence >= patience) {
-            let why = format!("its owner, member {}, is unresponsive", member.number);
-            for row in ownership::query::by_member(&*view, MemberId(member.number), usize::MAX)? {
-                lapsed.extend(stale_entry(&*view, &row, &why)?);
-            }
-        }
-    }
+    let lapsed = raft::platform::blocking(|| find_stale(shared, grants, since, &*view))?;
     for batch in lapsed.chunks(BATCH) {
         if let Err(refusal) = shared.write(Command::HealthLapse(HealthLapse { clusters: batch.to_vec() })).await? {
             tracing::debug!(reason = refusal.message, "cannot mark stale health as unknown yet");
         }
     }
     Ok(())
+}
+
+fn find_stale(shared: &Shared, grants: &Grants, since: Instant, view: &dyn View) -> Result<Vec<Lapsed>, Fault> {
+    let patience = shared.settings.unseen;
+    let mut lapsed = Vec::new();
+    if since.elapsed() >= patience {
+        let now_ms = shared.handle.now_ms();
+        let patience_ms = u64::try_from(patience.as_millis()).unwrap_or(u64::MAX);
+        for row in ownership::query::unowned(view, usize::MAX)? {
+            if row.since_ms.saturating_add(patience_ms) <= now_ms {
+                lapsed.extend(stale_entry(view, &row, "it has no owner")?);
+            }
+        }
+    }
+    for member in model::member::query::all(view)? {
+        if grants.silence(member.id()).is_some_and(|silence| silence >= patience) {
+            let why = format!("its owner, member {}, is unresponsive", member.number);
+            for row in ownership::query::by_member(view, MemberId(member.number), usize::MAX)? {
+                lapsed.extend(stale_entry(view, &row, &why)?);
+            }
+        }
+    }
+    Ok(lapsed)
 }
 
 /// Returns the update for a cluster, unless its health is already unknown.

@@ -291,7 +291,7 @@ pub struct AuditFile {
 /// `[runtime]`
 #[derive(Clone, Copy, Debug)]
 pub struct Runtime {
-    /// Threads for everything but Raft.
+    /// Threads for everything but Raft; 0 chooses by the number of cores.
     pub workers: usize,
     /// Nice value of Raft's thread.
     pub raft_nice: i32,

@@ -226,7 +226,7 @@ impl Reader<'_> {
 
     fn runtime(&self) -> Result<Runtime, Error> {
         Ok(Runtime {
-            workers: self.number("runtime.workers", 1, 256)?,
+            workers: self.number("runtime.workers", 0, 256)?,
             raft_nice: self.number("runtime.raft_nice", -20, 19)?,
             core_dumps: self.flag("runtime.core_dumps")?,
         })
@@ -402,7 +402,7 @@ mod tests {
         );
         assert_eq!(complaint("raft.heartbeat", "100ms"), "default: raft.election_min must be at least three times raft.heartbeat");
         assert_eq!(complaint("api.listen", "9511"), "--set: api.listen must be host:port, not \"9511\"");
-        assert_eq!(complaint("runtime.workers", "0"), "--set: runtime.workers must be from 1 to 256, not 0");
+        assert_eq!(complaint("runtime.workers", "257"), "--set: runtime.workers must be from 0 to 256, not 257");
         assert_eq!(complaint("log.format", "xml"), "--set: log.format must be human, json or auto, not \"xml\"");
         assert!(complaint("log.filter", "a=b=c").starts_with("--set: log.filter "));
         let invalid = "--set: conductor.poll_min must be at least 1s and not longer than conductor.poll_max";

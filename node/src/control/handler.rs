@@ -58,7 +58,7 @@ impl ControlHandler {
             Request::Snapshot => return self.snapshot().await,
             Request::FinalizeUpgrade => return self.finalize_upgrade(operator).await,
             Request::Digest => {
-                let (index, digest) = handle.digest().map_err(error_message)?;
+                let (index, digest) = raft::platform::blocking(|| handle.digest()).map_err(error_message)?;
                 return done(Digest { index, digest });
             }
             Request::Operations { cluster, stuck, limit } => {

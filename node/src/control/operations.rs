@@ -37,7 +37,16 @@ fn error_message(error: impl std::fmt::Display) -> String {
 /// Lists the operations of one cluster, or the open operations of all.
 pub(super) async fn list(handle: &Handle, cluster: Option<&str>, only_stuck: bool, limit: u32) -> Result<Vec<OperationRow>, String> {
     let reading = handle.read(Consistency::Linearizable, deadline()).await.map_err(error_message)?;
-    let (view, limit) = (&*reading.view, limit as usize);
+    raft::platform::blocking(|| select(handle, &*reading.view, cluster, only_stuck, limit as usize))
+}
+
+fn select(
+    handle: &Handle,
+    view: &dyn model::View,
+    cluster: Option<&str>,
+    only_stuck: bool,
+    limit: usize,
+) -> Result<Vec<OperationRow>, String> {
     let mut operations = match cluster {
         None => query::all_open(view, if only_stuck { STUCK_SCAN_LIMIT } else { limit }).map_err(error_message)?,
         Some(name) => query::of_cluster(view, id_of(view, name)?, usize::MAX).map_err(error_message)?,

@@ -21,7 +21,7 @@ pub(super) async fn map(handle: &Handle) -> Result<map::Map, String> {
     let leases = map::leases(handle, deadline).await;
     let reading = handle.read(Consistency::Stale, deadline).await.map_err(error_message)?;
     let leader = handle.leadership().borrow().leader.map(|leader| leader.0);
-    map::map(&*reading.view, leader, leases.as_deref()).map_err(|fault| fault.to_string())
+    raft::platform::blocking(|| map::map(&*reading.view, leader, leases.as_deref())).map_err(|fault| fault.to_string())
 }
 
 pub(super) async fn plan(handle: &Handle, question: Scenario, limit: u32) -> Result<plan::Planned, String> {

@@ -71,7 +71,7 @@ pub(super) async fn report(handle: &Handle, bays: u32) -> Result<Report, String>
     };
     let view: &dyn View = &*reading.view;
     let records = record::all::<Member>(view).map_err(|fault| fault.to_string())?;
-    let rows = cluster_rows(view, bays as usize)?;
+    let rows = raft::platform::blocking(|| cluster_rows(view, bays as usize))?;
     let upgrade = Some(upgrade(handle, view)?);
     let statuses = query_members(handle, &status).await;
     let furthest = statuses.values().flatten().map(|own| own.applied).max().unwrap_or(status.applied);

@@ -54,7 +54,7 @@ pub(super) async fn ownership(handle: &Handle) -> Value {
 
 async fn read_ownership(handle: &Handle) -> Result<Value, String> {
     let reading = handle.read(Consistency::Stale, Instant::now() + READ_TIMEOUT).await.map_err(|error| error.to_string())?;
-    let map = map::map(&*reading.view, None, None).map_err(|fault| fault.to_string())?;
+    let map = raft::platform::blocking(|| map::map(&*reading.view, None, None)).map_err(|fault| fault.to_string())?;
     let members = map.members.iter().map(
         |row| json!({"member": row.member, "name": row.name, "clusters": row.clusters, "pinned": row.pinned, "draining": row.draining}),
     );

@@ -6,12 +6,13 @@
 
 use http::StatusCode;
 use model::{
-    Class, Command, Fault, Page, Scope, View,
+    Class, Command, Page, View,
     cluster::{Cluster, query},
     command::{ClusterDelete, ClustersDelete},
     id::OperationId,
     operation, template,
 };
+use raft::Reading;
 use serde::Serialize;
 use uuid::Uuid;
 
@@ -33,7 +34,7 @@ const LIMIT_MAX: usize = 100;
 const LIMIT: usize = 20;
 
 /// Clusters read at once.
-const BATCH_SIZE: usize = 256;
+const BATCH_SIZE: usize = 128;
 
 /// Selects the clusters to delete.
 #[derive(Debug)]
@@ -86,24 +87,18 @@ fn limit(call: &Call<'_>) -> Result<usize, Error> {
 }
 
 /// Returns the first `most` matching clusters.
-fn find_matching(
-    view: &(impl View + ?Sized),
-    scope: Scope<'_>,
-    matches: impl Fn(&Cluster) -> bool,
-    most: usize,
-) -> Result<Vec<Cluster>, Fault> {
-    let mut found = Vec::new();
-    let mut page = Page { after: None, limit: BATCH_SIZE, descending: false };
-    loop {
-        let clusters = query::list(view, scope, &page)?;
+async fn find_matching(call: &Call<'_>, reading: &Reading, matches: impl Fn(&Cluster) -> bool, most: usize) -> Result<Vec<Cluster>, Error> {
+    let (mut found, mut page) = (Vec::new(), Page::first(BATCH_SIZE));
+    let step = || {
+        let clusters = query::list(&*reading.view, call.own_scope(), &page)?;
         page.after = clusters.last().map(|cluster| cluster.serial);
         let more = clusters.len() == BATCH_SIZE;
         found.extend(clusters.into_iter().filter(&matches));
-        if !more || found.len() >= most {
-            found.truncate(most);
-            return Ok(found);
-        }
-    }
+        Ok((!more || found.len() >= most).then_some(()))
+    };
+    call.scanner().run(step).await?;
+    found.truncate(most);
+    Ok(found)
 }
 
 fn to_response<'a>(clusters: &'a [Cluster], operation: impl Fn(usize) -> Option<Uuid>) -> Vec<Row<'a>> {
@@ -121,7 +116,7 @@ pub(crate) async fn delete(call: &Call<'_>) -> Result<Reply, Error> {
     }
     let filter = filter(call, &*reading.view)?;
     let matches = |cluster: &Cluster| filter.matches(cluster) && operations::allow(call, "cluster:delete", cluster).is_ok();
-    let clusters = find_matching(&*reading.view, call.own_scope(), matches, limit + 1)?;
+    let clusters = find_matching(call, &reading, matches, limit + 1).await?;
     drop(reading);
     if clusters.len() > limit {
         let message =

@@ -157,11 +157,14 @@ pub(super) async fn list(call: &Call<'_>, rule: &str, detail: bool) -> Result<(V
         Some(uuid) => Some(require_one(query::find(view, Ident::Id(uuid), scope)?, NOUN, &uuid.to_string())?),
         None => None,
     };
-    let rows = pager.select_named(
-        marker.as_ref(),
-        |page: &Page| filter.list(view, scope, page),
-        |page: &NamePage<'_>| filter.list_by_name(view, scope, page),
-    )?;
+    let rows = pager
+        .select_named_where(
+            marker.as_ref(),
+            |cluster| filter.matches(cluster),
+            |page: &Page| query::list(view, scope, page),
+            |page: &NamePage<'_>| query::list_by_name(view, scope, page),
+        )
+        .await?;
     Ok((ClusterDetails::page(view, rows, detail)?, pager))
 }
 

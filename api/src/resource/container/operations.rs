@@ -3,7 +3,7 @@
 use futures::StreamExt;
 use model::{
     Class, Command, NamePage, Page,
-    cluster::{self, Cluster},
+    cluster,
     command::{ContainerAct, ContainerCreate, ContainerUpdate},
     container::{Container, ContainerSpec, query},
     defaults,
@@ -62,14 +62,20 @@ pub(super) async fn list(call: &Call<'_>, rule: &str, cluster: Option<&str>) -> 
         None => None,
     };
     let rows = match cluster {
-        None => pager.select_named(
-            marker.as_ref(),
-            |page: &Page| query::list(view, scope, page),
-            |page: &NamePage<'_>| query::list_by_name(view, scope, page),
-        )?,
+        None => {
+            pager
+                .select_named(
+                    marker.as_ref(),
+                    |page: &Page| query::list(view, scope, page),
+                    |page: &NamePage<'_>| query::list_by_name(view, scope, page),
+                )
+                .await?
+        }
         Some(name) => {
             let cluster = require_one(cluster::query::find(view, ident(name), scope)?, "cluster", name)?;
-            pager.select(marker.as_ref(), |page: &Page| of_cluster(view, &cluster, page))?
+            // An administrator may have created containers of another project in this cluster.
+            let own = |container: &Container| container.project_id == cluster.project_id;
+            pager.select_where(marker.as_ref(), own, |page: &Page| query::of_cluster(view, cluster.id, page)).await?
         }
     };
     if rows.len() > REFRESH_MAX || call.options.stale {
@@ -78,22 +84,6 @@ pub(super) async fn list(call: &Call<'_>, rule: &str, cluster: Option<&str>) -> 
     drop(reading);
     let refreshes = rows.into_iter().map(|container| owner::refreshed(call, container));
     Ok((futures::stream::iter(refreshes).buffered(REFRESH_CONCURRENCY).collect().await, pager))
-}
-
-/// Returns a page of a cluster's containers. Skips those of other projects, which an administrator may have created.
-fn of_cluster(view: &(impl model::View + ?Sized), cluster: &Cluster, page: &Page) -> Result<Vec<Container>, model::Fault> {
-    let mut rows = Vec::new();
-    let mut page = *page;
-    loop {
-        let portion = query::of_cluster(view, cluster.id, &page)?;
-        let more = portion.len() == page.limit;
-        page.after = portion.last().map(|container| container.serial).or(page.after);
-        rows.extend(portion.into_iter().filter(|container| container.project_id == cluster.project_id));
-        if !more || rows.len() >= page.limit {
-            rows.truncate(page.limit);
-            return Ok(rows);
-        }
-    }
 }
 
 /// Finds a container in the caller's project and checks `rule` on it.

@@ -74,11 +74,13 @@ pub(super) async fn list(call: &Call<'_>, rule: &str) -> Result<(Vec<Federation>
         Some(uuid) => Some(require_one(query::find(view, model::Ident::Id(uuid), call.own_scope())?, NOUN, &uuid.to_string())?),
         None => None,
     };
-    let rows = pager.select_named(
-        marker.as_ref(),
-        |page: &Page| query::list(view, call.own_scope(), page),
-        |page: &NamePage<'_>| query::list_by_name(view, call.own_scope(), page),
-    )?;
+    let rows = pager
+        .select_named(
+            marker.as_ref(),
+            |page: &Page| query::list(view, call.own_scope(), page),
+            |page: &NamePage<'_>| query::list_by_name(view, call.own_scope(), page),
+        )
+        .await?;
     Ok((rows, pager))
 }
 

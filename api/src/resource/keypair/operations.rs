@@ -51,11 +51,13 @@ pub(super) async fn list(call: &Call<'_>, rule: &str) -> Result<(Vec<KeyPair>, P
         Some(uuid) => Some(require_one(query::find(view, model::Ident::Id(uuid), project)?, NOUN, &uuid.to_string())?),
         None => None,
     };
-    let rows = pager.select_named(
-        marker.as_ref(),
-        |page: &Page| query::list(view, project, page),
-        |page: &NamePage<'_>| query::list_by_name(view, project, page),
-    )?;
+    let rows = pager
+        .select_named(
+            marker.as_ref(),
+            |page: &Page| query::list(view, project, page),
+            |page: &NamePage<'_>| query::list_by_name(view, project, page),
+        )
+        .await?;
     Ok((rows, pager))
 }
 

@@ -58,6 +58,6 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Reply, Error> {
     let find =
         |uuid| nodes.iter().find(|node| node.id.uuid() == uuid).ok_or_else(|| Error::missing(format!("node {uuid} could not be found")));
     let marker = pager.marker.map(find).transpose()?;
-    let page = pager.select(marker, |page| Ok(portion(&nodes, page)))?;
+    let page = pager.select(marker, |page| Ok(portion(&nodes, page))).await?;
     pager.reply(call, "nodes", &page, NodeResponse::from)
 }

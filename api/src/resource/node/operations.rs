@@ -50,7 +50,7 @@ pub(super) async fn list(call: &Call<'_>, rule: &str) -> Result<(Vec<Node>, Page
         Some(uuid) => Some(query::find(view, NodeId::new(uuid), call.own_scope())?.ok_or_else(|| missing(&uuid.to_string()))?),
         None => None,
     };
-    let rows = pager.select(marker.as_ref(), |page: &Page| query::list(view, call.own_scope(), page))?;
+    let rows = pager.select(marker.as_ref(), |page: &Page| query::list(view, call.own_scope(), page)).await?;
     Ok((rows, pager))
 }
 

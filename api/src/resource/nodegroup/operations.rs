@@ -142,7 +142,7 @@ pub(super) async fn list(call: &Call<'_>) -> Result<(Vec<NodeGroupDetails>, Page
     if let Some(role) = call.query.get("role") {
         groups.retain(|group| group.role == role);
     }
-    let rows = pager.select(marker.as_ref(), |page: &Page| Ok(page::portion(&groups, page)))?;
+    let rows = pager.select(marker.as_ref(), |page: &Page| Ok(page::portion(&groups, page))).await?;
     let page = rows.into_iter().map(|group| NodeGroupDetails::of(view, &cluster, group)).collect::<Result<_, _>>()?;
     Ok((page, pager))
 }

@@ -43,7 +43,7 @@ pub(super) async fn list(call: &Call<'_>, all: bool) -> Result<(Vec<Quota>, Page
         }
         None => None,
     };
-    let rows = pager.select(marker.as_ref(), |page: &Page| query::list(view, scope, page))?;
+    let rows = pager.select(marker.as_ref(), |page: &Page| query::list(view, scope, page)).await?;
     Ok((rows, pager))
 }
 

@@ -40,11 +40,13 @@ pub(super) async fn list(call: &Call<'_>, rule: &str) -> Result<(Vec<Template>, 
         Some(uuid) => Some(require_one(query::find(&*reading.view, model::Ident::Id(uuid), scope)?, NOUN, &uuid.to_string())?),
         None => None,
     };
-    let rows = pager.select_named(
-        marker.as_ref(),
-        |page: &Page| query::list(&*reading.view, scope, page),
-        |page: &NamePage<'_>| query::list_by_name(&*reading.view, scope, page),
-    )?;
+    let rows = pager
+        .select_named(
+            marker.as_ref(),
+            |page: &Page| query::list(&*reading.view, scope, page),
+            |page: &NamePage<'_>| query::list_by_name(&*reading.view, scope, page),
+        )
+        .await?;
     Ok((rows, pager))
 }
 

@@ -2,7 +2,7 @@
 
 use model::{
     Class, Command, NamePage, Page,
-    cluster::{self, Cluster},
+    cluster,
     command::{WorkloadCreate, WorkloadDelete, WorkloadUpdate},
     defaults,
     id::{ClusterId, OperationId, WorkloadId},
@@ -55,38 +55,23 @@ pub(super) async fn list(
         None => None,
     };
     let rows = match cluster {
-        None => pager.select_named(
-            marker.as_ref(),
-            |page: &Page| query::list(view, kind, scope, page),
-            |page: &NamePage<'_>| query::list_by_name(view, kind, scope, page),
-        )?,
+        None => {
+            pager
+                .select_named(
+                    marker.as_ref(),
+                    |page: &Page| query::list(view, kind, scope, page),
+                    |page: &NamePage<'_>| query::list_by_name(view, kind, scope, page),
+                )
+                .await?
+        }
         Some(name) => {
             let cluster = require_one(cluster::query::find(view, ident(name), scope)?, "cluster", name)?;
-            pager.select(marker.as_ref(), |page: &Page| of_cluster(view, collection, &cluster, page))?
+            // An administrator may have created workloads of another project in this cluster.
+            let own = |workload: &Workload| workload.project_id == cluster.project_id;
+            pager.select_where(marker.as_ref(), own, |page: &Page| query::of_kind(view, cluster.id, kind, page)).await?
         }
     };
     Ok((rows, pager))
-}
-
-/// Returns a page of a cluster's workloads. Skips those of other projects, which an administrator may have created.
-fn of_cluster(
-    view: &(impl model::View + ?Sized),
-    collection: &Collection,
-    cluster: &Cluster,
-    page: &Page,
-) -> Result<Vec<Workload>, model::Fault> {
-    let mut rows = Vec::new();
-    let mut page = *page;
-    loop {
-        let portion = query::of_kind(view, cluster.id, collection.kind, &page)?;
-        let more = portion.len() == page.limit;
-        page.after = portion.last().map(|workload| workload.serial).or(page.after);
-        rows.extend(portion.into_iter().filter(|workload| workload.project_id == cluster.project_id));
-        if !more || rows.len() >= page.limit {
-            rows.truncate(page.limit);
-            return Ok(rows);
-        }
-    }
 }
 
 /// Finds a workload in the caller's project and checks `rule` on it.

@@ -1,0 +1,153 @@
+//! Runs long reads so that they delay neither the other requests and the conductor, nor each other.
+//!
+//! A scan is a series of short steps. The first few run in place, which completes most lists. The rest run in slices, off the runtime's
+//! workers. Projects take turns slice by slice, so a project with many scans waits only for itself. A scan ends at its request's deadline,
+//! and between two slices if the client has disconnected.
+
+use std::{
+    hash::{DefaultHasher, Hash, Hasher},
+    sync::Arc,
+};
+
+use raft::platform::blocking;
+use tokio::{
+    sync::{Mutex, Semaphore},
+    time::{Instant, timeout_at},
+};
+
+use crate::error::Error;
+
+/// The steps that run in place: enough for a page of 1,000 rows in an indexed order.
+const FIRST_STEPS: usize = 8;
+
+/// The steps of a slice, a few milliseconds of work.
+const SLICE_STEPS: usize = 32;
+
+/// Projects are hashed to this many queues, which bounds the memory. Two projects in one queue share their turns.
+const QUEUES: usize = 256;
+
+/// Concurrent reads of the whole state, which only operators request.
+const WHOLE_READS: usize = 2;
+
+/// The turns of one member's scans.
+#[derive(Debug)]
+pub(crate) struct Scans {
+    queues: [Mutex<()>; QUEUES],
+    slices: Semaphore,
+    whole_reads: Semaphore,
+}
+
+/// Scans get at most half of the cores.
+impl Default for Scans {
+    fn default() -> Self {
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        let slices = Semaphore::new((cores / 2).clamp(1, 16));
+        Self { queues: std::array::from_fn(|_| Mutex::new(())), slices, whole_reads: Semaphore::new(WHOLE_READS) }
+    }
+}
+
+/// Runs the scans of one request.
+#[derive(Clone, Debug)]
+pub(crate) struct Scanner {
+    scans: Arc<Scans>,
+    queue: usize,
+    deadline: Instant,
+}
+
+impl Scanner {
+    pub(crate) fn new(scans: Arc<Scans>, project: &str, deadline: Instant) -> Self {
+        let mut hasher = DefaultHasher::new();
+        project.hash(&mut hasher);
+        Self { scans, queue: usize::try_from(hasher.finish() % QUEUES as u64).unwrap_or_default(), deadline }
+    }
+
+    /// Calls `step`, which reads about a hundred rows, until it returns a result.
+    ///
+    /// # Errors
+    /// The error of `step`, or 503 at the deadline.
+    pub(crate) async fn run<T>(&self, mut step: impl FnMut() -> Result<Option<T>, Error>) -> Result<T, Error> {
+        let mut steps = |count: usize| (0..count).find_map(|_| step().transpose());
+        if let Some(result) = steps(FIRST_STEPS) {
+            return result;
+        }
+        while Instant::now() < self.deadline {
+            let turn = async { (self.scans.queues[self.queue].lock().await, self.scans.slices.acquire().await) };
+            let Ok(turn) = timeout_at(self.deadline, turn).await else { break };
+            if let Some(result) = blocking(|| steps(SLICE_STEPS)) {
+                return result;
+            }
+            drop(turn);
+            // Lets the server notice a closed connection.
+            tokio::task::yield_now().await;
+        }
+        Err(Error::busy("reading this list took too long; sort it by id or name without a filter, or retry later"))
+    }
+
+    /// Runs a read that cannot be divided, such as the digest of the state.
+    ///
+    /// # Errors
+    /// 503 if other such reads last until the deadline.
+    pub(crate) async fn whole<T>(&self, read: impl FnOnce() -> T) -> Result<T, Error> {
+        let turn = timeout_at(self.deadline, self.scans.whole_reads.acquire()).await;
+        let _turn = turn.map_err(|_| Error::busy("other requests are reading the whole state; retry later"))?;
+        Ok(blocking(read))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{sync::mpsc, time::Duration};
+
+    use futures::future::join_all;
+
+    use super::*;
+
+    const PATIENCE: Duration = Duration::from_secs(60);
+
+    fn scanner(scans: &Arc<Scans>, project: &str) -> Scanner {
+        Scanner::new(Arc::clone(scans), project, Instant::now() + PATIENCE)
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn other_tasks_run_during_a_slice() {
+        let scan = tokio::spawn(async {
+            let mut done = 0;
+            let step = || {
+                done += 1;
+                if done <= FIRST_STEPS {
+                    return Ok(None);
+                }
+                let (sender, receiver) = mpsc::channel();
+                tokio::spawn(async move { sender.send(()) });
+                Ok(Some(receiver.recv_timeout(PATIENCE)))
+            };
+            scanner(&Arc::default(), "a").run(step).await.unwrap()
+        });
+        assert_eq!(scan.await.unwrap(), Ok(()));
+    }
+
+    #[tokio::test]
+    async fn a_project_waits_for_one_slice_of_another() {
+        let scans = Arc::new(Scans { slices: Semaphore::new(1), ..Scans::default() });
+        let slices = std::sync::Mutex::new(Vec::new());
+        let scan = async |project: &'static str| {
+            let mut done = 0;
+            let step = || {
+                done += 1;
+                Ok((done > FIRST_STEPS).then(|| slices.lock().unwrap().push(project)))
+            };
+            scanner(&scans, project).run(step).await.unwrap();
+        };
+        // Every scan is queued before the first may run.
+        let held = scans.slices.acquire().await;
+        tokio::join!(biased; join_all(["a", "a", "a", "b"].map(scan)), async { drop(held) });
+        assert_eq!(*slices.lock().unwrap(), ["a", "b", "a", "a"]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_scan_ends_at_the_deadline() {
+        let endless = scanner(&Arc::default(), "a");
+        let (result, ()) = tokio::join!(endless.run(|| Ok(None::<()>)), tokio::time::advance(PATIENCE));
+        assert!(format!("{:?}", result.unwrap_err()).contains("took too long"));
+    }
+}
