@@ -21,7 +21,7 @@ test-console: ; @scripts/test-console.sh
 check: ; @scripts/check.sh
 # make lint        formatting and lints, warnings are errors
 lint: ; @scripts/lint.sh
-# make bench       creates and reads per second beside etcd's
+# make bench       throughput, memory and failover beside etcd, a large state, and the capacity of 3, 5 and 9 members
 bench: ; @scripts/bench.sh
 # make bench-backup a backup of 1,000,000 objects under load, and the time until its restore serves
 bench-backup: ; @scripts/bench.sh backup

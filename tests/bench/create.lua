@@ -1,12 +1,12 @@
 -- Durable creates: one POST /v1/baymodels per request, every name new.
--- Arguments: token, prefix. Prints the latency distribution for the table of `make bench`.
+-- Arguments: token, prefix, and optionally "keyed" (an idempotency key for each request) or "same-name" (the prefix is the name).
 local count = 0
-local head, tail
+local prefix, mode, tail
 
 function init(args)
   wrk.headers["X-Auth-Token"] = args[1]
   wrk.headers["Content-Type"] = "application/json"
-  head = '{"name":"' .. args[2] .. '-'
+  prefix, mode = args[2], args[3]
   tail = '","flavor_id":"m1.small","master_flavor_id":null,"image_id":"fedora-21-atomic","keypair_id":"testkey",' ..
     '"external_network_id":"ext-1","fixed_network":null,"network_driver":null,"volume_driver":null,"dns_nameserver":"8.8.8.8",' ..
     '"docker_volume_size":1,"coe":"swarm","http_proxy":null,"https_proxy":null,"no_proxy":null,"labels":{"tier":"bench","zone":"az-1"},' ..
@@ -15,5 +15,7 @@ end
 
 function request()
   count = count + 1
-  return wrk.format("POST", "/v1/baymodels", nil, head .. count .. tail)
+  local name = mode == "same-name" and prefix or prefix .. "-" .. count
+  if mode == "keyed" then wrk.headers["Idempotency-Key"] = name end
+  return wrk.format("POST", "/v1/baymodels", nil, '{"name":"' .. name .. tail)
 end

@@ -42,7 +42,7 @@ pub(super) async fn list(handle: &Handle, cluster: Option<&str>, only_stuck: boo
 
 fn select(
     handle: &Handle,
-    view: &dyn model::View,
+    view: &dyn View,
     cluster: Option<&str>,
     only_stuck: bool,
     limit: usize,

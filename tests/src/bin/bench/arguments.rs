@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
-use clap::{Parser, Subcommand, builder::RangedU64ValueParser};
+use clap::{Args, Parser, Subcommand, builder::RangedU64ValueParser};
 
-/// Benchmark durable creates and linearizable reads on three Jeroboam members against a three-node etcd; prints Markdown
+/// Benchmark Jeroboam and print Markdown; without a command: throughput, failover, large and capacity
 #[derive(Debug, Parser)]
 #[command(name = "bench")]
 pub(crate) struct Arguments {
@@ -17,16 +17,54 @@ pub(crate) struct Arguments {
     /// Total connections over all members; a comma-separated list
     #[arg(long, value_delimiter = ',', default_values_t = [1, 16, 64, 256], value_parser = RangedU64ValueParser::<u32>::new().range(1..=4096))]
     pub connections: Vec<u32>,
-    /// Skip the read loads
+    /// Write charts as SVG files to this directory
+    #[arg(long, global = true, value_name = "DIRECTORY")]
+    pub plots: Option<PathBuf>,
+    /// Measure only the throughput of creates
     #[arg(long)]
     pub only_creates: bool,
     #[command(subcommand)]
     pub what: Option<Benchmark>,
 }
 
-/// The benchmarks other than the comparison with etcd.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Subcommand)]
+/// The groups of the capacity benchmark.
+#[derive(Clone, Debug, PartialEq, Eq, Args)]
+pub(crate) struct Capacity {
+    /// The sizes of the Raft groups; a comma-separated list. The first is the base of "linear"
+    #[arg(long, value_delimiter = ',', default_values_t = Self::default().members, value_parser = RangedU64ValueParser::<u16>::new().range(1..=50))]
+    pub members: Vec<u16>,
+    /// Each member's quota in percent of a core. All quotas together should leave half a core free
+    #[arg(long, default_value_t = Self::default().quota, value_parser = RangedU64ValueParser::<u32>::new().range(1..=10_000))]
+    pub quota: u32,
+}
+
+/// Fits on two cores.
+impl Default for Capacity {
+    fn default() -> Self {
+        Self { members: vec![3, 5, 9], quota: 12 }
+    }
+}
+
+/// The single benchmarks.
+#[derive(Clone, Debug, PartialEq, Eq, Subcommand)]
 pub(crate) enum Benchmark {
+    /// Compare durable creates, linearizable reads and idle memory with a three-node etcd
+    Throughput,
+    /// Compare the failover after kill -9 of the leader with etcd's
+    Failover,
+    /// Measure lookups by name, /livez beside a sorted list, and memory, with up to 1,000,000 templates
+    Large,
+    /// Find how many clusters Raft groups of several sizes poll on time, with a CPU quota per member; needs root
+    Capacity(Capacity),
+    /// Create and poll very many clusters, then kill the leader
+    Fleet {
+        /// The number of clusters
+        #[arg(long, default_value_t = 100_000, value_parser = RangedU64ValueParser::<usize>::new().range(1..=10_000_000))]
+        clusters: usize,
+        /// The number of members
+        #[arg(long, default_value_t = 3, value_parser = RangedU64ValueParser::<u16>::new().range(3..=50))]
+        members: u16,
+    },
     /// Check that the cost of a list page does not grow with the number of objects
     Lists,
     /// Compare with recorded Magnum figures, using tokens of a real Keystone

@@ -108,7 +108,7 @@ impl Peer for Cluster {
         self.members.iter().map(Child::id).collect()
     }
 
-    fn create(&self, run: u32, member: usize) -> (PathBuf, Vec<String>) {
+    fn create(&self, run: u32, member: usize, _keyed: bool) -> (PathBuf, Vec<String>) {
         // 520 bytes in base64: as much as the stored record of one of our templates.
         (self.scripts.join("etcd_put.lua"), vec![prefix(run, member), "QUJD".repeat(130)])
     }
@@ -124,6 +124,18 @@ impl Peer for Cluster {
         let text = runtime.block_on(async { reqwest::Client::new().post(url).body(body).send().await?.text().await })?;
         let answer: serde_json::Value = serde_json::from_str(&text)?;
         Ok(answer["count"].as_str().and_then(|count| count.parse().ok()).ok_or_else(|| format!("no count in etcd's response: {text}"))?)
+    }
+
+    fn write(&self, http: &reqwest::Client, member: usize) -> reqwest::RequestBuilder {
+        http.post(format!("http://127.0.0.1:{}/v3/kv/put", CLIENT_PORTS[member])).body(r#"{"key":"QUJD","value":"QUJD"}"#)
+    }
+
+    fn leader_metric(&self) -> &'static str {
+        "etcd_server_is_leader"
+    }
+
+    fn kill(&mut self, member: usize) -> Result<()> {
+        Ok(self.members.get_mut(member).ok_or("there is no such member")?.kill()?)
     }
 }
 

@@ -2,56 +2,46 @@
 //!
 //! A goal is not an invariant: a miss is reported but does not fail the benchmark.
 
-use crate::table::Row;
-
-/// Creates a second, as a multiple of etcd's.
-const CREATES: f64 = 2.0;
-/// Reads a second, as a multiple of etcd's.
-const READS: f64 = 2.5;
-/// The connection counts at which the throughput goals apply.
-const MANY: [u32; 2] = [64, 256];
-
-/// Renders each goal and its result as Markdown.
-pub(crate) fn markdown(rows: &[Row]) -> String {
-    let mut text = "| load | connections | goal | reached | |\n|---|---|---|---|---|\n".to_owned();
-    for row in rows {
-        let multiple = if row.kind == "create" { CREATES } else { READS };
-        if MANY.contains(&row.connections) {
-            let reached = row.ours.rate / row.etcd.rate.max(1.0);
-            let goal = format!("{multiple:.1} × etcd's rate");
-            text.push_str(&line(row, &goal, reached >= multiple, &format!("{reached:.2} ×")));
-        }
-        if row.connections == 1 {
-            let reached = format!("{:.2} against {:.2} ms", row.ours.p50, row.etcd.p50);
-            text.push_str(&line(row, "p50 no worse than etcd's", row.ours.p50 <= row.etcd.p50, &reached));
-        }
-    }
-    text
+/// A result with its goal.
+#[derive(Debug)]
+pub(crate) struct Goal {
+    measure: String,
+    reached: f64,
+    bound: f64,
+    /// Whether the bound is a minimum.
+    at_least: bool,
+    unit: &'static str,
 }
 
-fn line(row: &Row, goal: &str, met: bool, reached: &str) -> String {
-    let word = if met { "met" } else { "MISSED" };
-    format!("| {} | {} | {goal} | {reached} | {word} |\n", row.kind, row.connections)
+impl Goal {
+    pub(crate) fn at_least(measure: impl Into<String>, reached: f64, bound: f64, unit: &'static str) -> Self {
+        Self { measure: measure.into(), reached, bound, at_least: true, unit }
+    }
+
+    pub(crate) fn at_most(measure: impl Into<String>, reached: f64, bound: f64, unit: &'static str) -> Self {
+        Self { at_least: false, ..Self::at_least(measure, reached, bound, unit) }
+    }
+
+    fn line(&self) -> String {
+        let Self { measure, reached, bound, at_least, unit } = self;
+        let (sign, met) = if *at_least { ('≥', reached >= bound) } else { ('≤', reached <= bound) };
+        format!("| {measure} | {sign} {bound} {unit} | {reached:.2} | {} |\n", if met { "met" } else { "MISSED" })
+    }
+}
+
+/// Renders each goal and its result as Markdown.
+pub(crate) fn markdown(goals: &[Goal]) -> String {
+    "| Measure | Goal | Reached | |\n|---|---|---|---|\n".to_owned() + &goals.iter().map(Goal::line).collect::<String>()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::load::Measured;
-
-    fn side(rate: f64, p50: f64) -> Measured {
-        Measured { requests: 1, rate, errors: 0, p50, p99: p50, cpu_us: 1.0, mib: 1 }
-    }
 
     #[test]
-    fn a_goal_is_met_or_missed_at_its_loads_only() {
-        let row = |kind, connections, rate, p50| Row { kind, connections, etcd: side(100.0, 1.0), ours: side(rate, p50) };
-        let words = |row: Row| markdown(&[row]).lines().nth(2).and_then(|line| line.rsplit("| ").next().map(str::to_owned));
-        assert_eq!(words(row("create", 64, 200.0, 9.0)).as_deref(), Some("met |"));
-        assert_eq!(words(row("create", 256, 199.0, 0.1)).as_deref(), Some("MISSED |"));
-        assert_eq!(words(row("read", 64, 249.0, 0.1)).as_deref(), Some("MISSED |"));
-        assert_eq!(words(row("create", 1, 10.0, 1.0)).as_deref(), Some("met |"));
-        assert_eq!(words(row("read", 1, 900.0, 1.01)).as_deref(), Some("MISSED |"));
-        assert_eq!(words(row("read", 16, 1.0, 9.0)), None);
+    fn a_goal_is_met_at_its_bound_and_missed_without_a_result() {
+        assert_eq!(Goal::at_least("rate", 3.0, 3.0, "×").line(), "| rate | ≥ 3 × | 3.00 | met |\n");
+        assert_eq!(Goal::at_most("time", 20.5, 20.0, "ms").line(), "| time | ≤ 20 ms | 20.50 | MISSED |\n");
+        assert!(Goal::at_least("rate", f64::NAN, 3.0, "×").line().contains("MISSED"));
     }
 }

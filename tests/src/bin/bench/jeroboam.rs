@@ -161,6 +161,11 @@ impl Cluster {
         }
     }
 
+    /// Returns the number of members.
+    pub(crate) fn size(&self) -> usize {
+        self.members.len()
+    }
+
     /// Returns the `host:port` of a member, counted from 0.
     pub(crate) fn endpoint(&self, member: usize) -> String {
         format!("127.0.0.1:{}", self.settings.ports.get(member).copied().unwrap_or_default())
@@ -205,7 +210,8 @@ pub(crate) fn finish(command: &mut Command) -> Result<()> {
     if output.status.success() { Ok(()) } else { Err(format!("{command:?}: {}", String::from_utf8_lossy(&output.stderr)).into()) }
 }
 
-fn get(url: &str) -> Result<String> {
+/// Fetches a text with the token of the measured project.
+pub(crate) fn get(url: &str) -> Result<String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let text = runtime.block_on(async {
         let request = reqwest::Client::new().get(url).header("x-auth-token", TOKEN).timeout(Duration::from_secs(30));
@@ -236,8 +242,11 @@ impl Peer for Cluster {
         self.members.iter().map(Child::id).collect()
     }
 
-    fn create(&self, run: u32, member: usize) -> (PathBuf, Vec<String>) {
-        (self.scripts.join("create.lua"), vec![TOKEN.to_owned(), format!("b{run}m{member}")])
+    fn create(&self, run: u32, member: usize, keyed: bool) -> (PathBuf, Vec<String>) {
+        (
+            self.scripts.join("create.lua"),
+            vec![TOKEN.to_owned(), format!("b{run}m{member}"), if keyed { "keyed" } else { "plain" }.to_owned()],
+        )
     }
 
     fn read(&self) -> Result<(PathBuf, Vec<String>)> {
@@ -255,6 +264,19 @@ impl Peer for Cluster {
                 None => return Ok(count),
             }
         }
+    }
+
+    fn write(&self, http: &reqwest::Client, member: usize) -> reqwest::RequestBuilder {
+        let body = serde_json::json!({"name": "one", "coe": "swarm", "image_id": "fedora"});
+        http.post(format!("http://{}/v1/clustertemplates", self.endpoint(member))).header("x-auth-token", TOKEN).json(&body)
+    }
+
+    fn leader_metric(&self) -> &'static str {
+        "raft_is_leader"
+    }
+
+    fn kill(&mut self, member: usize) -> Result<()> {
+        Ok(self.members.get_mut(member).ok_or("there is no such member")?.kill()?)
     }
 }
 

@@ -1,32 +1,31 @@
-//! `make bench`: compares durable creates and linearizable reads with a three-node etcd, in one run on one machine.
+//! `make bench`: measures the release build, prints Markdown, and compares the results with their goals.
 //!
-//! `scripts/bench.sh lists` measures pages of growing lists (`lists`), and `scripts/bench.sh peer` compares with Magnum (`peer`).
-//! `scripts/bench.sh backup` saves and restores a large state (`backup`).
-//!
-//! Absolute rates vary on a shared machine, so each load runs on both systems back to back, and the table adds their ratio and the CPU time
-//! per operation, summed over all server processes. Both systems replicate over mutual TLS, fsync before acknowledging, and are driven by
-//! `wrk` over plain HTTP through all three members: Jeroboam's REST API with a token, etcd's JSON gateway without one. A missed goal is
-//! reported but does not change the exit status.
+//! Without a command it runs `throughput`, `failover`, `large` and `conduct::capacity`. A missed goal does not change the exit status.
 
 mod arguments;
 mod backup;
+mod conduct;
 mod etcd;
+mod failover;
 mod goal;
 mod jeroboam;
+mod large;
 mod lists;
 mod load;
 mod peer;
+mod plot;
 mod table;
+mod throughput;
 mod usage;
 
 use std::{
     path::{Path, PathBuf},
     process::ExitCode,
+    time::Duration,
 };
 
-use arguments::{Arguments, Benchmark};
+use arguments::{Arguments, Benchmark, Capacity};
 use clap::Parser;
-use load::{Load, Measured};
 
 /// An error message that ends the run.
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
@@ -39,12 +38,35 @@ trait Peer {
     fn endpoints(&self) -> Vec<String>;
     /// Process ids of all its servers.
     fn pids(&self) -> Vec<u32>;
-    /// Returns the script and arguments that create objects through `member` in run `run`.
-    fn create(&self, run: u32, member: usize) -> (PathBuf, Vec<String>);
+    /// Returns the script and arguments that create objects through `member` in run `run`, with idempotency keys if it has such.
+    fn create(&self, run: u32, member: usize, keyed: bool) -> (PathBuf, Vec<String>);
     /// Returns the script and arguments that read the created objects.
     fn read(&self) -> Result<(PathBuf, Vec<String>)>;
     /// Fetches the final number of objects from a member.
     fn count(&self) -> Result<u64>;
+    /// Returns one durable write through `member`.
+    fn write(&self, http: &reqwest::Client, member: usize) -> reqwest::RequestBuilder;
+    /// Returns the metric that is 1 on the leader.
+    fn leader_metric(&self) -> &'static str;
+    /// Kills a member with SIGKILL.
+    fn kill(&mut self, member: usize) -> Result<()>;
+
+    /// Returns the leader's position among the endpoints.
+    fn leader(&self) -> Result<usize> {
+        let leads = format!("{} 1", self.leader_metric());
+        for (member, endpoint) in self.endpoints().iter().enumerate() {
+            if jeroboam::get(&format!("http://{endpoint}/metrics"))?.lines().any(|line| line == leads) {
+                return Ok(member);
+            }
+        }
+        Err(format!("{} has no leader", self.name()).into())
+    }
+}
+
+/// Blocks this thread, which belongs to no runtime.
+fn pause(length: Duration) {
+    #[expect(clippy::disallowed_methods, reason = "there is no runtime to block")]
+    std::thread::sleep(length);
 }
 
 fn main() -> ExitCode {
@@ -59,62 +81,24 @@ fn main() -> ExitCode {
 
 fn run(arguments: &Arguments) -> Result<()> {
     // The load scripts are in this crate's directory.
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    match arguments.what {
-        None => beside_etcd(arguments, root),
-        Some(Benchmark::Lists) => lists::run(arguments.jeroboam.as_deref(), root),
-        Some(Benchmark::Backup { objects, members }) => backup::run(arguments.jeroboam.as_deref(), root, objects, members),
-        Some(Benchmark::Peer) => peer::run(arguments, root),
-    }
-}
-
-fn beside_etcd(arguments: &Arguments, root: &Path) -> Result<()> {
-    let directory = tempfile::tempdir()?;
-    eprintln!("bench: starting three members of Jeroboam and three of etcd, mutual TLS between members on both sides");
-    let ours = jeroboam::Cluster::start(arguments.jeroboam.as_deref(), root, directory.path(), jeroboam::Settings::default())?;
-    let etcd = etcd::Cluster::start(root, directory.path())?;
-    let peers: [&dyn Peer; 2] = [&etcd, &ours];
-
-    let mut rows = Vec::new();
-    for (run, &connections) in (0..).zip(&arguments.connections) {
-        let cell = Cell { kind: "create", connections, seconds: arguments.seconds };
-        rows.push(cell.measure(&peers, |peer, member| Ok(peer.create(run, member)))?);
-    }
-    for (peer, expected) in peers.iter().zip(table::created(&rows)) {
-        let found = peer.count()?;
-        eprintln!("bench: {} acknowledged {expected} creates and holds {found} objects", peer.name());
-        if found < expected {
-            return Err(format!("{} lost {} acknowledged objects", peer.name(), expected - found).into());
+    let (root, given) = (Path::new(env!("CARGO_MANIFEST_DIR")), arguments.jeroboam.as_deref());
+    let goals = match &arguments.what {
+        None if !arguments.only_creates => {
+            let mut goals = throughput::run(arguments, root)?;
+            goals.extend(failover::run(given, root)?);
+            goals.extend(large::run(given, root)?);
+            goals.extend(conduct::capacity::run(arguments, root, &Capacity::default())?);
+            goals
         }
-    }
-    for &connections in arguments.connections.iter().filter(|_| !arguments.only_creates) {
-        let cell = Cell { kind: "read", connections, seconds: arguments.seconds };
-        rows.push(cell.measure(&peers, |peer, _| peer.read())?);
-    }
-    println!("{}\n{}", table::markdown(&rows, arguments.seconds), goal::markdown(&rows));
+        None | Some(Benchmark::Throughput) => throughput::run(arguments, root)?,
+        Some(Benchmark::Failover) => failover::run(given, root)?,
+        Some(Benchmark::Large) => large::run(given, root)?,
+        Some(Benchmark::Capacity(plan)) => conduct::capacity::run(arguments, root, plan)?,
+        Some(Benchmark::Fleet { clusters, members }) => return conduct::fleet::run(given, root, *clusters, *members),
+        Some(Benchmark::Lists) => return lists::run(given, root),
+        Some(Benchmark::Backup { objects, members }) => return backup::run(given, root, *objects, *members),
+        Some(Benchmark::Peer) => return peer::run(arguments, root),
+    };
+    println!("{}", goal::markdown(&goals));
     Ok(())
-}
-
-/// One line of the table: the same load on both, one after the other.
-struct Cell {
-    kind: &'static str,
-    connections: u32,
-    seconds: u32,
-}
-
-impl Cell {
-    fn measure(&self, peers: &[&dyn Peer; 2], script: impl Fn(&dyn Peer, usize) -> Result<(PathBuf, Vec<String>)>) -> Result<table::Row> {
-        let mut measured: Vec<Measured> = Vec::new();
-        for peer in peers {
-            eprintln!("bench: {}, {} connections, {} …", self.kind, self.connections, peer.name());
-            let scripts = (0..peer.endpoints().len()).map(|member| script(*peer, member)).collect::<Result<Vec<_>>>()?;
-            let load = Load { endpoints: peer.endpoints(), scripts, connections: self.connections, seconds: self.seconds };
-            measured.push(load.put_on(&peer.pids())?);
-        }
-        let mut measured = measured.into_iter();
-        match (measured.next(), measured.next()) {
-            (Some(etcd), Some(ours)) => Ok(table::Row { kind: self.kind, connections: self.connections, etcd, ours }),
-            _ => Err("one system was not measured".into()),
-        }
-    }
 }

@@ -2,10 +2,28 @@
 
 use crate::load::Measured;
 
+/// A kind of load.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Create,
+    /// Creates with an idempotency key each. etcd has none, and gets plain creates.
+    KeyedCreate,
+    Read,
+}
+
+impl Kind {
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Create => "create",
+            Self::KeyedCreate => "create with a key",
+            Self::Read => "read",
+        }
+    }
+}
+
 /// The results of one load on both systems.
 pub(crate) struct Row {
-    /// `create` or `read`.
-    pub kind: &'static str,
+    pub kind: Kind,
     /// Connections in total.
     pub connections: u32,
     /// etcd's side.
@@ -16,7 +34,7 @@ pub(crate) struct Row {
 
 /// Returns the acknowledged creates of each system, etcd first.
 pub(crate) fn created(rows: &[Row]) -> [u64; 2] {
-    let creates = rows.iter().filter(|row| row.kind == "create");
+    let creates = rows.iter().filter(|row| row.kind != Kind::Read);
     creates.fold([0, 0], |[etcd, ours], row| [etcd + row.etcd.requests, ours + row.ours.requests])
 }
 
@@ -31,7 +49,7 @@ pub(crate) fn markdown(rows: &[Row], seconds: u32) -> String {
         let (etcd, ours) = (&row.etcd, &row.ours);
         text.push_str(&format!(
             "| {} | {} | {:.0} / {:.0} | **{:.2}** | {:.2} / {:.2} | {:.1} / {:.1} | {:.0} / {:.0} | {} / {} | {} / {} |\n",
-            row.kind,
+            row.kind.name(),
             row.connections,
             etcd.rate,
             ours.rate,
