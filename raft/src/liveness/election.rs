@@ -57,7 +57,32 @@ impl RaftView {
     /// Returns the end of the leader's lease. A vote that was only read from disk grants none.
     fn lease_end(&self, core: &MemberCore) -> Instant {
         let follows = self.vote.committed && core.shared.liveness.contact.silence().is_some();
-        self.refreshed + if follows { core.shared.liveness.timing.lease() } else { Duration::ZERO }
+        let end = self.refreshed + if follows { core.shared.liveness.timing.lease() } else { Duration::ZERO };
+        core.shared.liveness.probe.refused_since(self.refreshed).map_or(end, |refused| refused.min(end))
+    }
+
+    /// Waits for part of the leader's lease, and probes a leader that has missed two heartbeats.
+    async fn watch_leader(&self, core: &MemberCore) {
+        let shared = &core.shared;
+        let interval = shared.liveness.timing.scale(shared.settings.heartbeat);
+        let suspect_at = self.refreshed + interval * 2;
+        match self.membership.get_node(&self.vote.leader_id.node_id) {
+            Some(leader) if Instant::now() >= suspect_at => {
+                shared.liveness.probe.run(&*shared.platform.network, &leader.peer, interval).await
+            }
+            Some(_) => sleep_until(suspect_at.min(self.lease_end(core))).await,
+            None => sleep(interval).await,
+        }
+    }
+
+    /// Returns the time of the first attempt after the leader has refused a connection. All followers learn of that at about the same
+    /// moment, so they take turns by their numbers.
+    fn early_attempt(&self, core: &MemberCore, attempted: Option<Instant>) -> Option<Instant> {
+        let shared = &core.shared;
+        let refused = shared.liveness.probe.refused_since(self.refreshed).filter(|refused| attempted.is_none_or(|at| at < *refused))?;
+        let turn = self.membership.voter_ids().filter(|voter| *voter <= shared.identity.member.0 && *voter != self.vote.leader_id.node_id);
+        let length = (shared.settings.heartbeat / 2).max(shared.liveness.timing.latency() * 4);
+        Some(refused + length * u32::try_from(turn.count()).ok()?)
     }
 
     fn has_live_leader(&self, core: &MemberCore) -> bool {
@@ -97,8 +122,13 @@ async fn time_elections(core: &MemberCore) -> Result<(), Error> {
         let failed = term.saturating_sub(*led_term.get_or_insert(term) + 1);
         let backoff = 1 << u32::try_from(failed).map_or(DOUBLINGS, |failed| failed.min(DOUBLINGS));
         let due = attempted.unwrap_or(view.refreshed).max(view.lease_end(core)) + shared.liveness.timing.scale(timeout) * backoff;
+        let due = view.early_attempt(core, attempted).map_or(due, |early| early.min(due));
         let only_voter = view.membership.voter_ids().eq([shared.identity.member.0]);
         let alone = only_voter && attempted.is_none() && view.state != ServerState::Candidate;
+        if !alone && view.has_live_leader(core) {
+            view.watch_leader(core).await;
+            continue;
+        }
         if !alone && Instant::now() < due {
             sleep_until(due.min(Instant::now() + max)).await;
             continue;

@@ -4,6 +4,7 @@ pub(crate) mod contact;
 pub(crate) mod election;
 pub(crate) mod heartbeat;
 pub(crate) mod leadership;
+pub(crate) mod probe;
 pub(crate) mod readiness;
 pub(crate) mod state;
 pub(crate) mod timing;

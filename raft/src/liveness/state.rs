@@ -4,7 +4,7 @@ use tokio::{sync::watch, time::Instant};
 
 use crate::{
     Leadership, Settings,
-    liveness::{contact::Contact, timing::Timing},
+    liveness::{contact::Contact, probe::LeaderProbe, timing::Timing},
 };
 
 /// The timers' part of the member's state.
@@ -15,6 +15,7 @@ pub(crate) struct LivenessState {
     pub(crate) contact: Contact,
     /// The same reports, dated by when a quorum last acknowledged the leader. On the leader, its own acknowledgements.
     pub(crate) quorum: Contact,
+    pub(crate) probe: LeaderProbe,
 }
 
 impl LivenessState {
@@ -24,6 +25,7 @@ impl LivenessState {
             leadership: watch::Sender::new(Leadership { leader: None, term: 0, since: Instant::now() }),
             contact: Contact::default(),
             quorum: Contact::default(),
+            probe: LeaderProbe::default(),
         }
     }
 }
