@@ -30,10 +30,16 @@ use crate::{
     store::state_machine::{Snapshot, SnapshotData},
     transport::{
         client::{CallError, Destination, Peers, Purpose},
-        method, snapshot, wire,
+        method,
+        rpc_stream::RpcStream,
+        snapshot, wire,
     },
     types::{Types, Vote},
 };
+
+/// Heartbeats share a stream for this long. Opening one costs more than a heartbeat, but makes the follower check again whether it may
+/// follow this member.
+const HEARTBEAT_STREAM_LIFE: Duration = Duration::from_secs(1);
 
 /// Creates connections for openraft.
 #[derive(Clone, Debug)]
@@ -49,7 +55,7 @@ impl Network {
 
     fn connection(&self, to: u64, addresses: &Addresses, purpose: Purpose) -> Connection {
         let Self { peers, shared } = self.clone();
-        Connection { peers, shared, to: MemberId(to), address: addresses.peer.as_str().into(), purpose, round_trip: None }
+        Connection { peers, shared, to: MemberId(to), address: addresses.peer.as_str().into(), purpose, round_trip: None, heartbeats: None }
     }
 }
 
@@ -70,7 +76,7 @@ impl RaftNetworkFactory<Types> for Network {
 }
 
 /// One connection to one member for one purpose.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(crate) struct Connection {
     peers: Arc<Peers>,
     shared: Arc<Shared>,
@@ -79,6 +85,8 @@ pub(crate) struct Connection {
     purpose: Purpose,
     /// The round-trip time of the last heartbeat, until the next one reports it to the follower.
     round_trip: Option<Duration>,
+    /// The stream of the last heartbeat, and when it was opened.
+    heartbeats: Option<(RpcStream, Instant)>,
 }
 
 type Result<T, E = RPCError<Types>> = std::result::Result<T, E>;
@@ -97,6 +105,32 @@ impl Connection {
 
     async fn ask(&self, action: RPCTypes, path: &'static str, body: Bytes, within: Duration) -> Result<Bytes> {
         self.peers.unary(self.destination(), path, body, within).await.map_err(|error| self.failed(action, error))
+    }
+
+    /// Sends a heartbeat. openraft bounds the wait.
+    async fn heartbeat(&mut self, request: AppendEntriesRequest<Types>) -> Result<StreamAppendResult<Types>> {
+        let (request, began) = (encode_append(&self.shared, request, self.round_trip.take()), Instant::now());
+        let (exchange, opened) = match self.heartbeats.take().filter(|(_, opened)| opened.elapsed() < HEARTBEAT_STREAM_LIFE) {
+            Some((stream, opened)) => (stream.ask(request).await, opened),
+            None => {
+                let within = self.shared.settings.rpc_timeout();
+                (RpcStream::open(&self.peers, self.destination(), method::APPEND_STREAM, request, within).await, began)
+            }
+        };
+        let (stream, response) = exchange.ok_or_else(|| NetworkError::from_string(format!("member {}: the heartbeat failed", self.to)))?;
+        self.round_trip = Some(began.elapsed());
+        self.shared.liveness.timing.round_trip(began.elapsed());
+        let result = self.append_result(response)?;
+        // The follower ends the stream after a conflict or a higher vote.
+        self.heartbeats = result.is_ok().then_some((stream, opened));
+        Ok(result)
+    }
+
+    fn append_result(&self, response: wire::AppendResponse) -> Result<StreamAppendResult<Types>> {
+        if response.low_space {
+            self.shared.store.space.reported();
+        }
+        response.into_stream_result().map_err(|error| decode_error(&error))
     }
 }
 
@@ -143,8 +177,11 @@ impl RaftNetworkV2<Types> for Connection {
             if let Some(address) = self.peers.address(self.to) {
                 self.address = address;
             }
-            let (shared, round_trip, began) = (self.shared.clone(), self.round_trip.take(), Instant::now());
-            let requests = stream::iter([first]).chain(input).map(move |request| encode_append(&shared, request, round_trip));
+            if self.purpose == Purpose::Heartbeat {
+                return Ok(stream::iter([self.heartbeat(first).await]).boxed() as BoxStream<'s, _>);
+            }
+            let shared = self.shared.clone();
+            let requests = stream::iter([first]).chain(input).map(move |request| encode_append(&shared, request, None));
             // The stream lives as long as it is used; keep-alive pings of the connection end it when the other member falls silent.
             let responses = self
                 .peers
@@ -153,18 +190,7 @@ impl RaftNetworkV2<Types> for Connection {
                 .map_err(|error| self.failed(RPCTypes::AppendEntries, error))?;
             let to = self.to;
             let responses = responses.map(move |response| match response {
-                Ok(bytes) => {
-                    let response: wire::AppendResponse = read("append response", bytes)?;
-                    if response.low_space {
-                        self.shared.store.space.reported();
-                    }
-                    // openraft opens a stream for each heartbeat.
-                    if self.purpose == Purpose::Heartbeat {
-                        self.round_trip = Some(began.elapsed());
-                        self.shared.liveness.timing.round_trip(began.elapsed());
-                    }
-                    response.into_stream_result().map_err(|error| decode_error(&error))
-                }
+                Ok(bytes) => self.append_result(read("append response", bytes)?),
                 Err(status) => Err(NetworkError::from_string(format!("member {to}: {}: {}", status.code(), status.message())).into()),
             });
             let responses: BoxStream<'s, _> = responses.boxed();

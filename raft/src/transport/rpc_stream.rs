@@ -1,4 +1,4 @@
-//! A long-lived request/response stream for read-index rounds, where one RPC per request would cost twice as much.
+//! A long-lived request/response stream for read-index rounds and heartbeats, where one RPC per request would cost twice as much.
 //!
 //! A stream carries one request at a time, and is handed back only together with its response. A late response is therefore dropped with
 //! its stream, and is never mistaken for the response to a later request.
