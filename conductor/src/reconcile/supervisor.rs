@@ -3,7 +3,10 @@
 //! It follows change notifications, and a periodic resync covers missed ones. A worker is awaited before the next one for its cluster
 //! starts, so two epochs never act concurrently in one process.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use model::{Change, id::ClusterId, ownership};
 use raft::{Changed, Committed, handle::SharedView};
@@ -97,12 +100,12 @@ impl Supervisor {
 
     async fn resync(&self, workers: &mut JoinSet<(ClusterId, u64)>) -> Result<(), TaskError> {
         let view = self.shared.view().await?;
-        let mine = ownership::query::by_member(&*view, self.shared.member(), usize::MAX)?;
-        let known = self.handles.locked(|handles| handles.keys().copied().collect::<Vec<_>>());
-        for cluster in mine.iter().map(|row| row.cluster).chain(known) {
-            self.sync_worker(&view, cluster, workers)?;
-        }
-        Ok(())
+        raft::platform::blocking(|| {
+            let mine = ownership::query::by_member(&*view, self.shared.member(), usize::MAX)?;
+            let known = self.handles.locked(|handles| handles.keys().copied().collect::<Vec<_>>());
+            let clusters: BTreeSet<ClusterId> = mine.iter().map(|row| row.cluster).chain(known).collect();
+            clusters.into_iter().try_for_each(|cluster| self.sync_worker(&view, cluster, workers))
+        })
     }
 
     /// Starts or stops a cluster's worker to match its assignment.

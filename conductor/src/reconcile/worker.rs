@@ -176,9 +176,10 @@ impl Worker {
 
     async fn work(&mut self) {
         let handle = Arc::clone(&self.handle);
-        let mut permit = self.startup_permit().await;
+        let mut permit = Box::pin(self.startup_permit()).await;
         while !(handle.should_release() && self.jobs.is_empty()) {
-            let again = match self.reconcile().await {
+            // Boxed, because a waiting worker would otherwise keep the memory of its largest future.
+            let again = match Box::pin(self.reconcile()).await {
                 Ok(Some(at)) => at,
                 Ok(None) | Err(TaskError::Stale) => return,
                 Err(error) => {
@@ -202,7 +203,7 @@ impl Worker {
             }
             handle.wake.notified().now_or_never();
         }
-        self.release().await;
+        Box::pin(self.release()).await;
     }
 
     /// Waits for a startup permit, so that clusters with open operations start first. The caller holds it until the first poll ends.

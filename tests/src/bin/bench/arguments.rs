@@ -41,7 +41,7 @@ pub(crate) struct Capacity {
 /// Fits on two cores.
 impl Default for Capacity {
     fn default() -> Self {
-        Self { members: vec![3, 5, 9], quota: 12 }
+        Self { members: vec![3, 5, 9], quota: 15 }
     }
 }
 
@@ -59,7 +59,7 @@ pub(crate) enum Benchmark {
     /// Create and poll very many clusters, then kill the leader
     Fleet {
         /// The number of clusters
-        #[arg(long, default_value_t = 100_000, value_parser = RangedU64ValueParser::<usize>::new().range(1..=10_000_000))]
+        #[arg(long, default_value_t = 100_000, value_parser = RangedU64ValueParser::<usize>::new().range(1..=1_000_000))]
         clusters: usize,
         /// The number of members
         #[arg(long, default_value_t = 3, value_parser = RangedU64ValueParser::<u16>::new().range(3..=50))]

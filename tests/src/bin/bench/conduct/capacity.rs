@@ -16,11 +16,7 @@ use crate::{
 /// A short interval, so that a few thousand clusters use up a member. The capacity grows in proportion to it.
 const INTERVAL: Duration = Duration::from_secs(2);
 /// The clusters per member of the first step.
-const FIRST: usize = 100;
-/// The smallest step, in percent, which is also the resolution of the result.
-const STEP_PERCENT: usize = 5;
-/// Larger steps aim at this share of the quota for the busiest member.
-const NEARLY_FULL: f64 = 0.8;
+const FIRST: usize = 250;
 /// The most steps for one group.
 const STEPS_MAX: usize = 100;
 
@@ -89,10 +85,19 @@ fn climb(group: &mut Group, quotas: &Quotas, members: u16, percent: u32) -> Resu
             return passed.ok_or_else(|| format!("{members} members do not keep up with {clusters} clusters; raise --quota").into());
         }
         passed = Some(Passed { members, clusters, observed, leader: group.members.leader()? });
-        let percent = (STEP_PERCENT..=200).rev().find(|percent| busiest * (100 + percent) as f64 / 100.0 <= NEARLY_FULL);
-        clusters += clusters * percent.unwrap_or(STEP_PERCENT) / 100;
+        clusters += clusters * step_percent(busiest) / 100;
     }
     Err("the quota has no effect".into())
+}
+
+/// Steps shrink as the busiest member nears its quota. The last one is the resolution of the result.
+fn step_percent(busiest: f64) -> usize {
+    match busiest {
+        ..0.5 => 60,
+        ..0.8 => 25,
+        ..0.95 => 10,
+        _ => 5,
+    }
 }
 
 fn keeps_up(observed: &Observed, clusters: usize) -> bool {

@@ -57,7 +57,7 @@ impl Group {
             format!("conductor.poll_min={}ms", interval.as_millis()),
             format!("conductor.poll_max={}ms", interval.as_millis()),
             "conductor.health_timeout=10m".to_owned(),
-            "api.default_quota=1000000000".to_owned(),
+            "api.default_quota=1000000".to_owned(),
         ];
         let ports = (0..members).map(|member| 24511 + 10 * member).collect();
         let members = Cluster::start(given, root, directory.path(), Settings { ports, set, ..Settings::default() })?;
@@ -75,14 +75,15 @@ impl Group {
         let url = format!("http://{}/v1/{collection}", self.members.endpoint(number % self.members.size()));
         for _ in 0..100 {
             let request = self.http.post(&url).header("x-auth-token", TOKEN).header("idempotency-key", format!("{collection}-{number}"));
-            let response = request.json(body).send().await?;
+            // The member may have closed this connection while it was idle.
+            let Ok(response) = request.json(body).send().await else { continue };
             match response.status().as_u16() {
                 200..300 => return Ok(response.json().await?),
                 503 => tokio::time::sleep(Duration::from_millis(200)).await,
                 status => return Err(format!("POST {url}: {status} {}", response.text().await?).into()),
             }
         }
-        Err(format!("POST {url} keeps failing with 503").into())
+        Err(format!("POST {url} keeps failing").into())
     }
 
     /// Creates clusters up to this number, and waits until each is complete and has been polled.
