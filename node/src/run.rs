@@ -29,6 +29,10 @@ pub(crate) fn run(mut config: Config, listening: impl FnOnce() -> Result<(), Err
     }
     let log_filter = telemetry::start(&config.log)?;
     open_files::fit(&mut config);
+    // Huge pages add about 45 MiB to a member and make it no faster. The allocator asks for none, but a host may give them unasked.
+    if let Err(error) = rustix::thread::disable_transparent_huge_pages(true) {
+        tracing::debug!(%error, "failed to disable transparent huge pages");
+    }
     let runtimes = Runtimes::start(config.runtime)?;
     let platform = Platform {
         rng: Arc::new(OsRandom),

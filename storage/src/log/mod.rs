@@ -36,7 +36,7 @@ const COMMITTED: &[u8] = b"committed";
 const PURGED: &[u8] = b"purged";
 
 /// Bytes of recent entries kept in memory.
-pub const TAIL_BYTES: usize = 16 << 20;
+pub const TAIL_BYTES: usize = 8 << 20;
 /// Purged entries stay on disk until this many can be deleted together.
 pub const PURGE_STEP: u64 = 5_000;
 /// Attempts of a read that races with a truncation or purge.

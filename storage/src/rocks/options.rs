@@ -4,9 +4,11 @@ use rocksdb::{BlockBasedOptions, Cache, DBCompressionType, DBRecoveryMode, LogLe
 
 use crate::engine::Kind;
 
-/// The size of the state's block cache, shared by the databases that succeed each other through snapshot installs.
-pub(crate) const STATE_CACHE_BYTES: usize = 128 << 20;
-const LOG_CACHE_BYTES: usize = 8 << 20;
+/// The size of the state's block cache, shared by the databases that succeed each other through snapshot installs. The kernel caches
+/// the files too, so a miss usually costs a decompression and no disk read.
+pub(crate) const STATE_CACHE_BYTES: usize = 32 << 20;
+/// The log is read only for members that lag, and then in order.
+const LOG_CACHE_BYTES: usize = 1 << 20;
 
 /// Options of the whole database.
 pub(crate) fn database(kind: Kind, create: bool) -> Options {
@@ -48,9 +50,9 @@ pub(crate) fn family(kind: Kind, cache: &Cache) -> Options {
     let mut table = BlockBasedOptions::default();
     match kind {
         Kind::Log => {
-            // Entries are short-lived: no compression, and a memtable large enough that most are purged before they reach a file.
+            // Entries are short-lived: no compression. Each purge flushes the memtable, so a larger one would save no I/O.
             options.set_compression_type(DBCompressionType::None);
-            options.set_write_buffer_size(32 << 20);
+            options.set_write_buffer_size(8 << 20);
             options.set_max_write_buffer_number(4);
             options.set_level_zero_file_num_compaction_trigger(8);
             table.set_block_cache(&Cache::new_lru_cache(LOG_CACHE_BYTES));
@@ -62,14 +64,16 @@ pub(crate) fn family(kind: Kind, cache: &Cache) -> Options {
             // Most lookups during apply are for absent keys, which the filter rules out without searching the memtable.
             options.set_memtable_prefix_bloom_ratio(0.05);
             options.set_memtable_whole_key_filtering(true);
-            options.set_write_buffer_size(32 << 20);
+            options.set_write_buffer_size(16 << 20);
             options.set_max_write_buffer_number(4);
             options.set_level_compaction_dynamic_level_bytes(true);
             // A file full of deletions is compacted at once: on a full disk, no further writes come that would push it down.
             options.add_compact_on_deletion_collector_factory(0, 0, 0.3);
             table.set_block_cache(cache);
+            // Twice the default, which halves the indexes.
+            table.set_block_size(8 << 10);
             table.set_bloom_filter(10.0, false);
-            // Indexes and filters (about 3 bytes per row) stay in memory while their file is open. In the block cache, those of a large
+            // Indexes and filters (a few bytes per row) stay in memory while their file is open. In the block cache, those of a large
             // file would overflow their shard and be re-read on every lookup: with 300,000 templates, apply was ten times slower.
             table.set_cache_index_and_filter_blocks(false);
         }
