@@ -4,7 +4,7 @@ use std::cell::Cell;
 
 use bytes::Bytes;
 use model::{
-    Command, Fault, KeyRange, MemoryTables, NamePage, Page, Scope, View, Visit, cluster,
+    Command, Fault, Found, Ident, KeyRange, MemoryTables, NamePage, Page, Scope, View, Visit, cluster,
     command::*,
     container,
     federation::{self, Federation},
@@ -80,6 +80,54 @@ fn sorted<R: Record>(tables: &MemoryTables, place: impl Fn(&R) -> (String, u64),
     let mut places: Vec<_> = record::all::<R>(tables).unwrap().iter().filter(|record| seen(record)).map(place).collect();
     places.sort();
     places
+}
+
+#[test]
+fn a_template_is_found_by_name_as_a_full_scan_finds_it() {
+    let tables = templates();
+    let all = record::all::<Template>(&tables).unwrap();
+    for scope in [Scope::All, Scope::Project("p0"), Scope::Project("p1"), Scope::Project("nobody")] {
+        for name in all.iter().map(|template| template.spec.name.as_str()).chain(["n", "missing"]) {
+            let matches = |template: &&Template| template.spec.name == name && template::query::visible(template, scope);
+            let expected = match all.iter().filter(matches).collect::<Vec<_>>()[..] {
+                [] => Found::Missing,
+                [one] => Found::One(one.clone()),
+                _ => Found::Several,
+            };
+            assert_eq!(template::query::find(&tables, Ident::Name(name), scope).unwrap(), expected, "{name}");
+        }
+    }
+}
+
+#[test]
+fn a_name_that_other_projects_use_costs_nothing() {
+    let mut tables = MemoryTables::default();
+    for serial in 1..=OBJECTS {
+        let (name, project) = (|| "web".to_owned(), || if serial == OBJECTS / 2 { "own" } else { "other" }.to_owned());
+        let number = serial.into();
+        let spec = TemplateSpec { name: name(), ..Default::default() };
+        record::put(&mut tables, &Template { id: id(number), serial, project_id: project(), spec, ..Default::default() }).unwrap();
+        let wanted = cluster::ClusterSpec { name: name(), ..Default::default() };
+        record::put(&mut tables, &cluster::Cluster { id: id(number), serial, project_id: project(), wanted, ..Default::default() })
+            .unwrap();
+        let spec = container::ContainerSpec { name: name(), ..Default::default() };
+        record::put(&mut tables, &container::Container { id: id(number), serial, project_id: project(), spec, ..Default::default() })
+            .unwrap();
+        record::put(&mut tables, &Federation { id: id(number), serial, project_id: project(), name: name(), ..Default::default() })
+            .unwrap();
+        let spec = KeyPairSpec { name: Some(name()), ..Default::default() };
+        record::put(&mut tables, &KeyPair { id: id(number), serial, project_id: project(), spec, ..Default::default() }).unwrap();
+        let spec = WorkloadSpec { kind: WorkloadKind::Pod.into(), name: name(), ..Default::default() };
+        record::put(&mut tables, &Workload { id: id(number), serial, project_id: project(), spec, ..Default::default() }).unwrap();
+    }
+    let (view, web, own) = (Counting { tables: &tables, looked: Cell::new(0) }, Ident::Name("web"), Scope::Project("own"));
+    assert!(matches!(template::query::find(&view, web, own), Ok(Found::One(_))));
+    assert!(matches!(cluster::query::find(&view, web, own), Ok(Found::One(_))));
+    assert!(matches!(container::query::find(&view, web, own), Ok(Found::One(_))));
+    assert!(matches!(federation::query::find(&view, web, own), Ok(Found::One(_))));
+    assert!(matches!(keypair::query::find(&view, web, "own"), Ok(Found::One(_))));
+    assert!(matches!(workload::query::find(&view, WorkloadKind::Pod, None, web, own), Ok(Found::One(_))));
+    assert_eq!(view.looked.get(), 6 * 2, "an index row and a record each");
 }
 
 #[test]

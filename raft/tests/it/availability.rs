@@ -48,6 +48,23 @@ async fn failover_is_fast_on_a_fast_network() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_leader_that_refuses_connections_is_replaced_before_its_lease_ends() {
+    for size in [3, 5] {
+        let mut cluster = Simulated::of(size, Settings::default()).await;
+        for _ in 0..size {
+            let leader = cluster.settle().await;
+            let (survivor, term) = (leader % size + 1, cluster.handle(leader).status().term);
+            cluster.kill(leader).await;
+            let died = Instant::now();
+            cluster.write(survivor).await;
+            assert!(died.elapsed() < Settings::default().election_max, "{:?}", died.elapsed());
+            assert_eq!(cluster.handle(survivor).status().term, term + 1, "the followers took no turns");
+            cluster.restart(leader).await;
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn failover_completes_over_long_distances_and_on_slow_disks() {
     for (size, delay, fsync) in [(3, 40, 0), (3, 100, 0), (3, 0, 200), (5, 100, 200)] {
         let times = failovers(size, ms(delay), ms(fsync), 2).await;

@@ -35,8 +35,7 @@ pub(crate) fn run(given: Option<&Path>, root: &Path) -> Result<Vec<Goal>> {
     let cluster = Cluster::start(given, root, directory.path(), Settings { ports: vec![24511], ..Settings::default() })?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(Client::new(&cluster.endpoint(0))?.make(TOKEN, NAME))?;
-    let http = reqwest::Client::builder().no_proxy().timeout(Duration::from_secs(60)).build()?;
-    let mut member = Member { cluster, templates: 0, http, runtime };
+    let mut member = Member { cluster, templates: 0, http: client()?, runtime };
     println!("| Templates | GET by name, p50 ms | Sorted list, ms | Slowest `/livez` meanwhile, ms | Memory MiB |\n|---|---|---|---|---|");
     let [(fewest, ..), (lookup, livez, _), (.., memory)] = [member.measure(50_000)?, member.measure(500_000)?, member.measure(1_000_000)?];
     println!();
@@ -45,6 +44,10 @@ pub(crate) fn run(given: Option<&Path>, root: &Path) -> Result<Vec<Goal>> {
         Goal::at_most("`/livez` beside a sorted list of 500,000", livez, 20.0, "ms"),
         Goal::at_most("memory of a member with 1,000,000 templates", memory, 250.0, "MiB"),
     ])
+}
+
+fn client() -> reqwest::Result<reqwest::Client> {
+    reqwest::Client::builder().no_proxy().timeout(Duration::from_secs(60)).build()
 }
 
 impl Member {
@@ -60,6 +63,8 @@ impl Member {
             }
             self.templates += measured.requests;
         }
+        // The member has closed the idle connections meanwhile.
+        self.http = client()?;
         let lookup = self.runtime.block_on(self.lookups())?;
         let (list, livez) = self.runtime.block_on(self.list_and_probe())?;
         let memory = usage::resident_mib(&self.cluster.pids())?;
