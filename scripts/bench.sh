@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
 # Benchmarks the release build; `--help` lists the benchmarks, and docs/benchmarks.md gives their methods.
+# JEROBOAM_BINARY names a release build to measure instead of this clone's.
 . "$(dirname "$0")/env.sh"
 scripts/install.sh
-cargo_release build --release --locked --package jeroboam
+[ -n "${JEROBOAM_BINARY:-}" ] || cargo_release build --release --locked --package jeroboam
 # The loads come from wrk, so the program that starts them needs no second release build.
 cargo build --workspace --bins --locked
 if [ "${1:-}" = peer ]; then
@@ -11,4 +12,4 @@ if [ "${1:-}" = peer ]; then
     # shellcheck disable=SC2046 # names and values are words
     export $(scripts/openstack.sh env)
 fi
-"$CARGO_TARGET_DIR/debug/bench" "$@" --jeroboam "$CARGO_TARGET_DIR/release/jeroboam"
+"$CARGO_TARGET_DIR/debug/bench" "$@" --jeroboam "${JEROBOAM_BINARY:-$CARGO_TARGET_DIR/release/jeroboam}"

@@ -40,13 +40,7 @@ pub(super) async fn list(handle: &Handle, cluster: Option<&str>, only_stuck: boo
     raft::platform::blocking(|| select(handle, &*reading.view, cluster, only_stuck, limit as usize))
 }
 
-fn select(
-    handle: &Handle,
-    view: &dyn View,
-    cluster: Option<&str>,
-    only_stuck: bool,
-    limit: usize,
-) -> Result<Vec<OperationRow>, String> {
+fn select(handle: &Handle, view: &dyn View, cluster: Option<&str>, only_stuck: bool, limit: usize) -> Result<Vec<OperationRow>, String> {
     let mut operations = match cluster {
         None => query::all_open(view, if only_stuck { STUCK_SCAN_LIMIT } else { limit }).map_err(error_message)?,
         Some(name) => query::of_cluster(view, id_of(view, name)?, usize::MAX).map_err(error_message)?,

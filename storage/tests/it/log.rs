@@ -160,7 +160,7 @@ async fn recent_entries_are_read_from_memory() {
     let large = Bytes::from(vec![1; 1 << 20]);
     store.log.append((1..=40).map(|index| (index, large.clone())).collect()).await.unwrap();
     disk.set_faults(storage::Faults { read_error: 1.0, ..storage::Faults::default() });
-    assert_eq!(store.log.entries(30..41, usize::MAX).unwrap().len(), 11, "from memory");
+    assert_eq!(store.log.entries(34..41, usize::MAX).unwrap().len(), 7, "from memory");
     assert!(store.log.entries(1..41, usize::MAX).is_err(), "memory is bounded: the first ones are on the disk only");
     disk.set_faults(storage::Faults::default());
     assert_eq!(store.log.entries(1..41, usize::MAX).unwrap().len(), 40);

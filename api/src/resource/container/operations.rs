@@ -2,8 +2,7 @@
 
 use futures::StreamExt;
 use model::{
-    Class, Command, NamePage, Page,
-    cluster,
+    Class, Command, NamePage, Page, cluster,
     command::{ContainerAct, ContainerCreate, ContainerUpdate},
     container::{Container, ContainerSpec, query},
     defaults,

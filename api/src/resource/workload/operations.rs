@@ -1,8 +1,7 @@
 //! Workload operations.
 
 use model::{
-    Class, Command, NamePage, Page,
-    cluster,
+    Class, Command, NamePage, Page, cluster,
     command::{WorkloadCreate, WorkloadDelete, WorkloadUpdate},
     defaults,
     id::{ClusterId, OperationId, WorkloadId},
