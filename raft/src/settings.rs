@@ -70,7 +70,7 @@ impl Default for Settings {
             max_proposals: 65_536,
             leader_wait: Duration::from_secs(3),
             keep_entries: 50_000,
-            purge_step: 5_000,
+            purge_step: 20_000,
             purge_interval: Duration::from_secs(5),
             lag_threshold: 20_000,
             max_append_entries: 1_024,

@@ -13,20 +13,23 @@ use std::sync::{Arc, Mutex, RwLock, Weak};
 
 use bytes::Bytes;
 
-use crate::batch::Batch;
+use crate::batch::{Batch, Change};
 use crate::counters::Counters;
 use crate::engine::{Durability, Engine, Family};
 use crate::error::Error;
 use crate::format::Format;
 use crate::lock::{lock, read, write};
 use crate::mark::Mark;
-use crate::pending::Flushed;
+use crate::pending::{Flushed, Pending};
 use crate::transaction::Transaction;
 use crate::view::StateView;
 
 const FORMAT: &[u8] = b"format";
 const APPLIED: &[u8] = b"applied";
 const MEMBERSHIP: &[u8] = b"membership";
+
+/// The share of deletions among the unflushed changes from which [`State::compact_deleted`] compacts.
+const DELETIONS_PERCENT: usize = 30;
 
 /// The state of one member. Clones share it.
 #[derive(Clone)]
@@ -49,6 +52,13 @@ struct Metadata {
     /// Counts commits; a view may be shared while it has not moved.
     commits: u64,
     shared: Option<Arc<StateView>>,
+    unflushed: ChangeCounts,
+}
+
+#[derive(Clone, Copy, Default)]
+struct ChangeCounts {
+    all: usize,
+    deletions: usize,
 }
 
 impl Live {
@@ -59,7 +69,8 @@ impl Live {
         Format::check(number.ok_or_else(|| Error::corrupt("the state", "it has no format"))?, "the state")?;
         let applied = decode_applied(engine.get(Family::Meta, APPLIED)?)?;
         let membership = engine.get(Family::Meta, MEMBERSHIP)?;
-        let metadata = Metadata { flushed: applied.clone(), applied, membership, commits: 0, shared: None };
+        let metadata =
+            Metadata { flushed: applied.clone(), applied, membership, commits: 0, shared: None, unflushed: ChangeCounts::default() };
         Ok(Arc::new(Self { engine, metadata: Mutex::new(metadata), in_use: Arc::new(()) }))
     }
 
@@ -142,6 +153,7 @@ impl State {
             return Err(Error::Refused(format!("the state would go back to index {}", applied.index).into()));
         }
         let mut batch = transaction.into_batch();
+        let (all, deletions) = (batch.len(), batch.changes().filter(|change| matches!(change, Change::Delete { .. })).count());
         batch.put(Family::Meta, APPLIED, &applied.encode());
         if let Some(membership) = &membership {
             batch.put(Family::Meta, MEMBERSHIP, membership);
@@ -152,6 +164,8 @@ impl State {
         live.engine.submit(batch, Durability::Buffered).now()?;
         let mut metadata = lock(&live.metadata);
         metadata.commits += 1;
+        metadata.unflushed.all += all;
+        metadata.unflushed.deletions += deletions;
         let stale = metadata.shared.take();
         metadata.applied = Some(applied);
         if membership.is_some() {
@@ -182,6 +196,14 @@ impl State {
         flush(self.live())
     }
 
+    /// Frees the disk space of deleted rows now, if many of the changes since the last flush were deletions. On a full disk, no further
+    /// writes come that would do so. May rewrite the whole state.
+    pub fn compact_deleted(&self) -> Pending<()> {
+        let live = self.live();
+        let ChangeCounts { all, deletions } = lock(&live.metadata).unflushed;
+        if deletions > 0 && deletions * 100 >= all * DELETIONS_PERCENT { live.engine.compact() } else { Pending::ready(Ok(())) }
+    }
+
     /// Returns the engine's statistics.
     pub fn counters(&self) -> Counters {
         self.live().engine.counters()
@@ -198,6 +220,7 @@ pub(crate) fn create(engine: &dyn Engine) -> Flushed {
 /// Flushes one engine and publishes the mark that was applied when the flush began.
 pub(crate) fn flush(live: Arc<Live>) -> impl Future<Output = Result<(), Error>> + Send + 'static {
     let mark = live.applied();
+    lock(&live.metadata).unflushed = ChangeCounts::default();
     let flushed = live.engine.flush();
     async move {
         flushed.await?;

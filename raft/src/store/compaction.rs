@@ -30,6 +30,7 @@ pub(crate) async fn run(core: Arc<MemberCore>) {
 /// Frees all the disk space that can be freed, so that deletions end a space alarm.
 async fn reclaim(core: &MemberCore) -> Result<(), Error> {
     let shared = &core.shared;
+    shared.store.state.compact_deleted().await.map_err(Error::storage)?;
     if core.snapshots.latest().is_some_and(|latest| latest.applied().index == shared.read.progress.applied()) {
         // The snapshot still links the files that compactions have replaced since.
         core.snapshots.build().await.map_err(Error::storage)?;

@@ -66,9 +66,9 @@ pub(crate) fn family(kind: Kind, cache: &Cache) -> Options {
             options.set_memtable_whole_key_filtering(true);
             options.set_write_buffer_size(16 << 20);
             options.set_max_write_buffer_number(4);
+            // Only size triggers a compaction. Operations delete so many index rows that a trigger on deletions would rewrite the whole
+            // state after every flush.
             options.set_level_compaction_dynamic_level_bytes(true);
-            // A file full of deletions is compacted at once: on a full disk, no further writes come that would push it down.
-            options.add_compact_on_deletion_collector_factory(0, 0, 0.3);
             table.set_block_cache(cache);
             // Twice the default, which halves the indexes.
             table.set_block_size(8 << 10);

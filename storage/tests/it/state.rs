@@ -8,7 +8,7 @@ use model::{KeyRange, MemoryTables, Tables, View, Visit};
 use proptest::prelude::*;
 use storage::{Error, Faults, SimDisk};
 
-use crate::fixture::{Real, apply, create, mark, on_both, open};
+use crate::fixture::{Real, apply, create, files_below, mark, on_both, open};
 
 fn rows(view: &dyn View, range: KeyRange) -> Vec<(Vec<u8>, Vec<u8>)> {
     let mut found = Vec::new();
@@ -53,6 +53,39 @@ async fn rows_marks_and_membership_change_together() {
         assert_eq!(store.state.membership().unwrap(), "members at 5");
     })
     .await;
+}
+
+#[tokio::test]
+async fn deleted_rows_are_compacted_on_request_if_they_are_many() {
+    let real = Real::new();
+    let store = create(real.disk()).await;
+    let tables = || {
+        let is_table =
+            |path: &&std::path::PathBuf| path.to_string_lossy().contains("/state-") && path.extension().is_some_and(|end| end == "sst");
+        files_below(&real.path()).iter().filter(is_table).filter_map(|path| Some(path.metadata().ok()?.len())).sum::<u64>()
+    };
+    let change = |index: u64, puts: std::ops::Range<u32>, deletes: std::ops::Range<u32>| {
+        let mut transaction = store.state.begin();
+        puts.for_each(|row| transaction.put(row.to_be_bytes().into(), vec![7; 1000]));
+        deletes.for_each(|row| transaction.delete(row.to_be_bytes().into()));
+        store.state.commit(transaction, mark(index), None).unwrap();
+    };
+    change(1, 0..1000, 0..0);
+    store.state.flush().await.unwrap();
+    let full = tables();
+    change(2, 1000..1100, 0..10);
+    store.state.compact_deleted().await.unwrap();
+    assert_eq!(tables(), full, "a few deletions are not worth a rewrite");
+    change(3, 0..0, 0..1100);
+    store.state.compact_deleted().await.unwrap();
+    // RocksDB removes obsolete files in the background.
+    for _ in 0..3000 {
+        if tables() < full / 10 {
+            return;
+        }
+        tokio::time::sleep(std::time::Duration::from_millis(10)).await;
+    }
+    panic!("{} of {full} bytes remain", tables());
 }
 
 #[tokio::test]
