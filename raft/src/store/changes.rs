@@ -8,10 +8,10 @@ use std::sync::Arc;
 use model::Change;
 use tokio::sync::broadcast;
 
-/// The changes of one applied entry.
+/// The changes of consecutive entries that became visible together.
 #[derive(Clone, Debug)]
 pub struct Committed {
-    /// The entry's log index, already visible in this member's state.
+    /// The last entry's log index, already visible in this member's state.
     pub index: u64,
     /// The changes; empty only if [`Self::everything`] is set.
     pub changes: Vec<Change>,
@@ -22,7 +22,7 @@ pub struct Committed {
 /// An item received from [`Changes`].
 #[derive(Clone, Debug)]
 pub enum Changed {
-    /// The changes of one entry, in log order.
+    /// The next changes in log order.
     Some(Arc<Committed>),
     /// Changes were missed, so the state must be re-read. Later calls continue with newer changes.
     Lagged,
@@ -49,5 +49,10 @@ impl Changes {
             Err(broadcast::error::RecvError::Lagged(_)) => Changed::Lagged,
             Err(broadcast::error::RecvError::Closed) => Changed::Closed,
         }
+    }
+
+    /// Returns the number of notifications that have been sent and not received yet.
+    pub fn backlog(&self) -> usize {
+        self.receiver.len()
     }
 }

@@ -32,6 +32,8 @@ use crate::{
 const BATCH: usize = 1_024;
 /// Bytes of changes after which a transaction is ended.
 const BATCH_BYTES: usize = 8 << 20;
+/// Changes after which a notification takes no further entry. With the channel's capacity, this bounds what a slow subscriber pins.
+const NOTIFICATION_CHANGES: usize = 256;
 /// Bytes of a snapshot read at once.
 const CHUNK_BYTES: usize = 256 << 10;
 
@@ -132,8 +134,13 @@ impl StateMachine {
         if own {
             batch.outcomes.push((origin.sequence, index, applied.outcome));
         }
-        if !applied.changes.is_empty() {
-            batch.committed.push(Committed { index, changes: applied.changes, everything: false });
+        match batch.committed.last_mut().filter(|last| last.changes.len() < NOTIFICATION_CHANGES) {
+            _ if applied.changes.is_empty() => {}
+            Some(last) => {
+                last.index = index;
+                last.changes.extend(applied.changes);
+            }
+            None => batch.committed.push(Committed { index, changes: applied.changes, everything: false }),
         }
         Ok(())
     }
