@@ -51,6 +51,8 @@ mod orphans;
 
 mod ca_expiry;
 
+mod waiters;
+
 pub use ca_expiry::Validity;
 pub use error::Error;
 pub use metrics::{BOUNDS_MS, Bays, Counts, DurationHistogram, Metrics, SinkCounts};

@@ -15,7 +15,7 @@ use model::{
     ownership::Reason,
 };
 
-use crate::Validity;
+use crate::{Validity, waiters::Waiters};
 
 /// Counters of one conductor.
 #[derive(Debug, Default)]
@@ -41,6 +41,7 @@ pub struct Metrics {
     sinks: Mutex<BTreeMap<String, SinkCounts>>,
     looks: AtomicU64,
     looks_failed: AtomicU64,
+    pub(crate) polls_waiting: Waiters,
     reports: AtomicU64,
     observations: AtomicU64,
 }
@@ -136,6 +137,8 @@ pub struct Counts {
     pub looks: u64,
     /// Polls that failed.
     pub looks_failed: u64,
+    /// Polls that are due and wait for others to end.
+    pub polls_waiting: u64,
     /// Log entries in which this member reported observations.
     pub reports: u64,
     /// Observations in those entries.
@@ -167,6 +170,7 @@ impl Metrics {
             ended: self.ended.lock().unwrap_or_else(PoisonError::into_inner).clone(),
             looks: get(&self.looks),
             looks_failed: get(&self.looks_failed),
+            polls_waiting: self.polls_waiting.count().into(),
             reports: get(&self.reports),
             observations: get(&self.observations),
             sinks: self.sinks.lock().unwrap_or_else(PoisonError::into_inner).clone(),

@@ -64,6 +64,10 @@ impl CallHandler for PeerService {
         }
     }
 
+    fn is_urgent(&self, name: &str) -> bool {
+        name == method::GRANT
+    }
+
     async fn stream(&self, _from: MemberId, name: &str, body: Bytes) -> Result<ByteStream<Refused>, Refused> {
         match name {
             method::LOGS => self.logs(decode(body)?).await,
@@ -85,8 +89,8 @@ impl PeerService {
         let term = self.grants.request(from, request.incarnation, request.leaving).map_err(|error| denied(&error))?;
         model::fault_point!("lease::grant::noted");
         let deadline = Instant::now() + self.shared.settings.lease / 2;
-        let index = self.shared.handle.read_index(deadline).await.map_err(|error| denied(&error))?;
-        // The round may have been served by another leader, which does not know this request. (`Bug::GrantWithoutReadIndex` in the model.)
+        let index = self.shared.handle.confirm_leadership(deadline).await.map_err(|error| denied(&error))?;
+        // The round may have been in a later term, whose table does not have this request. (`Bug::GrantWithoutReadIndex` in the model.)
         let leads = {
             let now = self.shared.handle.leadership();
             let now = now.borrow();

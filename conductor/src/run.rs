@@ -16,7 +16,10 @@ use crate::{
     orphans::Spared,
     outbox::{self, Sink},
     ownership::{balancer, grants::Grants, lease::Lease, renew, stale_health},
-    reconcile::{report, startup_throttle::StartupThrottle, supervisor::Supervisor, watches::Watches, worker_handle::WorkerHandles},
+    reconcile::{
+        poll_limiter::PollLimiter, report, startup_throttle::StartupThrottle, supervisor::Supervisor, watches::Watches,
+        worker_handle::WorkerHandles,
+    },
     rpc::PeerService,
     settings::Settings,
     shared::Shared,
@@ -36,8 +39,8 @@ impl Conductor {
     pub fn new(handle: Handle, registry: Registry, settings: Settings, rng: Arc<dyn RandomSource>) -> Self {
         let grants = Arc::new(Grants::new(settings.lease, settings.margin));
         let metrics = Arc::new(Metrics::default());
-        let (lease, credentials) = (Lease::default(), Credentials::default());
-        let shared = Arc::new(Shared { handle, registry, settings, rng, lease, metrics, credentials, spared: Spared::default() });
+        let (lease, credentials, spared, polls) = (Lease::default(), Credentials::default(), Spared::default(), PollLimiter::default());
+        let shared = Arc::new(Shared { handle, registry, settings, rng, lease, metrics, credentials, spared, polls });
         Self { shared, grants, handles: Arc::default(), sinks: Vec::new() }
     }
 
@@ -72,7 +75,8 @@ impl Conductor {
         let mut parts: JoinSet<Result<(), Error>> = JoinSet::new();
         parts.spawn(ok(reporter.run(last.clone())));
         parts.spawn(ok(balancer::run(Arc::clone(&self.shared), Arc::clone(&self.grants), last.clone())));
-        parts.spawn(ok(renew::run(Arc::clone(&self.shared), Arc::clone(&renew_now), leaving.clone(), last.clone())));
+        let renewals = renew::run(Arc::clone(&self.shared), Arc::clone(&renew_now), leaving.clone(), last.clone());
+        parts.spawn_on(ok(renewals), self.shared.handle.platform().raft.handle());
         parts.spawn(ok(ca_expiry::run(Arc::clone(&self.shared), last.clone())));
         parts.spawn(ok(expire::run(Arc::clone(&self.shared), last.clone())));
         parts.spawn(ok(stale_health::run(Arc::clone(&self.shared), Arc::clone(&self.grants), last.clone())));

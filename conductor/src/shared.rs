@@ -8,7 +8,10 @@ use raft::{Consistency, Handle, Write, handle::SharedView, platform::RandomSourc
 use tokio::time::Instant;
 use traces::{Kind, Span};
 
-use crate::{credentials::Credentials, error::TaskError, metrics::Metrics, orphans::Spared, ownership::lease::Lease, settings::Settings};
+use crate::{
+    credentials::Credentials, error::TaskError, metrics::Metrics, orphans::Spared, ownership::lease::Lease,
+    reconcile::poll_limiter::PollLimiter, settings::Settings,
+};
 
 /// The Raft handle, drivers, settings and lease of this member.
 #[derive(Debug)]
@@ -21,6 +24,7 @@ pub(crate) struct Shared {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) credentials: Credentials,
     pub(crate) spared: Spared,
+    pub(crate) polls: PollLimiter,
 }
 
 impl Shared {

@@ -45,6 +45,10 @@ impl CallHandler for PeerRouter {
         self.conductor.call(from, method, body).await
     }
 
+    fn is_urgent(&self, method: &str) -> bool {
+        self.conductor.is_urgent(method)
+    }
+
     async fn stream(&self, from: MemberId, method: &str, body: Bytes) -> Result<ByteStream<Refused>, Refused> {
         self.conductor.stream(from, method, body).await
     }

@@ -115,6 +115,16 @@ impl Handle {
         self.with_quorum(self.core.read_index(deadline), refused).await
     }
 
+    /// Like [`Self::read_index`], but succeeds only on the leader, and does not depend on the application runtime.
+    ///
+    /// # Errors
+    /// [`Error::NoLeader`] if this member is not the leader, or cannot confirm that in time.
+    pub async fn confirm_leadership(&self, deadline: Instant) -> Result<u64, Error> {
+        self.core.ensure_running()?;
+        let confirmed = tokio::time::timeout_at(deadline, crate::read::reader::confirm_leadership(&self.core)).await;
+        confirmed.ok().flatten().ok_or(Error::NoLeader { retry_after: self.core.shared.settings.election_max })
+    }
+
     /// Waits until this member has applied `index`.
     ///
     /// # Errors

@@ -124,7 +124,7 @@ pub struct Platform {
     pub network: Arc<dyn Network>,
     /// Raft's runtime. Nothing that computes or blocks for long may run here.
     pub raft: Executor,
-    /// The application runtime, which also runs the handlers of peer calls.
+    /// The application runtime, which also runs the handlers of most peer calls.
     pub rest: Executor,
 }
 

@@ -23,11 +23,15 @@ use model::{
     operation, ownership,
 };
 use raft::{Changed, Changes};
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::{
+    task::coop::consume_budget,
+    time::{Instant, sleep, sleep_until},
+};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
     error::TaskError,
+    metrics::Bays,
     ownership::{
         cache::StateCache,
         grants::Grants,
@@ -39,6 +43,9 @@ use crate::{
 
 /// Delay before planning: too short for users to notice, and it batches a burst of creates into few entries.
 const GATHER: std::time::Duration = std::time::Duration::from_millis(20);
+
+/// Changes that count as one operation of tokio's budget, so that a large backlog does not hold the worker thread.
+const CHUNK: usize = 16;
 
 /// Runs the balancer whenever this member is the leader, until `stop`.
 pub(crate) async fn run(shared: Arc<Shared>, grants: Arc<Grants>, stop: CancellationToken) {
@@ -70,6 +77,7 @@ pub(crate) async fn run(shared: Arc<Shared>, grants: Arc<Grants>, stop: Cancella
         }
         grants.end();
         shared.metrics.set_overview(0, 0, 0);
+        shared.metrics.set_bays(Bays::new());
     }
 }
 
@@ -124,23 +132,35 @@ async fn wait_for_changes((shared, grants): (&Shared, &Grants), balancer: &mut B
     let tick = Instant::now() + shared.settings.lease / 10;
     let idle = sleep_until(grants.next_loss().map_or(tick, |loss| loss.min(tick)));
     tokio::pin!(idle);
-    loop {
+    // The notifications to follow once it is time to plan. A plan without them would repeat the assignments of the last one.
+    let mut backlog = None;
+    while backlog != Some(0) {
         let changed = tokio::select! {
-            () = &mut idle => return Ok(true),
+            biased;
+            () = &mut idle, if backlog.is_none() => {
+                backlog = Some(changes.backlog());
+                continue;
+            }
             () = balancer.handovers.progress() => continue,
             changed = changes.recv() => changed,
         };
+        backlog = backlog.map(|left: usize| (left - 1).min(changes.backlog()));
         let view = shared.view().await?;
         let mut relevant = false;
         match changed {
             Changed::Some(committed) => {
-                for change in &committed.changes {
-                    relevant |= balancer.cache.follow(&*view, *change)?;
+                for chunk in committed.changes.chunks(CHUNK) {
+                    for change in chunk {
+                        relevant |= balancer.cache.follow(&*view, *change)?;
+                    }
+                    consume_budget().await;
                 }
             }
             Changed::Lagged => {
-                balancer.cache.reload(&*view)?;
-                relevant = true;
+                // The reload covers the notifications that are still queued.
+                *changes = shared.handle.changes();
+                balancer.cache.reload(&*shared.view().await?)?;
+                break;
             }
             Changed::Closed => return Ok(false),
         }
@@ -150,10 +170,12 @@ async fn wait_for_changes((shared, grants): (&Shared, &Grants), balancer: &mut B
             idle.as_mut().reset(soon);
         }
     }
+    Ok(true)
 }
 
 impl Balancer {
     async fn plan_and_apply(&mut self, shared: &Shared, leader: &LeaderTerm<'_>) -> Result<(), TaskError> {
+        shared.metrics.set_bays(self.cache.counts.totals());
         if !resolve_in_doubt(shared, leader).await? {
             return Ok(()); // do not plan or readmit members while a proposal is in doubt
         }

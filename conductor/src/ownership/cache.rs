@@ -23,6 +23,7 @@ use raft::platform::blocking;
 use tokio::time::Instant;
 
 use crate::ownership::{
+    cluster_counts::ClusterCounts,
     cluster_index::ClusterIndex,
     plan::{ClusterEntry, work},
 };
@@ -38,6 +39,7 @@ pub(crate) struct StateCache {
     pub(crate) version: u32,
     /// Log index of the pending rebalance request; 0 if there is none.
     pub(crate) rebalance: u64,
+    pub(crate) counts: ClusterCounts,
     clusters: ClusterIndex,
     /// Clusters of removed members, with their epoch and the time this leader first saw the removal.
     removed: BTreeMap<ClusterId, (u64, Instant)>,
@@ -57,9 +59,10 @@ impl StateCache {
             owners.insert(row.cluster, row);
             Visit::Continue
         })?;
-        self.clusters = ClusterIndex::default();
+        (self.clusters, self.counts) = Default::default();
         record::each(view, &mut |cluster: Cluster| {
             let row = owners.remove(&cluster.id);
+            self.counts.update(cluster.id, Some(&cluster));
             self.clusters.insert(entry(&cluster, row.as_ref(), 0));
             Visit::Continue
         })?;
@@ -84,12 +87,15 @@ impl StateCache {
                 self.read_members(view)?;
                 Ok(true)
             }
-            Change::Cluster(id) if self.is_current(view, id)? => Ok(false),
             Change::Cluster(id) | Change::Ownership(id) => {
+                let (cluster, row) = (cluster::query::by_id(view, id)?, ownership::query::of(view, id)?);
+                self.counts.update(id, cluster.as_ref());
+                if change == Change::Cluster(id) && row.is_some() && cluster.as_ref().is_some_and(|cluster| self.is_current(cluster)) {
+                    return Ok(false);
+                }
                 let work = self.clusters.remove(id).map(|known| known.work);
-                if let Some(cluster) = cluster::query::by_id(view, id)? {
+                if let Some(cluster) = cluster {
                     let work = work.map_or_else(|| weight(view, id), Ok)?;
-                    let row = ownership::query::of(view, id)?;
                     self.clusters.insert(entry(&cluster, row.as_ref(), work));
                 }
                 self.note_removal(id);
@@ -100,10 +106,8 @@ impl StateCache {
     }
 
     /// Whether the cache already has everything that a plan needs from a cluster's record.
-    fn is_current(&self, view: &dyn View, id: ClusterId) -> Result<bool, Fault> {
-        let Some(known) = self.clusters.get(id) else { return Ok(false) };
-        let same_engine = cluster::query::by_id(view, id)?.is_some_and(|cluster| required_driver(&cluster) == known.driver);
-        Ok(same_engine && ownership::query::of(view, id)?.is_some())
+    fn is_current(&self, cluster: &Cluster) -> bool {
+        self.clusters.get(cluster.id).is_some_and(|known| required_driver(cluster) == known.driver)
     }
 
     /// Recomputes the work of all clusters.

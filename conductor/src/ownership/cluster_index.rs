@@ -10,6 +10,9 @@ use model::{MemberId, id::ClusterId};
 
 use crate::ownership::plan::{Candidate, ClusterEntry, Goal, LeaseStatus, Load, Plan, plan_partial};
 
+/// Planning more clusters than this takes milliseconds, and leaves the worker thread to other tasks.
+const MANY: usize = 2_000;
+
 /// All clusters, indexed for planning.
 #[derive(Debug, Default)]
 pub(crate) struct ClusterIndex {
@@ -115,7 +118,9 @@ impl ClusterIndex {
 
     pub(crate) fn plan(&self, candidates: &[Candidate], goal: Goal) -> Plan {
         let picked = self.pick(candidates, goal);
-        plan_partial(candidates, &picked.kept, picked.each, goal)
+        let many = picked.each.len() > MANY;
+        let plan = || plan_partial(candidates, &picked.kept, picked.each, goal);
+        if many { raft::platform::blocking(plan) } else { plan() }
     }
 
     fn pick(&self, candidates: &[Candidate], goal: Goal) -> Picked<'_> {

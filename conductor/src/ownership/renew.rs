@@ -1,32 +1,62 @@
 //! Renews this member's lease: every quarter of its duration, and at once after a leader change or a new assignment.
+//!
+//! Renewals and grants run on Raft's runtime. On the application runtime, a burst of work would let the lease expire, and the reassigned
+//! clusters would be the next member's burst. A member whose application runtime has stopped altogether must still lose its clusters, so
+//! renewals end when that runtime has not run a probe for [`STALLED_LEASES`].
 
 use std::{sync::Arc, time::Duration};
 
 use model::peer::{Grant, GrantRequest, method};
 use prost::Message;
+use raft::platform::Executor;
 use tokio::{
     sync::Notify,
     time::{Instant, sleep, timeout_at},
 };
-use tokio_util::sync::CancellationToken;
+use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 
 use crate::shared::Shared;
 
 /// Minimum interval between requests.
 const PAUSE: Duration = Duration::from_millis(100);
 
+/// The time, in leases, after which an application runtime that runs no task counts as stopped.
+const STALLED_LEASES: u32 = 6;
+
+/// Measures how long a task waits for a runtime.
+#[derive(Default)]
+struct Watchdog {
+    probe: Option<(AbortOnDropHandle<()>, Instant)>,
+}
+
+impl Watchdog {
+    /// Returns the age of the probe that `executor` has not run yet, or starts the next probe.
+    fn stalled_for(&mut self, executor: &Executor) -> Duration {
+        if let Some((_, since)) = self.probe.as_ref().filter(|(probe, _)| !probe.is_finished()) {
+            return since.elapsed();
+        }
+        self.probe = Some((AbortOnDropHandle::new(executor.spawn(async {})), Instant::now()));
+        Duration::ZERO
+    }
+}
+
 /// Renews until `stop`; `renew_now` triggers a renewal. After `leaving` it keeps renewing for running steps but declines new clusters.
 pub(crate) async fn run(shared: Arc<Shared>, renew_now: Arc<Notify>, leaving: CancellationToken, stop: CancellationToken) {
     let mut leadership = shared.handle.leadership();
     let every = shared.settings.lease / 4;
+    let (mut watchdog, mut holds) = (Watchdog::default(), false);
     while !stop.is_cancelled() {
         let began = Instant::now();
-        let held = !shared.lease.left().is_zero();
-        match request_lease(&shared, leaving.is_cancelled()).await {
-            Ok(()) => {}
-            Err(reason) => tracing::debug!(%reason, "failed to renew the lease"),
+        let stalled = watchdog.stalled_for(&shared.handle.platform().rest);
+        if stalled > shared.settings.lease * STALLED_LEASES {
+            if holds {
+                tracing::error!(?stalled, "the worker threads do not respond, so the lease is not renewed");
+            }
+        } else if let Err(reason) = request_lease(&shared, leaving.is_cancelled()).await {
+            tracing::debug!(%reason, "failed to renew the lease");
         }
-        if held && shared.lease.left().is_zero() {
+        let held = std::mem::replace(&mut holds, !shared.lease.left().is_zero());
+        if held && !holds {
             shared.metrics.lapsed();
             tracing::warn!("lease expired; this member reconciles no cluster until the leader renews it");
         }

@@ -13,7 +13,7 @@
 //! continues from the recorded intent.
 //!
 //! Reading order: `next`, `in_doubt`, `retry`, `poll_interval`, `cluster_view`, `step`, `worker`, `poll`, `report`, `startup_throttle`,
-//! `watches`, `supervisor`.
+//! `poll_limiter`, `watches`, `supervisor`.
 
 pub mod next;
 
@@ -40,6 +40,8 @@ pub(crate) mod poll;
 pub(crate) mod report;
 
 pub(crate) mod startup_throttle;
+
+pub(crate) mod poll_limiter;
 
 pub(crate) mod watches;
 

@@ -2,7 +2,7 @@
 //!
 //! A failover or restart assigns hundreds of clusters in one entry, and each worker starts with a poll. Polling all idle clusters at once
 //! would delay those with an interrupted operation. So a cluster with an open operation starts at once, and the others wait for a permit,
-//! at most [`PATIENCE`].
+//! at most [`PATIENCE`] and [`SPACING`] for each one ahead of them.
 //!
 //! This affects only the order: a worker still needs a lease, stops waiting when an operation is accepted, and polls before its first step.
 
@@ -13,29 +13,38 @@ use tokio::{
     time::timeout,
 };
 
+use crate::waiters::Waiters;
+
 /// Concurrent first polls of idle clusters: several hundred per second at 20 ms per call, without crowding out operations.
 const AT_A_TIME: usize = 16;
 
 /// Longest wait for a permit, so that an unresponsive backend cannot block other clusters.
 const PATIENCE: Duration = Duration::from_secs(2);
 
+/// The distance between the timeouts of successive waiters. With one timeout for all, tens of thousands would poll in the same instant.
+const SPACING: Duration = Duration::from_millis(2);
+
 /// The throttle shared by all workers of a member.
 #[derive(Clone, Debug)]
-pub(crate) struct StartupThrottle(Arc<Semaphore>);
+pub(crate) struct StartupThrottle {
+    permits: Arc<Semaphore>,
+    waiting: Arc<Waiters>,
+}
 
 /// Permission for a first poll, released on drop.
 pub(crate) type Permit = OwnedSemaphorePermit;
 
 impl Default for StartupThrottle {
     fn default() -> Self {
-        Self(Arc::new(Semaphore::new(AT_A_TIME)))
+        Self { permits: Arc::new(Semaphore::new(AT_A_TIME)), waiting: Arc::default() }
     }
 }
 
 impl StartupThrottle {
     /// Waits for a permit; `None` on timeout. Cancel safe.
     pub(crate) async fn acquire(&self) -> Option<Permit> {
-        timeout(PATIENCE, Arc::clone(&self.0).acquire_owned()).await.ok()?.ok()
+        let waiter = self.waiting.enter();
+        timeout(PATIENCE + SPACING * waiter.ahead, Arc::clone(&self.permits).acquire_owned()).await.ok()?.ok()
     }
 }
 
@@ -59,5 +68,15 @@ mod tests {
         assert!(next.is_some());
         assert!(throttle.acquire().await.is_none());
         assert!(began.elapsed() >= PATIENCE && began.elapsed() < PATIENCE * 2, "{:?}", began.elapsed());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn waiters_time_out_one_after_another() {
+        let (throttle, began) = (StartupThrottle::default(), Instant::now());
+        let _hanging = throttle.permits.acquire_many(AT_A_TIME as u32).await;
+        let wait = async || throttle.acquire().await.is_none().then(|| began.elapsed());
+        let waited = futures::future::join_all((0..1000).map(|_| wait())).await;
+        assert_eq!(waited, (0..1000).map(|ahead| Some(PATIENCE + SPACING * ahead)).collect::<Vec<_>>());
+        assert_eq!(throttle.waiting.count(), 0);
     }
 }

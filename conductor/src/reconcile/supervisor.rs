@@ -3,12 +3,9 @@
 //! It follows change notifications, and a periodic resync covers missed ones. A worker is awaited before the next one for its cluster
 //! starts, so two epochs never act concurrently in one process.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use model::{Change, id::ClusterId, ownership};
+use model::{Change, id::ClusterId, operation, ownership};
 use raft::{Changed, Committed, handle::SharedView};
 use tokio::{
     sync::Notify,
@@ -29,6 +26,10 @@ use crate::{
     shared::Shared,
 };
 
+/// After missed notifications, this many idle workers are woken in each [`SWEEP_INTERVAL`]. Waking all at once would make this task miss more.
+const SWEEP_BATCH: usize = 50;
+const SWEEP_INTERVAL: Duration = Duration::from_millis(50);
+
 /// The task that owns the workers.
 pub(crate) struct Supervisor {
     pub(crate) shared: Arc<Shared>,
@@ -45,7 +46,8 @@ impl Supervisor {
     pub(crate) async fn run(self, stop: CancellationToken) -> Result<(), Error> {
         let mut workers: JoinSet<(ClusterId, u64)> = JoinSet::new();
         let mut changes = self.shared.handle.changes();
-        let mut resync_at = Instant::now();
+        let (mut resync_at, mut sweep_at) = (Instant::now(), Instant::now());
+        let mut unswept: Vec<ClusterId> = Vec::new();
         loop {
             tokio::select! {
                 () = stop.cancelled() => break,
@@ -53,6 +55,10 @@ impl Supervisor {
                     let every = self.shared.settings.resync;
                     let failed = tolerate(self.resync(&mut workers).await)?;
                     resync_at = Instant::now() + if failed { every / 10 } else { self.shared.jittered(every) };
+                }
+                () = sleep_until(sweep_at), if !unswept.is_empty() => {
+                    unswept.drain(unswept.len().saturating_sub(SWEEP_BATCH)..).for_each(|cluster| self.wake(cluster));
+                    sweep_at = Instant::now() + SWEEP_INTERVAL;
                 }
                 Some(ended) = workers.join_next() => {
                     let (cluster, epoch) = ended.map_err(|error| Error::Task(error.to_string()))?;
@@ -62,7 +68,8 @@ impl Supervisor {
                     Changed::Some(committed) => if self.follow(&committed, &mut workers).await? { resync_at = Instant::now() },
                     Changed::Lagged => {
                         resync_at = Instant::now();
-                        self.wake_all();
+                        tolerate(self.wake_busy().await)?;
+                        unswept = self.with_all_workers(unswept);
                     }
                     Changed::Closed => break,
                 },
@@ -78,9 +85,7 @@ impl Supervisor {
         for change in &committed.changes {
             match change {
                 Change::Cluster(cluster) | Change::Container(_, cluster) | Change::Workload(_, cluster) | Change::Operation(_, cluster) => {
-                    if let Some(handle) = self.handles.of(*cluster) {
-                        handle.wake.notify_one();
-                    }
+                    self.wake(*cluster);
                 }
                 Change::Ownership(cluster) => assigned.push(*cluster),
                 _ => {}
@@ -89,22 +94,56 @@ impl Supervisor {
         if assigned.is_empty() { Ok(false) } else { tolerate(self.sync_clusters(&assigned, workers).await) }
     }
 
-    fn wake_all(&self) {
-        self.handles.locked(|handles| handles.values().for_each(|handle| handle.wake.notify_one()));
+    fn wake(&self, cluster: ClusterId) {
+        if let Some(handle) = self.handles.of(cluster) {
+            handle.wake.notify_one();
+        }
+    }
+
+    /// Wakes the workers of clusters with an open operation.
+    async fn wake_busy(&self) -> Result<(), TaskError> {
+        let view = self.shared.view().await?;
+        raft::platform::blocking(|| operation::query::open_counts(&*view))?.into_keys().for_each(|cluster| self.wake(cluster));
+        Ok(())
+    }
+
+    /// Returns all workers' clusters, with `unswept` last. The sweep takes from the end, so repeated lags do not keep it from reaching them.
+    fn with_all_workers(&self, unswept: Vec<ClusterId>) -> Vec<ClusterId> {
+        let mut others = self.epochs();
+        for cluster in &unswept {
+            others.remove(cluster);
+        }
+        others.into_keys().chain(unswept).collect()
+    }
+
+    /// Returns the epoch of each worker.
+    fn epochs(&self) -> BTreeMap<ClusterId, u64> {
+        self.handles.locked(|handles| handles.iter().map(|(cluster, handle)| (*cluster, handle.epoch)).collect())
     }
 
     async fn sync_clusters(&self, clusters: &[ClusterId], workers: &mut JoinSet<(ClusterId, u64)>) -> Result<(), TaskError> {
         let view = self.shared.view().await?;
-        clusters.iter().try_for_each(|cluster| self.sync_worker(&view, *cluster, workers))
+        for cluster in clusters {
+            self.sync_worker(&view, *cluster, workers)?;
+        }
+        // A failover assigns thousands of clusters in consecutive entries, and other tasks must run in between.
+        if clusters.len() > SWEEP_BATCH {
+            tokio::task::yield_now().await;
+        }
+        Ok(())
     }
 
     async fn resync(&self, workers: &mut JoinSet<(ClusterId, u64)>) -> Result<(), TaskError> {
         let view = self.shared.view().await?;
         raft::platform::blocking(|| {
             let mine = ownership::query::by_member(&*view, self.shared.member(), usize::MAX)?;
-            let known = self.handles.locked(|handles| handles.keys().copied().collect::<Vec<_>>());
-            let clusters: BTreeSet<ClusterId> = mine.iter().map(|row| row.cluster).chain(known).collect();
-            clusters.into_iter().try_for_each(|cluster| self.sync_worker(&view, cluster, workers))
+            let mut running = self.epochs();
+            for row in mine.iter().filter(|row| self.shared.is_mine(row)) {
+                if running.remove(&row.cluster) != Some(row.epoch) {
+                    self.sync_worker(&view, row.cluster, workers)?;
+                }
+            }
+            running.into_keys().try_for_each(|cluster| self.sync_worker(&view, cluster, workers))
         })
     }
 

@@ -7,6 +7,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    pin::pin,
     sync::Arc,
     time::Duration,
 };
@@ -38,6 +39,7 @@ use crate::{
         next::{Facts, Next, NodeWork, Plan},
         poll,
         poll_interval::{self, PollInterval, PollOutcome},
+        poll_limiter::{self, Slot},
         report::Reports,
         retry,
         startup_throttle::{Permit, StartupThrottle},
@@ -109,6 +111,10 @@ pub(crate) struct Worker {
     watches: Arc<Watches>,
     /// Keeps the cluster's engine watched.
     watching: Option<Watching>,
+    /// The last iteration did nothing for lack of a lease.
+    awaits_lease: bool,
+    /// The last iteration found no open operation.
+    idle: bool,
     /// Consecutive polls that timed out.
     timed_out: u32,
     /// Another owner may have acted before, and the backend has not been shown this epoch yet.
@@ -132,6 +138,8 @@ impl Worker {
         let (least, most) = shared.settings.looks;
         Self {
             poll_interval: PollInterval::new(least, most),
+            awaits_lease: false,
+            idle: false,
             timed_out: 0,
             inherited: true,
             shared,
@@ -177,9 +185,10 @@ impl Worker {
     async fn work(&mut self) {
         let handle = Arc::clone(&self.handle);
         let mut permit = Box::pin(self.startup_permit()).await;
+        let mut slot = None;
         while !(handle.should_release() && self.jobs.is_empty()) {
             // Boxed, because a waiting worker would otherwise keep the memory of its largest future.
-            let again = match Box::pin(self.reconcile()).await {
+            let again = match Box::pin(self.reconcile(slot.take())).await {
                 Ok(Some(at)) => at,
                 Ok(None) | Err(TaskError::Stale) => return,
                 Err(error) => {
@@ -189,9 +198,15 @@ impl Worker {
             };
             drop(permit.take());
             let again = handle.next_pause().map_or(again, |pause_at| pause_at.min(again));
+            let (shared, needs_slot) = (&self.shared, self.idle && again >= self.poll_at);
+            let due = async {
+                sleep_until(again).await;
+                if needs_slot { shared.polls.acquire(&shared.metrics.polls_waiting).await } else { None }
+            };
             tokio::select! {
                 () = handle.wake.notified() => {}
-                () = sleep_until(again) => {}
+                acquired = due => slot = acquired,
+                () = self.shared.lease.wait(handle.epoch), if std::mem::take(&mut self.awaits_lease) => {}
                 () = handle.park.cancelled(), if !handle.park.is_cancelled() => {}
                 Some(ended) = self.jobs.join_next() => if !self.on_step_end(ended) { return },
             }
@@ -217,7 +232,7 @@ impl Worker {
 
     /// Resolves when there is more to do than polling: an operation, a release, or a read error for the first iteration to handle.
     async fn wait_for_work(&self) {
-        while !self.handle.should_release() && self.idle().await.unwrap_or(false) {
+        while !self.handle.should_release() && self.is_idle().await.unwrap_or(false) {
             tokio::select! {
                 () = self.handle.wake.notified() => {}
                 () = self.handle.park.cancelled() => return,
@@ -225,7 +240,7 @@ impl Worker {
         }
     }
 
-    async fn idle(&self) -> Result<bool, TaskError> {
+    async fn is_idle(&self) -> Result<bool, TaskError> {
         let view = self.shared.view().await?;
         Ok(operation::query::open_count(&*view, self.cluster, 1)? == 0)
     }
@@ -268,7 +283,7 @@ impl Worker {
     }
 
     /// Runs one iteration and returns when the next is due; `None` if the cluster is gone.
-    async fn reconcile(&mut self) -> Result<Option<Instant>, TaskError> {
+    async fn reconcile(&mut self, slot: Option<Slot>) -> Result<Option<Instant>, TaskError> {
         let view = self.shared.view().await?;
         if self.shared.epoch_in(&view, self.cluster)? != Some(self.handle.epoch) {
             return Err(TaskError::Stale);
@@ -280,6 +295,7 @@ impl Worker {
         let young = self.began.elapsed() <= in_doubt::residual(Kind::ContainerStop, self.shared.settings.tail);
         let waited = !self.handle.awaited_operations().is_empty();
         let Some(cluster_view) = self.shared.cluster_view(&*view, self.cluster, (young, waited))? else { return Ok(None) };
+        self.idle = cluster_view.open.is_empty();
         self.drop_overtaken(&cluster_view);
         self.prune(&cluster_view);
         if let Some(until) = self.handle.paused_until() {
@@ -287,11 +303,22 @@ impl Worker {
         }
         // Without a lease, do not poll either: a successor may already be polling.
         if self.shared.lease.may_act(self.handle.epoch).is_none() {
-            return Ok(Some(Instant::now() + self.shared.settings.lease / 20));
+            self.awaits_lease = true;
+            return Ok(Some(Instant::now() + self.shared.jittered(self.shared.settings.resync)));
         }
         self.follow_hint();
-        if (self.poll_at <= Instant::now() || self.handle.take_poll_request()) && self.poll(&cluster_view).await? {
-            return Ok(Some(Instant::now())); // the view is outdated after the poll
+        let requested = self.handle.take_poll_request();
+        if requested || self.poll_at <= Instant::now() {
+            let slot = slot.or_else(|| self.shared.polls.try_acquire());
+            if slot.is_none() && self.idle && !requested {
+                return Ok(Some(self.poll_at));
+            }
+            if poll_limiter::hold(slot, pin!(self.poll(&cluster_view))).await? {
+                // The view is outdated after the poll. That matters only to operations and healing; any change wakes this worker anyway.
+                return Ok(Some(if self.idle && cluster_view.nodes.is_empty() { self.poll_at } else { Instant::now() }));
+            }
+        } else {
+            drop(slot);
         }
         let mut again = self.poll_at.min(self.heal(&cluster_view, model::meta::cluster_version(&*view)?).await?);
         for operation in self.runnable(&cluster_view) {

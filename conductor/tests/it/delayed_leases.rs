@@ -76,6 +76,10 @@ impl CallHandler for DelayedService {
         answer
     }
 
+    fn is_urgent(&self, name: &str) -> bool {
+        self.answers.is_urgent(name)
+    }
+
     async fn stream(&self, from: MemberId, name: &str, body: Bytes) -> Result<ByteStream<Refused>, Refused> {
         self.answers.stream(from, name, body).await
     }

@@ -145,11 +145,19 @@ impl Fixture {
 
     /// Starts the member with event sinks.
     pub(crate) async fn listened(receiver: Receiver, settings: Settings) -> Self {
+        Self::bootstrap(receiver, settings, raft::Settings::default()).await
+    }
+
+    pub(crate) async fn with_raft(raft_settings: raft::Settings) -> Self {
+        Self::bootstrap(Receiver::default(), Settings::default(), raft_settings).await
+    }
+
+    async fn bootstrap(receiver: Receiver, settings: Settings, raft_settings: raft::Settings) -> Self {
         #[cfg(feature = "faults")]
         model::planted::arm().unwrap();
         let (disk, rng) = (SimDisk::new(1), Arc::new(Counting::default()));
         let store = Store::create(disk.attach(), Uuid::from_u128(77), 1).await.unwrap();
-        let member = raft::bootstrap(boot(store, &rng), Instant::now() + LIMIT).await.unwrap();
+        let member = raft::bootstrap(Boot { settings: raft_settings, ..boot(store, &rng) }, Instant::now() + LIMIT).await.unwrap();
         Self::start(disk, rng, member, ScriptedBackend::default(), (settings, receiver)).await
     }
 
@@ -366,7 +374,7 @@ impl Fixture {
     }
 }
 
-fn boot(store: Store, rng: &Arc<Counting>) -> Boot {
+pub(crate) fn boot(store: Store, rng: &Arc<Counting>) -> Boot {
     let executor = Executor::current().unwrap();
     let platform =
         Platform { rng: rng.clone(), wall: Arc::new(FixedClock), network: Arc::new(NoNetwork), raft: executor.clone(), rest: executor };

@@ -14,6 +14,7 @@ mod node_operations;
 mod node_pool;
 mod outbox;
 mod overlap;
+mod overload;
 mod placement;
 mod polling;
 mod rebalance;

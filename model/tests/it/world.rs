@@ -85,6 +85,11 @@ impl World {
         let mut tables = self.tables.clone();
         let applied = apply(&mut tables, &entry)?;
         assert_eq!(previewed, Ok((applied.clone(), tables.rows().clone())), "a rehearsal is what happens");
+        for cluster in model::record::all::<model::cluster::Cluster>(&tables).unwrap_or_default() {
+            let before = model::cluster::query::by_id(&self.tables, cluster.id).ok().flatten().map(|before| before.status);
+            let announced = applied.changes.contains(&Change::Cluster(cluster.id));
+            assert!(announced || before == Some(cluster.status), "the leader counts clusters by status from their notifications");
+        }
         self.tables = tables;
         self.changes.clone_from(&applied.changes);
         Ok(applied)

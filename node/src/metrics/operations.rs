@@ -80,6 +80,7 @@ fn operations(out: &mut Families<'_>, counts: &Counts) -> fmt::Result {
     out.counters(Bare("conductor_steps"), help, counts.steps.keys().copied().map(steps))?;
     let clusters = counts.bays.iter().map(|((status, coe), value)| ([("status", status.word()), ("coe", *coe)], *value));
     out.gauges(Renamed("clusters", "bays"), "Clusters by status and COE; reported by the leader.", clusters)?;
+    out.gauge(New("cluster_polls_waiting"), "Polls that are due and wait for others to end.", counts.polls_waiting)?;
     let retries = counts.retries.iter().map(|(step, value)| ([("step", *step)], *value));
     out.counters(Both("operation_step_retries"), "Retried attempts by step.", retries)
 }

@@ -65,6 +65,17 @@ async fn follow(core: &Arc<MemberCore>, leader: Option<MemberId>, round: &mut Ve
     }
 }
 
+/// Runs local rounds until one succeeds or this member is no longer the leader. Bypasses the queue and the application runtime.
+pub(crate) async fn confirm_leadership(core: &Arc<MemberCore>) -> Option<u64> {
+    while core.shared.liveness.leadership.borrow().leader == Some(core.shared.identity.member) {
+        if let Some(index) = local_round(core).await {
+            return Some(index);
+        }
+        tokio::time::sleep(BACKOFF).await;
+    }
+    None
+}
+
 /// Runs a local round on Raft's thread, which owns the Raft state and the streams to the voters.
 async fn local_round(core: &Arc<MemberCore>) -> Option<u64> {
     let (index, receiver) = oneshot::channel();

@@ -1,4 +1,4 @@
-//! Application calls between members. Bodies are opaque bytes, and the handler runs on the application runtime.
+//! Application calls between members. Bodies are opaque bytes; [`CallHandler`] says where a call runs.
 
 use std::sync::Arc;
 
@@ -30,9 +30,7 @@ const STREAM_QUEUE: usize = 16;
 pub(crate) async fn call(core: &Arc<MemberCore>, to: MemberId, method: &str, body: Bytes, deadline: Instant) -> Result<Bytes, Error> {
     if to == core.shared.identity.member {
         let handler = handler(core).map_err(refused)?;
-        let method = method.to_owned();
-        let work = core.shared.platform.rest.spawn(async move { handler.call(to, &method, body).await });
-        return match timeout_at(deadline, AbortOnDropHandle::new(work)).await {
+        return match timeout_at(deadline, spawn_call(core, handler, to, method.to_owned(), body)).await {
             Ok(Ok(response)) => response.map_err(refused),
             Ok(Err(_)) => Err(core.stopped_error()),
             Err(_) => Err(Error::Timeout),
@@ -103,6 +101,19 @@ fn handler(core: &MemberCore) -> Result<Arc<dyn CallHandler>, Refused> {
     core.shared.transport.handler.get().ok_or_else(|| Refused::transient("this member is starting"))
 }
 
+/// Starts a unary call's task, which is aborted when the caller disconnects or gives up.
+fn spawn_call(
+    core: &MemberCore,
+    handler: Arc<dyn CallHandler>,
+    from: MemberId,
+    method: String,
+    body: Bytes,
+) -> AbortOnDropHandle<Result<Bytes, Refused>> {
+    let platform = &core.shared.platform;
+    let executor = if handler.is_urgent(&method) { &platform.raft } else { &platform.rest };
+    AbortOnDropHandle::new(executor.spawn(async move { handler.call(from, &method, body).await }))
+}
+
 fn encode_response(response: Result<Bytes, Refused>) -> Bytes {
     wire::encode(&match response {
         Ok(body) => CallResponse { body: Some(body), ..CallResponse::default() },
@@ -115,9 +126,7 @@ pub(crate) async fn serve_call(core: &MemberCore, from: MemberId, body: Bytes) -
     let CallRequest { method, body } = wire::read("call", body)?;
     let response = match handler(core) {
         Ok(handler) => {
-            let body = Bytes::copy_from_slice(&body);
-            // The handler's task is aborted when the caller disconnects.
-            let work = AbortOnDropHandle::new(core.shared.platform.rest.spawn(async move { handler.call(from, &method, body).await }));
+            let work = spawn_call(core, handler, from, method, Bytes::copy_from_slice(&body));
             work.await.unwrap_or_else(|_| Err(Refused::transient("the call handler panicked or was cancelled")))
         }
         Err(refused) => Err(refused),

@@ -66,13 +66,31 @@ async fn changes_are_published_on_every_member_in_log_order() {
         written.push(done(handle.write(create(&fresh_name(), 1), soon()).await.unwrap()));
     }
     for listener in &mut listeners {
-        for index in &written {
+        let mut unheard = written.as_slice();
+        while !unheard.is_empty() {
             let heard = tokio::time::timeout(Duration::from_secs(10), listener.recv()).await.unwrap();
             let Changed::Some(committed) = heard else { panic!("{heard:?}") };
-            assert_eq!(committed.index, *index);
-            assert!(committed.changes.contains(&model::Change::Quota));
+            // Entries that are applied together share a notification.
+            let covered;
+            (covered, unheard) = unheard.split_at(unheard.partition_point(|index| *index <= committed.index));
+            assert_eq!(covered.last(), Some(&committed.index));
+            assert_eq!(committed.changes, vec![model::Change::Quota; covered.len()]);
         }
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_a_leader_with_a_quorum_confirms_its_leadership() {
+    let mut cluster = Cluster::of(3, settings()).await;
+    let index = done(cluster.any().write(create(&fresh_name(), 1), soon()).await.unwrap());
+    let leader = cluster.leader().await;
+    assert!(cluster.handle(leader).confirm_leadership(soon()).await.unwrap() >= index);
+    for follower in (1..=3).filter(|member| *member != leader) {
+        assert!(matches!(cluster.handle(follower).confirm_leadership(soon()).await, Err(Error::NoLeader { .. })));
+        cluster.kill(follower).await;
+    }
+    let shortly = tokio::time::Instant::now() + Duration::from_millis(300);
+    assert!(matches!(cluster.handle(leader).confirm_leadership(shortly).await, Err(Error::NoLeader { .. })));
 }
 
 struct Echo(MemberId);

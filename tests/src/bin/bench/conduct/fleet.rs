@@ -6,7 +6,7 @@ use std::{
 };
 
 use super::{Group, leader_and_others, wait_until};
-use crate::{Peer as _, Result, usage};
+use crate::{Peer as _, Result, jeroboam, usage};
 
 /// The default of `conductor.poll_max`.
 const INTERVAL: Duration = Duration::from_secs(60);
@@ -31,6 +31,8 @@ pub(crate) fn run(given: Option<&Path>, root: &Path, clusters: usize, members: u
     let (own, others) = leader_and_others(&memory, group.members.leader()?);
     println!("| Memory MiB: leader / each other member | {own:.0} / {others:.0} |");
 
+    println!("| Expired leases so far | {} |", expired_leases(&group)?);
+
     let leader = group.members.leader()?;
     let (number, began) = (leader as u64 + 1, Instant::now());
     let orphaned = group.engine.polled_by(number);
@@ -40,4 +42,13 @@ pub(crate) fn run(given: Option<&Path>, root: &Path, clusters: usize, members: u
     println!("| `kill -9` of the leader, until others have polled its {orphaned} clusters | {:.1?} |", began.elapsed());
     println!("| Changes of owner meanwhile | {} |", group.engine.window(INTERVAL).moves);
     Ok(())
+}
+
+fn expired_leases(group: &Group) -> Result<u64> {
+    let of_member = |endpoint: &String| -> Result<u64> {
+        let metrics = jeroboam::get(&format!("http://{endpoint}/metrics"))?;
+        let value = metrics.lines().find_map(|line| line.strip_prefix("jeroboam_ownership_lease_expirations_total "));
+        Ok(value.ok_or("a member reports no lease expirations")?.parse()?)
+    };
+    group.members.endpoints().iter().map(of_member).sum()
 }
