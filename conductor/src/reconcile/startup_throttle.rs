@@ -73,7 +73,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn waiters_time_out_one_after_another() {
         let (throttle, began) = (StartupThrottle::default(), Instant::now());
-        let _hanging = throttle.permits.acquire_many(AT_A_TIME as u32).await;
+        let _hanging = throttle.permits.acquire_many(AT_A_TIME.try_into().unwrap()).await;
         let wait = async || throttle.acquire().await.is_none().then(|| began.elapsed());
         let waited = futures::future::join_all((0..1000).map(|_| wait())).await;
         assert_eq!(waited, (0..1000).map(|ahead| Some(PATIENCE + SPACING * ahead)).collect::<Vec<_>>());

@@ -18,7 +18,7 @@ pub(crate) struct Arguments {
     #[arg(long, value_delimiter = ',', default_values_t = [1, 16, 64, 256], value_parser = RangedU64ValueParser::<u32>::new().range(1..=4096))]
     pub connections: Vec<u32>,
     /// Write charts as SVG files to this directory
-    #[arg(long, global = true, value_name = "DIRECTORY")]
+    #[arg(long, global = true, env = "BENCH_PLOTS", value_name = "DIRECTORY")]
     pub plots: Option<PathBuf>,
     /// Measure only the throughput of creates
     #[arg(long)]
