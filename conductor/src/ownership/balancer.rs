@@ -9,7 +9,7 @@
 //! has had time to request a lease from this leader; before that, healthy members would appear silent.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeSet,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -19,7 +19,6 @@ use std::{
 use model::{
     MemberId,
     command::{Assign, Assignment, Balance, Command},
-    member::Member,
     operation, ownership,
 };
 use raft::{Changed, Changes};
@@ -34,6 +33,7 @@ use crate::{
     metrics::Bays,
     ownership::{
         cache::StateCache,
+        candidates::{self, prefer_key_holders},
         grants::Grants,
         handover::Handovers,
         plan::{Candidate, Goal, LeaseStatus, Plan},
@@ -183,7 +183,7 @@ impl Balancer {
             finalize_upgrade(shared).await?;
         }
         let goal = self.goal(shared, leader).await?;
-        let mut candidates: Vec<Candidate> = self.cache.members.values().map(|member| candidate(member, leader.grants)).collect();
+        let mut candidates = candidates::of(&self.cache.members, leader.grants, shared.member());
         prefer_key_holders(&mut candidates, &self.cache.members, shared.registry.securing());
         let patience = shared.settings.lease + shared.settings.margin;
         let mut plan = self.cache.entries(patience).plan(&candidates, goal);
@@ -290,70 +290,4 @@ async fn count(shared: &Shared, proposed: &[Assignment], index: u64) -> Result<(
         }
     }
     Ok(())
-}
-
-/// Hides the `securing` drivers of members that lack the members' key, as long as a member with the key can take such clusters. Without the
-/// key a member cannot authenticate to their engines. Existing assignments are not changed.
-pub(crate) fn prefer_key_holders<'a>(
-    candidates: &mut [Candidate],
-    members: &BTreeMap<u64, Member>,
-    securing: impl Iterator<Item = &'a str>,
-) {
-    let has_key = |candidate: &Candidate| members.get(&candidate.member.0).is_some_and(|member| member.opens_secrets);
-    for driver in securing {
-        let eligible = |candidate: &Candidate| candidate.lease_status == LeaseStatus::Present && !candidate.draining;
-        if !candidates.iter().any(|candidate| has_key(candidate) && eligible(candidate) && candidate.drivers.contains(driver)) {
-            continue;
-        }
-        for candidate in candidates.iter_mut().filter(|candidate| !has_key(candidate)) {
-            candidate.drivers.remove(driver);
-        }
-    }
-}
-
-/// Converts a member to the planner's input.
-pub(crate) fn candidate(member: &Member, grants: &Grants) -> Candidate {
-    Candidate {
-        member: member.id(),
-        incarnation: member.incarnation,
-        drivers: member.drivers.iter().cloned().collect(),
-        weight: member.weight,
-        zone: member.zone.clone(),
-        draining: member.draining,
-        lease_status: grants.lease_status(member.id(), member.incarnation),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn clusters_move_off_a_member_that_cannot_decrypt_their_ca() {
-        let candidate = |number| Candidate {
-            member: MemberId(number),
-            incarnation: 1,
-            drivers: ["heat", "local"].map(str::to_owned).into(),
-            weight: 100,
-            zone: String::new(),
-            draining: false,
-            lease_status: LeaseStatus::Present,
-        };
-        let member = |number| (number, Member { number, opens_secrets: number == 2, ..Member::default() });
-        let members: BTreeMap<u64, Member> = (1..=3).map(member).collect();
-        let heat = |candidates: &[Candidate]| {
-            let mut candidates = candidates.to_vec();
-            prefer_key_holders(&mut candidates, &members, ["heat"].into_iter());
-            assert!(candidates.iter().all(|candidate| candidate.drivers.contains("local")));
-            candidates.iter().map(|candidate| candidate.drivers.contains("heat")).collect::<Vec<_>>()
-        };
-        let all: Vec<Candidate> = (1..=3).map(candidate).collect();
-        assert_eq!(heat(&all), [false, true, false]);
-        // If no member with the key can take them, one without it can at least report why their health is unknown.
-        let mut without = all.clone();
-        without[1].draining = true;
-        assert_eq!(heat(&without), [true; 3]);
-        without[1] = Candidate { lease_status: LeaseStatus::Lost, ..all[1].clone() };
-        assert_eq!(heat(&without), [true; 3]);
-    }
 }

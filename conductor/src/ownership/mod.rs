@@ -9,7 +9,7 @@
 //! checks on every report and fencing backends check on every call. `tests/lease-model` explores the protocol exhaustively and names the
 //! bugs that break it; each has a comment at the line that prevents it.
 //!
-//! Reading order: `plan`, `grants`, `lease`, `renew`, `cluster_index`, `cluster_counts`, `cache`, `handover`, `balancer`, `preview`, `stale_health`.
+//! Reading order: `plan`, `grants`, `lease`, `renew`, `cluster_index`, `cluster_counts`, `cache`, `candidates`, `handover`, `balancer`, `preview`, `stale_health`.
 
 pub mod plan;
 
@@ -24,6 +24,8 @@ pub(crate) mod cluster_index;
 pub(crate) mod cluster_counts;
 
 pub(crate) mod cache;
+
+pub(crate) mod candidates;
 
 pub(crate) mod handover;
 

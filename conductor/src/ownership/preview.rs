@@ -10,10 +10,10 @@ use model::{
 use crate::{
     error::TaskError,
     ownership::{
-        balancer::{candidate, prefer_key_holders},
         cache::StateCache,
+        candidates::{self, prefer_key_holders},
         grants::Grants,
-        plan::{Candidate, Goal, LeaseStatus, MemberLoad, Move, Plan, plan},
+        plan::{Goal, LeaseStatus, MemberLoad, Move, Plan, plan},
     },
     shared::Shared,
 };
@@ -27,7 +27,7 @@ const REMARKS: usize = 1000;
 /// Returns a message if the request names an unknown member or the state cannot be read.
 pub(crate) async fn plan_for(shared: &Arc<Shared>, grants: &Grants, request: &PlanRequest) -> Result<PlanResponse, String> {
     let mut cache = read(shared).await.map_err(|error| error.to_string())?;
-    let mut candidates: Vec<Candidate> = cache.members.values().map(|member| candidate(member, grants)).collect();
+    let mut candidates = candidates::of(&cache.members, grants, shared.member());
     let about = MemberId(request.member);
     let asked = candidates.iter_mut().find(|candidate| candidate.member == about);
     let goal = match (request.question(), asked) {

@@ -95,7 +95,7 @@ fn step_percent(busiest: f64) -> usize {
     match busiest {
         ..0.5 => 60,
         ..0.8 => 25,
-        ..0.95 => 10,
+        ..0.88 => 10,
         _ => 5,
     }
 }

@@ -1,0 +1,107 @@
+//! Converts the members to the planner's input.
+
+use std::collections::BTreeMap;
+
+use model::{MemberId, member::Member};
+
+use crate::ownership::{
+    grants::Grants,
+    plan::{Candidate, LeaseStatus},
+};
+
+/// The leader's weight shrinks by this many percent for each member beyond three, because it sends heartbeats and entries to all of them.
+/// With an equal share, it would be the first to fall behind with its polls.
+const LEADER_RELIEF: u64 = 3;
+
+/// The leader keeps at least this percentage of its weight.
+const LEADER_MIN: u64 = 50;
+
+/// Returns a candidate for each member.
+pub(crate) fn of(members: &BTreeMap<u64, Member>, grants: &Grants, leader: MemberId) -> Vec<Candidate> {
+    // An unused join token has a record too.
+    let started = members.values().filter(|member| member.incarnation > 0).count();
+    let candidate = |member: &Member| Candidate {
+        member: member.id(),
+        incarnation: member.incarnation,
+        drivers: member.drivers.iter().cloned().collect(),
+        weight: if member.id() == leader { leader_weight(member.weight, started) } else { member.weight },
+        zone: member.zone.clone(),
+        draining: member.draining,
+        lease_status: grants.lease_status(member.id(), member.incarnation),
+    };
+    members.values().map(candidate).collect()
+}
+
+fn leader_weight(configured: u32, members: usize) -> u32 {
+    let relief = u64::try_from(members.saturating_sub(3)).unwrap_or(u64::MAX).saturating_mul(LEADER_RELIEF);
+    let percent = 100_u64.saturating_sub(relief).max(LEADER_MIN);
+    let weight = if configured == 0 { 100 } else { u64::from(configured) };
+    u32::try_from((weight * percent + 50) / 100).unwrap_or(configured)
+}
+
+/// Hides the `securing` drivers of members that lack the members' key, as long as a member with the key can take such clusters. Without the
+/// key a member cannot authenticate to their engines. Existing assignments are not changed.
+pub(crate) fn prefer_key_holders<'a>(
+    candidates: &mut [Candidate],
+    members: &BTreeMap<u64, Member>,
+    securing: impl Iterator<Item = &'a str>,
+) {
+    let has_key = |candidate: &Candidate| members.get(&candidate.member.0).is_some_and(|member| member.opens_secrets);
+    for driver in securing {
+        let eligible = |candidate: &Candidate| candidate.lease_status == LeaseStatus::Present && !candidate.draining;
+        if !candidates.iter().any(|candidate| has_key(candidate) && eligible(candidate) && candidate.drivers.contains(driver)) {
+            continue;
+        }
+        for candidate in candidates.iter_mut().filter(|candidate| !has_key(candidate)) {
+            candidate.drivers.remove(driver);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn only_the_leader_of_more_than_three_members_weighs_less() {
+        let weights = |started: u64| {
+            let member = |number| (number, Member { number, incarnation: u64::from(number <= started), weight: 200, ..Member::default() });
+            let grants = Grants::new(Duration::from_secs(5), Duration::from_secs(1));
+            let candidates = of(&(1..=40).map(member).collect(), &grants, MemberId(2));
+            (candidates[0].weight, candidates[1].weight)
+        };
+        assert_eq!([1, 3, 5, 9, 40].map(weights), [(200, 200), (200, 200), (200, 188), (200, 164), (200, 100)]);
+        assert_eq!([0, 1, u32::MAX].map(|configured| leader_weight(configured, 40)), [50, 1, 1 << 31]);
+    }
+
+    #[test]
+    fn clusters_move_off_a_member_that_cannot_decrypt_their_ca() {
+        let candidate = |number| Candidate {
+            member: MemberId(number),
+            incarnation: 1,
+            drivers: ["heat", "local"].map(str::to_owned).into(),
+            weight: 100,
+            zone: String::new(),
+            draining: false,
+            lease_status: LeaseStatus::Present,
+        };
+        let member = |number| (number, Member { number, opens_secrets: number == 2, ..Member::default() });
+        let members: BTreeMap<u64, Member> = (1..=3).map(member).collect();
+        let heat = |candidates: &[Candidate]| {
+            let mut candidates = candidates.to_vec();
+            prefer_key_holders(&mut candidates, &members, ["heat"].into_iter());
+            assert!(candidates.iter().all(|candidate| candidate.drivers.contains("local")));
+            candidates.iter().map(|candidate| candidate.drivers.contains("heat")).collect::<Vec<_>>()
+        };
+        let all: Vec<Candidate> = (1..=3).map(candidate).collect();
+        assert_eq!(heat(&all), [false, true, false]);
+        // If no member with the key can take them, one without it can at least report why their health is unknown.
+        let mut without = all.clone();
+        without[1].draining = true;
+        assert_eq!(heat(&without), [true; 3]);
+        without[1] = Candidate { lease_status: LeaseStatus::Lost, ..all[1].clone() };
+        assert_eq!(heat(&without), [true; 3]);
+    }
+}
