@@ -244,9 +244,11 @@ impl Cluster {
         let tokens = if self.settings.token.is_none() { format!("tokens = {:?}\n", self.tokens()) } else { String::new() };
         let lists = self.settings.tuning.iter().filter(|(_, value)| is_list(value));
         let lists: String = lists.map(|(key, value)| format!("{key} = {value}\n")).collect();
+        // The default follows the host's cores, so a small host would never test parallel workers, and a large one never a single worker.
+        let workers = if member.number.is_multiple_of(2) { 1 } else { 4 };
         let mut config = format!(
             "{lists}[member]\nname = {:?}\ndata_dir = {:?}\n\n[api]\nlisten = {:?}\n{tokens}\n\
-             [peer]\nlisten = {:?}\ntls_dir = {:?}\n\n[log]\nformat = \"human\"\n\n[cluster]\n",
+             [peer]\nlisten = {:?}\ntls_dir = {:?}\n\n[runtime]\nworkers = {workers}\n\n[log]\nformat = \"human\"\n\n[cluster]\n",
             member.endpoint.name,
             member.data,
             member.api,
