@@ -30,10 +30,10 @@ pub(crate) struct Arguments {
 /// The groups of the capacity benchmark.
 #[derive(Clone, Debug, PartialEq, Eq, Args)]
 pub(crate) struct Capacity {
-    /// The sizes of the Raft groups; a comma-separated list. The first is the base of "linear"
+    /// The sizes of the Raft groups; a comma-separated list. The first is the base of "linear", and runs beside each other one
     #[arg(long, value_delimiter = ',', default_values_t = Self::default().members, value_parser = RangedU64ValueParser::<u16>::new().range(1..=50))]
     pub members: Vec<u16>,
-    /// Each member's quota in percent of a core. All quotas together should leave half a core free
+    /// Each member's quota in percent of a core. The quotas of the first and the largest group should leave 40% of a core free
     #[arg(long, default_value_t = Self::default().quota, value_parser = RangedU64ValueParser::<u32>::new().range(1..=10_000))]
     pub quota: u32,
 }
@@ -41,7 +41,7 @@ pub(crate) struct Capacity {
 /// Fits on two cores.
 impl Default for Capacity {
     fn default() -> Self {
-        Self { members: vec![3, 5, 9], quota: 15 }
+        Self { members: vec![3, 5, 9], quota: 13 }
     }
 }
 

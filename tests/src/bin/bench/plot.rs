@@ -15,9 +15,10 @@ pub(crate) struct Plot {
 }
 
 impl Plot {
-    /// Writes `NAME.svg` to the directory of `--plots`, if it is given.
+    /// Writes `NAME.svg` to the directory of `--plots`, if it is given. Creates the directory.
     pub(crate) fn save(&self, arguments: &Arguments, name: &str) -> Result<()> {
         let Some(directory) = &arguments.plots else { return Ok(()) };
+        std::fs::create_dir_all(directory)?;
         Ok(std::fs::write(directory.join(format!("{name}.svg")), self.svg())?)
     }
 

@@ -2,6 +2,9 @@
 //!
 //! A group's capacity is the largest number of clusters at which 99% of them get every poll on time. Clusters are added, with the quota
 //! lifted, until that fails twice in a row.
+//!
+//! The work that a virtual machine gets done per second of CPU time changes by tens of percent within minutes. Each group therefore runs
+//! at the same time as a group of the base size, with as many clusters per member, and is compared only with that one.
 
 use std::{io::ErrorKind, path::Path, time::Duration};
 
@@ -16,76 +19,107 @@ use crate::{
 /// A short interval, so that a few thousand clusters use up a member. The capacity grows in proportion to it.
 const INTERVAL: Duration = Duration::from_secs(2);
 /// The clusters per member of the first step.
-const FIRST: usize = 250;
-/// The most steps for one group.
+const FIRST: usize = 200;
+/// The most steps for one comparison.
 const STEPS_MAX: usize = 100;
 
 /// The last step that a group passed.
 struct Passed {
-    members: u16,
     clusters: usize,
     observed: Observed,
     leader: usize,
 }
 
+impl Passed {
+    fn members(&self) -> f64 {
+        self.observed.cores.len() as f64
+    }
+
+    /// Returns the clusters per member, as a share of the base's.
+    fn of_linear(&self, base: &Self) -> f64 {
+        (self.clusters as f64 / self.members()) / (base.clusters as f64 / base.members())
+    }
+
+    fn print(&self, base: &Self) {
+        let Self { clusters, observed: Observed { window, seconds, cores }, leader } = self;
+        let (members, share, polls) = (cores.len(), self.of_linear(base), window.polls as f64 / seconds);
+        let (per_poll, (leader, others)) = (cores.iter().sum::<f64>() * 1e6 / polls, leader_and_others(cores, *leader));
+        let (leader, others, moves) = (leader * 100.0, others * 100.0, window.moves);
+        println!("| {members} | {clusters} | {share:.2} | {polls:.0} | {per_poll:.0} | {leader:.1} | {others:.1} | {moves} |");
+    }
+}
+
 /// Prints the table and returns the goals.
 pub(crate) fn run(arguments: &Arguments, root: &Path, plan: &Capacity) -> Result<Vec<Goal>> {
-    let mut results = Vec::new();
-    for &members in &plan.members {
-        let mut group = Group::start(arguments.jeroboam.as_deref(), root, members, INTERVAL)?;
-        let quotas = match Quotas::new(&group.members.pids()) {
+    let (&base, sizes) = plan.members.split_first().filter(|(_, sizes)| !sizes.is_empty()).ok_or("--members needs at least two sizes")?;
+    let mut pairs = Vec::new();
+    for &members in sizes {
+        let start = |slots| Group::start(arguments.jeroboam.as_deref(), root, slots, INTERVAL);
+        let mut groups = [start(0..base)?, start(base..base + members)?];
+        let quotas = match Quotas::new(&groups.iter().flat_map(|group| group.members.pids()).collect::<Vec<_>>()) {
             Err(error) if matches!(error.kind(), ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem) => {
                 println!("SKIPPED: the capacity benchmark needs root and writable cgroups: {error}\n");
                 return Ok(Vec::new());
             }
             quotas => quotas?,
         };
-        results.push(climb(&mut group, &quotas, members, plan.quota)?);
+        pairs.push(climb(&mut groups, &quotas, plan.quota)?);
     }
-    let Some(first) = results.first() else { return Ok(Vec::new()) };
-    let linear = |row: &Passed| first.clusters as f64 * f64::from(row.members) / f64::from(first.members);
-    println!("Each member has {}% of a core, and polls its clusters every {INTERVAL:?}.\n", plan.quota);
-    println!(
-        "| Members | Clusters | Of linear | Polls/s | Leader's CPU, % | Others' CPU, % | Changes of owner |\n|---|---|---|---|---|---|---|"
-    );
-    for row in &results {
-        let Passed { members, clusters, observed: Observed { window, seconds, cores }, leader } = row;
-        let (share, polls, (leader, others)) =
-            (*clusters as f64 / linear(row), window.polls as f64 / seconds, leader_and_others(cores, *leader));
-        println!("| {members} | {clusters} | {share:.2} | {polls:.0} | {:.1} | {:.1} | {} |", leader * 100.0, others * 100.0, window.moves);
+    println!("Each member has {}% of a core, and polls its clusters every {INTERVAL:?}. Each two rows ran at the same time.\n", plan.quota);
+    println!("| Members | Clusters | Of linear | Polls/s | CPU µs per poll | Leader's CPU, % | Others' CPU, % | Changes of owner |");
+    println!("|---|---|---|---|---|---|---|---|");
+    for [base, other] in &pairs {
+        base.print(base);
+        other.print(base);
     }
     println!();
-    let points = |value: &dyn Fn(&Passed) -> f64| results.iter().map(|row| (f64::from(row.members), value(row))).collect();
-    let series = [("measured", points(&|row| row.clusters as f64)), ("linear", points(&linear))];
-    Plot { title: "Clusters polled on time", x_label: "members", series }.save(arguments, "capacity")?;
-    let goal =
-        |row: &Passed| Goal::at_least(format!("capacity of {} members", row.members), row.clusters as f64 / linear(row), 0.8, "× linear");
-    Ok(results.iter().skip(1).map(goal).collect())
+    let points = |percent: &dyn Fn(&Passed, &Passed) -> f64| {
+        std::iter::once((f64::from(base), 100.0)).chain(pairs.iter().map(|[base, other]| (other.members(), percent(base, other)))).collect()
+    };
+    let measured = points(&|base, other| 100.0 * other.clusters as f64 / base.clusters as f64);
+    let series = [("measured", measured), ("linear", points(&|base, other| 100.0 * other.members() / base.members()))];
+    Plot { title: "Clusters polled on time, in percent of the first group's", x_label: "members", series }.save(arguments, "capacity")?;
+    let goal = |[base, other]: &[Passed; 2]| {
+        Goal::at_least(format!("capacity of {} members", other.members()), other.of_linear(base), 0.8, "× linear")
+    };
+    Ok(pairs.iter().map(goal).collect())
 }
 
-fn climb(group: &mut Group, quotas: &Quotas, members: u16, percent: u32) -> Result<Passed> {
-    let (mut clusters, mut passed) = (FIRST * usize::from(members), None);
+/// Adds clusters to both groups until both have failed. A group that has failed keeps running, so that the host's load stays the same.
+fn climb(groups: &mut [Group; 2], quotas: &Quotas, percent: u32) -> Result<[Passed; 2]> {
+    let (mut each, mut climbing, mut passed) = (FIRST, vec![0, 1], [None, None]);
     for _ in 0..STEPS_MAX {
         quotas.set(None)?;
-        group.grow(clusters)?;
+        for &side in &climbing {
+            groups[side].grow(each * groups[side].members.size())?;
+        }
         quotas.set(Some(percent))?;
         // A gap that began during the creates would count otherwise.
-        crate::pause(group.gap_limit());
-        let mut observed = group.observe(3)?;
-        if !keeps_up(&observed, clusters) {
-            observed = group.observe(3)?;
+        crate::pause(groups[0].gap_limit());
+        let (mut busiest, mut late) = (0.0_f64, climbing.clone());
+        for _ in 0..2 {
+            for (side, observed) in Group::observe(groups, 3)?.into_iter().enumerate().filter(|(side, _)| climbing.contains(side)) {
+                let (group, used) = (&groups[side], observed.cores.iter().copied().fold(0.0, f64::max) * 100.0 / f64::from(percent));
+                let (members, clusters, on_time) = (group.members.size(), group.clusters, observed.window.on_time);
+                eprintln!("bench: {members} members, {clusters} clusters: {on_time} on time, {:.0}% of the quota", used * 100.0);
+                if late.contains(&side) && keeps_up(&observed, clusters) {
+                    late.retain(|other| *other != side);
+                    busiest = busiest.max(used);
+                    passed[side] = Some(Passed { clusters, observed, leader: group.members.leader()? });
+                }
+            }
+            if late.is_empty() {
+                break;
+            }
         }
-        let busiest = observed.cores.iter().copied().fold(0.0, f64::max) * 100.0 / f64::from(percent);
-        eprintln!(
-            "bench: {members} members, {clusters} clusters: {} on time, {:.0}% of the quota",
-            observed.window.on_time,
-            busiest * 100.0
-        );
-        if !keeps_up(&observed, clusters) {
-            return passed.ok_or_else(|| format!("{members} members do not keep up with {clusters} clusters; raise --quota").into());
+        climbing.retain(|side| !late.contains(side));
+        if climbing.is_empty() {
+            let [Some(base), Some(other)] = passed else {
+                return Err(format!("a group does not keep up with {FIRST} clusters per member; raise --quota").into());
+            };
+            return Ok([base, other]);
         }
-        passed = Some(Passed { members, clusters, observed, leader: group.members.leader()? });
-        clusters += clusters * step_percent(busiest) / 100;
+        each += each * step_percent(busiest) / 100;
     }
     Err("the quota has no effect".into())
 }

@@ -6,6 +6,7 @@ pub(crate) mod fleet;
 mod quota;
 
 use std::{
+    ops::Range,
     path::Path,
     time::{Duration, Instant},
 };
@@ -50,7 +51,8 @@ struct Observed {
 }
 
 impl Group {
-    fn start(given: Option<&Path>, root: &Path, members: u16, interval: Duration) -> Result<Self> {
+    /// Starts a member in each of these slots, which select the ports.
+    fn start(given: Option<&Path>, root: &Path, slots: Range<u16>, interval: Duration) -> Result<Self> {
         let (directory, engine) = (tempfile::tempdir()?, Engine::start()?);
         let set = vec![
             format!("drivers.docker.endpoint=tcp://{}", engine.address),
@@ -59,7 +61,7 @@ impl Group {
             "conductor.health_timeout=10m".to_owned(),
             "api.default_quota=1000000".to_owned(),
         ];
-        let ports = (0..members).map(|member| 24511 + 10 * member).collect();
+        let ports = slots.map(|slot| 24511 + 10 * slot).collect();
         let members = Cluster::start(given, root, directory.path(), Settings { ports, set, ..Settings::default() })?;
         members.wait_for_voters()?;
         let http = reqwest::Client::builder().no_proxy().timeout(Duration::from_secs(60)).build()?;
@@ -109,16 +111,23 @@ impl Group {
         self.interval.mul_f64(1.2) + TOLERANCE
     }
 
-    /// Watches the polls for this many of their longest gaps.
-    fn observe(&self, gaps: u32) -> Result<Observed> {
-        let length = self.gap_limit() * gaps;
-        self.engine.begin_window();
-        let cpu = Self::cpu_of(&self.members.pids(), || {
+    /// Watches the polls of all groups at once, for this many of their longest gaps.
+    fn observe(groups: &[Self], gaps: u32) -> Result<Vec<Observed>> {
+        let length = groups.iter().map(Self::gap_limit).max().unwrap_or_default() * gaps;
+        let pids: Vec<u32> = groups.iter().flat_map(|group| group.members.pids()).collect();
+        groups.iter().for_each(|group| group.engine.begin_window());
+        let cpu = Self::cpu_of(&pids, || {
             crate::pause(length);
             Ok(())
         })?;
         let seconds = length.as_secs_f64();
-        Ok(Observed { window: self.engine.window(self.gap_limit()), seconds, cores: cpu.into_iter().map(|cpu| cpu / seconds).collect() })
+        let mut cores = cpu.into_iter().map(|cpu| cpu / seconds);
+        let observed = |group: &Self| Observed {
+            window: group.engine.window(group.gap_limit()),
+            seconds,
+            cores: cores.by_ref().take(group.members.size()).collect(),
+        };
+        Ok(groups.iter().map(observed).collect())
     }
 }
 
