@@ -216,7 +216,7 @@ impl Balancer {
         }
         let requested = self.cache.rebalance != 0 && self.balancing != Some(Goal::Even);
         if requested || self.balanced.elapsed() >= shared.settings.balance {
-            self.cache.weigh(&*shared.view().await?)?;
+            self.cache.weigh_changed(&*shared.view().await?)?;
             self.balanced = Instant::now();
             self.balancing = if requested { Some(Goal::Even) } else { self.balancing.or(Some(Goal::Bounded)) };
         }

@@ -1,7 +1,7 @@
 //! The balancer's cache of clusters and members, updated from change notifications so that planning scans no table.
 //!
-//! A cluster's work (nodes and open operations) is computed when it is first seen and then periodically ([`StateCache::weigh`]). Following
-//! every change would keep plans from converging.
+//! A cluster's work (nodes and open operations) is computed when it is first seen and then periodically, if it has changed
+//! ([`StateCache::weigh_changed`]). Following every change at once would keep plans from converging.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -31,6 +31,9 @@ use crate::ownership::{
 /// The label that names the zone of a cluster's nodes.
 const ZONE: &str = "availability_zone";
 
+/// If more than one in this many clusters has changed, one scan of all replaces the seeks for each.
+const SCAN_RATIO: usize = 8;
+
 /// The cached state.
 #[derive(Debug, Default)]
 pub(crate) struct StateCache {
@@ -41,6 +44,8 @@ pub(crate) struct StateCache {
     pub(crate) rebalance: u64,
     pub(crate) counts: ClusterCounts,
     clusters: ClusterIndex,
+    /// Clusters whose work may have changed since it was computed.
+    unweighed: BTreeSet<ClusterId>,
     /// Clusters of removed members, with their epoch and the time this leader first saw the removal.
     removed: BTreeMap<ClusterId, (u64, Instant)>,
 }
@@ -49,7 +54,7 @@ impl StateCache {
     /// Reloads everything from `view`.
     pub(crate) fn reload(&mut self, view: &dyn View) -> Result<(), Fault> {
         blocking(|| self.read_all(view))?;
-        self.weigh(view)
+        blocking(|| self.weigh_all(view))
     }
 
     fn read_all(&mut self, view: &dyn View) -> Result<(), Fault> {
@@ -82,6 +87,9 @@ impl StateCache {
 
     /// Applies one change and returns whether it may affect the plan.
     pub(crate) fn follow(&mut self, view: &dyn View, change: Change) -> Result<bool, Fault> {
+        if let Change::Cluster(id) | Change::Operation(_, id) = change {
+            self.unweighed.insert(id);
+        }
         match change {
             Change::Member(_) | Change::Version | Change::Balance => {
                 self.read_members(view)?;
@@ -110,17 +118,31 @@ impl StateCache {
         self.clusters.get(cluster.id).is_some_and(|known| required_driver(cluster) == known.driver)
     }
 
-    /// Recomputes the work of all clusters.
-    pub(crate) fn weigh(&mut self, view: &dyn View) -> Result<(), Fault> {
+    /// Recomputes the work of the clusters that have changed.
+    pub(crate) fn weigh_changed(&mut self, view: &dyn View) -> Result<(), Fault> {
+        if self.unweighed.is_empty() {
+            return Ok(());
+        }
         blocking(|| {
-            let machines = nodegroup::query::all_counts(view)?;
-            let open = operation::query::open_counts(view)?;
-            self.clusters.weigh(|id| {
-                let counts = machines.get(&id).copied().unwrap_or_default();
-                work(counts.masters.saturating_add(counts.nodes), open.get(&id).copied().unwrap_or(0))
-            });
+            if self.unweighed.len() * SCAN_RATIO > self.clusters.len() {
+                return self.weigh_all(view);
+            }
+            for id in std::mem::take(&mut self.unweighed) {
+                self.clusters.set_work(id, weight(view, id)?);
+            }
             Ok(())
         })
+    }
+
+    fn weigh_all(&mut self, view: &dyn View) -> Result<(), Fault> {
+        let machines = nodegroup::query::all_counts(view)?;
+        let open = operation::query::open_counts(view)?;
+        self.clusters.weigh(|id| {
+            let counts = machines.get(&id).copied().unwrap_or_default();
+            work(counts.masters.saturating_add(counts.nodes), open.get(&id).copied().unwrap_or(0))
+        });
+        self.unweighed.clear();
+        Ok(())
     }
 
     /// Delays reassigning a removed member's cluster: unlike an owner that released it, that member may still be acting.

@@ -2,13 +2,13 @@
 //!
 //! Most clusters stay where they are, and a plan needs only their total load. So [`ClusterIndex::pick`] selects the unowned clusters, those
 //! pinned to another member and those whose owner is lost, restarted or draining. Planning these gives the same result as planning all.
-//! Only balancing examines every cluster.
+//! Only balancing examines every cluster, and the periodic check does so only if the totals show a reason to move one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{MemberId, id::ClusterId};
 
-use crate::ownership::plan::{Candidate, ClusterEntry, Goal, LeaseStatus, Load, Plan, plan_partial};
+use crate::ownership::plan::{Candidate, ClusterEntry, Goal, LeaseStatus, Load, Plan, is_within_bound, plan_partial};
 
 /// Planning more clusters than this takes milliseconds, and leaves the worker thread to other tasks.
 const MANY: usize = 2_000;
@@ -28,6 +28,8 @@ pub(crate) struct ClusterIndex {
 struct Owned {
     load: Load,
     clusters: BTreeSet<ClusterId>,
+    /// The number of clusters that need each driver; never 0.
+    drivers: BTreeMap<String, usize>,
 }
 
 /// The input of one plan.
@@ -53,6 +55,10 @@ impl ClusterIndex {
         self.all.values()
     }
 
+    pub(crate) fn len(&self) -> usize {
+        self.all.len()
+    }
+
     /// Returns the number of unowned clusters.
     pub(crate) fn unowned(&self) -> usize {
         self.unowned
@@ -69,6 +75,7 @@ impl ClusterIndex {
                 let owned = self.owners.entry(owner).or_default();
                 owned.load.add(entry.work);
                 owned.clusters.insert(entry.cluster);
+                *owned.drivers.entry(entry.driver.clone()).or_default() += 1;
             }
             None => self.unowned += 1,
         }
@@ -83,6 +90,10 @@ impl ClusterIndex {
                 if let Some(owned) = self.owners.get_mut(&owner) {
                     owned.load.take(entry.work);
                     owned.clusters.remove(&cluster);
+                    owned.drivers.retain(|driver, count| {
+                        *count -= usize::from(*driver == entry.driver);
+                        *count > 0
+                    });
                 }
                 self.owners.retain(|_, owned| !owned.clusters.is_empty());
             }
@@ -96,6 +107,16 @@ impl ClusterIndex {
         if let Some(entry) = self.all.get_mut(&cluster) {
             entry.wait = wait;
         }
+    }
+
+    /// Sets the work of one cluster.
+    pub(crate) fn set_work(&mut self, cluster: ClusterId, work: u64) {
+        let Some(entry) = self.all.get_mut(&cluster) else { return };
+        if let Some(owned) = entry.owner.and_then(|owner| self.owners.get_mut(&owner)) {
+            owned.load.take(entry.work);
+            owned.load.add(work);
+        }
+        entry.work = work;
     }
 
     /// Recomputes the work of all clusters.
@@ -117,10 +138,24 @@ impl ClusterIndex {
     }
 
     pub(crate) fn plan(&self, candidates: &[Candidate], goal: Goal) -> Plan {
+        if goal == Goal::Bounded && self.owners_have_drivers(candidates) {
+            let plan = self.plan(candidates, Goal::Requested);
+            if is_within_bound(candidates, &plan) {
+                return plan;
+            }
+        }
         let picked = self.pick(candidates, goal);
         let many = picked.each.len() > MANY;
         let plan = || plan_partial(candidates, &picked.kept, picked.each, goal);
         if many { raft::platform::blocking(plan) } else { plan() }
+    }
+
+    /// Whether every owner has the drivers of all its clusters, so that none must move to its Docker Engine.
+    fn owners_have_drivers(&self, candidates: &[Candidate]) -> bool {
+        self.owners.iter().all(|((owner, _), owned)| {
+            let candidate = candidates.iter().find(|candidate| candidate.member == *owner);
+            candidate.is_some_and(|candidate| owned.drivers.keys().all(|driver| candidate.drivers.contains(driver)))
+        })
     }
 
     fn pick(&self, candidates: &[Candidate], goal: Goal) -> Picked<'_> {

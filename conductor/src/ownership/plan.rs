@@ -313,6 +313,14 @@ pub(crate) fn plan_partial<'a>(
     plan
 }
 
+/// Whether no member exceeds [`BOUND`] after `plan`, so that balancing would move nothing.
+pub(crate) fn is_within_bound(candidates: &[Candidate], plan: &Plan) -> bool {
+    let mut table = LoadTable::of(candidates);
+    plan.loads.iter().for_each(|load| table.keep_all(load.candidate.member, &load.after));
+    table.fix_total(0);
+    table.most_loaded(BOUND, &[]).is_none()
+}
+
 /// Places clusters: first those with only one possible owner, then the heaviest.
 fn place_all(table: &mut LoadTable<'_>, mut clusters: Vec<(&ClusterEntry, Reason)>) -> (Vec<Move>, Vec<Stuck>) {
     clusters.sort_by_key(|(entry, _)| (!table.has_fixed_owner(entry), Reverse(entry.work), entry.cluster));

@@ -1,9 +1,15 @@
-//! An operator's rebalance request survives a leader change.
+//! Balancing follows the clusters' sizes, and an operator's request survives a leader change.
 
 use std::{collections::BTreeMap, time::Duration};
 
 use bytes::Bytes;
-use model::{Command, MemberId, command::Pin, id::ClusterId, meta, ownership, peer::method};
+use model::{
+    Command, MemberId,
+    command::{ClusterUpdate, Pin},
+    id::{ClusterId, OperationId},
+    meta, ownership,
+    peer::method,
+};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::{fixture::LIMIT, group::Group};
@@ -55,4 +61,20 @@ async fn rebalance_request_survives_a_leader_change() {
     sleep(Duration::from_secs(20)).await;
     assert_eq!(spread(&group).await, [7, 7, 7]);
     assert_eq!(group.view(|view| meta::balance_spec(view).unwrap()).await, 0, "what is fulfilled is wished for no longer");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_owner_of_a_cluster_that_grows_gives_up_others() {
+    let group = Group::new().await;
+    for number in 0..21 {
+        group.bay(&format!("bay{number}")).await;
+    }
+    sleep(Duration::from_secs(30)).await;
+    assert_eq!(spread(&group).await, [7, 7, 7]);
+    let id = group.view(|view| ownership::query::by_member(view, MemberId(3), 1).unwrap()).await[0].cluster;
+    let operation = OperationId::new(uuid::Uuid::from_u128(1));
+    group.write(Command::ClusterUpdate(ClusterUpdate { id, node_count: Some(61), operation, ..ClusterUpdate::default() })).await;
+    sleep(Duration::from_secs(60)).await;
+    // Its work is now that of six clusters.
+    assert_eq!(spread(&group).await, [9, 8, 4]);
 }

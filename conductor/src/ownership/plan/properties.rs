@@ -118,16 +118,21 @@ proptest! {
         let goal = [Goal::Urgent, Goal::Requested, Goal::Bounded, Goal::Even][goal];
         let mut kept: ClusterIndex = entries.iter().cloned().collect();
         prop_assert_eq!(kept.plan(&members, goal), plan(&members, &entries, goal));
-        // The same holds after the index is updated: the plan is applied, a cluster is removed, all are weighed.
+        // The same holds after the index is updated: the plan is applied, a cluster is removed, all are weighed, one grows.
         let planned = plan(&members, &entries, goal);
         let mut later = after(&entries, &planned);
         later.iter().for_each(|entry| kept.insert(entry.clone()));
         if let Some(gone) = later.pop() {
             prop_assert_eq!(kept.remove(gone.cluster), Some(gone));
         }
+        prop_assert_eq!(kept.plan(&members, goal), plan(&members, &later, goal));
         let heavier = |id: ClusterId| 10 + u64::from(id.bytes()[15] % 7);
         kept.weigh(heavier);
         later.iter_mut().for_each(|entry| entry.work = heavier(entry.cluster));
+        if let Some(grown) = later.first_mut() {
+            grown.work += 30;
+            kept.set_work(grown.cluster, grown.work);
+        }
         prop_assert_eq!(kept.plan(&members, goal), plan(&members, &later, goal));
         prop_assert_eq!(kept.unowned(), later.iter().filter(|entry| entry.owner.is_none()).count());
     }

@@ -1,6 +1,7 @@
 use std::collections::BTreeMap;
 
 use super::*;
+use crate::ownership::cluster_index::ClusterIndex;
 use uuid::Uuid;
 
 pub(super) fn member(number: u64, lease_status: LeaseStatus) -> Candidate {
@@ -357,4 +358,14 @@ fn a_cluster_whose_engine_is_missing_gets_an_owner_until_the_engine_is_back() {
     assert!(plan(&members, &owned, Goal::Bounded).is_empty());
     let back = plan(&with_engines(["b", "b", "a"]), &owned, Goal::Bounded).handover;
     assert_eq!(back.iter().map(Move::why).collect::<Vec<_>>(), ["member 3 has its Docker Engine, and member 1 does not"]);
+}
+
+#[test]
+fn the_balance_check_of_a_balanced_group_still_finds_a_cluster_on_the_wrong_engine() {
+    let members = with_engines(["a", "a", "b"]);
+    let entries = (0..30).map(|number| on_engine(held(number.into(), number % 3 + 1), if number % 3 == 2 { "b" } else { "a" }));
+    let mut index: ClusterIndex = entries.collect();
+    assert!(index.plan(&members, Goal::Bounded).is_empty());
+    index.insert(on_engine(held(0, 1), "b"));
+    assert_eq!(routes(&index.plan(&members, Goal::Bounded).handover), [(Some(1), 3, Reason::Balance)]);
 }
