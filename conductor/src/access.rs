@@ -26,14 +26,23 @@ use crate::{
 impl Shared {
     /// Reads a [`ClusterView`] and adds the cluster's CAs if its driver uses them.
     pub(crate) fn cluster_view(&self, view: &dyn View, id: ClusterId, asked: (bool, bool)) -> Result<Option<ClusterView>, Fault> {
-        let Some(mut cluster_view) = ClusterView::read(view, id, asked)? else { return Ok(None) };
+        ClusterView::read(view, id, asked)?.map(|cluster_view| self.with_authorities(view, cluster_view)).transpose()
+    }
+
+    /// Like [`Self::cluster_view`], with [`ClusterView::read_endpoint`].
+    pub(crate) fn endpoint_view(&self, view: &dyn View, id: ClusterId) -> Result<Option<ClusterView>, Fault> {
+        ClusterView::read_endpoint(view, id)?.map(|cluster_view| self.with_authorities(view, cluster_view)).transpose()
+    }
+
+    fn with_authorities(&self, view: &dyn View, mut cluster_view: ClusterView) -> Result<ClusterView, Fault> {
+        let id = cluster_view.cluster.id;
         if self.registry.secures(&cluster_view.desired) {
             let rotated = cluster_view.open.iter().any(|operation| operation.kind() == Kind::ClusterRotate && done(operation, ROTATE));
             cluster_view.desired.authorities =
                 CertificateAuthorities::new(cluster_secrets::query::of(view, id)?, self.settings.keyring.clone(), rotated)
                     .with_key_store(self.settings.key_store.clone());
         }
-        Ok(Some(cluster_view))
+        Ok(cluster_view)
     }
 
     /// Connects to a provisioned cluster's engine, with a client certificate if it needs one.

@@ -56,7 +56,7 @@ pub struct TaggedResource {
 }
 
 /// An engine's version, health and nodes.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ObservedEngine {
     /// Version of the engine (Magnum's `coe_version`).
     pub coe_version: Option<String>,
@@ -71,7 +71,7 @@ pub struct ObservedEngine {
 }
 
 /// A node of a cluster.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ObservedNode {
     /// The provisioner's ID of the node, or else the engine's. It is stable for the node's lifetime.
     pub external_id: String,
@@ -94,7 +94,7 @@ pub struct ObservedNode {
 }
 
 /// One of our containers, as the engine reports it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ObservedContainer {
     /// The container ID, from its labels.
     pub id: ContainerId,

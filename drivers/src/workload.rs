@@ -56,7 +56,7 @@ impl DesiredWorkload {
 }
 
 /// One of our workloads, as the engine reports it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ObservedWorkload {
     /// The workload ID, from its labels.
     pub id: WorkloadId,

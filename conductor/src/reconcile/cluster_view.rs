@@ -19,7 +19,7 @@ use model::{
 use crate::reconcile::in_doubt;
 
 /// The records that a worker needs for one iteration.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct ClusterView {
     pub(crate) cluster: Cluster,
     pub(crate) desired: DesiredCluster,
@@ -39,10 +39,8 @@ impl ClusterView {
     /// Reads the view; `None` if the cluster is gone. The history is read only if a caller awaits an operation (`waited`), or if calls of
     /// earlier owners may be in doubt (`young`) and an operation other than a create is open.
     pub(crate) fn read(view: &dyn View, id: ClusterId, (young, waited): (bool, bool)) -> Result<Option<Self>, Fault> {
-        let Some(cluster) = cluster::query::by_id(view, id)? else { return Ok(None) };
-        let template = template::query::by_id(view, cluster.template_id)?.map(|template| template.spec).unwrap_or_default();
-        let groups = nodegroup::queue::groups_in_effect(view, &cluster)?;
-        let desired = DesiredCluster::new(&cluster, template, groups);
+        let Some(Self { cluster, mut desired, .. }) = Self::read_endpoint(view, id)? else { return Ok(None) };
+        desired.groups = nodegroup::queue::groups_in_effect(view, &cluster)?;
         let open = operation::query::open(view, id)?;
         let mut containers = BTreeMap::new();
         for container in open.iter().filter_map(|operation| operation.container) {
@@ -61,6 +59,14 @@ impl ClusterView {
         let waits = open.iter().any(|operation| operation.kind() != Kind::ClusterCreate);
         let history = if waited || (young && waits) { operation::query::of_cluster(view, id, usize::MAX)? } else { Vec::new() };
         Ok(Some(Self { cluster, desired, open, history, nodes, containers, workloads }))
+    }
+
+    /// Reads only the records that lead to the cluster's engine, without a scan. Node groups, nodes and operations stay empty.
+    pub(crate) fn read_endpoint(view: &dyn View, id: ClusterId) -> Result<Option<Self>, Fault> {
+        let Some(cluster) = cluster::query::by_id(view, id)? else { return Ok(None) };
+        let template = template::query::by_id(view, cluster.template_id)?.map(|template| template.spec).unwrap_or_default();
+        let desired = DesiredCluster::new(&cluster, template, Vec::new());
+        Ok(Some(Self { cluster, desired, ..Self::default() }))
     }
 
     /// Returns how long earlier owners' calls on the subject of `operation` stay in doubt. `age` is the worker's age, `now_ms` log time.

@@ -10,7 +10,12 @@
 //! A cluster without an endpoint, or being deleted, is not polled. Its new owner only queries the provisioner ([`announce_epoch`]). That
 //! shows the new epoch to a fencing backend or proxy before any change, so that late calls of former owners are rejected.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeSet,
+    hash::{DefaultHasher, Hash, Hasher},
+    sync::Arc,
+    time::Duration,
+};
 
 use drivers::{DesiredCluster, Engine, Error, Mark, ObservedContainer, ObservedEngine, ObservedNode, ObservedWorkload, Provisioned};
 use model::{
@@ -25,7 +30,7 @@ use model::{
     record::{self, Index},
     workload::{Workload, WorkloadStatus},
 };
-use raft::{Consistency, handle::SharedView};
+use raft::{Consistency, Reading, handle::SharedView};
 use tokio::time::timeout;
 
 use crate::{
@@ -49,10 +54,8 @@ pub(crate) struct PollResult {
     workloads: Option<Vec<ObservedWorkload>>,
     /// The provisioner's nodes, if [`needs_node_status`].
     kept: Option<Vec<ObservedNode>>,
-    /// The last applied index before the poll. Records changed later are newer than the poll.
-    before: u64,
-    /// Keys of the containers and workloads that had a record at that index.
-    known: BTreeSet<Vec<u8>>,
+    /// The state before the poll. Records changed later are newer than the poll.
+    before: Reading,
 }
 
 impl PollResult {
@@ -71,20 +74,25 @@ impl PollResult {
         let ready = self.kept.as_ref().is_none_or(|kept| kept.iter().all(|node| node.ready));
         ready && self.engine.as_ref().is_ok_and(|engine| matches!(engine.health, None | Some(Health::Healthy)))
     }
+
+    /// Returns a hash of the engine's responses; `None` if it did not respond.
+    pub(crate) fn digest(&self) -> Option<u64> {
+        let mut hasher = DefaultHasher::new();
+        (self.engine.as_ref().ok()?, &self.containers, &self.workloads).hash(&mut hasher);
+        Some(hasher.finish())
+    }
 }
 
 /// Polls the cluster; `None` if it has no endpoint yet.
 pub(crate) async fn run(shared: &Shared, cluster_view: &ClusterView, epoch: u64) -> Result<Option<PollResult>, TaskError> {
     let Some(provisioned) = cluster_view.provisioned() else { return Ok(None) };
-    let reading = shared.handle.read(Consistency::Stale, shared.deadline()).await?;
-    let (before, known) = (reading.index, keys(&reading.view, cluster_view.cluster.id)?);
-    drop(reading);
+    let before = shared.handle.read(Consistency::Stale, shared.deadline()).await?;
     let bound = drivers::limit::LOOK + Duration::from_secs(1);
     let late = || observe::timed_out(bound);
     let engine = match Box::pin(connect(shared, cluster_view, epoch, &provisioned)).await {
         Ok(engine) => engine,
         Err(error) => {
-            return Ok(Some(PollResult { engine: Err(error), asked: false, containers: None, workloads: None, kept: None, before, known }));
+            return Ok(Some(PollResult { engine: Err(error), asked: false, containers: None, workloads: None, kept: None, before }));
         }
     };
     let seen = timeout(bound, engine.look()).await.map_err(|_| late()).and_then(|seen| seen);
@@ -98,22 +106,23 @@ pub(crate) async fn run(shared: &Shared, cluster_view: &ClusterView, epoch: u64)
     };
     shared.metrics.polled(seen.is_ok());
     let kept = if seen.is_ok() && needs_node_status(cluster_view) { provisioner_nodes(shared, cluster_view, bound).await } else { None };
-    Ok(Some(PollResult { engine: seen, asked: true, containers, workloads, kept, before, known }))
+    Ok(Some(PollResult { engine: seen, asked: true, containers, workloads, kept, before }))
 }
 
 /// Connects for a poll, after checking and if necessary recording the cluster's Docker Engine.
 async fn connect(shared: &Shared, cluster_view: &ClusterView, epoch: u64, provisioned: &Provisioned) -> Result<Arc<dyn Engine>, Error> {
+    let desired = &cluster_view.desired;
     // An open operation records the engine itself, and a second write could overwrite its result.
-    if cluster_view.cluster.operation.is_some() {
-        return shared.connect(&cluster_view.desired, provisioned).await;
+    if cluster_view.cluster.operation.is_some() || shared.registry.engine_id(&desired.driver).await? == desired.engine_id {
+        return shared.connect(desired, provisioned).await;
     }
     let engine_id = placement::verify(shared, cluster_view.cluster.id, epoch, Intent::Use).await?;
-    shared.connect(&DesiredCluster { engine_id, ..cluster_view.desired.clone() }, provisioned).await
+    shared.connect(&DesiredCluster { engine_id, ..desired.clone() }, provisioned).await
 }
 
 /// Whether the recorded nodes do not suffice: a rollout or auto-healing needs to know which nodes are ready, or a failed change may have
 /// added or removed some.
-fn needs_node_status(cluster_view: &ClusterView) -> bool {
+pub(crate) fn needs_node_status(cluster_view: &ClusterView) -> bool {
     let failed = matches!(cluster_view.cluster.status(), Status::UpdateFailed | Status::RollbackFailed);
     failed || heal::policy(&cluster_view.cluster).is_some() || cluster_view.open.iter().any(|operation| operation.roll.is_some())
 }
@@ -170,24 +179,25 @@ pub(crate) fn diff(
     busy: &dyn Fn(Subject) -> bool,
 ) -> Result<Option<Observation>, TaskError> {
     let mut observation = Observation { cluster: cluster.id, epoch, ..Observation::default() };
-    let acted: Vec<_> = operation::query::open(&**view, cluster.id)?.iter().map(operation::Operation::subject).collect();
+    let open = operation::query::open(&**view, cluster.id)?;
+    let acted: Vec<_> = open.iter().map(operation::Operation::subject).collect();
     let idle = |subject| !busy(subject) && !acted.contains(&subject);
     if let Some(containers) = &seen.containers {
         for record in container::query::of_cluster(&**view, cluster.id, &Page::ALL)? {
-            if record.revision <= seen.before && idle(Subject::Container(record.id)) {
+            if record.revision <= seen.before.index && idle(Subject::Container(record.id)) {
                 observation.containers.extend(container_diff(&record, containers));
             }
         }
     }
     if let Some(workloads) = &seen.workloads {
         for record in model::workload::query::all_of(&**view, cluster.id)? {
-            if record.revision <= seen.before && idle(Subject::Workload(record.id)) {
+            if record.revision <= seen.before.index && idle(Subject::Workload(record.id)) {
                 observation.workloads.extend(workload_diff(&record, workloads));
             }
         }
     }
     // An open operation reports the cluster's status when it ends, but a rollout needs node readiness meanwhile.
-    let rolls = operation::query::open(&**view, cluster.id)?.iter().any(|operation| operation.roll.is_some());
+    let rolls = open.iter().any(|operation| operation.roll.is_some());
     if cluster.operation.is_none() || rolls {
         cluster_diff(view, cluster, seen, &mut observation)?;
         observation.observed = observation.observed.filter(|_| cluster.operation.is_none());
@@ -330,17 +340,23 @@ impl Suspect<'_> {
     }
 }
 
-fn suspects<'a>(cluster_view: &ClusterView, seen: &'a PollResult) -> Vec<Suspect<'a>> {
+fn suspects<'a>(cluster_view: &ClusterView, seen: &'a PollResult) -> Result<Vec<Suspect<'a>>, TaskError> {
     let cluster = cluster_view.cluster.id;
-    let unknown = |id: &[u8; 16]| !seen.known.contains(id.as_slice());
+    let known = keys(&seen.before.view, cluster)?;
+    let unknown = |id: &[u8; 16]| !known.contains(id.as_slice());
     let containers = seen.containers.iter().flatten().filter(|found| found.cluster == cluster && unknown(found.id.bytes()));
     let workloads = seen.workloads.iter().flatten().filter(|found| found.cluster == cluster && unknown(found.id.bytes()));
-    containers.map(Suspect::Container).chain(workloads.map(Suspect::Workload)).collect()
+    Ok(containers.map(Suspect::Container).chain(workloads.map(Suspect::Workload)).collect())
 }
 
 /// Notes the suspects that must stay for the orphan report, and returns the others.
-async fn spare<'a>(shared: &Shared, cluster_view: &ClusterView, epoch: u64, seen: &'a PollResult) -> Result<Vec<Suspect<'a>>, TaskError> {
-    let suspects = suspects(cluster_view, seen);
+async fn spare<'a>(
+    shared: &Shared,
+    cluster_view: &ClusterView,
+    epoch: u64,
+    seen: &PollResult,
+    suspects: Vec<Suspect<'a>>,
+) -> Result<Vec<Suspect<'a>>, TaskError> {
     if !raft::backup::is_after_restore(epoch) || (seen.containers.is_none() && seen.workloads.is_none()) {
         return Ok(suspects);
     }
@@ -357,21 +373,23 @@ async fn spare<'a>(shared: &Shared, cluster_view: &ClusterView, epoch: u64, seen
     Ok(others)
 }
 
-/// Removes the cluster's orphans and returns how many.
+/// Removes the cluster's orphans. Returns whether there was any suspect, which the next poll must then examine again.
 pub(crate) async fn remove_orphans(
     shared: &Arc<Shared>,
     cluster_view: &ClusterView,
     epoch: u64,
     seen: &PollResult,
-) -> Result<usize, TaskError> {
-    let suspects = spare(shared, cluster_view, epoch, seen).await?;
-    let Some(provisioned) = cluster_view.provisioned().filter(|_| !suspects.is_empty()) else { return Ok(0) };
-    let Some(hold) = shared.lease.hold(epoch) else { return Ok(0) };
+) -> Result<bool, TaskError> {
+    let suspects = suspects(cluster_view, seen)?;
+    let found = !suspects.is_empty();
+    let suspects = spare(shared, cluster_view, epoch, seen, suspects).await?;
+    let Some(provisioned) = cluster_view.provisioned().filter(|_| !suspects.is_empty()) else { return Ok(found) };
+    let Some(hold) = shared.lease.hold(epoch) else { return Ok(found) };
     let view = shared.fresh_view().await?;
     if shared.epoch_in(&view, cluster_view.cluster.id)? != Some(epoch) {
         return Err(TaskError::Stale);
     }
-    let Ok(engine) = shared.connect(&cluster_view.desired, &provisioned).await else { return Ok(0) };
+    let Ok(engine) = shared.connect(&cluster_view.desired, &provisioned).await else { return Ok(found) };
     let mut removed = 0;
     for orphan in suspects {
         if removed >= MAX_REMOVALS || orphan.recorded(&view)? {
@@ -381,7 +399,7 @@ pub(crate) async fn remove_orphans(
         let mark = Mark { cluster: cluster_view.cluster.id, epoch, operation };
         model::fault_point!("sweep::orphan::before");
         let swept = shared.lease.guard(hold, orphan.remove(&*engine, &mark)).await;
-        model::fault_point!("sweep::orphan::after", Ok(removed));
+        model::fault_point!("sweep::orphan::after", Ok(found));
         match swept {
             Ok(Ok(())) => {
                 shared.metrics.orphan();
@@ -391,10 +409,10 @@ pub(crate) async fn remove_orphans(
             Ok(Err(error)) => {
                 tracing::warn!(cluster = %cluster_view.cluster.id, what, %error, "failed to remove an orphan")
             }
-            Err(_) => return Ok(removed),
+            Err(_) => return Ok(found),
         }
     }
-    Ok(removed)
+    Ok(found)
 }
 
 /// Connects to the engine of a cluster with a recorded endpoint.

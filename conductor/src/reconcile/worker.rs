@@ -1,7 +1,8 @@
 //! The worker that reconciles one cluster under one epoch.
 //!
 //! Each iteration rereads the state, drops the calls of operations that have ended, decides the next action for every open operation and
-//! starts the steps that may start. It then sleeps until a wake-up, the end of a step, or the next due time.
+//! starts the steps that may start. It then sleeps until a wake-up, the end of a step, or the next due time. An idle worker that has not been
+//! woken reads less ([`Baseline`]).
 //!
 //! Its in-memory state (`pauses`, `in_doubt_calls`) affects only timing: a new worker derives from the log how long it must wait.
 
@@ -34,6 +35,7 @@ use crate::{
     cluster,
     error::TaskError,
     reconcile::{
+        baseline::Baseline,
         cluster_view::ClusterView,
         in_doubt,
         next::{Facts, Next, NodeWork, Plan},
@@ -108,6 +110,8 @@ pub(crate) struct Worker {
     poll_interval: PollInterval,
     /// End and duration of the last poll.
     last_poll: (Instant, Duration),
+    /// Dropped by every wake-up.
+    baseline: Option<Baseline>,
     watches: Arc<Watches>,
     /// Keeps the cluster's engine watched.
     watching: Option<Watching>,
@@ -154,6 +158,7 @@ impl Worker {
             in_doubt_calls: Vec::new(),
             poll_at: now,
             last_poll: (now, Duration::ZERO),
+            baseline: None,
             watches,
             watching: None,
             down: BTreeSet::new(),
@@ -204,7 +209,7 @@ impl Worker {
                 if needs_slot { shared.polls.acquire(&shared.metrics.polls_waiting).await } else { None }
             };
             tokio::select! {
-                () = handle.wake.notified() => {}
+                () = handle.wake.notified() => self.baseline = None,
                 acquired = due => slot = acquired,
                 () = self.shared.lease.wait(handle.epoch), if std::mem::take(&mut self.awaits_lease) => {}
                 () = handle.park.cancelled(), if !handle.park.is_cancelled() => {}
@@ -216,7 +221,9 @@ impl Worker {
                     return;
                 }
             }
-            handle.wake.notified().now_or_never();
+            if handle.wake.notified().now_or_never().is_some() {
+                self.baseline = None;
+            }
         }
         Box::pin(self.release()).await;
     }
@@ -291,10 +298,7 @@ impl Worker {
         if self.occupied(&view)? {
             return Ok(Some(self.poll_at));
         }
-        // Earlier owners' steps matter only while their calls may be in doubt.
-        let young = self.began.elapsed() <= in_doubt::residual(Kind::ContainerStop, self.shared.settings.tail);
-        let waited = !self.handle.awaited_operations().is_empty();
-        let Some(cluster_view) = self.shared.cluster_view(&*view, self.cluster, (young, waited))? else { return Ok(None) };
+        let Some(cluster_view) = self.read_cluster(&view)? else { return Ok(None) };
         self.idle = cluster_view.open.is_empty();
         self.drop_overtaken(&cluster_view);
         self.prune(&cluster_view);
@@ -325,6 +329,21 @@ impl Worker {
             again = again.min(self.advance(&cluster_view, operation).await?);
         }
         Ok(Some(again))
+    }
+
+    /// Reads the records for an iteration; `None` if the cluster is gone.
+    fn read_cluster(&mut self, view: &SharedView) -> Result<Option<ClusterView>, TaskError> {
+        if let Some(baseline) = self.baseline
+            && let Some(cluster_view) = self.shared.endpoint_view(&**view, self.cluster)?
+            && baseline.applies_to(&cluster_view.cluster)
+        {
+            return Ok(Some(cluster_view));
+        }
+        self.baseline = None;
+        // Earlier owners' steps matter only while their calls may be in doubt.
+        let young = self.began.elapsed() <= in_doubt::residual(Kind::ContainerStop, self.shared.settings.tail);
+        let waited = !self.handle.awaited_operations().is_empty();
+        Ok(self.shared.cluster_view(&**view, self.cluster, (young, waited))?)
     }
 
     /// Whether the iteration can be skipped: a step of an open operation on the cluster itself is running, and no poll or output is wanted.
@@ -608,6 +627,7 @@ impl Worker {
         self.poll_at = Instant::now() + self.shared.jittered(self.shared.settings.looks.0);
         self.handle.clear_hint();
         self.polled_for = None;
+        let baseline = self.baseline.take();
         let deleting = cluster_view.open.iter().any(|operation| operation.kind() == Kind::ClusterDelete);
         if self.inherited && (deleting || cluster_view.provisioned().is_none()) {
             self.announce_epoch(cluster_view).await?;
@@ -623,19 +643,23 @@ impl Worker {
         if self.timed_out == 1 {
             return Ok(true); // ignore a single timeout; the next poll follows soon
         }
-        caller("sweep").makes(poll::remove_orphans(&self.shared, cluster_view, self.handle.epoch, &seen)).await?;
+        let unchanged = if seen.healthy() { PollOutcome::Unchanged } else { PollOutcome::Unhealthy };
+        if let Some(baseline) = baseline.filter(|baseline| baseline.matches(seen.digest())) {
+            self.baseline = baseline.after_poll();
+            self.schedule_poll(unchanged);
+            return Ok(true);
+        }
+        let suspects = caller("sweep").makes(poll::remove_orphans(&self.shared, cluster_view, self.handle.epoch, &seen)).await?;
         let view: SharedView = self.shared.view().await?;
         let Some(cluster) = model::cluster::query::by_id(&*view, self.cluster)? else { return Ok(true) };
         self.down = poll::unready_nodes(&seen, &cluster_view.nodes).unwrap_or_default();
         let busy = |subject: Subject| self.running.contains_key(&subject);
         let changes = poll::diff(&view, &cluster, self.handle.epoch, &seen, &busy)?;
-        self.schedule_poll(match &changes {
-            Some(_) => PollOutcome::Changed,
-            None if seen.healthy() => PollOutcome::Unchanged,
-            None => PollOutcome::Unhealthy,
-        });
+        self.schedule_poll(if changes.is_some() { PollOutcome::Changed } else { unchanged });
         if let Some(changes) = changes {
             self.reports.submit(changes).await;
+        } else if baseline.is_none() && !suspects && self.idle && self.running.is_empty() && !poll::needs_node_status(cluster_view) {
+            self.baseline = seen.digest().map(|digest| Baseline::new(&cluster_view.cluster, digest));
         }
         if seen.has_nodes() {
             self.ask_about_masters(cluster_view).await;

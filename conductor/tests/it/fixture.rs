@@ -125,7 +125,7 @@ pub(crate) struct Fixture {
     pub(crate) outside: ScriptedBackend,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) handle: Handle,
-    disk: SimDisk,
+    pub(crate) disk: SimDisk,
     pub(crate) rng: Arc<Counting>,
     member: Member,
     stop: CancellationToken,

@@ -3,10 +3,13 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use conductor::Settings;
 use drivers::Error;
 use model::{
-    View,
+    Command, View,
     cluster::{self, Health},
+    command::{ClusterUpdate, ContainerObservation, HealthReport, Observation, Observe},
+    container::ContainerStatus,
     id::{ClusterId, ContainerId},
     operation::State,
     peer::{OrphanReport, method},
@@ -39,6 +42,62 @@ async fn only_the_owner_polls_a_bay_and_rarely_when_idle() {
     let looks = group.outside.count("look") - before;
     // Every 60 to 72 s, so ten to thirteen polls per cluster; three times as many if every member polled.
     assert!((60..=78).contains(&looks), "{looks}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_in_ten_unchanged_polls_scans_the_records() {
+    let second = Duration::from_secs(1);
+    let rig = Fixture::with(Settings { looks: (second, second), ..Settings::default() }).await;
+    for _ in 0..30 {
+        rig.created_container(rig.bay().await).await;
+    }
+    sleep(10 * second).await;
+    let (scans, polls) = (rig.disk.scans(), rig.metrics.counts().looks);
+    sleep(60 * second).await;
+    let (scans, polls) = (rig.disk.scans() - scans, rig.metrics.counts().looks - polls);
+    // A comparison takes about eight scans.
+    assert!(polls > 1_500 && (polls / 2..polls * 3 / 2).contains(&scans), "{scans} scans for {polls} polls");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_next_poll_of_an_idle_cluster_finds_a_change_on_either_side() {
+    let rig = Fixture::new().await;
+    let cluster = rig.bay().await;
+    let (id, epoch) = (rig.created_container(cluster).await, rig.epoch(cluster).await);
+    let polls = async |count: usize| {
+        let until = rig.outside.count("look") + count;
+        while rig.outside.count("look") < until {
+            sleep(Duration::from_secs(1)).await;
+        }
+        sleep(Duration::from_secs(1)).await;
+    };
+    let status = async || rig.container(id).await.unwrap().status();
+
+    polls(4).await;
+    rig.outside.set_status(id, ContainerStatus::Paused);
+    polls(1).await;
+    assert_eq!(status().await, ContainerStatus::Paused, "the engine changed");
+
+    polls(4).await;
+    rig.outside.plant(cluster, ContainerId::new(rig.uuid()));
+    rig.outside.script("remove", ScriptedFault::Fails(Error::Broken("connection refused".to_owned())));
+    rig.outside.script("remove", ScriptedFault::Fails(Error::Broken("connection refused".to_owned())));
+    polls(3).await;
+    assert_eq!((rig.outside.count("remove"), rig.outside.containers().len()), (3, 1), "each poll tries to remove an orphan");
+
+    polls(4).await;
+    let containers = vec![ContainerObservation { id, status: ContainerStatus::Running.into(), reason: None, engine_id: None }];
+    rig.done(Command::Observe(Observe { observations: vec![Observation { cluster, epoch, containers, ..Observation::default() }] })).await;
+    assert_eq!(status().await, ContainerStatus::Running);
+    polls(1).await;
+    assert_eq!(status().await, ContainerStatus::Paused, "a container's record changed");
+
+    polls(4).await;
+    let report = HealthReport { health: Some(Health::Unhealthy.into()), ..HealthReport::default() };
+    rig.done(Command::ClusterUpdate(ClusterUpdate { id: cluster, health: Some(report), ..ClusterUpdate::default() })).await;
+    assert_eq!(rig.read(|view| health(view, cluster)).await.0, Health::Unhealthy);
+    polls(1).await;
+    assert_eq!(rig.read(|view| health(view, cluster)).await.0, Health::Healthy, "the cluster's record changed");
 }
 
 #[tokio::test(start_paused = true)]

@@ -175,7 +175,10 @@ impl EngineView for SimView {
     }
 
     fn scan(&self, family: Family, range: Range<'_>, visit: &mut Visitor<'_>) -> Result<(), Error> {
-        self.engine.enter()?.read_fault()?;
+        let mut world = self.engine.enter()?;
+        world.scans += 1;
+        world.read_fault()?;
+        drop(world);
         // Lock for each row and unlock before the visitor runs, because the visitor may read too.
         self.rows.scan(family, range, &mut || self.engine.enter().ok().and_then(|mut world| world.rot()), visit)
     }

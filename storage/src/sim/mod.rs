@@ -48,6 +48,7 @@ pub(crate) struct World {
     rng: ChaCha8Rng,
     pub(crate) faults: Faults,
     generation: u64,
+    pub(crate) scans: u64,
     pub(crate) tables: BTreeMap<String, Table>,
     pub(crate) files: BTreeMap<String, File>,
 }
@@ -63,7 +64,7 @@ impl SimDisk {
     /// Creates an empty disk without faults.
     pub fn new(seed: u64) -> Self {
         let rng = ChaCha8Rng::seed_from_u64(seed);
-        let world = World { rng, faults: Faults::default(), generation: 0, tables: BTreeMap::new(), files: BTreeMap::new() };
+        let world = World { rng, faults: Faults::default(), generation: 0, scans: 0, tables: BTreeMap::new(), files: BTreeMap::new() };
         Self { world: Arc::new(Mutex::new(world)) }
     }
 
@@ -75,6 +76,11 @@ impl SimDisk {
     /// The faults in force.
     pub fn faults(&self) -> Faults {
         lock(&self.world).faults.clone()
+    }
+
+    /// Returns the number of scans so far, for tests of an operation's cost.
+    pub fn scans(&self) -> u64 {
+        lock(&self.world).scans
     }
 
     /// Returns a handle for a new run of the process. Nothing is lost unless the disk has crashed.
