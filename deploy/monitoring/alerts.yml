@@ -103,7 +103,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "The disk of {{ $labels.instance }} is nearly full, and all members refuse creates and updates."
+          summary: "The disk of {{ $labels.instance }} is nearly full. If it is a voter, all members refuse creates and updates."
           runbook: docs/runbook.md#jeroboamdiskfull
 
       - alert: JeroboamDiskFillingUp
@@ -125,6 +125,14 @@ groups:
         annotations:
           summary: "One fsync in a hundred takes over {{ $value | humanizeDuration }} on {{ $labels.instance }}."
           runbook: docs/runbook.md#jeroboamfsyncslow
+
+      - alert: JeroboamDataLoss
+        expr: jeroboam_raft_data_loss_alarm == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: "The member {{ $labels.instance }} reports that the Raft group has lost acknowledged writes."
+          runbook: docs/runbook.md#jeroboamdataloss
 
       - alert: JeroboamStateDiverged
         expr: jeroboam_raft_digest_mismatches > 0

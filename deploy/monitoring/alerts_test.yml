@@ -209,6 +209,17 @@ tests:
         exp_samples:
           - { labels: '{alertname="JeroboamDiskFull"}', value: 1 }
 
+  - name: lost writes
+    interval: 1m
+    input_series:
+      - { series: 'up{job="jeroboam",instance="a"}', values: 1+0x120 }
+      - { series: 'jeroboam_raft_data_loss_alarm{job="jeroboam",instance="a"}', values: 1+0x120 }
+    promql_expr_test:
+      - expr: group by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 2h
+        exp_samples:
+          - { labels: '{alertname="JeroboamDataLoss"}', value: 1 }
+
   - name: digests that differ
     interval: 1m
     input_series:

@@ -1,4 +1,4 @@
-//! A member's addresses, which are openraft's node type.
+//! A member's addresses, and openraft's node type.
 
 /// A member's advertised addresses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -9,4 +9,18 @@ pub struct Addresses {
     pub api: String,
     /// A display name.
     pub name: String,
+}
+
+/// A member in the membership.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Node {
+    pub(crate) addresses: Addresses,
+    /// Its removal has begun. This is in the log, so that the next leader can finish the removal.
+    pub(crate) leaving: bool,
+}
+
+impl From<Addresses> for Node {
+    fn from(addresses: Addresses) -> Self {
+        Self { addresses, leaving: false }
+    }
 }

@@ -1,4 +1,4 @@
-//! Member lifecycle: bootstrap, join, restart, shutdown and recovery from a lost quorum.
+//! Member lifecycle: bootstrap, join, restart and shutdown.
 
 use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
 
@@ -15,29 +15,32 @@ use uuid::Uuid;
 use crate::{
     Consistency, Error, Handle, JoinToken, Leadership, PeerTls, Settings,
     addresses::Addresses,
-    codec::{decode_entry, decode_membership, encode_entry},
-    liveness::{election, heartbeat},
+    liveness::{election, heartbeat, uplink},
     member_core::{MemberCore, Raft},
-    membership::{self, removal, upgrade},
+    membership::{self, removal, resume, upgrade},
     platform::Platform,
     read::reader,
     shared::{Parts, Shared},
     store::{
-        compaction, disk_monitor, divergence,
-        log_store::{self, LogStore},
-        repair,
+        compaction, conflict, disk_monitor, divergence,
+        log_store::LogStore,
+        rebootstrap, repair,
+        repair_state::Phase,
         state_machine::{StateMachine, read_applied},
+        survey,
     },
     tasks::{Tasks, supervised},
-    transport::{Network, PeerServer, Peers, PeersParts, accept, wire},
-    types::{Entry, LeaderId, LogId, Membership, Payload, Vote, index_of},
-    write::dispatcher,
+    transport::{Network, PeerServer, Peers, PeersParts, accept},
+    write::{clock, dispatcher},
 };
 
 /// Time limit for the member's tasks to end at shutdown.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
-/// Delay between attempts to join.
+/// Delay between attempts to record the first member.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
+
+/// A new log begins with this many entries that have no timestamp: the membership and the first leader's blank entry.
+const FIRST_ENTRIES: u64 = 2;
 
 /// Everything needed to start a member.
 pub struct Boot {
@@ -76,14 +79,14 @@ pub async fn bootstrap(boot: Boot, deadline: Instant) -> Result<Member, Error> {
         return Err(Error::Refused(String::from("cannot bootstrap: a new Raft group needs member 1 with an empty data directory")));
     }
     let addresses = boot.addresses.clone();
-    let member = start(boot, Admission::Settled).await?;
+    let member = start(boot, Admission::Founding).await?;
     let core = member.handle.core.clone();
     let id = core.shared.identity.member;
     if let Ok(reason) = timeout(core.shared.settings.bootstrap_wait, member.fatal()).await {
         member.end().await;
         return Err(Error::Storage(reason));
     }
-    match core.raft.initialize(BTreeMap::from([(id.0, addresses)])).await {
+    match core.raft.initialize(BTreeMap::from([(id.0, addresses.into())])).await {
         Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => {}
         Err(error) => return Err(Error::Fatal(error.to_string())),
     }
@@ -109,7 +112,7 @@ pub async fn restart(boot: Boot) -> Result<Member, Error> {
 ///
 /// # Errors
 /// [`Error::Refused`] if the token is invalid or expired; [`Error::Unreachable`] or [`Error::NotNow`] at the deadline.
-pub async fn join(boot: Boot, token: &JoinToken, deadline: Instant) -> Result<Member, Error> {
+pub async fn join(mut boot: Boot, token: &JoinToken, deadline: Instant) -> Result<Member, Error> {
     let identity = boot.store.identity();
     if identity.cluster != token.cluster || identity.member != token.member.0 {
         let message = format!(
@@ -119,107 +122,17 @@ pub async fn join(boot: Boot, token: &JoinToken, deadline: Instant) -> Result<Me
         return Err(Error::Refused(message));
     }
     let addresses = boot.addresses.clone();
+    if let Some(founding) = token.founding {
+        boot.store.directory.set_founding(founding).map_err(Error::storage)?;
+    }
     let member = start(boot, Admission::Pending).await?;
-    let core = &member.handle.core;
-    let mut last = Error::Refused(String::from("the join token lists no member to contact"));
-    loop {
-        for (contact, address) in &token.contacts {
-            let until = deadline.min(Instant::now() + Duration::from_secs(10));
-            match membership::ask_to_join(&core.peers, token, (*contact, address), &addresses, until).await {
-                Ok(()) => return participate(member).await,
-                Err(Error::Refused(reason)) => {
-                    member.stop().await;
-                    return Err(Error::Refused(reason));
-                }
-                Err(error) => last = error,
-            }
-        }
-        if Instant::now() + RETRY_INTERVAL >= deadline {
+    match membership::ask_to_join(&member.handle.core, token, &addresses, deadline).await {
+        Ok(()) => participate(member).await,
+        Err(error) => {
             member.stop().await;
-            return Err(last);
-        }
-        sleep(RETRY_INTERVAL).await;
-    }
-}
-
-/// The result of [`recover`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Recovered {
-    /// The id of the new Raft group.
-    pub cluster: Uuid,
-    /// The group's only voter.
-    pub member: MemberId,
-    /// The last index that was known to be committed.
-    pub committed: u64,
-    /// The last index of the recovered log, which keeps every entry that this member had.
-    pub last: u64,
-}
-
-/// Returns a stopped member's addresses, according to its own copy of the membership.
-///
-/// # Errors
-/// [`Error::Storage`].
-pub fn recorded_addresses(store: &Store) -> Result<Option<Addresses>, Error> {
-    let member = store.identity().member;
-    let mut found = decode_membership(store.state.membership().as_deref()).map_err(Error::storage)?.get_node(&member).cloned();
-    // The flushed state may be far behind the log.
-    let mut next = store.state.applied().map_or(0, |mark| mark.index);
-    loop {
-        let entries = store.log.present(next..u64::MAX, 1 << 20).map_err(Error::storage)?;
-        let Some((last, _)) = entries.last() else { return Ok(found) };
-        next = last + 1;
-        for (_, bytes) in entries {
-            if let Payload::Membership(membership) = decode_entry(bytes).map_err(Error::storage)?.payload {
-                found = membership.get_node(&member).cloned().or(found);
-            }
+            Err(error)
         }
     }
-}
-
-/// Turns a stopped member into the only voter of a new Raft group, after a permanent loss of quorum.
-///
-/// The whole log is kept, including entries not known to be committed. The new group id fences the old members, because both ends of every
-/// connection check it. Afterwards call [`restart`], join new members, and remove the records of the old ones.
-///
-/// # Errors
-/// [`Error::Storage`] if the directory cannot be read or written.
-pub async fn recover(mut store: Store, addresses: Addresses, cluster: Uuid) -> Result<Recovered, Error> {
-    let member = store.identity().member;
-    let applied: Option<LogId> = read_applied(store.state.applied()).map_err(Error::storage)?.log_id.map(Into::into);
-    let mut last = match store.log.last().map_err(Error::storage)? {
-        Some((_, bytes)) => Some(decode_entry(bytes).map_err(Error::storage)?.log_id),
-        None => None,
-    };
-    if let Some(applied) = applied
-        && index_of(last.as_ref()) < applied.index
-    {
-        store.log.purge_to(log_store::mark(applied)).await.map_err(Error::storage)?;
-        last = Some(applied);
-    }
-    let Some(last) = last else {
-        return Err(Error::Refused(String::from("this member has nothing to recover: its log is empty")));
-    };
-    let vote: Option<Vote> = store
-        .log
-        .vote()
-        .map(|bytes| crate::codec::decode::<crate::codec::VoteRecord>("vote", bytes).map(Into::into))
-        .transpose()
-        .map_err(Error::storage)?;
-    let term = vote.map_or(0, |vote| vote.leader_id.term).max(last.leader_id.term) + 1;
-    let log_id = LogId::new(LeaderId { term, node_id: member }, last.index + 1);
-    let voters = vec![[member].into()];
-    let membership = Membership::new(voters, BTreeMap::from([(member, addresses)])).map_err(Error::storage)?;
-    let entry = encode_entry(Entry { log_id, payload: Payload::Membership(membership) });
-    let vote = crate::codec::VoteRecord::from(Vote { leader_id: log_id.leader_id, committed: true });
-    // Save the vote first: the log must never hold an entry of a term above the vote.
-    store.log.save_vote(wire::encode(&vote)).await.map_err(Error::storage)?;
-    store.log.append(vec![(log_id.index, entry)]).await.map_err(Error::storage)?;
-    store.flush().await.map_err(Error::storage)?;
-    let committed = store.log.committed().map_or(0, |mark| mark.index).max(index_of(applied.as_ref()));
-    store.directory.adopt(cluster, member).map_err(Error::storage)?;
-    // The operator has accepted this log as authoritative.
-    store.directory.finish_repair().map_err(Error::storage)?;
-    Ok(Recovered { cluster, member: MemberId(member), committed, last: log_id.index })
 }
 
 impl Member {
@@ -274,6 +187,7 @@ impl Member {
         shared.read.queue.fail("it is stopping");
         shared.tasks.stop(STOP_TIMEOUT).await;
         let flushed = async {
+            shared.store.log.save_clock(shared.write.clock.now_ms()).await?;
             shared.store.log.flush().await?;
             shared.store.state.flush().await
         };
@@ -286,6 +200,8 @@ impl Member {
 /// Whether a starting member is known to belong to its Raft group.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Admission {
+    /// It creates the group.
+    Founding,
     Settled,
     /// The token may already have been used. The member would then be a wiped voter, whose vote could elect a leader without the committed
     /// entries.
@@ -316,14 +232,19 @@ async fn start_on_runtime(boot: Boot, tasks: Arc<Tasks>, admission: Admission) -
     let cannot_listen = |error: io::Error| Error::Refused(format!("cannot listen for members on {listen}: {error}"));
     let listener = platform.network.listen(&listen).await.map_err(cannot_listen)?;
     let applied = read_applied(state.applied()).map_err(Error::storage)?;
-    let log_ms = initial_log_time(&log, &platform)?;
-    let shared = Arc::new(Shared::new(Parts { directory, settings, platform, log, state, applied, log_ms, tasks }));
+    let mut clock = clock::stored(&log, &applied)?;
+    // The bootstrap may have been interrupted before the first command.
+    if clock.at_ms == 0 && directory.identity().member == 1 && log.last_index() < FIRST_ENTRIES {
+        clock.at_ms = platform.wall.now_ms();
+    }
+    let shared = Arc::new(Shared::new(Parts { directory, settings, platform, log, state, applied, clock, tasks }));
     let (identity, settings) = (shared.identity, &shared.settings);
     let peers = Arc::new(Peers::new(PeersParts {
         platform: shared.platform.clone(),
         tls: tls.clone(),
         cluster: identity.cluster,
         member: identity.member,
+        advertised: addresses.peer.clone(),
         connect_within: settings.rpc_timeout(),
         max_message: settings.max_message_bytes,
     }));
@@ -333,6 +254,8 @@ async fn start_on_runtime(boot: Boot, tasks: Arc<Tasks>, admission: Admission) -
         .await
         .map_err(|fatal| Error::Fatal(shared.fatal.get().unwrap_or_else(|| fatal.to_string())))?;
     let core = Arc::new(MemberCore { shared: shared.clone(), raft, peers, snapshots, started: Instant::now() });
+    let alone = core.raft.with_raft_state(|state| state.membership_state.effective().nodes().count() == 1).await;
+    rebootstrap::establish_founding(&core, admission == Admission::Founding || admission == Admission::Settled && alone == Ok(true))?;
     let server = PeerServer {
         cluster: identity.cluster,
         member: identity.member,
@@ -344,7 +267,7 @@ async fn start_on_runtime(boot: Boot, tasks: Arc<Tasks>, admission: Admission) -
     };
     spawn_tasks(&core, accept(Arc::new(server), listener));
     let member = Member { handle: Handle::new(core.clone()) };
-    let member = if admission == Admission::Settled { participate(member).await? } else { member };
+    let member = if admission == Admission::Pending { member } else { participate(member).await? };
     if let Some(recorded) = core.addresses(identity.member).filter(|recorded| recorded.peer != addresses.peer) {
         let advice = format!("jeroboam member set-address {} {}", identity.member, addresses.peer);
         tracing::warn!(
@@ -369,6 +292,11 @@ fn spawn_tasks(core: &Arc<MemberCore>, accept: impl Future<Output = ()> + Send +
     tasks.spawn(supervised("watch", watch_for_termination(core.clone()), on_panic()));
     tasks.spawn(supervised("removal", removal::log_removal(core.clone()), on_panic()));
     tasks.spawn(supervised("repair", repair::run(core.clone()), on_panic()));
+    tasks.spawn(supervised("survey", survey::run(core.clone()), on_panic()));
+    tasks.spawn(supervised("conflict", conflict::announce(core.clone()), on_panic()));
+    tasks.spawn(supervised("membership", resume::run(core.clone()), on_panic()));
+    tasks.spawn(supervised("uplink", uplink::run(core.clone()), on_panic()));
+    tasks.spawn(supervised("clock", clock::run(shared.clone()), on_panic()));
     tasks.spawn(supervised("election", election::run(core.clone()), on_panic()));
     tasks.spawn(supervised("heartbeat", heartbeat::run(core.clone()), on_panic()));
     tasks.spawn(supervised("dispatcher", dispatcher::run(core.clone()), on_panic()));
@@ -376,18 +304,6 @@ fn spawn_tasks(core: &Arc<MemberCore>, accept: impl Future<Output = ()> + Send +
     tasks.spawn(supervised("divergence", divergence::run(core.clone()), on_panic()));
     tasks.spawn_on(&shared.platform.rest, supervised("reader", reader::run(core.clone()), on_panic()));
     tasks.spawn_on(&shared.platform.rest, supervised("disk monitor", disk_monitor::run(shared.clone()), on_panic()));
-}
-
-/// Returns the log time of the last entry, or the wall-clock time for a new log.
-fn initial_log_time(log: &storage::Log, platform: &Platform) -> Result<u64, Error> {
-    match log.last().map_err(Error::storage)? {
-        Some((_, bytes)) => match decode_entry(bytes).map_err(Error::storage)?.payload {
-            Payload::Normal(command) => Ok(command.at_ms),
-            Payload::Blank | Payload::Membership(_) => Ok(0),
-        },
-        None if log.purged().is_some() => Ok(0),
-        None => Ok(platform.wall.now_ms()),
-    }
 }
 
 fn config(settings: &Settings, cluster: Uuid) -> Result<Config, Error> {
@@ -426,14 +342,21 @@ fn config(settings: &Settings, cluster: Uuid) -> Result<Config, Error> {
 async fn follow_leadership(core: Arc<MemberCore>) {
     let mut metrics = core.raft.server_metrics();
     let mut removed = core.peers.removal().removed();
+    let mut phase = core.shared.store.repair.subscribe();
+    let own = core.shared.identity.member;
     loop {
         let (leader, term) = {
             let current = metrics.borrow_and_update();
             core.peers.set_addresses(&current.membership_config);
+            core.shared.store.space.set_voters(own.0, current.membership_config.voter_ids().collect());
             (current.current_leader.map(MemberId), current.vote.leader_id.term)
         };
-        // A removed member has no leader.
-        let leader = leader.filter(|_| !*removed.borrow_and_update());
+        // A member that is removed or in conflict has no leader, so it forwards nothing and gets no lease.
+        let excluded = *removed.borrow_and_update() | (*phase.borrow_and_update() == Phase::Conflict);
+        let leader = leader.filter(|_| !excluded);
+        if leader == Some(own) {
+            core.shared.write.clock.lead(term);
+        }
         core.shared.liveness.leadership.send_if_modified(|known| {
             if (known.leader, known.term) == (leader, term) {
                 return false;
@@ -444,6 +367,7 @@ async fn follow_leadership(core: Arc<MemberCore>) {
         tokio::select! {
             changed = metrics.changed() => if changed.is_err() { return },
             Ok(()) = removed.changed() => {}
+            Ok(()) = phase.changed() => {}
         }
     }
 }

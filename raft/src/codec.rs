@@ -8,7 +8,7 @@ use bytes::Bytes;
 use prost::Message;
 
 use crate::{
-    addresses::Addresses,
+    addresses::{Addresses, Node},
     types::{Command, Entry, LeaderId, LogId, Membership, Origin, Payload, StoredMembership, Vote},
 };
 
@@ -90,26 +90,29 @@ pub(crate) struct VotersRecord {
     members: Vec<u64>,
 }
 
-/// A member's addresses.
+/// A member in the membership.
 #[derive(Clone, PartialEq, Eq, Message)]
-pub(crate) struct AddressesRecord {
+pub(crate) struct NodeRecord {
     #[prost(string, tag = "1")]
     peer: String,
     #[prost(string, tag = "2")]
     api: String,
     #[prost(string, tag = "3")]
     name: String,
+    #[prost(bool, tag = "4")]
+    leaving: bool,
 }
 
-impl From<&Addresses> for AddressesRecord {
-    fn from(addresses: &Addresses) -> Self {
-        Self { peer: addresses.peer.clone(), api: addresses.api.clone(), name: addresses.name.clone() }
+impl From<&Node> for NodeRecord {
+    fn from(node: &Node) -> Self {
+        let Addresses { peer, api, name } = node.addresses.clone();
+        Self { peer, api, name, leaving: node.leaving }
     }
 }
 
-impl From<AddressesRecord> for Addresses {
-    fn from(record: AddressesRecord) -> Self {
-        Self { peer: record.peer, api: record.api, name: record.name }
+impl From<NodeRecord> for Node {
+    fn from(record: NodeRecord) -> Self {
+        Self { addresses: Addresses { peer: record.peer, api: record.api, name: record.name }, leaving: record.leaving }
     }
 }
 
@@ -119,14 +122,14 @@ pub(crate) struct MembershipRecord {
     #[prost(message, repeated, tag = "1")]
     voters: Vec<VotersRecord>,
     #[prost(btree_map = "uint64, message", tag = "2")]
-    members: BTreeMap<u64, AddressesRecord>,
+    members: BTreeMap<u64, NodeRecord>,
 }
 
 impl From<&Membership> for MembershipRecord {
     fn from(membership: &Membership) -> Self {
         Self {
             voters: membership.get_joint_config().iter().map(|set| VotersRecord { members: set.iter().copied().collect() }).collect(),
-            members: membership.nodes().map(|(id, addresses)| (*id, addresses.into())).collect(),
+            members: membership.nodes().map(|(id, node)| (*id, node.into())).collect(),
         }
     }
 }
@@ -136,7 +139,7 @@ impl TryFrom<MembershipRecord> for Membership {
 
     fn try_from(record: MembershipRecord) -> Result<Self, DecodeError> {
         let voters: Vec<BTreeSet<u64>> = record.voters.into_iter().map(|set| set.members.into_iter().collect()).collect();
-        let members: BTreeMap<u64, Addresses> = record.members.into_iter().map(|(id, addresses)| (id, addresses.into())).collect();
+        let members: BTreeMap<u64, Node> = record.members.into_iter().map(|(id, node)| (id, node.into())).collect();
         if voters.is_empty() && members.is_empty() {
             return Ok(Self::default());
         }
@@ -144,7 +147,7 @@ impl TryFrom<MembershipRecord> for Membership {
     }
 }
 
-/// `openraft::StoredMembership`.
+/// `openraft::StoredMembership`. Tag 3 belongs to [`crate::store::history`].
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct StoredMembershipRecord {
     #[prost(message, optional, tag = "1")]
@@ -280,7 +283,11 @@ mod tests {
     #[test]
     fn entries_round_trip() {
         let addresses = Addresses { peer: String::from("10.0.0.1:7000"), api: String::from("http://x"), name: String::from("one") };
-        let nodes = BTreeMap::from([(1, addresses.clone()), (2, addresses.clone()), (3, addresses)]);
+        let nodes = BTreeMap::from([
+            (1, Node { addresses: addresses.clone(), leaving: true }),
+            (2, addresses.clone().into()),
+            (3, addresses.into()),
+        ]);
         let joint = Membership::new(vec![BTreeSet::from([1, 2]), BTreeSet::from([2])], nodes).unwrap();
         let origin = Origin { member: 7, incarnation: 8, sequence: 9 };
         let command = Command { at_ms: 5, origin, payload: Bytes::from_static(b"proposal") };

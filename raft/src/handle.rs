@@ -180,7 +180,7 @@ impl Handle {
         self.core.shared.transport.handler.set(handler);
     }
 
-    /// Returns the log time in Unix milliseconds: the last entry's timestamp plus the monotonic time since it arrived.
+    /// Returns the log time in milliseconds. It measures durations, and is not the wall-clock time.
     pub fn now_ms(&self) -> u64 {
         self.core.shared.write.clock.now_ms()
     }

@@ -25,10 +25,11 @@
 //! * A linearizable read joins only a read-index round that was not sent yet when the read arrived.
 //! * A storage failure, an unknown command or a fatal openraft error stops the member with a reason ([`Member::fatal`]); nothing panics.
 //! * A member whose log or vote may have gone backwards neither votes nor follows until its peers have bounded the loss (`store::repair`).
+//! * A member never gives up an entry that it knows to be committed (`store::conflict`).
 //! * Log time never goes back: apply takes the greater of the entry's timestamp and the previous one.
 //! * Every connection names the Raft group and the target member. Both ends check them, and with TLS the certificate proves them.
 //!
-//! Deliberately absent: lease-based reads, wall clocks in any decision, automatic membership changes.
+//! Deliberately absent: lease-based reads, wall clocks in any decision, membership changes that no operator or joining member began.
 
 mod addresses;
 pub mod backup;
@@ -43,6 +44,7 @@ pub mod membership;
 pub mod platform;
 mod quorum;
 mod read;
+mod recovery;
 pub mod settings;
 mod shared;
 pub mod status;
@@ -53,16 +55,20 @@ mod types;
 mod write;
 
 pub use addresses::Addresses;
-pub use boot::{Boot, Member, bootstrap, join, recorded_addresses, recover, restart};
+pub use boot::{Boot, Member, bootstrap, join, restart};
 pub use error::Error;
 pub use handle::Handle;
 pub use liveness::{leadership::Leadership, readiness::Unready};
 pub use membership::{JoinToken, upgrade::Upgrade};
 pub use model::MemberId;
 pub use read::request::{Consistency, Reading};
+pub use recovery::{Recovered, last_term, recorded_addresses, recover};
 pub use settings::Settings;
 pub use status::{DiskStatus, LogEntry, PeerStatus, Role, Status};
-pub use store::changes::{self, Changed, Changes, Committed};
+pub use store::{
+    changes::{self, Changed, Changes, Committed},
+    loss::Loss,
+};
 #[doc(hidden)]
 pub use transport::handler as answer;
 pub use transport::{

@@ -8,7 +8,12 @@ use storage::Snapshots;
 use tokio::time::Instant;
 
 use crate::{
-    Addresses, Error, LogEntry, Status, shared::Shared, status, store::state_machine::StateMachine, transport::Peers, types::Types,
+    Addresses, Error, LogEntry, Status,
+    shared::Shared,
+    status,
+    store::state_machine::StateMachine,
+    transport::Peers,
+    types::{StoredMembership, Types},
 };
 
 pub(crate) type Raft = openraft::Raft<Types, StateMachine>;
@@ -56,12 +61,17 @@ impl MemberCore {
 
     /// Returns a member's addresses in the effective membership.
     pub(crate) fn addresses(&self, member: MemberId) -> Option<Addresses> {
-        self.raft.server_metrics().borrow_watched().membership_config.get_node(&member.0).cloned()
+        self.raft.server_metrics().borrow_watched().membership_config.get_node(&member.0).map(|node| node.addresses.clone())
     }
 
     /// Returns whether `member` is in the effective membership.
     pub(crate) fn is_member(&self, member: MemberId) -> bool {
         self.raft.server_metrics().borrow_watched().membership_config.get_node(&member.0).is_some()
+    }
+
+    /// Returns the effective membership, as openraft has last published it.
+    pub(crate) fn membership(&self) -> Arc<StoredMembership> {
+        self.raft.server_metrics().borrow_watched().membership_config.clone()
     }
 
     /// Returns the number of proposals in flight on this leader.

@@ -8,8 +8,15 @@ use tokio::sync::watch;
 use uuid::Uuid;
 
 use crate::{
-    Error, Reading, Settings, codec, counters::AtomicCounters, liveness::state::LivenessState, membership::state::MembershipState,
-    platform::Platform, read::state::ReadState, store::state::StoreState, tasks::Tasks, transport::state::TransportState,
+    Error, Reading, Settings, codec,
+    counters::AtomicCounters,
+    liveness::state::LivenessState,
+    membership::state::MembershipState,
+    platform::Platform,
+    read::state::ReadState,
+    store::state::StoreState,
+    tasks::Tasks,
+    transport::{state::TransportState, wire::ClockReading},
     write::state::WriteState,
 };
 
@@ -50,19 +57,19 @@ pub(crate) struct Parts {
     pub(crate) log: Log,
     pub(crate) state: State,
     pub(crate) applied: codec::AppliedRecord,
-    pub(crate) log_ms: u64,
+    pub(crate) clock: ClockReading,
     pub(crate) tasks: Arc<Tasks>,
 }
 
 impl Shared {
     pub(crate) fn new(parts: Parts) -> Self {
-        let Parts { directory, settings, platform, log, state, applied, log_ms, tasks } = parts;
+        let Parts { directory, settings, platform, log, state, applied, clock, tasks } = parts;
         let index = applied.log_id.map_or(0, |id| id.index);
         let incarnation = directory.identity().incarnation;
         Self {
             identity: Identity { cluster: directory.identity().cluster, member: MemberId(directory.identity().member) },
             store: StoreState::new(&settings, directory, log, state),
-            write: WriteState::new(&settings, incarnation, log_ms.max(applied.at_ms)),
+            write: WriteState::new(&settings, incarnation, clock),
             read: ReadState::new(index),
             liveness: LivenessState::new(&settings),
             membership: MembershipState::default(),

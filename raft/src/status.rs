@@ -10,7 +10,7 @@ use model::MemberId;
 use openraft::{Instant as _, ServerState, async_runtime::watch::WatchReceiver};
 
 use crate::{
-    Error, Unready,
+    Error, Loss, Unready,
     addresses::Addresses,
     codec,
     liveness::readiness,
@@ -76,8 +76,10 @@ pub struct Status {
     pub leader: Option<MemberId>,
     /// The reason why the member cannot serve requests; `None` if it can.
     pub unready: Option<Unready>,
-    /// Whether creates are refused, because some member's disk is nearly full.
+    /// Whether creates are refused, because some voter's disk is nearly full.
     pub space_alarm: bool,
+    /// The losses of data that this member or another has found.
+    pub losses: BTreeSet<Loss>,
     /// The members whose state digest differed from this member's when they were last compared.
     pub diverged: BTreeSet<MemberId>,
     /// The last entry at which its state digest was compared with another member's; 0 if none since the start.
@@ -98,6 +100,8 @@ pub struct Status {
     pub purged: u64,
     /// The voters and their addresses.
     pub voters: BTreeMap<MemberId, Addresses>,
+    /// The sets of voters of which each must have a majority: one, or two in a joint configuration.
+    pub voter_sets: Vec<BTreeSet<MemberId>>,
     /// The learners and their addresses.
     pub learners: BTreeMap<MemberId, Addresses>,
     /// Whether a membership change is in progress.
@@ -112,10 +116,20 @@ pub struct Status {
     pub pending_bytes: usize,
     /// Proposals in flight on this leader, across all members.
     pub proposals: usize,
-    /// The log time in Unix milliseconds.
+    /// The log time in milliseconds.
     pub log_ms: u64,
     /// Counters since the start.
     pub counters: Counters,
+}
+
+impl Status {
+    /// Returns the active alarms, in words.
+    pub fn alarms(&self) -> Vec<String> {
+        let losses = self.losses.iter().map(ToString::to_string);
+        let space = self.space_alarm.then(|| "a member's disk is nearly full; creates and updates are refused".to_owned());
+        let diverged = self.diverged.iter().map(|other| format!("the state digests of members {} and {other} differ", self.member));
+        losses.chain(space).chain(diverged).collect()
+    }
 }
 
 /// The load and the free space of a member's disk.
@@ -159,6 +173,7 @@ pub(crate) fn of(core: &MemberCore) -> Status {
         leader: metrics.current_leader.filter(|_| heard).map(MemberId),
         unready,
         space_alarm: shared.store.space.is_raised(),
+        losses: shared.store.losses.all(|member| member == identity.member || membership.get_node(&member.0).is_some()),
         diverged: shared.store.checkpoints.mismatched().into_iter().filter(|member| membership.get_node(&member.0).is_some()).collect(),
         compared: shared.store.checkpoints.compared(),
         latency: shared.liveness.timing.latency(),
@@ -169,8 +184,10 @@ pub(crate) fn of(core: &MemberCore) -> Status {
         snapshot: index_of(metrics.snapshot.as_ref()),
         purged: index_of(metrics.purged.as_ref()),
         voters,
+        voter_sets: membership.get_joint_config().iter().map(|set| set.iter().copied().map(MemberId).collect()).collect(),
         learners,
         changing: membership.get_joint_config().len() > 1
+            || membership.nodes().any(|(_, node)| node.leaving)
             || metrics.membership_config.log_id() != metrics.committed_membership_config.log_id(),
         peers: if leads { peers(core) } else { BTreeMap::new() },
         quorum_age,
@@ -197,7 +214,7 @@ type AddressBook = BTreeMap<MemberId, Addresses>;
 fn split(membership: &StoredMembership) -> (AddressBook, AddressBook) {
     let (voters, learners): (BTreeMap<_, _>, BTreeMap<_, _>) = membership
         .nodes()
-        .map(|(id, addresses)| (MemberId(*id), addresses.clone()))
+        .map(|(id, node)| (MemberId(*id), node.addresses.clone()))
         .partition(|(id, _)| membership.voter_ids().any(|voter| voter == id.0));
     (voters, learners)
 }

@@ -11,7 +11,7 @@ use openraft::{
 use openraft_rt::deterministic_rng::DeterministicRng;
 use openraft_rt_tokio::TokioRuntime;
 
-use crate::addresses::Addresses;
+use crate::addresses::Node;
 
 /// Tokio with a seeded RNG, in production (seeded from [`crate::platform::RandomSource`]) and in simulation alike. Any openraft call that
 /// may spawn must run inside [`crate::tasks::Tasks`], which sets the seed.
@@ -25,7 +25,7 @@ impl RaftTypeConfig for Types {
     type D = Command;
     type R = ();
     type NodeId = u64;
-    type Node = Addresses;
+    type Node = Node;
     type Term = u64;
     type LeaderId = LeaderId;
     type Vote = Vote;
@@ -46,11 +46,11 @@ impl RaftTypeConfig for Types {
 pub(crate) type LeaderId = leader_id_adv::LeaderId<u64, u64>;
 pub(crate) type LogId = openraft::LogId<LeaderId>;
 pub(crate) type Vote = openraft::Vote<LeaderId>;
-pub(crate) type Membership = openraft::Membership<u64, Addresses>;
-pub(crate) type StoredMembership = openraft::StoredMembership<LeaderId, u64, Addresses>;
-pub(crate) type Payload = openraft::EntryPayload<Command, u64, Addresses>;
+pub(crate) type Membership = openraft::Membership<u64, Node>;
+pub(crate) type StoredMembership = openraft::StoredMembership<LeaderId, u64, Node>;
+pub(crate) type Payload = openraft::EntryPayload<Command, u64, Node>;
 pub(crate) type Entry = openraft::Entry<LeaderId, Payload>;
-pub(crate) type SnapshotMeta = openraft::SnapshotMeta<LeaderId, u64, Addresses>;
+pub(crate) type SnapshotMeta = openraft::SnapshotMeta<LeaderId, u64, Node>;
 
 /// The payload of a log entry: one encoded proposal, which is not decoded until it is applied.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

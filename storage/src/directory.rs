@@ -13,6 +13,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 use crate::checksummed;
+use crate::conflict;
 use crate::disk::Disk;
 use crate::error::Error;
 use crate::format::Format;
@@ -30,6 +31,8 @@ pub struct Identity {
     pub format: Format,
     /// The id of the Raft group.
     pub cluster: Uuid,
+    /// A random id that tells apart two Raft groups with the same id. Releases that do not know it drop it.
+    pub founding: Option<Uuid>,
     /// The member id.
     pub member: u64,
     /// The number of times that the directory was opened, starting at 1.
@@ -123,7 +126,7 @@ impl DataDirectory {
 
     /// Finishes creating a directory. The first open sets incarnation 1.
     pub(crate) fn finish(disk: &dyn Disk, cluster: Uuid, member: u64) -> Result<(), Error> {
-        write(disk, &Identity { format: Format::NEWEST, cluster, member, incarnation: 0, fenced: None })?;
+        write(disk, &Identity { format: Format::NEWEST, cluster, founding: None, member, incarnation: 0, fenced: None })?;
         disk.remove(paths::CREATING)
     }
 
@@ -160,6 +163,27 @@ impl DataDirectory {
         self.disk.remove(paths::REPAIR)
     }
 
+    /// Returns the reason why this directory's committed entries conflict with its Raft group's, if they do.
+    pub fn conflict(&self) -> Result<Option<String>, Error> {
+        conflict::read(&*self.disk)
+    }
+
+    /// Records durably that a leader lacks entries that are committed here.
+    pub fn mark_conflict(&self, reason: &str) -> Result<(), Error> {
+        conflict::mark(&*self.disk, reason)
+    }
+
+    /// Records that an operator has chosen this directory's entries.
+    pub fn clear_conflict(&self) -> Result<(), Error> {
+        self.disk.remove(paths::CONFLICT)
+    }
+
+    /// Records the founding id of the Raft group, durably.
+    pub fn set_founding(&mut self, founding: Uuid) -> Result<(), Error> {
+        self.identity.founding = Some(founding);
+        write(&*self.disk, &self.identity)
+    }
+
     /// The disk that the directory is on.
     pub fn disk(&self) -> Arc<dyn Disk> {
         self.disk.clone()
@@ -168,6 +192,7 @@ impl DataDirectory {
     /// Assigns the directory to another Raft group or member. This is the last step of an offline recovery, after the state and the log.
     pub fn adopt(&mut self, cluster: Uuid, member: u64) -> Result<(), Error> {
         self.identity.cluster = cluster;
+        self.identity.founding = None;
         self.identity.member = member;
         write(&*self.disk, &self.identity)
     }
@@ -187,7 +212,7 @@ fn wipe(disk: &dyn Disk) -> Result<(), Error> {
     let names = disk.list("")?;
     names
         .iter()
-        .filter(|name| is_ours(name) || [paths::REPAIR, paths::VERIFY].contains(&name.as_str()))
+        .filter(|name| is_ours(name) || [paths::REPAIR, paths::CONFLICT, paths::VERIFY].contains(&name.as_str()))
         .try_for_each(|name| disk.remove(name))
 }
 
@@ -213,6 +238,7 @@ fn write(disk: &dyn Disk, identity: &Identity) -> Result<(), Error> {
         ("member", identity.member.to_string()),
         ("incarnation", identity.incarnation.to_string()),
     ];
+    values.extend(identity.founding.map(|founding| ("founding", founding.to_string())));
     if let Some(reason) = &identity.fenced {
         values.push(("fenced", reason.clone()));
     }
@@ -228,6 +254,7 @@ fn parse(values: &BTreeMap<String, String>, what: &str, damaged: &dyn Fn(String)
     Ok(Identity {
         format,
         cluster: text("cluster")?.parse().map_err(|_| damaged("its cluster is not a uuid".into()))?,
+        founding: values.get("founding").map(|text| text.parse()).transpose().map_err(|_| damaged("its founding is not a uuid".into()))?,
         member: number("member")?,
         incarnation: number("incarnation")?,
         fenced: values.get("fenced").cloned(),

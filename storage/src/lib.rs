@@ -18,7 +18,8 @@
 pub mod backup;
 pub mod batch;
 mod checksummed;
-pub mod counters;
+pub mod conflict;
+mod counters;
 mod digest;
 pub mod directory;
 pub mod disk;

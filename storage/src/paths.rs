@@ -8,6 +8,8 @@ pub(crate) const CREATING: &str = "CREATING";
 pub(crate) const CURRENT_STATE: &str = "CURRENT_STATE";
 /// Present while the log or the vote may have gone backwards.
 pub(crate) const REPAIR: &str = "REPAIR";
+/// Present once a leader has contradicted entries that this member knows to be committed.
+pub(crate) const CONFLICT: &str = "CONFLICT";
 /// Present after a checksum mismatch, until a start has read the whole state without one.
 pub(crate) const VERIFY: &str = "VERIFY";
 /// Records how far the log was synced.

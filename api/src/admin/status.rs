@@ -34,6 +34,9 @@ struct StatusResponse {
     changing: bool,
     draining: bool,
     ready: bool,
+    /// The reason why Raft cannot serve requests on this member.
+    unready: Option<&'static str>,
+    alarms: Vec<String>,
     version: &'static str,
     cluster_version: u32,
     uptime_s: u64,
@@ -70,6 +73,8 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply, Error> {
         changing: status.changing,
         draining: record.draining,
         ready: status.unready.is_none() && !call.app.stopping.is_cancelled(),
+        unready: status.unready.map(|reason| reason.as_str()),
+        alarms: status.alarms(),
         version: env!("CARGO_PKG_VERSION"),
         cluster_version: model::meta::cluster_version(&*reading.view)?,
         uptime_s: call.app.started.elapsed().as_secs(),

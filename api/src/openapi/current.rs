@@ -258,7 +258,8 @@ pub(super) const SCHEMAS: &[Named] = &[
         "Status",
         "member: int, name: text, cluster: uuid, incarnation: int, role: text, leader: int?, term: int, applied: int, committed: int, \
          last_log: int, flushed: int, snapshot: int, purged: int, voters: [int], learners: [int], changing: bool, draining: bool, ready: bool, \
-         version: text, cluster_version: int, uptime_s: int, quorum_age_ms: int?, log_ms: int, owned: int, pending_writes: int",
+         unready: text?, alarms: [text], version: text, cluster_version: int, uptime_s: int, quorum_age_ms: int?, log_ms: int, owned: int, \
+         pending_writes: int",
     ),
     (
         "Member",

@@ -120,6 +120,9 @@ pub(super) fn members(report: &Report) -> String {
             "unreachable"
         }
         .to_owned();
+        if let Some(reason) = &member.unready {
+            state += &format!(", not ready ({reason})");
+        }
         if member.draining {
             state += ", draining";
         }
@@ -137,7 +140,7 @@ pub(super) fn members(report: &Report) -> String {
             member.peer_address.clone().into(),
             (if member.drivers.is_empty() { "-".to_owned() } else { member.drivers.join(",") }).into(),
             member.incarnation.to_string().into(),
-            coloured(&state, (member.reachable || invited) && !member.draining),
+            coloured(&state, (member.reachable || invited) && !member.draining && member.unready.is_none()),
         ]);
     }
     text(&rows)

@@ -14,11 +14,11 @@ use uuid::Uuid;
 use super::{Common, output::Output};
 use crate::{Error, config::Origin};
 
-/// Recovers from permanent quorum loss, using one member's data directory.
+/// Recovers from permanent quorum loss or from lost writes, using one member's data directory.
 ///
 /// The member must be stopped. It becomes the only voter of a Raft group with a new ID, and keeps its whole log, including entries not
-/// known to be committed. Choose the member with the longest log; without --yes this command only prints its length. The old members are
-/// fenced by the new ID and must never be restarted with their data directories.
+/// known to be committed. Choose the member that an alarm names, or else the one with the longest log: the highest term, then the highest
+/// entry. Without --yes this command only prints these. The old members are fenced by the new ID and must never be restarted with their data directories.
 #[derive(Debug, Args)]
 pub(super) struct Recover {
     /// Perform the recovery; without this flag nothing is changed
@@ -52,14 +52,24 @@ impl Recover {
         let applied = store.state.applied().map_or(0, |mark| mark.index);
         let last = store.log.last_index().max(applied);
         if !self.yes {
+            let term = raft::last_term(&store).map_err(|error| Error::Directory(error.to_string()))?;
+            let conflict = store.directory.conflict().map_err(directory_error)?;
+            let advice = match &conflict {
+                Some(reason) => format!("it holds writes that the Raft group has lost ({reason}); run this again with --yes to keep them"),
+                None => {
+                    "compare with the other surviving members, then run this again with --yes on the one with the longest log: the highest \
+                         term, then the highest entry"
+                        .to_owned()
+                }
+            };
             let found = json!({
                 "recovered": false, "raft_group": identity.cluster, "member": identity.member, "last_index": last, "applied_index": applied,
+                "last_term": term, "conflict": conflict,
             });
             return self.output.print(
                 &found,
                 &format!(
-                    "{shown} is member {} of Raft group {}; last log entry {last}, last applied entry {applied}\n\
-                 compare with the other surviving members, then run this again with --yes on the one with the longest log\n",
+                    "{shown} is member {} of Raft group {}; last log entry {last}, last applied entry {applied}, term {term}\n{advice}\n",
                     identity.member, identity.cluster
                 ),
             );
@@ -76,7 +86,7 @@ impl Recover {
         let addresses = Addresses { peer: peer.clone(), ..recorded.unwrap_or_default() };
         let cluster = self.cluster.unwrap_or_else(|| OsRandom.uuid());
         let done = raft::recover(store, addresses, cluster).await.map_err(|error| Error::Directory(error.to_string()))?;
-        let raft::boot::Recovered { cluster, member, committed, last } = done;
+        let raft::Recovered { cluster, member, committed, last } = done;
         let recovered = json!({
             "recovered": true, "raft_group": cluster, "member": member.0, "last_index": last, "committed_index": committed, "peer": peer,
         });

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     Error,
-    control::{Report, Request},
+    control::{Health, Report, Request},
 };
 
 /// Shows the Raft group as one member sees it: the members with their roles and lag, and the clusters with their owners.
@@ -29,27 +29,12 @@ impl Status {
     pub(super) fn run(&self, common: &Common) -> Result<(), Error> {
         let report: Report = common.call(&Request::Status { bays: self.bays })?;
         if self.json {
-            return print(&(serde_json::json!(report).to_string() + "\n"));
+            let mut document = serde_json::json!(report);
+            document["health"] = serde_json::json!(report.health());
+            return print(&(document.to_string() + "\n"));
         }
         print(&format!("{}\n{}\n{}", headline(&report), members(&report), bays(&report)))?;
-        outage(&report).map_or(Ok(()), |reason| Err(Error::Refused(format!("member {} cannot write: {reason}", report.asked))))
-    }
-}
-
-/// Counts the voters that responded, and all voters.
-fn count_voters(report: &Report) -> (usize, usize) {
-    let voters = report.members.iter().filter(|member| member.voter);
-    (voters.clone().filter(|member| member.reachable).count(), voters.count())
-}
-
-/// Returns the reason why the queried member cannot write, if any.
-fn outage(report: &Report) -> Option<&str> {
-    let (alive, voters) = count_voters(report);
-    match (&report.unready, report.leader) {
-        (Some(reason), _) => Some(reason),
-        (None, None) => Some("no leader is known"),
-        // A linearizable read proves a quorum, even if this member cannot reach it itself.
-        (None, Some(_)) => (report.stale_ms.is_some() && alive <= voters / 2).then_some("no quorum of the voters responds"),
+        report.outage().map_or(Ok(()), |reason| Err(Error::Refused(format!("member {} cannot write: {reason}", report.asked))))
     }
 }
 
@@ -58,15 +43,17 @@ fn headline(report: &Report) -> String {
         Some(leader) => format!("member {leader} leads term {}", report.term),
         None => format!("no leader (term {})", report.term),
     };
-    let (alive, voters) = count_voters(report);
-    let health = match (outage(report), alive, voters) {
-        (Some(_), ..) => "cannot write",
-        _ if !report.alarms.is_empty() => "alarm",
-        (_, alive, voters) if alive == voters => "healthy",
-        (_, alive, voters) if alive > voters / 2 + 1 => "degraded",
-        _ => "degraded, one more failure loses the quorum",
+    let voters = report.members.iter().filter(|member| member.voter);
+    let (alive, voters) = (voters.clone().filter(|member| member.reachable).count(), voters.count());
+    let health = match report.health() {
+        Health::Healthy => "healthy",
+        Health::Degraded if report.tolerated_failures() > 0 => "degraded",
+        Health::Degraded => "degraded, one more failure loses the quorum",
+        Health::Alarm => "alarm",
+        Health::CannotWrite => "cannot write",
     };
-    let quorum = voters / 2 + 1;
+    let needed = |set: &Vec<u64>| (set.len() / 2 + 1).to_string() + &if report.is_joint() { format!(" of {set:?}") } else { String::new() };
+    let quorum = report.quorums().iter().map(needed).collect::<Vec<_>>().join(" and ");
     let bays = if report.bays_total == 1 { "1 cluster".to_owned() } else { format!("{} clusters", report.bays_total) };
     let age = match report.stale_ms {
         None => String::new(),
@@ -146,10 +133,34 @@ mod tests {
     #[test]
     fn stale_leader_without_a_quorum_is_an_outage() {
         let mut report = Report { stale_ms: Some(900), ..report() };
-        assert_eq!(outage(&report), None);
+        assert_eq!(report.outage(), None);
         report.members[1].reachable = false;
-        assert_eq!(outage(&report), Some("no quorum of the voters responds"));
+        assert_eq!(report.outage(), Some("no quorum of the voters responds"));
         assert!(headline(&report).contains("cannot write"), "{}", headline(&report));
+    }
+
+    #[test]
+    fn only_a_group_whose_members_all_serve_is_healthy() {
+        let mut healthy = report();
+        healthy.members[2].reachable = true;
+        assert_eq!(healthy.health(), Health::Healthy);
+        let mut unready = healthy.clone();
+        unready.members[1].unready = Some("catching up".into());
+        assert!(headline(&unready).contains("degraded, one more failure"), "{}", headline(&unready));
+        assert!(members(&unready).contains("up, not ready (catching up)"), "{}", members(&unready));
+        let mut silent_learner = healthy.clone();
+        silent_learner.members.push(MemberRow { number: 4, role: "learner".into(), ..MemberRow::default() });
+        assert_eq!(silent_learner.health(), Health::Degraded);
+        assert_eq!(Report { stale_ms: Some(900), ..healthy }.health(), Health::Degraded);
+    }
+
+    #[test]
+    fn a_joint_configuration_needs_both_majorities() {
+        let mut report = Report { voter_sets: vec![vec![1, 2, 3], vec![1, 3]], stale_ms: Some(900), ..report() };
+        assert_eq!(report.outage(), Some("no quorum of the voters responds"));
+        (report.members[2].reachable, report.stale_ms) = (true, None);
+        let shown = headline(&report);
+        assert!(shown.contains("one more failure") && shown.contains("3 of 3 voters up, 2 of [1, 2, 3] and 2 of [1, 3] needed"), "{shown}");
     }
 
     #[test]

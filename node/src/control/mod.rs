@@ -10,6 +10,7 @@
 mod client;
 mod events;
 mod handler;
+mod health;
 mod keys;
 mod listen;
 mod operations;
@@ -37,3 +38,4 @@ const SOCKET: &str = "control.sock";
 
 /// The maximum size of a request or response, in bytes.
 const MESSAGE_LIMIT: u64 = 8 << 20;
+pub use health::Health;

@@ -16,7 +16,7 @@ use model::{
     ownership::Ownership,
     record,
 };
-use raft::{Consistency, Handle};
+use raft::{Consistency, Handle, Unready};
 use secrets::Keyring;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
@@ -43,6 +43,11 @@ pub(super) struct LocalStatus {
     /// Its wall clock in Unix milliseconds; 0 if not reported.
     #[serde(default)]
     now_ms: u64,
+    /// Why it cannot serve requests.
+    unready: Option<String>,
+    /// The alarms that it knows of. Another member may not have heard of them.
+    #[serde(default)]
+    alarms: Vec<String>,
     /// Its clock's offset from the caller's; positive if it is ahead.
     #[serde(skip)]
     ahead_ms: Option<i64>,
@@ -53,13 +58,17 @@ pub fn encode_local_status(handle: &Handle, keyring: Option<&Keyring>) -> Bytes 
     let status = handle.status();
     let keys = keyring.map(Keyring::names).unwrap_or_default();
     let now_ms = handle.platform().wall.now_ms();
-    let own = LocalStatus { role: status.role.as_str().to_owned(), applied: status.applied, keys, now_ms, ahead_ms: None };
+    let unready = status.unready.map(|reason| reason.as_str().to_owned());
+    let mut alarms = status.alarms();
+    if handle.disk().low && status.learners.contains_key(&status.member) {
+        alarms.push(format!("the disk of learner {} is nearly full", status.member));
+    }
+    let own = LocalStatus { role: status.role.as_str().to_owned(), applied: status.applied, keys, now_ms, unready, alarms, ahead_ms: None };
     serde_json::to_vec(&own).map(Bytes::from).unwrap_or_default()
 }
 
 /// Reports the Raft group as this member sees it, with the first `bays` clusters.
 pub(super) async fn report(handle: &Handle, bays: u32) -> Result<Report, String> {
-    let status = handle.status();
     // Without a leader, fall back to the local state and report its age.
     let (reading, stale_ms) = match handle.read(Consistency::Linearizable, Instant::now() + STATUS_TIMEOUT).await {
         Ok(reading) => (reading, None),
@@ -69,11 +78,14 @@ pub(super) async fn report(handle: &Handle, bays: u32) -> Result<Report, String>
             (reading, Some(u64::try_from(age).unwrap_or(u64::MAX)))
         }
     };
+    // The read may have waited for an election.
+    let status = handle.status();
     let view: &dyn View = &*reading.view;
     let records = record::all::<Member>(view).map_err(|fault| fault.to_string())?;
     let rows = raft::platform::blocking(|| cluster_rows(view, bays as usize))?;
     let upgrade = Some(upgrade(handle, view)?);
     let statuses = query_members(handle, &status).await;
+    let alarms: BTreeSet<String> = statuses.values().flatten().flat_map(|own| own.alarms.clone()).chain(status.alarms()).collect();
     let furthest = statuses.values().flatten().map(|own| own.applied).max().unwrap_or(status.applied);
     let records: BTreeMap<MemberId, Member> = records.into_iter().map(|member| (member.id(), member)).collect();
     // A member just recovered or being removed may be in one of the two lists only.
@@ -106,7 +118,8 @@ pub(super) async fn report(handle: &Handle, bays: u32) -> Result<Report, String>
             incarnation: known.incarnation,
             drivers: known.drivers,
             program: known.program,
-            ahead_ms: own.and_then(|own| own.ahead_ms),
+            ahead_ms: own.as_ref().and_then(|own| own.ahead_ms),
+            unready: own.and_then(|own| own.unready),
         }
     });
     Ok(Report {
@@ -124,15 +137,13 @@ pub(super) async fn report(handle: &Handle, bays: u32) -> Result<Report, String>
         bays: rows.first,
         bays_total: rows.total,
         upgrade,
-        unready: status.unready.filter(|_| stale_ms.is_some()).map(|reason| reason.as_str().to_owned()),
-        alarms: alarms(&status),
+        unready: status
+            .unready
+            .filter(|reason| stale_ms.is_some() || *reason != Unready::Electing)
+            .map(|reason| reason.as_str().to_owned()),
+        alarms: alarms.into_iter().collect(),
+        voter_sets: status.voter_sets.iter().map(|set| set.iter().map(|voter| voter.0).collect()).collect(),
     })
-}
-
-fn alarms(status: &raft::Status) -> Vec<String> {
-    let space = status.space_alarm.then(|| "a member's disk is nearly full; creates and updates are refused".to_owned());
-    let diverged = status.diverged.iter().map(|other| format!("the state digests of members {} and {other} differ", status.member));
-    space.into_iter().chain(diverged).collect()
 }
 
 fn upgrade(handle: &Handle, view: &dyn View) -> Result<UpgradeStatus, String> {

@@ -327,6 +327,9 @@ pub struct Report {
     /// The active alarms, in words.
     #[serde(default)]
     pub alarms: Vec<String>,
+    /// The sets of voters of which each needs a majority: two in a joint configuration. Empty from older releases.
+    #[serde(default)]
+    pub voter_sets: Vec<Vec<u64>>,
 }
 
 /// The cluster version beside the one that the asked member supports.
@@ -384,6 +387,8 @@ pub struct MemberRow {
     pub program: String,
     /// Its clock's lead over the queried member's, in milliseconds; `None` if not reported.
     pub ahead_ms: Option<i64>,
+    /// Why it cannot serve requests; `None` if it can, or did not say.
+    pub unready: Option<String>,
 }
 
 /// One cluster in a [`Report`].

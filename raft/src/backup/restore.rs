@@ -117,7 +117,8 @@ pub async fn restore(disk: Arc<dyn Disk>, backup: Reader<impl Read>, group: NewG
     // The directory now looks like that of a member that has just installed a snapshot: all entries are applied and purged.
     let log_id = LogId::new(LeaderId { term: TERM, node_id: member.0 }, index);
     let applied = AppliedRecord { log_id: Some(log_id.into()), at_ms: model::meta::log_time(&transaction).map_err(Error::storage)? };
-    let membership = Membership::new(vec![[member.0].into()], BTreeMap::from([(member.0, group.addresses)])).map_err(Error::storage)?;
+    let membership =
+        Membership::new(vec![[member.0].into()], BTreeMap::from([(member.0, group.addresses.into())])).map_err(Error::storage)?;
     let membership = encode_membership(&StoredMembership::new(Some(log_id), membership));
     directory.state.commit(transaction, state_machine::mark(applied), Some(membership)).map_err(Error::storage)?;
     let vote = VoteRecord::from(Vote { leader_id: log_id.leader_id, committed: true });

@@ -2,11 +2,11 @@
 //!
 //! openraft counts the votes, but its timers are fixed at start, and its election timeout also bounds the vote RPCs. They cannot serve both
 //! a fast failover in one rack and a cluster across regions, so they are off. The timer, the pre-vote and the leader's lease are here, on
-//! [`Timing`]. They affect only liveness. [`crate::store::repair`] adds the conditions for safety.
+//! [`Timing`]. They affect only liveness. [`crate::store::repair`] and [`survey`] add the conditions for safety.
 //!
 //! [`Timing`]: super::timing::Timing
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, ops::Range, sync::Arc, time::Duration};
 
 use openraft::{
     Instant as _, ServerState,
@@ -19,13 +19,18 @@ use crate::{
     liveness::heartbeat,
     member_core::MemberCore,
     quorum::majority,
-    store::position::{Position, raise_vote},
+    store::{
+        position::{Position, raise_vote},
+        survey,
+    },
     transport::{poll, wire},
-    types::{LeaderId, StoredMembership, Types, Vote},
+    types::{LeaderId, LogId, StoredMembership, Types, Vote},
 };
 
 /// The election timeout doubles with each term that ends without a leader, at most this often.
 const DOUBLINGS: u32 = 3;
+/// The least and the most terms that a member skips if it may have forgotten some.
+const SKIPPED_TERMS: Range<u64> = 64..4_096;
 
 /// The part of openraft's state that elections depend on.
 struct RaftView {
@@ -58,7 +63,9 @@ impl RaftView {
     fn lease_end(&self, core: &MemberCore) -> Instant {
         let follows = self.vote.committed && core.shared.liveness.contact.silence().is_some();
         let end = self.refreshed + if follows { core.shared.liveness.timing.lease() } else { Duration::ZERO };
-        core.shared.liveness.probe.refused_since(self.refreshed).map_or(end, |refused| refused.min(end))
+        let liveness = &core.shared.liveness;
+        let broken = [liveness.probe.refused_since(self.refreshed), liveness.writes.failed_at(liveness.timing.outage())];
+        broken.into_iter().flatten().fold(end, Instant::min)
     }
 
     /// Waits for part of the leader's lease, and probes a leader that has missed two heartbeats.
@@ -68,7 +75,7 @@ impl RaftView {
         let suspect_at = self.refreshed + interval * 2;
         match self.membership.get_node(&self.vote.leader_id.node_id) {
             Some(leader) if Instant::now() >= suspect_at => {
-                shared.liveness.probe.run(&*shared.platform.network, &leader.peer, interval).await
+                shared.liveness.probe.run(&*shared.platform.network, &leader.addresses.peer, interval).await
             }
             Some(_) => sleep_until(suspect_at.min(self.lease_end(core))).await,
             None => sleep(interval).await,
@@ -106,6 +113,7 @@ async fn time_elections(core: &MemberCore) -> Result<(), Error> {
     let (min, max) = (shared.settings.election_min, shared.settings.election_max);
     let draw = || min + ((max - min) / 1024) * u32::try_from(shared.platform.rng.number() % 1024).unwrap_or(0);
     let (mut timeout, mut attempted, mut led_term) = (draw(), None, None);
+    let mut campaigned = false;
     shared.store.repair.checked().await;
     // An error means that Raft has stopped, which is reported elsewhere.
     while let Ok(view) = RaftView::of(core).await {
@@ -121,10 +129,15 @@ async fn time_elections(core: &MemberCore) -> Result<(), Error> {
         }
         let failed = term.saturating_sub(*led_term.get_or_insert(term) + 1);
         let backoff = 1 << u32::try_from(failed).map_or(DOUBLINGS, |failed| failed.min(DOUBLINGS));
-        let due = attempted.unwrap_or(view.refreshed).max(view.lease_end(core)) + shared.liveness.timing.scale(timeout) * backoff;
+        let lease_end = view.lease_end(core);
+        let due = lease_end.max(attempted.unwrap_or(lease_end)) + shared.liveness.timing.scale(timeout) * backoff;
         let due = view.early_attempt(core, attempted).map_or(due, |early| early.min(due));
         let only_voter = view.membership.voter_ids().eq([shared.identity.member.0]);
         let alone = only_voter && attempted.is_none() && view.state != ServerState::Candidate;
+        if !view.has_live_leader(core) && !allows_vote(core, Position::read(shared)?.last) {
+            sleep(shared.settings.heartbeat / 5).await;
+            continue;
+        }
         if !alone && view.has_live_leader(core) {
             view.watch_leader(core).await;
             continue;
@@ -138,12 +151,32 @@ async fn time_elections(core: &MemberCore) -> Result<(), Error> {
         // The leader's next heartbeat may be waiting for this member's own fsync, and so would its vote.
         if (alone || shared.liveness.timing.disk_wait().is_none()) && wins_pre_vote(core, &view).await? {
             let unchanged = RaftView::of(core).await.is_ok_and(|now| now.vote == view.vote && !now.has_live_leader(core));
+            if unchanged && !std::mem::replace(&mut campaigned, true) && shared.store.survey.may_have_used_terms() {
+                led_term = Some(skip_terms(core, term).await);
+            }
             if unchanged && core.raft.trigger().elect(false).await.is_err() {
                 break;
             }
         }
     }
     Ok(())
+}
+
+/// Skips a random number of terms, and returns the new one.
+///
+/// After a rollback of its disk, this member could win a term a second time. Its new entries would have the ids of the forgotten ones, and a
+/// member that holds those would see no conflict.
+async fn skip_terms(core: &MemberCore, term: u64) -> u64 {
+    let shared = &core.shared;
+    let term = term + SKIPPED_TERMS.start + shared.platform.rng.number() % (SKIPPED_TERMS.end - SKIPPED_TERMS.start);
+    // If Raft has stopped, the timer notices next.
+    raise_vote(core, LeaderId { term, node_id: shared.identity.member.0 }).await.unwrap_or(());
+    term
+}
+
+/// Whether a candidate with this last entry has everything that this member may have forgotten.
+fn allows_vote(core: &MemberCore, candidate: Option<LogId>) -> bool {
+    core.shared.store.repair.allows_vote(candidate) && survey::allows_vote(&core.shared, candidate)
 }
 
 /// Asks the voters whether they would elect this member, without changing any term.
@@ -153,7 +186,7 @@ async fn wins_pre_vote(core: &MemberCore, view: &RaftView) -> Result<bool, Error
     let proposed = Vote { leader_id: LeaderId { term: view.vote.leader_id.term + 1, node_id: own }, committed: false };
     let request = wire::VoteRequest::from(VoteRequest::<Types>::new(proposed, Position::read(shared)?.last));
     let began = Instant::now();
-    let mut responses = poll::voters(core, &view.membership, &request);
+    let mut responses = poll::members(core, &view.membership, view.membership.voter_ids(), request);
     let mut deadline = began + shared.settings.rpc_timeout();
     let mut granted = BTreeSet::from([own]);
     while !majority(view.membership.get_joint_config(), &granted) {
@@ -177,10 +210,7 @@ async fn wins_pre_vote(core: &MemberCore, view: &RaftView) -> Result<bool, Error
 pub(crate) async fn pre_vote(core: &MemberCore, request: &VoteRequest<Types>) -> Result<VoteResponse<Types>, Error> {
     let has_leader = RaftView::of(core).await?.has_live_leader(core);
     let own = Position::read(&core.shared)?;
-    let granted = !has_leader
-        && core.shared.store.repair.allows_vote(request.last_log_id)
-        && request.last_log_id >= own.last
-        && request.vote >= own.vote;
+    let granted = !has_leader && allows_vote(core, request.last_log_id) && request.last_log_id >= own.last && request.vote >= own.vote;
     Ok(VoteResponse::new(own.vote, own.last, granted))
 }
 
@@ -189,7 +219,7 @@ pub(crate) async fn vote(core: &MemberCore, mut request: VoteRequest<Types>) -> 
     let shared = &core.shared;
     shared.store.repair.checked().await;
     let has_leader = !request.leadership_transfer && RaftView::of(core).await?.has_live_leader(core);
-    if has_leader || !shared.store.repair.allows_vote(request.last_log_id) {
+    if has_leader || !allows_vote(core, request.last_log_id) {
         let own = Position::read(shared)?;
         return Ok(VoteResponse::new(own.vote, own.last, false));
     }

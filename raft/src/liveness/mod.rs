@@ -8,3 +8,4 @@ pub(crate) mod probe;
 pub(crate) mod readiness;
 pub(crate) mod state;
 pub(crate) mod timing;
+pub(crate) mod uplink;

@@ -1,14 +1,14 @@
 //! Determines whether this member can serve requests.
 //!
 //! Knowing a leader is not enough, because a partitioned member keeps its last one forever. A member is ready while its state holds
-//! everything that was committed when a quorum recently acknowledged the leader. This is computed on each call, so it also fails when
-//! Raft's thread hangs.
+//! everything that was committed when a quorum recently acknowledged the leader, and it can call that leader. This is computed on
+//! each call, so it also fails when Raft's thread hangs.
 
 use std::time::Duration;
 
 use tokio::time::sleep;
 
-use crate::{liveness::heartbeat, member_core::MemberCore};
+use crate::{Loss, liveness::heartbeat, member_core::MemberCore, store::repair_state::Phase};
 
 /// Interval at which a waiting request checks whether it can still be served.
 const POLL: Duration = Duration::from_millis(200);
@@ -20,10 +20,16 @@ pub enum Unready {
     Electing,
     /// No leader with a quorum has been heard for longer than a failover takes.
     NoQuorum,
+    /// The member hears the leader, but its own calls get no response.
+    OneWayLink,
     /// The member follows a leader, but its state is too far behind.
     CatchingUp,
     /// The log or vote may have gone backwards, and the peers have not repaired it yet.
     Repairing,
+    /// A quorum of the voters has lost data.
+    DataLost,
+    /// The member holds committed entries that the leader lacks.
+    Conflict,
     /// An fsync of the log hangs.
     DiskStalled,
     /// The member was removed from the Raft group.
@@ -38,8 +44,11 @@ impl Unready {
         match self {
             Self::Electing => "no leader is known",
             Self::NoQuorum => "no leader with a quorum can be reached",
+            Self::OneWayLink => "this member hears the leader, but cannot connect to it",
             Self::CatchingUp => "this member is catching up with the leader",
             Self::Repairing => "this member's data may have gone backwards, and it waits for its peers to repair it",
+            Self::DataLost => "a quorum of the voters has lost data; see `jeroboam recover`",
+            Self::Conflict => "this member holds acknowledged writes that the Raft group has lost; see `jeroboam recover`",
             Self::DiskStalled => "this member's disk does not respond",
             Self::Removed => "this member was removed from the Raft group",
             Self::Stopped => "this member has stopped",
@@ -52,22 +61,29 @@ pub(crate) fn unready(core: &MemberCore) -> Option<Unready> {
     let shared = &core.shared;
     let outage = shared.liveness.timing.outage();
     let recent = |age: Option<Duration>| age.is_some_and(|age| age < outage);
+    let unless_lost = |reason| if shared.store.losses.all(|_| true).contains(&Loss::Quorum) { Unready::DataLost } else { reason };
     Some(if shared.fatal.get().is_some() {
         Unready::Stopped
     } else if *core.peers.removal().removed().borrow() {
         Unready::Removed
     } else if shared.liveness.timing.disk_wait().is_some_and(|wait| wait >= outage) {
         Unready::DiskStalled
+    } else if shared.store.repair.phase() == Phase::Conflict {
+        Unready::Conflict
     } else if !shared.store.repair.is_intact() {
-        Unready::Repairing
+        unless_lost(Unready::Repairing)
     } else if recent(shared.liveness.quorum.age(shared.read.progress.applied())) || leads_alone(core) {
+        // The connection for reads shares its threads with the requests, so it gets more time.
+        if shared.liveness.writes.failed_at(outage).or_else(|| shared.liveness.reads.failed_at(outage * 2)).is_some() {
+            return Some(Unready::OneWayLink);
+        }
         return shared.liveness.leadership.borrow().leader.is_none().then_some(Unready::Electing);
     } else if core.started.elapsed() < outage {
         Unready::Electing
     } else if recent(shared.liveness.quorum.silence()) {
         Unready::CatchingUp
     } else {
-        Unready::NoQuorum
+        unless_lost(Unready::NoQuorum)
     })
 }
 

@@ -4,7 +4,7 @@ use tokio::{sync::watch, time::Instant};
 
 use crate::{
     Leadership, Settings,
-    liveness::{contact::Contact, probe::LeaderProbe, timing::Timing},
+    liveness::{contact::Contact, probe::LeaderProbe, timing::Timing, uplink::Uplink},
 };
 
 /// The timers' part of the member's state.
@@ -16,6 +16,10 @@ pub(crate) struct LivenessState {
     /// The same reports, dated by when a quorum last acknowledged the leader. On the leader, its own acknowledgements.
     pub(crate) quorum: Contact,
     pub(crate) probe: LeaderProbe,
+    /// The connection that forwards writes to the leader.
+    pub(crate) writes: Uplink,
+    /// The connection that asks the leader for read indexes.
+    pub(crate) reads: Uplink,
 }
 
 impl LivenessState {
@@ -26,6 +30,8 @@ impl LivenessState {
             contact: Contact::default(),
             quorum: Contact::default(),
             probe: LeaderProbe::default(),
+            writes: Uplink::default(),
+            reads: Uplink::default(),
         }
     }
 }

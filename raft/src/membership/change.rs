@@ -14,7 +14,7 @@ use tonic::Status;
 
 use crate::{
     Error, Write,
-    addresses::Addresses,
+    addresses::{Addresses, Node},
     member_core::MemberCore,
     transport::{
         Destination, Purpose, method,
@@ -88,7 +88,7 @@ async fn forward_change(core: &MemberCore, leader: MemberId, change: &Change, de
     let request = wire::encode(&encode_change(change, within));
     let to = Destination { member: leader, address: &addresses.peer, purpose: Purpose::General };
     let response = core.peers.unary(to, method::CHANGE, request, within).await.map_err(|error| ChangeError::Later(error.to_string()))?;
-    decode_response(response)
+    from_response(wire::read("change response", response).map_err(|status| ChangeError::Later(status.message().to_owned()))?)
 }
 
 fn encode_change(change: &Change, within: Duration) -> ChangeRequest {
@@ -130,9 +130,7 @@ fn decode_change(request: ChangeRequest) -> Option<Change> {
     })
 }
 
-pub(super) fn decode_response(bytes: Bytes) -> Result<(), ChangeError> {
-    let response: ChangeResponse =
-        wire::read("change response", bytes).map_err(|status| ChangeError::Later(status.message().to_owned()))?;
+pub(super) fn from_response(response: ChangeResponse) -> Result<(), ChangeError> {
     match response.result() {
         ChangeResult::Done => Ok(()),
         ChangeResult::NotLeader => Err(ChangeError::NotLeader),
@@ -141,14 +139,14 @@ pub(super) fn decode_response(bytes: Bytes) -> Result<(), ChangeError> {
     }
 }
 
-pub(super) fn encode_response(result: Result<(), ChangeError>) -> Bytes {
+pub(super) fn to_response(result: Result<(), ChangeError>) -> ChangeResponse {
     let (result, reason) = match result {
         Ok(()) => (ChangeResult::Done, String::new()),
         Err(ChangeError::NotLeader) => (ChangeResult::NotLeader, String::from("this member is not the leader")),
         Err(ChangeError::Refused(reason)) => (ChangeResult::Refused, reason),
         Err(ChangeError::Later(reason)) => (ChangeResult::Later, reason),
     };
-    wire::encode(&ChangeResponse { result: result.into(), reason })
+    ChangeResponse { result: result.into(), reason, ..ChangeResponse::default() }
 }
 
 /// Executes a change that another member has forwarded.
@@ -156,7 +154,7 @@ pub(crate) async fn serve_change(core: &Arc<MemberCore>, body: Bytes) -> Result<
     let request: ChangeRequest = wire::read("change request", body)?;
     let deadline = Instant::now() + Duration::from_millis(request.within_ms.min(600_000));
     let change = decode_change(request).ok_or_else(|| Status::invalid_argument("unknown kind of membership change"))?;
-    Ok(encode_response(execute(core, &change, deadline).await))
+    Ok(wire::encode(&to_response(execute(core, &change, deadline).await)))
 }
 
 /// Executes a change locally. Fails unless this member is the leader.
@@ -167,6 +165,9 @@ async fn execute(core: &Arc<MemberCore>, change: &Change, deadline: Instant) -> 
     }
     let busy = || ChangeError::Later(String::from("another membership change is in progress"));
     let _one_at_a_time = timeout_at(deadline, core.shared.membership.changing.lock()).await.map_err(|_| busy())?;
+    if !matches!(change, Change::Transfer(_)) {
+        finish(core, deadline).await?;
+    }
     let view = MembershipView::of(core);
     match change {
         Change::AddLearner(member, addresses) => add_learner(core, &view, *member, addresses).await,
@@ -174,7 +175,7 @@ async fn execute(core: &Arc<MemberCore>, change: &Change, deadline: Instant) -> 
         Change::Demote(member) if !view.voters.contains(&member.0) => view.ensure_member(*member),
         Change::Demote(member) => {
             leave_voters(core, &view, *member, None).await?;
-            raft_change(core, ChangeMembers::RemoveVoters(BTreeSet::from([member.0])), true).await
+            raft_change(core, ChangeMembers::RemoveVoters(BTreeSet::from([member.0]))).await
         }
         Change::Remove(member) => remove(core, &view, *member, deadline).await,
         Change::Replace(old, new) => replace(core, &view, *old, *new, deadline).await,
@@ -220,7 +221,7 @@ impl MembershipView {
     }
 
     fn node(&self, member: MemberId) -> Option<&Addresses> {
-        self.stored.get_node(&member.0)
+        self.stored.get_node(&member.0).map(|node| &node.addresses)
     }
 
     fn ensure_member(&self, member: MemberId) -> Result<(), ChangeError> {
@@ -251,19 +252,19 @@ async fn add_learner(core: &MemberCore, view: &MembershipView, member: MemberId,
     match view.node(member) {
         Some(present) if present.peer == addresses.peer => Ok(()),
         Some(present) => Err(ChangeError::refused(format!("member {member} already exists, at {}", present.peer))),
-        None => raft_change(core, ChangeMembers::AddNodes([(member.0, addresses.clone())].into()), true).await,
+        None => raft_change(core, ChangeMembers::AddNodes([(member.0, addresses.clone().into())].into())).await,
     }
 }
 
 async fn set_address(core: &MemberCore, view: &MembershipView, member: MemberId, peer: &str) -> Result<(), ChangeError> {
     view.ensure_member(member)?;
-    match view.stored.nodes().find(|(_, node)| node.peer == peer) {
+    match view.stored.nodes().find(|(_, node)| node.addresses.peer == peer) {
         Some((holder, _)) if *holder == member.0 => return Ok(()),
         Some((holder, _)) => return Err(ChangeError::refused(format!("{peer} is the address of member {holder}"))),
         None => {}
     }
     let addresses = Addresses { peer: peer.to_owned(), ..view.node(member).cloned().unwrap_or_default() };
-    raft_change(core, ChangeMembers::SetNodes([(member.0, addresses)].into()), true).await
+    raft_change(core, ChangeMembers::SetNodes([(member.0, addresses.into())].into())).await
 }
 
 /// Waits until a member has caught up.
@@ -271,6 +272,9 @@ async fn wait_caught_up(core: &MemberCore, member: MemberId, deadline: Instant) 
     loop {
         let view = MembershipView::of(core);
         let lag = view.lag(member);
+        if core.shared.store.space.is_low_on(member.0) {
+            return Err(ChangeError::Later(format!("the disk of member {member} is nearly full; as a voter it would stop all creates")));
+        }
         if view.reachable.contains(&member.0) && lag <= MAX_PROMOTION_LAG {
             return Ok(());
         }
@@ -283,16 +287,14 @@ async fn wait_caught_up(core: &MemberCore, member: MemberId, deadline: Instant) 
 
 async fn promote(core: &MemberCore, view: &MembershipView, member: MemberId, deadline: Instant) -> Result<(), ChangeError> {
     view.ensure_member(member)?;
-    // An unfinished joint configuration may list a voter that the final one will not. Repeating the change then also finishes it.
-    let finished = view.stored.membership().get_joint_config().len() == 1;
-    if finished && view.voters.contains(&member.0) {
+    if view.voters.contains(&member.0) {
         return Ok(());
     }
     wait_caught_up(core, member, deadline).await?;
     let mut voters = view.voters.clone();
     voters.insert(member.0);
     MembershipView::of(core).check_quorum(&voters)?;
-    raft_change(core, ChangeMembers::AddVoterIds(BTreeSet::from([member.0])), true).await
+    raft_change(core, ChangeMembers::AddVoterIds(BTreeSet::from([member.0]))).await
 }
 
 /// Prepares a voter's departure: checks the remaining quorum, and transfers leadership if the voter is the leader.
@@ -315,13 +317,14 @@ async fn leave_voters(
 }
 
 async fn remove(core: &Arc<MemberCore>, view: &MembershipView, member: MemberId, deadline: Instant) -> Result<(), ChangeError> {
+    if view.node(member).is_none() {
+        return delete_record(core, member, deadline).await;
+    }
     if view.voters.contains(&member.0) {
         leave_voters(core, view, member, None).await?;
-        raft_change(core, ChangeMembers::RemoveVoters(BTreeSet::from([member.0])), false).await?;
-    } else if view.node(member).is_some() {
-        raft_change(core, ChangeMembers::RemoveNodes(BTreeSet::from([member.0])), false).await?;
     }
-    delete_record(core, member, deadline).await
+    raft_change(core, departure(view, member, None)).await?;
+    finish(core, deadline).await
 }
 
 async fn replace(
@@ -332,22 +335,52 @@ async fn replace(
     deadline: Instant,
 ) -> Result<(), ChangeError> {
     view.ensure_member(new)?;
-    if view.voters.contains(&old.0) {
-        wait_caught_up(core, new, deadline).await?;
-        leave_voters(core, &MembershipView::of(core), old, Some(new)).await?;
-        let changes = vec![ChangeMembers::AddVoterIds(BTreeSet::from([new.0])), ChangeMembers::RemoveVoters(BTreeSet::from([old.0]))];
-        raft_change(core, ChangeMembers::Batch(changes), false).await?;
-    } else if view.node(old).is_some() {
+    if view.node(old).is_none() {
+        return delete_record(core, old, deadline).await;
+    }
+    if !view.voters.contains(&old.0) {
         return Err(ChangeError::refused(format!("member {old} is not a voter; remove it, and promote member {new}")));
     }
-    delete_record(core, old, deadline).await
+    wait_caught_up(core, new, deadline).await?;
+    leave_voters(core, &MembershipView::of(core), old, Some(new)).await?;
+    raft_change(core, departure(view, old, Some(new))).await?;
+    finish(core, deadline).await
 }
 
-/// Deletes the member's record and closes the connections to it.
+/// The change that begins a removal: the member is marked as leaving, and stops voting. [`finish`] does the rest.
+fn departure(view: &MembershipView, member: MemberId, instead: Option<MemberId>) -> ChangeMembers<u64, Node> {
+    let node = Node { addresses: view.node(member).cloned().unwrap_or_default(), leaving: true };
+    ChangeMembers::Batch(vec![
+        ChangeMembers::SetNodes([(member.0, node)].into()),
+        ChangeMembers::AddVoterIds(instead.iter().map(|instead| instead.0).collect()),
+        ChangeMembers::RemoveVoters([member.0].into()),
+    ])
+}
+
+/// Takes the remaining steps of a change that this leader or an earlier one has begun. The caller holds the lock for changes.
+pub(super) async fn finish(core: &Arc<MemberCore>, deadline: Instant) -> Result<(), ChangeError> {
+    let view = MembershipView::of(core);
+    let voters = view.stored.get_joint_config();
+    if voters.last().is_some_and(|voters| !voters.contains(&view.own.0)) {
+        hand_over(core, &view, None).await?;
+        return Err(ChangeError::NotLeader);
+    }
+    if voters.len() > 1 {
+        raft_change(core, ChangeMembers::AddVoterIds(BTreeSet::new())).await?;
+    }
+    for (member, _) in view.stored.nodes().filter(|(_, node)| node.leaving) {
+        // The record goes first, because the mark goes with the node.
+        delete_record(core, MemberId(*member), deadline).await?;
+        raft_change(core, ChangeMembers::RemoveNodes([*member].into())).await?;
+        core.peers.forget(MemberId(*member));
+    }
+    Ok(())
+}
+
+/// Deletes the member's record, which releases its clusters.
 async fn delete_record(core: &MemberCore, member: MemberId, deadline: Instant) -> Result<(), ChangeError> {
     let command = command::Command::MemberRemove(command::MemberRemove { member: member.0 });
     let written = core.write(Write::system(command), deadline).await.map_err(|error| ChangeError::Later(error.to_string()))?;
-    core.peers.forget(member);
     match written.outcome.into_result() {
         Ok(_) => Ok(()),
         Err(refusal) if refusal.class() == Class::Missing => Ok(()),
@@ -355,8 +388,9 @@ async fn delete_record(core: &MemberCore, member: MemberId, deadline: Instant) -
     }
 }
 
-async fn raft_change(core: &MemberCore, change: ChangeMembers<u64, Addresses>, retain: bool) -> Result<(), ChangeError> {
-    let result = core.raft.change_membership(change, retain).await;
+async fn raft_change(core: &MemberCore, change: ChangeMembers<u64, Node>) -> Result<(), ChangeError> {
+    // A voter that leaves becomes a learner first.
+    let result = core.raft.change_membership(change, true).await;
     match result {
         Ok(response) => wait_published(core, response.log_id.index).await,
         Err(RaftError::APIError(error)) => Err(classify_error(&error)),
@@ -389,6 +423,8 @@ async fn hand_over(core: &Arc<MemberCore>, view: &MembershipView, to: Option<Mem
     let target = match to {
         Some(to) if to == view.own => return Ok(()),
         Some(to) if !view.voters.contains(&to.0) => return Err(ChangeError::refused(format!("member {to} is not a voter"))),
+        // A leader accepts no writes during a transfer, so it begins none that cannot end.
+        Some(to) if !view.reachable.contains(&to.0) => return Err(ChangeError::Later(format!("member {to} does not respond"))),
         Some(to) => to,
         None => best_successor(view).ok_or_else(|| ChangeError::refused("there is no other voter that can be reached"))?,
     };
@@ -403,7 +439,13 @@ async fn hand_over(core: &Arc<MemberCore>, view: &MembershipView, to: Option<Mem
 }
 
 fn best_successor(view: &MembershipView) -> Option<MemberId> {
-    let candidates = view.voters.iter().map(|id| MemberId(*id)).filter(|id| *id != view.own && view.reachable.contains(&id.0));
+    let candidates = view
+        .stored
+        .get_joint_config()
+        .last()?
+        .iter()
+        .map(|id| MemberId(*id))
+        .filter(|id| *id != view.own && view.reachable.contains(&id.0));
     candidates.min_by_key(|id| view.lag(*id))
 }
 

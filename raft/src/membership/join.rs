@@ -1,14 +1,15 @@
 //! Issues join tokens and admits the members that present them.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
+use futures::{StreamExt, stream::FuturesUnordered};
 use model::{
     MemberId, command,
     member::{INVITATION, Member},
 };
 use sha2::{Digest, Sha256};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
 use tonic::Status;
 
 use crate::{
@@ -16,14 +17,20 @@ use crate::{
     addresses::Addresses,
     member_core::MemberCore,
     membership::{
-        change::{Change, ChangeError, MembershipView, RETRY_INTERVAL, change, decode_response, encode_response},
+        change::{Change, ChangeError, MembershipView, RETRY_INTERVAL, change, from_response, to_response},
+        contacts::Contact,
         token::{JoinToken, SECRET_BYTES},
     },
     transport::{
-        CallError, Destination, Peers, Purpose, method,
-        wire::{self, JoinRequest},
+        CallError, Destination, Purpose, method,
+        wire::{self, ChangeResponse, JoinRequest},
     },
 };
+
+/// The time limit for one request to one contact.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The delay between two requests to one contact.
+const ATTEMPT_DELAY: Duration = Duration::from_millis(200);
 
 fn digest(secret: &[u8]) -> String {
     Sha256::digest(secret).iter().map(|byte| format!("{byte:02x}")).collect()
@@ -37,8 +44,13 @@ pub(crate) async fn create_token(core: &MemberCore, life: Duration, deadline: In
     let expires_ms = shared.write.clock.now_ms().saturating_add(u64::try_from(life.as_millis()).unwrap_or(u64::MAX));
     let name = format!("{INVITATION}:{}:{expires_ms}", digest(&secret));
     let member = join_member(core, Member { name, ..Member::default() }, deadline).await?;
-    let contacts = MembershipView::of(core).stored.nodes().map(|(id, addresses)| (MemberId(*id), addresses.peer.clone())).collect();
-    Ok(JoinToken { cluster: shared.identity.cluster, member, contacts, secret: Bytes::copy_from_slice(&secret) })
+    let contacts = peer_addresses(core).into_iter().map(|(id, address)| (MemberId(id), address)).collect();
+    let founding = core.peers.founding().get().copied();
+    Ok(JoinToken { cluster: shared.identity.cluster, member, contacts, founding, secret: Bytes::copy_from_slice(&secret) })
+}
+
+fn peer_addresses(core: &MemberCore) -> BTreeMap<u64, String> {
+    core.membership().nodes().map(|(id, node)| (*id, node.addresses.peer.clone())).collect()
 }
 
 /// Creates a member record and returns the id that the replicated counter assigned.
@@ -52,15 +64,16 @@ pub(crate) async fn join_member(core: &MemberCore, member: Member, deadline: Ins
 pub(crate) async fn serve_join(core: &Arc<MemberCore>, from: MemberId, body: Bytes) -> Result<Bytes, Status> {
     let request: JoinRequest = wire::read("join request", body)?;
     let deadline = Instant::now() + Duration::from_millis(request.within_ms.min(60_000));
-    Ok(encode_response(admit(core, from, request, deadline).await))
+    let result = admit(core, from, request, deadline).await;
+    let members = if matches!(result, Err(ChangeError::Later(_))) { peer_addresses(core) } else { BTreeMap::new() };
+    Ok(wire::encode(&ChangeResponse { members, ..to_response(result) }))
 }
 
 async fn admit(core: &Arc<MemberCore>, from: MemberId, request: JoinRequest, deadline: Instant) -> Result<(), ChangeError> {
+    // This needs no quorum, which the loss of that voter may have cost. The second check sees a promotion that this member had missed.
+    refuse_voter(core, from)?;
     check_token(core, from, &request.secret, deadline).await?;
-    // Only a member without data sends a join request, and a voter must have had data.
-    if MembershipView::of(core).voters.contains(&from.0) {
-        return Err(ChangeError::refused(format!("member {from} is a voter that has lost its data; remove it, and join with a new token")));
-    }
+    refuse_voter(core, from)?;
     let addresses = Addresses { peer: request.peer, api: request.api, name: request.name };
     if addresses.peer.is_empty() {
         return Err(ChangeError::refused("the joining member has no peer address"));
@@ -69,6 +82,14 @@ async fn admit(core: &Arc<MemberCore>, from: MemberId, request: JoinRequest, dea
         Error::Refused(reason) => ChangeError::Refused(reason),
         other => ChangeError::Later(other.to_string()),
     })
+}
+
+/// Only a member without data sends a join request, and a voter must have had data.
+fn refuse_voter(core: &MemberCore, from: MemberId) -> Result<(), ChangeError> {
+    if MembershipView::of(core).voters.contains(&from.0) {
+        return Err(ChangeError::refused(format!("member {from} is a voter that has lost its data; remove it, and join with a new token")));
+    }
+    Ok(())
 }
 
 async fn check_token(core: &MemberCore, member: MemberId, secret: &[u8], deadline: Instant) -> Result<(), ChangeError> {
@@ -90,15 +111,46 @@ async fn check_token(core: &MemberCore, member: MemberId, secret: &[u8], deadlin
     Ok(())
 }
 
-/// Sends the new member's join request to one contact.
-pub(crate) async fn ask_to_join(
-    peers: &Peers,
-    token: &JoinToken,
-    contact: (MemberId, &str),
-    own: &Addresses,
-    deadline: Instant,
-) -> Result<(), Error> {
-    let (member, address) = contact;
+/// Asks all contacts at once, again and again, until one admits or refuses this member.
+pub(crate) async fn ask_to_join(core: &MemberCore, token: &JoinToken, own: &Addresses, deadline: Instant) -> Result<(), Error> {
+    let contacts = &core.shared.membership.contacts;
+    let mut known = contacts.open();
+    token.contacts.iter().for_each(|(member, address)| contacts.add(*member, address));
+    let attempt = async |contact: Contact, at: Instant| {
+        sleep_until(at).await;
+        let result = Box::pin(ask(core, token, &contact, own, deadline.min(Instant::now() + ATTEMPT_TIMEOUT))).await;
+        (contact, result)
+    };
+    let (mut attempts, mut asked) = (FuturesUnordered::new(), 0);
+    let mut last = Error::Refused(String::from("the join token lists no member to contact"));
+    let result = loop {
+        tokio::select! {
+            biased;
+            Ok(()) = known.changed() => {
+                let new: Vec<Contact> = known.borrow_and_update().iter().flatten().skip(asked).cloned().collect();
+                asked += new.len();
+                attempts.extend(new.into_iter().filter(|(member, _)| *member != token.member).map(|contact| attempt(contact, Instant::now())));
+            }
+            Some((contact, result)) = attempts.next() => match result {
+                Ok(()) | Err(Error::Refused(_)) => break result,
+                Err(error) => {
+                    // A member's own reason says more than another one's silence.
+                    if !matches!(last, Error::NotNow(_)) || matches!(error, Error::NotNow(_)) {
+                        last = error;
+                    }
+                    attempts.push(attempt(contact, Instant::now() + ATTEMPT_DELAY));
+                }
+            },
+            () = sleep_until(deadline) => break Err(last),
+        }
+    };
+    contacts.close();
+    result
+}
+
+/// Sends the join request to one contact, and notes the contacts that it leads to.
+async fn ask(core: &MemberCore, token: &JoinToken, (member, address): &Contact, own: &Addresses, deadline: Instant) -> Result<(), Error> {
+    let (member, contacts) = (*member, &core.shared.membership.contacts);
     let within = deadline.saturating_duration_since(Instant::now());
     let request = wire::encode(&JoinRequest {
         secret: token.secret().clone(),
@@ -108,11 +160,20 @@ pub(crate) async fn ask_to_join(
         within_ms: u64::try_from(within.as_millis()).unwrap_or(u64::MAX),
     });
     let to = Destination { member, address, purpose: Purpose::General };
-    let response = peers.unary(to, method::JOIN, request, within).await.map_err(|error| match error {
-        CallError::Timeout(_) => Error::Timeout,
-        CallError::Failed(reason) => Error::Unreachable { to: member, reason },
-    })?;
-    decode_response(response).map_err(|error| match error {
+    let response = match core.peers.unary(to, method::JOIN, request, within).await {
+        Ok(response) => response,
+        Err(CallError::Timeout(_)) => return Err(Error::Timeout),
+        Err(CallError::Failed(reason)) => {
+            // Another member may have taken over the address.
+            if let Some(present) = core.peers.identify(address).await {
+                contacts.add(present, address);
+            }
+            return Err(Error::Unreachable { to: member, reason });
+        }
+    };
+    let response: ChangeResponse = wire::read("join response", response).map_err(|status| Error::NotNow(status.message().to_owned()))?;
+    response.members.iter().for_each(|(member, address)| contacts.add(MemberId(*member), address));
+    from_response(response).map_err(|error| match error {
         ChangeError::NotLeader => Error::NoLeader { retry_after: RETRY_INTERVAL },
         ChangeError::Refused(reason) => Error::Refused(reason),
         ChangeError::Later(reason) => Error::NotNow(reason),

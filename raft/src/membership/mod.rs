@@ -2,6 +2,7 @@
 //!
 //! Any member accepts a change, and the leader executes changes one at a time. All changes are idempotent. Voters change by joint
 //! consensus. A change that would leave the voters without a reachable quorum is refused, because it could not be committed or undone.
+//! The first entry of a change holds its whole intent, and every leader finishes what it finds.
 //!
 //! # Joining
 //! [`Handle::create_token`](crate::Handle::create_token) reserves a member id from the replicated counter (`MemberJoin`). The name of the
@@ -12,9 +13,11 @@
 //! The id is known before the new member starts, so its certificate can be issued from the token.
 
 mod change;
+pub(crate) mod contacts;
 mod join;
 pub(crate) mod removal;
 pub(crate) mod removal_flag;
+pub(crate) mod resume;
 pub(crate) mod state;
 mod token;
 pub(crate) mod upgrade;

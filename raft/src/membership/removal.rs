@@ -1,8 +1,8 @@
 //! Tells a removed member about its removal.
 //!
 //! The member cannot find out by itself, because its log may end before the removal. A peer that has *applied* the removal
-//! ([`was_removed`]) rejects its requests with a header that older versions ignore. The member's record is deleted last and ids are never
-//! reused, so the verdict is final. A lagging peer just does not send it.
+//! ([`was_removed`]) rejects its requests with a header that older versions ignore. The member's record is deleted only once it has stopped
+//! voting, and ids are never reused, so the verdict is final. A lagging peer just does not send it.
 //!
 //! A notified member has no leader from then on: it forwards nothing, requests no leases and starts no elections. Its process keeps
 //! running, because a supervisor would only restart it, and `/readyz` reports the reason.
@@ -18,7 +18,7 @@ use crate::{Error, member_core::MemberCore};
 
 /// Returns whether the local state shows `member` as removed: its id was assigned and its record is gone.
 pub(crate) fn was_removed(core: &MemberCore, member: MemberId) -> bool {
-    if core.is_member(member) {
+    if core.membership().get_node(&member.0).is_some_and(|node| !node.leaving) {
         return false;
     }
     let gone = || -> Result<bool, Error> {

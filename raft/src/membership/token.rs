@@ -19,6 +19,8 @@ pub struct JoinToken {
     pub member: MemberId,
     /// The members to contact, with their peer addresses.
     pub contacts: Vec<(MemberId, String)>,
+    /// Absent from the tokens of older releases.
+    pub(crate) founding: Option<Uuid>,
     pub(super) secret: Bytes,
 }
 
@@ -34,6 +36,8 @@ struct TokenRecord {
     secret: Bytes,
     #[prost(btree_map = "uint64, string", tag = "4")]
     contacts: BTreeMap<u64, String>,
+    #[prost(bytes = "bytes", optional, tag = "5")]
+    founding: Option<Bytes>,
 }
 
 const TOKEN_PREFIX: &str = "jeroboam-join-";
@@ -53,6 +57,7 @@ impl fmt::Display for JoinToken {
         let record = TokenRecord {
             cluster: Bytes::copy_from_slice(self.cluster.as_bytes()),
             member: self.member.0,
+            founding: self.founding.map(|founding| Bytes::copy_from_slice(founding.as_bytes())),
             secret: self.secret.clone(),
             contacts: self.contacts.iter().map(|(member, address)| (member.0, address.clone())).collect(),
         };
@@ -76,6 +81,7 @@ impl FromStr for JoinToken {
             Some(Self {
                 cluster: Uuid::from_slice(&record.cluster).ok()?,
                 member: MemberId(record.member),
+                founding: record.founding.map(|founding| Uuid::from_slice(&founding)).transpose().ok()?,
                 contacts: record.contacts.into_iter().map(|(member, address)| (MemberId(member), address)).collect(),
                 secret: (record.secret.len() == SECRET_BYTES).then_some(record.secret)?,
             })
@@ -93,7 +99,13 @@ mod tests {
     #[test]
     fn token_round_trips_and_hides_its_secret() {
         let contacts = vec![(MemberId(1), String::from("10.0.0.1:7000"))];
-        let token = JoinToken { cluster: Uuid::from_u128(7), member: MemberId(4), contacts, secret: Bytes::from(vec![9; SECRET_BYTES]) };
+        let token = JoinToken {
+            cluster: Uuid::from_u128(7),
+            member: MemberId(4),
+            contacts,
+            founding: Some(Uuid::from_u128(8)),
+            secret: Bytes::from(vec![9; SECRET_BYTES]),
+        };
         assert_eq!(token.to_string().parse::<JoinToken>().unwrap(), token);
         assert!(!format!("{token:?}").contains("9, 9"));
         for wrong in ["", "jeroboam-join-", "jeroboam-join-CQ", &format!("{token}AAAA")[1..]] {

@@ -66,7 +66,7 @@ impl LeaderClaim {
         let membership = state.membership_state.effective().membership();
         let voters = membership.get_joint_config().clone();
         let others: BTreeSet<u64> = voters.iter().flatten().copied().filter(|voter| *voter != own).collect();
-        let others = others.into_iter().filter_map(|voter| Some((voter, membership.get_node(&voter)?.peer.clone()))).collect();
+        let others = others.into_iter().filter_map(|voter| Some((voter, membership.get_node(&voter)?.addresses.peer.clone()))).collect();
         Some(Self { vote, index: committed.index, voters, others })
     }
 

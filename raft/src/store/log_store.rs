@@ -17,6 +17,7 @@ use storage::{Log, Mark};
 use crate::{
     codec::{self, VoteRecord, decode_entry, decode_log_id, encode_entry, encode_log_id},
     shared::Shared,
+    store::conflict,
     types::{Entry, LogId, Payload, Types, Vote},
 };
 
@@ -84,7 +85,7 @@ pub(crate) fn mark(id: LogId) -> Mark {
     Mark::new(id.index, encode_log_id(id))
 }
 
-fn decode_mark(mark: Option<Mark>) -> io::Result<Option<LogId>> {
+pub(crate) fn decode_mark(mark: Option<Mark>) -> io::Result<Option<LogId>> {
     mark.map(|mark| decode_log_id(&mark.id)).transpose().map_err(Into::into)
 }
 
@@ -191,15 +192,16 @@ impl RaftLogStorage<Types> for LogStore {
         I::IntoIter: OptionalSend,
     {
         let mut encoded = Vec::new();
-        let mut newest = 0;
+        let (mut newest, mut term) = (0, 0);
         for entry in entries {
             if let Payload::Normal(command) = &entry.payload {
                 newest = newest.max(command.at_ms);
             }
+            term = entry.log_id.leader_id.term;
             encoded.push((entry.log_id.index, encode_entry(entry)));
         }
         model::fault_point!("raft::log::append");
-        self.shared.write.clock.observe(newest);
+        self.shared.write.clock.observe(newest, term);
         let (shared, count, began) = (self.shared.clone(), encoded.len(), self.shared.liveness.timing.flush_began());
         self.log.append(encoded).then(move |result| {
             model::fault_point!("raft::log::flushed");
@@ -212,6 +214,12 @@ impl RaftLogStorage<Types> for LogStore {
 
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> io::Result<()> {
         let from = last_log_id.map_or(0, |id| id.index.saturating_add(1));
+        // `conflict` refuses such a leader before openraft sees it. This is the last line of defence.
+        if let Some(committed) = self.log.committed().filter(|committed| committed.index >= from) {
+            let reason = format!("a leader has replaced entry {from}, and entries up to {} are committed here", committed.index);
+            conflict::declare(&self.shared, &reason);
+            return Err(io::Error::other(reason));
+        }
         Ok(self.log.truncate_from(from).await?)
     }
 

@@ -7,7 +7,10 @@ use crate::{
     codec::{self, VoteRecord},
     member_core::MemberCore,
     shared::Shared,
-    store::{log_store::last_log_id, state_machine::read_applied},
+    store::{
+        log_store::{decode_mark, last_log_id},
+        state_machine::read_applied,
+    },
     types::{LeaderId, LogId, Vote},
 };
 
@@ -21,15 +24,26 @@ pub(crate) struct Position {
 impl Position {
     /// Reads them from storage, which has everything that was acknowledged. openraft's metrics may lag behind that.
     pub(crate) fn read(shared: &Shared) -> Result<Self, Error> {
-        let vote = match shared.store.log.vote() {
-            Some(bytes) => codec::decode::<VoteRecord>("vote", bytes).map_err(Error::storage)?.into(),
-            None => Vote { leader_id: LeaderId { term: 0, node_id: shared.identity.member.0 }, committed: false },
-        };
         let logged = last_log_id(&shared.store.log).map_err(Error::storage)?;
         // An installed snapshot is acknowledged before the log is purged up to it.
-        let applied = read_applied(shared.store.state.applied()).map_err(Error::storage)?.log_id.map(Into::into);
-        Ok(Self { vote, last: logged.max(applied) })
+        Ok(Self { vote: stored_vote(shared)?, last: logged.max(applied(shared)?) })
     }
+}
+
+pub(crate) fn stored_vote(shared: &Shared) -> Result<Vote, Error> {
+    Ok(match shared.store.log.vote() {
+        Some(bytes) => codec::decode::<VoteRecord>("vote", bytes).map_err(Error::storage)?.into(),
+        None => Vote { leader_id: LeaderId { term: 0, node_id: shared.identity.member.0 }, committed: false },
+    })
+}
+
+fn applied(shared: &Shared) -> Result<Option<LogId>, Error> {
+    Ok(read_applied(shared.store.state.applied()).map_err(Error::storage)?.log_id.map(Into::into))
+}
+
+/// Returns the last entry that this member knows to be committed.
+pub(crate) fn committed(shared: &Shared) -> Result<Option<LogId>, Error> {
+    Ok(decode_mark(shared.store.log.committed()).map_err(Error::storage)?.max(applied(shared)?))
 }
 
 /// Raises this member's vote, durably, to one that another member holds: older leaders are refused from then on. A lower one changes

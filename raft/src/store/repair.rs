@@ -9,34 +9,28 @@
 //!    reported.
 //! 3. Once its own log reaches that far, it is intact.
 //!
-//! The evidence comes from storage (a damaged or shortened log, a copied directory) or from the peers, which every start probes once. The
-//! probe is a pre-vote request, so members of version 0.1 respond to it too.
+//! If the damaged voters form a quorum, they may have been the only holders of an entry. Nothing bounds that loss, so they stay in step 1
+//! and raise an alarm.
+//!
+//! The evidence comes from storage (a damaged or shortened log, a copied directory) or from the peers, which every start probes.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use model::MemberId;
-use openraft::{
-    async_runtime::watch::WatchReceiver,
-    raft::{VoteRequest, VoteResponse},
-};
 use storage::Repair;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep};
 
 use crate::{
     Error,
-    codec::{decode_membership, encode_membership},
     member_core::MemberCore,
     quorum::majority,
     store::{
+        conflict,
+        loss::Loss,
         position::{Position, raise_vote},
+        probe::{Prober, Report, Reports, note_loss},
         repair_state::Phase,
     },
-    transport::{poll, wire},
-    types::{LeaderId, LogId, StoredMembership, Types, index_of},
+    types::{LeaderId, LogId, index_of},
     write::incarnation,
 };
 
@@ -45,74 +39,30 @@ const START_PROBE: Duration = Duration::from_secs(1);
 /// Interval between warnings about a repair that makes no progress.
 const REMINDER: Duration = Duration::from_secs(10);
 
-/// A peer's response to a probe.
-struct Report {
-    position: Position,
-    details: wire::ProbeDetails,
-}
-
-impl Report {
-    fn leads(&self, member: u64) -> bool {
-        self.position.vote.committed && self.position.vote.leader_id.node_id == member
-    }
-}
-
-/// The details that this member adds to its response when `from` probes it.
-pub(crate) fn details(core: &MemberCore, from: MemberId) -> Result<wire::ProbeDetails, Error> {
-    let shared = &core.shared;
-    let metrics = core.raft.metrics().borrow_watched().clone();
-    Ok(wire::ProbeDetails {
-        repairing: !shared.store.repair.is_intact(),
-        incarnation: incarnation::latest(&*shared.store.state.view().map_err(Error::storage)?, from)?,
-        matched: index_of(metrics.replication.as_ref().and_then(|matched| matched.get(&from.0)?.as_ref())),
-        membership: Some(encode_membership(&metrics.membership_config)),
-    })
-}
-
-/// Collects reports until all voters have responded or failed, the deadline passes, or one report is `enough`.
-async fn probe(
-    core: &MemberCore,
-    membership: &StoredMembership,
-    deadline: Instant,
-    enough: fn(&Report, u64) -> bool,
-) -> Result<BTreeMap<u64, Report>, Error> {
-    let own = Position::read(&core.shared)?;
-    let mut request = wire::VoteRequest::from(VoteRequest::<Types>::new(own.vote, own.last));
-    request.probe = true;
-    let mut responses = poll::voters(core, membership, &request);
-    let mut reports = BTreeMap::new();
-    while let Ok(Some((voter, mut response))) = timeout_at(deadline, responses.recv()).await {
-        let details = response.probe.take().unwrap_or_default();
-        let response = VoteResponse::<Types>::from(response);
-        let report = Report { position: Position { vote: response.vote, last: response.last_log_id }, details };
-        let done = enough(&report, voter);
-        reports.insert(voter, report);
-        if done {
-            break;
-        }
-    }
-    Ok(reports)
-}
-
-async fn own_membership(core: &MemberCore) -> Result<Arc<StoredMembership>, Error> {
-    let membership = core.raft.with_raft_state(|state| state.membership_state.effective().clone());
-    membership.await.map_err(|fatal| Error::Fatal(fatal.to_string()))
-}
-
 /// Decides at start whether this member needs repair, before it takes any part in Raft.
 ///
 /// # Errors
 /// [`Error::Storage`] if acknowledged data is missing, and no other voter exists that could have it.
 pub(crate) async fn check(core: &MemberCore) -> Result<(), Error> {
     let shared = &core.shared;
-    let membership = own_membership(core).await?;
+    let marker = shared.store.directory().conflict().map_err(Error::storage)?;
+    if let Some(reason) = marker {
+        conflict::enter(shared, &reason);
+        return Ok(());
+    }
+    let prober = Prober::new(core).await?;
     let own = Position::read(shared)?;
-    for (peer, Report { position, details }) in probe(core, &membership, Instant::now() + START_PROBE, Report::leads).await? {
+    let leads = |member, Report { position, details }: &Report| details.ready && position.vote.leader_id.node_id == member;
+    let reports = prober.ask(Instant::now() + START_PROBE, leads).await?;
+    for (peer, Report { position, details }) in &reports {
+        let leader = position.vote.leader_id;
         let reason = if details.incarnation >= shared.incarnation() {
             incarnation::skip(shared, details.incarnation)?;
             format!("member {peer} has seen incarnation {} of this member", details.incarnation)
         } else if details.matched > index_of(own.last.as_ref()) && position.vote >= own.vote {
             format!("this member has acknowledged entry {} to member {peer}", details.matched)
+        } else if position.vote.committed && leader.node_id == shared.identity.member.0 && leader > own.vote.leader_id {
+            format!("member {peer} has followed this member in term {}", leader.term)
         } else {
             continue;
         };
@@ -121,22 +71,27 @@ pub(crate) async fn check(core: &MemberCore) -> Result<(), Error> {
     }
     let marker = shared.store.directory().repair().map_err(Error::storage)?;
     let Some(Repair { reason, certain }) = marker else {
-        shared.store.repair.0.send_replace(Phase::Intact);
+        // A rollback may have left no evidence. This member must not then give a quorum to a leader that was deposed.
+        let leaders = reports.values().filter(|report| report.position.vote.committed).map(|report| report.position.vote.leader_id);
+        if let Some(newest) = leaders.max().filter(|newest| *newest > own.vote.leader_id) {
+            raise_vote(core, newest).await?;
+        }
+        shared.store.repair.advance(Phase::Intact);
         return Ok(());
     };
-    if certain && membership.voter_ids().all(|voter| voter == shared.identity.member.0) {
+    if certain && prober.membership.voter_ids().all(|voter| voter == shared.identity.member.0) {
         let advice = "no other voter is known that could repair it; to go on with the remaining data, run `jeroboam recover`";
         return Err(Error::Storage(format!("{reason}; {advice}")));
     }
     tracing::warn!(reason, "this member needs repair, and does not vote until its peers have brought it up to date");
-    shared.store.repair.0.send_replace(Phase::Probing);
+    shared.store.repair.advance(Phase::Probing);
     Ok(())
 }
 
 /// Repairs this member, if [`check`] found that necessary.
 pub(crate) async fn run(core: Arc<MemberCore>) {
     core.shared.store.repair.checked().await;
-    if !core.shared.store.repair.is_intact()
+    if core.shared.store.repair.phase() == Phase::Probing
         && let Err(error) = repair(&core).await
     {
         core.shared.fail(&format!("the repair failed: {error}"));
@@ -149,13 +104,13 @@ async fn repair(core: &MemberCore) -> Result<(), Error> {
     if let Some(vote) = floor.vote {
         raise_vote(core, vote).await?;
     }
-    shared.store.repair.0.send_replace(Phase::CatchingUp(floor.last));
+    shared.store.repair.advance(Phase::CatchingUp(floor.last));
     while Position::read(shared)?.last < floor.last {
         sleep(shared.settings.heartbeat).await;
     }
     shared.store.log.flush().await.map_err(Error::storage)?;
     shared.store.directory().finish_repair().map_err(Error::storage)?;
-    shared.store.repair.0.send_replace(Phase::Intact);
+    shared.store.repair.advance(Phase::Intact);
     tracing::warn!(index = index_of(floor.last.as_ref()), "the repair is complete; this member votes again");
     Ok(())
 }
@@ -167,71 +122,114 @@ struct Floor {
     last: Option<LogId>,
 }
 
+/// The conclusion from one round of reports.
+#[derive(Debug, PartialEq, Eq)]
+enum Verdict {
+    Bounded(Floor),
+    /// More voters must report.
+    Incomplete,
+    /// Entries may be lost that no member remembers.
+    Unbounded,
+}
+
 async fn find_floor(core: &MemberCore) -> Result<Floor, Error> {
     let shared = &core.shared;
-    let own = shared.identity.member.0;
-    let mut membership = own_membership(core).await?;
+    let own = shared.identity.member;
+    let mut prober = Prober::new(core).await?;
     let mut reminder = Instant::now() + shared.liveness.timing.outage();
+    let known_loss = shared.store.directory().repair().map_err(Error::storage)?.is_some_and(|marker| marker.certain);
     loop {
-        let reports = probe(core, &membership, Instant::now() + shared.settings.rpc_timeout(), |_, _| false).await?;
-        // This member's own list of voters may be as old as its log.
-        let reported = reports.values().filter_map(|report| decode_membership(report.details.membership.as_deref()).ok());
-        if let Some(newer) = reported.filter(|reported| reported.log_id() > membership.log_id()).max_by_key(|reported| *reported.log_id()) {
-            membership = Arc::new(newer);
-            continue;
-        }
-        if let Some(floor) = floor(own, membership.get_joint_config(), &reports) {
-            return Ok(floor);
-        }
-        if Instant::now() >= reminder {
-            reminder = Instant::now() + REMINDER;
-            let missing: Vec<u64> = membership.voter_ids().filter(|voter| *voter != own && !reports.contains_key(voter)).collect();
-            tracing::warn!(?missing, "the repair waits for other voters; if they are lost for good, see `jeroboam recover`");
+        let mut reports = prober.round(|_| ()).await?;
+        // A member that has not finished its own check cannot say whether it is intact.
+        reports.retain(|_, report| !report.details.checking);
+        match judge((own.0, known_loss), prober.membership.get_joint_config(), &reports) {
+            Verdict::Bounded(floor) => return Ok(floor),
+            Verdict::Unbounded => note_loss(core, own, Some(Loss::Quorum)),
+            Verdict::Incomplete if Instant::now() >= reminder => {
+                reminder = Instant::now() + REMINDER;
+                let missing: Vec<u64> =
+                    prober.membership.voter_ids().filter(|voter| *voter != own.0 && !reports.contains_key(voter)).collect();
+                tracing::warn!(?missing, "the repair waits for other voters; if they are lost for good, see `jeroboam recover`");
+            }
+            Verdict::Incomplete => {}
         }
         sleep(shared.settings.election_min).await;
     }
 }
 
-/// Returns the floor, if the reports suffice.
-///
 /// A quorum of intact voters shares a member with every quorum that this member was part of. The holder of the highest vote must be among
-/// the reports, because it alone knows of acknowledgements that it is still collecting. Failing that, reports from all voters hold all that
-/// is left.
-fn floor(own: u64, voters: &[BTreeSet<u64>], reports: &BTreeMap<u64, Report>) -> Option<Floor> {
+/// the reports, because it alone knows of acknowledgements that it is still collecting. Failing that, reports from all voters suffice,
+/// unless the damaged ones form a quorum. Copied directories without a known loss may form one: that is how a Raft group is moved.
+fn judge((own, known_loss): (u64, bool), voters: &[BTreeSet<u64>], reports: &Reports) -> Verdict {
     let vote = reports.values().map(|report| report.position.vote.leader_id).max();
     let last = reports.values().filter_map(|report| report.position.last).max();
     let heard = |member: u64| member == own || reports.contains_key(&member);
     let intact = reports.iter().filter(|(_, report)| !report.details.repairing).map(|(voter, _)| *voter).collect();
-    let quorum = majority(voters, &intact) && vote.is_some_and(|vote| heard(vote.node_id));
-    (quorum || voters.iter().flatten().all(|voter| heard(*voter))).then_some(Floor { vote, last })
+    if majority(voters, &intact) && vote.is_some_and(|vote| heard(vote.node_id)) {
+        return Verdict::Bounded(Floor { vote, last });
+    }
+    let lost = |voter: &u64| reports.get(voter).map_or(known_loss, |report| !report.details.no_known_loss);
+    let damaged_quorum = |set: &BTreeSet<u64>| {
+        let damaged: Vec<u64> = set.iter().copied().filter(|voter| heard(*voter) && !intact.contains(voter)).collect();
+        damaged.len() * 2 > set.len() && damaged.iter().any(lost)
+    };
+    if voters.iter().any(damaged_quorum) {
+        Verdict::Unbounded
+    } else if voters.iter().flatten().all(|voter| heard(*voter)) {
+        Verdict::Bounded(Floor { vote, last })
+    } else {
+        Verdict::Incomplete
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::Vote;
+    use crate::{transport::wire, types::Vote};
 
-    /// Member 1 of `size` asks. A report is the peer, its leader, its last index and whether it needs repair itself.
-    fn floor_of(size: u64, reports: &[(u64, u64, u64, bool)]) -> Option<u64> {
-        let reports = reports.iter().map(|&(peer, leader, index, repairing)| {
+    #[derive(Clone, Copy, PartialEq)]
+    enum Disk {
+        Intact,
+        Copied,
+        Damaged,
+    }
+    use Disk::{Copied, Damaged, Intact};
+
+    /// Member 1 of `size` asks. A report is the peer, its leader, its last index and its disk.
+    fn floor_of(size: u64, own: Disk, reports: &[(u64, u64, u64, Disk)]) -> Result<u64, Verdict> {
+        let reports = reports.iter().map(|&(peer, leader, index, disk)| {
             let leader_id = LeaderId { term: 7, node_id: leader };
             let position = Position { vote: Vote { leader_id, committed: true }, last: Some(LogId::new(leader_id, index)) };
-            (peer, Report { position, details: wire::ProbeDetails { repairing, ..Default::default() } })
+            let details = wire::ProbeDetails { repairing: disk != Intact, no_known_loss: disk != Damaged, ..Default::default() };
+            (peer, Report { position, details })
         });
-        floor(1, &[(1..=size).collect()], &reports.collect()).map(|floor| index_of(floor.last.as_ref()))
+        match judge((1, own == Damaged), &[(1..=size).collect()], &reports.collect()) {
+            Verdict::Bounded(floor) => Ok(index_of(floor.last.as_ref())),
+            other => Err(other),
+        }
     }
 
     #[test]
     fn of_three_voters_both_others_must_report() {
-        assert_eq!(floor_of(3, &[(2, 2, 9, false)]), None);
-        assert_eq!(floor_of(3, &[(2, 2, 9, false), (3, 2, 5, false)]), Some(9));
-        assert_eq!(floor_of(3, &[(2, 2, 9, true), (3, 2, 5, true)]), Some(9));
+        assert_eq!(floor_of(3, Damaged, &[(2, 2, 9, Intact)]), Err(Verdict::Incomplete));
+        assert_eq!(floor_of(3, Damaged, &[(2, 2, 9, Intact), (3, 2, 5, Intact)]), Ok(9));
+        assert_eq!(floor_of(3, Copied, &[(2, 2, 9, Copied), (3, 2, 5, Copied)]), Ok(9));
     }
 
     #[test]
     fn of_five_voters_an_intact_quorum_with_the_leader_suffices() {
-        assert_eq!(floor_of(5, &[(2, 2, 9, false), (3, 2, 5, false), (4, 2, 5, false)]), Some(9));
-        assert_eq!(floor_of(5, &[(2, 5, 9, false), (3, 5, 5, false), (4, 5, 5, false)]), None);
-        assert_eq!(floor_of(5, &[(2, 2, 9, false), (3, 2, 5, true), (4, 2, 5, false)]), None);
+        assert_eq!(floor_of(5, Damaged, &[(2, 2, 9, Intact), (3, 2, 5, Intact), (4, 2, 5, Intact)]), Ok(9));
+        assert_eq!(floor_of(5, Damaged, &[(2, 5, 9, Intact), (3, 5, 5, Intact), (4, 5, 5, Intact)]), Err(Verdict::Incomplete));
+        assert_eq!(floor_of(5, Damaged, &[(2, 2, 9, Intact), (3, 2, 5, Damaged), (4, 2, 5, Intact)]), Err(Verdict::Incomplete));
+    }
+
+    #[test]
+    fn a_damaged_quorum_bounds_nothing() {
+        for (own, other) in [(Damaged, Damaged), (Damaged, Copied), (Copied, Damaged)] {
+            assert_eq!(floor_of(3, own, &[(2, 2, 9, other), (3, 2, 5, Intact)]), Err(Verdict::Unbounded));
+            assert_eq!(floor_of(3, own, &[(2, 2, 9, other)]), Err(Verdict::Unbounded));
+        }
+        assert_eq!(floor_of(2, Damaged, &[(2, 2, 9, Intact)]), Ok(9));
+        assert_eq!(floor_of(4, Damaged, &[(2, 2, 9, Damaged), (3, 2, 5, Intact), (4, 2, 5, Intact)]), Ok(9));
     }
 }

@@ -5,7 +5,7 @@ use tokio::sync::watch;
 use crate::types::LogId;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Phase {
+pub(crate) enum Phase {
     /// The probe at start has not ended, or the join token has not been accepted yet.
     Checking,
     /// Collecting reports from the other voters (step 1).
@@ -13,11 +13,13 @@ pub(super) enum Phase {
     /// Following a leader until the log reaches this entry (step 2).
     CatchingUp(Option<LogId>),
     Intact,
+    /// The member holds committed entries that a leader lacks, and takes no further part in Raft ([`super::conflict`]).
+    Conflict,
 }
 
 /// Tracks how far this member can trust its own log and vote.
 #[derive(Debug)]
-pub(crate) struct RepairState(pub(super) watch::Sender<Phase>);
+pub(crate) struct RepairState(watch::Sender<Phase>);
 
 impl Default for RepairState {
     fn default() -> Self {
@@ -32,6 +34,19 @@ impl RepairState {
         drop(self.0.subscribe().wait_for(|phase| *phase != Phase::Checking).await);
     }
 
+    pub(crate) fn phase(&self) -> Phase {
+        *self.0.borrow()
+    }
+
+    pub(crate) fn subscribe(&self) -> watch::Receiver<Phase> {
+        self.0.subscribe()
+    }
+
+    /// Moves to another phase. Only an operator ends a conflict.
+    pub(super) fn advance(&self, next: Phase) {
+        self.0.send_if_modified(|phase| *phase != Phase::Conflict && std::mem::replace(phase, next) != next);
+    }
+
     pub(crate) fn is_intact(&self) -> bool {
         *self.0.borrow() == Phase::Intact
     }
@@ -44,7 +59,7 @@ impl RepairState {
     /// Whether a candidate with this last entry has every entry that this member may have forgotten.
     pub(crate) fn allows_vote(&self, candidate: Option<LogId>) -> bool {
         match *self.0.borrow() {
-            Phase::Checking | Phase::Probing => false,
+            Phase::Checking | Phase::Probing | Phase::Conflict => false,
             Phase::CatchingUp(floor) => candidate >= floor,
             Phase::Intact => true,
         }

@@ -7,7 +7,7 @@ use tokio::sync::broadcast;
 
 use crate::{
     Committed, Settings,
-    store::{checkpoints::Checkpoints, repair_state::RepairState, space::SpaceAlarm},
+    store::{checkpoints::Checkpoints, loss::LossAlarms, repair_state::RepairState, space::SpaceAlarm, survey::Survey},
 };
 
 /// The store's part of the member's state.
@@ -17,6 +17,8 @@ pub(crate) struct StoreState {
     pub(crate) disk: Arc<dyn Disk>,
     directory: Mutex<DataDirectory>,
     pub(crate) repair: RepairState,
+    pub(crate) survey: Survey,
+    pub(crate) losses: LossAlarms,
     pub(crate) space: SpaceAlarm,
     pub(crate) checkpoints: Checkpoints,
     pub(crate) changes: broadcast::Sender<Arc<Committed>>,
@@ -32,6 +34,8 @@ impl StoreState {
             disk: directory.disk(),
             directory: Mutex::new(directory),
             repair: RepairState::default(),
+            survey: Survey::default(),
+            losses: LossAlarms::default(),
             space: SpaceAlarm::default(),
             checkpoints: Checkpoints::default(),
             changes: broadcast::Sender::new(settings.changes_capacity),

@@ -21,9 +21,11 @@ use prost::Message;
 use storage::{Listing, Mark, Received, Snapshots, Transaction};
 
 use crate::{
-    Addresses, Committed,
-    codec::{self, AppliedRecord, decode_applied, decode_membership, encode_membership},
+    Committed,
+    addresses::Node,
+    codec::{self, AppliedRecord, decode_applied, decode_membership},
     shared::Shared,
+    store::history::LeaderHistory,
     types::{Command, Entry, LeaderId, LogId, Payload, SnapshotMeta, StoredMembership, Types},
     write::incarnation,
 };
@@ -37,7 +39,7 @@ const NOTIFICATION_CHANGES: usize = 256;
 /// Bytes of a snapshot read at once.
 const CHUNK_BYTES: usize = 256 << 10;
 
-pub(crate) type Snapshot = openraft::Snapshot<LeaderId, u64, Addresses, SnapshotData>;
+pub(crate) type Snapshot = openraft::Snapshot<LeaderId, u64, Node, SnapshotData>;
 
 /// The state machine of a member.
 pub(crate) struct StateMachine {
@@ -63,6 +65,8 @@ struct Batch {
     transaction: Transaction,
     applied: AppliedRecord,
     membership: Option<StoredMembership>,
+    /// Consecutive entries of different leaders.
+    leader_changes: Vec<(LogId, LogId)>,
     outcomes: Vec<(u64, u64, Outcome)>,
     committed: Vec<Committed>,
     responders: Vec<ApplyResponder<Types>>,
@@ -89,6 +93,7 @@ impl StateMachine {
             transaction: self.shared.store.state.begin(),
             applied: self.applied,
             membership: None,
+            leader_changes: Vec::new(),
             outcomes: Vec::new(),
             committed: Vec::new(),
             responders: Vec::new(),
@@ -106,7 +111,8 @@ impl StateMachine {
             let message = format!("entry {} was to be applied after entry {}", log_id.index, last.index);
             return Err(io::Error::new(io::ErrorKind::InvalidData, message));
         }
-        batch.applied.log_id = Some(log_id.into());
+        let before = batch.applied.log_id.replace(log_id.into()).map(LogId::from);
+        batch.leader_changes.extend(before.filter(|before| before.leader_id != log_id.leader_id).map(|before| (before, log_id)));
         batch.entries += 1;
         match entry.payload {
             Payload::Blank => {}
@@ -147,17 +153,17 @@ impl StateMachine {
 
     /// Commits the transaction and notifies the waiters.
     fn commit(&mut self, batch: Batch) -> io::Result<()> {
-        let Batch { transaction, applied, membership, outcomes, committed, responders, entries } = batch;
+        let Batch { transaction, applied, membership, leader_changes, outcomes, committed, responders, entries } = batch;
         let Some(log_id) = applied.log_id else { return Ok(()) };
         let shared = &self.shared;
-        let membership = membership.as_ref().map(encode_membership);
+        let membership = self.membership_mark(membership, leader_changes)?;
         model::fault_point!("raft::apply::before");
         shared.store.state.commit(transaction, mark(applied), membership).inspect_err(|error| {
             shared.fatal.set(format!("the state cannot be written: {error}"));
         })?;
         model::fault_point!("raft::apply::after");
         self.applied = applied;
-        shared.write.clock.observe(applied.at_ms);
+        shared.write.clock.observe(applied.at_ms, log_id.term);
         shared.counters.applied(entries);
         shared.read.progress.advance(log_id.index);
         shared.write.pending.applied_all(outcomes);
@@ -169,6 +175,17 @@ impl StateMachine {
             responder.send(());
         }
         Ok(())
+    }
+
+    /// Returns the new membership mark, if a batch changes it.
+    fn membership_mark(&self, membership: Option<StoredMembership>, leader_changes: Vec<(LogId, LogId)>) -> io::Result<Option<Bytes>> {
+        if membership.is_none() && leader_changes.is_empty() {
+            return Ok(None);
+        }
+        let mark = self.shared.store.state.membership();
+        let mut history = LeaderHistory::decode_mark(mark.as_deref())?;
+        leader_changes.into_iter().for_each(|(before, after)| history.push(before, after));
+        Ok(Some(history.encode_mark(&membership.map_or_else(|| decode_membership(mark.as_deref()), Ok)?)))
     }
 
     /// Copies a snapshot from another store, as if it had been received.
@@ -227,7 +244,7 @@ impl StateMachine {
         let index = self.applied.log_id.map_or(0, |id| id.index);
         let shared = &self.shared;
         shared.store.snapshot_index.fetch_max(index, Ordering::Relaxed);
-        shared.write.clock.observe(self.applied.at_ms);
+        shared.write.clock.observe(self.applied.at_ms, self.applied.log_id.map_or(0, |id| id.term));
         shared.read.progress.advance(index);
         drop(shared.store.changes.send(Arc::new(Committed { index, changes: Vec::new(), everything: true })));
         // The snapshot may cover pending writes of this member. Proposing them again returns their recorded outcomes.

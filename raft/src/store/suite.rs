@@ -30,7 +30,7 @@ async fn open(disk: Arc<dyn Disk>) -> (LogStore, StateMachine) {
     let platform = platform();
     let tasks = Arc::new(Tasks::new(platform.raft.clone(), 1));
     let applied = AppliedRecord::default();
-    let parts = Parts { directory, settings: Settings::default(), platform, log, state, applied, log_ms: 0, tasks };
+    let parts = Parts { directory, settings: Settings::default(), platform, log, state, applied, clock: Default::default(), tasks };
     let shared = Arc::new(Shared::new(parts));
     (LogStore::new(shared.clone()), StateMachine::new(shared, snapshots).unwrap().with_gaps())
 }

@@ -6,7 +6,7 @@
 use std::{
     collections::BTreeMap,
     future::Future,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, OnceLock, PoisonError},
     time::Duration,
 };
 
@@ -28,6 +28,7 @@ use crate::{
     platform::Platform,
     transport::{
         connect::{self, Target},
+        method,
         raw::Raw,
         tls,
     },
@@ -38,6 +39,13 @@ use crate::{
 pub(crate) const CLUSTER: HeaderName = HeaderName::from_static("jeroboam-cluster");
 pub(crate) const FROM: HeaderName = HeaderName::from_static("jeroboam-from");
 pub(crate) const TO: HeaderName = HeaderName::from_static("jeroboam-to");
+/// The founding id of the sender's Raft group, if the sender knows it.
+pub(crate) const FOUNDING: HeaderName = HeaderName::from_static("jeroboam-founding");
+/// The sender's peer address. Older releases omit it.
+pub(crate) const ADDRESS: HeaderName = HeaderName::from_static("jeroboam-address");
+
+/// The refusal of a request for another member. The id of the refusing member follows.
+pub(crate) const WRONG_RECIPIENT: &str = "this is member ";
 
 /// The traffic class. Each class has its own connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -80,7 +88,9 @@ pub(crate) struct Peers {
     platform: Platform,
     tls: Option<PeerTls>,
     cluster: Uuid,
+    founding: OnceLock<Uuid>,
     member: MemberId,
+    advertised: String,
     connect_within: Duration,
     max_message: usize,
     open: Mutex<Open>,
@@ -104,15 +114,40 @@ pub(crate) struct PeersParts {
     pub(crate) tls: Option<PeerTls>,
     pub(crate) cluster: Uuid,
     pub(crate) member: MemberId,
+    /// This member's peer address.
+    pub(crate) advertised: String,
     pub(crate) connect_within: Duration,
     pub(crate) max_message: usize,
 }
 
 impl Peers {
     pub(crate) fn new(parts: PeersParts) -> Self {
-        let PeersParts { platform, tls, cluster, member, connect_within, max_message } = parts;
+        let PeersParts { platform, tls, cluster, member, advertised, connect_within, max_message } = parts;
         let removal = Removal::new(member);
-        Self { platform, tls, cluster, member, connect_within, max_message, open: Mutex::default(), addresses: Mutex::default(), removal }
+        let (founding, open, addresses) = Default::default();
+        Self { platform, tls, cluster, founding, member, advertised, connect_within, max_message, open, addresses, removal }
+    }
+
+    /// The founding id of the Raft group ([`crate::store::rebootstrap`]). Set at start, if this member knows one.
+    pub(crate) const fn founding(&self) -> &OnceLock<Uuid> {
+        &self.founding
+    }
+
+    /// Returns the member of this Raft group that listens at an address.
+    pub(crate) async fn identify(&self, address: &str) -> Option<MemberId> {
+        // No member has this id, so the certificate or the refusal names the right one.
+        let nobody = MemberId(0);
+        if self.tls.is_some() {
+            return tls::presented_member(&connect::open(self.target(nobody, address.into())).await.err()?, self.cluster);
+        }
+        let to = Destination { member: nobody, address, purpose: Purpose::General };
+        let refusal = self.unary(to, method::JOIN, Bytes::new(), self.connect_within).await.err()?.to_string();
+        refusal.rsplit_once(WRONG_RECIPIENT)?.1.parse().ok().map(MemberId)
+    }
+
+    fn target(&self, member: MemberId, address: Arc<str>) -> Target {
+        let network = self.platform.network.clone();
+        Target { network, tls: self.tls.clone(), cluster: self.cluster, member, address, within: self.connect_within }
     }
 
     fn channel(&self, to: Destination<'_>) -> Result<Channel, CallError> {
@@ -138,14 +173,7 @@ impl Peers {
             .http2_keep_alive_interval(Duration::from_millis(500))
             .keep_alive_timeout(Duration::from_secs(1))
             .keep_alive_while_idle(true);
-        let target = Target {
-            network: self.platform.network.clone(),
-            tls: self.tls.clone(),
-            cluster: self.cluster,
-            member,
-            address,
-            within: self.connect_within,
-        };
+        let target = self.target(member, address);
         // A connection's tasks run on the runtime that uses it, regardless of which caller opens it.
         let executor = if purpose == Purpose::Read { &self.platform.rest } else { &self.platform.raft };
         let _inside = executor.handle().enter();
@@ -154,7 +182,7 @@ impl Peers {
 
     /// Takes the addresses of a new membership. openraft keeps its replication streams when only an address changes.
     pub(crate) fn set_addresses(&self, membership: &StoredMembership) {
-        let addresses = membership.nodes().map(|(id, node)| (MemberId(*id), node.peer.as_str().into())).collect();
+        let addresses = membership.nodes().map(|(id, node)| (MemberId(*id), node.addresses.peer.as_str().into())).collect();
         *self.addresses.lock().unwrap_or_else(PoisonError::into_inner) = addresses;
     }
 
@@ -178,6 +206,10 @@ impl Peers {
         set(&CLUSTER, &self.cluster.to_string());
         set(&FROM, &self.member.to_string());
         set(&TO, &to.to_string());
+        set(&ADDRESS, &self.advertised);
+        if let Some(founding) = self.founding.get() {
+            set(&FOUNDING, &founding.to_string());
+        }
         request
     }
 

@@ -24,7 +24,7 @@ use openraft::{
 use tokio::time::Instant;
 
 use crate::{
-    addresses::Addresses,
+    addresses::Node,
     codec::DecodeError,
     shared::Shared,
     store::state_machine::{Snapshot, SnapshotData},
@@ -53,24 +53,32 @@ impl Network {
         Self { peers, shared }
     }
 
-    fn connection(&self, to: u64, addresses: &Addresses, purpose: Purpose) -> Connection {
+    fn connection(&self, to: u64, node: &Node, purpose: Purpose) -> Connection {
         let Self { peers, shared } = self.clone();
-        Connection { peers, shared, to: MemberId(to), address: addresses.peer.as_str().into(), purpose, round_trip: None, heartbeats: None }
+        Connection {
+            peers,
+            shared,
+            to: MemberId(to),
+            address: node.addresses.peer.as_str().into(),
+            purpose,
+            round_trip: None,
+            heartbeats: None,
+        }
     }
 }
 
 impl RaftNetworkFactory<Types> for Network {
     type Network = Connection;
 
-    async fn new_client(&mut self, target: u64, node: &Addresses) -> Connection {
+    async fn new_client(&mut self, target: u64, node: &Node) -> Connection {
         self.connection(target, node, Purpose::Log)
     }
 
-    async fn new_heartbeat_client(&mut self, target: u64, node: &Addresses) -> Connection {
+    async fn new_heartbeat_client(&mut self, target: u64, node: &Node) -> Connection {
         self.connection(target, node, Purpose::Heartbeat)
     }
 
-    async fn new_snapshot_client(&mut self, target: u64, node: &Addresses) -> Connection {
+    async fn new_snapshot_client(&mut self, target: u64, node: &Node) -> Connection {
         self.connection(target, node, Purpose::Snapshot)
     }
 }
@@ -109,7 +117,10 @@ impl Connection {
 
     /// Sends a heartbeat. openraft bounds the wait.
     async fn heartbeat(&mut self, request: AppendEntriesRequest<Types>) -> Result<StreamAppendResult<Types>> {
-        let (request, began) = (encode_append(&self.shared, request, self.round_trip.take()), Instant::now());
+        let mut request = with_health(&self.shared, request);
+        request.round_trip_us = self.round_trip.take().and_then(|took| u64::try_from(took.as_micros()).ok());
+        request.clock = Some(self.shared.write.clock.reading()).filter(|clock| clock.running);
+        let (request, began) = (wire::encode(&request), Instant::now());
         let (exchange, opened) = match self.heartbeats.take().filter(|(_, opened)| opened.elapsed() < HEARTBEAT_STREAM_LIFE) {
             Some((stream, opened)) => (stream.ask(request).await, opened),
             None => {
@@ -128,19 +139,18 @@ impl Connection {
 
     fn append_result(&self, response: wire::AppendResponse) -> Result<StreamAppendResult<Types>> {
         if response.low_space {
-            self.shared.store.space.reported();
+            self.shared.store.space.follower_is_low(self.to.0);
         }
         response.into_stream_result().map_err(|error| decode_error(&error))
     }
 }
 
 /// Adds the leader's health to an append.
-fn encode_append(shared: &Shared, request: AppendEntriesRequest<Types>, round_trip: Option<Duration>) -> Bytes {
+fn with_health(shared: &Shared, request: AppendEntriesRequest<Types>) -> wire::AppendRequest {
     let mut request = wire::AppendRequest::from(request);
     request.quorum_age_ms = shared.liveness.quorum.silence().map_or(0, |age| u64::try_from(age.as_millis()).unwrap_or(u64::MAX));
-    request.round_trip_us = round_trip.and_then(|took| u64::try_from(took.as_micros()).ok());
     request.space_alarm = shared.store.space.is_raised();
-    wire::encode(&request)
+    request
 }
 
 fn decode_error(error: &DecodeError) -> RPCError<Types> {
@@ -181,7 +191,7 @@ impl RaftNetworkV2<Types> for Connection {
                 return Ok(stream::iter([self.heartbeat(first).await]).boxed() as BoxStream<'s, _>);
             }
             let shared = self.shared.clone();
-            let requests = stream::iter([first]).chain(input).map(move |request| encode_append(&shared, request, None));
+            let requests = stream::iter([first]).chain(input).map(move |request| wire::encode(&with_health(&shared, request)));
             // The stream lives as long as it is used; keep-alive pings of the connection end it when the other member falls silent.
             let responses = self
                 .peers

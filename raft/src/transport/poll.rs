@@ -1,4 +1,4 @@
-//! Sends one pre-vote request to all other voters at once.
+//! Sends one pre-vote request to several members at once.
 
 use model::MemberId;
 use tokio::sync::mpsc;
@@ -9,25 +9,30 @@ use crate::{
     types::StoredMembership,
 };
 
-/// Returns the responses as they arrive; the channel closes when every request has ended.
+/// Returns the responses of `targets` as they arrive; the channel closes when every request has ended. Both sides compare their log time.
 ///
 /// The requests run to their end even if the receiver is dropped: a cancelled one would leave a half-open connection for the next election.
-pub(crate) fn voters(
+pub(crate) fn members(
     core: &MemberCore,
     membership: &StoredMembership,
-    request: &wire::VoteRequest,
+    targets: impl Iterator<Item = u64>,
+    mut request: wire::VoteRequest,
 ) -> mpsc::Receiver<(u64, wire::VoteResponse)> {
-    let (sender, responses) = mpsc::channel(membership.voter_ids().count().max(1));
-    let (body, within) = (wire::encode(request), core.shared.settings.rpc_timeout());
-    for voter in membership.voter_ids().filter(|voter| *voter != core.shared.identity.member.0) {
-        let Some(address) = membership.get_node(&voter).map(|node| node.peer.clone()) else { continue };
-        let (peers, body, sender) = (core.peers.clone(), body.clone(), sender.clone());
+    let (sender, responses) = mpsc::channel(membership.nodes().count().max(1));
+    request.clock = Some(core.shared.write.clock.reading());
+    let (body, within) = (wire::encode(&request), core.shared.settings.rpc_timeout());
+    for member in targets.filter(|member| *member != core.shared.identity.member.0) {
+        let Some(address) = membership.get_node(&member).map(|node| node.addresses.peer.clone()) else { continue };
+        let (shared, peers, body, sender) = (core.shared.clone(), core.peers.clone(), body.clone(), sender.clone());
         core.shared.tasks.spawn(async move {
-            let to = Destination { member: MemberId(voter), address: &address, purpose: Purpose::Log };
+            let to = Destination { member: MemberId(member), address: &address, purpose: Purpose::Log };
             let response = Box::pin(peers.unary(to, method::PRE_VOTE, body, within)).await;
-            match response.and_then(|bytes| Ok(wire::read("vote response", bytes)?)) {
-                Ok(response) => sender.send((voter, response)).await.unwrap_or(()),
-                Err(error) => tracing::debug!(voter, %error, "pre-vote request failed"),
+            match response.and_then(|bytes| Ok(wire::read::<wire::VoteResponse>("vote response", bytes)?)) {
+                Ok(response) => {
+                    shared.write.clock.compare(response.clock);
+                    sender.send((member, response)).await.unwrap_or(());
+                }
+                Err(error) => tracing::debug!(member, %error, "pre-vote request failed"),
             }
         });
     }

@@ -8,7 +8,14 @@ use model::MemberId;
 use openraft::raft::{AppendEntriesRequest, TransferLeaderError};
 use tonic::{Status, Streaming};
 
-use crate::{Unready, liveness::election, member_core::MemberCore, store::repair, transport::wire, types::Types};
+use crate::{
+    Unready,
+    liveness::election,
+    member_core::MemberCore,
+    store::{conflict, probe},
+    transport::wire,
+    types::Types,
+};
 
 fn fatal(error: impl std::fmt::Display) -> Status {
     Status::unavailable(error.to_string())
@@ -28,10 +35,15 @@ fn decode_append(core: &MemberCore, bytes: Bytes) -> Result<AppendEntriesRequest
         shared.liveness.timing.round_trip(Duration::from_micros(micros));
     }
     if request.space_alarm {
-        shared.store.space.reported();
+        shared.store.space.raised_by_leader();
     }
+    let clock = request.clock;
     let request: AppendEntriesRequest<Types> =
         request.try_into().map_err(|error: crate::codec::DecodeError| Status::invalid_argument(error.to_string()))?;
+    conflict::check_append(shared, &request)?;
+    if let Some(clock) = clock {
+        shared.write.clock.follow(clock);
+    }
     // openraft checks whether the leader is current; even a deposed leader's commit index is true. Read-index rounds carry none.
     if let Some(committed) = &request.leader_commit {
         shared.liveness.contact.record(committed.index, shared.read.progress.applied(), Duration::ZERO);
@@ -80,9 +92,11 @@ pub(crate) async fn vote(core: &MemberCore, body: Bytes) -> Result<Bytes, Status
 /// Serves a pre-vote request or a repair probe.
 pub(crate) async fn pre_vote(core: &MemberCore, from: MemberId, body: Bytes) -> Result<Bytes, Status> {
     let request = wire::read::<wire::VoteRequest>("vote request", body)?;
-    let probe = request.probe;
+    let (is_probe, loss) = (request.probe, request.loss());
+    core.shared.write.clock.compare(request.clock);
     let mut response = wire::VoteResponse::from(election::pre_vote(core, &request.into()).await.map_err(fatal)?);
-    response.probe = probe.then(|| repair::details(core, from)).transpose().map_err(fatal)?;
+    response.probe = is_probe.then(|| probe::serve(core, from, loss)).transpose().map_err(fatal)?;
+    response.clock = Some(core.shared.write.clock.reading());
     Ok(wire::encode(&response))
 }
 

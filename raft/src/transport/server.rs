@@ -37,7 +37,7 @@ use crate::{
     tasks::Tasks,
     transport::{
         calls,
-        client::{CLUSTER, FROM, TO},
+        client::{ADDRESS, CLUSTER, FOUNDING, FROM, TO, WRONG_RECIPIENT},
         method, raft_server,
         raw::Raw,
         snapshot, tls,
@@ -135,12 +135,20 @@ impl ConnectionService {
             return Err(Status::permission_denied(format!("this member belongs to Raft group {}", server.cluster)));
         }
         if text(&TO).and_then(|id| id.parse().ok()) != Some(server.member.0) {
-            return Err(Status::failed_precondition(format!("this is member {}", server.member)));
+            return Err(Status::failed_precondition(format!("{WRONG_RECIPIENT}{}", server.member)));
         }
         let from =
             from.filter(|from| *from != server.member).ok_or_else(|| Status::invalid_argument("the request names no valid sender"))?;
         if server.tls.is_some() && !self.certificate.as_ref().is_some_and(|certificate| tls::is_for(certificate, server.cluster, from)) {
             return Err(Status::unauthenticated(format!("the client certificate was not issued for member {from}")));
+        }
+        let Some(core) = server.core.upgrade() else { return Ok(from) };
+        let founding = text(&FOUNDING).and_then(|id| Uuid::parse_str(id).ok());
+        if founding.zip(core.peers.founding().get()).is_some_and(|(theirs, own)| theirs != *own) {
+            return Err(rebootstrap::refuse_other_group(&core, from, is_raft(path)));
+        }
+        if let Some(address) = text(&ADDRESS) {
+            core.shared.membership.contacts.add(from, address);
         }
         Ok(from)
     }

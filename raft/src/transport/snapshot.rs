@@ -11,7 +11,11 @@ use tonic::{Status, Streaming};
 
 use crate::{
     member_core::MemberCore,
-    store::state_machine::{Snapshot, SnapshotData, read_meta},
+    store::{
+        conflict,
+        history::LeaderHistory,
+        state_machine::{Snapshot, SnapshotData, read_meta},
+    },
     transport::wire::{self, SnapshotChunk, SnapshotHeader, SnapshotPart, SnapshotResponse},
     types::{LogId, Vote, index_of},
 };
@@ -102,6 +106,8 @@ pub(crate) async fn receive(core: &Arc<MemberCore>, mut messages: Streaming<Byte
     }
     let listing = Listing::decode(&header.listing).map_err(refused)?;
     let meta = read_meta(&listing).map_err(|error| Status::invalid_argument(error.to_string()))?;
+    let history = LeaderHistory::decode_mark(listing.membership.as_deref()).map_err(|error| Status::invalid_argument(error.to_string()))?;
+    conflict::check_snapshot(&core.shared, vote, meta.last_log_id, &history)?;
     if is_redundant(core, vote, meta.last_log_id).await {
         tracing::info!(index = listing.applied.index, "skipping a snapshot that this member has already applied");
         return Ok(wire::encode(&SnapshotResponse { vote: vote.into() }));
@@ -114,6 +120,8 @@ pub(crate) async fn receive(core: &Arc<MemberCore>, mut messages: Streaming<Byte
     }
     let received = incoming.finish().await.map_err(refused)?;
     model::fault_point!("raft::snapshot::received", Err(Status::unavailable("the snapshot was lost")));
+    // This member may have followed another leader during the transfer.
+    conflict::check_snapshot(&core.shared, vote, meta.last_log_id, &history)?;
     let snapshot = Snapshot { meta, snapshot: SnapshotData::Received(received) };
     let response = core.raft.install_full_snapshot(vote, snapshot).await.map_err(|fatal| Status::unavailable(fatal.to_string()))?;
     tracing::info!("the snapshot is installed");

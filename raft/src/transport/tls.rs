@@ -8,7 +8,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use model::MemberId;
 use rustls::{
-    ClientConfig, RootCertStore, ServerConfig,
+    CertificateError, ClientConfig, RootCertStore, ServerConfig,
     client::{WebPkiServerVerifier, verify_server_name},
     pki_types::{CertificateDer, PrivateKeyDer, ServerName, pem::PemObject},
     server::{ParsedCertificate, WebPkiClientVerifier},
@@ -132,4 +132,13 @@ pub(crate) fn server_name(cluster: Uuid, member: MemberId) -> Result<ServerName<
 pub(crate) fn is_for(certificate: &CertificateDer<'_>, cluster: Uuid, member: MemberId) -> bool {
     let Ok(name) = server_name(cluster, member) else { return false };
     ParsedCertificate::try_from(certificate).is_ok_and(|parsed| verify_server_name(&parsed, &name).is_ok())
+}
+
+/// Returns the member whose certificate a server presented, if the handshake failed only because another member was expected.
+pub(crate) fn presented_member(error: &std::io::Error, cluster: Uuid) -> Option<MemberId> {
+    let rustls::Error::InvalidCertificate(CertificateError::NotValidForNameContext { presented, .. }) = error.get_ref()?.downcast_ref()?
+    else {
+        return None;
+    };
+    presented.iter().find_map(|name| name.split_once("member-")?.1.split_once(&format!(".{cluster}"))?.0.parse().ok()).map(MemberId)
 }

@@ -1,10 +1,14 @@
 //! The prost messages between members. A tag is never reused and unknown fields are skipped, so that different versions interoperate.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
+use model::MemberId;
 use prost::Message;
 
 use crate::{
     codec::{DecodeError, EntryRecord, LogIdRecord, VoteRecord, decode},
+    store::loss::Loss,
     types::{Entry, Rejection, Types},
 };
 
@@ -16,6 +20,48 @@ fn detach(bytes: &Bytes) -> Bytes {
 /// Encodes any message.
 pub(crate) fn encode(message: &impl Message) -> Bytes {
     Bytes::from(message.encode_to_vec())
+}
+
+/// A member's log time, and where it comes from.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub(crate) struct ClockReading {
+    #[prost(uint64, tag = "1")]
+    pub(crate) at_ms: u64,
+    /// The latest term whose leader has set the clock.
+    #[prost(uint64, tag = "2")]
+    pub(crate) term: u64,
+    /// The clock has run without interruption since that leader's own clock set it. Otherwise only an entry has.
+    #[prost(bool, tag = "3")]
+    pub(crate) running: bool,
+}
+
+/// The [`Loss`] that a member reports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
+#[repr(i32)]
+pub(crate) enum LossKind {
+    None = 0,
+    Quorum = 1,
+    Conflict = 2,
+}
+
+impl LossKind {
+    pub(crate) const fn of(self, reporter: MemberId) -> Option<Loss> {
+        match self {
+            Self::None => None,
+            Self::Quorum => Some(Loss::Quorum),
+            Self::Conflict => Some(Loss::Conflict(reporter)),
+        }
+    }
+}
+
+impl From<Option<Loss>> for LossKind {
+    fn from(loss: Option<Loss>) -> Self {
+        match loss {
+            None => Self::None,
+            Some(Loss::Quorum) => Self::Quorum,
+            Some(Loss::Conflict(_)) => Self::Conflict,
+        }
+    }
 }
 
 /// A request for a vote, or for a pre-vote.
@@ -30,6 +76,12 @@ pub(crate) struct VoteRequest {
     /// The sender does not campaign; it wants [`ProbeDetails`].
     #[prost(bool, tag = "4")]
     pub(crate) probe: bool,
+    /// In a probe.
+    #[prost(enumeration = "LossKind", tag = "5")]
+    pub(crate) loss: i32,
+    /// In a probe or a pre-vote.
+    #[prost(message, optional, tag = "6")]
+    pub(crate) clock: Option<ClockReading>,
 }
 
 impl From<openraft::raft::VoteRequest<Types>> for VoteRequest {
@@ -38,7 +90,7 @@ impl From<openraft::raft::VoteRequest<Types>> for VoteRequest {
             vote: request.vote.into(),
             last_log_id: request.last_log_id.map(Into::into),
             leadership_transfer: request.leadership_transfer,
-            probe: false,
+            ..Self::default()
         }
     }
 }
@@ -63,6 +115,9 @@ pub(crate) struct VoteResponse {
     /// Absent from version 0.1.
     #[prost(message, optional, tag = "4")]
     pub(crate) probe: Option<ProbeDetails>,
+    /// In the response to a probe or a pre-vote.
+    #[prost(message, optional, tag = "5")]
+    pub(crate) clock: Option<ClockReading>,
 }
 
 /// Facts that help the prober to find out whether its data has gone backwards, and how far.
@@ -80,11 +135,30 @@ pub(crate) struct ProbeDetails {
     /// The responder's membership, encoded as it is stored.
     #[prost(bytes = "bytes", optional, tag = "4")]
     pub(crate) membership: Option<Bytes>,
+    /// The last entry that the responder knows to be committed.
+    #[prost(message, optional, tag = "5")]
+    pub(crate) committed: Option<LogIdRecord>,
+    /// The responder can serve requests.
+    #[prost(bool, tag = "6")]
+    pub(crate) ready: bool,
+    /// With `repairing`: the responder does not know yet whether it needs repair.
+    #[prost(bool, tag = "7")]
+    pub(crate) checking: bool,
+    /// With `repairing`: nothing is known to be missing, as in a copied directory.
+    #[prost(bool, tag = "8")]
+    pub(crate) no_known_loss: bool,
+    #[prost(enumeration = "LossKind", tag = "9")]
+    pub(crate) loss: i32,
 }
 
 impl From<openraft::raft::VoteResponse<Types>> for VoteResponse {
     fn from(response: openraft::raft::VoteResponse<Types>) -> Self {
-        Self { vote: response.vote.into(), granted: response.vote_granted, last_log_id: response.last_log_id.map(Into::into), probe: None }
+        Self {
+            vote: response.vote.into(),
+            granted: response.vote_granted,
+            last_log_id: response.last_log_id.map(Into::into),
+            ..Self::default()
+        }
     }
 }
 
@@ -111,9 +185,12 @@ pub(crate) struct AppendRequest {
     /// In a heartbeat: how long the previous one took, in microseconds.
     #[prost(uint64, optional, tag = "6")]
     pub(crate) round_trip_us: Option<u64>,
-    /// Some member is low on disk space.
+    /// Some voter is low on disk space.
     #[prost(bool, tag = "7")]
     pub(crate) space_alarm: bool,
+    /// In a heartbeat: the leader's log time.
+    #[prost(message, optional, tag = "8")]
+    pub(crate) clock: Option<ClockReading>,
 }
 
 impl From<openraft::raft::AppendEntriesRequest<Types>> for AppendRequest {
@@ -457,6 +534,9 @@ pub(crate) struct ChangeResponse {
     /// The error message, unless the change succeeded.
     #[prost(string, tag = "2")]
     pub(crate) reason: String,
+    /// For a join that may succeed later: the peer addresses of the members that the responder knows.
+    #[prost(btree_map = "uint64, string", tag = "3")]
+    pub(crate) members: BTreeMap<u64, String>,
 }
 
 /// Results of changes.

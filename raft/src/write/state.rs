@@ -7,6 +7,7 @@ use std::sync::{
 
 use crate::{
     Settings,
+    transport::wire::ClockReading,
     write::{
         clock::LogClock,
         notifier::CoalescingNotifier,
@@ -46,7 +47,7 @@ pub(crate) struct WriteState {
 }
 
 impl WriteState {
-    pub(crate) fn new(settings: &Settings, incarnation: u64, log_ms: u64) -> Self {
+    pub(crate) fn new(settings: &Settings, incarnation: u64, clock: ClockReading) -> Self {
         let bounds = Bounds {
             writes: settings.max_pending_writes,
             bytes: settings.max_pending_bytes,
@@ -55,7 +56,7 @@ impl WriteState {
         };
         Self {
             incarnation: Incarnation::new(incarnation),
-            clock: LogClock::new(log_ms),
+            clock: LogClock::new(clock),
             pending: Pending::new(bounds),
             notifier: CoalescingNotifier::default(),
             proposals: Arc::default(),

@@ -43,8 +43,8 @@ async fn failovers(size: u64, one_way_delay: Duration, fsync: Duration, count: u
 
 #[tokio::test(start_paused = true)]
 async fn failover_is_fast_on_a_fast_network() {
-    let times = failovers(3, ms(0), ms(0), 7).await;
-    assert!(times[3] <= ms(550), "{times:?}");
+    let times = failovers(3, ms(0), ms(0), 31).await;
+    assert!(times[15] <= ms(550), "{times:?}");
 }
 
 #[tokio::test(start_paused = true)]

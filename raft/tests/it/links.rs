@@ -19,6 +19,8 @@ pub(crate) struct Links {
     pub(crate) one_way_delay: Duration,
     /// Members whose traffic is held up in both directions.
     pub(crate) isolated: BTreeSet<u64>,
+    /// Members that can call others, but whose own port is blocked.
+    pub(crate) blocked: BTreeSet<u64>,
     listeners: BTreeMap<String, (u64, mpsc::Sender<DuplexStream>)>,
 }
 
@@ -35,7 +37,9 @@ impl Host {
     }
 
     async fn reachable(&self, other: u64) {
-        while [self.member, other].iter().any(|member| self.links.lock().unwrap().isolated.contains(member)) {
+        let held =
+            |links: &Links| links.isolated.contains(&self.member) || links.isolated.contains(&other) || links.blocked.contains(&other);
+        while held(&self.links.lock().unwrap()) {
             sleep(Duration::from_millis(50)).await;
         }
     }

@@ -4,9 +4,13 @@
 mod availability;
 mod cluster;
 mod faults;
+mod interrupted;
 mod links;
+mod log_time;
+mod loss;
 mod membership;
 mod pausable;
+mod readiness;
 mod reads;
 mod repair;
 mod simulated;

@@ -11,8 +11,8 @@ use std::{
 
 use model::MemberId;
 use raft::{
-    Addresses, Boot, Handle, JoinToken, Member, Settings,
-    platform::{Platform, RandomSource},
+    Addresses, Boot, Error, Handle, JoinToken, Member, Settings,
+    platform::{Platform, RandomSource, WallClock},
 };
 use storage::{Expect, SimDisk, State, Store};
 use tokio::time::{Instant, sleep};
@@ -40,6 +40,16 @@ impl RandomSource for Seeded {
     }
 }
 
+/// A wall clock that stands at one time.
+#[derive(Debug)]
+struct Fixed(u64);
+
+impl WallClock for Fixed {
+    fn now_ms(&self) -> u64 {
+        self.0
+    }
+}
+
 pub(crate) struct Simulated {
     pub(crate) settings: Settings,
     pub(crate) links: Arc<Mutex<Links>>,
@@ -49,6 +59,8 @@ pub(crate) struct Simulated {
     pub(crate) states: BTreeMap<u64, State>,
     /// The tokens with which the members joined.
     pub(crate) tokens: BTreeMap<u64, JoinToken>,
+    /// The wall-clock time of the members that start next.
+    pub(crate) wall_ms: u64,
     rng: Arc<Seeded>,
 }
 
@@ -58,7 +70,7 @@ impl Simulated {
         let disks = (1..=count).map(|id| (id, SimDisk::new(id))).collect();
         let rng = Arc::new(Seeded(AtomicU64::new(count)));
         let (members, states, tokens) = Default::default();
-        let mut cluster = Self { settings, links: Arc::default(), disks, members, states, tokens, rng };
+        let mut cluster = Self { settings, links: Arc::default(), disks, members, states, tokens, wall_ms: 1_800_000_000_000, rng };
         for id in 1..=count {
             let boot = cluster.boot(id, Store::create(cluster.disks[&id].attach(), CLUSTER, id).await.unwrap());
             let member = match id {
@@ -78,7 +90,12 @@ impl Simulated {
 
     pub(crate) fn boot(&mut self, id: u64, store: Store) -> Boot {
         self.states.insert(id, store.state.clone());
-        let platform = Platform { network: Arc::new(Host { member: id, links: self.links.clone() }), rng: self.rng.clone(), ..platform() };
+        let platform = Platform {
+            network: Arc::new(Host { member: id, links: self.links.clone() }),
+            rng: self.rng.clone(),
+            wall: Arc::new(Fixed(self.wall_ms)),
+            ..platform()
+        };
         let peer = format!("member-{id}:1");
         Boot {
             store,
@@ -87,6 +104,28 @@ impl Simulated {
             tls: None,
             listen: peer.clone(),
             addresses: Addresses { peer, ..Addresses::default() },
+        }
+    }
+
+    /// Joins a member with an empty disk as a learner.
+    pub(crate) async fn join(&mut self, token: &JoinToken) -> Result<u64, Error> {
+        let id = token.member.0;
+        self.disks.insert(id, SimDisk::new(id));
+        let boot = self.boot(id, Store::create(self.disks[&id].attach(), token.cluster, id).await.unwrap());
+        self.members.insert(id, raft::join(boot, token, soon()).await?);
+        Ok(id)
+    }
+
+    pub(crate) async fn invite(&self, through: u64) -> JoinToken {
+        self.handle(through).create_token(Duration::from_secs(600), soon()).await.unwrap()
+    }
+
+    /// Waits until `condition` holds.
+    pub(crate) async fn until(&self, condition: impl Fn(&Self) -> bool) {
+        let deadline = soon();
+        while !condition(self) {
+            assert!(Instant::now() < deadline, "{:#?}", self.members.values().map(|member| member.handle().status()).collect::<Vec<_>>());
+            sleep(Duration::from_millis(1)).await;
         }
     }
 

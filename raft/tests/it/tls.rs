@@ -55,6 +55,9 @@ async fn members_with_certificates_work_and_others_are_kept_out() {
         assert_eq!(cluster.any().status().learners.len(), 0, "{number}");
     }
     cluster.peers.remove(&3);
+    // The member at this address is not the one that the token expects. Its certificate says which one it is.
+    let mut token = token;
+    token.contacts = vec![(MemberId(1), cluster.peers[&id].clone())];
     cluster.join(&token).await.unwrap();
     assert_eq!(get(&cluster.handle(3), &name, Consistency::Linearizable).await, Some(1));
 }

@@ -34,6 +34,7 @@ const FORMAT: &[u8] = b"format";
 const VOTE: &[u8] = b"vote";
 const COMMITTED: &[u8] = b"committed";
 const PURGED: &[u8] = b"purged";
+const CLOCK: &[u8] = b"clock";
 
 /// Bytes of recent entries kept in memory.
 pub const TAIL_BYTES: usize = 8 << 20;
@@ -296,6 +297,18 @@ impl Log {
     /// Returns the last saved committed mark.
     pub fn committed(&self) -> Option<Mark> {
         lock(&self.state).committed.clone()
+    }
+
+    /// Saves the log time, so that a restart does not lose the time since the last entry. Not synced.
+    pub fn save_clock(&self, at_ms: u64) -> Flushed {
+        let mut batch = Batch::default();
+        batch.put(Family::Meta, CLOCK, &at_ms.to_be_bytes());
+        self.engine.submit(batch, Durability::Buffered)
+    }
+
+    /// Returns the last saved log time, or 0.
+    pub fn clock(&self) -> Result<u64, Error> {
+        Ok(self.engine.get(Family::Meta, CLOCK)?.and_then(|bytes| bytes.first_chunk().copied()).map_or(0, u64::from_be_bytes))
     }
 
     /// Returns the purge mark. The log begins after it.

@@ -9,7 +9,8 @@ import { badge, card, notice, relativeTime, table } from './widgets.js';
 /** @import { Member } from './api.js' */
 /** @import { Summary } from './ownership-map.js' */
 /** @import { Tone } from './widgets.js' */
-/** @typedef {{member: number, name: string, leader: number | null, term: number, applied: number, voters: number[], cluster_version: number}} Status */
+/** @typedef {{member: number, name: string, leader: number | null, term: number, applied: number, voters: number[], cluster_version: number,
+ *   unready: string | null, alarms: string[]}} Status */
 
 /** No event reports that a member is down, so the members are polled. */
 const MEMBERS_INTERVAL_MS = 2000;
@@ -27,6 +28,7 @@ function quorum(status, members) {
   const spare = up - Math.floor(status.voters.length / 2) - 1;
   if (spare < 0) return { tone: 'bad', up, text: 'No quorum' };
   if (status.leader === null) return { tone: 'bad', up, text: 'No leader' };
+  if (status.unready !== null) return { tone: 'bad', up, text: 'Not ready' };
   return spare === 0 ? { tone: 'warn', up, text: 'Cannot lose a voter' } : { tone: 'good', up, text: `Can lose ${count(spare, 'voter')}` };
 }
 
@@ -57,7 +59,9 @@ function view({ status, members, summary }, map) {
   const leader = tone === 'bad' ? undefined : members.find((member) => member.member === status.leader);
   const failures = h('a', { href: '#/clusters?status=failed' }, badge('bad', `${failed.toLocaleString('en')} failed`));
   return [
-    h('div', { class: 'problem' }, tone === 'bad' && notice('bad', `${text}: ${status.name} cannot accept changes, and its data may be outdated.`)),
+    h('div', { class: 'problem' },
+      tone === 'bad' && notice('bad', `${text}: ${status.name} cannot accept changes, and its data may be outdated.`),
+      ...status.alarms.map((alarm) => notice('bad', `Alarm: ${alarm}.`))),
     h('div', { class: 'tiles' },
       tile('Quorum', `${up} of ${count(status.voters.length, 'voter')}`, badge(tone, text)),
       tile('Leader', leader?.name ?? 'None', `Term ${status.term}`),

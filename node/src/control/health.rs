@@ -1,0 +1,75 @@
+//! Judges a status report. It is computed by the command, so that it also works on the report of an older member.
+
+use serde::Serialize;
+
+use super::{MemberRow, Report};
+
+/// The state of the Raft group, as one member sees it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Health {
+    /// Every member is ready, and nothing is changing.
+    Healthy,
+    /// Requests succeed, but a member is down or not ready, or the voters are changing.
+    Degraded,
+    /// Reads succeed, and an operator must act.
+    Alarm,
+    /// The asked member cannot serve requests.
+    #[serde(rename = "cannot write")]
+    CannotWrite,
+}
+
+impl Report {
+    /// Returns the overall verdict.
+    pub fn health(&self) -> Health {
+        // A record outside the membership, such as an invitation, has no peer to ask.
+        let expected = |member: &&MemberRow| member.voter || member.role == "learner";
+        if self.outage().is_some() {
+            Health::CannotWrite
+        } else if !self.alarms.is_empty() {
+            Health::Alarm
+        } else if self.stale_ms.is_some() || self.is_joint() || !self.members.iter().filter(expected).all(serves) {
+            Health::Degraded
+        } else {
+            Health::Healthy
+        }
+    }
+
+    /// Returns the reason why the asked member cannot write, if any.
+    pub fn outage(&self) -> Option<&str> {
+        match (&self.unready, self.leader) {
+            (Some(reason), _) => Some(reason),
+            (None, None) => Some("no leader is known"),
+            // A linearizable read proves a quorum, even if this member cannot reach it itself.
+            (None, Some(_)) => {
+                (self.stale_ms.is_some() && self.spare(|member| member.reachable).is_none()).then_some("no quorum of the voters responds")
+            }
+        }
+    }
+
+    /// Whether two sets of voters each need a majority.
+    pub fn is_joint(&self) -> bool {
+        self.voter_sets.len() > 1
+    }
+
+    /// Returns the sets of voters of which each needs a majority.
+    pub fn quorums(&self) -> Vec<Vec<u64>> {
+        let voters = || vec![self.members.iter().filter(|member| member.voter).map(|member| member.number).collect()];
+        if self.voter_sets.is_empty() { voters() } else { self.voter_sets.clone() }
+    }
+
+    /// Returns how many more voters may fail, whichever they are.
+    pub fn tolerated_failures(&self) -> usize {
+        self.spare(serves).unwrap_or(0)
+    }
+
+    /// Returns the number of voters that `count` beyond a majority, in the weakest set. `None` if one has no majority.
+    fn spare(&self, count: impl Fn(&MemberRow) -> bool) -> Option<usize> {
+        let counted = |set: &[u64]| self.members.iter().filter(|member| set.contains(&member.number) && count(member)).count();
+        self.quorums().iter().map(|set| counted(set).checked_sub(set.len() / 2 + 1)).min().flatten()
+    }
+}
+
+fn serves(member: &MemberRow) -> bool {
+    member.reachable && member.unready.is_none()
+}
