@@ -113,6 +113,11 @@ impl<'a> Context<'a> {
         gate.is_open(version::of(&self.meta))
     }
 
+    /// Returns the wall-clock time to store beside [`Self::at_ms`], once the cluster version has fields for it.
+    pub(crate) fn shown_ms(&self) -> Option<u64> {
+        self.is_open(Gate::WallClockTimes).then_some(self.wall_ms)
+    }
+
     /// Returns `message` in the wording of the current cluster version.
     pub(crate) fn render(&self, message: &Message) -> String {
         message.render(&self.meta)

@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// The newest cluster version this build knows.
-pub const VERSION: u32 = 10;
+pub const VERSION: u32 = 11;
 
 /// The cluster version of an empty state, and the lowest that this build writes. Older builds were never released; they stop with an error
 /// at the first entry of this version.
@@ -52,6 +52,8 @@ pub enum Gate {
     MasterReplacement,
     /// Healing and the retry of an upgrade recognize failed nodes beyond their group's size.
     SurplusNodes,
+    /// Operations, steps and assignments store the wall-clock time beside the log time.
+    WallClockTimes,
 }
 
 impl Gate {
@@ -63,6 +65,7 @@ impl Gate {
             Self::MergedGroupChanges | Self::Warnings => 7,
             Self::PlainMessages => 8,
             Self::Autoscaling | Self::HealingWithoutAgent | Self::MasterReplacement | Self::SurplusNodes => 9,
+            Self::WallClockTimes => 11,
         };
         cluster_version >= since
     }

@@ -76,7 +76,7 @@ pub struct MapCluster {
     pub epoch: u64,
     /// The reason for the last assignment or release.
     pub reason: String,
-    /// The log time of that change, in milliseconds.
+    /// The time of that change, in Unix milliseconds.
     pub since_ms: u64,
     /// The member it is pinned to.
     pub pin: Option<u64>,
@@ -136,7 +136,7 @@ fn to_row(row: &Ownership, name: String) -> MapCluster {
         incarnation: row.incarnation,
         epoch: row.epoch,
         reason: row.reason().word().to_owned(),
-        since_ms: row.since_ms,
+        since_ms: row.since_wall_ms.unwrap_or(row.since_ms),
         pin: row.pinned().map(|member| member.0),
     }
 }

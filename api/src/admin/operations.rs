@@ -12,6 +12,7 @@ use super::RULE;
 use crate::{
     error::Error,
     resource::operation::current::{LeftoverResponse, left, to_response},
+    resource::operation::times::{self, Moment},
     rest::{
         call::{Call, ident, require_one},
         decode::Fields,
@@ -36,7 +37,7 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Reply, Error> {
 }
 
 fn select(call: &Call<'_>, view: &dyn model::View, limit: usize, only_stuck: bool) -> Result<Reply, Error> {
-    let now_ms = call.app.handle.now_ms();
+    let now = Moment::now(&call.app.handle);
     let mut operations: Vec<Operation> = match call.query.get("cluster") {
         None => query::all_open(view, if only_stuck { SCAN_MAX } else { limit })?,
         Some(name) => {
@@ -50,7 +51,7 @@ fn select(call: &Call<'_>, view: &dyn model::View, limit: usize, only_stuck: boo
     if only_stuck {
         let mut kept = Vec::new();
         for operation in operations {
-            if kept.len() < limit && stuck(view, &operation, now_ms)?.is_some() {
+            if kept.len() < limit && stuck(view, &operation, now.log_ms)?.is_some() {
                 kept.push(operation);
             }
         }
@@ -59,7 +60,7 @@ fn select(call: &Call<'_>, view: &dyn model::View, limit: usize, only_stuck: boo
         let surplus = operations.len().saturating_sub(limit);
         operations.drain(..surplus);
     }
-    let rows = operations.iter().map(|operation| to_response(view, operation, now_ms)).collect::<Result<_, _>>()?;
+    let rows = operations.iter().map(|operation| to_response(view, operation, now)).collect::<Result<_, _>>()?;
     Reply::ok(&Listing { name: "operations", rows, next: None })
 }
 
@@ -83,7 +84,7 @@ impl<'a> Orphans<'a> {
             project_id: &operation.owner_id,
             user_id: &operation.user_id,
             reason: operation.reason.as_deref(),
-            deleted_at: Timestamp(operation.ended_ms.unwrap_or_default()),
+            deleted_at: Timestamp(times::ended_ms(operation).unwrap_or_default()),
             left: left(&operation.left),
         }
     }

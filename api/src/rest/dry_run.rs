@@ -13,6 +13,7 @@ use serde::Serialize;
 use crate::{
     error::Error,
     resource::operation::current::{self as operation, OperationResponse},
+    resource::operation::times::Moment,
     rest::{call::Call, reply::Reply},
 };
 
@@ -54,8 +55,8 @@ struct Planned<'a, C> {
 /// Builds the response to a dry run on one cluster.
 pub(crate) async fn answer(call: &Call<'_>, cluster: impl Serialize, planned: Option<&Operation>) -> Result<Reply, Error> {
     let reading = call.app.handle.read(raft::Consistency::Stale, call.deadline).await?;
-    let now_ms = call.app.handle.now_ms();
-    let operation = planned.map(|planned| operation::to_response(&*reading.view, planned, now_ms)).transpose()?;
+    let now = Moment::now(&call.app.handle);
+    let operation = planned.map(|planned| operation::to_response(&*reading.view, planned, now)).transpose()?;
     Ok(Reply::json(StatusCode::OK, &Planned { dry_run: true, cluster, operation })?.with(DRY_RUN, "true"))
 }
 

@@ -100,7 +100,7 @@ pub(crate) fn create(context: &mut Context<'_>, command: &ClusterCreate) -> Comm
     if let Some(secrets) = &command.secrets {
         cluster_secrets::begin(context, cluster.id, secrets)?;
     }
-    let ownership = Ownership { cluster: cluster.id, since_ms: context.at_ms, ..Ownership::default() };
+    let ownership = Ownership { cluster: cluster.id, since_ms: context.at_ms, since_wall_ms: context.shown_ms(), ..Ownership::default() };
     record::replace(context.tables, None, &ownership);
     let trustor = cluster_secrets::delegate(context, cluster.id, command.secrets.as_ref())?;
     let request = Request::new(command.operation, &cluster, Kind::ClusterCreate, timeout_ms(&cluster.wanted));

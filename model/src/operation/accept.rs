@@ -145,6 +145,8 @@ pub(crate) fn accept(context: &mut Context<'_>, request: Request<'_>) -> Result<
         group_changes: request.group_changes,
         queued: request.queued,
         earlier_failure: request.earlier_failure,
+        accepted_wall_ms: context.shown_ms(),
+        ended_wall_ms: None,
     };
     let first = operation.kind() == Kind::ClusterCreate && operation.retry_of.is_none();
     if !first {

@@ -97,6 +97,8 @@ pub(crate) fn step_begin(context: &mut Context<'_>, command: &StepBegin) -> Comm
         failure: Failure::None.into(),
         retry_ms: 0,
         troubles: earlier.troubles,
+        begun_wall_ms: context.shown_ms(),
+        ended_wall_ms: None,
     };
     operation.steps.push(step.clone());
     record_step(context, &previous, &operation, "step.begun", &step);
@@ -111,7 +113,7 @@ fn renew_step(context: &mut Context<'_>, command: &StepBegin, previous: &Operati
         let message = Message::StepNotOpen { operation: previous.id, step: command.name.clone() };
         return refuse(Class::Conflict, "step-not-open", message);
     };
-    step.begun_ms = context.at_ms;
+    (step.begun_ms, step.begun_wall_ms) = (context.at_ms, context.shown_ms());
     step.effect_ms = command.effect_ms;
     record::replace(context.tables, Some(previous), &operation);
     context.changes.push(Change::Operation(operation.id, operation.cluster));
@@ -141,7 +143,7 @@ pub(crate) fn step_end(context: &mut Context<'_>, command: &StepEnd) -> CommandR
     let first = step.outcome() == StepOutcome::Begun;
     step.set_outcome(outcome);
     step.reason.clone_from(&command.reason);
-    step.ended_ms = Some(context.at_ms);
+    (step.ended_ms, step.ended_wall_ms) = (Some(context.at_ms), context.shown_ms());
     if first && outcome != StepOutcome::Done {
         record_failure(context.at_ms, step, command);
     }
@@ -191,6 +193,7 @@ fn record_failure(at_ms: u64, step: &mut Step, command: &StepEnd) {
     step.retry_ms = if command.pause_ms == 0 { 0 } else { at_ms.saturating_add(command.pause_ms) };
     step.troubles.push(FailedAttempt {
         at_ms,
+        wall_ms: step.ended_wall_ms,
         attempt: step.attempts,
         epoch: command.epoch,
         failure: step.failure,

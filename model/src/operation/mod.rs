@@ -155,6 +155,12 @@ pub struct Operation {
     /// The error of the operation that this one was queued behind. The cluster reports it even if this operation succeeds.
     #[prost(string, optional, tag = "182")]
     pub earlier_failure: Option<String>,
+    /// Wall-clock time of acceptance, for display. Absent before cluster version 11, like all wall-clock times of an operation.
+    #[prost(uint64, optional, tag = "200")]
+    pub accepted_wall_ms: Option<u64>,
+    /// Wall-clock time of its end.
+    #[prost(uint64, optional, tag = "201")]
+    pub ended_wall_ms: Option<u64>,
 }
 
 /// The object of an operation. Operations on the same object run in sequence.
@@ -400,6 +406,12 @@ pub struct Step {
     /// The last [`MAX_FAILED_ATTEMPTS`] failed attempts.
     #[prost(message, repeated, tag = "52")]
     pub troubles: Vec<FailedAttempt>,
+    /// Wall-clock time of `begun_ms`.
+    #[prost(uint64, optional, tag = "60")]
+    pub begun_wall_ms: Option<u64>,
+    /// Wall-clock time of its end.
+    #[prost(uint64, optional, tag = "61")]
+    pub ended_wall_ms: Option<u64>,
 }
 
 /// The number of failed attempts that a step keeps.
@@ -423,6 +435,9 @@ pub struct FailedAttempt {
     /// The backend's error message.
     #[prost(string, tag = "5")]
     pub reason: String,
+    /// Wall-clock time at which it was reported.
+    #[prost(uint64, optional, tag = "6")]
+    pub wall_ms: Option<u64>,
 }
 
 /// The outcome of a step.

@@ -57,6 +57,7 @@ fn assign_one(context: &mut Context<'_>, assignment: &Assignment) -> Result<bool
         epoch: context.index,
         reason: assignment.reason,
         since_ms: context.at_ms,
+        since_wall_ms: context.shown_ms(),
         pin: previous.as_ref().map_or(0, |previous| previous.pin),
     };
     record::replace(context.tables, previous.as_ref(), &ownership);
@@ -86,7 +87,14 @@ fn vacate(context: &mut Context<'_>, cluster: ClusterId, reason: Reason) -> Resu
         return Ok(());
     };
     let detail = format!("member {} ({})", previous.member, reason.word());
-    let ownership = Ownership { member: 0, incarnation: 0, reason: reason.into(), since_ms: context.at_ms, ..previous.clone() };
+    let ownership = Ownership {
+        member: 0,
+        incarnation: 0,
+        reason: reason.into(),
+        since_ms: context.at_ms,
+        since_wall_ms: context.shown_ms(),
+        ..previous.clone()
+    };
     record::replace(context.tables, Some(&previous), &ownership);
     changed(context, &ownership, "released", detail);
     Ok(())

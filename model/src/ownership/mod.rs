@@ -39,6 +39,9 @@ pub struct Ownership {
     /// The member that an operator pinned the cluster to, or 0. Survives assignments and releases.
     #[prost(uint64, tag = "7")]
     pub pin: u64,
+    /// Wall-clock time of the assignment, for display. Absent before cluster version 11.
+    #[prost(uint64, optional, tag = "8")]
+    pub since_wall_ms: Option<u64>,
 }
 
 impl Ownership {

@@ -1,6 +1,6 @@
 //! Request and response formats of `/v1/operations` and `/v1/clusters/{cluster}/operations`.
 //!
-//! Fields ending in `_ms` are in log time, on which deadlines are based. It tracks the wall clock unless a clock is set wrongly.
+//! Fields ending in `_ms` are wall-clock times in Unix milliseconds.
 
 use std::borrow::Cow;
 
@@ -11,7 +11,10 @@ use model::{
 };
 use serde::Serialize;
 
-use super::{held, operations};
+use super::{
+    held, operations,
+    times::{self, Moment},
+};
 use crate::{
     admin,
     error::Error,
@@ -117,11 +120,13 @@ struct FailedAttemptResponse<'a> {
 }
 
 fn trouble(trouble: &FailedAttempt) -> FailedAttemptResponse<'_> {
-    let FailedAttempt { at_ms, attempt, epoch, ref reason, .. } = *trouble;
-    FailedAttemptResponse { at_ms, attempt, epoch, failure: trouble.failure().word(), reason }
+    let FailedAttempt { at_ms, wall_ms, attempt, epoch, ref reason, .. } = *trouble;
+    FailedAttemptResponse { at_ms: wall_ms.unwrap_or(at_ms), attempt, epoch, failure: trouble.failure().word(), reason }
 }
 
 fn step(step: &Step) -> StepResponse<'_> {
+    let begun = Moment::stored(step.begun_ms, step.begun_wall_ms);
+    let ended = step.ended_ms.map(|log_ms| Moment { log_ms, wall_ms: begun.later(log_ms, step.ended_wall_ms) });
     StepResponse {
         name: &step.name,
         target: &step.target,
@@ -131,10 +136,10 @@ fn step(step: &Step) -> StepResponse<'_> {
         external_id: step.external_id.as_deref(),
         reason: step.reason.as_deref(),
         failure: step.failure().outlook().map(|_| step.failure().word()),
-        begun_ms: step.begun_ms,
-        ended_ms: step.ended_ms,
-        effect_until_ms: step.begun_ms.saturating_add(step.effect_ms),
-        retry_ms: Some(step.retry_ms).filter(|retry| *retry != 0),
+        begun_ms: begun.wall_ms,
+        ended_ms: ended.map(|ended| ended.wall_ms),
+        effect_until_ms: begun.wall_ms.saturating_add(step.effect_ms),
+        retry_ms: (step.retry_ms != 0).then(|| ended.unwrap_or(begun).project(step.retry_ms)),
         troubles: step.troubles.iter().map(trouble).collect(),
     }
 }
@@ -150,9 +155,10 @@ fn reason<'a>(view: &(impl View + ?Sized), operation: &'a Operation) -> Result<O
     })
 }
 
-/// Renders an operation. `view` and `now_ms` determine whether it is stuck.
-pub(crate) fn to_response<'a>(view: &(impl View + ?Sized), operation: &'a Operation, now_ms: u64) -> Result<OperationResponse<'a>, Error> {
+/// Renders an operation. `view` and `now` determine whether it is stuck.
+pub(crate) fn to_response<'a>(view: &(impl View + ?Sized), operation: &'a Operation, now: Moment) -> Result<OperationResponse<'a>, Error> {
     let outlook = operation.failure().outlook();
+    let (accepted_ms, deadline_ms) = (times::accepted(operation).wall_ms, times::deadline_ms(operation, now));
     Ok(OperationResponse {
         operation: operation.id.uuid(),
         cluster: operation.cluster.uuid(),
@@ -160,7 +166,7 @@ pub(crate) fn to_response<'a>(view: &(impl View + ?Sized), operation: &'a Operat
         workload: operation.workload.map(|workload| workload.uuid()),
         kind: operation.kind().word(),
         state: operation.state().word(),
-        stuck: stuck(view, operation, now_ms)?.map(|stuck| stuck.words()),
+        stuck: stuck(view, operation, now.log_ms)?.map(|stuck| stuck.words()),
         reason: reason(view, operation)?,
         failure: outlook.map(|_| operation.failure().word()),
         outlook: outlook.map(|outlook| outlook.word()),
@@ -173,11 +179,11 @@ pub(crate) fn to_response<'a>(view: &(impl View + ?Sized), operation: &'a Operat
         force: operation.force,
         left: left(&operation.left),
         accepted: operation.accepted,
-        accepted_at: Timestamp(operation.accepted_ms),
-        accepted_ms: operation.accepted_ms,
-        ended_ms: operation.ended_ms,
-        deadline_at: Timestamp(operation.deadline_ms),
-        deadline_ms: operation.deadline_ms,
+        accepted_at: Timestamp(accepted_ms),
+        accepted_ms,
+        ended_ms: times::ended_ms(operation),
+        deadline_at: Timestamp(deadline_ms),
+        deadline_ms,
         request_id: &operation.request_id,
         user_id: &operation.user_id,
         project_id: &operation.project_id,
@@ -188,15 +194,15 @@ pub(crate) fn to_response<'a>(view: &(impl View + ?Sized), operation: &'a Operat
 /// Responds with one operation.
 async fn reply(call: &Call<'_>, status: StatusCode, operation: &Operation) -> Result<Reply, Error> {
     let reading = call.app.handle.read(raft::Consistency::Stale, call.deadline).await?;
-    Reply::json(status, &to_response(&*reading.view, operation, call.app.handle.now_ms())?)
+    Reply::json(status, &to_response(&*reading.view, operation, Moment::now(&call.app.handle))?)
 }
 
 /// `GET /v1/clusters/{cluster}/operations?state=&limit=`: the newest first.
 pub(crate) async fn list(call: &Call<'_>) -> Result<Reply, Error> {
     let operations = operations::of_cluster(call, call.param(0), admin::limit(call)?).await?;
     let reading = call.app.handle.read(raft::Consistency::Stale, call.deadline).await?;
-    let now_ms = call.app.handle.now_ms();
-    let rows = operations.iter().map(|operation| to_response(&*reading.view, operation, now_ms)).collect::<Result<_, _>>()?;
+    let now = Moment::now(&call.app.handle);
+    let rows = operations.iter().map(|operation| to_response(&*reading.view, operation, now)).collect::<Result<_, _>>()?;
     Reply::ok(&Listing { name: "operations", rows, next: None })
 }
 

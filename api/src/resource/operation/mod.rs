@@ -4,3 +4,4 @@ pub(crate) mod current;
 pub mod held;
 mod operations;
 mod retry_rules;
+pub(crate) mod times;
