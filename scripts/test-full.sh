@@ -14,7 +14,7 @@ build_packages() { rm -f "$chaos_member" && scripts/package.sh && cp "$CARGO_TAR
 
 upgrade() {
     local previous
-    previous=$(scripts/build-previous.sh) && chaos upgrade --previous "$previous"
+    previous=$(scripts/build-previous.sh "$1") && chaos upgrade --previous "$previous"
 }
 
 on_openstack() (
@@ -46,7 +46,7 @@ step "metrics, alerts and traces" scripts/monitoring.sh
 step "simulation: 200 seeds of the whole product" simulate whole --seeds 0..200
 step "simulation: 1,000 seeds of power loss" simulate power --seeds 0..1000
 
-step "upgrade from a3c8d5e, rollback, upgrade" upgrade
+for release in a3c8d5e bbea2ef; do step "upgrade from $release, rollback, upgrade" upgrade "$release"; done
 export_from scripts/clients.sh env "${clients[@]}"
 step "chaos on real members" chaos quick
 

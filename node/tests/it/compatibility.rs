@@ -1,11 +1,11 @@
-//! The compatibility gate: this build against the fixture of every cluster version. See docs/compatibility.md.
+//! The compatibility gate: this build against the fixture of every cluster version and release. See docs/compatibility.md.
 
 use std::path::Path;
 
 use compat::Fixture;
 
 fn fixtures() -> impl Iterator<Item = Fixture> {
-    (model::version::FIRST..=model::VERSION).map(Fixture::new)
+    (model::version::FIRST..=model::VERSION).map(Fixture::new).chain(Fixture::releases())
 }
 
 fn binary() -> &'static Path {
@@ -20,6 +20,14 @@ fn assert_unbroken(fixture: &Fixture, broken: &[String]) {
 async fn released_data_opens_and_the_api_keeps_its_routes_fields_and_metrics() {
     let check = |fixture: Fixture| async move { assert_unbroken(&fixture, &fixture.check_server(binary()).await.unwrap()) };
     futures::future::join_all(fixtures().map(check)).await;
+}
+
+#[tokio::test]
+async fn released_backups_restore_whole() {
+    assert!(Fixture::releases().all(|release| release.has_backup()));
+    for fixture in fixtures().filter(Fixture::has_backup) {
+        assert_unbroken(&fixture, &fixture.check_backup(binary()).await.unwrap());
+    }
 }
 
 #[test]

@@ -30,19 +30,19 @@ pub(crate) type Settings = Vec<(&'static str, String)>;
 pub struct Group {
     members: Vec<Program>,
     binary: PathBuf,
-    version: u32,
+    subnet: u32,
     client: reqwest::Client,
     directory: TempDir,
-    /// Reserves the fixed addresses of this version against other tests.
+    /// Reserves the fixed addresses of this fixture against other tests.
     _lock: fs::File,
 }
 
 impl Group {
-    pub(crate) async fn new(binary: &Path, version: u32) -> Result<Self> {
-        let lock = fs::File::create(std::env::temp_dir().join(format!("jeroboam-compat-v{version}.lock")))?;
+    pub(crate) async fn new(binary: &Path, subnet: u32) -> Result<Self> {
+        let lock = fs::File::create(std::env::temp_dir().join(format!("jeroboam-compat-v{subnet}.lock")))?;
         let deadline = Instant::now() + 4 * LIMIT;
         while lock.try_lock().is_err() {
-            ensure!(Instant::now() < deadline, "another test keeps the addresses of cluster version {version}");
+            ensure!(Instant::now() < deadline, "another test keeps the addresses 127.95.{subnet}.0/24");
             sleep(Duration::from_millis(100)).await;
         }
         let directory = tempfile::tempdir()?;
@@ -55,16 +55,20 @@ impl Group {
         };
         let members = MEMBERS.iter().map(program).collect();
         let client = reqwest::Client::builder().no_proxy().timeout(LIMIT).pool_max_idle_per_host(0).build()?;
-        Ok(Self { members, binary: binary.to_owned(), version, client, directory, _lock: lock })
+        Ok(Self { members, binary: binary.to_owned(), subnet, client, directory, _lock: lock })
     }
 
     pub(crate) fn path(&self, name: &str) -> String {
         self.directory.path().join(name).display().to_string()
     }
 
-    /// Peer addresses are stored in the data, so they are fixed. Each version has its own, so that checks can run side by side.
+    /// Peer addresses are stored in the data, so they are fixed. Each fixture has its own, so that checks can run side by side.
     fn address(&self, member: usize, port: u16) -> String {
-        format!("127.95.{}.{member}:{port}", self.version)
+        format!("127.95.{}.{member}:{port}", self.subnet)
+    }
+
+    pub(crate) fn peer_address(&self, member: usize) -> String {
+        self.address(member, 19512)
     }
 
     pub(crate) fn member(&mut self, member: usize) -> &mut Program {
@@ -79,7 +83,7 @@ impl Group {
             ("member.data_dir", self.path(&format!("member-{member}"))),
             ("api.listen", self.address(member, 19511)),
             ("api.tokens", self.path("tokens.toml")),
-            ("peer.listen", self.address(member, 19512)),
+            ("peer.listen", self.peer_address(member)),
             ("secrets.key_file", self.path("secrets.key")),
             ("drivers.docker.endpoint", String::new()),
             ("conductor.unseen", "1h".to_owned()),

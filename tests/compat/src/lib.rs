@@ -1,8 +1,9 @@
 //! The compatibility gate: records the data and the interfaces of a release, and checks a later build against the record.
 //!
-//! Both sides run the same code against a `jeroboam` binary, from outside. A fixture is the directory `fixtures/vN` of one cluster version;
-//! docs/compatibility.md describes its files. The golden logs in it are replayed by the tests of `model`.
+//! Both sides run the same code against a `jeroboam` binary, from outside. A fixture is the directory `fixtures/vN` of one cluster version, or
+//! `fixtures/COMMIT` of a later release with that version; docs/compatibility.md describes its files. The golden logs in it are replayed by the tests of `model`.
 
+mod backup;
 mod cli;
 mod group;
 mod json;
@@ -22,35 +23,62 @@ use serde_json::Value;
 pub use crate::group::Group;
 
 const DATA: &str = "data.tar.gz";
+const BACKUP: &str = "state.backup";
 const DIGESTS: &str = "digests.txt";
 const RESPONSES: &str = "responses.json";
 const FLAGS: &str = "flags.txt";
 const CONFIG_KEYS: &str = "config-keys.txt";
 const EXIT_CODES: &str = "exit-codes.txt";
 
+/// The releases that came after the commit of their cluster version.
+const RELEASES: [&str; 1] = ["bbea2ef"];
+/// The subnet of the first of those releases. Cluster versions use their own number.
+const RELEASE_SUBNET: u32 = 200;
+
 /// A list in a fixture: one fact per line.
 type Lines = BTreeSet<String>;
 
-/// The record of one cluster version.
+/// The record of one cluster version or release.
 #[derive(Debug)]
 pub struct Fixture {
-    version: u32,
+    /// The third byte of its members' addresses.
+    subnet: u32,
     directory: PathBuf,
 }
 
 impl Fixture {
     /// The fixture of this cluster version in the source tree.
     pub fn new(version: u32) -> Self {
-        Self { version, directory: Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("fixtures/v{version}")) }
+        Self::named(&format!("v{version}"), version)
+    }
+
+    /// The fixture of a release that has one of its own.
+    pub fn release(commit: &str) -> Option<Self> {
+        RELEASES.into_iter().zip(RELEASE_SUBNET..).find(|(release, _)| *release == commit).map(|(_, subnet)| Self::named(commit, subnet))
+    }
+
+    /// The fixtures of all such releases.
+    pub fn releases() -> impl Iterator<Item = Self> {
+        RELEASES.into_iter().filter_map(Self::release)
+    }
+
+    fn named(name: &str, subnet: u32) -> Self {
+        Self { subnet, directory: Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures").join(name) }
+    }
+
+    /// Whether the fixture's program has written a backup. Those of the versions up to 10 have not.
+    pub fn has_backup(&self) -> bool {
+        self.directory.join(BACKUP).exists()
     }
 
     /// Writes the fixture from the behaviour of `binary`.
     pub async fn record(&self, binary: &Path) -> Result<()> {
         fs::create_dir_all(&self.directory)?;
-        let mut group = Group::new(binary, self.version).await?;
+        let mut group = Group::new(binary, self.subnet).await?;
         populate::populate(&mut group).await?;
         group.archive(&self.directory.join(DATA)).await?;
         drop(group);
+        backup::save(self.restore(binary).await?, &self.directory.join(BACKUP)).await?;
         let observed = self.observe(binary).await?;
         fs::write(self.directory.join(RESPONSES), format!("{:#}\n", observed.responses))?;
         let offline = [(FLAGS, cli::flags(binary)?), (CONFIG_KEYS, cli::config_keys(binary)?), (EXIT_CODES, cli::exit_codes(binary)?)];
@@ -69,6 +97,13 @@ impl Fixture {
             broken.extend(self.missing(name, lines)?);
         }
         Ok(broken)
+    }
+
+    /// Restores the recorded backup with `binary`. Returns each stored object that the API then shows differently.
+    pub async fn check_backup(&self, binary: &Path) -> Result<Vec<String>> {
+        let mut group = self.restore(binary).await?;
+        let restored = backup::restore(&mut group, &self.directory.join(BACKUP)).await.with_context(|| group.log_tails())?;
+        Ok(json::differences(BACKUP, &serde_json::from_str(&self.read(RESPONSES)?)?, &restored))
     }
 
     /// Returns each config key and exit code that `binary` has lost.
@@ -92,7 +127,7 @@ impl Fixture {
 
     /// Unpacks the recorded data directories for members that run `binary`. None is started.
     pub async fn restore(&self, binary: &Path) -> Result<Group> {
-        let group = Group::new(binary, self.version).await?;
+        let group = Group::new(binary, self.subnet).await?;
         group.unpack(&self.directory.join(DATA)).await?;
         Ok(group)
     }
@@ -108,7 +143,7 @@ impl Fixture {
 
     fn lines(&self, name: &str) -> Result<Lines> {
         let lines: Lines = self.read(name)?.lines().map(str::to_owned).collect();
-        ensure!(!lines.is_empty(), "{name} of cluster version {} is empty", self.version);
+        ensure!(!lines.is_empty(), "{name} in {} is empty", self.directory.display());
         Ok(lines)
     }
 

@@ -1,12 +1,14 @@
-//! `record-compat BINARY CLUSTER-VERSION`: writes the fixture of a cluster version. `scripts/record-compat.sh` calls it.
+//! `record-compat BINARY CLUSTER-VERSION|RELEASE`: writes a fixture. `scripts/record-compat.sh` calls it.
 
 use std::path::Path;
 
-use anyhow::{Result, bail};
+use anyhow::{Context as _, Result, bail};
+use compat::Fixture;
 
 #[tokio::main]
 async fn main() -> Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let [binary, version] = arguments.as_slice() else { bail!("usage: record-compat BINARY CLUSTER-VERSION") };
-    compat::Fixture::new(version.parse()?).record(Path::new(binary)).await
+    let [binary, name] = arguments.as_slice() else { bail!("usage: record-compat BINARY CLUSTER-VERSION|RELEASE") };
+    let fixture = name.parse().ok().map(Fixture::new).or_else(|| Fixture::release(name));
+    fixture.with_context(|| format!("{name} is neither a cluster version nor in RELEASES"))?.record(Path::new(binary)).await
 }

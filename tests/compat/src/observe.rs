@@ -49,9 +49,7 @@ pub(crate) async fn observe(group: &mut Group) -> Result<Observed> {
     for member in MEMBERS {
         group.start(member, &Vec::new())?;
     }
-    group.wait_for(1, "/v1/stats", |_| true).await?;
-    let mut transcript = Transcript::default();
-    transcript.read_everything(group).await?;
+    let transcript = stored(group).await?;
     let document = group.get(1, "/openapi.json").await?;
     group.kill_all().await?;
 
@@ -87,9 +85,17 @@ async fn digests(group: &mut Group) -> Result<Lines> {
     Ok(lines)
 }
 
+/// Reads the stored objects, once member 1 serves.
+pub(crate) async fn stored(group: &Group) -> Result<Transcript> {
+    group.wait_for(1, "/v1/stats", |_| true).await?;
+    let mut transcript = Transcript::default();
+    transcript.read_everything(group).await?;
+    Ok(transcript)
+}
+
 #[derive(Default)]
-struct Transcript {
-    bodies: Map<String, Value>,
+pub(crate) struct Transcript {
+    pub(crate) bodies: Map<String, Value>,
     headers: Lines,
 }
 
@@ -130,7 +136,11 @@ async fn finish_open_operations(group: &Group) -> Result<()> {
     }
     let deleted = |body: &Value| body["clusters"].as_array().is_some_and(|all| all.iter().all(|cluster| cluster["name"] != "doomed"));
     group.wait_for(1, "/v1/clusters", deleted).await?;
-    // Signing needs the cluster's CA key, which the release has encrypted.
+    sign(group).await
+}
+
+/// Signs a certificate. That needs the cluster's CA key, which the release has encrypted.
+pub(crate) async fn sign(group: &Group) -> Result<()> {
     json(group.request(1, Method::POST, "/v1/certificates").json(&signing_request(group).await?)).await.map(drop)
 }
 
