@@ -8,10 +8,10 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     auth::{Caller, Identity, Policy, Tokens},
-    metrics::Metrics,
+    metrics::{Metrics, exposition},
     rest::{
         guard::{Guard, limiter::Limiter},
-        reply::SMALL,
+        memory::Budget,
         scan::Scans,
     },
     settings::{Limits, Settings},
@@ -38,8 +38,7 @@ pub(crate) struct Shared {
     pub(crate) guard: Guard,
     /// Limits concurrent watches.
     pub(crate) watches: Arc<Limiter>,
-    /// Limits unsent large responses, in units of [`SMALL`] bytes.
-    pub(crate) large_responses: Arc<Limiter>,
+    pub(crate) memory: Arc<Budget>,
     pub(crate) scans: Arc<Scans>,
     /// The caller of public routes.
     pub(crate) anonymous: Arc<Caller>,
@@ -59,8 +58,12 @@ impl App {
     /// Creates the API on top of a member's Raft handle.
     pub fn new(handle: Handle, identity: Identity, policy: Policy, settings: Settings) -> Self {
         let watches = Arc::new(Limiter::new(settings.max_watches, ADMIN_RESERVE));
-        let room = settings.max_waiting_bytes / SMALL;
-        let large_responses = Arc::new(Limiter::new(room, room / 8));
+        let memory = Arc::new(Budget::new(settings.request_memory_bytes));
+        let (metrics, budget) = (Arc::<Metrics>::default(), Arc::clone(&memory));
+        metrics.add(Box::new(move || {
+            let budget = Arc::clone(&budget);
+            exposition::encode(move |out| budget.write_metrics(out))
+        }));
         let guard = Guard::new(&settings);
         let shared = |current: &Weak<_>| Shared {
             current: current.clone(),
@@ -68,10 +71,10 @@ impl App {
             identity,
             policy: Arc::new(policy),
             settings,
-            metrics: Arc::default(),
+            metrics,
             guard,
             watches,
-            large_responses,
+            memory,
             scans: Arc::default(),
             anonymous: Arc::default(),
             started: Instant::now(),
@@ -90,6 +93,7 @@ impl App {
         let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
         let settings = current.settings.clone().with_limits(limits);
         current.watches.resize(settings.max_watches);
+        current.memory.resize(settings.request_memory_bytes);
         *current = Arc::new(Shared {
             identity: tokens.map_or_else(|| current.identity.clone(), |tokens| Identity::Tokens(Arc::new(tokens))),
             policy: Arc::new(policy),

@@ -23,6 +23,8 @@ pub(crate) struct Error {
     kind: Kind,
     message: String,
     replayed: bool,
+    /// Whether the rest of the body stays unread, so that the connection cannot be reused.
+    closes: bool,
     /// The internal cause. Logged, never sent.
     cause: Option<String>,
 }
@@ -60,7 +62,7 @@ enum Kind {
 
 impl Error {
     fn of(kind: Kind, message: impl Into<String>) -> Self {
-        Self { kind, message: message.into(), replayed: false, cause: None }
+        Self { kind, message: message.into(), replayed: false, closes: false, cause: None }
     }
 
     pub(crate) fn class(class: Class, message: impl Into<String>) -> Self {
@@ -132,7 +134,7 @@ impl Error {
     pub(crate) fn malformed(message: impl Into<String>) -> Self {
         Self::of(Kind::Malformed, message)
     }
-    /// 429: rate limited.
+    /// 429: the client is over a limit of its own.
     pub(crate) fn too_many(after: Duration, message: impl Into<String>) -> Self {
         Self::of(Kind::TooMany(after), message)
     }
@@ -147,6 +149,12 @@ impl Error {
     /// Marks the error as the stored outcome of an earlier request with the same idempotency key.
     pub(crate) fn replayed(mut self, replayed: bool) -> Self {
         self.replayed = replayed;
+        self
+    }
+
+    /// Closes the connection after the response.
+    pub(crate) fn closing(mut self) -> Self {
+        self.closes = true;
         self
     }
 
@@ -222,13 +230,14 @@ impl Error {
         if self.replayed {
             headers.insert(HeaderName::from_static("jeroboam-replayed"), HeaderValue::from_static("true"));
         }
+        if self.closes || matches!(self.kind, Kind::Slow | Kind::TooLarge | Kind::Malformed) {
+            headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
+        }
         let extra = match &self.kind {
             Kind::Method(allow) => Some((header::ALLOW, allow.clone())),
             Kind::Class(Class::Unauthenticated) => Some((header::WWW_AUTHENTICATE, format!("Keystone uri=\"{auth_uri}\""))),
             Kind::Busy(after) | Kind::TooMany(after) => Some((header::RETRY_AFTER, seconds(*after).to_string())),
             Kind::Class(Class::Busy | Class::Stale) => Some((header::RETRY_AFTER, seconds(RETRY_AFTER).to_string())),
-            // The rest of the body stays unread, so the connection cannot be reused.
-            Kind::Slow | Kind::TooLarge | Kind::Malformed => Some((header::CONNECTION, "close".to_owned())),
             _ => None,
         };
         if let Some((name, value)) = extra

@@ -40,5 +40,9 @@ pub(crate) async fn ready(call: &Call<'_>) -> Result<Reply, Error> {
 /// `GET /metrics`
 pub(crate) async fn metrics(call: &Call<'_>) -> Result<Reply, Error> {
     let (content_type, text) = format::negotiate(call.headers, call.app.metrics.render(&call.app.handle));
+    let text = match call.memory.grow_to(text.capacity()) {
+        Ok(()) => call.memory.attach(text.into()),
+        Err(_) => call.app.metrics.scrapes.share(content_type, text.into()),
+    };
     Ok(Reply::of(StatusCode::OK, content_type, Body::from(text)))
 }

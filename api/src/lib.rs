@@ -13,9 +13,9 @@
 //! * Every response carries the log index it reflects. Every wait has a deadline.
 //!
 //! # Requirements on the server
-//! This crate limits request rates and the size and duration of bodies. The process that embeds it must:
+//! This crate limits request rates, the size and duration of bodies, and the memory of requests. The process that embeds it must:
 //! * Serve [`router`] over HTTP/1.1 and limit the duration and size of request heads (hyper: `header_read_timeout`, `max_headers`,
-//!   `max_buf_size`), the number of connections, and clients that do not read their responses.
+//!   `max_buf_size`), the number and memory of connections, and clients that do not read their responses.
 //! * Insert a [`Peer`] into each request's extensions.
 //! * Close a connection after a request with ambiguous framing or a chunked body.
 //! * Call [`App::stop`] before its graceful shutdown.
@@ -47,6 +47,6 @@ pub use lookup::{Lookups, Service as LookupService, Settings as LookupSettings};
 pub use metrics::exposition;
 pub use resource::cluster::NODES_MAX;
 pub use resource::operation::held;
-pub use rest::guard::{Framing, Peer, Rate, cors::is_origin, grouped};
+pub use rest::guard::{Activity, Framing, Peer, Rate, cors::is_origin, grouped};
 pub use rest::router::{router, routes};
 pub use settings::{DefaultQuotas, Drivers, Limits, Settings};

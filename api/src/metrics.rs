@@ -3,6 +3,7 @@
 mod consensus;
 pub mod exposition;
 pub(crate) mod format;
+mod scrapes;
 
 use std::{
     sync::{Mutex, PoisonError},
@@ -17,7 +18,7 @@ use prometheus_client::{
 };
 use raft::Handle;
 
-use self::exposition::Name;
+use self::{exposition::Name, scrapes::SharedScrapes};
 
 /// Upper bounds of the request histogram, seconds.
 const BOUNDS: [f64; 14] = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 10.0, 60.0];
@@ -44,6 +45,7 @@ pub(crate) struct Metrics {
     requests: Family<Answered, Histogram>,
     watches: Gauge,
     limited: Family<Limited, Counter>,
+    pub(crate) scrapes: SharedScrapes,
 }
 
 impl std::fmt::Debug for Metrics {
@@ -70,7 +72,7 @@ impl Default for Metrics {
         for name in Name::Renamed("http_rate_limited_requests", "http_limited").all() {
             registry.register(name, "Requests rejected with 429 by a rate limit", limited.clone());
         }
-        Self { registry, sources: Mutex::default(), requests, watches, limited }
+        Self { registry, sources: Mutex::default(), requests, watches, limited, scrapes: SharedScrapes::default() }
     }
 }
 

@@ -46,8 +46,8 @@ pub struct Settings {
     pub look_timeout: Duration,
     /// The most container output that is collected. Default 8 MiB.
     pub max_output_bytes: usize,
-    /// Total size of large responses that may wait for clients to read them. Default 512 MiB.
-    pub max_waiting_bytes: usize,
+    /// The memory budget of the requests in flight. Default 256 MiB.
+    pub request_memory_bytes: usize,
     /// The largest page size. Default 1,000.
     pub max_limit: usize,
     /// Concurrent watches, excluding a small reserve for administrators. Default 256.
@@ -106,7 +106,7 @@ impl Default for Settings {
             container_timeout: Duration::from_secs(120),
             look_timeout: Duration::from_secs(1),
             max_output_bytes: 8 << 20,
-            max_waiting_bytes: 512 << 20,
+            request_memory_bytes: 256 << 20,
             max_limit: 1000,
             max_watches: 256,
             keep_alive: Duration::from_secs(15),
@@ -142,6 +142,7 @@ pub struct Limits {
     pub default_quotas: DefaultQuotas,
     pub max_limit: usize,
     pub max_body_bytes: usize,
+    pub request_memory_bytes: usize,
     pub max_watches: usize,
     pub body_timeout: Duration,
     pub request_timeout: Duration,
@@ -159,6 +160,7 @@ impl Settings {
             default_quotas: limits.default_quotas,
             max_limit: limits.max_limit,
             max_body_bytes: limits.max_body_bytes,
+            request_memory_bytes: limits.request_memory_bytes,
             max_watches: limits.max_watches,
             body_timeout: limits.body_timeout,
             request_timeout: limits.request_timeout,

@@ -7,6 +7,7 @@
 //! periodically, so that proxies do not close an idle connection.
 //!
 //! The token is checked again before each batch, as for a new request. The stream ends if it is no longer valid or cannot be validated.
+//! A batch is charged to the memory budget until it is written. If it does not fit, the stream ends too, and the client resumes later.
 
 use std::{collections::VecDeque, fmt::Write as _, sync::Arc};
 
@@ -24,7 +25,7 @@ use crate::{
     audit,
     auth::{Caller, Target},
     error::Error,
-    rest::{call::Call, guard::limiter::Permit, reply::Reply},
+    rest::{call::Call, guard::limiter::Permit, memory::Charge, reply::Reply},
 };
 
 /// Events read at once.
@@ -89,6 +90,8 @@ struct Watch {
     cursor: Cursor,
     ready: VecDeque<Bytes>,
     keep_alive: Instant,
+    /// The charge of the request, which lasts as long as the stream.
+    memory: Arc<Charge>,
     _permit: Permit,
 }
 
@@ -110,7 +113,7 @@ pub(crate) async fn audit(call: &Call<'_>) -> Result<Reply, Error> {
 
 async fn stream(call: &Call<'_>, form: StreamKind) -> Result<Reply, Error> {
     call.allow(form.rule())?;
-    let permit = call.app.watches.take(&call.caller.project_id, call.admin, 1);
+    let permit = call.app.watches.take(&call.caller.project_id, call.admin);
     let permit = permit.ok_or_else(|| Error::busy("too many open watches on this member; close some or retry later"))?;
     let changes = call.app.handle.changes();
     let reading = call.read().await?;
@@ -135,6 +138,7 @@ async fn stream(call: &Call<'_>, form: StreamKind) -> Result<Reply, Error> {
         cursor,
         ready: VecDeque::from([Bytes::from_static(b": watching\n\n")]),
         keep_alive: Instant::now() + call.app.settings.keep_alive,
+        memory: Arc::clone(&call.memory),
         _permit: permit,
     };
     let stream = futures::stream::unfold(watch, |mut watch| async move {
@@ -226,7 +230,9 @@ impl Watch {
             }
         }
         if !text.is_empty() {
-            self.ready.push_back(Bytes::from(text));
+            let batch = self.memory.sibling();
+            batch.grow_to(text.capacity()).ok()?;
+            self.ready.push_back(batch.attach(text.into()));
             self.keep_alive = Instant::now() + self.app.settings.keep_alive;
         }
         if reached > self.cursor.index || (reached == self.cursor.index && self.cursor.part != u32::MAX) {

@@ -161,6 +161,7 @@ pub(crate) async fn boot(config: Config, platform: Platform, diagnostics: &Arc<D
     reload_jobs.extend(started.discovery.as_ref().map(|discovery| discovery.reload_job(config.peer.tls_reload)));
     reload_jobs.extend(keyring.and_then(|keyring| encryption::reload_job(&config, keyring)));
     let serve = RestServer::new(listener, api::router(app.clone()), config.api.clone(), tls);
+    app.add_metrics(serve.metrics());
     let limit = config.stop.requests;
     let backups = Backups::new(handle.clone(), &config);
     let scheduler = config.backup.as_ref().map(|schedule| Scheduler::new(backups.clone(), schedule, &app));

@@ -32,6 +32,8 @@ pub(crate) struct Scanner {
     /// Whether the line was truncated.
     truncated: bool,
     last: u8,
+    /// The bytes of the unfinished head so far.
+    head_bytes: usize,
     length: Option<u64>,
     chunked: bool,
     framing: Framing,
@@ -39,7 +41,17 @@ pub(crate) struct Scanner {
 
 impl Scanner {
     pub(crate) fn new(framing: Framing) -> Self {
-        Self { state: State::Start, line: Vec::new(), truncated: false, last: 0, length: None, chunked: false, framing }
+        Self { state: State::Start, line: Vec::new(), truncated: false, last: 0, head_bytes: 0, length: None, chunked: false, framing }
+    }
+
+    /// The bytes that have arrived of an unfinished head.
+    pub(crate) const fn head_bytes(&self) -> usize {
+        self.head_bytes
+    }
+
+    /// Whether the client may have more of a request to send.
+    pub(crate) fn is_mid_request(&self) -> bool {
+        self.state != State::Start || self.head_bytes > 0
     }
 
     /// Scans the next bytes.
@@ -63,10 +75,12 @@ impl Scanner {
     /// Consumes input up to the end of a line and returns the rest.
     fn part_of_line<'b>(&mut self, bytes: &'b [u8]) -> &'b [u8] {
         let Some(end) = bytes.iter().position(|byte| *byte == b'\n') else {
+            self.head_bytes += bytes.len();
             self.keep(bytes);
             return &[];
         };
         let (part, rest) = bytes.split_at(end);
+        self.head_bytes += end + 1;
         self.keep(part);
         let (line, last) = (std::mem::take(&mut self.line), std::mem::take(&mut self.last));
         self.end_of_line(line.trim_ascii_end(), last != b'\r');
@@ -118,6 +132,7 @@ impl Scanner {
     }
 
     fn end_of_head(&mut self) {
+        self.head_bytes = 0;
         let length = self.length.take();
         let chunked = std::mem::take(&mut self.chunked);
         if chunked && length.is_some() {

@@ -3,7 +3,7 @@
 //! * [`cli`] parses commands, and [`control`] carries them to a running member.
 //! * [`config`] loads the configuration; `config/default.toml` is its reference.
 //! * `run` is the server's main function: [`boot`] starts the components on the runtimes of `runtime`, and `shutdown` stops them.
-//! * `serve` is the REST listener, with `tls`, `source_limit`, `client` and `framing`.
+//! * `serve` is the REST listener, with `tls`, `connections`, `source_limit`, `client`, `framing` and `linger`.
 //! * [`certificates`], `encryption` and `barbican` load certificates and master keys; `reload` polls them for changes.
 //! * `membership` restarts, creates or joins the Raft group; `discovery` does so from DNS names, without tokens.
 //! * `import` migrates from Magnum.
@@ -23,6 +23,7 @@ pub mod certificates;
 pub mod cli;
 mod client;
 pub mod config;
+mod connections;
 pub mod control;
 mod core_dumps;
 mod dev;
@@ -38,6 +39,7 @@ pub mod faults;
 mod framing;
 mod identity;
 mod import;
+mod linger;
 mod membership;
 mod metrics;
 mod open_files;

@@ -1,7 +1,7 @@
 //! The REST listener: accepts connections, enforces their limits and shuts down gracefully. `api` handles the requests.
 //!
-//! It speaks HTTP/1.1, with or without TLS. It limits the total connections (further ones wait in the kernel's queue), the connections per
-//! source (further ones are closed), the time and size of request headers, and stalled writes; `api` limits bodies and whole requests.
+//! It speaks HTTP/1.1, with or without TLS. It limits the total connections ([`crate::connections`]), the connections per source (further
+//! ones are closed), the time and size of request headers, and stalled writes; `api` limits bodies and whole requests.
 //! Shutdown closes idle connections at once and gives running requests a limited time.
 //!
 //! A request with a chunked body or ambiguous framing is the last on its connection, so leftover bytes cannot be taken for another request.
@@ -9,28 +9,23 @@
 //! HTTP/2 is not offered: no Magnum client uses it, and a client that closes its flow-control window could pin responses beyond these
 //! limits.
 
-use std::{convert::Infallible, io, sync::Arc, time::Duration};
+use std::{convert::Infallible, io, pin::Pin, sync::Arc, time::Duration};
 
-use api::{Framing, Peer};
+use api::{Framing, Peer, exposition};
 use axum::{Router, body::Body};
 use http::{HeaderValue, Request, Response, header};
 use hyper::{body::Incoming, server::conn::http1, service::service_fn};
-use hyper_util::{
-    rt::{TokioIo, TokioTimer},
-    server::graceful::{GracefulShutdown, Watcher},
-};
+use hyper_util::rt::{TokioIo, TokioTimer};
 use raft::platform::{BoxedIo, Listener};
-use tokio::{
-    sync::{OwnedSemaphorePermit, Semaphore},
-    task::JoinSet,
-    time::timeout,
-};
+use tokio::{task::JoinSet, time::timeout};
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
 
 use crate::{
     client::ClientStream,
     config,
+    connections::{Connections, Slot},
+    linger::Linger,
     source_limit::{self, SourceLimit, SourcePermit},
     tls::Tls,
 };
@@ -38,12 +33,15 @@ use crate::{
 /// The delay after a failed accept (out of file descriptors), to avoid a busy loop.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
+/// The encrypted bytes that a connection buffers for a client that does not read: one record.
+const TLS_BUFFER_BYTES: usize = 16 << 10;
+
 /// The listener's task.
 pub(crate) struct RestServer {
     listener: Box<dyn Listener>,
     shared: Arc<Shared>,
     sources: Arc<SourceLimit>,
-    free: Arc<Semaphore>,
+    connections: Arc<Connections>,
 }
 
 /// The state shared by all connections.
@@ -52,56 +50,70 @@ struct Shared {
     settings: config::Api,
     builder: http1::Builder,
     tls: Option<Arc<Tls>>,
+    linger: Linger,
     stop: CancellationToken,
 }
 
 impl RestServer {
     /// Creates a server that passes the requests on `listener` to `router`.
     pub(crate) fn new(listener: Box<dyn Listener>, router: Router, settings: config::Api, tls: Option<Arc<Tls>>) -> Self {
-        let free = Arc::new(Semaphore::new(settings.connections));
+        let connections = Arc::new(Connections::new(&settings));
         let builder = builder(&settings);
-        let shared = Shared { router, settings, builder, tls, stop: CancellationToken::new() };
-        Self { listener, shared: Arc::new(shared), sources: Arc::default(), free }
+        let shared = Shared { router, settings, builder, tls, linger: Linger::default(), stop: CancellationToken::new() };
+        Self { listener, shared: Arc::new(shared), sources: Arc::default(), connections }
+    }
+
+    /// Returns the source of the connections' metrics.
+    pub(crate) fn metrics(&self) -> impl Fn() -> String + use<> {
+        let connections = Arc::clone(&self.connections);
+        move || {
+            let connections = Arc::clone(&connections);
+            exposition::encode(move |out| connections.write_metrics(out))
+        }
     }
 
     /// Serves until `stop`; then closes gracefully within `limit`.
     pub(crate) async fn run(mut self, stop: CancellationToken, limit: Duration) {
-        let graceful = GracefulShutdown::new();
-        let mut connections = JoinSet::new();
-        loop {
-            while let Some(ended) = connections.try_join_next() {
+        let mut tasks = JoinSet::new();
+        while let Some((io, info)) = stop.run_until_cancelled(self.accept()).await {
+            while let Some(ended) = tasks.try_join_next() {
                 report(ended);
             }
-            let (io, from, permit) = tokio::select! {
-                () = stop.cancelled() => break,
-                accepted = accept(&mut *self.listener, &self.free) => match accepted {
-                    Ok(accepted) => accepted,
-                    Err(error) => {
-                        tracing::warn!(%error, "failed to accept a connection");
-                        tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
-                        continue;
-                    }
-                },
+            tasks.spawn(connection(Arc::clone(&self.shared), io, info));
+        }
+        drop(self.listener);
+        self.shared.stop.cancel();
+        let finished = async {
+            while let Some(ended) = tasks.join_next().await {
+                report(ended);
+            }
+        };
+        if timeout(limit, finished).await.is_err() {
+            tracing::warn!(open = tasks.len(), "requests did not finish within stop.requests; closing their connections");
+        }
+        tasks.shutdown().await;
+    }
+
+    /// Returns the next connection within the limits. It is accepted before it has a slot, so that room is made only for a real client.
+    async fn accept(&mut self) -> (BoxedIo, ConnectionInfo) {
+        loop {
+            let (io, from) = match self.listener.accept().await {
+                Ok(accepted) => accepted,
+                Err(error) => {
+                    tracing::warn!(%error, "failed to accept a connection");
+                    tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
+                    continue;
+                }
             };
             let address = source_limit::address(&from);
             let Some(source_permit) = self.sources.try_acquire(address, self.shared.settings.connections_per_source) else {
                 tracing::debug!(from, "connection closed: the source has reached api.connections_per_source");
                 continue;
             };
-            let info = ConnectionInfo {
-                from,
-                peer: Peer { address, framing: Framing::default() },
-                _permit: permit,
-                _source_permit: source_permit,
-            };
-            connections.spawn(connection(Arc::clone(&self.shared), io, info, graceful.watcher()));
+            let slot = Arc::new(self.connections.admit().await);
+            let peer = Peer { address, framing: Framing::default(), activity: slot.activity().clone() };
+            return (io, ConnectionInfo { from, peer, slot, _source_permit: source_permit });
         }
-        drop(self.listener);
-        self.shared.stop.cancel();
-        if timeout(limit, graceful.shutdown()).await.is_err() {
-            tracing::warn!(open = connections.len(), "requests did not finish within stop.requests; closing their connections");
-        }
-        connections.shutdown().await;
     }
 }
 
@@ -109,38 +121,56 @@ impl RestServer {
 struct ConnectionInfo {
     from: String,
     peer: Peer,
-    _permit: OwnedSemaphorePermit,
+    slot: Arc<Slot>,
     _source_permit: SourcePermit,
 }
 
-/// Serves one connection, starting with the TLS handshake.
-async fn connection(shared: Arc<Shared>, io: BoxedIo, info: ConnectionInfo, watcher: Watcher) {
-    let from = &info.from;
-    let handshake_timeout = shared.settings.header_timeout;
-    let secured = tokio::select! {
-        () = shared.stop.cancelled() => return,
-        secured = timeout(handshake_timeout, handshake(shared.tls.as_deref(), io)) => secured,
+/// Serves one connection until it ends or is evicted.
+async fn connection(shared: Arc<Shared>, io: BoxedIo, info: ConnectionInfo) {
+    tokio::select! {
+        biased;
+        () = info.slot.evicted() => tracing::debug!(from = info.from, "connection closed to make room for another"),
+        () = serve(&shared, io, &info) => {}
+    }
+}
+
+/// Runs the TLS handshake and the requests, then discards what is left of the last one.
+async fn serve(shared: &Shared, io: BoxedIo, info: &ConnectionInfo) {
+    let (from, settings) = (&info.from, &shared.settings);
+    // A child token has its own lock, so polling it does not contend with the other connections.
+    let stop = shared.stop.child_token();
+    // The handshake's state is large, and boxing it keeps it out of every connection's task.
+    let secured = Box::pin(timeout(settings.header_timeout, handshake(shared.tls.as_deref(), io)));
+    let io = match stop.run_until_cancelled(secured).await {
+        Some(Ok(Ok(io))) => io,
+        Some(Ok(Err(error))) => return tracing::debug!(%error, from, "TLS handshake failed"),
+        Some(Err(_)) => return tracing::debug!(from, "TLS handshake timed out"),
+        None => return,
     };
-    let io = match secured {
-        Ok(Ok(io)) => io,
-        Ok(Err(error)) => return tracing::debug!(%error, from, "TLS handshake failed"),
-        Err(_) => return tracing::debug!(from, "TLS handshake timed out"),
+    let io = ClientStream::new(io, settings.write_timeout, info.peer.framing.clone(), Arc::clone(&info.slot));
+    let service = service_fn(|request| handle_request(shared.router.clone(), info, request));
+    let mut http = shared.builder.serve_connection(TokioIo::new(io), service);
+    let Some(ended) = stop.run_until_cancelled(&mut http).await else {
+        Pin::new(&mut http).graceful_shutdown();
+        return http.await.unwrap_or_else(|error| tracing::debug!(%error, from, "connection failed"));
     };
-    let peer = info.peer.clone();
-    let io = ClientStream::new(io, shared.settings.write_timeout, peer.framing.clone());
-    let router = shared.router.clone();
-    let service = service_fn(move |request| handle_request(router.clone(), peer.clone(), request));
-    if let Err(error) = watcher.watch(shared.builder.serve_connection(TokioIo::new(io), service)).await {
-        tracing::debug!(%error, from, "connection failed");
+    // hyper responds to a malformed head before it fails.
+    let responded =
+        ended.inspect_err(|error| tracing::debug!(%error, from, "connection failed")).err().is_none_or(|error| error.is_parse());
+    let unfinished = http.into_parts().io.into_inner().into_unfinished();
+    if let Some(io) = unfinished.filter(|_| responded) {
+        stop.run_until_cancelled(shared.linger.drain(io, settings.body_timeout)).await;
     }
 }
 
 /// Passes one request to the router.
-async fn handle_request(router: Router, peer: Peer, mut request: Request<Incoming>) -> Result<Response<Body>, Infallible> {
-    let last = request.headers().contains_key(header::TRANSFER_ENCODING) || peer.framing.is_ambiguous();
-    request.extensions_mut().insert(peer);
+async fn handle_request(router: Router, info: &ConnectionInfo, mut request: Request<Incoming>) -> Result<Response<Body>, Infallible> {
+    let last = request.headers().contains_key(header::TRANSFER_ENCODING) || info.peer.framing.is_ambiguous();
+    request.extensions_mut().insert(info.peer.clone());
     let mut response = router.oneshot(request.map(Body::new)).await?;
-    if last {
+    info.slot.note_progress();
+    info.peer.activity.set_handling(false);
+    if last || info.slot.is_wanted() {
         response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
     }
     Ok(response)
@@ -150,17 +180,8 @@ async fn handle_request(router: Router, peer: Peer, mut request: Request<Incomin
 async fn handshake(tls: Option<&Tls>, io: BoxedIo) -> io::Result<BoxedIo> {
     Ok(match tls {
         None => io,
-        Some(tls) => Box::new(tls.acceptor().accept(io).await?),
+        Some(tls) => Box::new(tls.acceptor().accept_with(io, |session| session.set_buffer_limit(Some(TLS_BUFFER_BYTES))).await?),
     })
-}
-
-type Accepted = (BoxedIo, String, OwnedSemaphorePermit);
-
-/// Cancel safe: the permit is acquired first, and nothing is awaited after the accept.
-async fn accept(listener: &mut dyn Listener, free: &Arc<Semaphore>) -> io::Result<Accepted> {
-    let permit = free.clone().acquire_owned().await.map_err(io::Error::other)?;
-    let (io, from) = listener.accept().await?;
-    Ok((io, from, permit))
 }
 
 fn builder(settings: &config::Api) -> http1::Builder {

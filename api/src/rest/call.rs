@@ -26,6 +26,7 @@ use crate::{
     error::Error,
     rest::{
         headers::{RequestOptions, Revisions},
+        memory::{Charge, estimate},
         query::{Query, encoded},
         scan::Scanner,
         version::Version,
@@ -85,6 +86,8 @@ pub(crate) struct Call<'a> {
     /// The `Last-Event-ID` header.
     pub(crate) last_event: Option<String>,
     pub(crate) body: Bytes,
+    /// The request's part of the memory budget. A handler raises it before it holds more than its body across a wait.
+    pub(crate) memory: Arc<Charge>,
     pub(crate) deadline: Instant,
     pub(crate) seen: &'a ReadStamp,
 }
@@ -249,7 +252,7 @@ impl Call<'_> {
     /// Proposes a command for the caller and waits until this member has applied it.
     ///
     /// # Errors
-    /// The refusal, or 503.
+    /// The refusal, 429 or 503.
     pub(crate) async fn write(&self, command: Command) -> Result<Applied, Error> {
         self.write_as(self.actor_of(&command), command).await
     }
@@ -257,11 +260,13 @@ impl Call<'_> {
     /// [`Self::write`] with an actor that the handler has adjusted.
     ///
     /// # Errors
-    /// The refusal, or 503.
+    /// The refusal, 429 or 503.
     pub(crate) async fn write_as(&self, actor: Actor, command: Command) -> Result<Applied, Error> {
         if self.options.dry_run {
             return Err(Error::internal("a dry run attempted a write"));
         }
+        // A short patch can produce a long command and a long response. This is the last moment at which they can be refused.
+        self.memory.grow_to(estimate::request(command.encoded_len()))?;
         let write = Write { actor: Some(actor), command, key: self.options.key.clone() };
         model::fault_point!("api::admission::before");
         let span = Span::child(Kind::Internal, || "raft.write".to_owned());
@@ -272,6 +277,7 @@ impl Call<'_> {
         self.seen.note(written.index);
         let replayed = written.outcome.index != written.index;
         let applied = into_applied(written.outcome, written.index, replayed)?;
+        self.memory.commit();
         if let Some(operation) = applied.operation().filter(|_| !replayed) {
             self.seen.operation.get_or_init(|| operation);
         }
@@ -282,7 +288,7 @@ impl Call<'_> {
     /// earlier request may have changed the inputs.
     ///
     /// # Errors
-    /// The earlier refusal, or 422 if the key was used for a different request.
+    /// The earlier refusal, 422 if the key was used for a different request, or 429 or 503 for lack of memory.
     pub(crate) fn prior_outcome(&self, reading: &Reading) -> Result<Option<Applied>, Error> {
         let Some(key) = &self.options.key else { return Ok(None) };
         let wanted = IdempotencyRecord {
@@ -299,6 +305,8 @@ impl Call<'_> {
                 "this idempotency key was used with another request; use a new key for a new request",
             ));
         }
+        // The response shows the object, which may be much larger than the request, and cannot be refused once it is built.
+        self.memory.grow_to(model::workload::MANIFEST_MAX)?;
         match held.outcome {
             Some(outcome) => into_applied(outcome, reading.index, true).map(Some),
             None => Ok(None),

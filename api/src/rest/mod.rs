@@ -2,6 +2,7 @@
 //!
 //! The resources build on these modules, and `router` maps paths to their handlers.
 
+pub(crate) mod body;
 pub(crate) mod call;
 pub(crate) mod decode;
 pub(crate) mod dry_run;
@@ -9,6 +10,7 @@ pub(crate) mod guard;
 pub(crate) mod headers;
 pub(crate) mod json;
 pub(crate) mod link;
+pub(crate) mod memory;
 pub(crate) mod page;
 pub(crate) mod patch;
 pub(crate) mod query;

@@ -3,9 +3,10 @@
 //! Creation order and name order are indexed, so they read one page. Any other order reads every visible row, as a
 //! [scan](super::scan), and keeps one page in memory. Ties are broken by creation order, in the same direction.
 //!
-//! A page ends at its row limit or after 8 MiB, so that large rows cannot exhaust a member's memory.
+//! A page ends at its row limit or after 8 MiB, so that large rows cannot exhaust a member's memory. Its rows are charged to the
+//! memory budget as they are read.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use http::StatusCode;
 use model::{Fault, lookup};
@@ -19,6 +20,7 @@ use crate::{
         call::Call,
         decode::scalar,
         json::{Writer, Written},
+        memory::{Charge, estimate},
         query::encoded,
         reply::Reply,
         scan::Scanner,
@@ -94,6 +96,7 @@ pub(crate) struct Pager {
     /// Whether the page ended early because of its size.
     cut: bool,
     scanner: Scanner,
+    memory: Arc<Charge>,
 }
 
 impl Pager {
@@ -117,13 +120,28 @@ impl Pager {
             Some("desc") => true,
             Some(_) => return Err(Error::invalid("sort_dir must be asc or desc")),
         };
-        Ok(Self { limit, marker, sort_key, descending, cut: false, scanner: call.scanner() })
+        Ok(Self { limit, marker, sort_key, descending, cut: false, scanner: call.scanner(), memory: Arc::clone(&call.memory) })
+    }
+
+    /// A project that already holds large pages lets the others go first, and needs room for a whole page before any row is read.
+    /// Otherwise each of its refusals would take as long as a page.
+    async fn require_room(&self) -> Result<(), Error> {
+        if self.memory.holder_exceeds(PAGE_BYTES_MAX) {
+            self.scanner.give_way().await;
+            self.memory.sibling().grow_to(estimate::request(PAGE_BYTES_MAX))?;
+        }
+        Ok(())
+    }
+
+    /// Charges for `count` rows with a total of `bytes` when encoded.
+    fn charge<R>(&self, count: usize, bytes: usize) -> Result<(), Error> {
+        Ok(self.memory.grow_to(estimate::request(bytes) + count * size_of::<R>())?)
     }
 
     /// Reads the page after `marker`. `fetch` reads rows in creation order.
     ///
     /// # Errors
-    /// 500 if the state cannot be read, 503 if a scan does not end in time.
+    /// 500 if the state cannot be read, 503 if a scan does not end in time, 429 or 503 for lack of memory.
     pub(crate) async fn select<R: Row + Message>(
         &mut self,
         marker: Option<&R>,
@@ -195,6 +213,7 @@ impl Pager {
         keep: impl Fn(&R) -> bool,
         next: impl Fn(Option<&R>, usize) -> Result<Vec<R>, Fault>,
     ) -> Result<Vec<R>, Error> {
+        self.require_room().await?;
         let (mut rows, mut bytes, mut last_read, mut filtered) = (Vec::new(), 0, None, false);
         let step = || {
             let (had, missing) = (rows.len(), self.limit - rows.len());
@@ -218,6 +237,7 @@ impl Pager {
             if let Some(last) = last {
                 rows.truncate(had + last + 1);
             }
+            self.charge::<R>(rows.len(), bytes)?;
             Ok((last.is_some() || !more || rows.len() == self.limit).then_some(last.is_some()))
         };
         self.cut = self.scanner.run(step).await?;
@@ -231,6 +251,7 @@ impl Pager {
         keep: impl Fn(&R) -> bool,
         fetch: impl Fn(&lookup::Page) -> Result<Vec<R>, Fault>,
     ) -> Result<Vec<R>, Error> {
+        self.require_room().await?;
         let position = |row: &R| (row.column(&self.sort_key).unwrap_or(Key::None), row.serial());
         let behind = |one: &(Key, u64), other: &(Key, u64)| if self.descending { one < other } else { one > other };
         let after = marker.map(position);
@@ -247,6 +268,7 @@ impl Pager {
                     kept.add(position, row, self.limit, self.descending);
                 }
             }
+            self.charge::<R>(kept.rows.len(), kept.bytes)?;
             Ok(done.then_some(()))
         };
         self.scanner.run(step).await?;
@@ -356,6 +378,7 @@ impl<T: Serialize> Serialize for Listing<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::rest::memory::{Budget, Holder};
 
     #[derive(Clone, PartialEq, Message)]
     struct Thing(#[prost(uint64, tag = "1")] u64, #[prost(string, tag = "2")] String);
@@ -407,7 +430,8 @@ mod tests {
         let mut marker: Option<Thing> = None;
         loop {
             let scanner = Scanner::new(Default::default(), "", tokio::time::Instant::now() + std::time::Duration::from_secs(60));
-            let mut pager = Pager { limit, marker: None, sort_key: sort_key.to_owned(), descending, cut: false, scanner };
+            let memory = Arc::new(Charge::new(&Arc::new(Budget::new(1 << 30)), Holder::Project(1)));
+            let mut pager = Pager { limit, marker: None, sort_key: sort_key.to_owned(), descending, cut: false, scanner, memory };
             let mut named = pager.clone();
             let fetch = |page: &lookup::Page| fetch(all.to_vec(), page);
             let rows = runtime.block_on(pager.select_where(marker.as_ref(), keep, fetch)).unwrap();

@@ -1,8 +1,8 @@
 //! The request pipeline: everything before and after the handler.
 //!
 //! The order is fixed: framing and source rate limit ([`crate::rest::guard`]), token, project rate limit, route, microversion, `Accept`,
-//! query, body. The token comes before the route so that anonymous clients cannot probe for paths. The body has its own timeout, and one
-//! deadline covers the rest.
+//! query, memory ([`crate::rest::memory`]), body. The token comes before the route so that anonymous clients cannot probe for paths. The
+//! body has its own timeout, and one deadline covers the rest.
 
 use std::sync::Arc;
 
@@ -10,9 +10,7 @@ use axum::{
     body::{Body, HttpBody},
     extract::State,
 };
-use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, header, request::Parts};
-use http_body_util::{BodyExt, LengthLimitError, Limited};
 use openstack::Secret;
 use tokio::time::Instant;
 use traces::{Kind, Span};
@@ -24,10 +22,13 @@ use crate::{
     error::Error,
     metrics,
     rest::{
+        body,
         call::{Call, ReadStamp},
-        guard::wire,
+        guard::{Peer, wire},
         headers::RequestOptions,
-        link, query,
+        link,
+        memory::{Charge, Holder, estimate},
+        query,
         reply::Reply,
         router::{Form, Matched, TABLE},
         version::{self, Version},
@@ -38,6 +39,9 @@ const TOKEN: HeaderName = HeaderName::from_static("x-auth-token");
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-openstack-request-id");
 /// The path prefix of the operator API.
 const OPERATORS: &str = "/v1/jeroboam/";
+
+/// A body that needs more memory than this takes milliseconds to parse.
+const LARGE_REQUEST: usize = 1 << 20;
 
 const INDEX: HeaderName = HeaderName::from_static("jeroboam-index");
 const AGE: HeaderName = HeaderName::from_static("jeroboam-age-ms");
@@ -156,6 +160,12 @@ async fn serve(
 ) -> Result<Reply, Error> {
     wire::check_framing(parts)?;
     let (caller, admin) = admit(app, parts, &matched).await?;
+    let public = matched.as_ref().is_ok_and(|matched| matches!(matched.route.form, Form::Public | Form::PublicVersioned));
+    let holder = if public { Holder::Anonymous } else { Holder::of(&caller, admin) };
+    let activity = parts.extensions.get::<Peer>().map(|peer| &peer.activity);
+    if let Some(activity) = activity.filter(|_| !public) {
+        activity.set_project(holder.id());
+    }
     let Matched { route, params } = matched?;
     let deadline = Instant::now() + app.settings.request_timeout;
     let mut asked = version::MIN;
@@ -170,7 +180,12 @@ async fn serve(
         accepts(&parts.headers, route.form)?;
     }
     let query = query::parse(parts.uri.query(), route.query)?;
-    let body = receive(app, parts, body, route.form).await?;
+    let memory = Arc::new(Charge::new(&app.memory, holder));
+    // A body is charged as it is received. Health checks have none, and must pass an overload.
+    if !public && (body.is_end_stream() || parts.method == Method::GET) {
+        memory.grow_to(estimate::REQUEST)?;
+    }
+    let body = body::receive(&app.settings, parts, body, route.form, &memory).await?;
     let options = RequestOptions::of(parts, &body)?;
     if options.dry_run && !route.supports_dry_run() {
         return Err(Error::invalid("this request does not support a dry run; send it without Jeroboam-Dry-Run"));
@@ -191,19 +206,23 @@ async fn serve(
         headers: &parts.headers,
         last_event: parts.headers.get("last-event-id").and_then(|id| id.to_str().ok()).map(str::to_owned),
         body,
+        memory,
         deadline,
         seen,
     };
+    if call.memory.bytes() > LARGE_REQUEST {
+        call.scanner().give_way().await;
+    }
+    if let Some(activity) = activity {
+        activity.set_handling(true);
+    }
     let reply = (route.handler)(&call).await?;
-    // A write must always get its response, and public responses share one copy.
-    let counts = parts.method == Method::GET && !matches!(route.form, Form::Public | Form::PublicVersioned);
-    let Some(size) = reply.size().filter(|_| counts) else { return Ok(reply) };
-    let permit = app.large_responses.take(&call.caller.project_id, call.admin, size);
-    reply
-        .with_permit(
-            permit.ok_or_else(|| Error::busy("too many large responses are waiting to be read; read them, or request smaller pages"))?,
-        )
-        .await
+    if parts.method != Method::GET {
+        // Not every effect is a write to the log: membership changes and logins are others.
+        call.memory.commit();
+    }
+    // Public responses are small, share one copy, or are charged by their handler.
+    if public { Ok(reply) } else { reply.charged_to(&call.memory).await }
 }
 
 /// Authenticates the request and applies the rate limits. Returns the caller and whether it is an administrator.
@@ -255,8 +274,6 @@ fn unknown() -> Error {
     Error::unauthenticated("The request you have made requires authentication.")
 }
 
-const FORM: &str = "application/x-www-form-urlencoded";
-
 /// Fails with 406 if the route returns JSON and the client does not accept it.
 fn accepts(headers: &HeaderMap, form: Form) -> Result<(), Error> {
     if form == Form::AnyType {
@@ -274,48 +291,6 @@ fn accepts(headers: &HeaderMap, form: Form) -> Result<(), Error> {
         }
     }
     if any { Err(Error::not_acceptable("the Accept header must allow application/json")) } else { Ok(()) }
-}
-
-/// The content type without its parameters.
-fn content_type(headers: &HeaderMap) -> Option<&str> {
-    let kind = headers.get(header::CONTENT_TYPE)?.to_str().unwrap_or("unreadable");
-    Some(kind.split(';').next().unwrap_or_default().trim())
-}
-
-/// Reads the body and checks its type.
-async fn receive(app: &Shared, parts: &Parts, body: Body, form: Form) -> Result<Bytes, Error> {
-    let limit = app.settings.max_body_bytes;
-    let announced = parts.headers.get(header::CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse::<u64>().ok());
-    if announced.is_some_and(|length| length > u64::try_from(limit).unwrap_or(u64::MAX)) {
-        return Err(Error::too_large(limit));
-    }
-    if body.is_end_stream() {
-        return Ok(Bytes::new());
-    }
-    let collected =
-        tokio::time::timeout(app.settings.body_timeout, Limited::new(body, limit).collect()).await.map_err(|_| Error::slow())?;
-    let bytes = match collected {
-        Ok(collected) => collected.to_bytes(),
-        Err(error) if error.is::<LengthLimitError>() => return Err(Error::too_large(limit)),
-        Err(error) => return Err(Error::invalid(format!("failed to read the request body: {error}"))),
-    };
-    if bytes.is_empty() {
-        return Ok(bytes);
-    }
-    if parts.method == Method::GET || parts.method == Method::HEAD {
-        return Err(Error::invalid("a GET or HEAD request must not have a body"));
-    }
-    if parts.headers.get(header::CONTENT_ENCODING).is_some_and(|encoding| !encoding.as_bytes().eq_ignore_ascii_case(b"identity")) {
-        return Err(Error::media_type("Content-Encoding is not supported; send the body uncompressed"));
-    }
-    match content_type(&parts.headers) {
-        None => Ok(bytes),
-        Some(kind) if kind.eq_ignore_ascii_case("application/json") => Ok(bytes),
-        Some(kind) if kind.eq_ignore_ascii_case(FORM) && form == Form::Mixed => Ok(bytes),
-        Some(kind) if kind.eq_ignore_ascii_case(FORM) => Err(Error::invalid("form-encoded bodies are not supported; send JSON")),
-        Some(_) if parts.method == Method::DELETE => Ok(Bytes::new()),
-        Some(_) => Err(Error::media_type("Content-Type must be application/json")),
-    }
 }
 
 #[cfg(test)]

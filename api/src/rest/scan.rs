@@ -35,6 +35,7 @@ pub(crate) struct Scans {
     queues: [Mutex<()>; QUEUES],
     slices: Semaphore,
     whole_reads: Semaphore,
+    large_step: Mutex<()>,
 }
 
 /// Scans get at most half of the cores.
@@ -42,7 +43,12 @@ impl Default for Scans {
     fn default() -> Self {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let slices = Semaphore::new((cores / 2).clamp(1, 16));
-        Self { queues: std::array::from_fn(|_| Mutex::new(())), slices, whole_reads: Semaphore::new(WHOLE_READS) }
+        Self {
+            queues: std::array::from_fn(|_| Mutex::new(())),
+            slices,
+            whole_reads: Semaphore::new(WHOLE_READS),
+            large_step: Mutex::new(()),
+        }
     }
 }
 
@@ -81,6 +87,13 @@ impl Scanner {
             tokio::task::yield_now().await;
         }
         Err(Error::busy("reading this list took too long; sort it by id or name without a filter, or retry later"))
+    }
+
+    /// Lets the other requests run before a step that parses or renders megabytes. A small request then waits for one such step, not for
+    /// all that arrived before it.
+    pub(crate) async fn give_way(&self) {
+        let _turn = timeout_at(self.deadline, self.scans.large_step.lock()).await;
+        tokio::task::yield_now().await;
     }
 
     /// Runs a read that cannot be divided, such as the digest of the state.

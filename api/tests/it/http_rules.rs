@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use axum::body::{Body, Bytes};
 use futures::stream;
-use http::Request;
 use serde_json::json;
 
 use crate::server::Server;
@@ -116,29 +115,6 @@ async fn large_and_slow_bodies_are_refused() {
     }));
     let answer = server.ask("POST", "/v1/nodes").body(slow).send().await.is(408);
     assert_eq!(answer.header("connection"), Some("close"));
-}
-
-/// A client that never reads its responses must not exhaust a member's memory.
-#[tokio::test]
-async fn buffered_large_responses_are_bounded() {
-    let server = Server::start_with(|settings| settings.max_waiting_bytes = 1 << 20).await;
-    for number in 0..4 {
-        let labels = json!({ "long": "x".repeat(60_000) });
-        let model = json!({ "name": format!("m{number}"), "coe": "swarm", "image_id": "i", "keypair_id": "k", "labels": labels });
-        server.post("/v1/baymodels", &model.to_string()).send().await.is(201);
-    }
-    let list = || {
-        let request = Request::get("/v1/baymodels/detail").header("host", "test:9511").header("x-auth-token", "member");
-        server.raw(request.body(Body::empty()).unwrap())
-    };
-    let unread = [list().await, list().await];
-    assert!(unread.iter().all(|answer| answer.status() == 200));
-    let refused = list().await;
-    assert_eq!(refused.status(), 503);
-    assert!(refused.headers().contains_key("retry-after"));
-    server.get("/v1/baymodels").send().await.is(200);
-    drop(unread);
-    assert_eq!(list().await.status(), 200);
 }
 
 #[tokio::test]

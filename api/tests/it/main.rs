@@ -23,6 +23,7 @@ mod keypairs;
 mod keystone;
 mod lookups;
 mod masters;
+mod memory;
 mod nodegroups;
 mod observed;
 mod openapi;

@@ -108,6 +108,10 @@ pub struct Api {
     pub connections: usize,
     /// Maximum concurrent connections per source.
     pub connections_per_source: usize,
+    /// Memory for the buffers of connections, bytes.
+    pub connection_memory_bytes: usize,
+    /// Memory for the requests in flight, bytes.
+    pub request_memory_bytes: usize,
     /// Timeout for receiving a request's headers.
     pub header_timeout: Duration,
     /// Largest headers of a request, bytes.

@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// The keys that a reload applies, in addition to the section `quota`. Keep this in step with [`limits`].
-const RELOADABLE: [&str; 15] = [
+const RELOADABLE: [&str; 16] = [
     "api.body_bytes",
     "api.body_timeout",
     "api.container_timeout",
@@ -30,6 +30,7 @@ const RELOADABLE: [&str; 15] = [
     "api.policy",
     "api.project_burst",
     "api.project_rate",
+    "api.request_memory_bytes",
     "api.request_timeout",
     "api.source_burst",
     "api.source_rate",
@@ -172,6 +173,7 @@ pub(crate) fn limits(config: &Config) -> Limits {
         default_quotas: config.quotas.clone(),
         max_limit: config.api.page,
         max_body_bytes: config.api.body_bytes,
+        request_memory_bytes: config.api.request_memory_bytes,
         max_watches: config.api.watches,
         body_timeout: config.api.body_timeout,
         request_timeout: config.api.request_timeout,
@@ -194,7 +196,12 @@ mod tests {
         let shown = |more: &[(&str, &str)]| format!("{:?}", limits(&Config::load(&sources(&[&rates, more].concat())).unwrap()));
         let keys = RELOADABLE.into_iter().filter(|key| key.starts_with("api.") && !matches!(*key, "api.policy" | "api.tokens"));
         for key in keys.chain(["quota.templates"]) {
-            assert_ne!(shown(&[(key, if key.ends_with("timeout") { "77s" } else { "7777" })]), shown(&[]), "{key}");
+            let value = match key {
+                "api.request_memory_bytes" => "77777777",
+                _ if key.ends_with("timeout") => "77s",
+                _ => "7777",
+            };
+            assert_ne!(shown(&[(key, value)]), shown(&[]), "{key}");
         }
     }
 

@@ -213,6 +213,49 @@ fn slow_or_large_headers_and_connections_per_source_are_limited() {
     member.ready();
 }
 
+/// A head that announces `length` bytes of JSON.
+fn post_head(token: &str, length: usize) -> String {
+    format!("POST /v1/nodes HTTP/1.1\r\nhost: a\r\nx-auth-token: {token}\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n")
+}
+
+#[test]
+fn a_project_with_many_unfinished_bodies_is_refused_and_can_read_why() {
+    let member = Member::start(&["api.body_timeout=10m"]).ready();
+    let length = 1 << 20;
+    // The member asks for a body only after it has admitted the request, so each first line tells the outcome.
+    let announce = || {
+        let mut stream = member.connect();
+        stream.write_all(post_head("member", length).replace("host: a", "host: a\r\nexpect: 100-continue").as_bytes()).unwrap();
+        let mut line = [0; 12];
+        stream.read_exact(&mut line).unwrap();
+        (status(&String::from_utf8_lossy(&line)), stream)
+    };
+    let unfinished: Vec<_> = (0..200).map(|_| announce()).collect();
+    let mut statuses: Vec<_> = unfinished.iter().map(|(status, _)| *status).collect();
+    statuses.dedup();
+    assert_eq!(statuses, [100, 429]);
+
+    // Like most clients, this one sends its whole body before it reads.
+    let post = |token| member.ask(&format!("{}{{}}{}", post_head(token, length), " ".repeat(length - 2)));
+    let refused = post("member");
+    assert_eq!((status(&refused), header(&refused, "retry-after")), (429, Some("1")), "{refused}");
+    assert_eq!(status(&post("other")), 201);
+    assert_eq!(["/livez", "/readyz", "/metrics"].map(|path| status(&member.get(path, "none"))), [200; 3]);
+}
+
+#[test]
+fn waiting_connections_of_one_client_make_room_for_others() {
+    let member = Member::start(&["api.connections=16", "api.header_timeout=10m", "api.body_timeout=10m"]).ready();
+    let idle = "GET /v1/nodes HTTP/1.1\r\nhost: a\r\nx-auth-token: member\r\n\r\n".to_owned();
+    for start in [idle, post_head("member", 9), format!("GET /{}", "x".repeat(20_000)), String::new()] {
+        let held: Vec<TcpStream> = (0..32).map(|_| member.connect()).collect();
+        held.iter().for_each(|mut stream| stream.write_all(start.as_bytes()).unwrap());
+        assert_eq!(status(&member.get("/v1/nodes", "other")), 200, "{start:.40}");
+    }
+    let metrics = member.get("/metrics", "none");
+    assert!(metrics.contains("jeroboam_http_connections_limit 16\n") && !metrics.contains("evicted_connections_total 0\n"), "{metrics}");
+}
+
 #[test]
 fn rate_limit_sends_retry_after_only_to_the_offender() {
     let set = ["api.project_rate=1", "api.project_burst=5", "api.source_rate=1", "api.source_burst=20"];

@@ -22,6 +22,7 @@ use crate::{
     error::Error,
     rest::{
         call::{Applied, Call, ident, require_one},
+        memory::estimate,
         page::{Key, Pager, Row},
     },
 };
@@ -89,6 +90,8 @@ pub(super) async fn list(call: &Call<'_>, rule: &str, cluster: Option<&str>) -> 
 fn find(call: &Call<'_>, view: &(impl model::View + ?Sized), name: &str, rule: &str) -> Result<Container, Error> {
     let container: Container = require_one(query::find(view, ident(name), call.own_scope())?, NOUN, name)?;
     call.allow_to(rule, (&container.project_id, &container.user_id), container.id.uuid(), &container.spec.name)?;
+    // Most callers keep the container while they wait for its owner.
+    call.memory.grow_to(estimate::request(container.encoded_len()))?;
     Ok(container)
 }
 

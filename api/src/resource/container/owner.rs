@@ -13,6 +13,7 @@ use prost::Message;
 use raft::{ByteStream, Consistency};
 use tokio::time::{Duration, Instant, sleep, timeout_at};
 
+use super::collected::Collected;
 use crate::{error::Error, rest::call::Call};
 
 /// The delay before looking up the owner again during a reassignment.
@@ -99,43 +100,17 @@ fn words(error: raft::Error) -> Error {
     }
 }
 
-/// The collected output of a stream.
-#[derive(Debug, Default)]
-pub(crate) struct Collected {
-    pub(crate) bytes: Vec<u8>,
-    pub(crate) ended: Option<model::peer::Ended>,
-}
-
-impl Collected {
-    /// Returns the output as text, replacing invalid UTF-8.
-    pub(crate) fn text(&self) -> String {
-        String::from_utf8_lossy(&self.bytes).replace('\0', "\u{fffd}")
-    }
-}
-
 /// Reads a stream to its end. Keeps only the tail of output that exceeds the limit.
 ///
 /// # Errors
-/// The owner's error, or 503.
+/// The owner's error, 429 or 503.
 pub(crate) async fn collect(call: &Call<'_>, mut stream: ByteStream<raft::Error>) -> Result<Collected, Error> {
     let limit = Instant::now() + call.app.settings.container_timeout;
-    let max = call.app.settings.max_output_bytes;
-    let mut collected = Collected::default();
-    loop {
-        let piece = timeout_at(limit, stream.next()).await.map_err(|_| unfinished())?;
-        let Some(piece) = piece else { break };
+    let mut collected = Collected::new(call.app.settings.max_output_bytes);
+    while let Some(piece) = timeout_at(limit, stream.next()).await.map_err(|_| unfinished())? {
         let output = Output::decode(piece.map_err(words)?).map_err(Error::internal)?;
-        collected.bytes.extend_from_slice(&output.data);
-        if collected.bytes.len() > max.saturating_mul(2) {
-            keep_last(&mut collected.bytes, max);
-        }
+        collected.push(&output.data, &call.memory)?;
         collected.ended = output.ended.or(collected.ended);
     }
-    keep_last(&mut collected.bytes, max);
     Ok(collected)
-}
-
-fn keep_last(bytes: &mut Vec<u8>, max: usize) {
-    let surplus = bytes.len().saturating_sub(max);
-    bytes.drain(..surplus);
 }

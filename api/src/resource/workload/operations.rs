@@ -7,6 +7,7 @@ use model::{
     id::{ClusterId, OperationId, WorkloadId},
     workload::{Workload, WorkloadSpec, query},
 };
+use prost::Message;
 use uuid::Uuid;
 
 use super::{
@@ -18,6 +19,7 @@ use crate::{
     resource::container::outcome,
     rest::{
         call::{Applied, Call, ident, require_one},
+        memory::estimate,
         page::{Key, Pager, Row},
     },
 };
@@ -91,6 +93,8 @@ pub(super) fn named(
         reference.name,
     )?;
     call.allow_to(rule, (&workload.project_id, &workload.user_id), workload.id.uuid(), &workload.spec.name)?;
+    // Most callers keep the workload, with its manifest, while they wait for the owner.
+    call.memory.grow_to(estimate::request(workload.encoded_len()))?;
     Ok(workload)
 }
 

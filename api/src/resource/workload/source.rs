@@ -7,7 +7,7 @@ use tokio::time::timeout_at;
 use super::Collection;
 use crate::{
     error::Error,
-    rest::{call::Call, decode::Fields},
+    rest::{call::Call, decode::Fields, memory::estimate},
 };
 
 /// The longest URL.
@@ -35,10 +35,16 @@ pub(super) async fn read(call: &Call<'_>, collection: &Collection, source: Sourc
     let (text, url) = match source {
         Source::Text(text) => (text, None),
         Source::Url(url) => {
+            call.memory.grow_to(estimate::request(MANIFEST_MAX))?;
             let fetched = timeout_at(call.deadline, fetch(&url, &call.app.settings.reach)).await;
             let fetched = fetched.map_err(|_| Error::invalid("timed out fetching manifest_url"))?;
             (fetched.map_err(invalid)?, Some(url))
         }
     };
-    manifest::spec(collection.kind, &text, url).map_err(invalid)
+    // The tree is gone before the request waits again.
+    let held = call.memory.bytes();
+    call.memory.grow_to(estimate::manifest(&text))?;
+    let spec = manifest::spec(collection.kind, &text, url).map_err(invalid);
+    call.memory.set(held)?;
+    spec
 }

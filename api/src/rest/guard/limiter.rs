@@ -1,4 +1,4 @@
-//! A fair concurrency limit for long-lived resources, such as watches and large responses.
+//! A fair concurrency limit for watches.
 //!
 //! A project gets more permits only while it holds no more than are free. So one project can take half of them, and the next still finds
 //! some. A small reserve lets administrators investigate when all are taken.
@@ -21,12 +21,11 @@ pub(crate) struct Limiter {
     held: Mutex<HashMap<String, usize>>,
 }
 
-/// One or more permits, released on drop.
+/// One permit, released on drop.
 #[derive(Debug)]
 pub(crate) struct Permit {
     limiter: Arc<Limiter>,
     project: String,
-    size: usize,
 }
 
 impl Limiter {
@@ -39,8 +38,8 @@ impl Limiter {
         self.capacity.store(capacity, Ordering::Relaxed);
     }
 
-    /// Takes `size` permits for a project, if available.
-    pub(crate) fn take(self: &Arc<Self>, project: &str, admin: bool, size: usize) -> Option<Permit> {
+    /// Takes a permit for a project, if available.
+    pub(crate) fn take(self: &Arc<Self>, project: &str, admin: bool) -> Option<Permit> {
         let mut held = self.held.lock().unwrap_or_else(PoisonError::into_inner);
         let taken: usize = held.values().sum();
         let own = held.get(project).copied().unwrap_or(0);
@@ -50,9 +49,9 @@ impl Limiter {
         } else {
             capacity.saturating_sub(taken).saturating_sub(own)
         };
-        (size <= free).then(|| {
-            held.insert(project.to_owned(), own + size);
-            Permit { limiter: Arc::clone(self), project: project.to_owned(), size }
+        (free > 0).then(|| {
+            held.insert(project.to_owned(), own + 1);
+            Permit { limiter: Arc::clone(self), project: project.to_owned() }
         })
     }
 }
@@ -61,7 +60,7 @@ impl Drop for Permit {
     fn drop(&mut self) {
         let mut held = self.limiter.held.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(count) = held.get_mut(&self.project) {
-            *count -= self.size;
+            *count -= 1;
             if *count == 0 {
                 held.remove(&self.project);
             }
@@ -74,7 +73,7 @@ mod tests {
     use super::*;
 
     fn taken(limiter: &Arc<Limiter>, project: &str, admin: bool) -> Vec<Permit> {
-        std::iter::from_fn(|| limiter.take(project, admin, 1)).collect()
+        std::iter::from_fn(|| limiter.take(project, admin)).collect()
     }
 
     #[test]
@@ -85,7 +84,7 @@ mod tests {
         assert_eq!((greedy.len(), next.len()), (50, 25));
         let others: Vec<_> = (0..50).flat_map(|number| taken(&limiter, &format!("c{number}"), false)).collect();
         assert_eq!(others.len(), 25, "all are taken in the end");
-        assert!(limiter.take("d", false, 1).is_none());
+        assert!(limiter.take("d", false).is_none());
         assert_eq!(taken(&limiter, "d", true).len(), 16);
         drop((greedy, next, others));
         assert!(limiter.held.lock().unwrap().is_empty());
@@ -94,29 +93,19 @@ mod tests {
     #[test]
     fn single_permit_goes_to_the_first_caller() {
         let limiter = Arc::new(Limiter::new(1, 0));
-        let first = limiter.take("a", false, 1);
-        assert!(first.is_some() && limiter.take("a", false, 1).is_none() && limiter.take("b", false, 1).is_none());
+        let first = limiter.take("a", false);
+        assert!(first.is_some() && limiter.take("a", false).is_none() && limiter.take("b", false).is_none());
         drop(first);
-        assert!(limiter.take("b", false, 1).is_some());
+        assert!(limiter.take("b", false).is_some());
     }
 
     #[test]
     fn permits_in_use_count_after_a_resize() {
         let limiter = Arc::new(Limiter::new(4, 0));
-        let _three = limiter.take("a", false, 3).unwrap();
+        let _two = taken(&limiter, "a", false);
         limiter.resize(2);
-        assert!(limiter.take("b", false, 1).is_none());
+        assert!(limiter.take("b", false).is_none());
         limiter.resize(6);
-        assert!(limiter.take("b", false, 4).is_none() && limiter.take("b", false, 3).is_some());
-    }
-
-    #[test]
-    fn permits_are_acquired_and_released_together() {
-        let limiter = Arc::new(Limiter::new(10, 0));
-        assert!(limiter.take("a", false, 11).is_none());
-        let four = limiter.take("a", false, 4);
-        assert!(four.is_some() && limiter.take("a", false, 3).is_none() && limiter.take("b", false, 7).is_none());
-        drop(four);
-        assert!(limiter.take("b", false, 10).is_some());
+        assert_eq!(taken(&limiter, "b", false).len(), 2);
     }
 }

@@ -1,8 +1,8 @@
 //! Rate limits and wire-level checks that run before a request is handled.
 //!
-//! [`wire`] rejects ambiguous requests, [`bucket`] rate-limits sources and projects, [`limiter`] bounds long-lived resources, and [`cors`]
-//! admits browser origins. Sizes and durations are limited where they arise: heads and connections by the listener, bodies by `request`,
-//! JSON by `decode`, pages by `page`.
+//! [`wire`] rejects ambiguous requests, [`bucket`] rate-limits sources and projects, [`limiter`] bounds the watches, [`activity`] tells the
+//! listener whose connections it holds, and [`cors`] admits browser origins. Sizes and durations are limited where they arise: heads and
+//! connections by the listener, bodies by `body`, JSON by `decode`, pages by `page`. `memory` bounds their sum.
 //!
 //! # Invariants
 //! * Traffic that keeps the Raft group alive is never limited: Raft has its own port, and administrators and health checks are exempt. A
@@ -13,6 +13,7 @@
 //!
 //! Each member counts separately, so a project's total limit is the rate times the number of members it reaches.
 
+pub(crate) mod activity;
 pub(crate) mod bucket;
 pub(crate) mod cors;
 pub(crate) mod limiter;
@@ -26,6 +27,7 @@ use std::{
 use http::{HeaderName, request::Parts};
 
 use crate::{auth::Caller, error::Error, settings::Settings};
+pub use activity::Activity;
 use bucket::Buckets;
 pub use bucket::Rate;
 pub use wire::{Framing, Peer};
@@ -130,7 +132,7 @@ mod tests {
             request = request.header(FORWARDED_FOR, *value);
         }
         let mut parts = request.body(()).unwrap().into_parts().0;
-        parts.extensions.insert(Peer { address: peer.parse().ok(), framing: Framing::default() });
+        parts.extensions.insert(Peer { address: peer.parse().ok(), ..Peer::default() });
         source(&parts, trust).map(|source| source.to_string())
     }
 

@@ -13,6 +13,7 @@ use std::{
 
 use http::{Version, header, request::Parts};
 
+use super::Activity;
 use crate::error::Error;
 
 /// The remote end of a connection. The listener inserts it into each request's extensions.
@@ -22,6 +23,8 @@ pub struct Peer {
     pub address: Option<IpAddr>,
     /// The framing state of the connection.
     pub framing: Framing,
+    /// What the connection is doing, and for whom.
+    pub activity: Activity,
 }
 
 /// Records whether a connection has carried ambiguous framing. The HTTP library resolves some cases silently (it drops `Content-Length`

@@ -3,9 +3,14 @@
 use super::Reader;
 use crate::config::{Api, ApiTls, Error};
 
+/// The range of both memory limits.
+const MEMORY_MIN: i64 = 16 << 20;
+const MEMORY_MAX: i64 = 1 << 40;
+
 impl Reader<'_> {
     pub(super) fn api(&self) -> Result<Api, Error> {
         let listen = self.address("api.listen")?;
+        let body_bytes = self.number("api.body_bytes", 1024, 64 << 20)?;
         Ok(Api {
             advertise: self.optional("api.advertise", Self::address)?.unwrap_or_else(|| listen.clone()),
             listen,
@@ -14,10 +19,12 @@ impl Reader<'_> {
             tls: self.tls()?,
             connections: self.number("api.connections", 1, 1_000_000)?,
             connections_per_source: self.number("api.connections_per_source", 1, 1_000_000)?,
+            connection_memory_bytes: self.number("api.connection_memory_bytes", MEMORY_MIN, MEMORY_MAX)?,
+            request_memory_bytes: self.request_memory(body_bytes)?,
             header_timeout: self.duration("api.header_timeout")?,
             header_bytes: self.number("api.header_bytes", 8192, 1 << 20)?,
             body_timeout: self.duration("api.body_timeout")?,
-            body_bytes: self.number("api.body_bytes", 1024, 64 << 20)?,
+            body_bytes,
             write_timeout: self.duration("api.write_timeout")?,
             page: self.number("api.max_page_size", 1, 10_000)?,
             source_rate: self.rate("api.source_rate", "api.source_burst")?,
@@ -36,6 +43,16 @@ impl Reader<'_> {
             console: self.flag("api.console")?,
             reach: self.reach("api.manifest_allow")?,
         })
+    }
+
+    /// A project's share is under half of the budget, and must hold the largest body.
+    fn request_memory(&self, body_bytes: usize) -> Result<usize, Error> {
+        let (key, least) = ("api.request_memory_bytes", 4 * body_bytes);
+        let bytes = self.number(key, MEMORY_MIN, MEMORY_MAX)?;
+        if bytes < least {
+            return Err(self.invalid(key, &format!("must be at least four times api.body_bytes ({least}), not {bytes}")));
+        }
+        Ok(bytes)
     }
 
     fn tls(&self) -> Result<Option<ApiTls>, Error> {
@@ -78,6 +95,14 @@ mod tests {
         let api = load(&[("api.project_rate", "10"), ("api.project_burst", "20")]).unwrap();
         assert_eq!((api.source_rate, api.project_rate), (None, Some(api::Rate { per_second: 10, burst: 20 })));
         assert!(load(&[("api.source_burst", "0")]).unwrap_err().starts_with("--set: api.source_burst must be from 1"));
+    }
+
+    #[test]
+    fn the_memory_budget_holds_the_largest_body() {
+        let largest = ("api.body_bytes", "67108864");
+        assert_eq!(load(&[largest]).unwrap().request_memory_bytes, api::Settings::default().request_memory_bytes);
+        assert!(load(&[largest, ("api.request_memory_bytes", "100000000")]).unwrap_err().contains("four times api.body_bytes"));
+        assert!(load(&[("api.request_memory_bytes", "256")]).unwrap_err().contains("must be from 16777216"));
     }
 
     #[test]

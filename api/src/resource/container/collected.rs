@@ -1,0 +1,107 @@
+//! The output of a container or a pod, collected within the limits of size and memory.
+
+use model::peer::Ended;
+
+use crate::{
+    error::Error,
+    rest::memory::{Charge, estimate},
+};
+
+/// Output up to this size is always kept.
+const KEPT_MIN: usize = 16 << 10;
+
+/// Precedes output that was shortened for lack of memory.
+const SHORTENED: &str = "[earlier output was dropped because the member is short of memory]\n";
+
+/// The tail of a stream's output.
+#[derive(Debug)]
+pub(crate) struct Collected {
+    bytes: Vec<u8>,
+    /// The size of `bytes` in the response.
+    escaped: usize,
+    /// The most bytes that are returned.
+    max: usize,
+    shortened: bool,
+    pub(crate) ended: Option<Ended>,
+}
+
+impl Collected {
+    pub(super) const fn new(max: usize) -> Self {
+        Self { bytes: Vec::new(), escaped: 0, max, shortened: false, ended: None }
+    }
+
+    /// Appends output, and charges `memory` for it. A command that has run cannot be refused, so without memory it keeps a shorter tail.
+    pub(super) fn push(&mut self, data: &[u8], memory: &Charge) -> Result<(), Error> {
+        self.bytes.extend_from_slice(data);
+        self.escaped += estimate::json_string(data);
+        // Trimming moves the whole tail, so it is not done for every piece.
+        if self.bytes.len() > self.max.saturating_add(self.max / 2) {
+            self.keep_last(self.max);
+        }
+        while self.size() > memory.bytes() {
+            match memory.try_set(self.size()) {
+                Ok(()) => break,
+                Err(shortage) if !memory.is_committed() => return Err(shortage.into()),
+                Err(_) if self.bytes.len() <= KEPT_MIN => memory.force(self.size()),
+                Err(_) => {
+                    self.keep_last((self.bytes.len() / 2).max(KEPT_MIN));
+                    self.bytes.shrink_to_fit();
+                    self.shortened = true;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the output as text, replacing invalid UTF-8.
+    pub(crate) fn text(&self) -> String {
+        let tail = self.bytes.get(self.bytes.len().saturating_sub(self.max)..).unwrap_or_default();
+        let text = String::from_utf8_lossy(tail).replace('\0', "\u{fffd}");
+        if self.shortened { SHORTENED.to_owned() + &text } else { text }
+    }
+
+    /// The request holds first the buffer, and then the response.
+    fn size(&self) -> usize {
+        estimate::REQUEST + self.bytes.capacity().max(self.escaped)
+    }
+
+    fn keep_last(&mut self, count: usize) {
+        self.bytes.drain(..self.bytes.len().saturating_sub(count));
+        self.escaped = estimate::json_string(&self.bytes);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::rest::memory::{Budget, Holder};
+
+    /// Collects 1 MiB that ends in "end", while the project's other requests hold `held` of its 7 MiB.
+    fn collect(max: usize, held: usize, committed: bool) -> Result<String, Error> {
+        let others = Charge::new(&Arc::new(Budget::new(16 << 20)), Holder::Project(1));
+        others.force(held);
+        let (memory, mut collected) = (others.sibling(), Collected::new(max));
+        if committed {
+            memory.commit();
+        }
+        (0..256).try_for_each(|_| collected.push(&[b'x'; 4096], &memory))?;
+        collected.push(b"end", &memory).map(|()| collected.text())
+    }
+
+    #[test]
+    fn output_beyond_the_limit_keeps_its_tail() {
+        assert_eq!(collect(5, 0, false).unwrap(), "xxend");
+        assert_eq!(collect(8 << 20, 0, true).unwrap().len(), (1 << 20) + 3);
+    }
+
+    #[test]
+    fn without_memory_logs_are_refused_and_a_command_is_shortened() {
+        for held in [6900 << 10, 16 << 20] {
+            assert_eq!(collect(8 << 20, held, false).unwrap_err().status(), 429);
+            let text = collect(8 << 20, held, true).unwrap();
+            assert!(text.starts_with(SHORTENED) && text.ends_with("xend") && (KEPT_MIN..1 << 20).contains(&text.len()), "{}", text.len());
+        }
+    }
+}

@@ -1,0 +1,134 @@
+//! One request's part of the memory budget.
+
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed},
+};
+
+use bytes::Bytes;
+
+use super::budget::{Budget, Holder, Shortage};
+
+/// Bytes charged to a holder, and returned on drop. Only the request's own task changes them.
+#[derive(Debug)]
+pub(crate) struct Charge {
+    budget: Arc<Budget>,
+    holder: Holder,
+    bytes: AtomicUsize,
+    committed: AtomicBool,
+}
+
+impl Charge {
+    /// Creates a charge of zero bytes.
+    pub(crate) fn new(budget: &Arc<Budget>, holder: Holder) -> Self {
+        Self { budget: Arc::clone(budget), holder, bytes: AtomicUsize::new(0), committed: AtomicBool::new(false) }
+    }
+
+    /// Creates another charge of zero bytes for the same holder, for memory with its own lifetime.
+    pub(crate) fn sibling(&self) -> Self {
+        Self::new(&self.budget, self.holder)
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes.load(Relaxed)
+    }
+
+    /// Records that the request has had an effect. A refusal would now tell the client that it had none.
+    pub(crate) fn commit(&self) {
+        self.committed.store(true, Relaxed);
+    }
+
+    pub(crate) fn is_committed(&self) -> bool {
+        self.committed.load(Relaxed)
+    }
+
+    /// Raises the charge to at least `bytes`. Never fails after [`commit`](Self::commit).
+    pub(crate) fn grow_to(&self, bytes: usize) -> Result<(), Shortage> {
+        if bytes > self.bytes() { self.set(bytes) } else { Ok(()) }
+    }
+
+    /// Sets the charge to `bytes`. Never fails after [`commit`](Self::commit), or if the charge does not grow.
+    pub(crate) fn set(&self, bytes: usize) -> Result<(), Shortage> {
+        if !self.is_committed() {
+            return self.try_set(bytes);
+        }
+        self.force(bytes);
+        Ok(())
+    }
+
+    /// Sets the charge to `bytes` only if there is room, even after [`commit`](Self::commit).
+    pub(crate) fn try_set(&self, bytes: usize) -> Result<(), Shortage> {
+        self.bytes.store(self.budget.change(self.holder, self.bytes(), bytes)?, Relaxed);
+        Ok(())
+    }
+
+    /// Sets the charge to `bytes`, whether or not there is room.
+    pub(crate) fn force(&self, bytes: usize) {
+        self.budget.force(self.holder, self.bytes.swap(bytes, Relaxed), bytes);
+    }
+
+    /// Whether all charges of the holder add up to more than `bytes`.
+    pub(crate) fn holder_exceeds(&self, bytes: usize) -> bool {
+        self.budget.holds_more(self.holder, bytes)
+    }
+
+    /// Moves the charged bytes into `data`, which returns them when its last part is dropped.
+    pub(crate) fn attach(&self, data: Bytes) -> Bytes {
+        let charge = self.sibling();
+        charge.bytes.store(self.bytes.swap(0, Relaxed), Relaxed);
+        Bytes::from_owner(ChargedBytes { data, _charge: charge })
+    }
+}
+
+impl Drop for Charge {
+    fn drop(&mut self) {
+        if self.bytes() > 0 {
+            self.force(0);
+        }
+    }
+}
+
+struct ChargedBytes {
+    data: Bytes,
+    _charge: Charge,
+}
+
+impl AsRef<[u8]> for ChargedBytes {
+    fn as_ref(&self) -> &[u8] {
+        &self.data
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn charge() -> Charge {
+        Charge::new(&Arc::new(Budget::new(800)), Holder::Project(1))
+    }
+
+    #[test]
+    fn attached_bytes_stay_charged_until_the_last_one_is_dropped() {
+        let (charge, data) = (charge(), Bytes::from_static(b"response"));
+        charge.grow_to(300).unwrap();
+        let (next, mut first) = (charge.sibling(), charge.attach(data));
+        let last = first.split_off(4);
+        drop((charge, first));
+        assert_eq!(next.grow_to(300), Err(Shortage::Project));
+        drop(last);
+        assert_eq!(next.grow_to(300), Ok(()));
+    }
+
+    #[test]
+    fn a_committed_request_overdraws_and_blocks_new_ones() {
+        let earlier = charge();
+        earlier.grow_to(300).unwrap();
+        let write = earlier.sibling();
+        assert_eq!(write.grow_to(900), Err(Shortage::Project));
+        write.commit();
+        assert_eq!((write.try_set(900), write.grow_to(900)), (Err(Shortage::Project), Ok(())));
+        assert_eq!(earlier.sibling().grow_to(1), Err(Shortage::Project));
+        drop(write);
+        assert_eq!(earlier.sibling().grow_to(1), Ok(()));
+    }
+}
