@@ -61,7 +61,7 @@ async fn unfinished_bodies_use_only_their_projects_share() {
     let server = server().await;
     for (path, announced) in [("/v1/nodes", true), ("/v1/nodes", false), ("/v1/jeroboam/control", true)] {
         let (waiting, refused) = flood(&server, || unfinished(path, "member", MIB / 4, announced));
-        assert_eq!((waiting.len(), refused.status().as_u16()), (6, 429));
+        assert_eq!((waiting.len(), refused.status().as_u16()), (7, 429));
         assert_eq!([&refused.headers()["retry-after"], &refused.headers()["connection"]], ["1", "close"]);
         let (small, _) = flood(&server, || unfinished(path, "colleague", 1, announced));
         server.get("/v1/nodes").send().await.is(429);
@@ -106,7 +106,7 @@ async fn a_body_is_charged_for_its_tree() {
     let server = server().await;
     let (plain, dense) = (format!("\"{}\"", "x".repeat(200_000)), format!("[{}0]", "[0],".repeat(50_000)));
     server.post("/v1/nodes", &dense).send().await.is(400);
-    let mut held = server.raw(unfinished("/v1/nodes", "member", MIB / 4, true)).boxed();
+    let mut held = server.raw(unfinished("/v1/nodes", "member", MIB, true)).boxed();
     assert!((&mut held).now_or_never().is_none());
     server.post("/v1/nodes", &plain).send().await.is(400);
     server.post("/v1/nodes", &dense).send().await.is(429);
