@@ -20,6 +20,7 @@ command:etcd                  etcd-server
 command:haproxy               haproxy
 command:/usr/lib/cni/bridge   containernetworking-plugins
 command:/lib/systemd/systemd  systemd
+command:faketime              faketime
 command:wrk                   wrk
 command:mkfs.ext4             e2fsprogs
 command:shellcheck            shellcheck

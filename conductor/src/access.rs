@@ -56,8 +56,9 @@ impl Shared {
         if !needs_certificate {
             return self.registry.connect(desired, provisioned);
         }
-        let sign = desired.authorities.access(self.handle.platform().wall.now_ms(), LIFETIME);
-        let access = self.credentials.of(desired.id, &desired.authorities, Box::pin(sign)).await?;
+        let now_ms = self.handle.platform().wall.now_ms();
+        let sign = desired.authorities.access(now_ms, LIFETIME);
+        let access = self.credentials.of(desired.id, &desired.authorities, now_ms, Box::pin(sign)).await?;
         self.registry.connect(&DesiredCluster { access: Some(access), ..desired.clone() }, provisioned)
     }
 }

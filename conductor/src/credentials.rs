@@ -31,18 +31,23 @@ struct Cached {
     /// The CAs that issued it.
     authorities: CertificateAuthorities,
     issued: Instant,
+    /// The wall-clock time from which its validity counts.
+    issued_ms: u64,
 }
 
 impl Credentials {
-    /// Returns the cached certificate of a cluster, or awaits `sign` for a new one.
+    /// Returns the cached certificate of a cluster, or awaits `sign` for a new one. `now_ms` is the wall-clock time that `sign` uses.
     pub(crate) async fn of(
         &self,
         cluster: ClusterId,
         authorities: &CertificateAuthorities,
+        now_ms: u64,
         sign: impl Future<Output = Result<Access, Error>>,
     ) -> Result<Access, Error> {
         let all = || self.cached.lock().unwrap_or_else(PoisonError::into_inner);
-        let valid = |cached: &&Cached| cached.authorities == *authorities && cached.issued.elapsed() < RENEW_AFTER;
+        // The cluster judges a certificate by the wall clock, so one that was signed before the clock was corrected may be useless.
+        let current = |cached: &Cached| now_ms.checked_sub(cached.issued_ms).is_some_and(|age| Duration::from_millis(age) < RENEW_AFTER);
+        let valid = |cached: &&Cached| cached.authorities == *authorities && cached.issued.elapsed() < RENEW_AFTER && current(cached);
         if let Some(cached) = all().get(&cluster).filter(valid) {
             return Ok(cached.access.clone());
         }
@@ -51,7 +56,7 @@ impl Credentials {
         if all.len() >= CAPACITY {
             all.clear();
         }
-        all.insert(cluster, Cached { access: access.clone(), authorities: authorities.clone(), issued: Instant::now() });
+        all.insert(cluster, Cached { access: access.clone(), authorities: authorities.clone(), issued: Instant::now(), issued_ms: now_ms });
         Ok(access)
     }
 }
@@ -72,7 +77,7 @@ mod tests {
                 signed += 1;
                 Ok(Access { authority: Some(signed.to_string()), ..Access::default() })
             };
-            credentials.of(uuid::Uuid::from_u128(cluster).into(), &authorities, sign).await.unwrap().authority.unwrap()
+            credentials.of(uuid::Uuid::from_u128(cluster).into(), &authorities, 0, sign).await.unwrap().authority.unwrap()
         };
         assert_eq!(
             [shown(1, 1, false).await, shown(1, 1, false).await, shown(2, 1, false).await, shown(1, 1, false).await],
@@ -87,5 +92,15 @@ mod tests {
             shown(cluster as u128, 3, false).await;
         }
         assert!(credentials.cached.lock().unwrap().len() <= CAPACITY);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn certificate_is_signed_again_after_the_clock_was_corrected() {
+        let (credentials, authorities, day_ms) = (Credentials::default(), CertificateAuthorities::default(), 24 * 3600 * 1000);
+        for (now_ms, signed_ms) in [(2 * day_ms, 2 * day_ms), (day_ms, day_ms), (day_ms + 1000, day_ms), (3 * day_ms, 3 * day_ms)] {
+            let sign = async { Ok(Access { authority: Some(format!("{now_ms}")), ..Access::default() }) };
+            let access = credentials.of(ClusterId::default(), &authorities, now_ms, sign).await.unwrap();
+            assert_eq!(access.authority, Some(format!("{signed_ms}")));
+        }
     }
 }

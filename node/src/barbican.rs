@@ -7,13 +7,14 @@
 use std::{sync::Arc, time::Duration};
 
 use openstack::{KeyStore, Session, barbican};
+use raft::Handle;
 use secrets::{Keyring, Secret};
 use tokio::time::{Instant, sleep};
 
 use crate::{
     Error,
     config::{self, Config},
-    identity,
+    encryption, identity,
 };
 
 /// A starting member retries an unavailable cloud for this long.
@@ -175,10 +176,10 @@ impl KeyPoller {
     }
 
     /// Polls forever. Cancel safe.
-    pub(crate) async fn run(self) {
+    pub(crate) async fn run(self, handle: Handle) {
         let (mut seen, mut healthy) = (Vec::new(), true);
         loop {
-            let result = self.poll(&mut seen).await;
+            let result = self.poll(&mut seen, &handle).await;
             // Log once per outage.
             if let (Err(error), true) = (&result, healthy) {
                 tracing::warn!(%error, "failed to poll Barbican for master keys; keeping the current keys");
@@ -189,13 +190,15 @@ impl KeyPoller {
     }
 
     /// Reloads the keys if the secrets' IDs differ from `seen`.
-    async fn poll(&self, seen: &mut Vec<String>) -> Result<(), KeyError> {
+    async fn poll(&self, seen: &mut Vec<String>, handle: &Handle) -> Result<(), KeyError> {
         let ids = self.store.ids().await?;
         if ids == *seen {
             return Ok(());
         }
         let new = self.store.read(&ids).await?;
         if new.names() != self.keyring.names() {
+            let usable = encryption::require_active_key(Some(&new), handle).await;
+            usable.map_err(|error| KeyError::permanent(error.to_string(), "upload it with `jeroboam secrets store FILE`"))?;
             self.keyring.replace(&new);
             tracing::info!(keys = new.names().join(" "), "reloaded the master keys from Barbican");
         }

@@ -7,9 +7,8 @@ use std::{future::Future, panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
 use api::App;
 use conductor::Conductor;
-use drivers::Registry;
 use futures::FutureExt as _;
-use raft::{Handle, Member, PeerTls, platform::Platform};
+use raft::{Handle, Member, platform::Platform};
 use secrets::Keyring;
 use tokio::{sync::watch, task::JoinHandle, time::timeout};
 use tokio_util::sync::CancellationToken;
@@ -17,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     Error, audit,
     backup::{Backups, Scheduler},
-    barbican, certificates,
+    components::Components,
     config::{self, Config},
     control::{ControlHandler, ControlSocket},
     diagnostics::{self, Diagnostics},
@@ -25,11 +24,9 @@ use crate::{
     membership::{self, address_error},
     metrics,
     peer_router::PeerRouter,
-    registration,
-    reload::{self, ReloadJob},
+    registration, reload,
     serve::RestServer,
     telemetry::otlp,
-    tls::Tls,
 };
 
 /// A running member.
@@ -46,6 +43,7 @@ pub struct Running {
     pub(crate) discovery: Task,
     pub(crate) traces: Task,
     pub(crate) reload: Task,
+    pub(crate) record_keeper: Task,
 }
 
 impl Running {
@@ -119,12 +117,9 @@ pub(crate) async fn boot(config: Config, platform: Platform, diagnostics: &Arc<D
     let identity = identity::identity(&config, &platform)?;
     let policy = identity::rules(config.api.policy.as_deref())?;
     policy.warnings().iter().for_each(|warning| tracing::warn!("api.policy: {warning}"));
-    let lookups = identity::lookups(&config)?;
+    let Components { lookups, registry, key_store, tls, tracer, exporter } = Components::load(&config, &platform)?;
     let (keyring, keys) = encryption::keys(&config).await?;
     require_key_for_trusts(&config, keyring.as_ref())?;
-    let (registry, key_store) = (registry(&config)?, barbican::key_store(&config)?);
-    let tls = config.api.tls.as_ref().map(|tls| Tls::load(&tls.certificate, &tls.key)).transpose()?;
-    let (tracer, exporter) = otlp::tracer(config.tracing.as_ref(), &platform)?;
     let listen = platform.network.listen(&config.api.listen).await;
     let listener = listen.map_err(address_error(&config.api.listen, "api.listen"))?;
     let started = membership::start(&config, &platform).await?;
@@ -153,13 +148,17 @@ pub(crate) async fn boot(config: Config, platform: Platform, diagnostics: &Arc<D
         ..api_settings(&config)
     };
     let app = App::new(handle.clone(), identity, policy, settings);
-    diagnostics.attach(handle.clone(), app.clone());
     metrics::register(&app, &handle, conductor.metrics());
     let export = |stop| otlp::task(exporter, (tracer, &app), (&handle, &config.member.name), stop);
     let traces = Task::start(&platform, ("trace exporter", &fatal), export);
-    let mut reload_jobs = reload_jobs(&config, tls.as_ref(), started.tls.as_ref());
-    reload_jobs.extend(started.discovery.as_ref().map(|discovery| discovery.reload_job(config.peer.tls_reload)));
-    reload_jobs.extend(keyring.and_then(|keyring| encryption::reload_job(&config, keyring)));
+    let reload_jobs = [
+        config.api.tls.as_ref().zip(tls.clone()).map(|(settings, tls)| tls.reload_job(settings.reload)),
+        started.certificate.map(|certificate| certificate.into_reload_job(handle.cluster(), handle.member(), config.peer.tls_reload)),
+        started.discovery.as_ref().map(|discovery| discovery.reload_job(config.peer.tls_reload)),
+        keyring.and_then(|keyring| encryption::reload_job(&config, keyring, handle.clone())),
+    ];
+    let (reload_jobs, keys): (Vec<_>, _) = (reload_jobs.into_iter().flatten().collect(), keys.map(|keys| (keys, handle.clone())));
+    diagnostics.attach(handle.clone(), app.clone(), reload_jobs.clone());
     let serve = RestServer::new(listener, api::router(app.clone()), config.api.clone(), tls);
     let limit = config.stop.requests;
     let backups = Backups::new(handle.clone(), &config);
@@ -178,6 +177,7 @@ pub(crate) async fn boot(config: Config, platform: Platform, diagnostics: &Arc<D
         control_socket: Task::start(&platform, ("control socket", &fatal), |stop| control_socket.run(handler, backups, stop)),
         backups: Task::start(&platform, ("backup schedule", &fatal), |stop| Scheduler::run(scheduler, stop)),
         discovery: Task::start(&platform, ("discovery", &fatal), |stop| discovery::run(started.discovery, stop)),
+        record_keeper: Task::start(&platform, ("membership record", &fatal), |stop| started.record_keeper.run(handle.clone(), stop)),
         registration: Task::start(&platform, ("registration", &fatal), |stop| registration::run(handle, record, registry, promote, stop)),
         reload: Task::start(&platform, ("reload", &fatal), |stop| reload::run(reload_jobs, keys, stop)),
     })
@@ -193,29 +193,10 @@ fn require_key_for_trusts(config: &Config, keyring: Option<&Keyring>) -> Result<
     Ok(())
 }
 
-/// Lists the certificates that are reloaded when their files change.
-fn reload_jobs(config: &Config, tls: Option<&Arc<Tls>>, peers: Option<&PeerTls>) -> Vec<ReloadJob> {
-    let mut reload_jobs = Vec::new();
-    if let (Some(settings), Some(tls)) = (&config.api.tls, tls.map(Arc::clone)) {
-        let files = tls.files();
-        reload_jobs.push(ReloadJob { what: "API certificate", files, interval: settings.reload, load: Box::new(move || tls.reload()) });
-    }
-    if let (Some(directory), Some(peers)) = (config.peer.tls_dir.clone(), peers.cloned()) {
-        let files = certificates::files(&directory);
-        let load = move || certificates::load(&directory).map(|new| peers.replace(&new));
-        reload_jobs.push(ReloadJob { what: "peer certificates", files, interval: config.peer.tls_reload, load: Box::new(load) });
-    }
-    reload_jobs
-}
-
 async fn run_conductor(conductor: Conductor, stop: CancellationToken, fatal: FatalSender) {
     if let Err(error) = conductor.run(stop).await {
         fatal.send_replace(Some(format!("the conductor: {error}")));
     }
-}
-
-fn registry(config: &Config) -> Result<Registry, Error> {
-    Ok(Registry::standard(&config.drivers).map_err(|error| config::Error(error.to_string()))?)
 }
 
 fn conductor_settings(config: &Config) -> conductor::Settings {

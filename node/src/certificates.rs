@@ -7,6 +7,9 @@
 //! `secrets.key` is not a TLS key but the master key that all members share (see `encryption`). The Raft group's ID is chosen with the CA
 //! because it is part of every certificate's name; the first member reads it from `cluster.id`.
 
+mod peer;
+mod validity;
+
 use std::{
     fs,
     io::Write as _,
@@ -17,13 +20,14 @@ use std::{
 
 use certificates::{CertificateAuthority, Request};
 use model::MemberId;
-use raft::{
-    PeerTls,
-    platform::{OsRandom, OsWallClock, RandomSource as _, WallClock as _},
-};
+use raft::platform::{OsRandom, OsWallClock, RandomSource as _, WallClock as _};
 use secrets::Keyring;
 use uuid::Uuid;
 
+pub(crate) use self::{
+    peer::PeerCertificate,
+    validity::{Validity, ValidityInUse},
+};
 use crate::Error;
 
 const CA_CERTIFICATE: &str = "ca.pem";
@@ -116,7 +120,7 @@ pub fn issue(directory: &Path, spec: &Spec) -> Result<PathBuf, Error> {
     let name = raft::tls::certificate_name(cluster, spec.member);
     let names = std::iter::once(name.clone()).chain(spec.names.iter().cloned()).collect();
     let request = Request { name, names, now_ms: OsWallClock.now_ms(), valid: spec.valid };
-    let issued = ca.issue(&request).map_err(failed(&format!("failed to issue a certificate for member {}", spec.member)))?;
+    let issued = ca.issue_backdated(&request).map_err(failed(&format!("failed to issue a certificate for member {}", spec.member)))?;
     model::fault_point!("certificate::member::signed");
     let mut target = directory.join(format!("member-{}", spec.member));
     // A recovered member keeps its number in a Raft group with a new ID.
@@ -168,21 +172,6 @@ pub fn cluster_id(directory: &Path) -> Result<Option<Uuid>, Error> {
         return Ok(None);
     }
     read(&path)?.trim().parse().map(Some).map_err(|_| Error::Certificates(format!("{} does not contain a UUID", path.display())))
-}
-
-/// Returns the files that [`load`] reads.
-pub(crate) fn files(directory: &Path) -> Vec<PathBuf> {
-    [CA_CERTIFICATE, CERTIFICATE, KEY].map(|name| directory.join(name)).to_vec()
-}
-
-/// Loads the peer TLS configuration from a member's directory.
-///
-/// # Errors
-/// Fails if a file is missing or the files do not match.
-pub fn load(directory: &Path) -> Result<PeerTls, Error> {
-    let (ca, chain) = (read_certificates(&directory.join(CA_CERTIFICATE))?, read_certificates(&directory.join(CERTIFICATE))?);
-    PeerTls::from_pem(ca.as_bytes(), chain.as_bytes(), read_key(&directory.join(KEY))?.as_bytes())
-        .map_err(|error| Error::Certificates(format!("{}: {error}", directory.display())))
 }
 
 /// Returns the path and PEM text of each readable certificate in a directory.
@@ -267,7 +256,7 @@ mod tests {
         let cluster = init(directory.path()).unwrap();
         let target = issue(directory.path(), &spec(3)).unwrap();
         assert_eq!(target, directory.path().join("member-3"));
-        load(&target).unwrap();
+        PeerCertificate::load(&target).unwrap();
         assert_eq!(cluster_id(&target).unwrap(), Some(cluster));
         for secret in [target.join(KEY), target.join(SECRETS), directory.path().join(SECRETS)] {
             assert_eq!(fs::metadata(&secret).unwrap().permissions().mode() & 0o777, 0o600, "{}", secret.display());
@@ -298,14 +287,14 @@ mod tests {
         // Killed between a member's key and its certificate.
         fs::create_dir_all(directory.path().join(".member-3")).unwrap();
         fs::write(directory.path().join(".member-3").join(KEY), "half a key").unwrap();
-        load(&issue(directory.path(), &spec(3)).unwrap()).unwrap();
+        PeerCertificate::load(&issue(directory.path(), &spec(3)).unwrap()).unwrap();
         assert!(!directory.path().join(".member-3").exists());
     }
 
     #[test]
     fn a_missing_file_is_named() {
         let directory = tempfile::tempdir().unwrap();
-        assert!(load(directory.path()).unwrap_err().to_string().contains("ca.pem: No such file"));
+        assert!(PeerCertificate::load(directory.path()).unwrap_err().to_string().contains("ca.pem: No such file"));
         assert!(issue(directory.path(), &spec(1)).unwrap_err().to_string().contains("ca.pem: No such file"));
     }
 }

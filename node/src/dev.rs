@@ -63,7 +63,8 @@ impl DevServer {
             ("cluster.bootstrap", "true".to_owned()),
         ];
         sources.flags.extend(settings.map(|(key, value)| (key.to_owned(), value, "--dev".to_owned())));
-        let config = Config::load(&sources)?;
+        let mut config = Config::load(&sources)?;
+        config.cluster.keep_record = false;
         require_loopback("api.listen", &config.api.listen)?;
         require_loopback("peer.listen", &config.peer.listen)?;
         if !files.exists() && data_dir.read_dir().is_ok_and(|mut entries| entries.next().is_some()) {

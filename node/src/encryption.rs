@@ -52,7 +52,7 @@ pub(crate) async fn keys(config: &Config) -> Result<(Option<Keyring>, Option<Key
 
 fn in_file(config: &Config) -> Result<Option<Keyring>, Error> {
     match file(config) {
-        Some(path) => read(&path).map(Some),
+        Some(path) => read(&path).inspect(|keyring| log_loaded(&path, keyring)).map(Some),
         None => {
             tracing::warn!(
                 "no master key (secrets.key_file): clusters created through this member have no CA, and requests that need a secret get 503"
@@ -63,11 +63,27 @@ fn in_file(config: &Config) -> Result<Option<Keyring>, Error> {
 }
 
 /// Returns the job that reloads the keys when their file changes.
-pub(crate) fn reload_job(config: &Config, keyring: Keyring) -> Option<ReloadJob> {
+pub(crate) fn reload_job(config: &Config, keyring: Keyring, handle: Handle) -> Option<ReloadJob> {
     let file = file(config)?;
-    let files = vec![file.clone()];
-    let load = move || read(&file).map(|new| keyring.replace(&new));
-    Some(ReloadJob { what: "master keys", files, interval: config.secrets.key_reload, load: Box::new(load) })
+    Some(ReloadJob::new("master keys", vec![file.clone()], config.secrets.key_reload, move || {
+        let (new, keyring, file) = (read_replacement(&file, &handle)?, keyring.clone(), file.clone());
+        Ok(move || {
+            if new.names() != keyring.names() {
+                log_loaded(&file, &new);
+            }
+            keyring.replace(&new);
+        })
+    }))
+}
+
+/// Reads a key file for a running member. Call it on a blocking thread.
+///
+/// # Errors
+/// Fails if a start would refuse it.
+pub(crate) fn read_replacement(path: &Path, handle: &Handle) -> Result<Keyring, Error> {
+    let keyring = read(path)?;
+    tokio::runtime::Handle::current().block_on(require_active_key(Some(&keyring), handle))?;
+    Ok(keyring)
 }
 
 /// Searches the default locations for a key file.
@@ -82,12 +98,14 @@ fn search(credentials: Option<&Path>, tls_dir: Option<&Path>) -> Option<PathBuf>
 pub(crate) fn read(path: &Path) -> Result<Keyring, Error> {
     let invalid = |reason: &dyn std::fmt::Display| config::Error(format!("secrets.key_file {}: {reason}", path.display()));
     let text = input::read(path).map_err(|error| config::Error(format!("secrets.key_file {error}")))?;
-    if is_world_accessible(path).map_err(|error| invalid(&error))? {
+    Ok(Keyring::read(&text).map_err(|error| invalid(&error))?)
+}
+
+fn log_loaded(path: &Path, keyring: &Keyring) {
+    if is_world_accessible(path).unwrap_or(false) {
         tracing::warn!(file = %path.display(), "the master key file is accessible to all users of this host; run chmod 600 on it");
     }
-    let keyring = Keyring::read(&text).map_err(|error| invalid(&error))?;
     tracing::info!(keys = keyring.names().join(" "), "loaded the master keys");
-    Ok(keyring)
 }
 
 /// Returns whether the file's mode grants any access to other users.
@@ -102,10 +120,25 @@ pub(crate) fn is_world_accessible(path: &Path) -> std::io::Result<bool> {
 pub(crate) async fn require_active_key(keyring: Option<&Keyring>, handle: &Handle) -> Result<(), Error> {
     // The local state may lag; apply rejects a wrong key that is missed here.
     let Ok(reading) = handle.read(Consistency::Stale, Instant::now()).await else { return Ok(()) };
-    let encrypted = cluster_secrets::query::wrapped_by(&*reading.view).map_err(|fault| Error::Fatal(fault.to_string()))?;
+    require_key(keyring, &active_key(&*reading.view)?)
+}
+
+/// Returns the name of the key that encrypts the stored secrets; empty if there are none.
+///
+/// # Errors
+/// Fails if the state cannot be read.
+pub(crate) fn active_key(view: &dyn model::View) -> Result<String, Error> {
+    cluster_secrets::query::wrapped_by(view).map_err(|fault| Error::Fatal(fault.to_string()))
+}
+
+/// Checks that the keyring contains the key named `encrypted`, unless that is empty.
+///
+/// # Errors
+/// Fails if it contains only other keys.
+pub(crate) fn require_key(keyring: Option<&Keyring>, encrypted: &str) -> Result<(), Error> {
     match keyring {
         _ if encrypted.is_empty() => Ok(()),
-        Some(keyring) if keyring.names().contains(&encrypted) => Ok(()),
+        Some(keyring) if keyring.names().iter().any(|name| name == encrypted) => Ok(()),
         Some(keyring) => {
             let present = keyring.names().join(" and ");
             let reason = format!("this member has only {present}, but the stored secrets are encrypted with the master key {encrypted}");

@@ -2,7 +2,7 @@
 //!
 //! * [`cli`] parses commands, and [`control`] carries them to a running member.
 //! * [`config`] loads the configuration; `config/default.toml` is its reference.
-//! * `run` is the server's main function: [`boot`] starts the components on the runtimes of `runtime`, and `shutdown` stops them.
+//! * `run` is the server's main function: [`boot`] starts the `components` on the runtimes of `runtime`, and `shutdown` stops them.
 //! * `serve` is the REST listener, with `tls`, `source_limit`, `client` and `framing`.
 //! * [`certificates`], `encryption` and `barbican` load certificates and master keys; `reload` polls them for changes.
 //! * `membership` restarts, creates or joins the Raft group; `discovery` does so from DNS names, without tokens.
@@ -22,6 +22,7 @@ pub mod boot;
 pub mod certificates;
 pub mod cli;
 mod client;
+mod components;
 pub mod config;
 pub mod control;
 mod core_dumps;

@@ -1,26 +1,28 @@
-//! Decides whether a member restarts, bootstraps or joins. The data directory takes precedence over the configuration.
+//! Starts Raft on the data directory: as a restart, a bootstrap or a join.
 //!
-//! | data directory | configuration | action |
-//! |---|---|---|
-//! | holds a member | any | restart |
-//! | holds a member that never joined | its join token | join again |
-//! | empty | `cluster.bootstrap` | create a Raft group as member 1, unless members of an existing one call |
-//! | empty | a join token | join as the member that the token names |
-//! | empty, or never joined | `discovery.peers` | ask the peers, then create or join ([`crate::discovery`]) |
-//! | empty | none of these | fail |
+//! `plan` decides which. `record` is the evidence that keeps an emptied member from bootstrapping, and `record_keeper` writes it in time.
 //!
 //! The directory is locked first, so a second process on it reads and changes nothing.
+
+pub(crate) mod plan;
+mod record;
+mod record_keeper;
 
 use std::{sync::Arc, time::Duration};
 
 use model::MemberId;
-use raft::{Boot, JoinToken, Member, PeerTls, membership::Addresses, platform::Platform};
-use storage::{DataDirectory, Expect, RocksDisk, Store};
+use raft::{Boot, Consistency, Member, PeerTls, membership::Addresses, platform::Platform};
+use storage::{RocksDisk, Store};
 use tokio::time::Instant;
-use uuid::Uuid;
 
+use self::plan::{FIRST, Plan, StartMode};
+pub(crate) use self::{
+    record::Records,
+    record_keeper::{RecordKeeper, has_had_peers},
+};
 use crate::{
-    Error, certificates,
+    Error,
+    certificates::PeerCertificate,
     config::{self, Config},
     discovery::{Discovery, Found, LocalPeer},
 };
@@ -31,6 +33,13 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
 /// The timeout for a bootstrapping member to become leader.
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// The timeout for the only voter to apply its log.
+const REPLAY_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The warning for a member that has `cluster.bootstrap` and no place for its record.
+pub(crate) const UNPROTECTED: &str =
+    "cluster.bootstrap is set and no place for the membership record is writable, so a disk loss can create a second, empty Raft group";
+
 /// A member whose Raft node is running.
 #[derive(Debug)]
 pub(crate) struct Started {
@@ -38,34 +47,39 @@ pub(crate) struct Started {
     pub(crate) member: Member,
     /// Whether it joined during this start. Always true with discovery, so that an interrupted promotion is repeated.
     pub(crate) joined: bool,
-    /// Its peer TLS configuration, if that was read from a member's certificate files.
-    pub(crate) tls: Option<PeerTls>,
+    /// Its certificate, if that was read from a member's certificate files.
+    pub(crate) certificate: Option<PeerCertificate>,
     /// Its discovery port.
     pub(crate) discovery: Option<Discovery>,
-}
-
-enum StartMode {
-    Restart,
-    Bootstrap,
-    Join(JoinToken),
+    /// The keeper of its membership record.
+    pub(crate) record_keeper: RecordKeeper,
 }
 
 /// Opens or creates the data directory and starts Raft on it.
 pub(crate) async fn start(config: &Config, platform: &Platform) -> Result<Started, Error> {
-    let dir = RocksDisk::open(&config.member.data_dir).map_err(directory_error)?;
-    if let Some(settings) = &config.discovery {
-        return Box::pin(start_with_discovery(config, settings, dir, platform)).await;
-    }
-    let (tls, expected) = match &config.peer.tls_dir {
-        Some(dir) => (Some(certificates::load(dir)?), certificates::cluster_id(dir)?),
-        None => (None, None),
-    };
+    let disk = RocksDisk::open(&config.member.data_dir).map_err(directory_error)?;
     // Check the port before creating anything, so that a busy port leaves no half-initialized member.
     check_bindable(platform, &config.peer.listen, "peer.listen").await?;
-    let (store, mode) = open(config, dir, expected, tls.as_ref(), platform).await?;
+    if let Some(settings) = &config.discovery {
+        return Box::pin(start_with_discovery(config, settings, disk, platform)).await;
+    }
+    let Plan { store, group, member, mode, certificate } = plan::plan(config, disk.clone(), platform)?;
+    if is_unprotected(config) {
+        tracing::warn!("{UNPROTECTED}; set cluster.record_dir, or remove cluster.bootstrap after the first start");
+    }
+    let store = match store {
+        Some(store) => store,
+        None => Store::create(disk, group, member.0).await.map_err(directory_error)?,
+    };
     let joined = matches!(mode, StartMode::Join(_));
-    let member = start_raft(config, boot(config, platform, store, tls.clone()), mode).await?;
-    Ok(Started { member, joined, tls, discovery: None })
+    let tls = certificate.as_ref().map(|certificate| certificate.tls.clone());
+    let (member, record_keeper) = start_raft(config, boot(config, platform, store, tls), mode).await?;
+    Ok(Started { member, joined, certificate, discovery: None, record_keeper })
+}
+
+/// Returns whether nothing but a peer's call would stop a second bootstrap after a disk loss.
+pub(crate) fn is_unprotected(config: &Config) -> bool {
+    config.cluster.bootstrap && config.cluster.keep_record && !Records::of(config).are_writable()
 }
 
 async fn start_with_discovery(
@@ -74,16 +88,8 @@ async fn start_with_discovery(
     disk: Arc<RocksDisk>,
     platform: &Platform,
 ) -> Result<Started, Error> {
-    check_bindable(platform, &config.peer.listen, "peer.listen").await?;
-    // A damaged directory must fail here, before this member can tell a peer that it has no data.
-    let store = match Store::open(disk.clone(), Expect::default()) {
-        Err(storage::Error::Empty { .. }) => None,
-        opened => Some(opened.map_err(directory_error)?),
-    };
-    let group = match &store {
-        Some(store) if has_joined(config, store)? => Some(store.identity().cluster),
-        _ => None,
-    };
+    let (store, joined) = plan::open_for_discovery(config, settings, disk.clone())?;
+    let group = store.as_ref().filter(|_| joined).map(|store| store.identity().cluster);
     let listener = platform.network.listen(&settings.listen).await.map_err(address_error(&settings.listen, "discovery.listen"))?;
     let mut discovery = Discovery::new(settings, listener, &config.peer.advertise, group, platform)?;
     let start = |local: Arc<LocalPeer>| async move {
@@ -92,11 +98,11 @@ async fn start_with_discovery(
             unused => discover(&local, disk, unused).await?,
         };
         let tls = local.member_tls(store.identity().cluster, MemberId(store.identity().member))?;
-        let member = start_raft(config, boot(config, platform, store, Some(tls)), mode).await?;
-        local.attach(member.handle()).await.map(|()| member)
+        let (member, record_keeper) = start_raft(config, boot(config, platform, store, Some(tls)), mode).await?;
+        local.attach(member.handle()).await.map(|()| (member, record_keeper))
     };
-    let member = discovery.serve_during(|local| Box::pin(start(local))).await?;
-    Ok(Started { member, joined: true, tls: None, discovery: Some(discovery) })
+    let (member, record_keeper) = discovery.serve_during(|local| Box::pin(start(local))).await?;
+    Ok(Started { member, joined: true, certificate: None, discovery: Some(discovery), record_keeper })
 }
 
 /// Gives a directory without data its identity. An `unused` store has neither a log nor a vote, so it can take any.
@@ -113,140 +119,42 @@ async fn discover(local: &LocalPeer, disk: Arc<RocksDisk>, unused: Option<Store>
     Ok((store.map_err(directory_error)?, mode))
 }
 
-async fn start_raft(config: &Config, boot: Boot, mode: StartMode) -> Result<Member, Error> {
+async fn start_raft(config: &Config, mut boot: Boot, mode: StartMode) -> Result<(Member, RecordKeeper), Error> {
+    let (group, number) = (boot.store.identity().cluster, MemberId(boot.store.identity().member));
+    let keeper = RecordKeeper::new(config.cluster.keep_record.then(|| Records::of(config)), group, number);
+    boot.platform.network = keeper.guard(boot.platform.network.clone());
+    if let StartMode::Join(token) = &mode {
+        keeper.write(Some(token.contacts.iter().map(|(member, address)| (member.0, address.clone())).collect())).await;
+    } else if has_had_peers(&*boot.store.state.view().map_err(directory_error)?) {
+        keeper.write(None).await;
+    }
     let started = Instant::now();
     let member = match mode {
         StartMode::Restart => raft::restart(boot).await,
         StartMode::Bootstrap => raft::bootstrap(boot, started + config.raft.bootstrap_wait + BOOTSTRAP_TIMEOUT).await,
         StartMode::Join(token) => raft::join(boot, &token, started + JOIN_TIMEOUT).await,
     };
-    member.map_err(|error| match error {
+    let member = member.map_err(|error| match error {
         raft::Error::Storage(reason) => Error::Directory(reason),
         other => Error::Membership(other.to_string()),
-    })
+    })?;
+    if let Err(error) = require_recorded_peers(config, &member).await {
+        member.stop().await;
+        return Err(error);
+    }
+    Ok((member, keeper))
 }
 
-/// Returns whether the store has taken part in Raft. Fails if it cannot be used.
-fn has_joined(config: &Config, store: &Store) -> Result<bool, Error> {
-    require_supported_version(config, store)?;
-    if store.log.last_index() > 0 || store.state.applied().is_some() || store.log.vote().is_some() {
-        return Ok(true);
-    }
-    match store.directory.repair().map_err(directory_error)?.filter(|repair| repair.certain) {
-        Some(repair) => Err(Error::Directory(format!("{} holds no usable log: {}", config.member.data_dir.display(), repair.reason))),
-        None => Ok(false),
-    }
-}
-
-async fn open(
-    config: &Config,
-    disk: Arc<RocksDisk>,
-    expected: Option<Uuid>,
-    tls: Option<&PeerTls>,
-    platform: &Platform,
-) -> Result<(Store, StartMode), Error> {
-    let token = config.cluster.token.as_ref().map(|secret| token(secret.expose(), &config.cluster.join)).transpose();
-    if DataDirectory::exists(&*disk).map_err(directory_error)? {
-        let store = Store::open(disk, Expect { cluster: expected, member: None }).map_err(directory_error)?;
-        let identity = store.identity();
-        if has_joined(config, &store)? {
-            if config.cluster.bootstrap && has_had_peers(&store) {
-                tracing::warn!("remove cluster.bootstrap: after a disk loss it can create a second, empty Raft group");
-            }
-            return Ok((store, StartMode::Restart));
-        }
-        // The directory was initialized, but the join or bootstrap never completed.
-        let mode = match token? {
-            Some(token) if (token.cluster, token.member.0) == (identity.cluster, identity.member) => {
-                require_own_certificate(tls, &token)?;
-                StartMode::Join(token)
-            }
-            None if config.cluster.bootstrap && identity.member == 1 => StartMode::Bootstrap,
-            _ => {
-                let dir = config.member.data_dir.display();
-                let member = identity.member;
-                let message = format!(
-                    "{dir} belongs to member {member}, which never joined; start with that member's join token, or delete the directory"
-                );
-                return Err(Error::Directory(message));
-            }
-        };
-        return Ok((store, mode));
-    }
-    let (cluster, member, mode) = match (config.cluster.bootstrap, token?) {
-        (true, _) => (expected.unwrap_or_else(|| platform.rng.uuid()), MemberId(1), StartMode::Bootstrap),
-        (false, Some(token)) => (token.cluster, token.member, StartMode::Join(token)),
-        (false, None) => return Err(no_start_mode(config)),
-    };
-    if let Some(expected) = expected.filter(|expected| *expected != cluster) {
-        let message = format!(
-            "the join token is for Raft group {cluster}, but the certificates in peer.tls_dir are for {expected}; \
-             issue new ones with `jeroboam pki member {member} --cluster {cluster}`"
-        );
-        return Err(Error::Certificates(message));
-    }
-    if let StartMode::Join(token) = &mode {
-        require_own_certificate(tls, token)?;
-    }
-    let store = Store::create(disk, cluster, member.0).await.map_err(directory_error)?;
-    Ok((store, mode))
-}
-
-/// Peers reject a certificate of another member, so the join would retry until it times out.
-fn require_own_certificate(tls: Option<&PeerTls>, token: &JoinToken) -> Result<(), Error> {
-    if tls.is_none_or(|tls| tls.is_issued_to(token.cluster, token.member)) {
+/// Runs [`plan::require_recorded_peers`] on a first member that is alone although it has a record.
+async fn require_recorded_peers(config: &Config, member: &Member) -> Result<(), Error> {
+    let handle = member.handle();
+    let alone = handle.member() == FIRST && record_keeper::peers(&handle).is_empty();
+    if !alone || Records::of(config).files(handle.cluster(), FIRST).is_empty() {
         return Ok(());
     }
-    let member = token.member;
-    Err(Error::Certificates(format!(
-        "the join token is for member {member}, but the certificate in peer.tls_dir is not; issue one with `jeroboam pki member {member}`"
-    )))
-}
-
-fn has_had_peers(store: &Store) -> bool {
-    store.state.view().is_ok_and(|view| model::meta::Meta::read(&*view).is_ok_and(|meta| meta.members > 1))
-}
-
-/// Refuses a rollback past a finalized upgrade at once; apply would only notice it at the next entry, after serving reads.
-fn require_supported_version(config: &Config, store: &Store) -> Result<(), Error> {
-    let view = store.state.view().map_err(directory_error)?;
-    let version = model::meta::cluster_version(&*view).map_err(|fault| Error::Directory(fault.to_string()))?;
-    if version <= model::VERSION {
-        return Ok(());
-    }
-    let (directory, supported) = (config.member.data_dir.display(), model::VERSION);
-    Err(Error::Directory(format!(
-        "{directory} is at cluster version {version}, and this program supports {supported}; install a newer one"
-    )))
-}
-
-fn no_start_mode(config: &Config) -> Error {
-    let dir = config.member.data_dir.display();
-    Error::Directory(if config.cluster.join.is_empty() {
-        format!(
-            "{dir} holds no member yet: create a new Raft group with --bootstrap, or join one with the token from `jeroboam member add`"
-        )
-    } else {
-        "joining needs a token (--token, cluster.token or cluster.token_file); `jeroboam member add` prints one".to_owned()
-    })
-}
-
-/// Parses a join token and adds the `join` addresses, each of which may belong to any member in the token.
-fn token(text: &str, join: &[String]) -> Result<JoinToken, Error> {
-    if text.is_empty() {
-        return Err(Error::Membership("cluster.token_file is empty; `jeroboam member add` prints a join token".to_owned()));
-    }
-    let mut token: JoinToken = text.parse().map_err(|error: raft::Error| Error::Membership(error.to_string()))?;
-    let known: Vec<MemberId> = token.contacts.iter().map(|(member, _)| *member).collect();
-    for address in join {
-        for member in &known {
-            let contact = (*member, address.clone());
-            if !token.contacts.contains(&contact) {
-                token.contacts.push(contact);
-            }
-        }
-    }
-    Ok(token)
+    let reading = handle.read(Consistency::Linearizable, Instant::now() + REPLAY_TIMEOUT).await;
+    let reading = reading.map_err(|error| Error::Membership(format!("failed to compare the state with the membership record: {error}")))?;
+    plan::require_recorded_peers(config, handle.cluster(), FIRST, &*reading.view)
 }
 
 fn boot(config: &Config, platform: &Platform, store: Store, tls: Option<PeerTls>) -> Boot {
@@ -278,7 +186,8 @@ pub(crate) fn address_error(address: &str, key: &'static str) -> impl FnOnce(std
     }
 }
 
-fn directory_error(error: storage::Error) -> Error {
+/// Converts a storage error into one with the right exit status.
+pub(crate) fn directory_error(error: storage::Error) -> Error {
     match error {
         // Space can be freed, so a supervisor should try again; the status of a bad directory tells it not to.
         storage::Error::NoSpace { .. } => Error::Fatal(error.to_string()),

@@ -1,32 +1,67 @@
 //! Reloads certificates and keys without a restart.
 //!
-//! Files are polled rather than watched, because tools replace them in many ways: in place, by renaming, or by switching a symlink. An
-//! inconsistent set, such as a new certificate with the old key, is logged and ignored until the files change again. Open connections keep
-//! their certificates.
+//! Files are polled rather than watched, because tools replace them in many ways: in place, by renaming, or by switching a symlink. A set
+//! that a start would refuse, such as a new certificate with the old key, is logged and ignored. It is tried again at every poll, because
+//! the obstacle may be the clock or the Raft group's state. Open connections keep their certificates.
 
-use std::{path::PathBuf, time::Duration};
+use std::{fmt, path::PathBuf, sync::Arc, time::Duration};
 
 use futures::future::{OptionFuture, join, join_all};
+use raft::Handle;
+use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
 
 use crate::{Error, barbican};
 
-/// A set of files to reload when they change.
+/// Puts checked files into use. It cannot fail, so several jobs can take effect together or not at all.
+pub(crate) type Apply = Box<dyn FnOnce() + Send>;
+
+/// A set of files to reload when they change, and at a configuration reload.
+#[derive(Clone)]
 pub(crate) struct ReloadJob {
     /// A description for the log.
-    pub(crate) what: &'static str,
-    /// The files to poll.
-    pub(crate) files: Vec<PathBuf>,
-    /// The poll interval.
-    pub(crate) interval: Duration,
-    /// Loads the files.
-    pub(crate) load: Box<dyn Fn() -> Result<(), Error> + Send + Sync>,
+    what: &'static str,
+    files: Vec<PathBuf>,
+    interval: Duration,
+    prepare: Arc<dyn Fn() -> Result<Apply, Error> + Send + Sync>,
+}
+
+impl ReloadJob {
+    /// Creates a job that polls `files` every `interval`. `prepare` reads and checks them without changing anything.
+    pub(crate) fn new<A: FnOnce() + Send + 'static>(
+        what: &'static str,
+        files: Vec<PathBuf>,
+        interval: Duration,
+        prepare: impl Fn() -> Result<A, Error> + Send + Sync + 'static,
+    ) -> Self {
+        Self { what, files, interval, prepare: Arc::new(move || prepare().map(|apply| Box::new(apply) as Apply)) }
+    }
+
+    /// Reads and checks the files. It blocks.
+    ///
+    /// # Errors
+    /// Fails if they must not replace the version in use.
+    pub(crate) fn prepare(&self) -> Result<Apply, Error> {
+        (self.prepare)()
+    }
+
+    async fn load(&self) -> Result<(), String> {
+        let job = self.clone();
+        let prepared = spawn_blocking(move || job.prepare()).await.map_err(|panic| panic.to_string())?;
+        prepared.map(|apply| apply()).map_err(|error| error.to_string())
+    }
+}
+
+impl fmt::Debug for ReloadJob {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ReloadJob").field("what", &self.what).finish_non_exhaustive()
+    }
 }
 
 /// Polls the files, and Barbican if it holds the master keys, until `stop`.
-pub(crate) async fn run(jobs: Vec<ReloadJob>, keys: Option<barbican::KeyPoller>, stop: CancellationToken) {
+pub(crate) async fn run(jobs: Vec<ReloadJob>, keys: Option<(barbican::KeyPoller, Handle)>, stop: CancellationToken) {
     let files = join_all(jobs.iter().map(poll));
-    let keys = OptionFuture::from(keys.map(barbican::KeyPoller::run));
+    let keys = OptionFuture::from(keys.map(|(poller, handle)| poller.run(handle)));
     tokio::select! {
         () = stop.cancelled() => {}
         _ = join(files, keys) => {}
@@ -34,22 +69,22 @@ pub(crate) async fn run(jobs: Vec<ReloadJob>, keys: Option<barbican::KeyPoller>,
 }
 
 async fn poll(job: &ReloadJob) {
-    let mut seen = read(&job.files).await;
-    // The files may have changed since startup read them: joining can take minutes.
-    if let Err(error) = (job.load)() {
-        tracing::warn!(what = job.what, %error, "failed to reload; keeping the version loaded at startup");
-    }
+    // The first round always loads: the files may have changed since startup read them, and joining can take minutes.
+    let (mut seen, mut failure) = (None, None);
     loop {
+        let now = Some(read(&job.files).await);
+        if now != seen || failure.is_some() {
+            let result = job.load().await.err();
+            match &result {
+                None if seen.is_some() => tracing::info!(what = job.what, "reloaded changed files"),
+                Some(error) if now != seen || result != failure => {
+                    tracing::warn!(what = job.what, %error, "failed to reload changed files; keeping the previous version");
+                }
+                _ => {}
+            }
+            (seen, failure) = (now, result);
+        }
         tokio::time::sleep(job.interval).await;
-        let now = read(&job.files).await;
-        if now == seen {
-            continue;
-        }
-        seen = now;
-        match (job.load)() {
-            Ok(()) => tracing::info!(what = job.what, "reloaded changed files"),
-            Err(error) => tracing::warn!(what = job.what, %error, "failed to reload changed files; keeping the previous version"),
-        }
     }
 }
 
@@ -63,10 +98,7 @@ async fn read(files: &[PathBuf]) -> Vec<Option<Vec<u8>>> {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering},
-    };
+    use std::sync::atomic::{AtomicUsize, Ordering};
 
     use super::*;
 
@@ -79,10 +111,10 @@ mod tests {
         let count = Arc::clone(&taken);
         let load = move || {
             count.fetch_add(1, Ordering::SeqCst);
-            Ok(())
+            Ok(|| ())
         };
         let interval = Duration::from_millis(5);
-        let job = ReloadJob { what: "a test", files: vec![file.clone()], interval, load: Box::new(load) };
+        let job = ReloadJob::new("a test", vec![file.clone()], interval, load);
         let stop = CancellationToken::new();
         let task = tokio::spawn(run(vec![job], None, stop.clone()));
         let until = async |wanted: usize| {
@@ -90,6 +122,7 @@ mod tests {
                 tokio::time::sleep(interval).await;
             }
         };
+        until(1).await;
         tokio::time::sleep(interval * 10).await;
         assert_eq!(taken.load(Ordering::SeqCst), 1);
         std::fs::write(&file, "two").unwrap();

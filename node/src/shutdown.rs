@@ -19,7 +19,8 @@ const GRACE: Duration = Duration::from_secs(2);
 /// Stops all components.
 pub(crate) async fn stop(running: Running, limits: config::Stop) {
     let started = Instant::now();
-    let Running { member, app, conductor, serve, control_socket, backups, registration, discovery, reload, traces, .. } = running;
+    let Running { member, app, conductor, serve, control_socket, backups, registration, discovery, reload, record_keeper, traces, .. } =
+        running;
     app.stop();
     registration.stop(GRACE).await;
     discovery.stop(GRACE).await;
@@ -30,6 +31,7 @@ pub(crate) async fn stop(running: Running, limits: config::Stop) {
     let limit = limits.conductor + GRACE;
     step("conductor", limit, conductor.stop(limit)).await;
     step("raft", limits.raft, member.stop()).await;
+    record_keeper.stop(GRACE).await;
     traces.stop(GRACE).await;
     control_socket.stop(GRACE).await;
     tracing::info!(took_ms = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX), "the member has stopped");

@@ -5,6 +5,7 @@
 use std::{
     path::{Path, PathBuf},
     sync::{Arc, PoisonError, RwLock},
+    time::Duration,
 };
 
 use rustls::{
@@ -15,7 +16,8 @@ use tokio_rustls::TlsAcceptor;
 
 use crate::{
     Error,
-    certificates::{read_certificates, read_key},
+    certificates::{Validity, ValidityInUse, read_certificates, read_key},
+    reload::ReloadJob,
 };
 
 /// The REST API's current TLS configuration.
@@ -24,6 +26,7 @@ pub(crate) struct Tls {
     certificate: PathBuf,
     key: PathBuf,
     config: RwLock<Arc<ServerConfig>>,
+    validity: ValidityInUse,
 }
 
 impl Tls {
@@ -32,23 +35,22 @@ impl Tls {
     /// # Errors
     /// Fails if a file is missing, or the key does not match the certificate.
     pub(crate) fn load(certificate: &Path, key: &Path) -> Result<Arc<Self>, Error> {
-        let config = RwLock::new(read(certificate, key)?);
-        Ok(Arc::new(Self { certificate: certificate.to_owned(), key: key.to_owned(), config }))
+        let (config, validity) = read(certificate, key)?;
+        let (config, validity) = (RwLock::new(config), ValidityInUse::new(certificate, validity));
+        Ok(Arc::new(Self { certificate: certificate.to_owned(), key: key.to_owned(), config, validity }))
     }
 
-    /// Reloads both files for new connections.
-    ///
-    /// # Errors
-    /// Fails like [`Tls::load`], and then keeps the previous certificate.
-    pub(crate) fn reload(&self) -> Result<(), Error> {
-        let config = read(&self.certificate, &self.key)?;
-        *self.config.write().unwrap_or_else(PoisonError::into_inner) = config;
-        Ok(())
-    }
-
-    /// Returns the paths of the certificate and the key.
-    pub(crate) fn files(&self) -> Vec<PathBuf> {
-        vec![self.certificate.clone(), self.key.clone()]
+    /// Returns the job that reloads both files for new connections.
+    pub(crate) fn reload_job(self: Arc<Self>, interval: Duration) -> ReloadJob {
+        ReloadJob::new("API certificate", vec![self.certificate.clone(), self.key.clone()], interval, move || {
+            let (config, validity) = read(&self.certificate, &self.key)?;
+            self.validity.check_replacement(&self.certificate, validity)?;
+            let tls = Arc::clone(&self);
+            Ok(move || {
+                *tls.config.write().unwrap_or_else(PoisonError::into_inner) = config;
+                tls.validity.set(validity);
+            })
+        })
     }
 
     /// Returns an acceptor with the current certificate.
@@ -57,11 +59,12 @@ impl Tls {
     }
 }
 
-fn read(certificate: &Path, key: &Path) -> Result<Arc<ServerConfig>, Error> {
+fn read(certificate: &Path, key: &Path) -> Result<(Arc<ServerConfig>, Validity), Error> {
     let invalid = |path: &Path, reason: &dyn std::fmt::Display| Error::Certificates(format!("{}: {reason}", path.display()));
     let pem = read_certificates(certificate)?;
     let chain: Vec<CertificateDer<'static>> =
         CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<_, _>>().map_err(|error| invalid(certificate, &error))?;
+    let validity = Validity::of_file(certificate, &pem)?;
     let pem = read_key(key)?;
     let secret = PrivateKeyDer::from_pem_slice(pem.as_bytes()).map_err(|error| invalid(key, &error))?;
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
@@ -72,26 +75,19 @@ fn read(certificate: &Path, key: &Path) -> Result<Arc<ServerConfig>, Error> {
         .with_single_cert(chain, secret)
         .map_err(|error| invalid(certificate, &error))?;
     config.alpn_protocols = vec![b"http/1.1".to_vec()];
-    Ok(Arc::new(config))
+    Ok((Arc::new(config), validity))
 }
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use certificates::{CertificateAuthority, Request};
+    use raft::platform::{OsWallClock, WallClock as _};
 
     use super::*;
 
-    const NOW_MS: u64 = 1_800_000_000_000;
-
-    fn write(authority: &CertificateAuthority, certificate: &Path, key: &Path) {
-        let request = Request {
-            name: "rest.example".to_owned(),
-            names: vec!["rest.example".to_owned()],
-            now_ms: NOW_MS,
-            valid: Duration::from_secs(3600),
-        };
+    fn write(authority: &CertificateAuthority, certificate: &Path, key: &Path, now_ms: u64) {
+        let request =
+            Request { name: "rest.example".to_owned(), names: vec!["rest.example".to_owned()], now_ms, valid: Duration::from_secs(3600) };
         let issued = authority.issue(&request).unwrap();
         std::fs::write(certificate, issued.certificate_pem).unwrap();
         std::fs::write(key, issued.key.pem()).unwrap();
@@ -101,21 +97,26 @@ mod tests {
     fn complete_pair_is_reloaded_and_partial_pair_is_not() {
         let directory = tempfile::tempdir().unwrap();
         let (certificate, key) = (directory.path().join("tls.crt"), directory.path().join("tls.key"));
-        let authority = CertificateAuthority::new("test", NOW_MS).unwrap();
+        let (now_ms, day_ms) = (OsWallClock.now_ms(), 24 * 3600 * 1000);
+        let authority = CertificateAuthority::new("test", now_ms - day_ms).unwrap();
         assert!(Tls::load(&certificate, &key).unwrap_err().to_string().contains("tls.crt: No such file"));
-        write(&authority, &certificate, &key);
+        write(&authority, &certificate, &key, now_ms);
         let tls = Tls::load(&certificate, &key).unwrap();
         let shown = |tls: &Tls| Arc::as_ptr(&tls.config.read().unwrap());
         let first = shown(&tls);
-        write(&authority, &certificate, &key);
-        tls.reload().unwrap();
+        let job = Arc::clone(&tls).reload_job(Duration::ZERO);
+        let reload = || job.prepare().map(|apply| apply());
+        write(&authority, &certificate, &key, now_ms);
+        reload().unwrap();
         let second = shown(&tls);
         assert_ne!(first, second);
         // A certificate beside the key of another one.
-        write(&authority, &certificate, &directory.path().join("other.key"));
-        assert!(tls.reload().is_err());
+        write(&authority, &certificate, &directory.path().join("other.key"), now_ms);
+        assert!(reload().is_err());
+        write(&authority, &certificate, &key, now_ms - day_ms);
+        assert!(reload().unwrap_err().to_string().contains("tls.crt expired at"));
         assert_eq!(shown(&tls), second, "what was in use stays");
         std::fs::write(&certificate, "nothing").unwrap();
-        assert!(tls.reload().unwrap_err().to_string().contains("there is no certificate in it"));
+        assert!(reload().unwrap_err().to_string().contains("there is no certificate in it"));
     }
 }

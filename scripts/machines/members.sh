@@ -75,7 +75,7 @@ start_members() {
         for number in 1 2 3; do start_member $number; done
         for number in 1 2 3; do await_member $number; done
     else
-        rm -rf "$members"/{pki,member-?}
+        rm -rf "$members"/{pki,member-?,member-?.*.record}
         write_members_config
         "$members/jeroboam" pki init --dir "$members/pki" >/dev/null
         "$members/jeroboam" pki member 1 2 3 --dir "$members/pki" >/dev/null

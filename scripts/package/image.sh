@@ -27,8 +27,8 @@ install -d -m 1777 "$root/tmp"
 
 pack() { tar --sort=name --mtime="@$SOURCE_DATE_EPOCH" --numeric-owner "$@"; }
 pack --owner=0 --group=0 -C "$root" -cf "$work/layer.tar" .
-install -d -m 700 "$root/var/lib/jeroboam"
-pack --owner=$user --group=$user -C "$root" -rf "$work/layer.tar" ./var/lib/jeroboam
+install -d -m 700 "$root"/var/lib/jeroboam{,-membership}
+pack --owner=$user --group=$user -C "$root" -rf "$work/layer.tar" ./var/lib/jeroboam{,-membership}
 
 # blob MEDIA-TYPE: stores standard input and prints its descriptor.
 blob() {
@@ -47,7 +47,7 @@ config=$(
             created: ($time | todate), architecture: $architecture, os: "linux", rootfs: {type: "layers", diff_ids: [$diff]},
             config: {
                 User: $user, Env: ["PATH=/usr/bin"], Entrypoint: ["jeroboam"], Cmd: ["server"],
-                ExposedPorts: {"9511/tcp": {}, "9512/tcp": {}}, Volumes: {"/var/lib/jeroboam": {}},
+                ExposedPorts: {"9511/tcp": {}, "9512/tcp": {}}, Volumes: {"/var/lib/jeroboam": {}, "/var/lib/jeroboam-membership": {}},
                 Labels: {
                     "org.opencontainers.image.title": "jeroboam", "org.opencontainers.image.licenses": "Apache-2.0",
                     "org.opencontainers.image.version": $version, "org.opencontainers.image.revision": $commit

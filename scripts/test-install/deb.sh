@@ -60,6 +60,7 @@ revive_member() {
 check_installation() {
     local pid
     expect "the state directory is private" "jeroboam 700" "$(inside 1 stat -c '%U %a' /var/lib/jeroboam)"
+    inside 1 sh -c 'ls /var/lib/jeroboam-membership/member-1.*.record' >/dev/null || fail "the unit must let a member write its record"
     inside 1 ls /usr/share/man/man1/jeroboam{,-upgrade-finalize}.1.gz /usr/share/bash-completion/completions/jeroboam \
         /usr/share/zsh/vendor-completions/_jeroboam /usr/share/fish/vendor_completions.d/jeroboam.fish >/dev/null
     inside 1 systemd-analyze security --offline=true --threshold=20 /lib/systemd/system/jeroboam.service | tail -n 1

@@ -29,6 +29,7 @@ revive_member() { docker start "$name-$1" >/dev/null; }
 
 check_installation() {
     expect "the member does not run as root" 9511 "$(stat -c %u "/proc/$(docker inspect -f '{{.State.Pid}}' "$name-1")")"
+    expect "the membership record has a volume" 1 "$(docker cp "$name-1:/var/lib/jeroboam-membership" - | tar -t | grep -c '\.record$')"
     docker stop -t 45 "$name-1" >/dev/null
     expect "docker stop ends it gracefully" 0 "$(docker inspect -f '{{.State.ExitCode}}' "$name-1")"
 }

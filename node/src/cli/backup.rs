@@ -31,6 +31,7 @@ use crate::{
         stream,
     },
     config::{self, Layers},
+    membership::Records,
 };
 
 #[derive(Debug, Args)]
@@ -162,6 +163,8 @@ impl Restore {
             raft::Error::Storage(reason) => Error::Directory(reason),
             other => refused(file)(other),
         })?;
+        // From now on this host holds real data, even if the member is never started.
+        Records::write_offline(&layers, id, restored.member, &peer)?;
         Ok(RestoreReport {
             backup: Description::new(file, restored.backup),
             data_dir: directory.display().to_string(),

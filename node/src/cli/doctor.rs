@@ -4,6 +4,7 @@ use clap::Args;
 
 use super::{
     Common,
+    member_flags::MemberFlags,
     table::{coloured, print, table, text},
 };
 use crate::{
@@ -13,8 +14,12 @@ use crate::{
 };
 
 /// Checks this member's configuration and cloud services, and suggests fixes. The exit status is 1 if a check fails.
-#[derive(Debug, Args)]
+///
+/// It fails if the member runs and cannot write, or if it is stopped and would refuse to start. Give it the same flags as the server.
+#[derive(Args)]
 pub(super) struct Doctor {
+    #[command(flatten)]
+    member: MemberFlags,
     /// Print JSON
     #[arg(long)]
     json: bool,
@@ -22,7 +27,7 @@ pub(super) struct Doctor {
 
 impl Doctor {
     pub(super) fn run(&self, common: &Common) -> Result<(), Error> {
-        let config = Config::load(&common.sources(Vec::new())?)?;
+        let config = Config::load(&common.sources(self.member.given())?)?;
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()

@@ -18,6 +18,7 @@ mod fault;
 mod import;
 mod man;
 mod member;
+mod member_flags;
 mod operation;
 mod output;
 mod ownership;
@@ -37,6 +38,7 @@ use clap::{Args, Parser, Subcommand};
 use openstack::Profile;
 
 use self::output::Group;
+pub(crate) use self::status::outage;
 use crate::{
     Error,
     config::{Layers, Sources},

@@ -43,7 +43,7 @@ fn count_voters(report: &Report) -> (usize, usize) {
 }
 
 /// Returns the reason why the queried member cannot write, if any.
-fn outage(report: &Report) -> Option<&str> {
+pub(crate) fn outage(report: &Report) -> Option<&str> {
     let (alive, voters) = count_voters(report);
     match (&report.unready, report.leader) {
         (Some(reason), _) => Some(reason),

@@ -137,6 +137,14 @@ impl Layers {
         super::read::policy(self)
     }
 
+    /// Returns the path that a key names, if it is set.
+    ///
+    /// # Errors
+    /// Fails if the value is not a string.
+    pub(crate) fn path(&self, key: &str) -> Result<Option<PathBuf>, Error> {
+        super::read::path(self, key)
+    }
+
     /// Returns the source of a key's value.
     ///
     /// # Errors

@@ -194,6 +194,10 @@ pub struct Peer {
 pub struct Cluster {
     /// Create a new Raft group if the data directory is empty.
     pub bootstrap: bool,
+    /// The configured directory for the membership record.
+    pub record_dir: Option<PathBuf>,
+    /// Whether the member keeps a membership record. It has no key; only a development server does not.
+    pub keep_record: bool,
     /// Additional peer addresses to try when joining.
     pub join: Vec<String>,
     /// The join token, from `token` or `token_file`.

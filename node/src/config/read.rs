@@ -67,6 +67,10 @@ pub(super) fn policy(layers: &Layers) -> Result<Option<PathBuf>, Error> {
     Reader(layers).path("api.policy")
 }
 
+pub(super) fn path(layers: &Layers, key: &str) -> Result<Option<PathBuf>, Error> {
+    Reader(layers).path(key)
+}
+
 pub(super) fn peer_address(layers: &Layers) -> Result<String, Error> {
     let read = Reader(layers);
     Ok(read.optional("peer.advertise", Reader::address)?.unwrap_or(read.address("peer.listen")?))
@@ -126,7 +130,8 @@ impl Reader<'_> {
             return Err(self.invalid("cluster.bootstrap", "and a join token exclude each other"));
         }
         let token = token.map(|token| openstack::Secret::new(token.trim_start_matches('\u{feff}').trim()));
-        Ok(Cluster { bootstrap, join, token, promote: self.flag("cluster.promote")?, auto_finalize: self.flag("cluster.auto_finalize")? })
+        let (promote, auto_finalize) = (self.flag("cluster.promote")?, self.flag("cluster.auto_finalize")?);
+        Ok(Cluster { bootstrap, record_dir: self.path("cluster.record_dir")?, keep_record: true, join, token, promote, auto_finalize })
     }
 
     fn secrets(&self) -> Result<Secrets, Error> {

@@ -33,7 +33,7 @@ pub(crate) async fn collect(handle: &Handle, member: MemberId) -> Result<Collect
 /// Encodes the response to [`METHOD`].
 pub(crate) async fn respond(diagnostics: &Weak<Diagnostics>) -> Result<Bytes, Refused> {
     let diagnostics = upgrade(diagnostics).map_err(Refused::new)?;
-    let metrics = diagnostics.member.get().map(|(_, app)| app.metrics()).unwrap_or_default();
+    let metrics = diagnostics.member.get().map(|(_, app, _)| app.metrics()).unwrap_or_default();
     let collected = Collected { report: diagnostics.report().await, metrics };
     serde_json::to_vec(&collected).map(Bytes::from).map_err(|error| Refused::new(error.to_string()))
 }

@@ -23,7 +23,7 @@ pub(crate) use collect::{Collected, METHOD, collect, respond};
 pub(crate) use reload::{Reloaded, limits};
 pub(crate) use report::Report;
 
-use crate::{Error, config::Config, telemetry::LogFilter};
+use crate::{Error, config::Config, reload::ReloadJob, telemetry::LogFilter};
 
 /// The diagnostics of this process. The API and Raft hold only weak references to it, because it holds them.
 #[derive(Debug)]
@@ -32,7 +32,7 @@ pub(crate) struct Diagnostics {
     runtimes: Vec<(&'static str, runtime::Handle)>,
     reloader: reload::Reloader,
     /// Empty during startup, which can take minutes.
-    member: SetOnce<(Handle, App)>,
+    member: SetOnce<(Handle, App, Vec<ReloadJob>)>,
 }
 
 impl Diagnostics {
@@ -40,9 +40,9 @@ impl Diagnostics {
         Self { started: Instant::now(), runtimes, reloader: reload::Reloader::new(config, log_filter), member: SetOnce::new() }
     }
 
-    /// Adds the member once it has started.
-    pub(crate) fn attach(&self, handle: Handle, app: App) {
-        if self.member.set((handle, app)).is_err() {
+    /// Adds the member once it has started, with the jobs that reload its certificates and keys.
+    pub(crate) fn attach(&self, handle: Handle, app: App, jobs: Vec<ReloadJob>) {
+        if self.member.set((handle, app, jobs)).is_err() {
             tracing::error!("a second member was started in this process; diagnostics stay with the first");
         }
     }
@@ -58,7 +58,7 @@ impl Diagnostics {
         report.add("Configuration", configuration);
         report.add("Last Reload", last_reload);
         let (raft, ownership) = match self.member.get() {
-            Some((handle, _)) => (member::raft(&handle.status()), member::ownership(handle).await),
+            Some((handle, ..)) => (member::raft(&handle.status()), member::ownership(handle).await),
             None => [(); 2].map(|()| Value::from("the member is still starting")).into(),
         };
         report.add("Raft", raft);
@@ -76,8 +76,8 @@ impl Diagnostics {
     /// # Errors
     /// Fails if anything is invalid. Nothing has changed then.
     pub(crate) async fn reload(&self) -> Result<Reloaded, Error> {
-        let (_, app) = self.member.wait().await;
-        self.reloader.reload(app).await
+        let (handle, app, jobs) = self.member.wait().await;
+        self.reloader.reload(handle, app, jobs).await
     }
 }
 

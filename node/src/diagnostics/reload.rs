@@ -1,6 +1,7 @@
-//! Reloads the policy, the static tokens, the API's limits and the log filter.
+//! Reloads the policy, the static tokens, the API's limits, the log filter, certificates and master keys.
 //!
-//! Everything is read and validated before anything is applied, so a reload takes effect completely or not at all.
+//! Everything is read and validated before anything is applied, so a reload takes effect completely or not at all. That includes what only the
+//! next start will use: a reload that succeeds must not leave a member that cannot be restarted.
 
 use std::{
     path::PathBuf,
@@ -9,14 +10,17 @@ use std::{
 };
 
 use api::{App, Limits, Policy, Tokens};
+use raft::Handle;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::{task::spawn_blocking, time::timeout};
 
 use crate::{
     Error,
+    components::{self, Components},
     config::{self, Config, Layers, Sources},
-    identity,
+    encryption, identity,
+    reload::{Apply, ReloadJob},
     telemetry::LogFilter,
 };
 
@@ -57,6 +61,7 @@ pub(crate) struct Reloaded {
 #[derive(Debug)]
 pub(super) struct Reloader {
     sources: Sources,
+    data_dir: PathBuf,
     uses_keystone: bool,
     log_filter: LogFilter,
     /// Held for a whole reload, so that an older reading never replaces a newer one.
@@ -85,7 +90,8 @@ impl Reloader {
     pub(super) fn new(config: &Config, log_filter: LogFilter) -> Self {
         let state = State { layers: config.layers.clone(), report_dir: config.log.report_dir.clone(), last: "none since the start".into() };
         let (sources, uses_keystone) = (config.layers.sources().clone(), config.keystone.is_some());
-        Self { sources, uses_keystone, log_filter, turn: tokio::sync::Mutex::default(), state: Mutex::new(state) }
+        let data_dir = config.member.data_dir.clone();
+        Self { sources, data_dir, uses_keystone, log_filter, turn: tokio::sync::Mutex::default(), state: Mutex::new(state) }
     }
 
     /// Returns the configuration in effect without its secrets, and the outcome of the last reload.
@@ -98,9 +104,9 @@ impl Reloader {
         self.state().report_dir.clone()
     }
 
-    pub(super) async fn reload(&self, app: &App) -> Result<Reloaded, Error> {
+    pub(super) async fn reload(&self, handle: &Handle, app: &App, jobs: &[ReloadJob]) -> Result<Reloaded, Error> {
         let _turn = self.turn.lock().await;
-        let result = self.read().await.and_then(|prepared| self.apply(prepared, app));
+        let result = self.read(handle.clone(), jobs.to_vec()).await.and_then(|(prepared, files)| self.apply(prepared, files, app));
         let time = jiff::Timestamp::now().to_string();
         self.state().last = match &result {
             Ok(Reloaded { applied, restart_required, warnings }) => {
@@ -120,18 +126,30 @@ impl Reloader {
         result
     }
 
-    async fn read(&self) -> Result<Prepared, Error> {
-        let (sources, uses_keystone) = (self.sources.clone(), self.uses_keystone);
-        let reading = timeout(READ_TIMEOUT, spawn_blocking(move || prepare(&sources, uses_keystone))).await;
+    async fn read(&self, handle: Handle, jobs: Vec<ReloadJob>) -> Result<(Prepared, Vec<Apply>), Error> {
+        let (sources, data_dir, uses_keystone) = (self.sources.clone(), self.data_dir.clone(), self.uses_keystone);
+        let read = move || {
+            let prepared = prepare(&sources, uses_keystone)?;
+            let files = jobs.iter().map(ReloadJob::prepare).collect::<Result<_, _>>()?;
+            Components::load(&prepared.config, handle.platform())?;
+            // Another data directory holds another member, about which this process knows nothing.
+            if prepared.config.member.data_dir == data_dir {
+                components::check_peer_certificate(&prepared.config, handle.cluster(), handle.member())?;
+                encryption::file(&prepared.config).map(|file| encryption::read_replacement(&file, &handle)).transpose()?;
+            }
+            Ok((prepared, files))
+        };
+        let reading = timeout(READ_TIMEOUT, spawn_blocking(read)).await;
         let failed = || Error::system("failed to read the configuration, the policy or the tokens");
         reading.map_err(|elapsed| failed()(elapsed.into()))?.map_err(|panic| failed()(panic.into()))?
     }
 
-    fn apply(&self, Prepared { config, policy, tokens }: Prepared, app: &App) -> Result<Reloaded, Error> {
+    fn apply(&self, Prepared { config, policy, tokens }: Prepared, files: Vec<Apply>, app: &App) -> Result<Reloaded, Error> {
         // The only step that can fail comes first.
         self.log_filter.set(&config.log.filter)?;
         let mut warnings: Vec<String> = policy.warnings().iter().map(|warning| format!("api.policy: {warning}")).collect();
         warnings.extend(tokens.iter().filter(|tokens| tokens.is_empty()).map(|_| "api.tokens: no token is valid now".to_owned()));
+        files.into_iter().for_each(|apply| apply());
         app.reload(policy, tokens, limits(&config));
         let mut state = self.state();
         let (applied, restart_required) = state.layers.adopt(&config.layers, is_reloadable);

@@ -1,7 +1,8 @@
 //! Certificates that a member signs for itself with the shared peer CA.
 //!
 //! A member's ID is not known before it joins, so its certificate cannot be issued in advance. The certificates exist only in memory. They
-//! last as long as the CA, because a shorter life would protect nothing while every member has the CA's key.
+//! last as long as the CA, because a shorter life would protect nothing while every member has the CA's key. They are valid from 1970 on,
+//! so a member whose clock is wrong signs the same certificate as any other.
 
 use std::{
     path::{Path, PathBuf},
@@ -51,13 +52,12 @@ impl Credentials {
         ca_files(&self.directory)
     }
 
-    /// Signs both certificates again. New connections use them.
-    pub(super) fn reload(&self) -> Result<(), Error> {
-        if let Some((name, tls)) = self.member.get() {
-            tls.replace(&sign(&self.directory, name)?);
-        }
-        self.discovery.replace(&sign(&self.directory, DISCOVERY_NAME)?);
-        Ok(())
+    /// Signs both certificates again, and returns the step that makes new connections use them.
+    pub(super) fn renew(&self) -> Result<impl FnOnce() + use<>, Error> {
+        let member = self.member.get().map(|(name, tls)| (name.as_str(), tls));
+        let both = member.into_iter().chain([(DISCOVERY_NAME, &self.discovery)]);
+        let signed = both.map(|(name, tls)| Ok((tls.clone(), sign(&self.directory, name)?))).collect::<Result<Vec<_>, Error>>()?;
+        Ok(move || signed.iter().for_each(|(tls, new)| tls.replace(new)))
     }
 }
 
@@ -73,7 +73,7 @@ fn sign(directory: &Path, name: &str) -> Result<PeerTls, Error> {
     let failed = |error: &dyn std::fmt::Display| Error::Certificates(format!("{}: {error}", directory.display()));
     let ca = load_ca(directory)?;
     let request = Request { name: name.to_owned(), names: vec![name.to_owned()], now_ms: OsWallClock.now_ms(), valid: VALID };
-    let issued = ca.issue(&request).map_err(|error| failed(&error))?;
+    let issued = ca.issue_backdated(&request).map_err(|error| failed(&error))?;
     PeerTls::from_pem(ca.certificate_pem().as_bytes(), issued.certificate_pem.as_bytes(), issued.key.pem().as_bytes())
         .map_err(|error| failed(&error))
 }

@@ -104,7 +104,7 @@ impl Discovery {
     /// Returns the job that signs new certificates when the CA's files change.
     pub(crate) fn reload_job(&self, interval: Duration) -> ReloadJob {
         let local = Arc::clone(&self.local);
-        ReloadJob { what: "peer CA", files: local.credentials.files(), interval, load: Box::new(move || local.credentials.reload()) }
+        ReloadJob::new("peer CA", local.credentials.files(), interval, move || local.credentials.renew())
     }
 }
 

@@ -2,11 +2,9 @@
 
 use std::path::Path;
 
-use x509_parser::pem::Pem;
-
 use super::Finding;
 use crate::{
-    certificates::{list, load, read_certificates},
+    certificates::{PeerCertificate, Validity, list, read_certificates},
     config::Config,
     discovery::credentials,
     tls::Tls,
@@ -23,7 +21,7 @@ const DAY_S: i64 = 24 * 3600;
 pub(super) fn check(config: &Config, now_ms: u64) -> Vec<Finding> {
     let now_s = i64::try_from(now_ms / 1000).unwrap_or(i64::MAX);
     let mut findings = Vec::new();
-    match config.peer.tls_dir.as_deref().map(|directory| (directory, load(directory))) {
+    match config.peer.tls_dir.as_deref().map(|directory| (directory, PeerCertificate::load(directory))) {
         Some((directory, _)) if config.discovery.is_some() => findings.extend(shared_ca(directory, now_s)),
         None => {
             let found = "peer connections use no TLS, so anyone who can reach the peer port is treated as a member";
@@ -62,7 +60,9 @@ fn shared_ca(directory: &Path, now_s: i64) -> Vec<Finding> {
 /// Checks the validity of the file's first certificate: the leaf of a chain, or the first CA of a bundle.
 fn evaluate(path: &Path, pem: &str, now_s: i64, cure: &str) -> Finding {
     let name = path.display();
-    let Some((from_s, until_s)) = validity(pem) else { return Finding::fail(CHECK, format!("{name} holds no certificate"), cure) };
+    let Some(Validity { from_s, until_s }) = Validity::of(pem) else {
+        return Finding::fail(CHECK, format!("{name} holds no certificate"), cure);
+    };
     let days = until_s.saturating_sub(now_s) / DAY_S;
     if from_s > now_s {
         return Finding::fail(
@@ -78,13 +78,6 @@ fn evaluate(path: &Path, pem: &str, now_s: i64, cure: &str) -> Finding {
     if days < EXPIRY_WARNING_DAYS { Finding::fail(CHECK, found, cure) } else { Finding::good(CHECK, found) }
 }
 
-/// Returns the validity period of the first certificate, in Unix seconds.
-fn validity(pem: &str) -> Option<(i64, i64)> {
-    let block = Pem::iter_from_buffer(pem.as_bytes()).next()?.ok()?;
-    let validity = block.parse_x509().ok()?.validity().clone();
-    Some((validity.not_before.timestamp(), validity.not_after.timestamp()))
-}
-
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
@@ -98,7 +91,7 @@ mod tests {
     fn expiring_certificate_is_flagged() {
         let day = 24 * 3600;
         let authority = CertificateAuthority::with_validity("a", 1_000_000_000_000, Duration::from_secs(100 * day)).unwrap();
-        let began_s = validity(authority.certificate_pem()).unwrap().0;
+        let began_s = Validity::of(authority.certificate_pem()).unwrap().from_s;
         let after = |days: i64| evaluate(Path::new("ca.pem"), authority.certificate_pem(), began_s + days * DAY_S, "make it anew");
         let verdicts = [-1, 1, 60, 80, 120].map(|days| after(days).verdict);
         assert_eq!(verdicts, [Verdict::Fail, Verdict::Good, Verdict::Good, Verdict::Fail, Verdict::Fail]);

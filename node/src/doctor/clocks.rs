@@ -1,13 +1,11 @@
 //! Checks for clock skew against the cloud's services and the other members. Ordering never depends on wall clocks, but timestamps and the
 //! validity of certificates and tokens do.
 
-use std::path::PathBuf;
-
 use http::header::DATE;
 use openstack::HttpResponse;
 
-use super::{CheckResult, Finding};
-use crate::control::{Report, Request, call};
+use super::Finding;
+use crate::control::Report;
 
 const CHECK: &str = "clocks";
 
@@ -32,16 +30,17 @@ impl Clock {
     }
 }
 
-/// Collects the other members' clocks through the local member, if it is running.
-pub(super) async fn members(directory: PathBuf) -> CheckResult {
-    let report = tokio::task::spawn_blocking(move || call::<Report>(&directory, &Request::Status { bays: 0 })).await;
-    let Ok(Ok(report)) = report else {
-        let found = "the local member is not running, so the other members' clocks were not compared";
-        return (vec![Finding::note(CHECK, found, "run this again once it is up")], Vec::new());
-    };
+/// Returns the note for a member that does not run.
+pub(super) fn not_compared() -> Finding {
+    let found = "the local member is not running, so the other members' clocks were not compared";
+    Finding::note(CHECK, found, "run this again once it is up")
+}
+
+/// Collects the other members' clocks from the local member's report.
+pub(super) fn members(report: &Report) -> Vec<Clock> {
     let clocks = report.members.iter().filter(|member| member.number != report.asked);
     let clocks = clocks.filter_map(|member| Some(Clock { whose: format!("member {}", member.number), ahead_ms: member.ahead_ms? }));
-    (Vec::new(), clocks.collect())
+    clocks.collect()
 }
 
 /// Reports the clocks whose skew is too large.

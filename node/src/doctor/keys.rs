@@ -9,11 +9,11 @@ use crate::{
 
 const CHECK: &str = "secrets";
 
-/// Checks the keys that the member would load.
-pub(super) async fn check(config: &Config) -> Finding {
+/// Checks the keys that the member would load. `active_key` names the one that its data needs, if any.
+pub(super) async fn check(config: &Config, active_key: &str) -> Finding {
     match BarbicanKeys::from_config(config) {
-        Ok(Some(store)) => in_barbican(config, &store).await,
-        Ok(None) => in_file(config),
+        Ok(Some(store)) => in_barbican(config, &store, active_key).await,
+        Ok(None) => in_file(config, active_key),
         Err(error) => Finding::fail(CHECK, error, "set keystone.cafile to a PEM file of CA certificates"),
     }
 }
@@ -29,11 +29,14 @@ pub(super) async fn store(config: &Config) -> Option<Finding> {
     })
 }
 
-async fn in_barbican(config: &Config, store: &BarbicanKeys) -> Finding {
+async fn in_barbican(config: &Config, store: &BarbicanKeys, active_key: &str) -> Finding {
     let keyring = match store.keys().await {
         Ok(keyring) => keyring,
         Err(error) => return Finding::fail(CHECK, error.problem, error.fix),
     };
+    if let Err(error) = encryption::require_key(Some(&keyring), active_key) {
+        return Finding::fail(CHECK, error, "upload that key with `jeroboam secrets store FILE`");
+    }
     let found = format!("Barbican holds {}", keyring.names().join(" and "));
     match encryption::default_file(config) {
         None => Finding::good(CHECK, found),
@@ -44,12 +47,12 @@ async fn in_barbican(config: &Config, store: &BarbicanKeys) -> Finding {
     }
 }
 
-fn in_file(config: &Config) -> Finding {
+fn in_file(config: &Config, active_key: &str) -> Finding {
     let Some(file) = encryption::file(config) else {
         let found = "there is no master key: clusters created through this member have no CA";
         return Finding::fail(CHECK, found, "jeroboam pki key FILE creates one; set secrets.key_file to the same key on every member");
     };
-    let keyring = match encryption::read(&file) {
+    let keyring = match encryption::read(&file).and_then(|keyring| encryption::require_key(Some(&keyring), active_key).map(|()| keyring)) {
         Ok(keyring) => keyring,
         Err(error) => return Finding::fail(CHECK, error, "copy the key file from another member"),
     };

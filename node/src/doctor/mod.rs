@@ -1,18 +1,22 @@
 //! `jeroboam doctor`: preflight checks of a member's configuration, host and cloud.
 //!
 //! Each module is one check. Checks make no lasting changes and suggest a fix for each problem. They run concurrently, each limited to
-//! `LIMIT`. No member needs to run; a running one supplies the other members' clocks.
+//! `LIMIT`. A running member is asked whether it serves requests; for a stopped one, a start is rehearsed.
 
 mod certificates;
 mod clocks;
+mod directory_copy;
 mod disk;
 mod docker;
 mod finding;
+mod health;
 mod heat;
 mod images;
 mod keys;
 mod keystone;
+mod member;
 mod services;
+mod start;
 mod trustees;
 
 use std::{future::Future, time::Duration};
@@ -34,15 +38,14 @@ type CheckResult = (Vec<Finding>, Vec<Clock>);
 
 /// Runs all checks that apply to the configuration.
 pub(crate) async fn examine(config: &Config) -> Vec<Finding> {
-    let checks: [LocalBoxFuture<'_, CheckResult>; 8] = [
+    let checks: [LocalBoxFuture<'_, CheckResult>; 7] = [
         Box::pin(bounded("keystone", authentication(config))),
         Box::pin(bounded("heat", heat_cloud(config))),
         Box::pin(bounded("trustees", async { (join_all(config.drivers.trusts.iter().map(trustees::check)).await, Vec::new()) })),
         Box::pin(bounded("docker", async { (docker::check(config).await.into_iter().collect(), Vec::new()) })),
         Box::pin(bounded("disk", async { (vec![disk::check(config.member.data_dir.clone()).await], Vec::new()) })),
-        Box::pin(bounded("secrets", async { (vec![keys::check(config).await], Vec::new()) })),
+        Box::pin(member::check(config)),
         Box::pin(bounded("certificate store", async { (keys::store(config).await.into_iter().collect(), Vec::new()) })),
-        Box::pin(bounded("clocks", clocks::members(config.member.data_dir.clone()))),
     ];
     let (findings, clocks): (Vec<_>, Vec<_>) = join_all(checks).await.into_iter().unzip();
     let mut findings = findings.concat();

@@ -90,7 +90,10 @@ async fn examined_with(cloud: Cloud, directory: &Path, more: &[(&str, &str)]) ->
         crate::certificates::create_master_key(&key).unwrap();
     }
     let (key, directory, auth_url) = (key.display().to_string(), directory.display().to_string(), format!("{url}/v3"));
-    let told: [(&str, &str); 12] = [
+    let told: [(&str, &str); 15] = [
+        ("cluster.bootstrap", "true"),
+        ("api.listen", "127.0.0.1:0"),
+        ("peer.listen", "127.0.0.1:0"),
         ("peer.insecure", "true"),
         ("member.data_dir", &directory),
         ("secrets.key_file", &key),
@@ -133,6 +136,7 @@ async fn passing_checks_are_reported() {
     said("clocks note: the local member is not running");
     said("certificates note: peer connections use no TLS");
     said("secrets ok: ");
+    said("start ok: the member will create a new Raft group");
     assert!(!findings.iter().any(|(found, _)| found.contains("FAIL: ")), "{findings:?}");
 }
 

@@ -2,6 +2,7 @@
 
 use std::{
     fs,
+    io::Write as _,
     path::Path,
     time::{Duration, Instant},
 };
@@ -102,4 +103,22 @@ fn peers_form_one_group_and_a_wiped_first_peer_rejoins_under_a_new_id() {
     assert!(status.contains("200"), "{status} {body}");
     let gone = first.member.ask(&["member", "drain", "1"]);
     assert!(complaint(&gone).contains("there is no member 1"), "{}", complaint(&gone));
+}
+
+#[test]
+fn peers_whose_clocks_are_a_day_off_form_a_group() {
+    let library = format!("/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH);
+    if !Path::new(&library).exists() {
+        return std::io::stderr().write_all(b"SKIPPED: discovery with wrong clocks needs the package libfaketime\n").unwrap();
+    }
+    let directory = tempfile::tempdir().unwrap();
+    let mut peers = peers(directory.path());
+    for (peer, offset) in peers.iter_mut().zip(["+0", "+1d", "-1d"]) {
+        let mut command = peer.member.command(&peer.flags.iter().map(String::as_str).collect::<Vec<_>>());
+        command.env("LD_PRELOAD", &library).env("FAKETIME", offset).env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
+        peer.member.child = Some(command.spawn().unwrap());
+    }
+    for peer in &mut peers {
+        assert!(peer.member.status_with("3 of 3 voters up").contains("leads term"));
+    }
 }

@@ -21,17 +21,21 @@ use nix::{
 
 mod backup;
 mod barbican;
+mod bootstrap;
 mod cloud;
 mod compatibility;
 mod dev;
 mod diagnostics;
 mod discovery;
+mod doctor;
 mod engine_id;
+mod group;
 mod input_files;
 mod json_output;
 mod monitoring;
 mod packaging;
 mod protection;
+mod reload;
 mod robustness;
 mod secrets;
 mod upgrade;
@@ -573,6 +577,7 @@ fn doctor_reports_problems_and_then_passes() {
     let directory = tempfile::tempdir().unwrap();
     let data = directory.path().display().to_string();
     let common = ["doctor", "--data-dir", &data, "--set", "peer.insecure=true", "--set", "drivers.docker.endpoint="];
+    let common = [&common[..], &["--bootstrap", "--listen", "127.0.0.1:0", "--peer-listen", "127.0.0.1:0"]].concat();
     let sick = run(&common);
     let shown = String::from_utf8_lossy(&sick.stdout).into_owned();
     assert_eq!(sick.status.code(), Some(1), "{shown}");

@@ -1,28 +1,13 @@
 //! Signals, a low limit of open files, damaged and lost disks, changed addresses and greedy tenants, against the real program.
 
-use std::{
-    net::TcpStream,
-    os::unix::fs::FileExt as _,
-    path::Path,
-    process::Command,
-    time::{Duration, Instant},
-};
+use std::{net::TcpStream, os::unix::fs::FileExt as _, path::Path, process::Command};
 
 use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,
 };
 
-use crate::{Member, complaint, free_port, get, post, run, said, send};
-
-#[track_caller]
-fn wait_until(description: &str, mut holds: impl FnMut() -> bool) {
-    let began = Instant::now();
-    while !holds() {
-        assert!(began.elapsed() < Duration::from_secs(30), "timed out waiting until {description}");
-        std::thread::park_timeout(Duration::from_millis(50));
-    }
-}
+use crate::{Member, bootstrap::named_records, complaint, free_port, get, group::wait_until, post, run, said, send};
 
 /// A single member on which the token of [`post`] belongs to a tenant.
 fn with_tenant(directory: &Path) -> Member {
@@ -144,7 +129,7 @@ fn a_member_recovered_without_a_config_keeps_its_address() {
 }
 
 #[test]
-fn a_first_member_that_lost_its_disk_refuses_to_bootstrap() {
+fn a_first_member_that_lost_its_disk_and_its_records_refuses_to_bootstrap() {
     let directory = tempfile::tempdir().unwrap();
     let [mut first, mut second] = ["1", "2"].map(|name| Member::new(&directory.path().join(name)));
     first.start(&["--bootstrap"]);
@@ -154,6 +139,8 @@ fn a_first_member_that_lost_its_disk_refuses_to_bootstrap() {
     assert!(complaint(&second.ask(&["member", "set-address", "1", "no-port"])).contains("HOST:PORT"));
     assert_eq!(first.stop(), Some(0));
     std::fs::remove_dir_all(&first.directory).unwrap();
+    let recorded = complaint(&first.command(&["--bootstrap"]).output().unwrap());
+    named_records(&recorded).iter().for_each(|record| std::fs::remove_file(record).unwrap());
     for _start in 0..2 {
         let refused = first.command(&["--bootstrap"]).output().unwrap();
         assert_eq!(refused.status.code(), Some(3));

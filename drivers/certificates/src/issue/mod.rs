@@ -47,12 +47,23 @@ pub struct Client {
 impl CertificateAuthority {
     /// Generates a key and a certificate for server and client authentication.
     pub fn issue(&self, request: &Request) -> Result<Issued, Error> {
+        self.issue_for(request, self.period_for(request.now_ms, request.valid)?)
+    }
+
+    /// Like [`Self::issue`], but valid from 1970 on, for a certificate that is kept. A wrong clock here, on a peer or at the CA's creation
+    /// then cannot make it "not valid yet".
+    pub fn issue_backdated(&self, request: &Request) -> Result<Issued, Error> {
+        let now_ms = request.now_ms.max(self.period.from_s.saturating_mul(1000));
+        self.issue_for(request, ValidityPeriod { from_s: 0, ..self.period_for(now_ms, request.valid)? })
+    }
+
+    fn issue_for(&self, request: &Request, period: ValidityPeriod) -> Result<Issued, Error> {
         let mut params = CertificateParams::default();
         params.subject_alt_names = alt_names(&request.names)?;
         params.distinguished_name = DistinguishedName::new();
         params.distinguished_name.push(DnType::CommonName, request.name.as_str());
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-        self.issue_with_new_key(params, request.now_ms, request.valid)
+        self.issue_with_new_key(params, period)
     }
 
     /// Generates a key and a client certificate.
@@ -62,14 +73,14 @@ impl CertificateAuthority {
         params.distinguished_name.push(DnType::OrganizationName, client.organization.as_str());
         params.distinguished_name.push(DnType::CommonName, client.name.as_str());
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
-        self.issue_with_new_key(params, client.now_ms, client.valid)
+        self.issue_with_new_key(params, self.period_for(client.now_ms, client.valid)?)
     }
 
-    fn issue_with_new_key(&self, mut params: CertificateParams, now_ms: u64, valid: Duration) -> Result<Issued, Error> {
+    fn issue_with_new_key(&self, mut params: CertificateParams, period: ValidityPeriod) -> Result<Issued, Error> {
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.use_authority_key_identifier_extension = true;
-        self.period_for(now_ms, valid)?.apply_to(&mut params);
+        period.apply_to(&mut params);
         let key = Signer::new()?;
         let certificate_pem = params.signed_by(&key, &self.issuer).map_err(Error::Library)?.pem();
         Ok(Issued { certificate_pem, key: key.private() })

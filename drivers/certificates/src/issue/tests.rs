@@ -94,6 +94,17 @@ fn ca_must_be_a_ca_and_match_its_key() {
 }
 
 #[test]
+fn a_backdated_certificate_is_valid_whatever_the_issuers_clock_showed() {
+    let day_ms = 24 * 3600 * 1000;
+    for (ca_ms, now_ms) in [(NOW_MS, NOW_MS + day_ms), (NOW_MS, NOW_MS - day_ms), (NOW_MS, 0), (NOW_MS + day_ms, NOW_MS)] {
+        let authority = CertificateAuthority::new("circle", ca_ms).unwrap();
+        let issued = authority.issue_backdated(&Request { now_ms, ..request(&["a"]) }).unwrap();
+        as_server(&authority, &issued, "a", at(0)).unwrap();
+        as_server(&authority, &issued, "a", at(367)).unwrap_err();
+    }
+}
+
+#[test]
 fn certificates_never_outlive_their_ca() {
     let authority = CertificateAuthority::new("circle", NOW_MS).unwrap();
     let long = Request { valid: 100 * 365 * DAY, ..request(&["a"]) };

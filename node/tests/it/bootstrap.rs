@@ -1,0 +1,155 @@
+//! A member that has lost its data does not create a second Raft group.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+
+use crate::{Member, complaint, group::*, run, said};
+
+/// Starts a member with `--bootstrap`, and returns the message with which it refuses.
+fn refusal(member: &Member) -> String {
+    let output = exit_of(member, &["--bootstrap"]);
+    assert_eq!(output.status.code(), Some(3), "{}", complaint(&output));
+    complaint(&output)
+}
+
+/// Returns the files that a refusal says to delete.
+pub(crate) fn named_records(refusal: &str) -> Vec<PathBuf> {
+    refusal.split_once(", delete ").unwrap().1.split(" and ").map(PathBuf::from).collect()
+}
+
+fn wipe(member: &Member) {
+    fs::remove_dir_all(&member.directory).unwrap();
+}
+
+fn bootstraps(member: &mut Member) {
+    member.start(&BOOTSTRAP);
+    member.status_with("1 of 1 voters up");
+}
+
+fn names_in(directory: &Path) -> Vec<String> {
+    fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect()
+}
+
+#[test]
+fn no_emptied_member_bootstraps_while_its_peers_are_down() {
+    for tls in [false, true] {
+        let directory = tempfile::tempdir().unwrap();
+        let mut members = pair(directory.path(), tls);
+        members.iter_mut().for_each(Member::kill);
+        for (number, member) in (1..).zip(&members) {
+            wipe(member);
+            let refusal = refusal(member);
+            assert!(refusal.contains(&format!("`jeroboam member remove {number}`")), "{refusal}");
+            assert_eq!(named_records(&refusal).len(), if tls { 2 } else { 1 }, "{refusal}");
+            assert!(!member.directory.join("IDENTITY").exists());
+            assert_eq!(complaint(&exit_of(member, &[])), refusal, "without the flag, it is not told to add it");
+        }
+        // The explicit way to a new group.
+        named_records(&refusal(&members[0])).iter().for_each(|record| fs::remove_file(record).unwrap());
+        bootstraps(&mut members[0]);
+    }
+}
+
+#[test]
+fn a_removed_first_member_refuses_to_bootstrap_and_joins_with_a_token() {
+    let directory = tempfile::tempdir().unwrap();
+    let [mut first, mut second] = pair(directory.path(), false);
+    said(&second.ask(&["member", "remove", "1"]));
+    first.kill();
+    wipe(&first);
+    assert!(refusal(&first).contains("member 1 of the existing Raft group"));
+    second.status();
+    first.start(&["--token", &token(&second)]);
+    assert!(first.status_with("2 of 2 voters up").contains("\n3 "));
+}
+
+#[test]
+fn either_the_certificate_directory_or_the_record_directory_is_enough() {
+    let directory = tempfile::tempdir().unwrap();
+    let [mut first, mut second] = pair(directory.path(), true);
+    first.kill();
+    fs::remove_dir_all(first.directory.parent().unwrap()).unwrap();
+    assert_eq!(named_records(&refusal(&first)).iter().map(|file| file.parent().unwrap()).collect::<Vec<_>>(), [tls_dir(&first)]);
+
+    // A member whose records are missing, as after an upgrade, writes them at its next start.
+    second.kill();
+    second.security.push(format!("--set=cluster.record_dir={}", directory.path().join("records").display()));
+    second.start(&[]);
+    wait_until("the record is written", || directory.path().join("records").read_dir().is_ok_and(|mut files| files.next().is_some()));
+    second.kill();
+    fs::remove_dir_all(second.directory.parent().unwrap()).unwrap();
+    second.security.splice(..2, ["--insecure".to_owned()]);
+    assert!(named_records(&refusal(&second)).iter().all(|file| file.starts_with(directory.path().join("records"))));
+}
+
+#[test]
+fn only_the_first_members_certificate_bootstraps_and_fresh_certificates_do() {
+    let directory = tempfile::tempdir().unwrap();
+    let [mut first, mut second] = pair(directory.path(), true);
+    first.kill();
+    second.kill();
+    let third = Member::secure(&directory.path().join("3"), &directory.path().join("pki"), 3);
+    let refused = exit_of(&third, &["--bootstrap"]);
+    assert_eq!(refused.status.code(), Some(1));
+    assert!(complaint(&refused).contains("member-3/member.pem is for member 3"), "{}", complaint(&refused));
+
+    wipe(&first);
+    let fresh = directory.path().join("fresh");
+    said(&run(&["pki", "init", "--dir", fresh.to_str().unwrap()]));
+    bootstraps(&mut Member::secure(first.directory.parent().unwrap(), &fresh, 1));
+}
+
+#[test]
+fn a_lone_member_bootstraps_again_until_it_has_invited_another() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut member = Member::new(directory.path());
+    for _start in 0..2 {
+        bootstraps(&mut member);
+        member.kill();
+    }
+    wipe(&member);
+    assert_eq!(names_in(directory.path()), [""; 0]);
+    bootstraps(&mut member);
+    token(&member);
+    wait_until("the record is written", || names_in(directory.path()).iter().any(|name| name.ends_with(".record")));
+    member.kill();
+    wipe(&member);
+    let [record] = named_records(&refusal(&member)).try_into().unwrap();
+    fs::write(&record, [0xff; 3]).unwrap();
+    assert_eq!(named_records(&refusal(&member)), [record], "an unreadable record is evidence too");
+}
+
+#[test]
+fn a_restored_member_that_is_emptied_refuses_to_bootstrap() {
+    let directory = tempfile::tempdir().unwrap();
+    let (mut member, file) = (Member::new(directory.path()), directory.path().join("saved.backup"));
+    bootstraps(&mut member);
+    said(&member.ask(&["backup", "save", file.to_str().unwrap()]));
+    member.kill();
+    wipe(&member);
+    said(&member.ask(&["backup", "restore", file.to_str().unwrap()]));
+    wipe(&member);
+    assert!(refusal(&member).contains("member 1001 of the existing Raft group"));
+}
+
+#[test]
+fn a_copy_from_before_the_first_invitation_does_not_lead_a_second_group() {
+    let directory = tempfile::tempdir().unwrap();
+    let [mut first, mut second] = ["1", "2"].map(|name| Member::new(&directory.path().join(name)));
+    let copy = directory.path().join("copy");
+    bootstraps(&mut first);
+    assert_eq!(first.stop(), Some(0));
+    assert!(std::process::Command::new("cp").arg("-a").args([&first.directory, &copy]).status().unwrap().success());
+    bootstraps(&mut first);
+    second.start(&["--token", &token(&first)]);
+    second.status_with("2 of 2 voters up");
+    second.kill();
+    first.kill();
+    wipe(&first);
+    fs::rename(&copy, &first.directory).unwrap();
+    assert!(refusal(&first).contains("has gone back to a state from before the other members"));
+    said(&first.ask(&["recover", "--yes"]));
+    bootstraps(&mut first);
+}

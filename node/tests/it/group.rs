@@ -1,0 +1,61 @@
+//! Helpers for tests with a small Raft group.
+
+use std::{
+    path::Path,
+    process::{Output, Stdio},
+    time::{Duration, Instant},
+};
+
+use crate::{Member, run, said};
+
+/// The flags of a first start that does not listen for an existing group.
+pub(crate) const BOOTSTRAP: [&str; 2] = ["--bootstrap", "--set=cluster.bootstrap_wait=1ms"];
+
+#[track_caller]
+pub(crate) fn wait_until(description: &str, mut holds: impl FnMut() -> bool) {
+    let began = Instant::now();
+    while !holds() {
+        assert!(began.elapsed() < Duration::from_secs(30), "timed out waiting until {description}");
+        std::thread::park_timeout(Duration::from_millis(50));
+    }
+}
+
+/// Starts two voters. With `tls`, their CA is in `pki`.
+pub(crate) fn pair(directory: &Path, tls: bool) -> [Member; 2] {
+    let pki = directory.join("pki");
+    said(&run(&["pki", "init", "--dir", pki.to_str().unwrap()]));
+    let [mut first, mut second] = [1, 2].map(|number: u64| {
+        let home = directory.join(number.to_string());
+        let mut member = if tls { Member::secure(&home, &pki, number) } else { Member::new(&home) };
+        member.log.1 = Some(directory.join(format!("{number}.log")));
+        member
+    });
+    first.start(&BOOTSTRAP);
+    first.status();
+    second.start(&["--token", &token(&first)]);
+    second.status_with("2 of 2 voters up");
+    [first, second]
+}
+
+pub(crate) fn token(member: &Member) -> String {
+    said(&member.ask(&["member", "add", "--quiet"])).trim().to_owned()
+}
+
+pub(crate) fn tls_dir(member: &Member) -> &Path {
+    Path::new(&member.security[1])
+}
+
+pub(crate) fn log_of(member: &Member) -> String {
+    std::fs::read_to_string(member.log.1.as_ref().unwrap()).unwrap()
+}
+
+/// Runs a server that is expected to exit by itself. One that does not is killed, and has no exit status.
+pub(crate) fn exit_of(member: &Member, flags: &[&str]) -> Output {
+    let mut child = member.command(flags).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+    let began = Instant::now();
+    while child.try_wait().unwrap().is_none() && began.elapsed() < Duration::from_secs(20) {
+        std::thread::park_timeout(Duration::from_millis(20));
+    }
+    child.kill().unwrap();
+    child.wait_with_output().unwrap()
+}
