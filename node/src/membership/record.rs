@@ -64,7 +64,8 @@ pub(crate) struct Records {
     /// `cluster.record_dir`, which is created if it is missing.
     configured: Option<PathBuf>,
     data_dir: String,
-    address: String,
+    /// The member's own peer address.
+    pub(super) address: String,
     certificate_group: Option<Uuid>,
 }
 

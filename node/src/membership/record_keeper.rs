@@ -110,7 +110,7 @@ struct GuardedNetwork {
 #[async_trait::async_trait]
 impl Network for GuardedNetwork {
     async fn connect(&self, address: &str) -> io::Result<BoxedIo> {
-        if !self.writer.attempted.is_cancelled() {
+        if !self.writer.attempted.is_cancelled() && address != self.writer.records.address {
             self.writer.write(None).await;
         }
         self.network.connect(address).await
