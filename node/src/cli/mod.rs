@@ -18,6 +18,7 @@ mod fault;
 mod import;
 mod man;
 mod member;
+mod member_flags;
 mod operation;
 mod output;
 mod ownership;

@@ -22,13 +22,11 @@ pub enum Health {
 impl Report {
     /// Returns the overall verdict.
     pub fn health(&self) -> Health {
-        // A record outside the membership, such as an invitation, has no peer to ask.
-        let expected = |member: &&MemberRow| member.voter || member.role == "learner";
         if self.outage().is_some() {
             Health::CannotWrite
         } else if !self.alarms.is_empty() {
             Health::Alarm
-        } else if self.stale_ms.is_some() || self.is_joint() || !self.members.iter().filter(expected).all(serves) {
+        } else if self.stale_ms.is_some() || self.is_joint() || self.members.iter().any(MemberRow::is_missing) {
             Health::Degraded
         } else {
             Health::Healthy
@@ -60,7 +58,7 @@ impl Report {
 
     /// Returns how many more voters may fail, whichever they are.
     pub fn tolerated_failures(&self) -> usize {
-        self.spare(serves).unwrap_or(0)
+        self.spare(|member| !member.is_missing()).unwrap_or(0)
     }
 
     /// Returns the number of voters that `count` beyond a majority, in the weakest set. `None` if one has no majority.
@@ -70,6 +68,9 @@ impl Report {
     }
 }
 
-fn serves(member: &MemberRow) -> bool {
-    member.reachable && member.unready.is_none()
+impl MemberRow {
+    /// Whether it has joined, and does not respond or is not ready.
+    pub fn is_missing(&self) -> bool {
+        self.role != "invited" && (!self.reachable || self.unready.is_some())
+    }
 }
