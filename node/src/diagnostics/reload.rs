@@ -1,7 +1,7 @@
 //! Reloads the policy, the static tokens, the API's limits, the log filter, certificates and master keys.
 //!
-//! Everything is read and validated before anything is applied, so a reload takes effect completely or not at all. That includes what only the
-//! next start will use: a reload that succeeds must not leave a member that cannot be restarted.
+//! Everything is read and validated before anything is applied, so a reload takes effect completely or not at all. That includes what only
+//! the next start will use: a reload that succeeds must not leave a member that cannot be restarted.
 
 use std::{
     path::PathBuf,
