@@ -10,10 +10,11 @@ use serde_json::Value;
 
 use crate::{Member, complaint, group::*, jeroboam, run, said};
 
-/// Runs doctor with a member's flags, and returns what the checks of the member and its start found with this verdict.
+/// Runs doctor for a member with TLS, and returns what the checks of the member and its start found with this verdict.
 fn findings(member: &Member, flags: &[&str], verdict: &str) -> Vec<String> {
-    let mut doctor = jeroboam(&["doctor", "--json", "--set=drivers.docker.endpoint=", "--listen", &member.listen]);
-    doctor.args(["--peer-listen", &member.peer, "--data-dir"]).arg(&member.directory).args(&member.security).args(flags);
+    let mut doctor = jeroboam(&["doctor", "--json", "--set=drivers.docker.endpoint=", "--data-dir", member.directory.to_str().unwrap()]);
+    let settings = [("api.listen", &member.listen), ("peer.listen", &member.peer), ("peer.tls_dir", &member.security[1])];
+    doctor.args(settings.map(|(key, value)| format!("--set={key}={value}"))).args(flags);
     let output = doctor.output().unwrap();
     let all: Vec<Value> = serde_json::from_slice(&output.stdout).unwrap();
     let chosen = |finding: &&Value| finding["verdict"] == verdict && (finding["about"] == "member" || finding["about"] == "start");
