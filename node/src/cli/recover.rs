@@ -12,7 +12,11 @@ use storage::{DataDirectory, Disk, Expect, RocksDisk, Store};
 use uuid::Uuid;
 
 use super::{Common, output::Output};
-use crate::{Error, config::Origin};
+use crate::{
+    Error,
+    config::Origin,
+    membership::{self, Records},
+};
 
 /// Recovers from permanent quorum loss or from lost writes, using one member's data directory.
 ///
@@ -85,8 +89,12 @@ impl Recover {
         };
         let addresses = Addresses { peer: peer.clone(), ..recorded.unwrap_or_default() };
         let cluster = self.cluster.unwrap_or_else(|| OsRandom.uuid());
+        let had_peers = membership::has_had_peers(&*store.state.view().map_err(directory_error)?);
         let done = raft::recover(store, addresses, cluster).await.map_err(|error| Error::Directory(error.to_string()))?;
         let raft::Recovered { cluster, member, committed, last } = done;
+        if had_peers {
+            Records::write_offline(&config, cluster, member, &peer)?;
+        }
         let recovered = json!({
             "recovered": true, "raft_group": cluster, "member": member.0, "last_index": last, "committed_index": committed, "peer": peer,
         });

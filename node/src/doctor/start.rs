@@ -106,12 +106,14 @@ fn restarts(config: &Config, store: &Store) -> Result<(Finding, String), Error> 
     if store.state.applied().is_some_and(|applied| applied.index >= store.log.last_index()) {
         plan::require_recorded_peers(config, group, member, &*view)?;
     }
-    let finding = match store.directory.repair().map_err(membership::directory_error)?.filter(|repair| repair.certain) {
-        Some(repair) => {
+    let conflict = store.directory.conflict().map_err(membership::directory_error)?;
+    let finding = match (conflict, store.directory.repair().map_err(membership::directory_error)?.filter(|repair| repair.certain)) {
+        (Some(reason), _) => Finding::fail(CHECK, raft::Loss::Conflict(member), format!("see docs/failures.md; the evidence: {reason}")),
+        (None, Some(repair)) => {
             let cure = "start it while the other voters run, so that they repair it; without them, run `jeroboam recover`";
             Finding::fail(CHECK, format!("member {member} has lost data: {}", repair.reason), cure)
         }
-        None => Finding::good(CHECK, format!("the member will restart as member {member} of Raft group {group}")),
+        (None, None) => Finding::good(CHECK, format!("the member will restart as member {member} of Raft group {group}")),
     };
     Ok((finding, encryption::active_key(&*view)?))
 }
