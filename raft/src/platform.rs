@@ -8,6 +8,7 @@ use std::{
     fmt::Debug,
     future::Future,
     io,
+    net::SocketAddr,
     pin::Pin,
     sync::Arc,
     time::{SystemTime, UNIX_EPOCH},
@@ -15,6 +16,7 @@ use std::{
 
 use tokio::{
     io::{AsyncRead, AsyncWrite},
+    net::TcpSocket,
     task::JoinHandle,
 };
 
@@ -176,8 +178,25 @@ impl Network for Tcp {
     }
 
     async fn listen(&self, address: &str) -> io::Result<Box<dyn Listener>> {
-        Ok(Box::new(TcpListener(tokio::net::TcpListener::bind(address).await?)))
+        let mut failure = io::Error::new(io::ErrorKind::InvalidInput, "the name has no address");
+        for address in tokio::net::lookup_host(address).await? {
+            match bind(address) {
+                Ok(listener) => return Ok(Box::new(TcpListener(listener))),
+                Err(error) => failure = error,
+            }
+        }
+        Err(failure)
     }
+}
+
+/// Connections that may wait to be accepted. With the default of 128, one client's burst costs the others a retransmission of a second.
+const BACKLOG: u32 = 4_096;
+
+fn bind(address: SocketAddr) -> io::Result<tokio::net::TcpListener> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    socket.listen(BACKLOG)
 }
 
 struct TcpListener(tokio::net::TcpListener);
