@@ -11,6 +11,10 @@
 //!
 //! Members communicate over mutual TLS, as in production. The first member has ID 1, and `jeroboam member add` assigns the others.
 
+mod config;
+mod console;
+mod rebuild;
+
 use std::{
     collections::{BTreeMap, VecDeque},
     fs,
@@ -19,6 +23,9 @@ use std::{
     time::Duration,
 };
 
+pub use config::Certificate;
+use config::Entry;
+pub use console::{Console, StatusText};
 use serde_json::Value;
 use tokio::{
     process::Command,
@@ -36,6 +43,10 @@ use crate::{
 
 /// The static token of the harness: an administrator of its own project.
 pub(crate) const TOKEN: &str = "chaos-admin-token";
+/// The static tokens of two ordinary users, each also the name of its project.
+pub(crate) const TENANT_TOKENS: [&str; 2] = ["tenant-a", "tenant-b"];
+/// The peer port of a member that has a host to itself.
+pub(crate) const PEER_PORT: u16 = 9512;
 /// Time limit for a command.
 const COMMAND: Duration = Duration::from_secs(30);
 /// Time limit for `doctor`, which queries a whole cloud.
@@ -90,6 +101,9 @@ pub struct Member {
     pub number: u64,
     directory: PathBuf,
     data: PathBuf,
+    /// `peer.tls_dir`
+    tls: PathBuf,
+    certificate: Certificate,
     peer: String,
     api: String,
 }
@@ -117,12 +131,14 @@ pub struct Cluster {
     members: Vec<Member>,
     roster: Roster,
     complaints: Vec<String>,
+    /// The Raft group's ID, once a recovery or a restore has changed it.
+    group: Option<String>,
 }
 
 impl Cluster {
     /// Creates the directories and certificates, starts the first member, joins the others and waits until all serve.
     pub async fn start(settings: Settings) -> Result<Self, Error> {
-        let mut cluster = Self { settings, members: Vec::new(), roster: Roster::default(), complaints: Vec::new() };
+        let mut cluster = Self { settings, members: Vec::new(), roster: Roster::default(), complaints: Vec::new(), group: None };
         cluster.prepare().await?;
         for _ in 0..cluster.settings.size {
             cluster.add(Joins::AsVoter).await?;
@@ -135,8 +151,11 @@ impl Cluster {
         fs::create_dir_all(directory).map_err(Error::file("create", directory))?;
         if self.settings.token.is_none() {
             let tokens = self.tokens();
-            let token = format!("[[token]]\ntoken = {TOKEN:?}\nproject_id = \"chaos\"\nuser_id = \"chaos\"\nroles = [\"admin\"]\n");
-            fs::write(&tokens, token).map_err(Error::file("write", &tokens))?;
+            let entry = |token: &str, project: &str, role: &str| {
+                format!("[[token]]\ntoken = {token:?}\nproject_id = {project:?}\nuser_id = {project:?}\nroles = [{role:?}]\n")
+            };
+            let tenants = TENANT_TOKENS.map(|token| entry(token, token, "member")).concat();
+            fs::write(&tokens, entry(TOKEN, "chaos", "admin") + &tenants).map_err(Error::file("write", &tokens))?;
         }
         self.command(&["pki", "init", "--dir", &text(&self.pki())]).await.map(drop)
     }
@@ -163,6 +182,10 @@ impl Cluster {
         (self.members.iter_mut()).find(|one| &*one.endpoint.name == name).ok_or_else(|| Error::Setup(format!("unknown member {name}")))
     }
 
+    fn find(&self, name: &str) -> Result<&Member, Error> {
+        self.members.iter().find(|one| &*one.endpoint.name == name).ok_or_else(|| Error::Setup(format!("unknown member {name}")))
+    }
+
     /// Returns all members.
     pub fn members(&mut self) -> &mut [Member] {
         &mut self.members
@@ -178,9 +201,9 @@ impl Cluster {
     pub async fn admit(&mut self, ticket: JoinTicket, joins: Joins) -> Result<String, Error> {
         let first = ticket.token.is_none();
         let name = format!("n{}", ticket.number);
-        self.certify(ticket.number).await?;
-        let mut member = self.make(&name, &ticket)?;
-        self.configure(&member, ticket.token.as_deref(), joins)?;
+        let mut member = self.make(&name, ticket.number)?;
+        (member.tls, member.certificate) = self.certify(ticket.number).await?;
+        self.configure(&member, &ticket.token.map_or(Entry::Bootstrap, |token| Entry::Token(token, joins)))?;
         member.program.start()?;
         self.members.push(member);
         self.publish();
@@ -196,7 +219,7 @@ impl Cluster {
         self.settings.placements.push_back(placement);
     }
 
-    fn make(&mut self, name: &str, ticket: &JoinTicket) -> Result<Member, Error> {
+    fn make(&mut self, name: &str, number: u64) -> Result<Member, Error> {
         let directory = self.settings.directory.join(name);
         fs::create_dir_all(&directory).map_err(Error::file("create", &directory))?;
         let arguments = ["--config", &text(&directory.join("config.toml")), "server"].map(str::to_owned).to_vec();
@@ -210,13 +233,14 @@ impl Cluster {
         let (api, peer, data) = if let Some(host) = self.settings.placements.pop_front() {
             program = host.environment.iter().fold(program, |program, (name, value)| program.with_environment(name, value));
             program = program.with_launcher(host.launcher);
-            (format!("{}:9511", host.address), format!("{}:9512", host.address), host.data)
+            (format!("{}:9511", host.address), format!("{}:{PEER_PORT}", host.address), host.data)
         } else {
             let data = self.settings.data.as_ref().map_or_else(|| directory.join("data"), |disk| disk.join(name));
             (format!("127.0.0.1:{}", free_port()?), format!("127.0.0.1:{}", free_port()?), data)
         };
         let endpoint = Endpoint::new(name, &format!("http://{api}"), self.settings.token.as_deref().unwrap_or(TOKEN))?;
-        Ok(Member { program, endpoint, number: ticket.number, directory, data, peer, api })
+        let (tls, certificate) = (self.pki().join(format!("member-{number}")), Certificate::default());
+        Ok(Member { program, endpoint, number, directory, data, tls, certificate, peer, api })
     }
 
     /// Gets the ID and join token for a new member from the CLI.
@@ -234,38 +258,13 @@ impl Cluster {
         }
     }
 
-    async fn certify(&self, number: u64) -> Result<(), Error> {
-        self.command(&["pki", "member", &number.to_string(), "--dir", &text(&self.pki())]).await.map(drop)
-    }
-
-    fn configure(&self, member: &Member, token: Option<&str>, joins: Joins) -> Result<(), Error> {
-        let path = member.directory.join("config.toml");
-        // Tokens come from either this file or Keystone, not both.
-        let tokens = if self.settings.token.is_none() { format!("tokens = {:?}\n", self.tokens()) } else { String::new() };
-        let lists = self.settings.tuning.iter().filter(|(_, value)| is_list(value));
-        let lists: String = lists.map(|(key, value)| format!("{key} = {value}\n")).collect();
-        // The default follows the host's cores, so a small host would never test parallel workers, and a large one never a single worker.
-        let workers = if member.number.is_multiple_of(2) { 1 } else { 4 };
-        let mut config = format!(
-            "{lists}[member]\nname = {:?}\ndata_dir = {:?}\n\n[api]\nlisten = {:?}\n{tokens}\n\
-             [peer]\nlisten = {:?}\ntls_dir = {:?}\n\n[runtime]\nworkers = {workers}\n\n[log]\nformat = \"human\"\n\n[cluster]\n",
-            member.endpoint.name,
-            member.data,
-            member.api,
-            member.peer,
-            self.pki().join(format!("member-{}", member.number)),
-        );
-        match token {
-            None => config.push_str("bootstrap = true\n"),
-            Some(token) => {
-                let file = member.directory.join("token");
-                fs::write(&file, token).map_err(Error::file("write", &file))?;
-                let peers: Vec<_> = self.members.iter().map(|one| &one.peer).collect();
-                let promote = joins == Joins::AsVoter;
-                config.push_str(&format!("join = {peers:?}\ntoken_file = {file:?}\npromote = {promote}\n"));
-            }
-        }
-        fs::write(&path, config).map_err(Error::file("write", &path))
+    /// Issues a member's certificate, and returns it with its directory.
+    async fn certify(&self, number: u64) -> Result<(PathBuf, Certificate), Error> {
+        let (number, pki) = (number.to_string(), text(&self.pki()));
+        let mut arguments = vec!["pki", "member", &number, "--dir", &pki];
+        arguments.extend(self.group.iter().flat_map(|group| ["--cluster", group]));
+        let directory = PathBuf::from(self.command(&arguments).await?.trim());
+        Certificate::read(&directory).map(|certificate| (directory, certificate))
     }
 
     fn publish(&self) {
@@ -431,11 +430,13 @@ impl Cluster {
 
     /// Runs a CLI command against this member.
     pub async fn tell(&self, name: &str, arguments: &[&str]) -> Result<String, Error> {
-        let member = self.members.iter().find(|one| &*one.endpoint.name == name);
-        let member = member.ok_or_else(|| Error::Setup(format!("unknown member {name}")))?;
-        let configuration = text(&member.directory.join("config.toml"));
-        let all: Vec<&str> = ["--config", &configuration].into_iter().chain(arguments.iter().copied()).collect();
-        self.command(&all).await
+        self.console().tell(&self.find(name)?.endpoint.name, arguments).await
+    }
+
+    /// Returns a way to run CLI commands without borrowing the cluster.
+    #[must_use]
+    pub fn console(&self) -> Console {
+        Console { binary: self.settings.binary.clone(), directory: self.settings.directory.clone() }
     }
 
     /// Runs `doctor` with the first member's configuration and these overrides, and returns its findings.
@@ -496,8 +497,7 @@ impl Cluster {
         let next = self.settings.directory.join("next.key");
         self.command(&["pki", "key", &text(&next)]).await?;
         let read = |path: &Path| fs::read_to_string(path).map_err(Error::file("read", path));
-        let files: Vec<PathBuf> =
-            self.members.iter().map(|one| self.pki().join(format!("member-{}", one.number)).join("secrets.key")).collect();
+        let files: Vec<PathBuf> = self.members.iter().map(|one| one.tls.join("secrets.key")).collect();
         let new = read(&next)?;
         let old = files.first().map_or_else(|| Ok(String::new()), |file| read(file))?;
         let write = |keys: &str| files.iter().try_for_each(|file| fs::write(file, keys).map_err(Error::file("write", file)));
@@ -580,14 +580,6 @@ impl Member {
     #[must_use]
     pub fn data(&self) -> &Path {
         &self.data
-    }
-
-    /// Sets `cluster.bootstrap_wait` for its next starts.
-    pub fn set_bootstrap_wait(&self, duration: &str) -> Result<(), Error> {
-        let path = self.directory.join("config.toml");
-        let config = fs::read_to_string(&path).map_err(Error::file("read", &path))?;
-        // `[cluster]` is the last table.
-        fs::write(&path, format!("{config}bootstrap_wait = {duration:?}\n")).map_err(Error::file("write", &path))
     }
 
     fn running(&mut self) -> Option<&mut Self> {

@@ -4,6 +4,7 @@
 //! * [`index`]: revision order *is* a linearization of reads, writes and conditional updates.
 //! * [`search`]: a linearization *exists*, regardless of revisions and indexes.
 //! * [`sets`]: no acknowledged create is lost or duplicated, and no refused one exists.
+//! * [`health`]: a group that reports "healthy" has lost nothing.
 //! * [`inventory`]: Docker's listing matches the API's.
 //! * [`effects`]: the backend's journal shows no duplicate, stale effect or orphan.
 //! * [`statuses`]: no status goes backwards.
@@ -16,6 +17,7 @@
 
 pub mod coverage;
 pub mod effects;
+pub mod health;
 pub mod index;
 pub mod inventory;
 pub mod operation;

@@ -2,11 +2,14 @@
 //!
 //! A fault counts as installed only on evidence: packets dropped, fsyncs delayed, a process killed, a file changed.
 
-use std::{fs, path::Path, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, fs, path::Path, sync::Arc, time::Duration};
 
 use tokio::time::sleep;
 
-use super::spec::{FaultKind, FaultSpec};
+use super::{
+    flood::Flood,
+    spec::{FaultKind, FaultSpec},
+};
 use crate::{
     Error,
     cluster::{Cluster, Member},
@@ -72,6 +75,8 @@ pub struct MemberExit {
     pub message: String,
     /// Whether the member had lost data or run out of disk space before.
     pub after_storage_fault: bool,
+    /// Whether it had been given another member's certificate before.
+    pub after_wrong_certificate: bool,
 }
 
 /// The faults of one run.
@@ -82,19 +87,38 @@ pub struct Injector {
     recorder: Arc<Recorder>,
     faults: Vec<FaultRecord>,
     exits: Vec<MemberExit>,
+    floods: BTreeMap<u16, Flood>,
 }
 
 impl Injector {
     /// An injector that has done nothing yet.
     #[must_use]
     pub fn new(testbed: Testbed, recorder: Arc<Recorder>) -> Self {
-        Self { testbed, recorder, faults: Vec::new(), exits: Vec::new() }
+        Self { testbed, recorder, faults: Vec::new(), exits: Vec::new(), floods: BTreeMap::new() }
     }
 
     /// All faults so far.
     #[must_use]
     pub fn faults(&self) -> &[FaultRecord] {
         &self.faults
+    }
+
+    /// The record of one fault.
+    #[must_use]
+    pub fn fault(&self, FaultId(id): FaultId) -> Option<&FaultRecord> {
+        self.faults.get(usize::from(id))
+    }
+
+    /// The requests of a memory flood that is in force.
+    #[must_use]
+    pub fn flood(&self, FaultId(id): FaultId) -> Option<&Flood> {
+        self.floods.get(&id)
+    }
+
+    /// Records a procedure that ends now.
+    pub fn record_procedure(&mut self, kind: FaultKind, victims: &[String], began: u64, evidence: Option<String>) {
+        let ended = Some(self.recorder.clock().now());
+        self.faults.push(FaultRecord { ended, evidence, ..FaultRecord::new(FaultSpec::Procedure(kind), victims, began) });
     }
 
     /// All exits that [`Self::collect_exits`] has noticed.
@@ -122,9 +146,10 @@ impl Injector {
         for member in cluster.members() {
             let Some(status) = member.program.unexpected_exit() else { continue };
             let name = member.endpoint.name.to_string();
-            let disk_was_full = self.faults.iter().any(|fault| fault.spec.kind() == FaultKind::FullDisk && fault.hits(&name));
+            let was_hit_by = |kind| self.faults.iter().any(|fault| fault.spec.kind() == kind && fault.hits(&name));
             self.exits.push(MemberExit {
-                after_storage_fault: disk_was_full || self.has_lost_data(&name),
+                after_storage_fault: was_hit_by(FaultKind::FullDisk) || self.has_lost_data(&name),
+                after_wrong_certificate: was_hit_by(FaultKind::WrongCertificate),
                 member: name,
                 noticed: self.recorder.clock().now(),
                 code: status.code(),
@@ -142,7 +167,11 @@ impl Injector {
             member.program.pause()?;
             sleep(SUSPEND).await;
         }
-        copy(member.data(), &self.testbed.host_of(member)?.backup()).await?;
+        let backup = self.testbed.host_of(member)?.backup();
+        if backup.exists() {
+            fs::remove_dir_all(&backup).map_err(Error::file("remove", &backup))?;
+        }
+        copy(member.data(), &backup).await?;
         member.program.resume_if_running()
     }
 
@@ -162,7 +191,7 @@ impl Injector {
         } else {
             let mut evidence = Vec::new();
             for victim in victims {
-                evidence.extend(self.install(id, spec, cluster.member(victim)?).await?.map(|effect| format!("{victim}: {effect}")));
+                evidence.extend(self.install(id, spec, cluster, victim).await?.map(|effect| format!("{victim}: {effect}")));
             }
             fault.evidence = (!evidence.is_empty()).then(|| evidence.join("; "));
         }
@@ -171,7 +200,13 @@ impl Injector {
     }
 
     /// Installs a fault on one host. Returns the evidence, if it is known at once.
-    async fn install(&self, id: u16, spec: FaultSpec, member: &mut Member) -> Result<Option<String>, Error> {
+    async fn install(&mut self, id: u16, spec: FaultSpec, cluster: &mut Cluster, victim: &str) -> Result<Option<String>, Error> {
+        if spec == FaultSpec::StrayBootstrap {
+            cluster.set_bootstrap(victim)?;
+        }
+        let other = cluster.members().iter().rfind(|member| &*member.endpoint.name != victim);
+        let other = other.map(|other| (other.endpoint.name.clone(), other.certificate()));
+        let member = cluster.member(victim)?;
         let host = self.testbed.host_of(member)?;
         let was_running = member.program.is_running();
         if spec == FaultSpec::Kill || spec.kind().loses_data() {
@@ -193,7 +228,13 @@ impl Injector {
                 fs::remove_dir_all(&data).map_err(Error::file("remove", &data))?;
                 return copy(&host.backup(), &data).await.map(|()| Some("older copy restored".to_owned()));
             }
-            FaultSpec::Wipe => {
+            FaultSpec::Revert => return revert(&host.backup(), &data).await.map(|()| Some("older copy restored in place".to_owned())),
+            FaultSpec::WrongCertificate => {
+                let Some((owner, certificate)) = other else { return Ok(None) };
+                return member.install_certificate(&certificate).map(|()| Some(format!("has the certificate of {owner}")));
+            }
+            FaultSpec::MemoryFlood(requests) => drop(self.floods.insert(id, Flood::start(member.address(), requests)?)),
+            FaultSpec::Wipe | FaultSpec::StrayBootstrap => {
                 fs::remove_dir_all(&data).map_err(Error::file("remove", &data))?;
                 return Ok(Some("data directory removed".to_owned()));
             }
@@ -219,9 +260,12 @@ impl Injector {
                 self.testbed.network.set_enabled(id, false).await?;
             }
             (count, counted) = (self.testbed.network.affected_packets(id).await?, "packets");
+        } else if let Some(flood) = self.floods.remove(&id) {
+            (count, counted) = (flood.connected(), "requests");
         } else {
-            for victim in &fault.victims {
-                if let Some((calls, name)) = self.heal(id, fault.spec, cluster.member(victim)?)? {
+            // A victim may have been removed from the group meanwhile.
+            for member in cluster.members().iter_mut().filter(|member| fault.hits(&member.endpoint.name)) {
+                if let Some((calls, name)) = self.heal(id, fault.spec, member)? {
                     (count, counted) = (count + calls, name);
                 }
             }
@@ -243,6 +287,7 @@ impl Injector {
             FaultSpec::ClockJump(_) => (ShimField::ClockOffset, ShimField::ShiftedClockReads, "clock reads"),
             FaultSpec::FullDisk { .. } => return host.release_disk(id).map(|()| None),
             FaultSpec::Pause => return member.program.resume_if_running().map(|()| None),
+            FaultSpec::WrongCertificate => return member.install_certificate(&member.certificate()).map(|()| None),
             _ => return member.program.start().map(|()| None),
         };
         host.shim.set(setting, 0)?;
@@ -256,6 +301,13 @@ impl Injector {
         }
         Ok(())
     }
+}
+
+/// Restores a copy but keeps the inode of `WATERMARK`, by which the product recognizes a copied directory.
+async fn revert(backup: &Path, data: &Path) -> Result<(), Error> {
+    let directory = data.display().to_string();
+    run_tool("find", &[&directory, "-mindepth", "1", "!", "-name", "WATERMARK", "-delete"]).await?;
+    copy(backup, data).await
 }
 
 async fn copy(from: &Path, to: &Path) -> Result<(), Error> {

@@ -41,6 +41,24 @@ pub enum FaultKind {
     Rollback,
     /// SIGKILL, and a restart without the data directory
     Wipe,
+    /// No connections to the victims' peer port; their own connections work
+    PeerPort,
+    /// A wipe, and a restart with --bootstrap on whichever host
+    StrayBootstrap,
+    /// Another member's certificate is installed and reloaded
+    WrongCertificate,
+    /// One project leaves large request bodies unfinished on a member with 1 GiB of memory
+    MemoryFlood,
+    /// The leader is killed in the middle of a promotion, demotion or replacement
+    MembershipChange,
+    /// A member with a wrong clock joins and takes the leadership
+    SkewedJoin,
+    /// A second host starts with a member's certificate and used join token
+    UsedToken,
+    /// A majority of the members loses data at once
+    MajorityLoss,
+    /// The group is rebuilt from a backup, on hosts with wrong clocks
+    Restore,
 }
 
 impl FaultKind {
@@ -63,13 +81,22 @@ impl FaultKind {
             Self::Damage => "damage",
             Self::Rollback => "rollback",
             Self::Wipe => "wipe",
+            Self::PeerPort => "peer-port",
+            Self::StrayBootstrap => "stray-bootstrap",
+            Self::WrongCertificate => "wrong-certificate",
+            Self::MemoryFlood => "memory-flood",
+            Self::MembershipChange => "membership-change",
+            Self::SkewedJoin => "skewed-join",
+            Self::UsedToken => "used-token",
+            Self::MajorityLoss => "majority-loss",
+            Self::Restore => "restore",
         }
     }
 
     /// Whether the victim may lose data that it has acknowledged. Raft tolerates that on a minority only.
     #[must_use]
     pub fn loses_data(self) -> bool {
-        matches!(self, Self::Damage | Self::Rollback | Self::Wipe)
+        matches!(self, Self::Damage | Self::Rollback | Self::Wipe | Self::StrayBootstrap)
     }
 
     /// Whether the fault ends or suspends the victim's process.
@@ -81,11 +108,13 @@ impl FaultKind {
     /// Whether healing one of the two faults on a member would undo the other, or installing one would prevent the other.
     #[must_use]
     pub fn conflicts_with(self, other: Self) -> bool {
-        let groups: [fn(Self) -> bool; 4] = [
+        let groups: [fn(Self) -> bool; 6] = [
             Self::stops_process,
             |kind| matches!(kind, Self::SlowDisk | Self::HungDisk),
             |kind| kind == Self::FullDisk || kind.loses_data(),
             |kind| kind == Self::ClockJump,
+            |kind| kind == Self::WrongCertificate,
+            |kind| kind == Self::MemoryFlood,
         ];
         groups.iter().any(|contains| contains(self) && contains(other))
     }
@@ -128,8 +157,20 @@ pub enum FaultSpec {
     Damage(Damage),
     /// A restart from the copy that [`Injector::back_up`](super::injector::Injector::back_up) took.
     Rollback,
+    /// The same without a trace on the member's host, like a return to a block-level snapshot.
+    Revert,
     /// A restart with the same configuration and no data.
     Wipe,
+    /// Dropped packets to the victims' peer port.
+    PeerPort,
+    /// A restart with `bootstrap = true` and no data.
+    StrayBootstrap,
+    /// Another member's certificate and key in the victim's directory.
+    WrongCertificate,
+    /// This many unfinished requests.
+    MemoryFlood(u32),
+    /// The record of a [procedure](super::procedure), whose steps are faults of their own.
+    Procedure(FaultKind),
 }
 
 impl FaultSpec {
@@ -150,8 +191,13 @@ impl FaultSpec {
             Self::Kill => FaultKind::Kill,
             Self::Pause => FaultKind::Pause,
             Self::Damage(_) => FaultKind::Damage,
-            Self::Rollback => FaultKind::Rollback,
+            Self::Rollback | Self::Revert => FaultKind::Rollback,
             Self::Wipe => FaultKind::Wipe,
+            Self::PeerPort => FaultKind::PeerPort,
+            Self::StrayBootstrap => FaultKind::StrayBootstrap,
+            Self::WrongCertificate => FaultKind::WrongCertificate,
+            Self::MemoryFlood(_) => FaultKind::MemoryFlood,
+            Self::Procedure(kind) => kind,
         }
     }
 
@@ -160,6 +206,7 @@ impl FaultSpec {
     pub fn impairment(self) -> Option<Impairment> {
         match self {
             Self::Partition | Self::OneWay { .. } | Self::Bridge | Self::Flapping(_) => Some(Impairment::Cut),
+            Self::PeerPort => Some(Impairment::ClosedPeerPort),
             Self::Loss(percent) => Some(Impairment::Loss(percent)),
             Self::Delay(delay) => Some(Impairment::Delay(delay)),
             _ => None,
@@ -175,7 +222,7 @@ impl FaultSpec {
         let both_ways = |others: &[T]| [between(victims, others), between(others, victims)].concat();
         match self {
             Self::Partition | Self::Flapping(_) => both_ways(others),
-            Self::OneWay { inbound: true } => between(others, victims),
+            Self::OneWay { inbound: true } | Self::PeerPort => between(others, victims),
             Self::OneWay { inbound: false } => between(victims, others),
             Self::Bridge => both_ways(others.get(1..).unwrap_or_default()),
             Self::Loss(_) | Self::Delay(_) => [both_ways(others), between(victims, victims)].concat(),
@@ -193,6 +240,7 @@ impl fmt::Display for FaultSpec {
             Self::Loss(percent) => write!(formatter, " {percent}%"),
             Self::FullDisk { leave: leave @ 1.. } => write!(formatter, " ({} MiB left)", leave >> 20),
             Self::ClockJump(seconds) => write!(formatter, " {seconds:+} s"),
+            Self::Revert => formatter.write_str(" in place"),
             Self::Damage(damage) => write!(formatter, " {:?} {:?}", damage.file, damage.method),
             _ => Ok(()),
         }

@@ -146,8 +146,17 @@ impl Program {
 
     /// Returns the resident memory in bytes.
     pub fn resident_bytes(&self) -> Result<u64, Error> {
+        self.memory("VmRSS:")
+    }
+
+    /// Returns the highest resident memory since the process started, in bytes.
+    pub fn peak_resident_bytes(&self) -> Result<u64, Error> {
+        self.memory("VmHWM:")
+    }
+
+    fn memory(&self, field: &str) -> Result<u64, Error> {
         let text = self.proc("status")?;
-        let line = text.lines().find_map(|line| line.strip_prefix("VmRSS:"));
+        let line = text.lines().find_map(|line| line.strip_prefix(field));
         let kib = line.and_then(|line| line.split_whitespace().next()).and_then(|number| number.parse::<u64>().ok());
         kib.map(|kib| kib << 10).ok_or_else(|| self.failed("has no memory figure in /proc".to_owned()))
     }

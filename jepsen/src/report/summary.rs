@@ -103,6 +103,18 @@ impl Summary {
         reported.chain(counters.map(|one| format!("too few {}: {} of {}", one.name, one.count, one.least))).collect()
     }
 
+    /// Returns whether an invariant was violated.
+    #[must_use]
+    pub fn has_findings(&self) -> bool {
+        !self.findings.is_empty()
+    }
+
+    /// Returns whether insufficient coverage is the only reason why the verdict is not true.
+    #[must_use]
+    pub fn lacks_only_coverage(&self) -> bool {
+        self.verdict() == Verdict::Unknown && self.harness.is_empty()
+    }
+
     /// Returns false after a violation or a missed target, and unknown if coverage was insufficient.
     #[must_use]
     pub fn verdict(&self) -> Verdict {
@@ -168,8 +180,11 @@ mod tests {
         let mut summary = Summary::default();
         summary.coverage("x", Coverage::default().with("kills", 0, 1));
         assert_eq!(summary.verdict(), Verdict::Unknown);
+        assert!(summary.lacks_only_coverage());
+        summary.error("run", &Error::Setup("no host".to_owned()));
+        assert!(!summary.lacks_only_coverage());
         summary.finding("lost\nhistory");
-        assert_eq!(summary.problems(), ["lost", "too few kills: 0 of 1"]);
+        assert_eq!(summary.problems(), ["lost", "run: no host", "too few kills: 0 of 1"]);
         assert_eq!(summary.verdict(), Verdict::False);
     }
 }

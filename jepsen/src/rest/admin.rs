@@ -36,6 +36,8 @@ pub struct Status {
     pub voters: Vec<u64>,
     /// Numbers of the learners.
     pub learners: Vec<u64>,
+    /// Whether the membership is a joint configuration.
+    pub changing: bool,
 }
 
 /// The owner of a cluster.
@@ -64,6 +66,7 @@ pub async fn status(member: &Endpoint) -> Result<Status, Error> {
         purged: number("purged").unwrap_or(0),
         voters: numbers(reply.body.get("voters")),
         learners: numbers(reply.body.get("learners")),
+        changing: reply.body.get("changing") == Some(&Value::Bool(true)),
     })
 }
 

@@ -54,8 +54,12 @@ impl Host {
         Ok(Self { address, shim: ShimControl::create(directory.join("shim-control"))?, directory: directory.to_owned(), disk })
     }
 
-    pub(super) fn placement(&self, shim: &Path) -> Placement {
-        let launcher = vec![tool("nsenter").display().to_string(), format!("--net={}", self.directory.join("netns").display())];
+    pub(super) fn placement(&self, shim: &Path, memory_cap: Option<u64>) -> Placement {
+        let mut launcher = vec![tool("nsenter").display().to_string(), format!("--net={}", self.directory.join("netns").display())];
+        if let Some(bytes) = memory_cap {
+            // Unlike a cgroup, this limit ends with the process. It is stricter, because it also counts memory that was never touched.
+            launcher.extend([tool("prlimit").display().to_string(), format!("--data={bytes}")]);
+        }
         Placement { address: self.address, launcher, environment: self.shim.environment(shim), data: self.data() }
     }
 

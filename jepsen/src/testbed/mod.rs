@@ -33,24 +33,33 @@ pub struct Testbed {
     pub network: Network,
     directory: PathBuf,
     storage: Storage,
+    memory_cap: Option<u64>,
     shim: PathBuf,
     hosts: Vec<Host>,
 }
 
 impl Testbed {
     /// Creates a testbed without hosts in `directory`, which must be an absolute path. Fails outside a sandbox.
-    pub async fn create(directory: &Path, storage: Storage) -> Result<Self, Error> {
+    ///
+    /// `memory_cap` limits the heap and the thread stacks of each member, in bytes.
+    pub async fn create(directory: &Path, storage: Storage, memory_cap: Option<u64>) -> Result<Self, Error> {
         sandbox::ensure_inside()?;
         fs::create_dir_all(directory).map_err(Error::file("create", directory))?;
         let (network, shim) = tokio::try_join!(Network::create(directory), shim::compile(directory))?;
-        Ok(Self { network, directory: directory.to_owned(), storage, shim, hosts: Vec::new() })
+        Ok(Self { network, directory: directory.to_owned(), storage, memory_cap, shim, hosts: Vec::new() })
     }
 
     /// Adds a host, and returns how to run a member on it.
     pub async fn add_host(&mut self) -> Result<Placement, Error> {
+        self.add_skewed_host(0).await
+    }
+
+    /// Adds a host whose wall clock is `seconds` ahead.
+    pub async fn add_skewed_host(&mut self, seconds: i64) -> Result<Placement, Error> {
         let number = self.hosts.len() + 1;
         let host = Host::create(&self.directory.join(format!("host{number}")), &mut self.network, self.storage).await?;
-        let placement = host.placement(&self.shim);
+        host.shim.set(ShimField::ClockOffset, seconds)?;
+        let placement = host.placement(&self.shim, self.memory_cap);
         self.hosts.push(host);
         Ok(placement)
     }

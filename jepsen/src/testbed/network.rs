@@ -12,7 +12,7 @@ use std::{
 };
 
 use super::delay::DelayQueue;
-use crate::{Error, process::run_tool};
+use crate::{Error, cluster::PEER_PORT, process::run_tool};
 
 /// The address of the bridge, where the clients and the scripted backend are.
 pub const GATEWAY: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 254);
@@ -27,6 +27,8 @@ pub type Link = (Ipv4Addr, Ipv4Addr);
 pub enum Impairment {
     /// All packets are dropped.
     Cut,
+    /// Packets to the peer port are dropped. Connections that the destination has opened still work.
+    ClosedPeerPort,
     /// This percentage of the packets is dropped.
     Loss(u8),
     /// Each packet arrives this much later. Where two delays overlap, the earlier one applies.
@@ -104,6 +106,7 @@ fn rules(id: u16, links: &[Link], impairment: Impairment) -> String {
     // A delayed packet is accepted without visiting further rules, so delays go behind all drops.
     let (position, action) = match impairment {
         Impairment::Cut => ("-I", "-j DROP".to_owned()),
+        Impairment::ClosedPeerPort => ("-I", format!("-p tcp --dport {PEER_PORT} -j DROP")),
         Impairment::Loss(percent) => ("-I", format!("-m statistic --mode random --probability {} -j DROP", f64::from(percent) / 100.0)),
         Impairment::Delay(_) => ("-A", format!("-j NFQUEUE --queue-num {id}")),
     };

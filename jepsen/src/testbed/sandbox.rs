@@ -12,9 +12,10 @@ use crate::{
 };
 
 /// The tools that a testbed calls, with their Debian packages.
-const TOOLS: [(&str, &str); 11] = [
+const TOOLS: [(&str, &str); 13] = [
     ("setpriv", "util-linux"),
     ("unshare", "util-linux"),
+    ("prlimit", "util-linux"),
     ("nsenter", "util-linux"),
     ("mount", "mount"),
     ("losetup", "mount"),
@@ -24,6 +25,7 @@ const TOOLS: [(&str, &str); 11] = [
     ("iptables-restore", "iptables"),
     ("cc", "gcc"),
     ("cp", "coreutils"),
+    ("find", "findutils"),
 ];
 
 const UNSHARE_OPTIONS: [&str; 6] = ["--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"];

@@ -3,6 +3,7 @@
 //! * [`load`]: tasks that run until they are asked to stop.
 //! * [`creates`]: open-loop creates at a fixed rate, for measuring outages and lost writes.
 //! * [`registers`]: closed-loop reads, writes and conditional updates, for linearizability.
+//! * [`health`]: samples what members list while they report "healthy".
 //! * [`containers`]: lifecycles of real containers, for the inventory check.
 
 pub mod bays;
@@ -10,6 +11,7 @@ pub mod containers;
 pub mod creates;
 #[cfg(test)]
 mod fake;
+pub mod health;
 pub mod load;
 pub mod registers;
 

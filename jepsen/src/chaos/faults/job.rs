@@ -26,13 +26,16 @@ use crate::{
     nemesis::spec::FaultKind,
     report::{
         Summary,
-        html::{self, RunResult, Timeline},
+        html::{self, Losses, RunResult, Timeline},
     },
     testbed::sandbox,
 };
 
 /// The limit for one run, enforced by killing its sandbox. Every wait inside a run has a shorter limit.
 const RUN_LIMIT: Duration = Duration::from_secs(600);
+
+/// A run in which too little happened is tried this often in all. Any other outcome is final.
+const ATTEMPTS: u32 = 3;
 
 /// The content of a run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -82,8 +85,20 @@ impl Job {
         format!("{command} --seed {}{tuning}", self.options.seed)
     }
 
+    /// Runs the job, and repeats it while its verdict is unknown for lack of coverage. Returns the last result and the number of attempts.
+    pub(super) async fn run(&self) -> Result<(RunResult, u32), Error> {
+        for attempt in 1..ATTEMPTS {
+            let result = self.run_in_sandbox().await?;
+            if !result.lacks_only_coverage {
+                return Ok((result, attempt));
+            }
+            fs::remove_dir_all(self.directory()).map_err(Error::file("remove", self.directory()))?;
+        }
+        Ok((self.run_in_sandbox().await?, ATTEMPTS))
+    }
+
     /// Runs the job in a new sandbox. A sandbox that ends without a result gives the verdict unknown.
-    pub(super) async fn run_in_sandbox(&self) -> Result<RunResult, Error> {
+    async fn run_in_sandbox(&self) -> Result<RunResult, Error> {
         let (directory, started) = (self.directory(), Instant::now());
         // Fails if the directory exists: members must not start on the data of an earlier campaign.
         fs::create_dir(&directory).map_err(Error::file("create", &directory))?;
@@ -92,7 +107,7 @@ impl Job {
             Err(error) => {
                 let mut summary = Summary::default();
                 summary.error("sandbox", &error);
-                self.report(&summary, &Timeline::default(), 0, started)?
+                self.report(&summary, &Timeline::default(), 0, Losses::default(), started)?
             }
         };
         if result.verdict == Verdict::True && !self.options.keep {
@@ -116,7 +131,7 @@ impl Job {
     /// Runs the job in this process, which must be in a sandbox, and writes its report and its result.
     pub async fn execute(&self) -> Result<Verdict, Error> {
         let started = Instant::now();
-        let (mut summary, mut timeline, mut owner_changes) = (Summary::default(), Timeline::default(), 0);
+        let (mut summary, mut timeline, mut owner_changes, mut losses) = (Summary::default(), Timeline::default(), 0, Losses::default());
         match FaultRun::start(&self.options, &self.name(), self.settings()).await {
             Ok(mut run) => {
                 let outcome = match &self.task {
@@ -125,14 +140,14 @@ impl Job {
                 };
                 timeline = run.timeline();
                 owner_changes = run.backend.look(|_, journal| journal.changes_of_owner());
-                summary = run.summary;
+                (summary, losses) = (run.summary, run.losses);
                 if let Err(error) = outcome {
                     summary.error("run", &error);
                 }
             }
             Err(error) => summary.error("start", &error),
         }
-        let result = self.report(&summary, &timeline, owner_changes, started)?;
+        let result = self.report(&summary, &timeline, owner_changes, losses, started)?;
         let json = serde_json::to_string(&result).map_err(|error| Error::Setup(format!("cannot encode the result: {error}")))?;
         write(&self.directory().join("result.json"), &json)?;
         Ok(result.verdict)
@@ -146,7 +161,14 @@ impl Job {
     }
 
     /// Writes the run's page beside its directory, where it outlives the directory of a run that passed.
-    fn report(&self, summary: &Summary, timeline: &Timeline, owner_changes: u64, started: Instant) -> Result<RunResult, Error> {
+    fn report(
+        &self,
+        summary: &Summary,
+        timeline: &Timeline,
+        owner_changes: u64,
+        losses: Losses,
+        started: Instant,
+    ) -> Result<RunResult, Error> {
         let mut installed = BTreeMap::new();
         for fault in timeline.faults.iter().filter(|fault| fault.evidence.is_some()) {
             *installed.entry(fault.spec.kind()).or_default() += 1;
@@ -158,6 +180,8 @@ impl Job {
             seconds: started.elapsed().as_secs_f64(),
             installed,
             owner_changes,
+            lacks_only_coverage: summary.lacks_only_coverage(),
+            losses,
             problems: summary.problems(),
             details: summary.to_string(),
         };

@@ -3,7 +3,12 @@
 //! This file is the supervisor. It starts each run as a [`Job`] in a sandbox of its own, so that runs cannot disturb each other's
 //! network, and collects the results.
 
+mod disaster;
 mod job;
+mod log_time;
+mod losses;
+mod maintenance;
+mod quorum_loss;
 mod recovery;
 mod run;
 mod scenario;
@@ -32,8 +37,6 @@ use crate::{
 /// From this many seeds on, a campaign must have installed every permitted kind of fault.
 const SEEDS_FOR_FULL_COVERAGE: u64 = 100;
 const MAX_SEEDS: u64 = 100_000;
-/// A member without data that no peer reaches cannot tell a lost disk from its first start.
-const KNOWN_LIMIT: Scenario = Scenario::WipedBootstrapIsolated;
 
 /// A non-empty range of seeds, written `A..B` without `B`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -72,7 +75,7 @@ pub struct SeededPlan {
 /// The options of `chaos scenarios`.
 #[derive(Clone, Debug, Args)]
 pub struct ScenarioPlan {
-    /// Only these scenarios [default: all but wiped-bootstrap-isolated, which shows a known limit]
+    /// Only these scenarios [default: all]
     #[arg(long, value_enum, value_delimiter = ',')]
     only: Vec<Scenario>,
     /// Scenarios at the same time; more than one can distort the measured times
@@ -110,16 +113,19 @@ pub async fn run_seeds(options: &Options, plan: &SeededPlan) -> Result<Summary, 
     let count = |verdict| results.iter().filter(|result| result.verdict == verdict).count().to_string();
     table.row(&[Verdict::True, Verdict::False, Verdict::Unknown].map(count));
     summary.table(table);
+    let mut note_losses = |cause: &str, count: fn(&RunResult) -> u64| {
+        let runs: Vec<String> = results.iter().filter(|run| count(run) > 0).map(|run| format!("{} ({})", run.name, count(run))).collect();
+        summary.note(format!("runs that lost creates {cause}: {}", if runs.is_empty() { "none".to_owned() } else { runs.join(", ") }));
+    };
+    note_losses("to a majority's rollback that no survivor could reveal", |run| run.losses.undetectable);
+    note_losses("to the operator's recover or restore", |run| run.losses.accepted);
     Ok(summary)
 }
 
 /// Runs the scripted scenarios.
 pub async fn run_scenarios(options: &Options, plan: &ScenarioPlan) -> Result<Summary, Error> {
-    let wanted = |scenario: &&Scenario| if plan.only.is_empty() { **scenario != KNOWN_LIMIT } else { plan.only.contains(scenario) };
+    let wanted = |scenario: &&Scenario| plan.only.is_empty() || plan.only.contains(scenario);
     let scenarios = Scenario::value_variants().iter().filter(wanted);
-    if plan.only.is_empty() {
-        println!("SKIPPED: scenario {}: it fails, by a known limit of bootstrap (docs/failures.md)", cli_name(&KNOWN_LIMIT));
-    }
     let jobs = scenarios.map(|scenario| Job::new(options.clone(), Task::Scenario(*scenario))).collect();
     let (results, mut summary) = supervise("scenarios", options, jobs, plan.parallel).await?;
     let mut table = Table::new("scenarios", &["scenario", "verdict", "seconds"]);
@@ -136,11 +142,14 @@ async fn supervise(title: &str, options: &Options, jobs: Vec<Job>, parallel: u8)
     let progress = Progress::new(title, jobs.len() as u64);
     let index = options.directory.join("index.html");
     let mut running = stream::iter(jobs.iter().enumerate())
-        .map(|(position, job)| async move { (position, job.run_in_sandbox().await) })
+        .map(|(position, job)| async move { (position, job.run().await) })
         .buffer_unordered(parallel.into());
-    let (mut by_position, mut results) = (BTreeMap::new(), Vec::new());
+    let (mut by_position, mut results, mut repeated) = (BTreeMap::new(), Vec::new(), Vec::new());
     while let Some((position, result)) = running.next().await {
-        let result = result?;
+        let (result, attempts) = result?;
+        if attempts > 1 {
+            repeated.push(format!("{} ({attempts} attempts)", result.name));
+        }
         progress.at(by_position.len() as u64 + 1, "");
         progress.say(&format!("{}: {} after {:.0} s", result.name, result.verdict, result.seconds));
         by_position.insert(position, result);
@@ -157,6 +166,9 @@ async fn supervise(title: &str, options: &Options, jobs: Vec<Job>, parallel: u8)
             Verdict::False => summary.finding(format!("{}: {words}", result.name)),
             Verdict::Unknown => summary.error(&result.name, &Error::Setup(words)),
         }
+    }
+    if !repeated.is_empty() {
+        summary.note(format!("repeated for lack of coverage: {}", repeated.join(", ")));
     }
     summary.note(format!("reports: {}", index.display()));
     Ok((results, summary))

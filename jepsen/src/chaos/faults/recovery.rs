@@ -1,14 +1,17 @@
 //! The operator's part after all faults are healed, and the rules for members that exit.
 //!
 //! A member that has exited is restarted once, as a service manager would. If it exits again after it has lost data, it is removed
-//! and a new member joins. Every other member must serve.
+//! and a new member joins. Every other member must serve, unless a majority has lost data: see [`quorum_loss`].
 
 use std::{collections::BTreeSet, time::Duration};
 
 use futures::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::run::{FaultRun, UNRECORDED};
+use super::{
+    quorum_loss,
+    run::{FaultRun, UNRECORDED},
+};
 use crate::{
     Error,
     cluster::Joins,
@@ -45,7 +48,16 @@ const PROBLEM_WORDS: [&str; 17] = [
 
 /// Brings the cluster back to its full size with all members serving. Returns whether that succeeded; if not, adds a finding.
 pub(super) async fn restore_service(run: &mut FaultRun) -> Result<bool, Error> {
-    let Some(stopped) = await_members(run).await? else { return Ok(false) };
+    let stopped = match await_members(run).await? {
+        Group::Serving { stopped } => stopped,
+        Group::Halted { announcement } => {
+            // Taking the fault ends the recursion.
+            let Some(fault) = run.majority_fault.take() else { return Ok(false) };
+            quorum_loss::recover(run, &fault, &announcement).await?;
+            return Box::pin(restore_service(run)).await;
+        }
+        Group::Late => return Ok(false),
+    };
     if let Some(intact) = stopped.iter().find(|member| !run.injector.has_lost_data(member)) {
         run.summary.finding(format!("liveness: {intact} exits again after a restart, although its data was not damaged"));
         return Ok(false);
@@ -58,17 +70,25 @@ pub(super) async fn restore_service(run: &mut FaultRun) -> Result<bool, Error> {
         run.harness.cluster.remove(member).await?;
     }
     for member in &stopped {
-        run.harness.cluster.place_next(run.injector.testbed.add_host().await?);
-        let successor = run.harness.cluster.add(Joins::AsVoter).await?;
+        let successor = run.add_member(Joins::AsVoter, 0).await?;
         run.summary.note(format!("{member} had stopped and was replaced by {successor}"));
     }
     // Each round replaces members that have lost data by new ones, so the recursion ends.
     Box::pin(restore_service(run)).await
 }
 
-/// Waits until each member serves or has exited after its restart. Returns the latter, or `None` after a finding.
-async fn await_members(run: &mut FaultRun) -> Result<Option<Vec<String>>, Error> {
-    let (deadline, mut restarted) = (Instant::now() + RECOVERY, BTreeSet::new());
+/// The state in which the operator finds the group.
+enum Group {
+    /// All members serve, apart from those that have exited again after a restart.
+    Serving { stopped: Vec<String> },
+    /// A majority has lost data, and the product says that it cannot go on.
+    Halted { announcement: String },
+    /// Neither happened in time, which is a finding.
+    Late,
+}
+
+async fn await_members(run: &mut FaultRun) -> Result<Group, Error> {
+    let (deadline, mut restarted, mut last_served) = (Instant::now() + RECOVERY, BTreeSet::new(), Instant::now());
     loop {
         run.injector.collect_exits(&mut run.harness.cluster).await?;
         let (mut running, mut stopped) = (Vec::new(), Vec::new());
@@ -87,12 +107,20 @@ async fn await_members(run: &mut FaultRun) -> Result<Option<Vec<String>>, Error>
         let failures: Vec<String> =
             join_all(running.iter().map(|member| probe(member, &key))).await.into_iter().filter_map(Result::err).collect();
         if failures.is_empty() {
-            return Ok(Some(stopped));
+            return Ok(Group::Serving { stopped });
+        }
+        if failures.len() < running.len() {
+            last_served = Instant::now();
+        }
+        if run.majority_fault.is_some()
+            && let Some(announcement) = quorum_loss::announcement(run, &running, &stopped, last_served.elapsed()).await
+        {
+            return Ok(Group::Halted { announcement });
         }
         if Instant::now() >= deadline {
             let (limit, failures) = (RECOVERY.as_secs(), failures.join("; "));
             run.summary.finding(format!("liveness: {limit} s after the last heal, {failures}; stopped: {stopped:?}"));
-            return Ok(None);
+            return Ok(Group::Late);
         }
         sleep(POLL).await;
     }
@@ -121,13 +149,19 @@ pub(super) fn check_exits(run: &mut FaultRun) {
     }
 }
 
+/// Whether the last line of a log says what is wrong with the member's data.
+pub(super) fn names_a_problem(message: &str) -> bool {
+    let message = message.to_lowercase();
+    PROBLEM_WORDS.iter().any(|word| message.contains(word))
+}
+
 fn objection(exit: &MemberExit) -> Option<&'static str> {
-    let message = exit.message.to_lowercase();
     match exit.code {
+        Some(1..) if exit.after_wrong_certificate && exit.message.contains("certificate") => None,
         _ if !exit.after_storage_fault => Some("exited although its storage was intact"),
         None => Some("was ended by a signal"),
         Some(0) => Some("exited with status 0"),
-        Some(_) if !PROBLEM_WORDS.iter().any(|word| message.contains(word)) => Some("exited without naming the problem"),
+        Some(_) if !names_a_problem(&exit.message) => Some("exited without naming the problem"),
         Some(_) => None,
     }
 }
@@ -139,11 +173,13 @@ mod tests {
     #[test]
     fn an_exit_needs_a_cause_a_status_and_a_message() {
         let accepted = |code, message: &str, after_storage_fault| {
-            objection(&MemberExit { member: "n1".into(), noticed: 0, code, message: message.into(), after_storage_fault }).is_none()
+            let (member, message) = ("n1".to_owned(), message.to_owned());
+            objection(&MemberExit { member, noticed: 0, code, message, after_storage_fault, after_wrong_certificate: true }).is_none()
         };
         let clear = "jeroboam: the log is damaged";
         assert!(accepted(Some(3), clear, true));
         assert!(!accepted(Some(3), clear, false));
+        assert!(accepted(Some(4), "jeroboam: the certificate is that of member 2", false));
         assert!(!accepted(Some(0), clear, true));
         assert!(!accepted(None, clear, true));
         assert!(!accepted(Some(5), "jeroboam: an error occurred", true));

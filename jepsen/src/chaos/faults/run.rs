@@ -1,23 +1,33 @@
-//! The state of one run on a testbed, and the checks that all runs share.
+//! The state of one run on a testbed, and the steps that all runs share.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{fs, sync::Arc, time::Duration};
 
-use futures::future::join_all;
+use tokio::time::{Instant, sleep};
 
-use super::recovery;
+use super::{quorum_loss::MajorityFault, recovery};
 use crate::{
     Clock, Error, RandomSource,
     backend::{Backend, Journal, Script},
     chaos::{Harness, Options},
-    check::{coverage::Coverage, operation, sets},
+    check::health::PermittedLoss,
+    check::operation,
+    cluster::Joins,
+    history::{Draft, Kind, Recorder, Value, Verb},
     nemesis::{
         injector::{FaultId, Injector},
         spec::FaultSpec,
     },
-    report::{Summary, Table, html::Timeline},
-    rest::{Endpoint, baymodel},
+    report::{
+        Summary,
+        html::{Losses, Timeline},
+    },
+    rest::{Answer, ApiClient, Endpoint, Roster, baymodel},
     testbed::{GATEWAY, Storage, Testbed},
-    workload::{Load, creates::Creates},
+    workload::{
+        Load,
+        creates::{self, Creates},
+        health::HealthSampler,
+    },
 };
 
 /// The names of templates that are not part of the recorded creates begin with this.
@@ -25,12 +35,18 @@ pub(super) const UNRECORDED: &str = "unrecorded-";
 /// The limit for members that already serve to reach the same log index.
 const CATCH_UP: Duration = Duration::from_secs(15);
 const ELECTION: Duration = Duration::from_secs(20);
+const TRANSFER_RETRY: Duration = Duration::from_millis(100);
+/// Lets a member reload a changed certificate while a short fault lasts.
+pub(super) const QUICK_RELOAD: (&str, &str) = ("peer.tls_reload", "200ms");
+/// The memory of each member in a run with a memory flood.
+pub(super) const MEMORY_CAP: u64 = 1 << 30;
 
 /// The cluster that a run needs.
 #[derive(Clone, Debug)]
 pub(super) struct RunSettings {
     pub(super) members: usize,
     pub(super) storage: Storage,
+    pub(super) memory_cap: Option<u64>,
     /// Configuration keys that differ from the product's defaults.
     pub(super) tuning: Vec<(&'static str, &'static str)>,
 }
@@ -44,12 +60,20 @@ pub(super) struct FaultRun {
     pub(super) summary: Summary,
     /// Whether a figure worse than its target makes the verdict false.
     pub(super) targets: bool,
+    /// The history with the creates of templates. Usually that is the harness's.
+    pub(super) creates: Arc<Recorder>,
+    pub(super) health: HealthSampler,
+    /// Set while a data fault on a majority entitles the operator to run `recover`.
+    pub(super) majority_fault: Option<MajorityFault>,
+    pub(super) permitted_losses: Vec<PermittedLoss>,
+    /// The permitted losses that occurred.
+    pub(super) losses: Losses,
 }
 
 impl FaultRun {
     pub(super) async fn start(options: &Options, name: &str, settings: RunSettings) -> Result<Self, Error> {
         let clock = Clock::start();
-        let mut testbed = Testbed::create(&options.directory.join(name), settings.storage).await?;
+        let mut testbed = Testbed::create(&options.directory.join(name), settings.storage, settings.memory_cap).await?;
         let mut hosts = Vec::new();
         for _ in 0..settings.members {
             hosts.push(testbed.add_host().await?);
@@ -62,7 +86,31 @@ impl FaultRun {
         tuning.push(("drivers.docker.endpoint", &endpoint));
         let harness = Harness::on_hosts(clock, options, name, &tuning, hosts).await?;
         let injector = Injector::new(testbed, Arc::clone(&harness.recorder));
-        Ok(Self { harness, injector, backend, summary: Summary::default(), targets: options.targets })
+        Ok(Self {
+            creates: Arc::clone(&harness.recorder),
+            health: HealthSampler::new(harness.cluster.console(), clock),
+            harness,
+            injector,
+            backend,
+            summary: Summary::default(),
+            targets: options.targets,
+            majority_fault: None,
+            permitted_losses: Vec::new(),
+            losses: Losses::default(),
+        })
+    }
+
+    /// Records the creates of templates in a history of their own, for a workload that records other creates.
+    pub(super) fn separate_creates(&mut self) -> Result<(), Error> {
+        let directory = self.harness.directory.join("creates");
+        fs::create_dir(&directory).map_err(Error::file("create", &directory))?;
+        self.creates = Arc::new(Recorder::create(&directory, self.harness.recorder.clock())?);
+        Ok(())
+    }
+
+    /// The time on the history's clock.
+    pub(super) fn now(&self) -> u64 {
+        self.harness.recorder.clock().now()
     }
 
     pub(super) async fn begin(&mut self, spec: FaultSpec, victims: &[String]) -> Result<FaultId, Error> {
@@ -82,9 +130,45 @@ impl FaultRun {
         Ok(self.harness.cluster.member(member)?.endpoint.clone())
     }
 
+    /// A member's number as an argument of a command.
+    pub(super) fn number(&mut self, member: &str) -> Result<String, Error> {
+        Ok(self.harness.cluster.member(member)?.number.to_string())
+    }
+
+    pub(super) async fn leader(&self) -> Result<String, Error> {
+        self.harness.cluster.leader(ELECTION).await
+    }
+
+    /// Joins a member on a new host whose clock is `skew` seconds ahead. Returns its name.
+    pub(super) async fn add_member(&mut self, joins: Joins, skew: i64) -> Result<String, Error> {
+        self.harness.cluster.place_next(self.injector.testbed.add_skewed_host(skew).await?);
+        let name = self.harness.cluster.add(joins).await?;
+        self.record_skew(&name, skew).await?;
+        Ok(name)
+    }
+
+    /// Turns the clock offset of a new host into a fault, so that it is reported and healed like any other.
+    pub(super) async fn record_skew(&mut self, member: &str, skew: i64) -> Result<(), Error> {
+        if skew == 0 { Ok(()) } else { self.begin_on(FaultSpec::ClockJump(skew), member).await.map(drop) }
+    }
+
+    /// Makes a member the leader. A transfer can fail on a busy machine, so it is repeated.
+    pub(super) async fn transfer_leadership(&mut self, to: &str) -> Result<(), Error> {
+        let (number, started) = (self.number(to)?, Instant::now());
+        while self.leader().await? != to {
+            let outcome = self.harness.cluster.tell(to, &["member", "transfer-leader", &number]).await;
+            if started.elapsed() > ELECTION {
+                outcome?;
+                return Err(Error::late(format!("{to} to take the leadership"), ELECTION));
+            }
+            sleep(TRANSFER_RETRY).await;
+        }
+        Ok(())
+    }
+
     /// The leader and the two followers of a cluster of three.
     pub(super) async fn roles(&self) -> Result<[String; 3], Error> {
-        let leader = self.harness.cluster.leader(ELECTION).await?;
+        let leader = self.leader().await?;
         let mut names = self.harness.cluster.names();
         names.sort_by_key(|name| *name != leader);
         names.try_into().map_err(|names| Error::Setup(format!("expected three members, found {names:?}")))
@@ -93,8 +177,34 @@ impl FaultRun {
     /// Starts a recorded stream of creates through all members.
     pub(super) fn start_creates(&self, prefix: &str, per_second: u64) -> Load {
         let mut load = Load::default();
-        let creates = Creates::new(self.harness.api_client.clone(), Arc::clone(&self.harness.recorder));
+        let creates = Creates::new(self.harness.api_client.clone(), Arc::clone(&self.creates));
         creates.run(&mut load, prefix, per_second, self.harness.rng.fork(prefix));
+        load
+    }
+
+    /// Makes recorded creates one after the other, with retries, through these members only. All must be acknowledged.
+    pub(super) async fn create_through(&mut self, members: &[impl AsRef<str>], prefix: &str, count: u64) -> Result<(), Error> {
+        let roster = Roster::default();
+        roster.set(members.iter().map(|member| self.endpoint(member.as_ref())).collect::<Result<_, _>>()?);
+        let client = ApiClient::new(roster, self.harness.api_client.attempt, self.harness.api_client.retry_limit);
+        for name in (0..count).map(|number| format!("{prefix}-{number}")) {
+            let begin = Draft::new(Kind::Invoke, self.creates.process(), Verb::Create, Value::Text(name.as_str().into()));
+            self.creates.record(begin.clone());
+            let answer = client.send(&baymodel::create(&name, 0, self.harness.rng.key())).await;
+            self.creates.record(creates::completed(begin, answer.clone()));
+            match answer {
+                Answer::Done(_) => {}
+                Answer::Refused(reply) => return Err(Error::Setup(format!("the create of {name} was refused: {}", reply.body))),
+                Answer::Unknown(why) => return Err(Error::late(format!("the create of {name} ({why})"), client.retry_limit)),
+            }
+        }
+        Ok(())
+    }
+
+    /// Samples the members' health until the returned load is dropped.
+    pub(super) fn watch_health(&self) -> Load {
+        let mut load = Load::default();
+        self.health.run(&mut load, self.harness.api_client.roster().clone());
         load
     }
 
@@ -124,33 +234,11 @@ impl FaultRun {
         Ok(())
     }
 
-    /// Compares the recorded creates with each member's list of templates. `other` are the name prefixes of other workloads.
-    pub(super) async fn check_creates(&mut self, recovered: bool, other: &[&str]) -> Result<(), Error> {
-        let members = self.harness.api_client.roster().all();
-        let mut lists = BTreeMap::new();
-        for (member, list) in members.iter().zip(join_all(members.iter().map(|member| baymodel::list(member, None))).await) {
-            match list {
-                Ok(mut list) => {
-                    list.retain(|one| !one.name.starts_with(UNRECORDED) && !other.iter().any(|prefix| one.name.starts_with(prefix)));
-                    lists.insert(member.name.to_string(), list);
-                }
-                Err(error) if recovered => return Err(error),
-                // The failed recovery is a finding already; the other members' lists can still show lost writes.
-                Err(_) => {}
-            }
-        }
-        let events = self.harness.recorder.finish()?;
-        let report = sets::check(&operation::pair(&events), &lists);
-        self.summary.findings(&report.findings, &events);
-        let mut table = Table::new("creates", &["acknowledged", "refused", "unknown", "lost", "duplicated"]);
-        table.row(&[report.acknowledged, report.refused, report.unknown, report.lost, report.twice].map(|count| count.to_string()));
-        self.summary.table(table);
-        self.summary.coverage("creates", Coverage::default().with("acknowledged creates", report.acknowledged as u64, 10));
-        Ok(())
-    }
-
     pub(super) fn timeline(&self) -> Timeline {
-        let operations = operation::pair(&self.harness.recorder.since(0));
+        let mut operations = operation::pair(&self.harness.recorder.since(0));
+        if !Arc::ptr_eq(&self.creates, &self.harness.recorder) {
+            operations.extend(operation::pair(&self.creates.since(0)));
+        }
         Timeline { faults: self.injector.faults().to_vec(), exits: self.injector.exits().to_vec(), operations }
     }
 }

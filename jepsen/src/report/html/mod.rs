@@ -33,10 +33,23 @@ pub struct RunResult {
     pub installed: BTreeMap<FaultKind, u64>,
     /// The number of times that a bay got another owner.
     pub owner_changes: u64,
+    /// Whether the verdict is unknown only because too little happened, so that a repetition may decide it.
+    pub lacks_only_coverage: bool,
+    /// The acknowledged creates that were lost without a violation.
+    pub losses: Losses,
     /// The reasons why the verdict is not true.
     pub problems: Vec<String>,
     /// The checkers' complete output.
     pub details: String,
+}
+
+/// Counts of acknowledged creates that a run was permitted to lose, and lost.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct Losses {
+    /// By the operator's `recover` or restore.
+    pub accepted: u64,
+    /// By a majority's rollback that no survivor could reveal.
+    pub undetectable: u64,
 }
 
 /// The events of one run, on the history's clock.
@@ -145,6 +158,8 @@ mod tests {
             seconds: 20.0,
             installed: BTreeMap::from([(FaultKind::Kill, 2)]),
             owner_changes: 0,
+            lacks_only_coverage: false,
+            losses: Losses::default(),
             problems: vec![HOSTILE.to_owned()],
             details: HOSTILE.to_owned(),
         }
@@ -154,7 +169,14 @@ mod tests {
     fn a_run_page_escapes_all_text_and_loads_nothing() {
         let mut fault = FaultRecord::new(FaultSpec::Kill, &[HOSTILE.to_owned()], 1_000_000_000);
         fault.evidence = Some(HOSTILE.to_owned());
-        let exit = MemberExit { member: HOSTILE.into(), noticed: 5, code: Some(3), message: HOSTILE.into(), after_storage_fault: true };
+        let exit = MemberExit {
+            member: HOSTILE.into(),
+            noticed: 5,
+            code: Some(3),
+            message: HOSTILE.into(),
+            after_storage_fault: true,
+            after_wrong_certificate: false,
+        };
         let page = run_page(&result(), &Timeline { faults: vec![fault], exits: vec![exit], operations: Vec::new() });
         assert!(page.contains("<svg") && page.contains("kill on &lt;script src=&quot;x&quot;&gt;&amp;"));
         for forbidden in ["<script", "src=\"", "<link", "url(", "http", "NaN"] {

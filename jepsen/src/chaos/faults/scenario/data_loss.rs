@@ -4,7 +4,7 @@ use std::{fs, path::Path, time::Duration};
 
 use tokio::time::{Instant, sleep};
 
-use super::{create_once, describe, succeeded};
+use super::requests::{WATCH, WATCH_CREATES, watch};
 use crate::{
     Error,
     chaos::faults::run::FaultRun,
@@ -13,35 +13,14 @@ use crate::{
         spec::FaultSpec,
         wal,
     },
-    rest::{Attempt, admin},
+    rest::admin,
 };
 
-const REQUEST: Duration = Duration::from_secs(3);
-/// The time for which a member is watched after it has started without its data.
-const WATCH: Duration = Duration::from_secs(4);
-/// The creates of one watch, at most.
-const WATCH_CREATES: u64 = 60;
 const POLL: Duration = Duration::from_millis(10);
 /// Enough for the other members to elect a leader.
 const ELECTION: Duration = Duration::from_millis(1500);
 /// The bytes in the log's last block at which the bit is flipped: dozens of entries, and room for a few more.
 const LAST_BLOCK_FILL: std::ops::Range<u64> = 16_000..28_000;
-
-/// Member 1 loses its data directory and restarts with its usual configuration, which bootstraps a cluster.
-pub(super) async fn wiped_bootstrap(run: &mut FaultRun, isolated: bool) -> Result<(), Error> {
-    let first = "n1";
-    create_through(run, first, "before", 30).await?;
-    if isolated {
-        run.begin_on(FaultSpec::Partition, first).await?;
-    }
-    let wipe = run.begin_on(FaultSpec::Wipe, first).await?;
-    sleep(ELECTION).await;
-    run.end(wipe).await?;
-    // The final checks show whether these creates survive.
-    let acknowledged = watch(run, first, "after").await?;
-    run.summary.note(format!("the wiped member acknowledged {acknowledged} creates"));
-    Ok(())
-}
 
 /// Entries exist only on the leader and on follower A. A loses them to a flipped bit, and returns before the leader does.
 pub(super) async fn wal_bit_flip(run: &mut FaultRun) -> Result<(), Error> {
@@ -50,7 +29,7 @@ pub(super) async fn wal_bit_flip(run: &mut FaultRun) -> Result<(), Error> {
     let heal_at = Instant::now() + Duration::from_secs(6);
     let [leader, one, other] = run.roles().await?;
     let damaged = if one == lagging { other } else { one };
-    create_through(run, &leader, "cut", 200).await?;
+    run.create_through(&[&leader], "cut", 200).await?;
     tokio::time::sleep_until(heal_at).await;
     fill_last_block(run, &leader, &damaged).await?;
 
@@ -79,12 +58,12 @@ async fn fill_last_block(run: &mut FaultRun, leader: &str, member: &str) -> Resu
         if LAST_BLOCK_FILL.contains(&(wal_length(&data)? % wal::BLOCK as u64)) {
             return Ok(());
         }
-        create_through(run, leader, &format!("fill{round}"), 1).await?;
+        run.create_through(&[&leader], &format!("fill{round}"), 1).await?;
     }
     Err(Error::Setup(format!("the write-ahead log in {} does not grow", data.display())))
 }
 
-fn wal_length(data: &Path) -> Result<u64, Error> {
+pub(super) fn wal_length(data: &Path) -> Result<u64, Error> {
     let newest = damage::files(data)?.into_iter().find(|(kind, _)| *kind == FileKind::LogWal);
     let (_, path) = newest.ok_or_else(|| Error::Setup(format!("{} has no write-ahead log", data.display())))?;
     Ok(fs::metadata(&path).map_err(Error::file("read", &path))?.len())
@@ -93,7 +72,7 @@ fn wal_length(data: &Path) -> Result<u64, Error> {
 /// A follower returns from a copy of its directory that is one start old: first under the same leader, then under another.
 pub(super) async fn older_copy(run: &mut FaultRun) -> Result<(), Error> {
     let [leader, follower, _] = run.roles().await?;
-    create_through(run, &follower, "first", 10).await?;
+    run.create_through(&[&follower], "first", 10).await?;
     let kill = run.begin_on(FaultSpec::Kill, &follower).await?;
     run.injector.back_up(run.harness.cluster.member(&follower)?).await?;
     run.end(kill).await?;
@@ -101,7 +80,7 @@ pub(super) async fn older_copy(run: &mut FaultRun) -> Result<(), Error> {
         return Ok(());
     }
     // A member that numbers its requests from the same start again will confuse the later ones with these.
-    create_through(run, &follower, "second", 3 * WATCH_CREATES).await?;
+    run.create_through(&[&follower], "second", 3 * WATCH_CREATES).await?;
     let rollback = run.begin_on(FaultSpec::Rollback, &follower).await?;
     run.end(rollback).await?;
     watch(run, &follower, "same-leader").await?;
@@ -111,44 +90,4 @@ pub(super) async fn older_copy(run: &mut FaultRun) -> Result<(), Error> {
     run.end(kill).await?;
     sleep(ELECTION).await;
     watch(run, &follower, "next-leader").await.map(drop)
-}
-
-/// Creates templates through a healthy member, one after the other.
-async fn create_through(run: &mut FaultRun, member: &str, prefix: &str, count: u64) -> Result<(), Error> {
-    let endpoint = run.endpoint(member)?;
-    for number in 0..count {
-        let (attempt, _) = create_once(&run.harness.recorder, &endpoint, &format!("{prefix}-{number}"), 3 * REQUEST).await;
-        if !succeeded(&attempt) {
-            return Err(Error::Setup(format!("{member} did not serve a create before the fault: {}", describe(&attempt))));
-        }
-    }
-    Ok(())
-}
-
-/// Sends creates to one member, ready or not. It may refuse them, but must not respond with another object, or hang while it is
-/// ready. Returns the number of acknowledged creates.
-async fn watch(run: &mut FaultRun, member: &str, prefix: &str) -> Result<u64, Error> {
-    let (endpoint, started) = (run.endpoint(member)?, Instant::now());
-    let (mut sent, mut acknowledged, mut first_problem) = (0, 0, None);
-    while started.elapsed() < WATCH && acknowledged < WATCH_CREATES {
-        sent += 1;
-        let (name, was_ready) = (format!("{prefix}-{sent}"), admin::is_ready(&endpoint).await);
-        let (attempt, latency) = create_once(&run.harness.recorder, &endpoint, &name, REQUEST).await;
-        match &attempt {
-            Attempt::Answered(reply) if succeeded(&attempt) => {
-                acknowledged += 1;
-                if reply.body["name"] != name.as_str() {
-                    first_problem.get_or_insert(format!("{member} responded to the create of {name} with {}", reply.body["name"]));
-                }
-            }
-            _ if latency >= REQUEST && was_ready && admin::is_ready(&endpoint).await => {
-                first_problem.get_or_insert(format!("{member} is ready, but did not respond to a create within {} s", REQUEST.as_secs()));
-            }
-            _ => sleep(POLL).await,
-        }
-    }
-    if let Some(problem) = first_problem {
-        run.summary.finding(problem);
-    }
-    Ok(acknowledged)
 }

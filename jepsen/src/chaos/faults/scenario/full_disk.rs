@@ -1,4 +1,4 @@
-//! All disks fill up while a tenant creates large templates.
+//! Disks fill up while a tenant creates large templates.
 //!
 //! The free space is halved step by step until creates are refused, so the scenario does not depend on the alarm's threshold. A
 //! filler file takes most of the space: the tenant stays far below any quota, and only the space alarm can refuse its creates.
@@ -9,16 +9,19 @@ use reqwest::Method;
 use serde_json::{Map, Value};
 use tokio::time::{Instant, sleep};
 
-use super::{describe, status, succeeded};
+use super::requests::{describe, status, succeeded};
 use crate::{
     Error,
     chaos::faults::run::{FaultRun, UNRECORDED},
+    cluster::Joins,
     nemesis::spec::FaultSpec,
     rest::{Attempt, Endpoint, Request, baymodel},
 };
 
 /// The free space of each step, in MiB.
 const STEPS: [u64; 9] = [2048, 1024, 512, 256, 128, 64, 32, 16, 0];
+/// Half of the default `member.space_reserve_bytes`.
+const BELOW_RESERVE: u64 = 512 << 20;
 /// The time that the members get to notice each step.
 const STEP: Duration = Duration::from_secs(3);
 const CREATE_INTERVAL: Duration = Duration::from_millis(300);
@@ -61,6 +64,28 @@ pub(super) async fn fill_and_release(run: &mut FaultRun) -> Result<(), Error> {
     }
     await_cleared(run, &members).await;
     Ok(())
+}
+
+/// A learner is not needed for a commit, so its lack of space must not stop the voters.
+pub(super) async fn low_learner(run: &mut FaultRun) -> Result<(), Error> {
+    let voters = run.harness.api_client.roster().all();
+    run.create_through(&run.harness.cluster.names(), "before", 10).await?;
+    let learner = run.add_member(Joins::AsLearner, 0).await?;
+    run.begin_on(FaultSpec::FullDisk { leave: BELOW_RESERVE }, &learner).await?;
+    let started = Instant::now();
+    for voter in voters.iter().cycle().take_while(|_| started.elapsed() < 2 * STEP) {
+        let attempt = voter.send(&large_template(run), REQUEST).await;
+        if refused_for_space(&attempt) {
+            run.summary.finding(format!(
+                "{} refuses a create because the learner {learner} is low on space: {}",
+                voter.name,
+                describe(&attempt)
+            ));
+            return Ok(());
+        }
+        sleep(CREATE_INTERVAL).await;
+    }
+    run.create_through(&voters.iter().map(|voter| &voter.name).collect::<Vec<_>>(), "after", 10).await
 }
 
 /// Returns whether a create was refused for lack of space.

@@ -8,7 +8,7 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use super::{create_once, describe, status, succeeded};
+use super::requests::{create_once, describe, status, succeeded};
 use crate::{
     Error,
     chaos::{balancer::up, faults::run::FaultRun},

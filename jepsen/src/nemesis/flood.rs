@@ -1,0 +1,128 @@
+//! One project's requests whose bodies of 1 MiB lack their last byte.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::TcpStream,
+    task::JoinSet,
+    time::{Instant, sleep_until},
+};
+
+use crate::{Error, cluster::TENANT_TOKENS};
+
+const BODY_BYTES: usize = 1 << 20;
+/// The requests start one by one. All at once they would delay the harness's other clients, whose latency is being measured.
+const INTERVAL: Duration = Duration::from_millis(1);
+
+/// The state of one request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum State {
+    /// The connection could not be made.
+    NotConnected,
+    /// The connection is open, and there is no response.
+    Waiting,
+    /// The member responded with this status.
+    Answered(u16),
+    /// The member closed the connection without a response.
+    Closed,
+}
+
+/// A running flood. Dropping it closes its connections, which bounds all its waits.
+#[derive(Debug)]
+pub struct Flood {
+    states: Arc<Mutex<BTreeMap<u32, State>>>,
+    _requests: JoinSet<()>,
+}
+
+impl Flood {
+    /// Starts `count` requests to the REST API at `address`.
+    pub fn start(address: &str, count: u32) -> Result<Self, Error> {
+        let raised = getrlimit(Resource::RLIMIT_NOFILE).and_then(|(_, hard)| setrlimit(Resource::RLIMIT_NOFILE, hard, hard));
+        raised.map_err(|errno| Error::Setup(format!("failed to raise the limit of open files: {errno}")))?;
+        let head = format!(
+            "POST /v1/baymodels HTTP/1.1\r\nHost: {address}\r\nX-Auth-Token: {}\r\nContent-Type: application/json\r\n\
+             Content-Length: {BODY_BYTES}\r\n\r\n",
+            TENANT_TOKENS[0]
+        );
+        let request: Arc<[u8]> = [head.into_bytes(), vec![b' '; BODY_BYTES - 1]].concat().into();
+        let (states, mut requests, started) = (Arc::<Mutex<BTreeMap<_, _>>>::default(), JoinSet::new(), Instant::now());
+        for number in 0..count {
+            let (address, request, states) = (address.to_owned(), Arc::clone(&request), Arc::clone(&states));
+            requests.spawn(async move {
+                let set = |state| states.lock().unwrap_or_else(PoisonError::into_inner).insert(number, state);
+                sleep_until(started + INTERVAL * number).await;
+                set(State::NotConnected);
+                let Ok(mut stream) = TcpStream::connect(address).await else { return };
+                set(State::Waiting);
+                set(send(&mut stream, &request).await);
+                // A refusal does not make this client hang up.
+                std::future::pending::<()>().await;
+            });
+        }
+        Ok(Self { states, _requests: requests })
+    }
+
+    /// Counts the requests in each state.
+    #[must_use]
+    pub fn states(&self) -> BTreeMap<State, u64> {
+        let mut counts = BTreeMap::new();
+        for state in self.states.lock().unwrap_or_else(PoisonError::into_inner).values() {
+            *counts.entry(*state).or_default() += 1;
+        }
+        counts
+    }
+
+    /// Counts the requests that reached the member.
+    #[must_use]
+    pub fn connected(&self) -> u64 {
+        self.states().iter().filter(|(state, _)| **state != State::NotConnected).map(|(_, count)| count).sum()
+    }
+}
+
+/// Writes the request until the member responds or closes the connection.
+async fn send(stream: &mut TcpStream, request: &[u8]) -> State {
+    let (mut reader, mut writer) = stream.split();
+    let write = async {
+        // A member that refuses the body resets the connection. The reader tells whether it responded first.
+        writer.write_all(request).await.unwrap_or(());
+        std::future::pending().await
+    };
+    let mut line = [0; "HTTP/1.1 200".len()];
+    let read = tokio::select! {
+        biased;
+        read = reader.read_exact(&mut line) => read,
+        never = write => never,
+    };
+    let status = read.ok().and_then(|_| str::from_utf8(&line).ok()?.rsplit(' ').next()?.parse().ok());
+    status.map_or(State::Closed, State::Answered)
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::{net::TcpListener, time::timeout};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_request_is_waiting_until_it_is_answered_or_closed() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let flood = Flood::start(&listener.local_addr().unwrap().to_string(), 3).unwrap();
+        let expected = BTreeMap::from([(State::Waiting, 1), (State::Answered(429), 1), (State::Closed, 1)]);
+        let serve = async {
+            let (_held, (mut refused, _)) = (listener.accept().await.unwrap(), listener.accept().await.unwrap());
+            refused.write_all(b"HTTP/1.1 429 Too Many Requests\r\n\r\n").await.unwrap();
+            drop(listener.accept().await.unwrap());
+            while flood.states() != expected {
+                tokio::time::sleep(INTERVAL).await;
+            }
+            flood.connected()
+        };
+        assert_eq!(timeout(Duration::from_secs(30), serve).await, Ok(3), "{:?}", flood.states());
+    }
+}
