@@ -2,6 +2,8 @@
 
 use std::{
     collections::BTreeMap,
+    io,
+    net::SocketAddr,
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
@@ -9,15 +11,17 @@ use std::{
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
-    net::TcpStream,
-    task::JoinSet,
+    net::{TcpSocket, TcpStream},
+    runtime::{Builder, Runtime},
     time::{Instant, sleep_until},
 };
 
 use crate::{Error, cluster::TENANT_TOKENS};
 
 const BODY_BYTES: usize = 1 << 20;
-/// The requests start one by one. All at once they would delay the harness's other clients, whose latency is being measured.
+/// Keeps what the member does not read out of the kernel, whose memory for sockets all namespaces share.
+const SEND_BUFFER: u32 = 32 << 10;
+/// The requests start one by one, so that they do not overflow the member's accept queue.
 const INTERVAL: Duration = Duration::from_millis(1);
 
 /// The state of one request.
@@ -37,7 +41,17 @@ pub enum State {
 #[derive(Debug)]
 pub struct Flood {
     states: Arc<Mutex<BTreeMap<u32, State>>>,
-    _requests: JoinSet<()>,
+    /// A thread of its own, or the flood would delay the harness's other clients, whose latency is being measured.
+    runtime: Option<Runtime>,
+}
+
+impl Drop for Flood {
+    fn drop(&mut self) {
+        // A plain drop would block, which is not allowed inside another runtime.
+        if let Some(runtime) = self.runtime.take() {
+            runtime.shutdown_background();
+        }
+    }
 }
 
 impl Flood {
@@ -51,21 +65,24 @@ impl Flood {
             TENANT_TOKENS[0]
         );
         let request: Arc<[u8]> = [head.into_bytes(), vec![b' '; BODY_BYTES - 1]].concat().into();
-        let (states, mut requests, started) = (Arc::<Mutex<BTreeMap<_, _>>>::default(), JoinSet::new(), Instant::now());
+        let address = address.parse().map_err(|error| Error::Setup(format!("cannot flood {address}: {error}")))?;
+        let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build();
+        let runtime = runtime.map_err(|error| Error::Setup(format!("failed to start the flood's thread: {error}")))?;
+        let (states, started) = (Arc::<Mutex<BTreeMap<_, _>>>::default(), Instant::now());
         for number in 0..count {
-            let (address, request, states) = (address.to_owned(), Arc::clone(&request), Arc::clone(&states));
-            requests.spawn(async move {
+            let (request, states) = (Arc::clone(&request), Arc::clone(&states));
+            runtime.spawn(async move {
                 let set = |state| states.lock().unwrap_or_else(PoisonError::into_inner).insert(number, state);
                 sleep_until(started + INTERVAL * number).await;
                 set(State::NotConnected);
-                let Ok(mut stream) = TcpStream::connect(address).await else { return };
+                let Ok(mut stream) = connect(address).await else { return };
                 set(State::Waiting);
                 set(send(&mut stream, &request).await);
                 // A refusal does not make this client hang up.
                 std::future::pending::<()>().await;
             });
         }
-        Ok(Self { states, _requests: requests })
+        Ok(Self { states, runtime: Some(runtime) })
     }
 
     /// Counts the requests in each state.
@@ -83,6 +100,12 @@ impl Flood {
     pub fn connected(&self) -> u64 {
         self.states().iter().filter(|(state, _)| **state != State::NotConnected).map(|(_, count)| count).sum()
     }
+}
+
+async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
+    let socket = TcpSocket::new_v4()?;
+    socket.set_send_buffer_size(SEND_BUFFER)?;
+    socket.connect(address).await
 }
 
 /// Writes the request until the member responds or closes the connection.

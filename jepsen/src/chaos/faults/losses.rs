@@ -48,7 +48,11 @@ pub(super) async fn check(run: &mut FaultRun, recovered: bool, other: &[&str]) -
         Table::new("creates", &["acknowledged", "refused", "unknown", "lost", "duplicated", "accepted loss", "undetectable loss"]);
     table.row(&[acknowledged, refused, unknown, lost, twice, accepted, undetectable].map(|count| count.to_string()));
     run.summary.table(table);
-    let coverage = Coverage::default().with("acknowledged creates", acknowledged, 10).with("healthy samples", samples.len() as u64, 1);
+    let coverage = Coverage::default().with("acknowledged creates", acknowledged, 10).with(
+        "healthy samples",
+        samples.len() as u64,
+        u64::from(recovered),
+    );
     run.summary.coverage("creates", coverage);
     Ok(())
 }

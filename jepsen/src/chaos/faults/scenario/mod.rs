@@ -126,9 +126,12 @@ impl Scenario {
         let recovered = outcome.is_ok() && !run.summary.has_findings() && run.recover().await?;
         losses::check(run, recovered, &[]).await?;
         run.check_members(recovered).await?;
-        let faults = run.injector.faults();
-        let installed = faults.iter().filter(|fault| fault.evidence.is_some()).count() as u64;
-        run.summary.coverage("faults", Coverage::default().with("faults installed", installed, faults.len().max(1) as u64));
+        // Some evidence is collected only when its fault is healed.
+        if recovered {
+            let faults = run.injector.faults();
+            let installed = faults.iter().filter(|fault| fault.evidence.is_some()).count() as u64;
+            run.summary.coverage("faults", Coverage::default().with("faults installed", installed, faults.len().max(1) as u64));
+        }
         Ok(())
     }
 
