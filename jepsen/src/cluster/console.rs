@@ -1,14 +1,14 @@
 //! CLI commands against one member, for tasks that run beside the owner of the [`Cluster`](super::Cluster).
 
-use std::{path::PathBuf, process::Stdio, time::Duration};
+use std::{fmt, path::PathBuf, process::Stdio, time::Duration};
 
 use tokio::{process::Command, time::timeout};
 
 use super::{COMMAND, text};
 use crate::{Error, process::run};
 
-/// A member that takes longer to report its status is paused or stuck.
-const STATUS: Duration = Duration::from_secs(4);
+/// Without a quorum, a member first waits for a linearizable read to fail.
+const STATUS: Duration = Duration::from_secs(15);
 
 /// Runs commands through the members' control sockets.
 #[derive(Clone, Debug)]
@@ -20,6 +20,14 @@ pub struct Console {
 /// The text that `jeroboam status` printed.
 #[derive(Clone, Debug, Default)]
 pub struct StatusText(String);
+
+impl fmt::Display for StatusText {
+    /// The health and the alarms, on one line.
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(if self.0.is_empty() { "no report" } else { self.health() })?;
+        self.0.lines().filter(|line| line.starts_with("alarm: ")).try_for_each(|alarm| write!(formatter, " ({alarm})"))
+    }
+}
 
 impl StatusText {
     /// Returns the end of the first line: `healthy`, `alarm`, `cannot write`, … Empty if the member gave no report.

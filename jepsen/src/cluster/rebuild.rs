@@ -16,6 +16,9 @@ use crate::{
 #[derive(Deserialize)]
 struct Recovered {
     raft_group: String,
+    /// Older releases do not report it.
+    #[serde(default)]
+    last_term: u64,
     last_index: u64,
 }
 
@@ -34,9 +37,10 @@ impl Cluster {
         Ok(())
     }
 
-    /// Returns the last log index of a stopped member, or `None` if its data directory is unusable.
-    pub async fn last_index(&self, name: &str) -> Option<u64> {
-        parse::<Recovered>("recover", &self.tell(name, &["recover", "--json"]).await.ok()?).ok().map(|found| found.last_index)
+    /// Returns the term and the index of the last entry of a stopped member, or `None` if its data directory is unusable.
+    pub async fn last_entry(&self, name: &str) -> Option<(u64, u64)> {
+        let found: Recovered = parse("recover", &self.tell(name, &["recover", "--json"]).await.ok()?).ok()?;
+        Some((found.last_term, found.last_index))
     }
 
     /// Returns whether a member has found that the leader lacks entries which it has committed.

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::Load;
 use crate::{
@@ -17,6 +17,8 @@ use crate::{
 
 /// Each sample starts a process, so a shorter pause would slow the members down.
 const PAUSE: Duration = Duration::from_millis(500);
+/// A member that is paused or has no quorum must not keep the others from being sampled.
+const TURN: Duration = Duration::from_secs(3);
 
 /// The samples of one run.
 #[derive(Clone, Debug)]
@@ -39,7 +41,7 @@ impl HealthSampler {
         load.add(async move {
             for turn in (0..).take_while(|_| !stop.is_requested()) {
                 if let Some(member) = roster.at(turn) {
-                    sampler.sample(&member).await;
+                    timeout(TURN, sampler.sample(&member)).await.unwrap_or(());
                 }
                 sleep(PAUSE).await;
             }

@@ -17,7 +17,7 @@ use crate::{
 
 /// The creates between a copy or a backup and the disaster.
 const CREATES_AT_RISK: u64 = 15;
-/// The time for restarted victims to elect a leader while the survivors are cut off.
+/// The time for which victims that must not elect a leader get the chance to.
 const ISOLATION: Duration = Duration::from_millis(2500);
 const CATCH_UP: Duration = Duration::from_secs(15);
 
@@ -71,7 +71,8 @@ async fn lose_majority(run: &mut FaultRun, loss: &MajorityLoss) -> Result<(Vec<S
     }
     let installed = faults.iter().all(|fault| run.injector.fault(*fault).is_some_and(|fault| fault.evidence.is_some()));
     let unreplicated = if loss.survivors == Survivors::Lagging { cut..killed } else { killed..killed };
-    run.majority_fault = Some(MajorityFault { unreplicated, diverges_from: loss.can_diverge().then_some(killed) });
+    run.majority_fault =
+        Some(MajorityFault { victims: victims.clone(), unreplicated, diverges_from: loss.can_diverge().then_some(killed) });
     if loss.is_undetectable(members) {
         // Victims that were only rolled back still have what was written before their copies.
         let only_rollbacks = loss.faults.iter().all(|fault| matches!(fault, FaultSpec::Revert | FaultSpec::Rollback));
@@ -85,11 +86,14 @@ async fn lose_majority(run: &mut FaultRun, loss: &MajorityLoss) -> Result<(Vec<S
         run.end(fault).await?;
     }
     if let Some(partition) = partition {
-        // These are acknowledged only if the victims elect a leader by themselves.
-        let load = run.start_creates("isolated", 5);
-        sleep(ISOLATION).await;
+        if loss.can_diverge() {
+            run.create_through(&victims, "diverged", 3).await?;
+        } else {
+            // The victims have no intact quorum, so a create that they acknowledge now would be lost.
+            let _load = run.start_creates("isolated", 5);
+            sleep(ISOLATION).await;
+        }
         run.end(partition).await?;
-        drop(load);
     }
     Ok((victims, installed.then(|| format!("survivors {}: {:?}", survivors.join(" "), loss.survivors))))
 }

@@ -20,6 +20,7 @@ const PATIENCE: Duration = Duration::from_secs(4);
 /// What the harness knows about a data fault on a majority.
 #[derive(Clone, Debug)]
 pub(super) struct MajorityFault {
+    pub(super) victims: Vec<String>,
     /// The times at which acknowledged writes reached only the victims.
     pub(super) unreplicated: Range<u64>,
     /// The time from which the victims could acknowledge writes that conflict with the survivors' logs.
@@ -44,15 +45,17 @@ pub(super) async fn recover(run: &mut FaultRun, fault: &MajorityFault, announcem
     let cluster = &mut run.harness.cluster;
     cluster.kill_all().await?;
     let names = cluster.names();
-    let lengths = join_all(names.iter().map(|name| cluster.last_index(name))).await;
+    let lengths = join_all(names.iter().map(|name| cluster.last_entry(name))).await;
     let copies = names.iter().zip(lengths).filter_map(|(name, last)| Some((cluster.has_conflict(name), last?, name)));
-    let (conflict, kept_index, chosen) = copies.max().ok_or_else(|| Error::Setup("`recover` can read no data directory".to_owned()))?;
+    let (conflict, (_, last_index), chosen) =
+        copies.max().ok_or_else(|| Error::Setup("`recover` can read no data directory".to_owned()))?;
 
-    let now = run.now();
+    // The last entries of a lagging survivor were never committed, so their indexes say nothing about the victims' writes.
+    let (now, kept_index) = (run.now(), if fault.victims.contains(chosen) { last_index } else { 0 });
     let accepted = |acknowledged, kept_index| PermittedLoss { reason: Reason::Accepted, acknowledged, kept_index, from: now };
     run.permitted_losses.push(accepted(fault.unreplicated.clone(), kept_index));
     run.permitted_losses.extend(fault.diverges_from.filter(|_| conflict).map(|since| accepted(since..now, 0)));
-    run.summary.note(format!("the operator recovered {chosen} with entries up to {kept_index} after this announcement: {announcement}"));
+    run.summary.note(format!("the operator recovered {chosen} with entries up to {last_index} after this announcement: {announcement}"));
     run.harness.cluster.recover(chosen).await?;
     for _ in 1..names.len() {
         run.add_member(Joins::AsVoter, 0).await?;

@@ -119,7 +119,10 @@ async fn await_members(run: &mut FaultRun) -> Result<Group, Error> {
         }
         if Instant::now() >= deadline {
             let (limit, failures) = (RECOVERY.as_secs(), failures.join("; "));
-            run.summary.finding(format!("liveness: {limit} s after the last heal, {failures}; stopped: {stopped:?}"));
+            let console = run.harness.cluster.console();
+            let describe = async |member: &Endpoint| format!("{}: {}", member.name, console.status(&member.name).await);
+            let statuses = join_all(running.iter().map(describe)).await.join("; ");
+            run.summary.finding(format!("liveness: {limit} s after the last heal, {failures}; stopped: {stopped:?}; status of {statuses}"));
             return Ok(Group::Late);
         }
         sleep(POLL).await;

@@ -65,7 +65,7 @@ pub(super) async fn revert_without_witness(run: &mut FaultRun, by_snapshot: bool
     let partition = run.begin_on(FaultSpec::Partition, witness).await?;
     let revert = run.begin_on(FaultSpec::Revert, leader).await?;
     let now = run.now();
-    run.majority_fault = Some(MajorityFault { unreplicated: now..now, diverges_from: Some(now) });
+    run.majority_fault = Some(MajorityFault { victims: vec![leader.clone()], unreplicated: now..now, diverges_from: Some(now) });
     run.end(revert).await?;
     run.end(kill).await?;
     run.create_through(&[leader, follower], "diverged", if by_snapshot { WRITES_FOR_A_SNAPSHOT } else { 5 }).await?;
@@ -115,7 +115,7 @@ pub(super) async fn truncate(run: &mut FaultRun) -> Result<(), Error> {
     for (victim, truncation) in victims.iter().zip(truncations) {
         run.begin_on(truncation, victim).await?;
     }
-    run.majority_fault = Some(MajorityFault { unreplicated: cut..run.now(), diverges_from: None });
+    run.majority_fault = Some(MajorityFault { victims: victims.to_vec(), unreplicated: cut..run.now(), diverges_from: None });
     run.end(partition).await?;
     run.injector.end_all(&mut run.harness.cluster).await?;
 
