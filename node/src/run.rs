@@ -49,8 +49,7 @@ pub(crate) fn run(mut config: Config, listening: impl FnOnce() -> Result<(), Err
     if let Err(error @ Error::Fatal(_)) = &ended {
         tracing::error!(%error, "exiting after a fatal error");
     }
-    runtimes.rest.shutdown_timeout(BLOCKING_GRACE);
-    drop(runtimes.raft);
+    runtimes.stop(BLOCKING_GRACE);
     ended
 }
 

@@ -3,7 +3,7 @@
 //! A heartbeat must never wait behind a REST request, a driver call or a scan. The Raft thread therefore also raises its priority where the
 //! system allows it (as root, or with CAP_SYS_NICE or RLIMIT_NICE).
 
-use std::{io, thread::JoinHandle};
+use std::{io, panic, thread::JoinHandle, time::Duration};
 
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio_util::sync::CancellationToken;
@@ -12,6 +12,9 @@ use crate::{Error, config};
 
 /// The maximum number of blocking threads on the main runtime (drivers' file access, DNS, scans).
 const BLOCKING: usize = 64;
+
+/// The message of the panic with which Tokio ends a task that polls a timer of a stopped runtime.
+const RUNTIME_STOPPED: &str = "A Tokio 1.x context was found, but it is being shutdown.";
 
 /// Both runtimes. They are dropped after all their tasks have stopped.
 #[derive(Debug)]
@@ -33,6 +36,20 @@ impl Runtimes {
             .build()
             .map_err(Error::system("failed to start the async runtime"))?;
         Ok(Self { rest, raft: RaftThread::start(config.raft_nice).map_err(Error::system("failed to start the Raft thread"))? })
+    }
+
+    /// Cancels all tasks, and gives those that block `grace` to finish.
+    pub(crate) fn stop(self, grace: Duration) {
+        // A shutdown cannot cancel a task inside `raft::platform::blocking`. Tokio does that at the task's next timer, by a panic that
+        // would look like a crash in the log.
+        let report = panic::take_hook();
+        panic::set_hook(Box::new(move |panic| {
+            if panic.payload_as_str() != Some(RUNTIME_STOPPED) {
+                report(panic);
+            }
+        }));
+        self.rest.shutdown_timeout(grace);
+        drop(self.raft);
     }
 }
 
@@ -105,5 +122,38 @@ mod tests {
         let blocked = runtimes.raft.handle().spawn(std::future::pending::<()>());
         drop(runtimes);
         assert!(blocked.is_finished());
+    }
+
+    #[test]
+    fn a_scan_that_outlasts_the_runtime_is_cancelled_quietly_and_other_panics_are_reported() {
+        let (reports, reported) = std::sync::mpsc::channel();
+        let default = panic::take_hook();
+        panic::set_hook(Box::new(move |panic| match std::thread::current().name() {
+            Some("rest") => drop(reports.send(panic.payload_as_str().map(str::to_owned))),
+            _ => default(panic),
+        }));
+        let runtimes = Runtimes::start(config::Runtime { workers: 1, raft_nice: 0, core_dumps: true }).unwrap();
+        let (scanning, scans) = std::sync::mpsc::channel();
+        let tasks = [false, true].map(|crashes| {
+            let (scanning, timer) = (scanning.clone(), runtimes.rest.block_on(async { tokio::time::sleep(Duration::MAX) }));
+            runtimes.rest.spawn(async move {
+                raft::platform::blocking(|| {
+                    let mut timer = std::pin::pin!(timer);
+                    scanning.send(()).unwrap();
+                    let mut context = std::task::Context::from_waker(std::task::Waker::noop());
+                    // The poll panics once the runtime has stopped.
+                    let mut is_running = || panic::catch_unwind(panic::AssertUnwindSafe(|| timer.as_mut().poll(&mut context))).is_ok();
+                    while is_running() {
+                        std::thread::yield_now();
+                    }
+                });
+                assert!(!crashes, "a bug");
+                tokio::time::sleep(Duration::from_secs(1)).await;
+            })
+        });
+        assert_eq!(scans.iter().take(2).count(), 2);
+        runtimes.stop(Duration::from_secs(60));
+        assert!(tasks.iter().all(tokio::task::JoinHandle::is_finished));
+        assert_eq!(reported.try_iter().collect::<Vec<_>>(), [Some("a bug".to_owned())]);
     }
 }
