@@ -135,7 +135,8 @@ mod tests {
         let runtimes = Runtimes::start(config::Runtime { workers: 1, raft_nice: 0, core_dumps: true }).unwrap();
         let (scanning, scans) = std::sync::mpsc::channel();
         let tasks = [false, true].map(|crashes| {
-            let (scanning, timer) = (scanning.clone(), runtimes.rest.block_on(async { tokio::time::sleep(Duration::MAX) }));
+            let _entered = runtimes.rest.enter();
+            let (scanning, timer) = (scanning.clone(), tokio::time::sleep(Duration::MAX));
             runtimes.rest.spawn(async move {
                 raft::platform::blocking(|| {
                     let mut timer = std::pin::pin!(timer);
