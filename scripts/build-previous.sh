@@ -14,6 +14,10 @@ if [ ! -x "$directory/jeroboam" ]; then
     sed -i '/^\[profile\./,/^\[workspace\.lints\.rust\]/{/^\[workspace\.lints\.rust\]/!d}' "$directory/source/Cargo.toml"
     { sed -n '/^\[profile\.dev\]/,/^\[profile\.release\]/p' Cargo.toml | sed '$d; /^\[profile\.dev\.package\]/a node.opt-level = 0'; } \
         >>"$directory/source/Cargo.toml"
+    # Cargo hashes the wrapper's path into the workspace's file names. Without one, a commit with today's version would replace today's build.
+    export RUSTC_WORKSPACE_WRAPPER="$directory/rustc-$commit"
+    printf '#!/bin/sh\nexec "$@"\n' >"$RUSTC_WORKSPACE_WRAPPER"
+    chmod +x "$RUSTC_WORKSPACE_WRAPPER"
     (
         export CARGO_BUILD_BUILD_DIR="$CARGO_TARGET_DIR" CARGO_TARGET_DIR="$directory/target"
         cd "$directory/source"

@@ -29,8 +29,8 @@ install_rocksdb() {
 discard_other_checkout() {
     local profile=$1 marker directory="${CARGO_BUILD_BUILD_DIR:-$CARGO_TARGET_DIR}"
     [ -e Cargo.toml ] || return 0
-    # Builds of different versions have different file names.
-    marker="$directory/checkout-$profile-$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)"
+    # Builds of different versions, or with different wrappers, have different file names.
+    marker="$directory/checkout-$profile-$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)${RUSTC_WORKSPACE_WRAPPER:+-${RUSTC_WORKSPACE_WRAPPER##*/}}"
     if [ -e "$marker" ] && [ "$(cat "$marker")" != "$PWD" ]; then command cargo clean --quiet --workspace --profile "$profile"; fi
     mkdir -p "$directory"
     echo "$PWD" >"$marker"
