@@ -24,7 +24,7 @@ pub(super) enum Entry {
     Nothing,
 }
 
-/// The contents of [`CERTIFICATE_FILES`] as they were issued.
+/// The contents of a member's certificate files as they were issued.
 #[derive(Clone, Debug, Default)]
 pub struct Certificate([Vec<u8>; 2]);
 
