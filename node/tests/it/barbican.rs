@@ -66,7 +66,8 @@ impl World {
                 self.secrets.push(Some((word("name"), word("payload"))));
                 (201, row(self.secrets.len() - 1, "").to_string())
             }
-            ("GET", Some(place)) => match &self.secrets[place] {
+            // A test may remove a secret between a member's list and its read.
+            ("GET", Some(place)) => match self.secrets.get(place).and_then(Option::as_ref) {
                 Some((_, text)) => (200, text.clone()),
                 None => (404, String::new()),
             },
