@@ -12,7 +12,7 @@ use super::{Network, ShimControl};
 use crate::{
     Error,
     cluster::Placement,
-    process::{Disk, tool},
+    process::{Disk, run_tool, tool},
 };
 
 /// The size of a private disk: large enough that a member does not consider it nearly full. The image is sparse, and filling it
@@ -55,12 +55,29 @@ impl Host {
     }
 
     pub(super) fn placement(&self, shim: &Path, memory_cap: Option<u64>) -> Placement {
-        let mut launcher = vec![tool("nsenter").display().to_string(), format!("--net={}", self.directory.join("netns").display())];
+        let mut launcher = vec![tool("nsenter").display().to_string(), self.namespace_option()];
         if let Some(bytes) = memory_cap {
             // Unlike a cgroup, this limit ends with the process. It is stricter, because it also counts memory that was never touched.
             launcher.extend([tool("prlimit").display().to_string(), format!("--data={bytes}")]);
         }
         Placement { address: self.address, launcher, environment: self.shim.environment(shim), data: self.data() }
+    }
+
+    fn namespace_option(&self) -> String {
+        format!("--net={}", self.directory.join("netns").display())
+    }
+
+    /// Destroys the TCP connections to `peer`, as a power loss would. Returns the bytes that they had not delivered.
+    ///
+    /// The kernel keeps retransmitting for a killed process, so its last messages can otherwise arrive after a partition has ended.
+    pub async fn destroy_connections(&self, peer: Ipv4Addr) -> Result<u64, Error> {
+        let (namespace, ss, peer) = (self.namespace_option(), tool("ss").display().to_string(), peer.to_string());
+        let destroyed = run_tool("nsenter", &[&namespace, &ss, "-KHtn", "dst", &peer]).await?;
+        // `ss` succeeds even if the kernel cannot destroy sockets.
+        if undelivered_bytes(&run_tool("nsenter", &[&namespace, &ss, "-Htn", "dst", &peer]).await?) > 0 {
+            return Err(Error::Setup(format!("the connections to {peer} survived `ss -K`; the kernel needs CONFIG_INET_DIAG_DESTROY")));
+        }
+        Ok(undelivered_bytes(&destroyed))
     }
 
     /// The member's data directory.
@@ -102,4 +119,20 @@ impl Host {
 fn free_bytes(path: &Path) -> Result<u64, Error> {
     let disk = statvfs(path).map_err(|errno| Error::file("get the free space of", path)(errno.into()))?;
     Ok(disk.blocks_available().saturating_mul(disk.fragment_size()))
+}
+
+/// The sum of the column `Send-Q` of `ss -Htn`.
+fn undelivered_bytes(listing: &str) -> u64 {
+    listing.lines().filter_map(|line| line.split_whitespace().nth(2)?.parse::<u64>().ok()).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_send_queues_count_as_undelivered() {
+        let listing = "FIN-WAIT-1 0  5121 10.77.0.1:40312 10.77.0.3:9512\nLAST-ACK   17 1    10.77.0.1:9512  10.77.0.3:51144\n";
+        assert_eq!((undelivered_bytes(listing), undelivered_bytes("")), (5122, 0));
+    }
 }

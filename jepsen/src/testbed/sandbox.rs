@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// The tools that a testbed calls, with their Debian packages.
-const TOOLS: [(&str, &str); 13] = [
+const TOOLS: [(&str, &str); 14] = [
     ("setpriv", "util-linux"),
     ("unshare", "util-linux"),
     ("prlimit", "util-linux"),
@@ -21,6 +21,7 @@ const TOOLS: [(&str, &str); 13] = [
     ("losetup", "mount"),
     ("mkfs.ext4", "e2fsprogs"),
     ("ip", "iproute2"),
+    ("ss", "iproute2"),
     ("iptables", "iptables"),
     ("iptables-restore", "iptables"),
     ("cc", "gcc"),

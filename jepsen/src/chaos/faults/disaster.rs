@@ -80,6 +80,7 @@ async fn lose_majority(run: &mut FaultRun, loss: &MajorityLoss) -> Result<(Vec<S
         run.permitted_losses.push(PermittedLoss { reason: Reason::Undetectable, acknowledged: since..killed, kept_index: 0, from: killed });
     }
     if let Some(partition) = partition.take_if(|_| loss.survivors == Survivors::Lagging) {
+        discard_undelivered(run, &victims, &survivors).await?;
         run.end(partition).await?;
     }
     for fault in faults {
@@ -96,6 +97,21 @@ async fn lose_majority(run: &mut FaultRun, loss: &MajorityLoss) -> Result<(Vec<S
         run.end(partition).await?;
     }
     Ok((victims, installed.then(|| format!("survivors {}: {:?}", survivors.join(" "), loss.survivors))))
+}
+
+/// Keeps lagging survivors lagging. Entries that reached them after the victims' restart would put them in the situation of survivors that
+/// were cut off, with other permitted losses.
+async fn discard_undelivered(run: &mut FaultRun, victims: &[String], survivors: &[String]) -> Result<(), Error> {
+    let (testbed, cluster) = (&run.injector.testbed, &mut run.harness.cluster);
+    let mut bytes = 0;
+    for survivor in survivors {
+        let address = testbed.host_of(cluster.member(survivor)?)?.address;
+        for victim in victims {
+            bytes += testbed.host_of(cluster.member(victim)?)?.destroy_connections(address).await?;
+        }
+    }
+    run.summary.note(format!("discarded {bytes} bytes that the killed victims had not delivered to the survivors"));
+    Ok(())
 }
 
 /// Saves a backup, loses the group, and rebuilds it on new hosts whose clocks are off by `skews`. Returns the last member.
