@@ -41,6 +41,9 @@ pub struct Entry<'a> {
 pub struct Applied {
     /// The response to the proposer.
     pub outcome: Outcome,
+    /// Whether the command was skipped because an earlier copy of the proposal may have been applied. The refusal in `outcome` then says
+    /// nothing about the command.
+    pub indeterminate: bool,
     /// The changed objects, without duplicates and in no meaningful order.
     pub changes: Vec<Change>,
 }
@@ -77,6 +80,7 @@ pub fn apply(tables: &mut dyn Tables, entry: &Entry<'_>) -> Result<Applied, Faul
         Some(origin) => origin::look_up(context.tables, &context.meta, origin)?,
         None => origin::Lookup::Fresh,
     };
+    let indeterminate = matches!(known, origin::Lookup::Refused(_));
     let outcome = match known {
         origin::Lookup::Applied(outcome) => outcome,
         origin::Lookup::Refused(refusal) => Outcome::refused(entry.index, refusal),
@@ -97,7 +101,7 @@ pub fn apply(tables: &mut dyn Tables, entry: &Entry<'_>) -> Result<Applied, Faul
     record::replace(tables, None, &meta);
     changes.sort_unstable();
     changes.dedup();
-    Ok(Applied { outcome, changes })
+    Ok(Applied { outcome, indeterminate, changes })
 }
 
 /// Runs the command, unless its idempotency key already has a stored outcome.

@@ -31,7 +31,7 @@ pub enum Error {
     /// The request is invalid in the current state; a retry will not help.
     #[error("{0}")]
     Refused(String),
-    /// The request cannot be served now, but a retry may succeed.
+    /// The request cannot be served now, but a retry may succeed, possibly on another member. A write may have been applied.
     #[error("temporarily unavailable: {0}")]
     NotNow(String),
     /// The other member could not be reached, or the connection broke before its response.

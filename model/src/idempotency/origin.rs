@@ -88,8 +88,7 @@ pub(crate) fn look_up(view: &(impl View + ?Sized), meta: &Meta, origin: &Origin)
     })
 }
 
-/// Returns an empty slot means a new proposal, unless the member was removed: that clears its slots, so a late retry could be applied
-/// twice.
+/// An empty slot means a new proposal, unless the member was removed: that clears its slots, so a late retry could be applied twice.
 fn first_of_slot(view: &(impl View + ?Sized), meta: &Meta, origin: &Origin) -> Result<Lookup, Fault> {
     let given = origin.member != 0 && origin.member <= meta.members;
     if given && !record::exists::<Member>(view, &origin.member.to_be_bytes())? {

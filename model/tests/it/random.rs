@@ -587,12 +587,8 @@ impl Pair {
         }
         let before = objects(&self.left);
         let again = self.apply(proposal)?;
-        if again
-            .outcome
-            .clone()
-            .into_result()
-            .is_err_and(|refusal| ["outcome-forgotten", "member-missing"].contains(&refusal.code.as_str()))
-        {
+        if again.indeterminate {
+            prop_assert!(again.outcome.into_result().is_err() && again.changes.is_empty());
             return Ok(());
         }
         prop_assert_eq!(&again.outcome, &applied.outcome);

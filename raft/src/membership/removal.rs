@@ -16,9 +16,14 @@ use model::{MemberId, member::Member, meta::Meta, record};
 
 use crate::{Error, member_core::MemberCore};
 
+/// Returns whether `member` is in the membership, and its removal has not begun.
+pub(crate) fn is_staying(core: &MemberCore, member: MemberId) -> bool {
+    core.membership().get_node(&member.0).is_some_and(|node| !node.leaving)
+}
+
 /// Returns whether the local state shows `member` as removed: its id was assigned and its record is gone.
 pub(crate) fn was_removed(core: &MemberCore, member: MemberId) -> bool {
-    if core.membership().get_node(&member.0).is_some_and(|node| !node.leaving) {
+    if is_staying(core, member) {
         return false;
     }
     let gone = || -> Result<bool, Error> {

@@ -12,7 +12,6 @@ use std::{
 
 use bytes::Bytes;
 use futures::{FutureExt, Stream, StreamExt};
-use model::Outcome;
 use openraft::{
     OptionalSend, RaftSnapshotBuilder,
     storage::{ApplyResponder, EntryResponder, RaftStateMachine},
@@ -21,7 +20,7 @@ use prost::Message;
 use storage::{Listing, Mark, Received, Snapshots, Transaction};
 
 use crate::{
-    Committed,
+    Committed, Error, Written,
     addresses::Node,
     codec::{self, AppliedRecord, decode_applied, decode_membership},
     shared::Shared,
@@ -67,7 +66,7 @@ struct Batch {
     membership: Option<StoredMembership>,
     /// Consecutive entries of different leaders.
     leader_changes: Vec<(LogId, LogId)>,
-    outcomes: Vec<(u64, u64, Outcome)>,
+    outcomes: Vec<(u64, Result<Written, Error>)>,
     committed: Vec<Committed>,
     responders: Vec<ApplyResponder<Types>>,
     entries: usize,
@@ -138,7 +137,7 @@ impl StateMachine {
             io::Error::other(fault)
         })?;
         if own {
-            batch.outcomes.push((origin.sequence, index, applied.outcome));
+            batch.outcomes.push((origin.sequence, Written::from_apply(index, applied.outcome, applied.indeterminate)));
         }
         match batch.committed.last_mut().filter(|last| last.changes.len() < NOTIFICATION_CHANGES) {
             _ if applied.changes.is_empty() => {}

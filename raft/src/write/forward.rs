@@ -13,6 +13,7 @@ use tonic::{Status, Streaming};
 
 use crate::{
     member_core::MemberCore,
+    membership::removal,
     transport::wire::{self, ForwardRejection, ForwardRequest, ForwardResponse},
     types::{Proposer, Rejection},
     write::{
@@ -91,6 +92,10 @@ pub(crate) fn serve(
 async fn receive(core: &Arc<MemberCore>, from: MemberId, mut messages: Streaming<Bytes>, outbox: &Arc<Outbox>) -> Result<(), Status> {
     let proposer: Arc<dyn Proposer> = outbox.clone();
     while let Some(message) = messages.next().await {
+        // A leaving member still receives the log. If it runs an older release, it would return apply's refusal to its client as a 404.
+        if !removal::is_staying(core, from) {
+            return Err(Status::unavailable(format!("member {from} is leaving the Raft group")));
+        }
         let ForwardRequest { incarnation, commands } = wire::read("forward request", message?)?;
         let commands = commands
             .into_iter()

@@ -10,7 +10,6 @@ use std::{
 };
 
 use bytes::Bytes;
-use model::Outcome;
 use tokio::{sync::oneshot, time::Instant};
 
 use crate::{Error, Written};
@@ -97,18 +96,18 @@ impl Pending {
     }
 
     /// Completes a write whose entry was applied.
-    pub(crate) fn applied(&self, sequence: u64, index: u64, outcome: Outcome) {
+    pub(crate) fn applied(&self, sequence: u64, result: Result<Written, Error>) {
         let slot = self.table().take(sequence);
         if let Some(slot) = slot {
             // The receiver is gone if its deadline has passed.
-            drop(slot.response.send(Ok(Written { index, outcome })));
+            drop(slot.response.send(result));
         }
     }
 
     /// Completes the writes of one applied batch.
-    pub(crate) fn applied_all(&self, applied: impl IntoIterator<Item = (u64, u64, Outcome)>) {
-        for (sequence, index, outcome) in applied {
-            self.applied(sequence, index, outcome);
+    pub(crate) fn applied_all(&self, applied: impl IntoIterator<Item = (u64, Result<Written, Error>)>) {
+        for (sequence, result) in applied {
+            self.applied(sequence, result);
         }
     }
 
@@ -232,6 +231,8 @@ pub(crate) fn cap_deadline(deadline: Instant, wait: std::time::Duration) -> Inst
 
 #[cfg(test)]
 mod tests {
+    use model::Outcome;
+
     use super::*;
 
     fn table(writes: usize) -> Pending {
@@ -255,7 +256,7 @@ mod tests {
         assert!(pending.take_unsent(10, 1_000).is_empty());
         pending.rejected(two);
         assert_eq!(sequences(&pending.take_unsent(10, 1_000)), [two]);
-        pending.applied(one, 9, Outcome::default());
+        pending.applied(one, Ok(Written { index: 9, outcome: Outcome::default() }));
         assert_eq!(first.await.unwrap().unwrap().index, 9);
         assert_eq!(pending.relink(), 1);
         assert_eq!(sequences(&pending.take_unsent(10, 1_000)), [two]);
@@ -302,7 +303,7 @@ mod tests {
         let (_oldest, _a) = accept(&pending);
         for _ in 0..15 {
             let (sequence, _answer) = accept(&pending);
-            pending.applied(sequence, 1, Outcome::default());
+            pending.applied(sequence, Ok(Written { index: 1, outcome: Outcome::default() }));
         }
         assert!(pending.accept(|_| Ok(Bytes::new())).is_err());
     }

@@ -1,6 +1,8 @@
 //! The request and result types of a write.
 
-use model::{Actor, Command, IdempotencyKey, Outcome};
+use model::{Actor, Command, IdempotencyKey, Outcome, outcome::Answer};
+
+use crate::Error;
 
 /// A command to be written.
 #[derive(Clone, Debug)]
@@ -27,4 +29,14 @@ pub struct Written {
     pub index: u64,
     /// The result of applying the command, which may be a refusal.
     pub outcome: Outcome,
+}
+
+impl Written {
+    /// A refusal promises that the command had no effect, and clients do not retry it. An indeterminate outcome is therefore an error.
+    pub(crate) fn from_apply(index: u64, outcome: Outcome, indeterminate: bool) -> Result<Self, Error> {
+        match outcome.answer {
+            Some(Answer::Refused(refusal)) if indeterminate => Err(Error::NotNow(refusal.message)),
+            _ => Ok(Self { index, outcome }),
+        }
+    }
 }

@@ -1,8 +1,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use model::{MemberId, member::Member};
-use raft::{Addresses, Consistency, Error, Handle, Role};
+use model::{Command, MemberId, command::MemberRemove, member::Member};
+use raft::{Addresses, Consistency, Error, Handle, Role, Write};
 use storage::{Expect, Store};
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
@@ -69,6 +69,44 @@ async fn a_leader_that_is_removed_hands_over_first() {
     let reading = cluster.any().read(Consistency::Linearizable, soon()).await.unwrap();
     let record: Option<Member> = model::record::get(&*reading.view, &leader.to_be_bytes()).unwrap();
     assert!(record.is_none());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_write_that_is_applied_after_its_members_removal_can_be_retried() {
+    let cluster = Cluster::of(3, settings()).await;
+    let member = cluster.a_follower().await;
+    let leader = cluster.handle(cluster.leader().await);
+    // The middle of a removal: the record is gone, but the member still receives the log.
+    let removal = Write::system(Command::MemberRemove(MemberRemove { member }));
+    done(leader.write(removal.clone(), soon()).await.unwrap());
+
+    let write = create(&fresh_name(), 1);
+    let error = cluster.handle(member).write(write.clone(), soon()).await.unwrap_err();
+    assert!(error.retryable() && error.to_string().contains("was removed"), "{error}");
+    done(leader.write(write, soon()).await.unwrap());
+    // A command about a missing member is still refused.
+    assert_eq!(leader.write(removal, soon()).await.unwrap().outcome.into_result().unwrap_err().code, "member-missing");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_leader_proposes_no_write_of_a_leaving_member() {
+    let cluster = Cluster::of(3, settings()).await;
+    let member = cluster.a_follower().await;
+    let (leaving, leader) = (cluster.handle(member), cluster.handle(cluster.leader().await));
+    done(leaving.write(create(&fresh_name(), 1), soon()).await.unwrap());
+    let writer = async || {
+        while !leaving.removed() {
+            match leaving.write(create(&fresh_name(), 1), Instant::now() + Duration::from_millis(500)).await {
+                Ok(written) => drop(done(written)),
+                // `NotNow` would be apply's refusal, which older releases turn into a 404.
+                Err(error) => assert!(matches!(error, Error::Timeout | Error::NoLeader { .. }), "{error}"),
+            }
+        }
+    };
+    let writers = tokio::time::timeout_at(soon(), futures::future::join_all((0..16).map(|_| writer())));
+    let (written, removed) = tokio::join!(writers, leader.remove(MemberId(member), soon()));
+    removed.unwrap();
+    written.unwrap();
 }
 
 /// Waits until a member knows that it was removed, and has no leader.
