@@ -208,6 +208,7 @@ fn conductor_settings(config: &Config) -> conductor::Settings {
         unseen: config.conductor.health_timeout,
         auto_finalize: config.cluster.auto_finalize,
         events: Some((config.events.keep, config.events.backlog)),
+        stop: config.stop.conductor,
         ..conductor::Settings::default()
     }
 }
@@ -248,6 +249,11 @@ mod tests {
     fn privileged_nodes_for_tenants_are_opt_in() {
         assert!(!api_settings(&config(&[])).tenant_machines);
         assert!(api_settings(&config(&[("drivers.docker.tenant_machines", "true")])).tenant_machines);
+    }
+
+    #[test]
+    fn running_steps_get_the_configured_time_at_a_shutdown() {
+        assert_eq!(conductor_settings(&config(&[("stop.conductor", "45s")])).stop, Duration::from_secs(45));
     }
 
     #[test]
