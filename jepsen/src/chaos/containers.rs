@@ -12,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{Harness, Options, failover::made};
 use crate::{
@@ -54,6 +54,8 @@ const RETRY_LIMIT: Duration = Duration::from_secs(180);
 const PROGRESS: Duration = Duration::from_secs(120);
 /// This many kills hit each kind of action at least once, however short it is.
 const ENOUGH: u64 = 50;
+/// The action that each kill waits for, in rotation. Kills at random moments alone can miss all short actions.
+const AIMS: [Option<Verb>; 8] = [None, Some(Verb::Create), None, Some(Verb::Start), None, Some(Verb::Stop), None, Some(Verb::Delete)];
 /// Time limit for one attempt at an action.
 const ATTEMPT: Duration = Duration::from_secs(20);
 
@@ -121,9 +123,9 @@ async fn kill_owners(options: &Options, harness: &mut Harness, bay: &str, plan: 
     watch.add(sampler.clone().run(bay.to_owned(), watch.stop_signal()));
     let progress = Progress::new("containers", plan.kills);
     let mut moments = Vec::new();
-    for number in 0..plan.kills {
+    for (number, aim) in (0..plan.kills).zip(AIMS.into_iter().cycle()) {
         progress.at(number, "kill -9 of the bay's owner");
-        moments.push(kill(harness, &containers).await?);
+        moments.push(kill(harness, &containers, aim).await?);
     }
     load.stop().await;
     progress.at(plan.kills, "waiting for operations to finish, then checking");
@@ -134,7 +136,7 @@ async fn kill_owners(options: &Options, harness: &mut Harness, bay: &str, plan: 
 
 /// Kills the owner at a random moment and restarts it, within its lease half of the time and after the takeover otherwise. The next kill
 /// waits for progress; otherwise members that never complete anything would pass.
-async fn kill(harness: &mut Harness, containers: &Containers) -> Result<u64, Error> {
+async fn kill(harness: &mut Harness, containers: &Containers, aim: Option<Verb>) -> Result<u64, Error> {
     let (before, started) = (containers.done(), Instant::now());
     while containers.done() <= before {
         if started.elapsed() > PROGRESS {
@@ -144,6 +146,10 @@ async fn kill(harness: &mut Harness, containers: &Containers) -> Result<u64, Err
     }
     sleep(Duration::from_millis(harness.rng.between(0, 1500))).await;
     let victim = Target::Owner.find(&harness.cluster, &mut harness.rng).await?;
+    if let Some(verb) = aim {
+        // The coverage check reports a kind that no kill has hit.
+        timeout(ATTEMPT, containers.until_in_flight(verb)).await.unwrap_or(());
+    }
     let (from, to) = if harness.rng.percent(50) { (0, 1500) } else { (6000, 7500) };
     let down = Duration::from_millis(harness.rng.between(from, to));
     Fault::Kill.run(&mut harness.cluster, &victim, &harness.recorder, down).await

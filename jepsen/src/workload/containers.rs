@@ -11,6 +11,8 @@ use std::{
     },
 };
 
+use tokio::sync::watch;
+
 use super::load::{Load, Stop};
 use crate::{
     RandomSource,
@@ -57,6 +59,8 @@ pub struct Containers {
     expected_states: Arc<Mutex<BTreeMap<String, ExpectedState>>>,
     refusals: Arc<Mutex<Vec<Finding>>>,
     done: Arc<AtomicU64>,
+    /// The kinds of the requests in flight.
+    in_flight: watch::Sender<Vec<Verb>>,
 }
 
 struct Client {
@@ -77,6 +81,7 @@ impl Containers {
             expected_states: Arc::default(),
             refusals: Arc::default(),
             done: Arc::default(),
+            in_flight: watch::Sender::default(),
         }
     }
 
@@ -90,6 +95,12 @@ impl Containers {
     #[must_use]
     pub fn done(&self) -> u64 {
         self.done.load(Ordering::Relaxed)
+    }
+
+    /// Waits until a request of this kind is in flight.
+    pub async fn until_in_flight(&self, verb: Verb) {
+        // The channel stays open, because `self` holds a sender.
+        drop(self.in_flight.subscribe().wait_for(|verbs| verbs.contains(&verb)).await);
     }
 
     /// Actions that were refused although nothing was wrong with them.
@@ -151,7 +162,14 @@ impl Containers {
         let input = uuid.map_or(Value::Nil, |uuid| Value::Text(uuid.into()));
         let begin = Draft::new(Kind::Invoke, client.process, verb, input).on(&client.name);
         self.recorder.record(begin.clone());
-        let (line, uuid) = match self.api_client.send(&request).await {
+        self.in_flight.send_modify(|verbs| verbs.push(verb));
+        let response = self.api_client.send(&request).await;
+        self.in_flight.send_modify(|verbs| {
+            if let Some(position) = verbs.iter().position(|other| *other == verb) {
+                verbs.swap_remove(position);
+            }
+        });
+        let (line, uuid) = match response {
             Answer::Done(reply) => {
                 self.done.fetch_add(1, Ordering::Relaxed);
                 let uuid = uuid.or(baymodel::uuid(&reply)).unwrap_or_default().to_owned();
