@@ -2,7 +2,7 @@
 //!
 //! The program is PID 1 there, so its end kills all its descendants. It gets SIGKILL when its supervisor drops it or dies.
 
-use std::{fs, path::Path};
+use std::{fs, net::TcpListener, path::Path};
 
 use tokio::process::Command;
 
@@ -46,8 +46,19 @@ pub async fn missing_prerequisite() -> Option<String> {
     if let Err(error) = run_tool("unshare", &[&UNSHARE_OPTIONS[..], &["true"]].concat()).await {
         return Some(format!("creating namespaces needs root: {error}"));
     }
+    if let Err(reason) = probe_socket_destruction().await {
+        return Some(format!("the kernel must provide CONFIG_INET_DIAG_DESTROY: {reason}"));
+    }
     let probed = run_tool("unshare", &[&UNSHARE_OPTIONS[..], &["sh", "-ec", PROBE]].concat()).await;
     probed.err().map(|error| format!("the kernel must provide bridges, veth, br_netfilter, NFQUEUE and loop devices: {error}"))
+}
+
+/// Destroys a socket of this process. The exit status of `ss -K` does not tell whether the kernel can do that.
+async fn probe_socket_destruction() -> Result<(), Box<dyn std::error::Error>> {
+    let listener = TcpListener::bind("127.0.0.1:0")?;
+    let address = listener.local_addr()?.to_string();
+    run_tool("ss", &["-KHltn", "src", &address]).await?;
+    if run_tool("ss", &["-Hltn", "src", &address]).await?.trim().is_empty() { Ok(()) } else { Err("a socket survived `ss -K`".into()) }
 }
 
 /// A command that runs `program` in a new sandbox.
