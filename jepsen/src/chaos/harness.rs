@@ -233,8 +233,8 @@ impl Harness {
             return Ok(());
         }
         match self.replicas().await {
-            Some(findings) => summary.findings(&findings, &[]),
-            None => summary.finding("liveness: the members did not converge on one log index"),
+            Ok(findings) => summary.findings(&findings, &[]),
+            Err(late) => summary.finding(format!("liveness: {late}")),
         }
         let tally = self.api_client.tally();
         let broken = tally.broken.load(Ordering::Relaxed);
@@ -252,21 +252,27 @@ impl Harness {
         Ok(())
     }
 
-    /// Compares the members' digests at one index. Returns `None` if they do not converge.
-    pub(super) async fn replicas(&self) -> Option<Vec<Finding>> {
+    /// Compares the members' digests at one index. If they do not converge, the error has each member's last response.
+    pub(super) async fn replicas(&self) -> Result<Vec<Finding>, Error> {
         let started = Instant::now();
         let members = self.api_client.roster().all();
-        while started.elapsed() < SETTLE_LIMIT {
-            let asked = members.iter().map(admin::replica);
-            let answers = futures::future::join_all(asked).await;
-            let replicas: Vec<_> = answers.into_iter().flatten().collect();
+        loop {
+            let responses = futures::future::join_all(members.iter().map(admin::replica)).await;
+            let replicas: Vec<_> = responses.iter().flatten().cloned().collect();
             if replicas.len() == members.len()
                 && let Some(findings) = replicas::check(&replicas)
             {
-                return Some(findings);
+                return Ok(findings);
+            }
+            if started.elapsed() >= SETTLE_LIMIT {
+                let states = responses.iter().map(|response| match response {
+                    Ok(replica) => format!("{} is at {}", replica.member, replica.applied),
+                    Err(error) => error.to_string(),
+                });
+                let states = states.collect::<Vec<_>>().join("; ");
+                return Err(Error::late(format!("the members to converge on one log index ({states})"), SETTLE_LIMIT));
             }
             sleep(Duration::from_millis(200)).await;
         }
-        None
     }
 }

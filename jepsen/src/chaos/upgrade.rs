@@ -12,7 +12,11 @@ use std::{
 
 use tokio::time::{Instant, sleep};
 
-use super::{Harness, Options, failover::made, outside};
+use super::{
+    Harness, Options,
+    failover::{first_failure, made},
+    outside,
+};
 use crate::{
     Error,
     backend::{Backend, Journal, Script},
@@ -114,11 +118,7 @@ impl Run {
             return Err(Error::Setup(format!("the clients did not keep up the load in the step \"{name}\"")));
         }
 
-        let differences = self
-            .harness
-            .replicas()
-            .await
-            .ok_or_else(|| Error::late(format!("the members to converge on one log index after \"{name}\""), LIMIT))?;
+        let differences = self.harness.replicas().await.map_err(|late| Error::Setup(format!("after the step \"{name}\": {late}")))?;
         self.summary.findings(&differences, &[]);
         let status = self.harness.cluster.member("n1")?.endpoint.ask(&Request::get("/v1/jeroboam/status"), LIMIT).await?;
         let version =
@@ -168,7 +168,7 @@ impl Run {
         summary.findings(&report.findings, &events);
         let failed = (report.unknown + report.refused + bays.refusals().len()) as u64 + bays.unknown();
         if failed > 0 {
-            summary.finding(format!("{failed} writes failed"));
+            summary.finding(format!("{failed} writes failed: {}", first_failure(&events)));
         }
         let (templates, created) = (report.acknowledged as u64, bays.expected_states().len() as u64);
         let mut writes = Table::new("writes", &["templates", "bays", "failed", "lost", "duplicated"]);

@@ -26,8 +26,8 @@ use crate::{
     Error, RandomSource,
     backend::{Backend, Call, Journal, Script},
     chaos::{Harness, Options, churn::Sampler, failover::made, outside},
-    check::{Finding, effects, replicas},
-    rest::{admin, bay::Bays, baymodel},
+    check::{Finding, effects},
+    rest::{bay::Bays, baymodel},
     workload::Load,
 };
 
@@ -43,8 +43,8 @@ const READY: Duration = Duration::from_secs(30);
 const HEARD: (Duration, u32) = (Duration::from_secs(5), 3);
 /// The time to wait for a panicked member to exit.
 const ENDING: Duration = Duration::from_millis(1500);
-/// Time limit for a member that is shutting down. Its own timeouts are shorter.
-const FAREWELL: Duration = Duration::from_secs(5);
+/// Time limit for a member's shutdown. Its `stop.*` settings add up to 35 s.
+const SHUTDOWN_LIMIT: Duration = Duration::from_secs(40);
 /// The maximum number of concurrent lifecycles.
 const LIFECYCLES: usize = 10;
 /// Time limit for the last lifecycles.
@@ -369,6 +369,7 @@ impl CellRunner {
     /// Stops everything and checks the final state.
     pub(super) async fn end(mut self, last: usize) -> Result<(), Error> {
         self.free().await?;
+        let disarmed = Instant::now();
         self.ready(last).await?;
         let lifecycles = async {
             while !self.lifecycles.is_empty() {
@@ -378,8 +379,11 @@ impl CellRunner {
         if timeout(LAST, lifecycles).await.is_err() {
             self.outcomes.found(last, "lifecycles did not finish");
         }
-        // A member that the last panic ended may have kept serving for a while.
-        sleep(FAREWELL).await;
+        // After a panic, a member serves until its running steps end or time out. Those of the expiring bays always time out.
+        while disarmed.elapsed() < SHUTDOWN_LIMIT {
+            self.ready(last).await?;
+            sleep(ENDING).await;
+        }
         self.ready(last).await?;
         std::mem::take(&mut self.watch).stop().await;
         self.check_expired(last).await;
@@ -451,20 +455,10 @@ impl CellRunner {
             self.outcomes.found(last, format!("liveness: {late}"));
             return;
         }
-        let started = Instant::now();
-        let members = self.harness.api_client.roster().all();
-        while started.elapsed() < SETTLE_LIMIT {
-            let answers = futures::future::join_all(members.iter().map(admin::replica)).await;
-            let replicas: Vec<_> = answers.into_iter().flatten().collect();
-            if replicas.len() == members.len()
-                && let Some(findings) = replicas::check(&replicas)
-            {
-                findings.iter().for_each(|finding| self.outcomes.found(last, finding.to_string()));
-                return;
-            }
-            sleep(Duration::from_millis(200)).await;
+        match self.harness.replicas().await {
+            Ok(findings) => findings.iter().for_each(|finding| self.outcomes.found(last, finding.to_string())),
+            Err(late) => self.outcomes.found(last, format!("liveness: {late}")),
         }
-        self.outcomes.found(last, "the members did not converge on one log index");
     }
 
     /// Checks that deleted bays leaked nothing and that complete ones have exactly one network, allowing time for calls in flight.
