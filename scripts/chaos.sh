@@ -15,8 +15,15 @@ trap finish EXIT
 # The campaigns hold figures against targets, so they run optimised. Apart, so that the member has the features of the packaged one.
 cargo_release build --release --locked --package jeroboam
 cargo_release build --release --locked --package jepsen
+# The campaigns run copies, which a build or a `cargo install` in the meantime cannot replace.
+programs="$JEROBOAM_CACHE/chaos"
+install -C -D -t "$programs" "$CARGO_TARGET_DIR"/release/{jeroboam,chaos}
 # Only these two need it.
-case " ${*:-matrix} " in *" matrix "* | *" authorities "*) scripts/faulty.sh ;; esac
+case " ${*:-matrix} " in *" matrix "* | *" authorities "*)
+    scripts/faulty.sh
+    install -C -t "$programs" "$CARGO_TARGET_DIR/debug/jeroboam-faulty"
+    ;;
+esac
 # Only bays on this host need machines.
 case " $* " in *" swarm "*) scripts/swarm-node.sh ;; *" local "*) scripts/kubernetes-node.sh ;; esac
 # Only published clients need a Keystone, and themselves.
@@ -38,20 +45,40 @@ chaos() {
         scripts/kubernetes.sh up
     fi
     # shellcheck disable=SC2046 # names and values are words
-    env $(scripts/kubernetes.sh env) "$CARGO_TARGET_DIR/release/chaos" --jeroboam "$CARGO_TARGET_DIR/release/jeroboam" "$@" || status=$?
+    env $(scripts/kubernetes.sh env) "$programs/chaos" --jeroboam "$programs/jeroboam" "$@" || status=$?
     [ "$with_kubernetes" = no ] || scripts/kubernetes.sh down
     return "$status"
 }
 if [ $# -gt 0 ]; then chaos "$@"; exit; fi
-status=0
-for campaign in failover durability linearizable membership containers volumes race churn rolling hang storm scale balancer pairs clients stacks calls secrets authorities matrix; do
-    bold "$campaign"
-    chaos "$campaign" || status=$?
-done
-bold "scenarios and combined faults"
-chaos scenarios || status=$?
-chaos faults --seeds 0..100 || status=$?
-chaos faults --seeds 100..150 --workload ownership || status=$?
-chaos faults --seeds 150..175 --members 5 || status=$?
-chaos faults --seeds 175..200 --members 5 --workload ownership || status=$?
-exit "$status"
+
+# campaigns "NAME ARGUMENT…"…: runs all of them, one after the other, and adds a line for each to $results.
+campaigns() {
+    # A lane must not stop another lane's Kubernetes.
+    local campaign words began status with_kubernetes=no
+    for campaign in "$@"; do
+        bold "$campaign"
+        read -r -a words <<<"$campaign"
+        began=$SECONDS status=0
+        chaos "${words[@]}" || status=$?
+        printf '%6d %7d  %s\n' "$status" $((SECONDS - began)) "$campaign" >>"$results"
+    done
+}
+logs="$JEROBOAM_CACHE/logs"
+results="$logs/chaos-results.log"
+mkdir -p "$logs"
+echo "status seconds  campaign" >"$results"
+
+# These compare times with targets, so each has the machine to itself.
+campaigns scale hang storm scenarios churn rolling failover
+
+# The others mostly wait for leases and timeouts, so they run in three lanes. Only one lane may use the Docker Engine. The lanes form a
+# pipeline, because background jobs would ignore Ctrl-C.
+bold "the other campaigns; follow them in $logs/chaos-lane-*.log"
+[ -n "$(scripts/kubernetes.sh env)" ] || with_kubernetes=yes
+campaigns matrix clients containers volumes >"$logs/chaos-lane-docker.log" 2>&1 |
+    campaigns "faults --seeds 0..100" "faults --seeds 100..150 --workload ownership" "faults --seeds 150..175 --members 5" \
+        "faults --seeds 175..200 --members 5 --workload ownership" >"$logs/chaos-lane-faults.log" 2>&1 |
+    campaigns calls race stacks authorities secrets durability membership linearizable balancer pairs >"$logs/chaos-lane-mocks.log" 2>&1
+cat "$logs"/chaos-lane-*.log "$results"
+# A violation (1) outranks an unknown verdict (2) or a crash of the harness, and those outrank a skipped campaign (77).
+exit "$(awk 'NR > 1 {seen[$1 == 0 || $1 == 1 || $1 == 77 ? $1 : 2]} END {print 1 in seen ? 1 : 2 in seen ? 2 : 77 in seen ? 77 : 0}' "$results")"
