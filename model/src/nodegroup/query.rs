@@ -64,10 +64,13 @@ pub fn counts(groups: &[NodeGroup]) -> Counts {
 
 /// Returns the counts of each cluster, in order, from the index alone.
 pub fn counts_of(view: &(impl View + ?Sized), clusters: impl Iterator<Item = ClusterId>) -> Result<Vec<Counts>, Fault> {
-    let prefixes: Vec<Vec<u8>> = clusters.map(|cluster| index_prefix(Index::NodeGroupByCluster, cluster.bytes())).collect();
+    // IDs begin with their creation time, so the rows of a page are mostly neighbours, which are cheapest to read in key order.
+    let mut sorted: Vec<(ClusterId, usize)> = clusters.zip(0..).collect();
+    sorted.sort_unstable();
+    let prefixes: Vec<Vec<u8>> = sorted.iter().map(|(cluster, _)| index_prefix(Index::NodeGroupByCluster, cluster.bytes())).collect();
     let mut all = vec![Counts::default(); prefixes.len()];
     view.scan_each(&prefixes, &mut |number, _, covered| {
-        if let Some(counts) = all.get_mut(number) {
+        if let Some(counts) = sorted.get(number).and_then(|(_, position)| all.get_mut(*position)) {
             counts.add_covered(covered);
         }
         Visit::Continue

@@ -14,6 +14,9 @@ use crate::error::Error;
 use crate::rocks::corruption::Corruption;
 use crate::rocks::options;
 
+/// A seek searches every file and memtable, and costs about as much as a dozen steps.
+const STEPS_BEFORE_SEEK: usize = 5;
+
 /// An open database and its name for errors.
 pub(crate) struct Database {
     db: DB,
@@ -91,7 +94,8 @@ impl Database {
         copied.collect::<Result<_, _>>().map_err(|error| self.error("reading", &error))
     }
 
-    /// Visits the rows that begin with each prefix. Reuses one iterator, because creating one costs more than a short scan.
+    /// Visits the rows that begin with each prefix. Reuses one iterator, because creating one costs more than a short scan. Ascending
+    /// prefixes that are close together need no seek.
     pub(crate) fn scan_each(
         &self,
         family: Family,
@@ -100,8 +104,14 @@ impl Database {
         visit: &mut VisitEach<'_>,
     ) -> Result<(), Error> {
         let mut rows: DBRawIterator<'_> = self.db.raw_iterator_cf_opt(self.family(family)?, options);
+        let mut previous: Option<&[u8]> = None;
         for (number, prefix) in prefixes.iter().enumerate() {
-            rows.seek(prefix);
+            // The iterator has not passed any row of this prefix if all rows of the previous one sort before it.
+            let ahead = previous.replace(prefix).is_some_and(|previous| previous < prefix.as_slice() && !prefix.starts_with(previous));
+            if !(ahead && step_to(&mut rows, prefix)) {
+                rows.status().map_err(|error| self.error("reading", &error))?;
+                rows.seek(prefix);
+            }
             while let Some((key, value)) = rows.item().filter(|(key, _)| key.starts_with(prefix)) {
                 if visit(number, key, value) == Visit::Stop {
                     break;
@@ -159,6 +169,17 @@ impl Database {
     fn family(&self, family: Family) -> Result<&ColumnFamily, Error> {
         self.db.cf_handle(family.name()).ok_or_else(|| Error::corrupt(self.name.clone(), format!("family {} is missing", family.name())))
     }
+}
+
+/// Moves forward to the first row at or after `target`, if it is near. Returns whether it was reached.
+fn step_to(rows: &mut DBRawIterator<'_>, target: &[u8]) -> bool {
+    for _ in 0..STEPS_BEFORE_SEEK {
+        match rows.key() {
+            Some(key) if key < target => rows.next(),
+            found => return found.is_some(),
+        }
+    }
+    false
 }
 
 /// Converts a RocksDB error. A full disk has no error kind of its own, so it is recognized by the message.

@@ -211,7 +211,21 @@ async fn together(engine: &dyn Engine) -> Outcome {
         if key == b"ab" { Visit::Stop } else { Visit::Continue }
     })?;
     let each = [(0, "c"), (0, "ca"), (2, "a"), (2, "ab"), (3, "b")].map(|(number, key)| (number, key.as_bytes().to_vec()));
-    ensure(found == each, "prefixes are walked in their order, and a stop ends one of them")
+    ensure(found == each, "prefixes are walked in their order, and a stop ends one of them")?;
+    // Every pair: repeated, nested, absent, adjacent and distant, in both orders.
+    let prefixes = keys(&["", "a", "aa", "ab", "ac", "b", "bb", "c", "ca", "d", "x"]);
+    for pair in prefixes.iter().flat_map(|first| prefixes.iter().map(move |second| [first.clone(), second.clone()])) {
+        for after_first in [Visit::Continue, Visit::Stop] {
+            let mut found = Vec::new();
+            view.scan_each(Family::Rows, &pair, &mut |number, key, _| {
+                found.extend((number == 1).then(|| key.to_vec()));
+                if number == 0 { after_first } else { Visit::Continue }
+            })?;
+            let expected = rows.iter().map(|(key, _)| key.as_bytes()).filter(|key| key.starts_with(&pair[1]));
+            ensure(found.iter().map(Vec::as_slice).eq(expected), "the rows of a prefix do not depend on the prefix before it")?;
+        }
+    }
+    Ok(())
 }
 
 async fn callbacks(engine: &dyn Engine) -> Outcome {
