@@ -1,7 +1,7 @@
 //! Octavia (load balancer) calls: finds and deletes load balancers that clusters leave behind.
 //!
-//! Nothing is created here. Stacks create the masters' load balancers, and Kubernetes those of its services. The latter belong to no stack,
-//! have the cluster's name at the end of their description, and must be deleted before its network.
+//! Nothing is created here. Stacks create the masters' load balancers, and Kubernetes those of its services and ingresses. The latter belong
+//! to no stack, have the cluster's name in their description, and must be deleted before its network.
 
 use http::{Method, StatusCode};
 use serde::Deserialize;
@@ -53,10 +53,14 @@ pub async fn tagged(session: &Session, tag: &str) -> Result<Vec<Balancer>, Error
 /// # Errors
 /// Fails if the request to Octavia fails.
 pub async fn of_cluster(session: &Session, cluster: &str) -> Result<Vec<Balancer>, Error> {
-    let ending = format!("from cluster {cluster}");
     let mut balancers = list(session, "").await?;
-    balancers.retain(|balancer| balancer.description.as_deref().is_some_and(|description| description.ends_with(&ending)));
+    balancers.retain(|balancer| balancer.description.as_deref().is_some_and(|description| names_cluster(description, cluster)));
     Ok(balancers)
+}
+
+/// Whether a description ends with this cluster's name. The ingress controller appends the version of the Ingress.
+fn names_cluster(description: &str, cluster: &str) -> bool {
+    description.rsplit_once(", version: ").map_or(description, |(rest, _)| rest).ends_with(&format!("from cluster {cluster}"))
 }
 
 /// Returns a load balancer by ID; `None` if it does not exist.

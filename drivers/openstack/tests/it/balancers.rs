@@ -15,12 +15,14 @@ async fn balancers_are_found_by_tag_and_kubernetes_description() {
             balancer("api", "", &["cluster=c1"]),
             balancer("web", "Kubernetes external service web from cluster c1", &[]),
             balancer("else", "Kubernetes external service web from cluster c10", &["cluster=c10"]),
+            balancer("ingress", "Kubernetes Ingress shop in namespace default from cluster c1, version: 7", &[]),
+            balancer("other", "Kubernetes Ingress shop in namespace default from cluster c10, version: 7", &[]),
         ]);
         world.page = 1;
     });
     let ids = |found: Vec<octavia::Balancer>| found.into_iter().map(|balancer| balancer.id).collect::<Vec<_>>();
     assert_eq!(ids(octavia::tagged(&session, "cluster=c1").await.unwrap()), ["api"]);
-    assert_eq!(ids(octavia::of_cluster(&session, "c1").await.unwrap()), ["web"]);
+    assert_eq!(ids(octavia::of_cluster(&session, "c1").await.unwrap()), ["web", "ingress"]);
 }
 
 #[tokio::test]
