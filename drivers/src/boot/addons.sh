@@ -35,7 +35,7 @@ addon_lease() {
 apiVersion: coordination.k8s.io/v1
 kind: Lease
 metadata: {name: jeroboam-addons, namespace: kube-system, resourceVersion: "$version"}
-spec: {holderIdentity: "$(name)", leaseDurationSeconds: $addon_patience, renewTime: "$(date -u +%FT%T.%6NZ)"}
+spec: {holderIdentity: "$(name)", leaseDurationSeconds: $addon_patience, renewTime: "$(date -u +%FT%T.000000Z)"}
 LEASE
 }
 
