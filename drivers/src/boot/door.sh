@@ -3,10 +3,28 @@
 # certificates anew for everybody who comes. So others can take their place while the engine and its containers go on.
 write_door() {
     cat >"$folder/door" <<'PYTHON'
-import select, socket, ssl, sys, threading
+import collections, select, socket, ssl, sys, threading
 
 FOLDER, PORT = sys.argv[1], int(sys.argv[2])
 LATER = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
+# A handshake needs no certificate, so handshakes have limits of their own. All together need fewer than 1,024 file descriptors.
+MAX_HANDSHAKES, MAX_HANDSHAKES_PER_SOURCE, MAX_SESSIONS = 256, 32, 256
+handshakes, lock, sessions = collections.Counter(), threading.Lock(), threading.BoundedSemaphore(MAX_SESSIONS)
+
+
+def begin_handshake(source):
+    with lock:
+        if sum(handshakes.values()) >= MAX_HANDSHAKES or handshakes[source] >= MAX_HANDSHAKES_PER_SOURCE:
+            return False
+        handshakes[source] += 1
+        return True
+
+
+def end_handshake(source):
+    with lock:
+        handshakes[source] -= 1
+        if not handshakes[source]:
+            del handshakes[source]
 
 
 def known(guest):
@@ -43,18 +61,29 @@ def carry(guest, engine):
                 pass
 
 
-def welcome(guest):
+def welcome(guest, source):
     try:
-        guest.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-        guest.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 60)
-        with known(guest) as guest, socket.socket(socket.AF_UNIX) as engine:
-            engine.connect("/var/run/docker.sock")
-            guest.setblocking(False)
-            engine.setblocking(False)
-            carry(guest, engine)
-            # Without a farewell what was said would count as cut off.
-            guest.unwrap()
+        try:
+            guest.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+            guest.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 60)
+            guest = known(guest)
+        finally:
+            end_handshake(source)
+        if not sessions.acquire(blocking=False):
+            return
+        try:
+            with socket.socket(socket.AF_UNIX) as engine:
+                engine.connect("/var/run/docker.sock")
+                guest.setblocking(False)
+                engine.setblocking(False)
+                carry(guest, engine)
+                # Without a farewell what was said would count as cut off.
+                guest.unwrap()
+        finally:
+            sessions.release()
     except OSError:
+        pass
+    finally:
         guest.close()
 
 
@@ -63,7 +92,11 @@ with socket.socket() as door:
     door.bind(("", PORT))
     door.listen(128)
     while True:
-        threading.Thread(target=welcome, args=door.accept()[:1], daemon=True).start()
+        guest, (source, _) = door.accept()
+        if begin_handshake(source):
+            threading.Thread(target=welcome, args=(guest, source), daemon=True).start()
+        else:
+            guest.close()
 PYTHON
 }
 

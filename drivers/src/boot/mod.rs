@@ -76,4 +76,6 @@ pub(crate) fn compressed(script: &str) -> Result<String, Error> {
 }
 
 #[cfg(test)]
+mod proxy_tests;
+#[cfg(test)]
 mod tests;
