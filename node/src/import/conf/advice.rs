@@ -32,7 +32,8 @@ const ADVICE: &[(&str, &str, &str)] = &[
     ("keystone_auth*", "user_id", "set keystone.username instead"),
     ("keystone_auth*", "project_id", "set keystone.project_name instead"),
     ("keystone_auth", "*", "there is one service user, in [keystone]; the heat driver has its own, in [drivers.heat]"),
-    ("trust", "cluster_user_trust", "a cluster gets a trust whenever a trustee domain is set; see keystone.trust_roles"),
+    ("trust", "trustee_domain_*", NO_TRUST),
+    ("trust", "roles", NO_TRUST),
     ("oslo_policy", "policy_dirs", "the directory policy.d beside api.policy is read"),
     ("oslo_policy", "enforce_*", "compare the default rules with `jeroboam policy list`"),
     ("drivers", "default_driver", "it names a driver of Magnum; see api.default_driver"),
@@ -45,6 +46,7 @@ const ADVICE: &[(&str, &str, &str)] = &[
 ];
 
 const NO_QUEUE: &str = "not needed: there is no message queue";
+const NO_TRUST: &str = "left out, because cluster_user_trust is off and every cluster would get a trust; see keystone.trustee_domain_name";
 const WORKERS: &str = "not needed: a member is one process; see runtime.workers";
 const LOG: &str = "the log goes to standard error; see log.format and log.filter";
 const CACHE: &str = "not needed: each member caches in memory";

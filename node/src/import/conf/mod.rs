@@ -66,6 +66,7 @@ pub(crate) fn translate(files: &[PathBuf], overrides: Vec<(String, String, Strin
     if !overrides.iter().any(|(key, ..)| key.starts_with("peer.")) {
         translator.set_default("peer.tls_dir", "/etc/jeroboam/tls".to_owned(), "create it with `jeroboam pki member`");
     }
+    translator.set_default("drivers.docker.endpoint", String::new(), "Magnum lets no user run containers on its own host");
     let (mut flags, untranslated) = translator.finish();
     flags.retain(|(key, ..)| !overrides.iter().any(|(overridden, ..)| overridden == key));
     flags.extend(overrides);

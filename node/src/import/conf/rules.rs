@@ -36,6 +36,13 @@ const RULES: &[Rule] = &[
     ("keystone_auth", "cafile", "keystone.cafile", text),
     (AUTHTOKEN, "token_cache_time", "keystone.token_cache_ttl", |found| seconds(found, 1)),
     (AUTHTOKEN, "http_connect_timeout", "keystone.timeout", |found| seconds(found, 1)),
+    ("heat_client", "region_name", "drivers.heat.region", text),
+    ("heat_client", "endpoint_type", "drivers.heat.interface", interface),
+    ("heat_client", "ca_file", "drivers.heat.ca_file", text),
+];
+
+/// These make Jeroboam give every cluster a trust. Magnum does that only with `cluster_user_trust`.
+const TRUST_RULES: &[Rule] = &[
     ("trust", "trustee_domain_id", "keystone.trustee_domain_id", text),
     ("trust", "trustee_domain_name", "keystone.trustee_domain_name", text),
     ("trust", "trustee_domain_admin_id", "keystone.trustee_domain_admin_id", text),
@@ -44,9 +51,6 @@ const RULES: &[Rule] = &[
     ("trust", "trustee_domain_admin_domain_name", "keystone.trustee_domain_admin_domain_name", text),
     ("trust", "trustee_domain_admin_password", "keystone.trustee_domain_admin_password", text),
     ("trust", "roles", "keystone.trust_roles", list),
-    ("heat_client", "region_name", "drivers.heat.region", text),
-    ("heat_client", "endpoint_type", "drivers.heat.interface", interface),
-    ("heat_client", "ca_file", "drivers.heat.ca_file", text),
 ];
 
 /// The options of a service user, with their deprecated names.
@@ -67,7 +71,10 @@ const CLIENTS: [&str; 4] = ["nova_client", "glance_client", "neutron_client", "b
 
 /// Applies every rule. `directory` holds `magnum.conf`.
 pub(super) fn apply(translator: &mut Translator<'_>, directory: &Path) -> Result<(), Error> {
-    for (section, option, key, convert) in RULES {
+    let delegates = translator.find("trust", "cluster_user_trust")?;
+    delegates.iter().for_each(|found| translator.consume(found));
+    let trust_rules = if delegates.map_or(Ok(false), |found| found.boolean())? { TRUST_RULES } else { &[] };
+    for (section, option, key, convert) in RULES.iter().chain(trust_rules) {
         translator.convert((section, option), key, convert)?;
     }
     for client in CLIENTS {

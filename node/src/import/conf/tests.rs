@@ -32,6 +32,16 @@ fn sample_becomes_a_valid_configuration() {
 }
 
 #[test]
+fn translation_grants_no_trust_and_no_driver_that_magnum_withholds() {
+    for setting in ["cluster_user_trust = False", ""] {
+        let translation = translated(&[("magnum.conf", &SAMPLE.replace("cluster_user_trust = True", setting))], true).unwrap();
+        let drivers = loaded(&translation).drivers;
+        assert!(drivers.trusts.is_none() && drivers.local.is_none(), "{setting}");
+        assert!(translation.remarks().contains("[trust] trustee_domain_name: left out, because cluster_user_trust is off"));
+    }
+}
+
+#[test]
 fn every_other_option_is_named_and_no_secret_is_shown() {
     let translation = translated(&[("magnum.conf", SAMPLE)], false).unwrap();
     loaded(&translation);
