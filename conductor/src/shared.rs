@@ -3,7 +3,13 @@
 use std::{sync::Arc, time::Duration};
 
 use drivers::Caller;
-use model::{MemberId, Refusal, command::Command, id::ClusterId, outcome::Class, ownership};
+use model::{
+    MemberId, Refusal,
+    command::{Actor, Command},
+    id::ClusterId,
+    outcome::Class,
+    ownership,
+};
 use raft::{Consistency, Handle, Write, handle::SharedView, platform::RandomSource};
 use tokio::time::Instant;
 use traces::{Kind, Span};
@@ -45,8 +51,17 @@ impl Shared {
 
     /// Writes a command to the log. A refusal for a stale epoch becomes [`TaskError::Stale`]; others are returned in the inner result.
     pub(crate) async fn write(&self, command: Command) -> Result<Result<model::Done, Refusal>, TaskError> {
+        self.submit(Write::system(command)).await
+    }
+
+    /// Like [`Self::write`], for a command that users send too, and that therefore sees only the actor's projects.
+    pub(crate) async fn write_in_any_project(&self, command: Command) -> Result<Result<model::Done, Refusal>, TaskError> {
+        self.submit(Write { actor: Some(Actor { all_projects: true, ..Actor::default() }), ..Write::system(command) }).await
+    }
+
+    async fn submit(&self, write: Write) -> Result<Result<model::Done, Refusal>, TaskError> {
         let span = Span::child(Kind::Internal, || "raft.write".to_owned());
-        let written = self.handle.write(Write::system(command), self.deadline()).await;
+        let written = self.handle.write(write, self.deadline()).await;
         span.end_with(&written);
         let result = written?.outcome.into_result();
         if let Err(refusal) = &result

@@ -73,8 +73,9 @@ pub(crate) async fn nodes(shared: &Shared, desired: &DesiredCluster) -> Result<O
         let provisioner = shared.registry.provisioner(desired)?;
         let Some(kept) = provisioner.nodes(desired).await? else { return Ok(None) };
         let Some(provisioned) = provisioner.look(desired).await? else { return Ok(None) };
-        let engine = shared.connect(desired, &provisioned).await?.look().await?;
-        Ok(Some(merge_readiness(kept, &engine.nodes).iter().map(|node| record(desired.id, node)).collect()))
+        let engine = shared.connect(desired, &provisioned).await?;
+        let nodes = merge_readiness(kept, &engine.look().await?.nodes, engine.drains());
+        Ok(Some(nodes.iter().map(|node| record(desired.id, node)).collect()))
     };
     timeout(TIME_LIMIT, call).await.map_err(|_| timed_out(TIME_LIMIT))?
 }
@@ -95,10 +96,11 @@ pub(crate) async fn endpoint(shared: &Shared, desired: &DesiredCluster, provisio
 
 async fn observe_endpoint(shared: &Shared, desired: &DesiredCluster, provisioned: &Provisioned) -> Result<ObservedCluster, Error> {
     let kept = shared.registry.provisioner(desired)?.nodes(desired).await?;
-    let seen = shared.connect(desired, provisioned).await?.look().await.map_err(|error| with_remedy(desired, provisioned, error))?;
+    let engine = shared.connect(desired, provisioned).await?;
+    let seen = engine.look().await.map_err(|error| with_remedy(desired, provisioned, error))?;
     // The provisioner has just found the cluster on this member's engine.
     let backend_id = engine_id::join(&provisioned.backend_id, shared.registry.engine_id(&desired.driver).await?.as_deref());
-    Ok(to_records(desired.id, &Provisioned { backend_id, ..provisioned.clone() }, seen, kept))
+    Ok(to_records(desired.id, &Provisioned { backend_id, ..provisioned.clone() }, (seen, engine.drains()), kept))
 }
 
 /// Adds the usual cause to the error of an API that has never responded: the members have no route to its address.
@@ -122,8 +124,12 @@ fn with_remedy(desired: &DesiredCluster, provisioned: &Provisioned, error: Error
 }
 
 /// Merges readiness: a provisioner's node that the engine also knows, by name or address, must be ready in both.
-pub(crate) fn merge_readiness(kept: Vec<ObservedNode>, engine: &[ObservedNode]) -> Vec<ObservedNode> {
-    let known = |node: &ObservedNode| engine.iter().find(|other| same(other, node)).is_none_or(|other| other.ready);
+///
+/// If the engine `lists_all` nodes in service, one that it lacks is not ready: it has not joined, or its server is gone and the cloud
+/// controller has deleted its Node. If the two have no node in common, they name them differently, and a missing name means nothing.
+pub(crate) fn merge_readiness(kept: Vec<ObservedNode>, engine: &[ObservedNode], lists_all: bool) -> Vec<ObservedNode> {
+    let must_know = lists_all && kept.iter().any(|node| engine.iter().any(|other| same(other, node)));
+    let known = |node: &ObservedNode| engine.iter().find(|other| same(other, node)).map_or(!must_know, |other| other.ready);
     kept.into_iter().map(|node| ObservedNode { ready: node.ready && known(&node), ..node }).collect()
 }
 
@@ -145,16 +151,17 @@ pub(crate) fn from_record(node: &Node) -> Option<ObservedNode> {
     })
 }
 
-/// Builds the records from an observation. `kept` holds the provisioner's nodes, if it manages node groups.
+/// Builds the records from an observation. `kept` holds the provisioner's nodes, if it manages node groups. For `lists_all`, see
+/// [`merge_readiness`].
 pub(crate) fn to_records(
     cluster: ClusterId,
     provisioned: &Provisioned,
-    mut seen: ObservedEngine,
+    (mut seen, lists_all): (ObservedEngine, bool),
     kept: Option<Vec<ObservedNode>>,
 ) -> ObservedCluster {
     let machines = match kept {
         Some(kept) => {
-            let machines = merge_readiness(kept, &seen.nodes);
+            let machines = merge_readiness(kept, &seen.nodes, lists_all);
             drop_deleted_nodes(&mut seen, &machines);
             add_readiness(&mut seen, &machines);
             machines
@@ -272,11 +279,13 @@ mod tests {
                 epoch: None,
             };
             let kept = kept.iter().map(|name| node(name, true)).collect();
-            let observed = to_records(ClusterId::new(Uuid::from_u128(1)), &provisioned, seen, Some(kept)).observed;
+            let observed = to_records(ClusterId::new(Uuid::from_u128(1)), &provisioned, (seen, true), Some(kept)).observed;
             (observed.health == Some(Health::Healthy.into()), observed.health_reason.len())
         };
         assert_eq!(health(&[("a", true), ("b", false)], &["a"]), (true, 3), "b was removed");
         assert_eq!(health(&[("a", true), ("b", false)], &["a", "b"]), (false, 4), "b is down");
         assert_eq!(health(&[("x", true), ("y", false)], &["a"]), (false, 5), "nobody can tell which of them a is");
+        assert_eq!(health(&[("a", true)], &["a", "b"]), (false, 4), "the Node of b is missing");
+        assert_eq!(health(&[("x", true)], &["a"]), (true, 4), "x may be a");
     }
 }

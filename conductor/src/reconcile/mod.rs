@@ -12,8 +12,8 @@
 //! *A step* (`step`) records its intent, checks the lease, calls the backend and records the outcome, all under the epoch. A later owner
 //! continues from the recorded intent.
 //!
-//! Reading order: `next`, `in_doubt`, `retry`, `poll_interval`, `cluster_view`, `step`, `worker`, `poll`, `baseline`, `report`,
-//! `startup_throttle`, `poll_limiter`, `watches`, `supervisor`.
+//! Reading order: `next`, `in_doubt`, `retry`, `poll_interval`, `cluster_view`, `step`, `worker`, `poll`, `baseline`, `healer`,
+//! `report`, `startup_throttle`, `poll_limiter`, `watches`, `supervisor`.
 
 pub mod next;
 
@@ -38,6 +38,8 @@ pub(crate) mod worker;
 pub(crate) mod poll;
 
 pub(crate) mod baseline;
+
+pub(crate) mod healer;
 
 pub(crate) mod report;
 

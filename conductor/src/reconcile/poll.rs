@@ -20,7 +20,7 @@ use std::{
 use drivers::{DesiredCluster, Engine, Error, Mark, ObservedContainer, ObservedEngine, ObservedNode, ObservedWorkload, Provisioned};
 use model::{
     Page,
-    cluster::{self, Cluster, Health, Status, heal},
+    cluster::{self, Cluster, Health, Status, brake, heal},
     command::{ContainerObservation, Observation, WorkloadObservation},
     container::{self, Container, ContainerStatus, Wanted},
     id::{ClusterId, OperationId},
@@ -50,6 +50,8 @@ pub(crate) struct PollResult {
     engine: Result<ObservedEngine, Error>,
     /// Whether the engine was queried; false if connecting failed.
     asked: bool,
+    /// Whether the engine knows every node that is in service, as those that drain do.
+    lists_all: bool,
     containers: Option<Vec<ObservedContainer>>,
     workloads: Option<Vec<ObservedWorkload>>,
     /// The provisioner's nodes, if [`needs_node_status`].
@@ -71,7 +73,7 @@ impl PollResult {
 
     /// Whether the engine is healthy and all nodes are ready.
     pub(crate) fn healthy(&self) -> bool {
-        let ready = self.kept.as_ref().is_none_or(|kept| kept.iter().all(|node| node.ready));
+        let ready = unready_nodes(self).is_none_or(|down| down.is_empty());
         ready && self.engine.as_ref().is_ok_and(|engine| matches!(engine.health, None | Some(Health::Healthy)))
     }
 
@@ -92,7 +94,15 @@ pub(crate) async fn run(shared: &Shared, cluster_view: &ClusterView, epoch: u64)
     let engine = match Box::pin(connect(shared, cluster_view, epoch, &provisioned)).await {
         Ok(engine) => engine,
         Err(error) => {
-            return Ok(Some(PollResult { engine: Err(error), asked: false, containers: None, workloads: None, kept: None, before }));
+            return Ok(Some(PollResult {
+                engine: Err(error),
+                asked: false,
+                lists_all: false,
+                containers: None,
+                workloads: None,
+                kept: None,
+                before,
+            }));
         }
     };
     let seen = timeout(bound, engine.look()).await.map_err(|_| late()).and_then(|seen| seen);
@@ -106,7 +116,7 @@ pub(crate) async fn run(shared: &Shared, cluster_view: &ClusterView, epoch: u64)
     };
     shared.metrics.polled(seen.is_ok());
     let kept = if seen.is_ok() && needs_node_status(cluster_view) { provisioner_nodes(shared, cluster_view, bound).await } else { None };
-    Ok(Some(PollResult { engine: seen, asked: true, containers, workloads, kept, before }))
+    Ok(Some(PollResult { engine: seen, asked: true, lists_all: engine.drains(), containers, workloads, kept, before }))
 }
 
 /// Connects for a poll, after checking and if necessary recording the cluster's Docker Engine.
@@ -255,7 +265,11 @@ fn cluster_diff(view: &SharedView, cluster: &Cluster, seen: &PollResult, observa
     let observed = match (&seen.engine, cluster_view::provisioned(cluster)) {
         (Ok(engine), Some(provisioned)) => {
             let nodes = node::query::of_cluster(&**view, cluster.id)?;
-            let records = observe::to_records(cluster.id, &provisioned, engine.clone(), machines(&nodes, seen));
+            let mut records = observe::to_records(cluster.id, &provisioned, (engine.clone(), seen.lists_all), machines(&nodes, seen));
+            if let Some(brake) = brake::plan(&**view, cluster, &nodes)?.brake {
+                records.observed.health_reason.insert(brake::HEALTH_KEY.to_owned(), brake.to_string());
+                records.observed.set_health(Health::Unhealthy);
+            }
             let same = nodes.len() == records.nodes.len() && records.nodes.iter().all(|node| nodes.iter().any(|old| alike(old, node)));
             if !same {
                 observation.nodes = records.nodes;
@@ -280,12 +294,11 @@ fn machines(nodes: &[Node], seen: &PollResult) -> Option<Vec<ObservedNode>> {
     seen.kept.clone().or_else(recorded)
 }
 
-/// Returns the backend IDs of recorded nodes that are not ready; `None` if the poll has no node data.
-pub(crate) fn unready_nodes(seen: &PollResult, nodes: &[Node]) -> Option<BTreeSet<String>> {
+/// Returns the backend IDs of the nodes that are not ready; `None` if the poll has no node data.
+pub(crate) fn unready_nodes(seen: &PollResult) -> Option<BTreeSet<String>> {
     let engine = seen.engine.as_ref().ok()?;
-    let kept = observe::merge_readiness(seen.kept.clone()?, &engine.nodes);
-    let known = |id: &String| nodes.iter().any(|node| node.external_id.as_ref() == Some(id));
-    Some(kept.into_iter().filter(|node| !node.ready).map(|node| node.external_id).filter(known).collect())
+    let kept = observe::merge_readiness(seen.kept.clone()?, &engine.nodes, seen.lists_all);
+    Some(kept.into_iter().filter(|node| !node.ready).map(|node| node.external_id).collect())
 }
 
 fn alike(old: &Node, new: &Node) -> bool {

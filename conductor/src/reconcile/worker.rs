@@ -16,10 +16,9 @@ use std::{
 use drivers::About;
 use futures::FutureExt;
 use model::{
-    cluster::heal,
-    command::{ClusterHeal, Command, Observation, OperationEnd, Release},
+    cluster::brake::{self, Action},
+    command::{ClusterHeal, ClusterResize, Command, Observation, OperationEnd, OperationRetry, Release},
     id::{ClusterId, OperationId},
-    node::Node,
     operation::{self, Failure, Kind, Operation, State, StepOutcome, Subject},
     ownership::{self, Reason},
     peer::{Ended, Output},
@@ -37,6 +36,7 @@ use crate::{
     reconcile::{
         baseline::Baseline,
         cluster_view::ClusterView,
+        healer::Healer,
         in_doubt,
         next::{Facts, Next, NodeWork, Plan},
         poll,
@@ -123,10 +123,7 @@ pub(crate) struct Worker {
     timed_out: u32,
     /// Another owner may have acted before, and the backend has not been shown this epoch yet.
     inherited: bool,
-    /// Nodes that were not ready at the last poll.
-    down: BTreeSet<String>,
-    /// Whether the provisioner can replace a master. Polls ask only while a master is down or about to be replaced.
-    replaces_masters: bool,
+    healer: Healer,
     /// The replacement of a master during which the last poll saw all nodes and got the provisioner's answer.
     polled_for: Option<OperationId>,
 }
@@ -161,8 +158,7 @@ impl Worker {
             baseline: None,
             watches,
             watching: None,
-            down: BTreeSet::new(),
-            replaces_masters: false,
+            healer: Healer::default(),
             polled_for: None,
         }
     }
@@ -324,7 +320,7 @@ impl Worker {
         } else {
             drop(slot);
         }
-        let mut again = self.poll_at.min(self.heal(&cluster_view, model::meta::cluster_version(&*view)?).await?);
+        let mut again = self.poll_at.min(self.heal(&view, &cluster_view).await?);
         for operation in self.runnable(&cluster_view) {
             again = again.min(self.advance(&cluster_view, operation).await?);
         }
@@ -365,34 +361,39 @@ impl Worker {
         }
     }
 
-    /// Requests the replacement of a node that has been unready for as long as the cluster's policy allows. Returns when to check again.
-    ///
-    /// Apply decides, so a repeated request is harmless. Only nodes that this worker has itself observed as down are requested, and only
-    /// while the cluster's status permits changes.
-    async fn heal(&self, cluster_view: &ClusterView, cluster_version: u32) -> Result<Instant, TaskError> {
-        let ClusterView { cluster, desired, nodes, .. } = cluster_view;
-        if !cluster.status().changeable() {
+    /// Makes the next request of auto-healing if it is due. Returns when to check again. Apply decides, so a repeated request is harmless.
+    async fn heal(&mut self, view: &SharedView, cluster_view: &ClusterView) -> Result<Instant, TaskError> {
+        let ClusterView { cluster, nodes, .. } = cluster_view;
+        let now_ms = self.shared.handle.now_ms();
+        let Some((due_ms, action)) = self.healer.next(&brake::plan(&**view, cluster, nodes)?, cluster, nodes, now_ms) else {
             return Ok(self.poll_at);
-        }
-        let candidates = nodes.iter().filter(|node| self.is_down(node) && (!node.master || self.replaces_masters));
-        let due =
-            candidates.filter_map(|node| Some((heal::due_ms(cluster, (&desired.groups, nodes), node, cluster_version)?, node.id))).min();
-        let Some((due_ms, node)) = due else { return Ok(self.poll_at) };
-        let wait = due_ms.saturating_sub(self.shared.handle.now_ms());
-        if wait > 0 {
-            return Ok(Instant::now() + Duration::from_millis(wait));
+        };
+        if due_ms > now_ms {
+            return Ok(self.poll_at.min(Instant::now() + Duration::from_millis(due_ms - now_ms)));
         }
         let operation = OperationId::new(self.shared.handle.platform().id());
-        let command = ClusterHeal { id: self.cluster, epoch: self.handle.epoch, node, operation };
-        match self.shared.write(Command::ClusterHeal(command)).await? {
-            Ok(_) => tracing::warn!(cluster = %self.cluster, %node, "replacing a failed node"),
-            Err(refusal) => tracing::debug!(cluster = %self.cluster, %node, %refusal.message, "node replacement was refused"),
+        // The next request needs a new poll, whatever becomes of this one.
+        self.healer.down = None;
+        let written = match action {
+            Action::Replace(node) => {
+                self.shared.write(Command::ClusterHeal(ClusterHeal { id: self.cluster, epoch: self.handle.epoch, node, operation })).await?
+            }
+            Action::Retry(failed, _) => {
+                let retry = OperationRetry { operation: failed, retry: operation, secrets: None };
+                self.shared.write_in_any_project(Command::OperationRetry(retry)).await?
+            }
+            Action::Refill(group, node_count) => {
+                // The revision keeps this from undoing a user's resize.
+                let (id, expected_revision, group) = (self.cluster, cluster.revision, Some(group));
+                let resize = ClusterResize { id, expected_revision, group, node_count, operation, ..ClusterResize::default() };
+                self.shared.write_in_any_project(Command::ClusterResize(resize)).await?
+            }
+        };
+        match written {
+            Ok(_) => tracing::warn!(cluster = %self.cluster, ?action, "replacing a failed node"),
+            Err(refusal) => tracing::debug!(cluster = %self.cluster, ?action, %refusal.message, "node replacement was refused"),
         }
-        Ok(Instant::now() + self.shared.jittered(Duration::from_secs(1)))
-    }
-
-    fn is_down(&self, node: &Node) -> bool {
-        node.external_id.as_ref().is_some_and(|id| self.down.contains(id))
+        Ok(self.poll_at)
     }
 
     /// Drops the calls of operations that were superseded, cancelled or expired.
@@ -462,7 +463,7 @@ impl Worker {
                 self.poll_at = self.poll_at.min(self.last_poll.0 + self.shared.settings.looks.0);
                 return Ok(self.poll_at);
             }
-            if !self.replaces_masters {
+            if !self.healer.replaces_masters {
                 let reason = "the masters of this cluster cannot admit a new one, so no node was changed; create a new cluster instead";
                 self.end(operation, State::Failed, EndDetails { reason: Some(reason.to_owned()), failure: Failure::Refused, seen: None })
                     .await?;
@@ -652,7 +653,7 @@ impl Worker {
         let suspects = caller("sweep").makes(poll::remove_orphans(&self.shared, cluster_view, self.handle.epoch, &seen)).await?;
         let view: SharedView = self.shared.view().await?;
         let Some(cluster) = model::cluster::query::by_id(&*view, self.cluster)? else { return Ok(true) };
-        self.down = poll::unready_nodes(&seen, &cluster_view.nodes).unwrap_or_default();
+        self.healer.down = poll::unready_nodes(&seen).filter(|_| cluster_view.cluster.operation.is_none());
         let busy = |subject: Subject| self.running.contains_key(&subject);
         let changes = poll::diff(&view, &cluster, self.handle.epoch, &seen, &busy)?;
         self.schedule_poll(if changes.is_some() { PollOutcome::Changed } else { unchanged });
@@ -670,13 +671,16 @@ impl Worker {
     /// Asks whether the provisioner can replace a master, if one is down or about to be replaced.
     async fn ask_about_masters(&mut self, cluster_view: &ClusterView) {
         let pending = cluster_view.open.iter().find(|operation| is_pending_master_replacement(operation));
-        let may_heal = cluster_view.cluster.operation.is_none() && cluster_view.nodes.iter().any(|node| node.master && self.is_down(node));
+        let may_heal =
+            cluster_view.cluster.operation.is_none() && cluster_view.nodes.iter().any(|node| node.master && self.healer.is_down(node));
         if pending.is_none() && !may_heal {
             return;
         }
         let caller = self.shared.caller(self.cluster, self.handle.epoch, "look");
         match caller.makes(poll::replaces_masters(&self.shared, cluster_view)).await {
-            Ok(replaces_masters) => (self.replaces_masters, self.polled_for) = (replaces_masters, pending.map(|operation| operation.id)),
+            Ok(replaces_masters) => {
+                (self.healer.replaces_masters, self.polled_for) = (replaces_masters, pending.map(|operation| operation.id))
+            }
             Err(error) => tracing::debug!(cluster = %self.cluster, %error, "failed to ask whether a master can be replaced"),
         }
     }

@@ -3,7 +3,10 @@
 //! An action ends before its servers have booted, no nodes are listed meanwhile, and a Node stays ready for a while after its server has
 //! gone. The fleet records every change, and every server that was taken away with its pods.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use async_trait::async_trait;
 use drivers::{
@@ -65,6 +68,12 @@ pub(crate) struct Fleet {
     pub(crate) in_place: bool,
     /// An image on which only masters boot.
     pub(crate) broken_for_workers: Option<String>,
+    /// Whether new workers never boot.
+    pub(crate) boots_fail: bool,
+    /// Whether the cloud refuses new servers.
+    pub(crate) full: bool,
+    /// The servers that run, but cannot reach the API.
+    pub(crate) cut_off: BTreeSet<String>,
     /// Whether the API does not respond.
     pub(crate) silent: bool,
     /// The node whose pods a disruption budget holds.
@@ -80,7 +89,7 @@ pub(crate) struct Fleet {
 impl Fleet {
     /// Lets the kubelets report.
     fn tick(&mut self) {
-        for server in self.servers.iter().filter(|server| server.runs()) {
+        for server in self.servers.iter().filter(|server| server.runs() && !self.cut_off.contains(&server.node.name)) {
             let new = NodeObject { boot: server.boot, heard: Instant::now(), cordon: None, pods: PODS };
             let object = self.objects.entry(server.node.name.clone()).or_insert(new);
             (object.boot, object.heard) = (server.boot, Instant::now());
@@ -109,7 +118,7 @@ impl Fleet {
         self.serial += 1;
         let server = &mut self.servers[index];
         (server.boot, server.node.image) = (self.serial, Some(image.to_owned()));
-        let broken = image == BROKEN || (!server.node.master && self.broken_for_workers.as_deref() == Some(image));
+        let broken = image == BROKEN || (!server.node.master && (self.boots_fail || self.broken_for_workers.as_deref() == Some(image)));
         server.up_at = (!broken).then(|| Instant::now() + BOOT);
     }
 
@@ -160,7 +169,7 @@ impl Fleet {
             for _ in size..count {
                 self.remove(self.servers.iter().rposition(member).unwrap());
             }
-            for _ in count..size {
+            for _ in count..if self.full { count } else { size } {
                 self.add(&group.name, &self.image.clone(), None);
             }
         }
@@ -209,6 +218,17 @@ impl Fleet {
         self.servers.iter_mut().find(|server| server.node.name == name).unwrap().up_at = None;
     }
 
+    /// Deletes a server behind the provisioner's back, and its Node as the cloud controller would.
+    pub(crate) fn lose(&mut self, name: &str) {
+        self.kill(name);
+        self.objects.remove(name);
+    }
+
+    /// Returns the names of the workers whose servers run.
+    pub(crate) fn running_workers(&self) -> Vec<String> {
+        self.servers.iter().filter(|server| server.runs() && !server.node.master).map(|server| server.node.name.clone()).collect()
+    }
+
     /// Adds a Node without a server, whose kubelet last reported at `heard`.
     pub(crate) fn add_object(&mut self, name: &str, heard: Instant) {
         self.objects.insert(name.to_owned(), NodeObject { boot: 0, heard, cordon: None, pods: 0 });
@@ -235,6 +255,10 @@ impl Fleet {
     }
 }
 
+fn no_host() -> Error {
+    Error::Refused("no valid host was found".to_owned())
+}
+
 /// The fleet's provisioner and engine.
 #[derive(Clone)]
 pub(crate) struct FleetDriver(pub(crate) ScriptedBackend);
@@ -249,6 +273,7 @@ impl FleetDriver {
 
     async fn reconcile(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<Provisioned>, Error> {
         match self.with(|fleet| fleet.action(|fleet| fleet.resize(cluster))) {
+            Progress::Done(()) if self.with(|fleet| fleet.full) => Err(no_host()),
             Progress::Done(()) => Provisioner::update(&self.0, mark, cluster).await,
             Progress::Working { poll_after } => Ok(Progress::Working { poll_after }),
         }
@@ -311,9 +336,13 @@ impl Provisioner for FleetDriver {
                 fleet.remove(index);
                 fleet.resize(cluster);
             }
-            None => {}
+            // Every update of a stack creates its missing servers.
+            None => fleet.resize(cluster),
         };
-        Ok(self.with(|fleet| fleet.action(replace)))
+        match self.with(|fleet| (fleet.action(replace), fleet.full)) {
+            (Progress::Done(()), true) => Err(no_host()),
+            (progress, _) => Ok(progress),
+        }
     }
     async fn surge(&self, _mark: &Mark, _cluster: &DesiredCluster, to: &TemplateSpec, nodes: &[String]) -> Result<Progress<()>, Error> {
         let surge = |fleet: &mut Fleet| {

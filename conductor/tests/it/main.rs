@@ -9,6 +9,7 @@ mod fencing;
 mod fixture;
 mod fleet;
 mod group;
+mod healing;
 mod listening;
 mod node_operations;
 mod node_pool;

@@ -55,7 +55,9 @@ struct History {
 impl History {
     async fn start(seed: u8) -> Self {
         let rig = Fixture::new().await;
-        let labels = [("auto_healing_enabled", "true"), ("auto_healing_after", "0")].map(|(key, value)| (key.to_owned(), value.to_owned()));
+        // Failed nodes never come back here, and may be most of a cluster that has shrunk.
+        let labels = [("auto_healing_enabled", "true"), ("auto_healing_after", "0"), ("auto_healing_max_unhealthy", "3")];
+        let labels = labels.map(|(key, value)| (key.to_owned(), value.to_owned()));
         let (cluster, operation) = rig.begin_racks(6, labels.into()).await;
         rig.ended(operation).await;
         let mut history = Self {

@@ -4,7 +4,7 @@
 //! (default [`DEFAULT_DELAY_S`]). `auto_healing_controller` selects nothing, because no in-cluster agent is installed.
 //!
 //! A failure lasts from when a node is observed unready until it is ready or gone. The node's record holds the start time and the replacing
-//! operation, so any owner may repeat the request. A failed healing is not retried automatically, but can be retried like any operation.
+//! operation, so any owner may repeat the request. [`super::brake`] decides which requests an owner makes.
 //!
 //! A master is healed only while the others keep their quorum ([`master`]). The nodes of a group marked for deletion are not healed, nor
 //! are those beyond their group's size.

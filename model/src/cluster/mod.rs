@@ -14,6 +14,7 @@ use crate::{
     tables::table,
 };
 
+pub mod brake;
 pub(crate) mod completion;
 pub(crate) mod create;
 pub(crate) mod credentials;
