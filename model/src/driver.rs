@@ -5,7 +5,12 @@
 
 use std::fmt::Debug;
 
-use crate::{cluster::ClusterSpec, nodegroup::NodeGroup, template::TemplateSpec};
+use crate::{
+    cluster::ClusterSpec,
+    network::{Cidr, ClusterRanges},
+    nodegroup::NodeGroup,
+    template::TemplateSpec,
+};
 
 /// A cluster's spec together with its template.
 #[derive(Clone, Copy, Debug)]
@@ -63,6 +68,16 @@ pub trait Capabilities: Debug + Sync {
     /// Whether `setting` has an effect on the cluster.
     fn honours(&self, _subject: Subject<'_>, _setting: Setting<'_>) -> bool {
         false
+    }
+
+    /// The subnet that the driver creates for the nodes, if it does.
+    fn own_subnet(&self, _subject: Subject<'_>) -> Option<Cidr> {
+        None
+    }
+
+    /// The ranges of pods and services, if the driver sets them and the cluster's labels are valid.
+    fn ranges(&self, _subject: Subject<'_>) -> Option<ClusterRanges> {
+        None
     }
 
     /// Checks a new cluster.

@@ -29,6 +29,7 @@ pub mod lookup;
 pub mod member;
 mod message;
 pub mod meta;
+pub mod network;
 pub mod node;
 pub mod nodegroup;
 pub mod operation;

@@ -1,6 +1,6 @@
 //! Looks up one OpenStack resource and maps failures to API errors.
 
-use model::{Class, lookup::Found};
+use model::{Class, cluster::skew::KubeVersion, lookup::Found};
 use openstack::{Session, glance, neutron, nova};
 use tokio::time::{Instant, timeout_at};
 
@@ -28,8 +28,10 @@ pub(super) enum Resolved {
     Skipped,
     /// The resource exists.
     Exists,
-    /// An image with this distribution.
-    Distro(String),
+    /// An image with this distribution, and its version of Kubernetes if it states one.
+    Image(String, Option<KubeVersion>),
+    /// A subnet with this address range.
+    Subnet(String),
     /// A flavor with this root disk size, in gigabytes.
     Disk(u64),
 }
@@ -93,12 +95,18 @@ impl Reference<'_> {
             Self::Keypair(name) => nova::has_keypair(session, name).await?.then_some(Some(Resolved::Exists)).into(),
             Self::Flavor(ident) => nova::flavor(session, ident).await?.map(|flavor| Some(Resolved::Disk(flavor.disk))).into(),
             Self::Image(ident) => {
-                let distro = |image: glance::Image| image.os_distro.filter(|distro| !distro.is_empty()).map(Resolved::Distro);
-                single(glance::images(session, ident).await?.into_iter().map(distro))
+                let resolved = |image: glance::Image| {
+                    let version = image.kube_version.as_deref().and_then(KubeVersion::parse);
+                    image.os_distro.filter(|distro| !distro.is_empty()).map(|distro| Resolved::Image(distro, version))
+                };
+                single(glance::images(session, ident).await?.into_iter().map(resolved))
             }
             Self::ExternalNetwork(ident) => there(neutron::external_networks(session, ident).await?),
             Self::FixedNetwork(ident) => there(neutron::networks(session, ident).await?),
-            Self::FixedSubnet(ident) => there(neutron::subnets(session, ident).await?),
+            Self::FixedSubnet(ident) => {
+                let subnets = neutron::subnets(session, ident).await?;
+                single(subnets.into_iter().map(|subnet| Some(subnet.cidr.map_or(Resolved::Exists, Resolved::Subnet))))
+            }
         })
     }
 

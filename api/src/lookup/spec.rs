@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use model::{cluster::ClusterSpec, template::TemplateSpec};
+use model::{
+    cluster::{ClusterSpec, skew::KubeVersion},
+    template::TemplateSpec,
+};
 
 use super::{
     classic,
@@ -15,6 +18,25 @@ use crate::{
 
 /// The label that gives nodes a root volume instead of the flavor's disk.
 const ROOT_VOLUME: &str = "boot_volume_size";
+
+/// The facts that lookups have found out.
+#[derive(Debug, Default)]
+pub(crate) struct Facts {
+    /// The image's version of Kubernetes.
+    pub(crate) kube_version: Option<KubeVersion>,
+    /// The address range of the fixed subnet.
+    pub(crate) subnet: Option<String>,
+}
+
+impl Facts {
+    fn of(results: Vec<Resolved>) -> Self {
+        results.into_iter().fold(Self::default(), |facts, resolved| match resolved {
+            Resolved::Image(_, kube_version) => Self { kube_version, ..facts },
+            Resolved::Subnet(range) => Self { subnet: Some(range), ..facts },
+            Resolved::Disk(_) | Resolved::Exists | Resolved::Skipped => facts,
+        })
+    }
+}
 
 /// Checks a template's references; for an update from `before`, only the changed ones. A new image sets `cluster_distro`.
 pub(crate) async fn template(call: &Call<'_>, spec: &mut TemplateSpec, before: Option<&TemplateSpec>) -> Result<(), Error> {
@@ -31,9 +53,9 @@ pub(crate) async fn template(call: &Call<'_>, spec: &mut TemplateSpec, before: O
         let results = lookups.resolve(call, &references).await?;
         for (reference, resolved) in references.iter().zip(results) {
             match resolved {
-                Resolved::Distro(found) => distro = Some(found),
+                Resolved::Image(found, _) => distro = Some(found),
                 Resolved::Disk(0) if root_volume(&spec.labels) == 0 => return Err(diskless(reference.ident())),
-                Resolved::Disk(_) | Resolved::Exists | Resolved::Skipped => {}
+                Resolved::Disk(_) | Resolved::Subnet(_) | Resolved::Exists | Resolved::Skipped => {}
             }
         }
     }
@@ -45,8 +67,8 @@ pub(crate) async fn template(call: &Call<'_>, spec: &mut TemplateSpec, before: O
 }
 
 /// Checks the references of a new cluster.
-pub(crate) async fn cluster(call: &Call<'_>, spec: &ClusterSpec, template: &TemplateSpec) -> Result<(), Error> {
-    let Some(lookups) = &call.app.settings.lookups else { return Ok(()) };
+pub(crate) async fn cluster(call: &Call<'_>, spec: &ClusterSpec, template: &TemplateSpec) -> Result<Facts, Error> {
+    let Some(lookups) = &call.app.settings.lookups else { return Ok(Facts::default()) };
     let references = unique([
         Some(Reference::Image(&template.image_id)),
         spec.flavor_id.as_deref().map(Reference::Flavor),
@@ -57,9 +79,9 @@ pub(crate) async fn cluster(call: &Call<'_>, spec: &ClusterSpec, template: &Temp
         spec.keypair.as_deref().map(Reference::Keypair),
     ]);
     let results = lookups.resolve(call, &references).await?;
-    match references.iter().zip(results).find(|(_, resolved)| *resolved == Resolved::Disk(0) && root_volume(&spec.labels) == 0) {
+    match references.iter().zip(&results).find(|(_, resolved)| **resolved == Resolved::Disk(0) && root_volume(&spec.labels) == 0) {
         Some((flavor, _)) => Err(diskless(flavor.ident())),
-        None => Ok(()),
+        None => Ok(Facts::of(results)),
     }
 }
 
@@ -69,11 +91,22 @@ pub(crate) async fn machines(
     flavor: Option<&str>,
     image: Option<&str>,
     labels: &BTreeMap<String, String>,
-) -> Result<(), Error> {
-    let Some(lookups) = &call.app.settings.lookups else { return Ok(()) };
-    let references = unique([image.map(Reference::Image), flavor.map(Reference::Flavor)]);
-    let bare = lookups.resolve(call, &references).await?.contains(&Resolved::Disk(0)) && root_volume(labels) == 0;
-    flavor.filter(|_| bare).map_or(Ok(()), |flavor| Err(diskless(flavor)))
+) -> Result<Facts, Error> {
+    let Some(lookups) = &call.app.settings.lookups else { return Ok(Facts::default()) };
+    let results = lookups.resolve(call, &unique([image.map(Reference::Image), flavor.map(Reference::Flavor)])).await?;
+    let bare = results.contains(&Resolved::Disk(0)) && root_volume(labels) == 0;
+    flavor.filter(|_| bare).map_or_else(|| Ok(Facts::of(results)), |flavor| Err(diskless(flavor)))
+}
+
+/// Returns the version of Kubernetes of an image that nodes were created from. The image may be deleted or hidden by now.
+///
+/// # Errors
+/// 503 if Glance is unavailable.
+pub(crate) async fn version_in_use(call: &Call<'_>, image: &str) -> Result<Option<KubeVersion>, Error> {
+    match machines(call, None, Some(image), &BTreeMap::new()).await {
+        Err(error) if error.status().is_client_error() => Ok(None),
+        facts => Ok(facts?.kube_version),
+    }
 }
 
 fn of_template(spec: &TemplateSpec, keypair: bool) -> Vec<Reference<'_>> {

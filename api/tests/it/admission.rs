@@ -10,9 +10,12 @@ use crate::{
     server::{Answer, Server, soon},
 };
 
-/// A server whose member also announces `heat`, with an owner that completes every operation.
 async fn server() -> Server {
-    let server = Server::start().await;
+    with_heat(Server::start().await).await
+}
+
+/// Lets the member also announce `heat`, and starts an owner that completes every operation.
+pub(crate) async fn with_heat(server: Server) -> Server {
     let reading = server.handle.read(raft::Consistency::Linearizable, soon()).await.unwrap();
     let mut member = member::query::all(&*reading.view).unwrap().remove(0);
     member.drivers.push("heat".to_owned());
@@ -67,15 +70,16 @@ async fn horizons_form_creates_a_cluster_and_ignored_settings_are_reported() {
         "name": "web", "keypair": "", "discovery_url": "", "create_timeout": "60", "master_lb_enabled": "False", "node_count": "2",
         "labels": {
             "availability_zone": "", "auto_scaling_enabled": false, "auto_healing_enabled": true, "master_lb_floating_ip_enabled": false,
-            "kube_tag": "v1.30.1", "etcd_tag": "v3.5.1", "team": "blue",
+            "kube_tag": "v1.30.1", "etcd_tag": "v3.5.1", "oidc_issuer_url": "https://id.example", "team": "blue",
         },
     });
-    let cluster = complete(&server, &json!({"network_driver": "cilium", "docker_storage_driver": "overlay2"}), &form).await;
+    let cluster = complete(&server, &json!({"network_driver": "cilium", "docker_storage_driver": "devicemapper"}), &form).await;
     let shown = server.get(&cluster).send().await.json();
     assert_eq!((&shown["discovery_url"], &shown["keypair"], &shown["labels"]["team"]), (&Value::Null, &Value::Null, &json!("blue")));
-    let expected = "no effect with driver heat: label etcd_tag, field docker_storage_driver";
+    let expected = "no effect with driver heat: label etcd_tag, label oidc_issuer_url, field docker_storage_driver";
     assert_eq!(warnings(&server, &cluster).await, [expected]);
-    let plain = complete(&server, &json!({}), &json!({"flavor_id": "big", "labels": {"fixed_subnet_cidr": "10.9.0.0/24"}})).await;
+    let client_defaults = json!({"docker_storage_driver": "overlay2"});
+    let plain = complete(&server, &client_defaults, &json!({"flavor_id": "big", "labels": {"fixed_subnet_cidr": "10.9.0.0/24"}})).await;
     assert_eq!(warnings(&server, &plain).await, Vec::<String>::new());
 }
 
@@ -94,9 +98,14 @@ async fn a_cluster_that_cannot_be_created_is_refused_at_once() {
         (json!({"http_proxy": "http://proxy\nEND"}), json!({}), "http_proxy"),
         (json!({}), label("boot_volume_size", "big"), "boot_volume_size"),
         (json!({}), label("auto_healing_enabled", "maybe"), "auto_healing_enabled"),
+        (json!({}), label("auto_healing_max_unhealthy", "0"), "auto_healing_max_unhealthy"),
         (json!({}), label("min_node_count", "2"), "at least 2"),
         (json!({}), label("flannel_network_cidr", "10.100.0.0/28"), "flannel_network_cidr"),
         (json!({}), label("flannel_network_cidr", "10.0.0.0/8"), "overlaps"),
+        (json!({}), label("flannel_network_cidr", "10.100.0.0/24"), "a /24 for 1 of the 2 nodes"),
+        (json!({}), label("fixed_subnet_cidr", "10.100.7.0/24"), "set the label flannel_network_cidr"),
+        (json!({}), label("fixed_subnet_cidr", "10.254.0.0/15"), "set the label service_cluster_ip_range"),
+        (json!({}), label("service_cluster_ip_range", "10.0.0.0/16"), "subnet 10.0.0.0/24 overlaps"),
         (json!({}), label("master_lb_allowed_cidrs", "192.0.2.0"), "IPv4 CIDRs"),
         (json!({}), label("kubelet_options", "max-pods=50"), "kubelet_options"),
         (json!({}), label("selinux_mode", "enforcing"), "security label"),
@@ -151,6 +160,37 @@ async fn node_groups_are_checked_like_clusters() {
     post(&server, &groups, r#"{"name": "g", "labels": {"availability_zone": "b", "kube_tag": "v1.34.3"}}"#).await.is(202);
     let warnings = warnings(&server, &cluster).await;
     assert!(warnings[0].ends_with("apply to new nodes only") && warnings[1].ends_with("g: no effect with driver heat: label kube_tag"));
+}
+
+#[tokio::test]
+async fn no_route_grows_a_cluster_beyond_its_pod_range() {
+    let server = server().await;
+    let fields = json!({"labels": {"flannel_network_cidr": "10.100.0.0/22"}});
+    let cluster = complete(&server, &json!({}), &fields).await;
+    let (resize, groups) = (format!("{cluster}/actions/resize"), format!("{cluster}/nodegroups"));
+    refused(post(&server, &resize, r#"{"node_count": 4}"#).await, "4 of the 5 nodes");
+    refused(server.patch(&cluster, r#"[{"op": "replace", "path": "/node_count", "value": 4}]"#).send().await, "4 of the 5 nodes");
+    refused(post(&server, &groups, r#"{"name": "g", "node_count": 3}"#).await, "4 of the 5 nodes");
+    post(&server, &groups, r#"{"name": "g", "node_count": 2}"#).await.is(202);
+    refused(post(&server, &resize, r#"{"node_count": 3, "nodegroup": "g"}"#).await, "4 of the 5 nodes");
+    let calico = complete(&server, &json!({"network_driver": "calico"}), &fields).await;
+    post(&server, &format!("{calico}/actions/resize"), r#"{"node_count": 4}"#).await.is(202);
+}
+
+#[tokio::test]
+async fn labels_alone_keep_an_upgrade_within_the_skew_policy() {
+    let server = server().await;
+    let tagged = |image: &str, tag: &str| json!({"image_id": image, "labels": {"kube_tag": tag}});
+    let cluster = complete(&server, &tagged("i", "v1.31.2"), &json!({"docker_volume_size": 5})).await;
+    let upgrade = async |fields: Value| {
+        let body = json!({"cluster_template": template(&server, &fields).await}).to_string();
+        post(&server, &format!("{cluster}/actions/upgrade"), &body).await
+    };
+    refused(upgrade(tagged("next", "v1.34.3")).await, "upgrade to v1.32 first");
+    refused(upgrade(tagged("next", "v1.30.9")).await, "earlier minor version");
+    refused(upgrade(tagged("i", "v1.31.5")).await, "only together with another image");
+    upgrade(json!({"image_id": "next"})).await.is(202);
+    assert!(warnings(&server, &cluster).await[0].starts_with("version skew was not checked"));
 }
 
 #[tokio::test]

@@ -8,6 +8,7 @@ use raft::platform::OsWallClock;
 use serde_json::{Value, json};
 
 use crate::{
+    admission::with_heat,
     cloud::{Cloud, CloudFault},
     clusters::settled,
     owner,
@@ -365,4 +366,75 @@ async fn lookups_on_a_real_cloud() {
     ] {
         refused(post("/v1/clustertemplates", json!({ field: name }), &demo).await, status, name);
     }
+}
+
+/// A member with the driver `heat` in a cloud with the images `k30` to `k35`, and a template of each name.
+async fn kubernetes() -> Fixture {
+    let Fixture { cloud, server } = forgetful().await;
+    let bed = Fixture { cloud, server: with_heat(server).await };
+    for minor in 30..=35 {
+        let name = format!("k{minor}");
+        let image = json!({ "id": name, "name": name, "os_distro": "ubuntu", "kube_version": format!("v1.{minor}.3") });
+        bed.cloud.with(|world| world.things.get_mut("images").unwrap().push(image));
+        let fields = json!({ "name": name, "coe": "kubernetes", "image_id": name, "docker_volume_size": 5 });
+        bed.post("/v1/clustertemplates", &template(fields)).await.is(201);
+    }
+    bed
+}
+
+impl Fixture {
+    /// Sends a change of the cluster `c`, and waits for its end if it is accepted.
+    async fn change(&self, path: &str, body: &Value) -> Answer {
+        let answer = self.post(path, &body.to_string()).await;
+        for _ in 0..1000 {
+            let cluster = self.server.get("/v1/clusters/c").as_("alice").send().await;
+            if answer.status != 202 || cluster.json()["status"].as_str().unwrap().ends_with("_COMPLETE") {
+                return answer;
+            }
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        panic!("the change did not end");
+    }
+
+    async fn upgrade(&self, template: &str, group: Option<&str>) -> Answer {
+        self.change("/v1/clusters/c/actions/upgrade", &json!({ "cluster_template": template, "nodegroup": group })).await
+    }
+}
+
+#[tokio::test]
+async fn images_and_labels_that_break_the_skew_policy_are_refused() {
+    let bed = kubernetes().await;
+    let old_tag = json!({ "kube_tag": "v1.30.3" });
+    refused(bed.post("/v1/clusters", &cluster(json!({ "cluster_template_id": "k31", "labels": old_tag }))).await, 400, "kube_version");
+    bed.change("/v1/clusters", &json!({ "name": "c", "cluster_template_id": "k31" })).await.is(202);
+    let mixed = json!({ "name": "mixed", "coe": "kubernetes", "image_id": "k32", "labels": { "kube_tag": "v1.31.3" } });
+    bed.post("/v1/clustertemplates", &template(mixed)).await.is(201);
+    refused(bed.upgrade("mixed", None).await, 400, "the image has Kubernetes v1.32.3");
+    refused(bed.upgrade("k34", None).await, 400, "upgrade to v1.32 first");
+    refused(bed.upgrade("k30", None).await, 400, "earlier minor version");
+
+    let group = async |image: &str| bed.change("/v1/clusters/c/nodegroups", &json!({ "name": "old", "image_id": image })).await;
+    refused(group("k32").await, 400, "must not have a newer minor version");
+    group("k30").await.is(202);
+    bed.upgrade("k32", None).await.is(202);
+    bed.upgrade("k33", None).await.is(202);
+    refused(bed.upgrade("k34", None).await, 400, "node group old would run Kubernetes v1.30.3");
+    bed.upgrade("k33", Some("old")).await.is(202);
+    // An image in use may be deleted, and the running version still counts.
+    bed.cloud.with(|world| world.things.get_mut("images").unwrap().retain(|image| image["name"] != "k33"));
+    refused(bed.upgrade("k35", None).await, 400, "upgrade to v1.34 first");
+    bed.upgrade("k34", None).await.is(202);
+}
+
+#[tokio::test]
+async fn a_subnet_that_nodes_cannot_use_is_refused() {
+    let bed = kubernetes().await;
+    let create = async |range: &str| {
+        bed.cloud.with(|world| world.things.get_mut("subnets").unwrap()[0]["cidr"] = json!(range));
+        bed.post("/v1/clusters", &cluster(json!({ "cluster_template_id": "k34" }))).await
+    };
+    refused(create("2001:db8::/64").await, 400, "IPv4");
+    refused(create("10.100.3.0/24").await, 400, "flannel_network_cidr");
+    refused(create("10.254.0.0/24").await, 400, "service_cluster_ip_range");
+    create("192.168.0.0/24").await.is(202);
 }

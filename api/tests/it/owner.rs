@@ -77,6 +77,10 @@ async fn end(handle: &Handle, operation: &Operation, epoch: u64) {
     let reading = handle.read(Consistency::Stale, soon()).await.unwrap();
     let container = operation.container.and_then(|id| container::query::by_id(&*reading.view, id).unwrap());
     let workload = operation.workload.and_then(|id| workload::query::by_id(&*reading.view, id).unwrap());
+    // An image named like `k34` runs that version of Kubernetes.
+    let cluster = model::cluster::query::by_id(&*reading.view, operation.cluster).unwrap().unwrap_or_default();
+    let template = model::template::query::by_id(&*reading.view, operation.template.unwrap_or(cluster.template_id)).unwrap();
+    let minor = template.and_then(|template| template.spec.image_id.strip_prefix('k')?.parse::<u16>().ok());
     drop(reading);
     let image = container.as_ref().map(|container| container.spec.image.clone());
     let image = image.or(workload.as_ref().and_then(|workload| workload.spec.images.first().cloned()));
@@ -93,6 +97,7 @@ async fn end(handle: &Handle, operation: &Operation, epoch: u64) {
         observed: (operation.subject() == Subject::Cluster).then(|| Observed {
             backend_id: Some("net-1@engine".to_owned()),
             api_address: Some("tcp://192.0.2.1:2376".to_owned()),
+            coe_version: minor.map(|minor| format!("v1.{minor}.3")),
             node_addresses: vec!["192.0.2.1".to_owned()],
             ..Observed::default()
         }),

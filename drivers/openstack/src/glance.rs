@@ -21,6 +21,9 @@ pub struct Image {
     /// The `os_distro` property, if set.
     #[serde(default)]
     pub os_distro: Option<String>,
+    /// The `kube_version` property, if set.
+    #[serde(default)]
+    pub kube_version: Option<String>,
 }
 
 /// Returns the visible images with this ID or name: `GET /images/{id}`, then `GET /images?name=`.

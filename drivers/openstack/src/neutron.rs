@@ -21,6 +21,9 @@ pub struct Resource {
     /// Its description.
     #[serde(default)]
     pub description: Option<String>,
+    /// The address range of a subnet.
+    #[serde(default)]
+    pub cidr: Option<String>,
 }
 
 /// Returns the visible networks with this ID or name.

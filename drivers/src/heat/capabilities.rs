@@ -1,8 +1,11 @@
 //! The requests that the Heat driver supports, and the labels and fields that reach its stacks.
 
+use std::net::Ipv4Addr;
+
 use model::{
     defaults,
     driver::{Capabilities, Setting, Subject},
+    network::{Cidr, ClusterRanges},
     nodegroup::NodeGroup,
 };
 
@@ -15,6 +18,9 @@ use super::{
 use crate::desired::DesiredCluster;
 
 const KUBERNETES: &str = "kubernetes";
+
+/// The default of the parameter `fixed_network_cidr` in `template/cluster.yaml`.
+const DEFAULT_SUBNET: Cidr = Cidr(Ipv4Addr::new(10, 0, 0, 0), 24);
 
 /// The declaration of the driver `heat`.
 #[derive(Debug)]
@@ -94,6 +100,15 @@ impl Capabilities for HeatCapabilities {
             }
             _ => false,
         }
+    }
+
+    fn own_subnet(&self, Subject { cluster, .. }: Subject<'_>) -> Option<Cidr> {
+        let subnet = labels::get(&cluster.labels, "fixed_subnet_cidr").map_or(Some(DEFAULT_SUBNET), Cidr::parse);
+        subnet.filter(|_| cluster.fixed_network.is_none())
+    }
+
+    fn ranges(&self, Subject { cluster, template }: Subject<'_>) -> Option<ClusterRanges> {
+        kubeadm::ranges(&cluster.labels, template.network_driver.as_deref()).ok().filter(|_| template.coe == KUBERNETES)
     }
 
     fn check_create(&self, subject: Subject<'_>, _master_count: u32) -> Result<(), String> {

@@ -5,11 +5,15 @@
 use std::net::Ipv4Addr;
 
 use certificates::PrivateKey;
+use model::{
+    cluster::skew::KubeVersion,
+    network::{Cidr, ClusterRanges},
+};
 use serde_json::{Map, Value, json};
 
 use super::{
     addons::{self, Plan},
-    labels::{self, Cidr, Labels, get, invalid},
+    labels::{self, Labels, get, invalid},
     settings::Settings,
 };
 use crate::{desired::DesiredCluster, error::Error};
@@ -44,13 +48,7 @@ impl Options {
     /// Reads a cluster's labels. Fails on an invalid value.
     pub(super) fn of(desired: &DesiredCluster) -> Result<Self, Error> {
         let labels = &desired.spec.labels;
-        // The controller manager gives each node a /24 of the pod range, and at most 2^16 of them.
-        let pod_label = pod_range_label(labels, desired.template.network_driver.as_deref());
-        let pods = labels::cidr(labels, pod_label, 8..=24)?.unwrap_or(DEFAULT_PODS);
-        let services = labels::cidr(labels, "service_cluster_ip_range", 12..=24)?.unwrap_or(DEFAULT_SERVICES);
-        if pods.overlaps(services) {
-            return Err(Error::Refused(format!("label {pod_label} overlaps the service range {services}: the pod range is {pods}")));
-        }
+        let ClusterRanges { pods: (_, pods), services: (_, services), .. } = ranges(labels, desired.template.network_driver.as_deref())?;
         let registry = get(labels, "container_infra_prefix").unwrap_or_default().trim_end_matches('/');
         if !consists_of(registry, ".:/_-") {
             return Err(invalid("container_infra_prefix", "a registry and an optional path, such as registry.example.org:5000/k8s/"));
@@ -122,6 +120,19 @@ impl Options {
     }
 }
 
+/// Returns the ranges of pods and services. Fails on an invalid label.
+pub(super) fn ranges(labels: &Labels, network_driver: Option<&str>) -> Result<ClusterRanges, Error> {
+    // The controller manager gives each node a /24 of the pod range, and at most 2^16 of them.
+    let (pod_label, service_label) = (pod_range_label(labels, network_driver), "service_cluster_ip_range");
+    let pods = labels::cidr(labels, pod_label, 8..=24)?.unwrap_or(DEFAULT_PODS);
+    let services = labels::cidr(labels, service_label, 12..=24)?.unwrap_or(DEFAULT_SERVICES);
+    if pods.overlaps(services) {
+        return Err(Error::Refused(format!("label {pod_label} overlaps the service range {services}: the pod range is {pods}")));
+    }
+    // Calico assigns smaller blocks itself.
+    Ok(ClusterRanges { pods: (pod_label, pods), services: (service_label, services), range_per_node: network_driver != Some("calico") })
+}
+
 /// Returns the label that sets the pod range.
 pub(super) fn pod_range_label(labels: &Labels, network_driver: Option<&str>) -> &'static str {
     let own = match network_driver {
@@ -135,12 +146,7 @@ pub(super) fn pod_range_label(labels: &Labels, network_driver: Option<&str>) -> 
 /// Returns the version in the label `kube_tag`, without a distributor's suffix, or an empty string.
 pub(super) fn version(labels: &Labels) -> Result<String, Error> {
     let Some(tag) = get(labels, "kube_tag") else { return Ok(String::new()) };
-    let release = tag.trim_start_matches('v').split(['-', '+']).next().unwrap_or_default();
-    let numbers: Result<Vec<u16>, _> = release.split('.').map(str::parse).collect();
-    match numbers.as_deref() {
-        Ok([major, minor, patch]) => Ok(format!("v{major}.{minor}.{patch}")),
-        _ => Err(invalid("kube_tag", "a Kubernetes version, such as v1.34.3")),
-    }
+    KubeVersion::parse(tag).map(|version| version.to_string()).ok_or_else(|| invalid("kube_tag", "a Kubernetes version, such as v1.34.3"))
 }
 
 /// Returns the host and port of the field `insecure_registry`, which may be a URL.

@@ -1,8 +1,8 @@
 //! Translates the labels that shape a cluster's cloud resources into stack parameters.
 
-use std::{collections::BTreeMap, fmt, net::Ipv4Addr, ops::RangeInclusive};
+use std::{collections::BTreeMap, fmt, ops::RangeInclusive};
 
-use model::defaults;
+use model::{defaults, network::Cidr};
 use serde_json::{Map, Value, json};
 
 use super::server_group::ServerGroup;
@@ -20,27 +20,6 @@ const SERVER_GROUP_POLICIES: [&str; 5] = ["soft-anti-affinity", "anti-affinity",
 const LB_ALGORITHMS: [&str; 4] = ["ROUND_ROBIN", "LEAST_CONNECTIONS", "SOURCE_IP", OVN_ALGORITHM];
 /// The only algorithm of Octavia's OVN provider.
 const OVN_ALGORITHM: &str = "SOURCE_IP_PORT";
-
-/// An IPv4 network.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Cidr(pub(super) Ipv4Addr, pub(super) u32);
-
-impl Cidr {
-    fn parse(text: &str) -> Option<Self> {
-        let (address, prefix) = text.split_once('/')?;
-        Some(Self(address.parse().ok()?, prefix.parse().ok().filter(|prefix| *prefix <= 32)?))
-    }
-
-    pub(super) fn overlaps(self, other: Self) -> bool {
-        (self.0.to_bits() ^ other.0.to_bits()).leading_zeros() >= self.1.min(other.1)
-    }
-}
-
-impl fmt::Display for Cidr {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.0, self.1)
-    }
-}
 
 /// Returns a label's value. An empty one counts as not set, because forms send those.
 pub(super) fn get<'a>(labels: &'a Labels, name: &str) -> Option<&'a str> {

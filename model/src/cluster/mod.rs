@@ -27,6 +27,7 @@ pub mod reset;
 pub(crate) mod resize;
 mod rollback;
 pub(crate) mod rotate;
+pub mod skew;
 pub mod status;
 pub(crate) mod update;
 pub(crate) mod upgrade;

@@ -3,13 +3,16 @@
 //! In addition to Magnum's fields, a resize accepts `max_batch_size`: the most departing nodes that may be out of service at once. A resize
 //! of the masters to their current number replaces the one master that it names.
 
+use std::collections::BTreeSet;
+
 use http::StatusCode;
 use model::{
-    Class, Command, Found, Ident,
-    cluster::Cluster,
+    Class, Command, Found, Ident, Scope,
+    cluster::{self, Cluster},
     command::{ClusterResize, ClusterUpgrade},
+    driver::Subject,
     id::{NodeGroupId, OperationId},
-    nodegroup::{NodeGroup, ROLE_MASTER},
+    nodegroup::{self, NodeGroup, ROLE_MASTER},
     template,
 };
 use serde::Serialize;
@@ -17,6 +20,7 @@ use serde::Serialize;
 use super::{
     admission, common, current,
     operations::{self, ClusterDetails},
+    versions::{self, ImageVersions},
 };
 use crate::{
     error::Error,
@@ -129,6 +133,8 @@ pub(crate) async fn resize(call: &Call<'_>) -> Result<Reply, Error> {
         operations::allow(call, "cluster:resize", &details.cluster)?;
         admission::group_size(call, &details.cluster.driver, &details.cluster.coe, node_count)?;
         let group = group(details, named.as_deref())?;
+        let size = details.groups.iter().find(|other| Some(other.id) == group).map_or_else(|| details.workers(), |other| other.node_count);
+        admission::growth(call, view, &details.cluster, (size, node_count))?;
         let same_masters = |other: &NodeGroup| Some(other.id) == group && other.role == ROLE_MASTER && other.node_count == node_count;
         if !remove.is_empty() && details.groups.iter().any(same_masters) {
             let template = template::query::by_id(view, details.cluster.template_id)?.unwrap_or_default();
@@ -178,14 +184,19 @@ pub(crate) async fn upgrade(call: &Call<'_>) -> Result<Reply, Error> {
     let mut fields = call.fields()?;
     let Upgrade { wanted, max_batch_size, named } = read_upgrade(&mut fields);
     fields.finish()?;
-    check_image(call, &wanted).await?;
+    let images = image_versions(call, scope, &wanted).await?;
     let changed = operations::act(call, scope, |view, details, expected_revision| {
         operations::allow(call, "cluster:upgrade", &details.cluster)?;
         let template = require_one(template::query::find(view, ident(&wanted), call.visible_scope())?, "template", &wanted)?;
         let current = template::query::by_id(view, details.cluster.template_id)?.unwrap_or_default();
         let group = group(details, named.as_deref())?;
-        let masters = !details.groups.iter().any(|other| Some(other.id) == group && !other.is_default);
-        let warning = admission::upgrade(call, &details.cluster, (&current.spec, &template.spec), masters)?;
+        let only = details.groups.iter().find(|other| Some(other.id) == group && !other.is_default);
+        let (cluster, from, to) = (&details.cluster, &current.spec, &template.spec);
+        let mut warnings = Vec::from_iter(admission::upgrade(call, cluster, (from, to), only.is_none())?);
+        if from.coe == to.coe && versions::apply_to(call, &cluster.driver, Subject { cluster: &cluster.wanted, template: from }) {
+            warnings.extend(versions::Upgrade { cluster, groups: &details.groups, only, from, to, images: &images }.check()?);
+        }
+        let warning = (!warnings.is_empty()).then(|| warnings.join("; "));
         Ok(Command::ClusterUpgrade(ClusterUpgrade {
             id: details.cluster.id,
             expected_revision,
@@ -199,14 +210,25 @@ pub(crate) async fn upgrade(call: &Call<'_>) -> Result<Reply, Error> {
     answer(call, &changed.await?).await
 }
 
-/// Checks that the image of an upgrade's template still exists. A missing template is reported later.
-async fn check_image(call: &Call<'_>, template: &str) -> Result<(), Error> {
+/// Checks that the image of an upgrade's template still exists, and returns its version and those of the cluster's images. A missing
+/// template or cluster is reported later.
+async fn image_versions(call: &Call<'_>, scope: Scope<'_>, template: &str) -> Result<ImageVersions, Error> {
     if call.app.settings.lookups.is_none() {
-        return Ok(());
+        return Ok(ImageVersions::new());
     }
     let reading = call.read_newest().await?;
     let found = template::query::find(&*reading.view, ident(template), call.visible_scope())?;
-    let (None, Found::One(template)) = (call.prior_outcome(&reading)?, found) else { return Ok(()) };
+    let (None, Found::One(template)) = (call.prior_outcome(&reading)?, found) else { return Ok(ImageVersions::new()) };
+    let groups = match cluster::query::find(&*reading.view, ident(call.param(0)), scope)? {
+        Found::One(cluster) => nodegroup::query::of_cluster(&*reading.view, cluster.id)?,
+        Found::Missing | Found::Several => Vec::new(),
+    };
     drop(reading);
-    lookup::machines(call, None, Some(&template.spec.image_id), &template.spec.labels).await
+    let new = template.spec.image_id;
+    let version = lookup::machines(call, None, Some(&new), &template.spec.labels).await?.kube_version;
+    let mut versions = ImageVersions::from_iter(version.map(|version| (new, version)));
+    for image in groups.into_iter().filter_map(|group| group.image_id).collect::<BTreeSet<_>>() {
+        versions.extend(lookup::version_in_use(call, &image).await?.map(|version| (image, version)));
+    }
+    Ok(versions)
 }

@@ -5,12 +5,13 @@
 use std::collections::BTreeMap;
 
 use model::{
-    Class,
+    Class, View,
     cluster::{Cluster, ClusterSpec},
     defaults,
     driver::{Setting, Subject},
-    nodegroup::NodeGroup,
-    template::TemplateSpec,
+    network::{Cidr, ClusterRanges},
+    nodegroup::{self, NodeGroup},
+    template::{self, TemplateSpec},
     version::Gate,
 };
 
@@ -36,9 +37,41 @@ pub(super) fn create(call: &Call<'_>, driver: &str, subject: Subject<'_>, (maste
         return Err(Error::invalid(format!("node_count is {workers}, but the label min_node_count requires at least {min}")));
     }
     driver::check(call, driver, |driver| driver.check_create(subject, masters))?;
+    if let Some(ranges) = ranges(call, driver, subject) {
+        ranges.check_capacity(masters.saturating_add(workers)).map_err(Error::invalid)?;
+        driver::check(call, driver, |driver| driver.own_subnet(subject).map_or(Ok(()), |subnet| ranges.check_subnet(subnet)))?;
+    }
     let fields = cluster_fields(subject).into_iter().filter(|field| ignores(call, driver, subject, Setting::Field(field)));
     ignored.extend(fields.map(|field| format!("field {field}")));
     Ok(warning(driver, &ignored))
+}
+
+/// Checks the address range of a new cluster's `fixed_subnet`.
+///
+/// # Errors
+/// 400 if its nodes could not use it.
+pub(super) fn fixed_subnet(call: &Call<'_>, driver: &str, subject: Subject<'_>, range: &str) -> Result<(), Error> {
+    if driver::capabilities(call, driver).is_none_or(|driver| !driver.honours(subject, Setting::Field("fixed_subnet"))) {
+        return Ok(());
+    }
+    let subnet = Cidr::parse(range).ok_or_else(|| Error::invalid(format!("fixed_subnet must be an IPv4 subnet, not {range}")))?;
+    ranges(call, driver, subject).map_or(Ok(()), |ranges| ranges.check_subnet(subnet).map_err(Error::invalid))
+}
+
+fn ranges(call: &Call<'_>, driver: &str, subject: Subject<'_>) -> Option<ClusterRanges> {
+    driver::capabilities(call, driver)?.ranges(subject)
+}
+
+/// Checks that the pod range of a cluster has room when a group of `from` nodes gets `to`, on every route that adds nodes.
+///
+/// # Errors
+/// 400 if a new node would get no addresses for its pods.
+pub(crate) fn growth(call: &Call<'_>, view: &dyn View, cluster: &Cluster, (from, to): (u32, u32)) -> Result<(), Error> {
+    let Some(added) = to.checked_sub(from).filter(|added| *added > 0) else { return Ok(()) };
+    let template = template::query::by_id(view, cluster.template_id)?.unwrap_or_default();
+    let Some(ranges) = ranges(call, &cluster.driver, Subject { cluster: &cluster.wanted, template: &template.spec }) else { return Ok(()) };
+    let groups = nodegroup::query::of_cluster(view, cluster.id)?;
+    ranges.check_capacity(groups.iter().fold(added, |sum, group| sum.saturating_add(group.node_count))).map_err(Error::invalid)
 }
 
 /// Returns the upper bound of a new cluster's `default-worker`. The autoscaler discovers only groups that have one.
@@ -220,6 +253,8 @@ fn cluster_fields(Subject { cluster, template }: Subject<'_>) -> Vec<&'static st
     let default = TemplateSpec {
         server_type: defaults::SERVER_TYPE.to_owned(),
         network_driver: Some(defaults::network_driver(&template.coe).to_owned()),
+        // The client sends this by default, and container runtimes use it by default.
+        docker_storage_driver: template.docker_storage_driver.clone().filter(|name| name == "overlay2"),
         ..TemplateSpec::default()
     };
     set(fields).chain(set(template_fields(&default, template))).collect()

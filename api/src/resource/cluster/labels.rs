@@ -2,15 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use model::defaults::boolean;
+use model::{
+    cluster::brake::{MAX_UNHEALTHY, MaxUnhealthy},
+    defaults::boolean,
+};
 
 use crate::{
     error::Error,
     rest::decode::{ValidationErrors, fields::shortened},
 };
 
-/// The labels of Magnum's user guide and Heat drivers from Victoria to 2025.1, and of Horizon's forms, one per line. `min_node_count` is
-/// left out, because it has an effect with every driver.
+/// The labels of Magnum's user guide and Heat drivers from Victoria to 2025.1, of Horizon's forms, and of the drivers
+/// magnum-cluster-api and magnum-capi-helm, one per line. `min_node_count` is left out, because it has an effect with every driver.
 const MAGNUM: &str = include_str!("magnum_labels.txt");
 
 const BOOLEANS: [&str; 2] = ["auto_healing_enabled", "master_lb_floating_ip_enabled"];
@@ -32,6 +35,9 @@ pub(crate) fn validate(labels: &BTreeMap<String, String>) -> Result<(), Error> {
         if let Some(value) = labels.get(name).filter(|value| value.parse::<u32>().is_err()) {
             errors.add(format!("label {name} must be a non-negative integer, not {:?}", shortened(value)));
         }
+    }
+    if let Some((name, value)) = set(MAX_UNHEALTHY).filter(|(_, value)| MaxUnhealthy::parse(value).is_none()) {
+        errors.add(format!("label {name} must be a positive integer or a share from 1% to 100%, not {:?}", shortened(value)));
     }
     errors.finish()
 }

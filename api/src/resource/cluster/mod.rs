@@ -13,6 +13,7 @@ pub(crate) mod labels;
 pub(crate) mod operations;
 pub(crate) mod privileged;
 pub(crate) mod trust;
+pub(crate) mod versions;
 
 pub use common::NODES_MAX;
 pub(crate) use common::{name, write_differences};

@@ -19,7 +19,7 @@ use model::{
 use raft::Reading;
 use uuid::Uuid;
 
-use super::{admission, driver, filter::ListFilter, privileged, trust};
+use super::{admission, driver, filter::ListFilter, privileged, trust, versions};
 use crate::{
     encrypt,
     error::Error,
@@ -235,7 +235,12 @@ async fn prepare_create(call: &Call<'_>, reading: Reading, request: CreateReques
         compose_create(call, &*reading.view, request).map_err(|error| error.reclassify(Class::Missing, missing))?;
     // Lookups can be slow; do not hold the snapshot meanwhile.
     drop(reading);
-    lookup::cluster(call, &command.spec, &template.spec).await?;
+    let facts = lookup::cluster(call, &command.spec, &template.spec).await?;
+    let subject = Subject { cluster: &command.spec, template: &template.spec };
+    if versions::apply_to(call, &command.driver, subject) {
+        versions::create(&command.spec, facts.kube_version)?;
+    }
+    facts.subnet.map_or(Ok(()), |range| admission::fixed_subnet(call, &command.driver, subject, &range))?;
     trust::check_caller(call, command.secrets.as_ref()).await?;
     Ok(PreparedCreate { command, details, template_revision: template.revision })
 }
@@ -344,6 +349,7 @@ pub(super) async fn update(
         call.check_revision(details.cluster.revision)?;
         let Change { node_count, health, rollback } = change(&details)?;
         admission::group_size(call, &details.cluster.driver, &details.cluster.coe, node_count.unwrap_or(0))?;
+        admission::growth(call, &*reading.view, &details.cluster, (details.workers(), node_count.unwrap_or(0)))?;
         let command = ClusterUpdate {
             id: details.cluster.id,
             expected_revision: details.cluster.revision,

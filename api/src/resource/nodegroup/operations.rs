@@ -17,7 +17,7 @@ use super::node_metadata;
 use crate::{
     error::Error,
     lookup,
-    resource::cluster::{admission, driver, operations},
+    resource::cluster::{admission, driver, operations, versions},
     rest::{
         call::{Applied, Call, ident, require_one},
         decode::fields::shortened,
@@ -168,6 +168,7 @@ pub(super) async fn create(call: &Call<'_>, request: CreateRequest) -> Result<Wr
     operations::allow(call, "nodegroup:create", &cluster)?;
     request.node_metadata.validate(false)?;
     let template = template::query::by_id(&*reading.view, cluster.template_id)?.unwrap_or_default();
+    admission::growth(call, &*reading.view, &cluster, (0, request.node_count))?;
     drop(reading);
     let labels = merge_labels(&cluster.wanted.labels, request.labels, request.merge_labels);
     let group = NodeGroup {
@@ -191,7 +192,8 @@ pub(super) async fn create(call: &Call<'_>, request: CreateRequest) -> Result<Wr
     if !addressed {
         return Err(Error::class(Class::Conflict, "the cluster has no API address yet; create node groups when it is complete"));
     }
-    lookup::machines(call, request.flavor_id.as_deref(), request.image_id.as_deref(), &group.labels).await?;
+    let facts = lookup::machines(call, request.flavor_id.as_deref(), request.image_id.as_deref(), &group.labels).await?;
+    versions::create_group(call, (&cluster, &template.spec), &group, facts.kube_version)?;
     let details = NodeGroupDetails {
         group: group.clone(),
         inherited: cluster.wanted.labels,

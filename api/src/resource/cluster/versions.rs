@@ -1,0 +1,108 @@
+//! Refuses requests that would break Kubernetes' version skew policy ([`skew`]).
+//!
+//! A version comes from the running API server, from an image's property `kube_version`, or from the label `kube_tag`. An unknown version
+//! refuses nothing, because many images lack the property.
+
+use std::collections::BTreeMap;
+
+use model::{
+    cluster::{
+        Cluster, ClusterSpec, Status,
+        skew::{self, KUBE_TAG, KubeVersion},
+    },
+    driver::{Setting, Subject},
+    nodegroup::NodeGroup,
+    template::TemplateSpec,
+};
+
+use super::{admission::Warning, driver};
+use crate::{error::Error, rest::call::Call};
+
+/// The versions of the images that state one, by the name or ID that refers to them.
+pub(crate) type ImageVersions = BTreeMap<String, KubeVersion>;
+
+/// Whether images decide the Kubernetes version of a cluster.
+pub(super) fn apply_to(call: &Call<'_>, driver: &str, subject: Subject<'_>) -> bool {
+    driver::capabilities(call, driver).is_some_and(|driver| driver.honours(subject, Setting::Label(KUBE_TAG)))
+}
+
+fn tag(labels: &BTreeMap<String, String>) -> Option<KubeVersion> {
+    KubeVersion::parse(labels.get(KUBE_TAG)?)
+}
+
+fn running(cluster: &Cluster) -> Option<KubeVersion> {
+    KubeVersion::parse(cluster.observed.as_ref()?.coe_version.as_deref()?)
+}
+
+/// Checks a new cluster whose image has the version `image`.
+///
+/// # Errors
+/// 400 if its label contradicts the image.
+pub(super) fn create(cluster: &ClusterSpec, image: Option<KubeVersion>) -> Result<(), Error> {
+    skew::control_plane(image, tag(&cluster.labels)).map(drop).map_err(Error::invalid)
+}
+
+/// Checks a new node group whose image has the version `image`.
+///
+/// # Errors
+/// 400 if its nodes could not work with the masters.
+pub(crate) fn create_group(
+    call: &Call<'_>,
+    (cluster, template): (&Cluster, &TemplateSpec),
+    group: &NodeGroup,
+    image: Option<KubeVersion>,
+) -> Result<(), Error> {
+    let applies = apply_to(call, &cluster.driver, Subject { cluster: &cluster.wanted, template });
+    match running(cluster).or_else(|| tag(&cluster.wanted.labels)).zip(image).filter(|_| applies) {
+        Some((masters, kubelet)) => skew::check_kubelet(masters, (&group.name, kubelet)).map_err(Error::invalid),
+        None => Ok(()),
+    }
+}
+
+/// An upgrade to be checked.
+pub(super) struct Upgrade<'a> {
+    pub(super) cluster: &'a Cluster,
+    pub(super) groups: &'a [NodeGroup],
+    /// The additional node group that is upgraded; `None` for the masters and the default workers.
+    pub(super) only: Option<&'a NodeGroup>,
+    pub(super) from: &'a TemplateSpec,
+    pub(super) to: &'a TemplateSpec,
+    pub(super) images: &'a ImageVersions,
+}
+
+impl Upgrade<'_> {
+    /// Returns a warning if the versions cannot be checked.
+    ///
+    /// # Errors
+    /// 400 if the upgrade would break the cluster, or would change only its label.
+    pub(super) fn check(&self) -> Result<Warning, Error> {
+        self.refusal().map_err(|reason| Error::invalid(format!("cannot upgrade: {reason}")))
+    }
+
+    fn refusal(&self) -> Result<Warning, String> {
+        let Self { cluster, from, to, images, .. } = *self;
+        let Some(target) = skew::control_plane(images.get(&to.image_id).copied(), tag(&to.labels))? else {
+            return Ok(Some(format!(
+                "version skew was not checked: the image has no property kube_version, and the template no label {KUBE_TAG}"
+            )));
+        };
+        let (running, recorded) = (running(cluster), images.get(&from.image_id).copied().or_else(|| tag(&from.labels)));
+        if let Some(group) = self.only {
+            return running.map_or(Ok(()), |masters| skew::check_kubelet(masters, (&group.name, target))).map(|()| None);
+        }
+        // After a failed upgrade, the masters may have the old version as well as the one that an API server reports.
+        let unsettled = running.is_none() || cluster.status() == Status::UpdateFailed;
+        for current in running.into_iter().chain(recorded.filter(|_| unsettled)) {
+            skew::check_upgrade(current, target)?;
+        }
+        let unchanged = [running, tag(&from.labels)].contains(&Some(target));
+        if from.image_id == to.image_id && tag(&to.labels).is_some() && !unchanged {
+            return Err(format!("the label {KUBE_TAG} takes effect only together with another image, and both templates have the same"));
+        }
+        for group in self.groups.iter().filter(|group| !group.is_default) {
+            let image = group.image_id.as_ref().and_then(|image| images.get(image).copied());
+            image.or_else(|| tag(&group.labels)).map_or(Ok(()), |kubelet| skew::check_kubelet(target, (&group.name, kubelet)))?;
+        }
+        Ok(None)
+    }
+}
