@@ -23,7 +23,7 @@ use crate::{
 };
 
 const LABELS: [(&str, &str); 3] = [("auto_healing_enabled", "true"), ("auto_healing_after", "90"), ("node_ready_timeout", "40")];
-const SEEDS: u8 = 5;
+const SEEDS: u8 = 16;
 
 async fn minutes(count: u64) {
     sleep(Duration::from_secs(60 * count)).await;
@@ -303,12 +303,14 @@ async fn random_failures(seed: u8) -> (usize, usize) {
     (cluster.removed().len(), braked)
 }
 
-#[tokio::test(start_paused = true)]
-async fn random_failures_cost_at_most_one_working_node_each_and_the_cluster_always_recovers() {
+#[test]
+fn random_failures_cost_at_most_one_working_node_each_and_the_cluster_always_recovers() {
     let (mut replaced, mut braked) = (0, 0);
     for seed in 0..SEEDS {
-        let counts = random_failures(seed).await;
+        // A runtime of its own, or the members of earlier seeds would keep running.
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();
+        let counts = runtime.block_on(random_failures(seed));
         (replaced, braked) = (replaced + counts.0, braked + counts.1);
     }
-    assert!(replaced >= 5 && braked >= 5, "the histories are too tame: {replaced} {braked}");
+    assert!(replaced >= 16 && braked >= 16, "the histories are too tame: {replaced} {braked}");
 }
