@@ -12,8 +12,8 @@ done
 [ -n "${NODE_IMAGE_UNSHARED:-}" ] || NODE_IMAGE_UNSHARED=1 exec unshare --mount "$0" "$@"
 
 programs=$1 output=$2 here=$(dirname "$(realpath "$0")")
-# cloud-init sets routes with net-tools' `route`.
-virtual_machine=linux-image-cloud-amd64,grub-pc,ifupdown,net-tools,openssh-server,sudo,systemd-timesyncd
+# cloud-init sets routes with net-tools' `route`, and grows the root partition with cloud-guest-utils' `growpart`, which calls `sfdisk`.
+virtual_machine=linux-image-cloud-amd64,grub-pc,cloud-guest-utils,fdisk,ifupdown,net-tools,openssh-server,sudo,systemd-timesyncd
 work=$(mktemp -d "$(dirname "$output")/node-image.XXXXXX")
 work=$(realpath "$work") root=$work/root loop=''
 clean_up() {
