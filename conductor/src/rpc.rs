@@ -15,7 +15,7 @@ use model::{
     operation,
     peer::{
         Ended, ExecuteRequest, Grant, GrantRequest, Granted, LogsRequest, ObserveClusterRequest, ObserveClusterResponse,
-        ObserveContainerRequest, ObserveContainerResponse, Output, OwnershipStatus, PodLogsRequest, ReleaseRequest, method,
+        ObserveContainerRequest, ObserveContainerResponse, Obstacles, Output, OwnershipStatus, PodLogsRequest, ReleaseRequest, method,
         plan::{PlanRequest, PlanResponse, Question},
     },
     workload,
@@ -26,7 +26,7 @@ use tokio::time::{Instant, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 
 use crate::{
-    cluster::observe,
+    cluster::{observe, obstacles},
     orphans,
     ownership::{grants::Grants, preview},
     reconcile::{
@@ -60,6 +60,7 @@ impl CallHandler for PeerService {
             method::STRAYS => orphans::find(&self.shared).await.map(encode).map_err(|error| Refused::transient(error.to_string())),
             method::LOOK_CONTAINER => self.container_status(decode::<ObserveContainerRequest>(body)?.container).await.map(encode),
             method::LOOK_CLUSTER => self.cluster_status(decode::<ObserveClusterRequest>(body)?.cluster).await.map(encode),
+            method::OBSTACLES => self.obstacles(decode::<ObserveClusterRequest>(body)?.cluster).await.map(encode),
             other => Err(Refused::new(format!("unknown peer RPC {other}"))),
         }
     }
@@ -200,6 +201,15 @@ impl PeerService {
             worker.request_poll();
         }
         Ok(ObserveClusterResponse { observed: current.observed })
+    }
+
+    async fn obstacles(&self, id: ClusterId) -> Result<Obstacles, Refused> {
+        let view = self.view().await?;
+        let (worker, cluster_view) = (self.owned(&view, id)?, self.cluster_view(&view, id)?);
+        drop(view);
+        let call = self.shared.caller(id, worker.epoch, "show").makes(obstacles::find(&self.shared, &cluster_view.desired));
+        let found = timeout(drivers::limit::LOOK, call).await.map_err(|_| timed_out())?.map_err(|error| to_refusal(&error))?;
+        Ok(Obstacles { obstacles: found })
     }
 
     async fn logs(&self, request: LogsRequest) -> Result<ByteStream<Refused>, Refused> {

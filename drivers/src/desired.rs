@@ -1,7 +1,7 @@
 //! Desired state: the parts of the model's records that a driver may see.
 
 use model::{
-    cluster::{Cluster, ClusterSpec},
+    cluster::{Cluster, ClusterSpec, resolved},
     container::{Container, ContainerSpec},
     id::{ClusterId, ContainerId},
     nodegroup::NodeGroup,
@@ -10,14 +10,14 @@ use model::{
 
 use crate::{access::Access, authorities::CertificateAuthorities, engine_id, trust::Trust};
 
-/// The desired state of a cluster.
+/// The desired state of a cluster. It refers to cloud resources by ID wherever one is recorded.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct DesiredCluster {
     /// The cluster ID, from which all external names are derived.
     pub id: ClusterId,
     /// The Keystone project that owns the cluster.
     pub project_id: String,
-    /// The Keystone user who created it.
+    /// The Keystone user who created it, or last rotated its credentials.
     pub user_id: String,
     /// The container orchestration engine.
     pub coe: String,
@@ -43,7 +43,11 @@ pub struct DesiredCluster {
 
 impl DesiredCluster {
     /// Builds the desired state from a stored cluster, its template and its node groups.
-    pub fn new(cluster: &Cluster, template: TemplateSpec, groups: Vec<NodeGroup>) -> Self {
+    pub fn new(cluster: &Cluster, mut template: TemplateSpec, groups: Vec<NodeGroup>) -> Self {
+        let mut spec = cluster.wanted.clone();
+        if let Some(resolved) = &cluster.resolved {
+            resolved.substitute(&mut spec, &mut template);
+        }
         let (backend_id, engine_id) = engine_id::recorded(cluster);
         Self {
             id: cluster.id,
@@ -51,9 +55,9 @@ impl DesiredCluster {
             user_id: cluster.user_id.clone(),
             coe: cluster.coe.clone(),
             driver: cluster.driver.clone(),
-            spec: cluster.wanted.clone(),
+            spec,
             template,
-            groups,
+            groups: groups.into_iter().map(resolved::group).collect(),
             backend_id: backend_id.map(str::to_owned),
             engine_id: engine_id.map(str::to_owned),
             access: None,

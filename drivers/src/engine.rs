@@ -63,7 +63,7 @@ use futures::{future::BoxFuture, stream::BoxStream};
 use model::id::{ClusterId, ContainerId, WorkloadId};
 
 pub use bytes::Bytes;
-pub use nodes::{Cordon, Drain, EngineNode, NodeDrain, NodeReport};
+pub use nodes::{Cordon, Drain, EngineNode, JoinToken, NodeDrain, NodeReport};
 
 use crate::{
     desired::{DesiredCluster, DesiredContainer},
@@ -144,6 +144,16 @@ pub trait Engine: Send + Sync {
     /// Removes a node whose server is gone. Timeout: [`limit::REMOVE`].
     async fn remove_node(&self, _mark: &Mark, _node: &EngineNode) -> Result<(), Error> {
         unsupported("removing nodes")
+    }
+
+    /// Lets nodes join with this token for the next minutes. Timeout: [`limit::CHANGE`].
+    async fn accept_join_token(&self, _token: &JoinToken) -> Result<(), Error> {
+        unsupported("join tokens")
+    }
+
+    /// Creates the objects that masters of a newer version need, and that only a first master creates. Timeout: [`limit::CHANGE`].
+    async fn prepare_master_upgrade(&self) -> Result<(), Error> {
+        Ok(())
     }
 
     /// Lists the cluster's containers in any state, ordered by ID, for adoption and the orphan sweep. Timeout: [`limit::LOOK`].

@@ -54,7 +54,7 @@ pub use error::{Class, Error};
 pub use mark::Mark;
 pub use observed::{ObservedContainer, ObservedEngine, ObservedNode, Phase, Provisioned, TaggedResource};
 pub use openstack::KeyStore;
-pub use provision::{Progress, Provisioner};
+pub use provision::{Pending, Progress, Provisioner};
 pub use registry::Registry;
 pub use trust::{Trust, Trusts};
 pub use workload::{DesiredWorkload, ObservedWorkload, WorkloadName};

@@ -14,7 +14,7 @@
 //! * A provisioner with node groups lists its nodes, and removes, replaces or upgrades those that are named by its IDs. These calls are
 //!   idempotent, and take no other node out of service. A provisioner without groups returns `None` from `nodes`, and rejects these calls.
 //! * The conductor drains nodes before these calls, and derives its progress from `nodes`. A node's ID or image must therefore change no
-//!   later than its server is touched, and `surge` and `upgrade` must leave a node alone that already has the template's image.
+//!   later than its server is rebuilt, or soon after it is deleted; and `surge` and `upgrade` must leave a node alone that already has the template's image.
 //! * `update` also creates and deletes additional node groups, if supported. A group that is being deleted has no nodes afterwards.
 //! * Cinder volumes are attached before the engine creates their container, and removed after it. A volume that the user named by ID is
 //!   only detached.
@@ -30,10 +30,11 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 
-use model::template::TemplateSpec;
+use model::{cluster::obstacle::Obstacle, operation::Kind, template::TemplateSpec};
 
 use crate::{
     desired::{DesiredCluster, DesiredContainer},
+    engine::JoinToken,
     error::Error,
     mark::Mark,
     observed::{ObservedNode, Provisioned, TaggedResource},
@@ -74,6 +75,18 @@ pub trait Provisioner: Send + Sync {
 
     /// Deletes the cluster, including its containers.
     async fn delete(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error>;
+
+    /// Lists the states of the backend in which changes of the cluster would fail or do harm. There are none while a change is running.
+    /// Timeout: [`limit::PROVISION`](crate::limit::PROVISION).
+    async fn obstacles(&self, _cluster: &DesiredCluster) -> Result<Vec<Obstacle>, Error> {
+        Ok(Vec::new())
+    }
+
+    /// Describes the work behind [`Progress::Working`], for an operation of this kind. It may be expensive, so it is called far less often
+    /// than the call that it describes. Timeout: [`limit::LOOK`](crate::limit::LOOK).
+    async fn pending(&self, _cluster: &DesiredCluster, _kind: Kind) -> Result<Pending, Error> {
+        Ok(Pending::default())
+    }
 
     /// Lists the resources of all clusters, for finding orphans. Timeout: [`limit::LOOK`](crate::limit::LOOK).
     async fn tagged(&self) -> Result<Vec<TaggedResource>, Error> {
@@ -142,6 +155,15 @@ pub trait Provisioner: Send + Sync {
 
 fn unsupported<T>(cluster: &DesiredCluster, what: &str) -> Result<T, Error> {
     Err(Error::Refused(format!("the driver {:?} cannot {what}", cluster.driver)))
+}
+
+/// The unfinished work of a provisioner.
+#[derive(Clone, Debug, Default)]
+pub struct Pending {
+    /// A sentence for users, such as "waiting for Heat to create 2 servers".
+    pub description: Option<String>,
+    /// The token of the new nodes, if the provisioner could not pass it to the masters. They join once the engine accepts it.
+    pub join_token: Option<JoinToken>,
 }
 
 /// The progress of a long-running call.

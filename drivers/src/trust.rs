@@ -41,11 +41,36 @@ impl fmt::Debug for Trust {
     }
 }
 
+/// The nodes of a new cluster that get its trust. Root on such a node can act as the cluster's user.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Recipients {
+    /// The masters if an add-on calls the cloud, and otherwise none.
+    #[default]
+    AsNeeded,
+    /// The masters.
+    Masters,
+    /// All nodes.
+    All,
+}
+
+impl std::str::FromStr for Recipients {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        match text {
+            "needed" => Ok(Self::AsNeeded),
+            "masters" => Ok(Self::Masters),
+            "all" => Ok(Self::All),
+            _ => Err("must be needed, masters or all".to_owned()),
+        }
+    }
+}
+
 /// Creates and revokes trusts. Timeout of each call: [`limit::PROVISION`].
 #[async_trait]
 pub trait Trusts: Send + Sync {
     /// Returns Keystone's URL as nodes reach it.
-    fn public_url(&self) -> &str;
+    async fn public_url(&self) -> Result<String, Error>;
 
     /// Creates the trustee, or adopts it and sets its password, and delegates to it roles of the user who holds `token`.
     async fn delegate(&self, trustee: &str, password: &str, token: &str) -> Result<DelegatedTrust, Error>;
@@ -59,8 +84,8 @@ pub trait Trusts: Send + Sync {
 pub struct Settings {
     /// Keystone's address.
     pub auth_url: String,
-    /// Keystone's address as nodes reach it.
-    pub public_url: String,
+    /// Keystone's address as nodes reach it; `None` for the catalog's public endpoint.
+    pub public_url: Option<String>,
     /// Domain-scoped credentials of the trustee domain's administrator.
     pub administrator: Credentials,
     /// The names of the delegated roles; keep them minimal.
@@ -81,8 +106,7 @@ impl Keystone {
     /// Creates the client without connecting. Fails if the settings are invalid.
     pub fn new(mut settings: Settings) -> Result<Self, Error> {
         // Programs on the nodes use this URL verbatim.
-        let root = settings.public_url.trim_end_matches('/').trim_end_matches("/v3");
-        settings.public_url = format!("{root}/v3");
+        settings.public_url = settings.public_url.map(|url| format!("{}/v3", url.trim_end_matches('/').trim_end_matches("/v3")));
         let wire = HttpTransport::new(LIMITS, settings.authorities.as_deref()).map_err(|error| Error::Refused(error.to_string()))?;
         let transport: Arc<dyn Transport> = Arc::new(CallerTransport(wire));
         let administrator = Session::new(&settings.auth_url, settings.administrator.clone(), Arc::clone(&transport));
@@ -110,8 +134,13 @@ impl Keystone {
 
 #[async_trait]
 impl Trusts for Keystone {
-    fn public_url(&self) -> &str {
-        &self.settings.public_url
+    async fn public_url(&self) -> Result<String, Error> {
+        if let Some(url) = &self.settings.public_url {
+            return Ok(url.clone());
+        }
+        let listed = self.administrator.public_auth_url().await;
+        let listed = listed.map_err(|error| Error::from_openstack("failed to find Keystone's public endpoint", &error))?;
+        Ok(listed.unwrap_or_else(|| self.administrator.auth_url().to_owned()))
     }
 
     async fn delegate(&self, trustee: &str, password: &str, token: &str) -> Result<DelegatedTrust, Error> {

@@ -55,6 +55,12 @@ pub trait Capabilities: Debug + Sync {
         false
     }
 
+    /// Whether nodes are servers of an OpenStack cloud. The API then [resolves names](crate::cluster::resolved), and asks for
+    /// [obstacles](crate::cluster::obstacle).
+    fn creates_servers(&self) -> bool {
+        false
+    }
+
     /// Whether the nodes of a cluster are privileged containers on a member's host.
     fn has_privileged_nodes(&self, _coe: &str) -> bool {
         false
@@ -95,8 +101,8 @@ pub trait Capabilities: Debug + Sync {
         Ok(())
     }
 
-    /// Checks an upgrade; `masters` tells whether it includes the masters.
-    fn check_upgrade(&self, _subject: Subject<'_>, _masters: bool) -> Result<(), String> {
+    /// Checks an upgrade; `masters` is the number of masters that it includes.
+    fn check_upgrade(&self, _subject: Subject<'_>, _masters: u32) -> Result<(), String> {
         Err(self.unsupported("upgrade a cluster"))
     }
 

@@ -2,9 +2,6 @@
 
 use std::{fmt, net::Ipv4Addr};
 
-/// The prefix length of the part of the pod range that each node gets.
-const NODE_PREFIX: u32 = 24;
-
 /// An IPv4 network: an address and a prefix length.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Cidr(pub Ipv4Addr, pub u32);
@@ -35,8 +32,8 @@ pub struct ClusterRanges {
     pub pods: (&'static str, Cidr),
     /// The addresses of services.
     pub services: (&'static str, Cidr),
-    /// Whether each node takes a /24 of the pod range.
-    pub range_per_node: bool,
+    /// The prefix length of the part of the pod range that each node takes, if nodes take a fixed part.
+    pub node_prefix: Option<u32>,
 }
 
 impl ClusterRanges {
@@ -53,10 +50,11 @@ impl ClusterRanges {
     /// Checks that the pod range suffices for this many nodes, masters included.
     pub fn check_capacity(&self, nodes: u32) -> Result<(), String> {
         let (label, range) = self.pods;
-        let max = 1_u32 << NODE_PREFIX.saturating_sub(range.1);
-        if self.range_per_node && nodes > max {
+        let Some(prefix) = self.node_prefix else { return Ok(()) };
+        let max = prefix.checked_sub(range.1).map_or(0, |bits| 2_u32.saturating_pow(bits));
+        if nodes > max {
             return Err(format!(
-                "the pod range {range} ({label}) has a /{NODE_PREFIX} for {max} of the {nodes} nodes, masters included; create the cluster with a \
+                "the pod range {range} ({label}) has a /{prefix} for {max} of the {nodes} nodes, masters included; create the cluster with a \
                  larger range"
             ));
         }

@@ -8,7 +8,7 @@
 use prost::Message;
 
 use crate::{
-    cluster::Observed,
+    cluster::{Observed, obstacle::Obstacle},
     container::ContainerStatus,
     id::{ClusterId, ContainerId, OperationId, WorkloadId},
     ownership::Reason,
@@ -34,6 +34,8 @@ pub mod method {
     pub const LOOK_CONTAINER: &str = "container.look";
     /// [`super::ObserveClusterRequest`] → [`super::ObserveClusterResponse`].
     pub const LOOK_CLUSTER: &str = "cluster.look";
+    /// [`super::ObserveClusterRequest`] → [`super::Obstacles`].
+    pub const OBSTACLES: &str = "cluster.obstacles";
     /// [`super::LogsRequest`] → stream of [`super::Output`].
     pub const LOGS: &str = "container.logs";
     /// [`super::PodLogsRequest`] → stream of [`super::Output`].
@@ -204,6 +206,14 @@ pub struct ObserveClusterResponse {
     /// The state as it would be stored.
     #[prost(message, required, tag = "1")]
     pub observed: Observed,
+}
+
+/// The reasons why a cluster cannot be changed now.
+#[derive(Clone, PartialEq, Message)]
+pub struct Obstacles {
+    /// The obstacles.
+    #[prost(message, repeated, tag = "1")]
+    pub obstacles: Vec<Obstacle>,
 }
 
 /// Asks the owner to stream a container's logs.

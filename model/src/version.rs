@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// The newest cluster version this build knows.
-pub const VERSION: u32 = 11;
+pub const VERSION: u32 = 12;
 
 /// The cluster version of an empty state, and the lowest that this build writes. Older builds were never released; they stop with an error
 /// at the first entry of this version.
@@ -54,6 +54,18 @@ pub enum Gate {
     SurplusNodes,
     /// Operations, steps and assignments store the wall-clock time beside the log time.
     WallClockTimes,
+    /// Clusters, node groups and upgrades store the IDs of the cloud resources that they name ([`crate::cluster::resolved`]).
+    ResolvedIds,
+    /// A running step stores its progress.
+    StepProgress,
+    /// Each finished batch restarts the timeout of its operation.
+    TimeoutPerBatch,
+    /// A failed change leaves its groups at the size that they have reached, and a failed creation is not repeated by other changes.
+    ReachedSizes,
+    /// An upgrade replaces the label `kube_tag` even if the user has set it.
+    UpgradedKubeTag,
+    /// The user who rotates a cluster's credentials becomes its `user_id`.
+    RotationChangesUser,
 }
 
 impl Gate {
@@ -66,6 +78,12 @@ impl Gate {
             Self::PlainMessages => 8,
             Self::Autoscaling | Self::HealingWithoutAgent | Self::MasterReplacement | Self::SurplusNodes => 9,
             Self::WallClockTimes => 11,
+            Self::ResolvedIds
+            | Self::StepProgress
+            | Self::TimeoutPerBatch
+            | Self::ReachedSizes
+            | Self::UpgradedKubeTag
+            | Self::RotationChangesUser => 12,
         };
         cluster_version >= since
     }

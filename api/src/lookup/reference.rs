@@ -26,14 +26,27 @@ pub(super) enum Reference<'a> {
 pub(super) enum Resolved {
     /// The service is not configured or not in the catalog.
     Skipped,
-    /// The resource exists.
-    Exists,
-    /// An image with this distribution, and its version of Kubernetes if it states one.
-    Image(String, Option<KubeVersion>),
-    /// A subnet with this address range.
-    Subnet(String),
-    /// A flavor with this root disk size, in gigabytes.
-    Disk(u64),
+    /// A key pair, which has only a name.
+    Keypair,
+    /// An image, with its version of Kubernetes if it states one.
+    Image { id: String, distro: String, kube_version: Option<KubeVersion> },
+    /// A network, or a subnet with its address range.
+    Network { id: String, range: Option<String> },
+    /// A flavor with its root disk size, in gigabytes.
+    Flavor { id: String, disk: u64 },
+}
+
+impl Resolved {
+    pub(super) fn id(&self) -> Option<String> {
+        match self {
+            Self::Skipped | Self::Keypair => None,
+            Self::Image { id, .. } | Self::Network { id, .. } | Self::Flavor { id, .. } => Some(id.clone()),
+        }
+    }
+
+    pub(super) const fn is_diskless(&self) -> bool {
+        matches!(self, Self::Flavor { disk: 0, .. })
+    }
 }
 
 impl Reference<'_> {
@@ -90,23 +103,24 @@ impl Reference<'_> {
 
     /// Queries the service. A match is `None` if it is an image without `os_distro`.
     async fn find(&self, session: &Session) -> Result<Found<Option<Resolved>>, openstack::Error> {
-        let there = |things: Vec<neutron::Resource>| single(things.into_iter().map(|_| Some(Resolved::Exists)));
+        let there = |things: Vec<neutron::Resource>| {
+            single(things.into_iter().map(|found| Some(Resolved::Network { id: found.id, range: found.cidr })))
+        };
         Ok(match self {
-            Self::Keypair(name) => nova::has_keypair(session, name).await?.then_some(Some(Resolved::Exists)).into(),
-            Self::Flavor(ident) => nova::flavor(session, ident).await?.map(|flavor| Some(Resolved::Disk(flavor.disk))).into(),
+            Self::Keypair(name) => nova::has_keypair(session, name).await?.then_some(Some(Resolved::Keypair)).into(),
+            Self::Flavor(ident) => {
+                nova::flavor(session, ident).await?.map(|flavor| Some(Resolved::Flavor { id: flavor.id, disk: flavor.disk })).into()
+            }
             Self::Image(ident) => {
                 let resolved = |image: glance::Image| {
-                    let version = image.kube_version.as_deref().and_then(KubeVersion::parse);
-                    image.os_distro.filter(|distro| !distro.is_empty()).map(|distro| Resolved::Image(distro, version))
+                    let kube_version = image.kube_version.as_deref().and_then(KubeVersion::parse);
+                    image.os_distro.filter(|distro| !distro.is_empty()).map(|distro| Resolved::Image { id: image.id, distro, kube_version })
                 };
                 single(glance::images(session, ident).await?.into_iter().map(resolved))
             }
             Self::ExternalNetwork(ident) => there(neutron::external_networks(session, ident).await?),
             Self::FixedNetwork(ident) => there(neutron::networks(session, ident).await?),
-            Self::FixedSubnet(ident) => {
-                let subnets = neutron::subnets(session, ident).await?;
-                single(subnets.into_iter().map(|subnet| Some(subnet.cidr.map_or(Resolved::Exists, Resolved::Subnet))))
-            }
+            Self::FixedSubnet(ident) => there(neutron::subnets(session, ident).await?),
         })
     }
 

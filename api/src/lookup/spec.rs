@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use model::{
-    cluster::{ClusterSpec, skew::KubeVersion},
+    cluster::{ClusterSpec, resolved::ResolvedIds, skew::KubeVersion},
     template::TemplateSpec,
 };
 
@@ -26,15 +26,33 @@ pub(crate) struct Facts {
     pub(crate) kube_version: Option<KubeVersion>,
     /// The address range of the fixed subnet.
     pub(crate) subnet: Option<String>,
+    /// The IDs of the resources that were looked up.
+    pub(crate) ids: ResolvedIds,
 }
 
 impl Facts {
-    fn of(results: Vec<Resolved>) -> Self {
-        results.into_iter().fold(Self::default(), |facts, resolved| match resolved {
-            Resolved::Image(_, kube_version) => Self { kube_version, ..facts },
-            Resolved::Subnet(range) => Self { subnet: Some(range), ..facts },
-            Resolved::Disk(_) | Resolved::Exists | Resolved::Skipped => facts,
-        })
+    /// Collects the results. `flavors` are the names of the workers' and the masters' flavor, which may be one reference.
+    fn of(references: &[Reference<'_>], results: Vec<Resolved>, flavors: (Option<&str>, Option<&str>)) -> Self {
+        let mut facts = Self::default();
+        for (reference, resolved) in references.iter().zip(results) {
+            let (ids, id) = (&mut facts.ids, resolved.id());
+            match (*reference, resolved) {
+                (Reference::Image(_), Resolved::Image { kube_version, .. }) => (ids.image, facts.kube_version) = (id, kube_version),
+                (Reference::FixedSubnet(_), Resolved::Network { range, .. }) => (ids.fixed_subnet, facts.subnet) = (id, range),
+                (Reference::FixedNetwork(_), _) => ids.fixed_network = id,
+                (Reference::ExternalNetwork(_), _) => ids.external_network = id,
+                (Reference::Flavor(name), _) => {
+                    if flavors.0 == Some(name) {
+                        ids.flavor.clone_from(&id);
+                    }
+                    if flavors.1 == Some(name) {
+                        ids.master_flavor = id;
+                    }
+                }
+                (Reference::Image(_) | Reference::FixedSubnet(_) | Reference::Keypair(_), _) => {}
+            }
+        }
+        facts
     }
 }
 
@@ -53,9 +71,9 @@ pub(crate) async fn template(call: &Call<'_>, spec: &mut TemplateSpec, before: O
         let results = lookups.resolve(call, &references).await?;
         for (reference, resolved) in references.iter().zip(results) {
             match resolved {
-                Resolved::Image(found, _) => distro = Some(found),
-                Resolved::Disk(0) if root_volume(&spec.labels) == 0 => return Err(diskless(reference.ident())),
-                Resolved::Disk(_) | Resolved::Subnet(_) | Resolved::Exists | Resolved::Skipped => {}
+                Resolved::Image { distro: found, .. } => distro = Some(found),
+                Resolved::Flavor { disk: 0, .. } if root_volume(&spec.labels) == 0 => return Err(diskless(reference.ident())),
+                Resolved::Flavor { .. } | Resolved::Network { .. } | Resolved::Keypair | Resolved::Skipped => {}
             }
         }
     }
@@ -79,9 +97,9 @@ pub(crate) async fn cluster(call: &Call<'_>, spec: &ClusterSpec, template: &Temp
         spec.keypair.as_deref().map(Reference::Keypair),
     ]);
     let results = lookups.resolve(call, &references).await?;
-    match references.iter().zip(&results).find(|(_, resolved)| **resolved == Resolved::Disk(0) && root_volume(&spec.labels) == 0) {
+    match references.iter().zip(&results).find(|(_, resolved)| resolved.is_diskless() && root_volume(&spec.labels) == 0) {
         Some((flavor, _)) => Err(diskless(flavor.ident())),
-        None => Ok(Facts::of(results)),
+        None => Ok(Facts::of(&references, results, (spec.flavor_id.as_deref(), spec.master_flavor_id.as_deref()))),
     }
 }
 
@@ -93,9 +111,10 @@ pub(crate) async fn machines(
     labels: &BTreeMap<String, String>,
 ) -> Result<Facts, Error> {
     let Some(lookups) = &call.app.settings.lookups else { return Ok(Facts::default()) };
-    let results = lookups.resolve(call, &unique([image.map(Reference::Image), flavor.map(Reference::Flavor)])).await?;
-    let bare = results.contains(&Resolved::Disk(0)) && root_volume(labels) == 0;
-    flavor.filter(|_| bare).map_or_else(|| Ok(Facts::of(results)), |flavor| Err(diskless(flavor)))
+    let references = unique([image.map(Reference::Image), flavor.map(Reference::Flavor)]);
+    let results = lookups.resolve(call, &references).await?;
+    let bare = results.iter().any(Resolved::is_diskless) && root_volume(labels) == 0;
+    flavor.filter(|_| bare).map_or_else(|| Ok(Facts::of(&references, results, (flavor, None))), |flavor| Err(diskless(flavor)))
 }
 
 /// Returns the version of Kubernetes of an image that nodes were created from. The image may be deleted or hidden by now.

@@ -214,3 +214,15 @@ async fn a_malformed_patch_is_400_even_if_its_object_is_missing() {
         assert_eq!(patch(r#"[{"op": "replace", "path": "/name", "value": "n"}]"#).await, 404, "{collection}");
     }
 }
+
+#[tokio::test]
+async fn one_master_behind_a_load_balancer_is_told_at_creation_that_it_cannot_be_upgraded() {
+    let server = with_heat(Server::start().await).await;
+    for (master_count, upgradable) in [(1, false), (3, true)] {
+        let fields = json!({"master_lb_enabled": true, "labels": {"boot_volume_size": "20"}});
+        let cluster = complete(&server, &fields, &json!({"master_count": master_count})).await;
+        assert_eq!(warnings(&server, &cluster).await.iter().any(|text| text.contains("cannot be upgraded")), !upgradable);
+        let body = json!({"cluster_template": template(&server, &fields).await}).to_string();
+        post(&server, &format!("{cluster}/actions/upgrade"), &body).await.is(if upgradable { 202 } else { 400 });
+    }
+}

@@ -438,3 +438,54 @@ async fn a_subnet_that_nodes_cannot_use_is_refused() {
     refused(create("10.254.0.0/24").await, 400, "service_cluster_ip_range");
     create("192.168.0.0/24").await.is(202);
 }
+
+#[tokio::test]
+async fn names_are_resolved_once_and_stay_visible() {
+    const IDS: [&str; 2] = ["11111111-1111-4111-8111-111111111111", "22222222-2222-4222-8222-222222222222"];
+    let bed = kubernetes().await;
+    let upload = |id: &str| {
+        bed.cloud.with(|world| world.things.get_mut("images").unwrap().push(json!({ "id": id, "name": "os", "os_distro": "ubuntu" })))
+    };
+    upload(IDS[0]);
+    let fields = json!({ "name": "os", "coe": "kubernetes", "image_id": "os", "docker_volume_size": 5 });
+    bed.post("/v1/clustertemplates", &template(fields)).await.is(201);
+    bed.change("/v1/clusters", &json!({ "name": "c", "cluster_template_id": "os" })).await.is(202);
+    upload(IDS[1]);
+    bed.change("/v1/clusters/c/nodegroups", &json!({ "name": "later" })).await.is(202);
+    bed.upgrade("os", Some("later")).await.is(202);
+    refused(bed.upgrade("os", None).await, 409, "os");
+
+    let view = bed.server.handle.read(raft::Consistency::Linearizable, crate::server::soon()).await.unwrap().view;
+    let model::Found::One(stored) = model::cluster::query::find(&*view, model::Ident::Name("c"), model::Scope::All).unwrap() else {
+        panic!()
+    };
+    let groups = model::nodegroup::query::of_cluster(&*view, stored.id).unwrap();
+    assert_eq!(groups.iter().map(|group| group.resolved_image.as_deref()).collect::<Vec<_>>(), [Some(IDS[0]); 3]);
+    let ids = stored.resolved.unwrap();
+    assert!([&ids.external_network, &ids.fixed_network, &ids.fixed_subnet, &ids.master_flavor].iter().all(|id| id.is_some()), "{ids:?}");
+    for (agent, flavor) in
+        [("terraform", "small"), ("cluster/c cluster-autoscaler/1.34.2 gophercloud/2.0.0", ids.flavor.as_deref().unwrap())]
+    {
+        let group =
+            bed.server.get("/v1/clusters/c/nodegroups/later").as_("alice").at("1.10").header("user-agent", agent).send().await.json();
+        assert_eq!((&group["flavor_id"], &group["image_id"]), (&json!(flavor), &json!("os")));
+    }
+    assert_ne!(ids.flavor.as_deref(), Some("small"));
+}
+
+#[tokio::test]
+async fn an_obstacle_is_a_conflict_for_every_change_but_the_one_that_clears_it() {
+    let bed = kubernetes().await;
+    bed.change("/v1/clusters", &json!({ "name": "c", "cluster_template_id": "k33" })).await.is(202);
+    bed.change("/v1/clusters/c/nodegroups", &json!({ "name": "retired" })).await.is(202);
+    for response in [
+        bed.change("/v1/clusters/c/actions/resize", &json!({ "node_count": 3 })).await,
+        bed.patch("/v1/clusters/c", &json!([{ "op": "replace", "path": "/node_count", "value": 3 }])).await,
+        bed.change("/v1/clusters/c/nodegroups", &json!({ "name": "another" })).await,
+        bed.upgrade("k34", None).await,
+    ] {
+        refused(response, 409, "its flavor is gone");
+    }
+    bed.server.ask("DELETE", "/v1/clusters/c/nodegroups/retired").as_("alice").at("1.10").send().await.is(204);
+    bed.change("/v1/clusters/c/actions/resize", &json!({ "node_count": 3 })).await.is(202);
+}

@@ -6,13 +6,14 @@ use bytes::Bytes;
 use futures::StreamExt;
 use model::{
     Command, MemberId,
-    cluster::Observed,
+    cluster::{Observed, obstacle::Obstacle},
     command::{Assign, Assignment, ContainerObservation, Observation, OperationEnd, WorkloadObservation},
     container::{self, ContainerStatus},
     operation::{self, Failure, Kind, Operation, State, Subject},
     ownership::{self, Reason},
     peer::{
-        Ended, ExecuteRequest, ObserveContainerRequest, ObserveContainerResponse, Orphan, OrphanReport, Output, StatusRequest, method,
+        Ended, ExecuteRequest, ObserveClusterRequest, ObserveContainerRequest, ObserveContainerResponse, Obstacles, Orphan, OrphanReport,
+        Output, StatusRequest, method,
         plan::{PlanNote, PlanRequest, PlanResponse},
     },
     workload::{self, WorkloadStatus},
@@ -138,6 +139,14 @@ async fn end(handle: &Handle, operation: &Operation, epoch: u64) {
 impl CallHandler for Owner {
     async fn call(&self, _: MemberId, called: &str, body: Bytes) -> Result<Bytes, Refused> {
         match called {
+            // A node group named `retired` is an obstacle.
+            method::OBSTACLES => {
+                let view = self.handle.read(Consistency::Stale, soon()).await.unwrap().view;
+                let groups = model::nodegroup::query::of_cluster(&*view, ObserveClusterRequest::decode(body).unwrap().cluster).unwrap();
+                let retired = groups.into_iter().filter(|group| group.name == "retired");
+                let obstacle = |name| Obstacle { reason: "its flavor is gone".to_owned(), group: Some(name), ..Obstacle::default() };
+                Ok(Obstacles { obstacles: retired.map(|group| obstacle(group.name)).collect() }.encode_to_vec().into())
+            }
             method::STATUS => {
                 StatusRequest::decode(body).map_err(|error| Refused::new(error.to_string()))?;
                 Ok(Bytes::new())

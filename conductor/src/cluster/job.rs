@@ -7,7 +7,7 @@ use model::{
     node::{self, Node},
     operation::{self, Kind, Machine, Operation},
     tables::Fault,
-    template::{self, TemplateSpec},
+    template::{self, Template, TemplateSpec},
 };
 
 use crate::reconcile::cluster_view;
@@ -49,7 +49,7 @@ impl Job {
             waiting: roll.waiting,
             recorded,
             provisioned: cluster.as_ref().and_then(cluster_view::provisioned),
-            to: to.map(|template| template.spec),
+            to: to.map(|Template { spec, .. }| TemplateSpec { image_id: operation.resolved_image.unwrap_or(spec.image_id), ..spec }),
             credentials: operation.credentials,
             trustor: operation.trustor,
             cluster_secrets,

@@ -12,6 +12,7 @@ pub(crate) mod act;
 pub(crate) mod nodes;
 
 pub(crate) mod observe;
+pub(crate) mod obstacles;
 
 pub(crate) mod deposit;
 

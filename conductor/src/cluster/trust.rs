@@ -39,12 +39,12 @@ pub(super) async fn revoke(shared: &Shared, job: &Job, all: bool) -> Result<Effe
 }
 
 /// Returns the trust credentials for the cluster's nodes, if it has a trust.
-pub(super) fn credentials(shared: &Shared, job: &Job) -> Result<Option<Trust>, Error> {
+pub(super) async fn credentials(shared: &Shared, job: &Job) -> Result<Option<Trust>, Error> {
     let Some(cluster_secrets) = &job.cluster_secrets else { return Ok(None) };
     let Some(trust) = cluster_secrets.last_trust() else { return Ok(None) };
     let password = decrypt_field(shared, cluster_secrets, PASSWORD, &trust.password)?;
     Ok(Some(Trust {
-        auth_url: shared.registry.trusts()?.public_url().to_owned(),
+        auth_url: shared.registry.trusts()?.public_url().await?,
         trustee_user_id: trust.trustee_user_id.clone(),
         trustee_password: text(&password).to_owned(),
         trust_id: trust.trust_id.clone(),

@@ -14,6 +14,7 @@ use model::{
     command::{Command, Observation, StepBegin, StepEnd},
     container::Container,
     id::ClusterId,
+    node::Node,
     operation::{self, Failure, Kind, Operation, State, StepOutcome},
     peer::{Ended, Output},
     workload::Workload,
@@ -130,7 +131,7 @@ impl Step {
     /// Returns the result, and the reason if the step did not succeed.
     async fn attempt(&self) -> Result<(AttemptResult, Option<String>), TaskError> {
         model::fault_point!("step::intent::before");
-        if self.shared.write(self.intent(false)).await?.is_err() {
+        if self.shared.write(Command::StepBegin(self.intent(false))).await?.is_err() {
             return Ok((AttemptResult::DONE, None)); // the operation has ended; the worker rereads the state
         }
         model::fault_point!("step::intent::after", Err(raft::Error::Timeout.into()));
@@ -146,8 +147,8 @@ impl Step {
     }
 
     /// Builds the step's intent. `goes_on` renews it within the same attempt.
-    fn intent(&self, goes_on: bool) -> Command {
-        Command::StepBegin(StepBegin {
+    fn intent(&self, goes_on: bool) -> StepBegin {
+        StepBegin {
             operation: self.operation.id,
             epoch: self.epoch,
             name: self.plan.name.to_owned(),
@@ -155,7 +156,8 @@ impl Step {
             effect_ms: u64::try_from(self.plan.effect.as_millis()).unwrap_or(u64::MAX),
             goes_on,
             batch: self.plan.batch && !goes_on,
-        })
+            progress: None,
+        }
     }
 
     /// Makes the step's call under the lease; `None` if there was no lease and nothing was sent.
@@ -191,8 +193,11 @@ impl Step {
     async fn call_backend(&self, step: &str, job: &Job) -> Result<Effect, Error> {
         let mark = Mark { cluster: self.cluster, epoch: self.epoch, operation: self.operation.id };
         model::fault_point!("step::call::before");
-        let mut pacer = Pacer::new(&self.shared, self.intent(true));
+        let mut pacer = Pacer::new(&self.shared, self.operation.kind(), self.intent(true));
         self.verify_engine(step).await?;
+        if let Act::Cluster(desired) = &self.act {
+            cluster::obstacles::check(&self.shared, (step, &self.operation), desired).await?;
+        }
         if let Some(desired) = self.changes_nodes(step) {
             let effect = Box::pin(cluster::nodes::run(&self.shared, (step, job), &mark, desired, pacer)).await?;
             return self.with_nodes(desired, effect).await;
@@ -211,6 +216,9 @@ impl Step {
             pacer.called(effect.again).await?;
             if effect.again.is_none() {
                 return Ok(effect);
+            }
+            if let Act::Cluster(desired) = &self.act {
+                pacer.follow(desired).await;
             }
         }
     }
@@ -245,21 +253,23 @@ impl Step {
         }
     }
 
-    /// Uncordons the nodes of an operation that ends unfinished, if the backends allow it. Otherwise the next change of nodes does.
-    async fn release_nodes(&self) {
-        let Some(desired) = self.changes_nodes(self.plan.name) else { return };
-        let Some(hold) = self.shared.lease.hold(self.epoch) else { return };
-        let Ok(Some(job)) = self.job_to_release().await else { return };
+    /// Cleans up the engine's nodes after an operation that ends unfinished, if the backends allow it. Otherwise the next change of nodes
+    /// does. Returns the nodes that are left, from which a failed resize gets its sizes.
+    async fn release_nodes(&self) -> Option<Vec<Node>> {
+        let desired = self.changes_nodes(self.plan.name)?;
+        let hold = self.shared.lease.hold(self.epoch)?;
+        let job = self.job_to_release().await.ok()??;
         let mark = Mark { cluster: self.cluster, epoch: self.epoch, operation: self.operation.id };
         let caller = self.shared.caller(self.cluster, self.epoch, self.plan.name).at(self.operation.id, self.plan.name);
         let release = Box::pin(timeout(limit::CHANGE, cluster::nodes::release(&self.shared, &job, &mark, desired)));
         let error = match self.shared.lease.guard(hold, caller.makes(release)).await {
-            Ok(Ok(Ok(()))) => return,
+            Ok(Ok(Ok(nodes))) => return nodes,
             Ok(Ok(Err(error))) => error.to_string(),
             Ok(Err(_)) => "timed out".to_owned(),
             Err(_) => "the owner's lease expired".to_owned(),
         };
-        tracing::warn!(cluster = %self.cluster, error, "failed to uncordon the nodes of an unfinished operation");
+        tracing::warn!(cluster = %self.cluster, error, "failed to clean up the nodes of an unfinished operation");
+        None
     }
 
     /// Returns `None` if the epoch is over, or if a successor continues the batch or deletes the cluster.
@@ -273,7 +283,7 @@ impl Step {
     async fn record(&self, response: CallResult) -> Result<(AttemptResult, Option<String>), TaskError> {
         let kind = self.operation.kind();
         let residual = in_doubt::residual(kind, self.shared.settings.tail);
-        let (end, attempt_result) = match response {
+        let (mut end, attempt_result) = match response {
             CallResult::Returned(Ok(effect)) => {
                 (self.with_observation(self.succeeded(&effect), effect.provisioned).await, AttemptResult::DONE)
             }
@@ -295,7 +305,9 @@ impl Step {
             }
         };
         if end.outcome() != StepOutcome::Done && (end.ends.is_some() || self.overtaken.is_cancelled()) {
-            self.release_nodes().await;
+            let observation =
+                |nodes| Observation { cluster: self.cluster, epoch: self.epoch, nodes, nodes_seen: true, ..Observation::default() };
+            end.seen = self.release_nodes().await.filter(|_| end.ends.is_some()).map(observation);
         }
         let failure = end.reason.clone().filter(|_| end.outcome() != StepOutcome::Done);
         self.report(end).await?;

@@ -68,6 +68,7 @@ impl Counting {
             template_revision: 0,
             warning: None,
             max_node_count: None,
+            resolved: None,
         }
     }
 }

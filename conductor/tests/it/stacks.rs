@@ -3,10 +3,10 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use async_trait::async_trait;
-use drivers::{DesiredCluster, Error, Mark, ObservedNode, Progress, Provisioned, Provisioner, TaggedResource};
+use drivers::{DesiredCluster, Error, Mark, ObservedNode, Pending, Progress, Provisioned, Provisioner, TaggedResource};
 use model::{
     Command,
-    cluster::{Health, Status},
+    cluster::{Health, Status, obstacle::Obstacle},
     command::{ClusterResize, ClusterUpdate, HealthReport, MemberStarted, NodeGroupCreate},
     id::{ClusterId, NodeGroupId, OperationId},
     member,
@@ -31,6 +31,9 @@ pub(crate) struct Stack {
     created: u32,
     /// Whether the masters cannot admit a new one.
     fixed_masters: bool,
+    obstacles: Vec<Obstacle>,
+    /// Says why updates do not finish, while they do not.
+    stalled: Option<String>,
 }
 
 impl Stack {
@@ -81,6 +84,9 @@ impl Provisioner for Stacks {
         self.update(mark, cluster).await
     }
     async fn update(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<Provisioned>, Error> {
+        if self.0.world(|world| world.stack.stalled.is_some()) {
+            return Ok(Progress::Working { poll_after: Duration::from_secs(2) });
+        }
         self.reconcile(cluster);
         Ok(match Provisioner::update(&self.0, mark, cluster).await? {
             Progress::Done(provisioned) => Progress::Done(with_group_ids(cluster, provisioned)),
@@ -89,6 +95,12 @@ impl Provisioner for Stacks {
     }
     async fn delete(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
         Provisioner::delete(&self.0, mark, cluster).await
+    }
+    async fn obstacles(&self, _cluster: &DesiredCluster) -> Result<Vec<Obstacle>, Error> {
+        Ok(self.0.world(|world| world.stack.obstacles.clone()))
+    }
+    async fn pending(&self, _cluster: &DesiredCluster, _kind: Kind) -> Result<Pending, Error> {
+        Ok(Pending { description: self.0.world(|world| world.stack.stalled.clone()), join_token: None })
     }
     async fn tagged(&self) -> Result<Vec<TaggedResource>, Error> {
         Ok(Vec::new())
@@ -270,4 +282,35 @@ async fn a_create_whose_api_is_unreachable_names_the_remedy() {
     assert_eq!(cluster.status(), Status::CreateFailed);
     let reason = cluster.status_reason.unwrap();
     assert!(["no route to host", "memory://", "master_lb_floating_ip_enabled=true"].iter().all(|part| reason.contains(part)), "{reason}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_obstacle_fails_a_change_before_any_node_is_touched() {
+    let (rig, id) = cluster(&[]).await;
+    let obstacle = Obstacle { reason: "server-1 is in ERROR".to_owned(), node: Some("server-1".to_owned()), ..Obstacle::default() };
+    rig.outside.world(|world| world.stack.obstacles.push(obstacle));
+    let stopped = rig.ended(replace_master(&rig, id, "server-2").await).await;
+    assert_eq!(
+        (stopped.state(), stopped.reason.as_deref(), rig.outside.count("nodes.replace")),
+        (State::Failed, Some("server-1 is in ERROR"), 0)
+    );
+    assert_eq!(rig.ended(replace_master(&rig, id, "server-1").await).await.state(), State::Succeeded);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_step_records_why_it_is_waiting_once_per_reason() {
+    let (rig, id) = cluster(&[]).await;
+    let operation = OperationId::new(rig.uuid());
+    let step = async || rig.read(|view| operation::query::by_id(view, operation).unwrap().unwrap()).await.steps.pop().unwrap();
+    rig.outside.world(|world| world.stack.stalled = Some(String::new()));
+    rig.done(Command::ClusterResize(ClusterResize { id, node_count: 2, operation, ..ClusterResize::default() })).await;
+    for reason in ["waiting for a port", "waiting for a server"] {
+        rig.outside.world(|world| world.stack.stalled = Some(reason.to_owned()));
+        sleep(Duration::from_secs(15)).await;
+        let first = step().await;
+        sleep(Duration::from_secs(60)).await;
+        assert_eq!((first.progress.as_deref(), &step().await), (Some(reason), &first));
+    }
+    rig.outside.world(|world| world.stack.stalled = None);
+    assert_eq!((rig.ended(operation).await.state(), step().await.progress), (State::Succeeded, None));
 }

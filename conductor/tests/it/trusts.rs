@@ -28,8 +28,8 @@ fn keyring() -> Keyring {
 
 #[async_trait]
 impl Trusts for ScriptedBackend {
-    fn public_url(&self) -> &str {
-        "http://keystone"
+    async fn public_url(&self) -> Result<String, Error> {
+        Ok("http://keystone".to_owned())
     }
     async fn delegate(&self, trustee: &str, _password: &str, token: &str) -> Result<DelegatedTrust, Error> {
         let (name, token) = (trustee.to_owned(), token.to_owned());

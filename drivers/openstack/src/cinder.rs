@@ -223,6 +223,20 @@ pub async fn types(session: &Session) -> Result<Vec<VolumeType>, Error> {
     page::all(session, TARGET, "/types?", "volume_types").await
 }
 
+/// Lists the names of Cinder's availability zones, which need not be Nova's.
+///
+/// # Errors
+/// Fails if the request to Cinder fails.
+pub async fn zones(session: &Session) -> Result<Vec<String>, Error> {
+    #[derive(Deserialize)]
+    struct Zone {
+        #[serde(rename = "zoneName")]
+        name: String,
+    }
+    let zones: Vec<Zone> = page::all(session, TARGET, "/os-availability-zone?", "availabilityZoneInfo").await?;
+    Ok(zones.into_iter().map(|zone| zone.name).collect())
+}
+
 /// Returns the project's quota and usage.
 ///
 /// # Errors

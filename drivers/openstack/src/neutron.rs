@@ -1,4 +1,4 @@
-//! Neutron (network) calls: looks up networks and deletes floating IPs that clusters leave behind.
+//! Neutron (network) calls: looks up networks and ports, and deletes floating IPs that clusters leave behind.
 //!
 //! Nothing is created here. A cluster's network, router and security groups belong to its Heat stack.
 
@@ -24,6 +24,44 @@ pub struct Resource {
     /// The address range of a subnet.
     #[serde(default)]
     pub cidr: Option<String>,
+}
+
+/// A port.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+pub struct Port {
+    /// Its id.
+    pub id: String,
+    /// Its name, often empty.
+    #[serde(default)]
+    pub name: String,
+    /// The kind of device that uses it, such as `compute:nova`; empty if there is none.
+    #[serde(default)]
+    pub device_owner: String,
+    /// The ID of that device.
+    #[serde(default)]
+    pub device_id: String,
+    /// The IDs of its security groups.
+    #[serde(default)]
+    pub security_groups: Vec<String>,
+}
+
+/// Lists the ports of a network.
+///
+/// # Errors
+/// Fails if the request to Neutron fails.
+pub async fn ports_of_network(session: &Session, network: &str) -> Result<Vec<Port>, Error> {
+    page::all(session, Target::NEUTRON, &format!("/ports?network_id={}", encoded(network)), "ports").await
+}
+
+/// Lists the ports that have a security group.
+///
+/// # Errors
+/// Fails if the request to Neutron fails.
+pub async fn ports_of_security_group(session: &Session, group: &str) -> Result<Vec<Port>, Error> {
+    let mut ports: Vec<Port> = page::all(session, Target::NEUTRON, &format!("/ports?security_groups={}", encoded(group)), "ports").await?;
+    // The filter is an extension, and is ignored without it.
+    ports.retain(|port| port.security_groups.iter().any(|id| id == group));
+    Ok(ports)
 }
 
 /// Returns the visible networks with this ID or name.

@@ -1,8 +1,10 @@
-//! Nova (compute) calls: flavors, key pairs and volume attachments.
+//! Nova (compute) calls: servers, flavors, key pairs and volume attachments.
+
+use std::collections::BTreeMap;
 
 use http::{Method, StatusCode};
 use serde::Deserialize;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::{
     error::Error,
@@ -22,6 +24,95 @@ pub struct Flavor {
     /// Root disk size in gigabytes; 0 means the image's size, or no disk.
     #[serde(default)]
     pub disk: u64,
+}
+
+/// A server.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+pub struct Server {
+    /// Its id.
+    pub id: String,
+    /// Its status, such as `ACTIVE` or `ERROR`.
+    pub status: String,
+    /// The running task, such as `deleting`.
+    #[serde(rename = "OS-EXT-STS:task_state", default)]
+    pub task: Option<String>,
+    /// Its metadata.
+    #[serde(default)]
+    pub metadata: BTreeMap<String, String>,
+    /// An object with the image's `id`, or an empty string if the server boots from a volume.
+    #[serde(default)]
+    pub image: Value,
+}
+
+impl Server {
+    /// Whether Nova would accept a change of its metadata.
+    pub fn accepts_metadata(&self) -> bool {
+        self.task.is_none() && ["ACTIVE", "PAUSED", "SUSPENDED", "SHUTOFF"].contains(&self.status.as_str())
+    }
+}
+
+/// Lists the servers whose name starts with `prefix`, which is part of a regular expression. Nova leaves out those of a cell that is down.
+///
+/// # Errors
+/// Fails if the request to Nova fails.
+pub async fn servers(session: &Session, prefix: &str) -> Result<Vec<Server>, Error> {
+    page::all(session, Target::NOVA, &format!("/servers/detail?name={}", encoded(&format!("^{prefix}"))), "servers").await
+}
+
+/// Returns a server by ID; `None` if it does not exist.
+///
+/// # Errors
+/// Fails if the request to Nova fails.
+pub async fn server(session: &Session, id: &str) -> Result<Option<Server>, Error> {
+    let Some(id) = segment(id) else { return Ok(None) };
+    session.find(Target::NOVA, &format!("/servers/{id}"), "server").await
+}
+
+/// Starts deleting a server, which also frees its ports and volumes. A locked one is [`Removal::Held`].
+///
+/// A request for a host that has just died stays in the host's queue. It takes effect when it is repeated after Nova has marked the host as
+/// down; see also [`would_queue_deletion`].
+///
+/// # Errors
+/// Fails if the request to Nova fails.
+pub async fn delete_server(session: &Session, id: &str) -> Result<Removal, Error> {
+    let Some(id) = segment(id) else { return Ok(Removal::Gone) };
+    // On a cloud that defers deletions, a plain one would keep the ports and volumes attached.
+    let forced = json!({"forceDelete": null});
+    let mut response = session.ask(Target::NOVA, Method::POST, &format!("/servers/{id}/action"), Some(&forced), &[]).await?;
+    if response.status == StatusCode::FORBIDDEN {
+        response = session.ask(Target::NOVA, Method::DELETE, &format!("/servers/{id}"), None, &[]).await?;
+    }
+    Removal::of(Target::NOVA, &response, Removal::Going, &[StatusCode::CONFLICT, StatusCode::FORBIDDEN])
+}
+
+/// Whether the host of a server is silent, but not marked as down yet.
+///
+/// A deletion would then wait in the host's queue. When the host returns, it unbinds the ports that the server had, even if they belong to
+/// another server by then. Tenants may not see a host's state, so two requests without an effect reveal it: reading the console needs the
+/// host, and Nova checks that the host is up before it rejects a resize to an unknown flavor with 400.
+///
+/// # Errors
+/// Fails if a request to Nova fails, other than by the host's silence.
+pub async fn would_queue_deletion(session: &Session, id: &str) -> Result<bool, Error> {
+    let Some(id) = segment(id) else { return Ok(false) };
+    let action = async |body: Value| session.ask(Target::NOVA, Method::POST, &format!("/servers/{id}/action"), Some(&body), &[]).await;
+    match action(json!({"os-getConsoleOutput": {"length": 1}})).await {
+        Ok(response) if !response.status.is_server_error() || response.status == StatusCode::NOT_IMPLEMENTED => return Ok(false),
+        Ok(_) | Err(Error::TimedOut { .. }) => {}
+        Err(error) => return Err(error),
+    }
+    let status = action(json!({"resize": {"flavorRef": format!("no-such-flavor-{id}")}})).await?.status;
+    Ok(status == StatusCode::BAD_REQUEST || status.is_server_error())
+}
+
+/// Whether a flavor has this ID or name. One that is disabled is not listed, but is still found by its ID.
+///
+/// # Errors
+/// Fails if the request to Nova fails.
+pub async fn has_flavor(session: &Session, ident: &str) -> Result<bool, Error> {
+    let Some(id) = segment(ident) else { return Ok(false) };
+    Ok(session.find::<Value>(Target::NOVA, &format!("/flavors/{id}"), "flavor").await?.is_some() || flavor(session, ident).await?.is_some())
 }
 
 /// Whether the session's user has a key pair of this name: `GET /os-keypairs/{name}`, 200 or 404.

@@ -182,16 +182,18 @@ reconcile_addons() (
     umask 077
     export PATH="$PATH:$addon_helm" LC_ALL=C
     mapfile -t addons < <(sed -n 's/^addon //p' "$folder/addons" 2>/dev/null)
-    [ "${#addons[@]}" != 0 ] && mkdir -p "$addon_state" && cd "$addon_state" && exec 9>lock && flock -n 9 && addon_lease || exit 0
+    [ "${#addons[@]}" != 0 ] && mkdir -p "$addon_state" && cd "$addon_state" && exec 9>lock && flock -n 9 || exit 0
+    rm -f starting
     # shellcheck disable=SC2016 # a Go template
     reported=$(addon_kubectl -n kube-system get configmap jeroboam-addons --ignore-not-found \
         -o 'go-template={{range $name, $state := .data}}{{$name}}={{$state}}{{"\n"}}{{end}}') || exit 0
     if [ -z "$reported" ]; then
-        # All names at once, so that the cluster is not healthy while some are missing.
+        # All names at once and without the Lease, so that the cluster is not healthy while some are missing or no master can act.
         names=("${addons[@]%% *}")
         names=("${names[@]/%/=installing}")
         addon_kubectl -n kube-system create configmap jeroboam-addons "${names[@]/#/--from-literal=}" >/dev/null
     fi
+    addon_lease || exit 0
     renewed=$SECONDS
     for line in "${addons[@]}"; do
         read -r addon namespace workload_namespace cloud repository chart version values <<<"$line"
@@ -201,11 +203,15 @@ reconcile_addons() (
         fi
         if output=$(addon_step 2>&1); then
             addon_report "${output##*$'\n'}"
+            [ "${output##*$'\n'}" = ok ] || : >starting
         else
+            failed=yes
             echo "add-on $addon: $output"
             addon_report "failed: $(grep -m 1 '^Error' <<<"$output" || echo "${output##*$'\n'}")"
         fi
     done
+    # A quick pass would also repeat a failed download.
+    [ -z "${failed:-}" ] || rm -f starting
     exit 0
 )
 

@@ -140,7 +140,12 @@ keep() {
         mountpoint -q "$path" && continue
         kept="$volume/$(basename "$path")"
         mkdir -p "$path"
-        [ -d "$kept" ] || cp -a "$path" "$kept"
+        if [ ! -d "$kept" ]; then
+            # The next attempt must not take a partial copy for the whole.
+            rm -rf "$kept.new"
+            cp -a "$path" "$kept.new" || fail "cannot copy $path to the volume; it needs $(du -sh "$path" | cut -f 1)"
+            mv "$kept.new" "$kept"
+        fi
         echo "$kept $path none bind 0 0" >>/etc/fstab
         mount "$path"
     done
@@ -218,7 +223,8 @@ prepare() {
     grep -qw "$(name)" /etc/hosts || echo "127.0.1.1 $(name)" >>/etc/hosts
     proxies
     shield
-    daemon trusts follow
+    # A node that is meant to have no trust need not poll for one.
+    [ "${TRUST:-}" = '{}' ] || daemon trusts follow
 }
 
 # login_field NAME: a field of the Keystone login that Heat gives a node whose boot may outlast a token.

@@ -17,10 +17,13 @@ issue_tokens() {
     done
 }
 
+# While add-ons are starting, their state is reported within seconds. One that never starts falls back to the usual pace.
 keep_addons() {
+    local quick_passes=0
     while :; do
         bash "$folder/boot" reconcile_addons
-        sleep 60
+        if [ -e "$addon_state/starting" ]; then quick_passes=$((quick_passes + 1)); else quick_passes=0; fi
+        sleep $((quick_passes > 0 && quick_passes <= 120 ? 3 : 60))
     done
 }
 

@@ -60,6 +60,8 @@ start_containerd() {
     [ $# = 0 ] || keep "$1"
     mkdir -p /etc/systemd/system/containerd.service.d
     printf '[Service]\nEnvironmentFile=-%s\n' "$folder/proxy" >/etc/systemd/system/containerd.service.d/jeroboam.conf
+    # Go still reads the system's directories of CAs beside this file.
+    [ ! -s "$folder/cloud.crt" ] || echo "Environment=SSL_CERT_FILE=$folder/cloud.crt" >>/etc/systemd/system/containerd.service.d/jeroboam.conf
     # The sandbox image is containerd's setting, not kubeadm's.
     [ -z "$REGISTRY" ] || sed -i -E "s#^(\s*sandbox(_image)? *= *.).*/pause:#\1$REGISTRY/pause:#" /etc/containerd/config.toml
     if [ -n "$INSECURE_REGISTRY" ]; then

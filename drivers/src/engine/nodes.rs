@@ -44,6 +44,24 @@ pub struct NodeDrain {
     pub server: String,
 }
 
+/// A token with which new nodes join, in Kubernetes' two parts.
+#[derive(Clone, Debug)]
+pub struct JoinToken {
+    /// The public part.
+    pub id: String,
+    /// The secret part.
+    pub secret: openstack::Secret,
+}
+
+impl JoinToken {
+    /// Splits a token of 6 and 16 lower-case letters and digits.
+    pub fn parse(text: &str) -> Option<Self> {
+        let valid = text.len() == 22 && text.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit());
+        let (id, secret) = text.split_at_checked(6).filter(|_| valid)?;
+        Some(Self { id: id.to_owned(), secret: openstack::Secret::new(secret) })
+    }
+}
+
 /// The progress of a drain.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Drain {

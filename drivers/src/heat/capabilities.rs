@@ -3,6 +3,7 @@
 use std::net::Ipv4Addr;
 
 use model::{
+    cluster::master::MIN_MASTERS,
     defaults,
     driver::{Capabilities, Setting, Subject},
     network::{Cidr, ClusterRanges},
@@ -44,6 +45,10 @@ impl Capabilities for HeatCapabilities {
     }
 
     fn uses_trust(&self) -> bool {
+        true
+    }
+
+    fn creates_servers(&self) -> bool {
         true
     }
 
@@ -147,11 +152,11 @@ impl Capabilities for HeatCapabilities {
         }
     }
 
-    fn check_upgrade(&self, Subject { cluster, template }: Subject<'_>, masters: bool) -> Result<(), String> {
-        // Kubernetes masters behind a load balancer may be able to rejoin each other; the stack tells, before any node is touched.
+    fn check_upgrade(&self, Subject { cluster, template }: Subject<'_>, masters: u32) -> Result<(), String> {
+        // Three Kubernetes masters may be able to rejoin each other; the stack tells, before any node is touched.
         let etcd_survives = template.coe == KUBERNETES
-            && (cluster.master_lb_enabled || labels::get(&cluster.labels, "etcd_volume_size").is_some_and(|size| size != "0"));
-        if masters && cluster.docker_volume_size.is_none() && !etcd_survives && Coe::of(&template.coe).is_ok_and(|coe| coe.stateful) {
+            && (masters >= MIN_MASTERS || labels::get(&cluster.labels, "etcd_volume_size").is_some_and(|size| size != "0"));
+        if masters > 0 && cluster.docker_volume_size.is_none() && !etcd_survives && Coe::of(&template.coe).is_ok_and(|coe| coe.stateful) {
             return Err(
                 "cannot upgrade: the cluster was created without docker_volume_size, so rebuilding its masters would erase its state; \
                         create a new cluster instead"

@@ -7,7 +7,7 @@ use std::{sync::Arc, time::Duration};
 
 use http::Method;
 use model::id::ClusterId;
-use openstack::{HttpResponse, HttpTransport, Limits, Session, Target, nova, octavia};
+use openstack::{HttpResponse, HttpTransport, Limits, Session, Target, cinder, nova, octavia};
 use serde_json::Value;
 
 use crate::{caller::CallerTransport, desired::DesiredCluster, error::Error, heat::settings::Settings};
@@ -52,19 +52,43 @@ impl Cloud {
         self.session.public_auth_url().await.map_err(transport_error)
     }
 
-    /// Starts deleting the load balancers, and their floating IPs, that Kubernetes created for services. They are outside the stack and
-    /// block the deletion of its network. Returns whether none is left.
+    /// Lists Cinder's availability zones.
+    pub(super) async fn volume_zones(&self) -> Result<Vec<String>, Error> {
+        Ok(if_accessible(cinder::zones(&self.session).await)?.unwrap_or_default())
+    }
+
+    /// Lists the load balancers that Kubernetes created for services and ingresses. They are outside the stack and block the deletion of its
+    /// network. Without access to Octavia there seem to be none, and the deletion names their ports.
+    pub(super) async fn service_load_balancers(&self, cluster: ClusterId) -> Result<Vec<octavia::Balancer>, Error> {
+        Ok(if_accessible(octavia::of_cluster(&self.session, &cluster.to_string()).await)?.unwrap_or_default())
+    }
+
+    /// Starts deleting those load balancers and their floating IPs. Returns whether none is left.
     pub(super) async fn delete_service_load_balancers(&self, cluster: ClusterId) -> Result<bool, Error> {
-        let cluster = cluster.to_string();
-        let balancers = match octavia::of_cluster(&self.session, &cluster).await {
-            // Without Octavia, or without access to it, there is nothing to delete.
-            Err(openstack::Error::NoEndpoint { .. } | openstack::Error::Refused { status: 403 | 404, .. }) => return Ok(true),
-            balancers => balancers.map_err(transport_error)?,
-        };
+        let (balancers, cluster) = (self.service_load_balancers(cluster).await?, cluster.to_string());
         for balancer in &balancers {
             octavia::remove_of_cluster(&self.session, &cluster, balancer).await.map_err(transport_error)?;
         }
         Ok(balancers.is_empty())
+    }
+}
+
+/// Returns the result of a read, or `None` if the cloud lacks the service or the driver's user may not use it.
+pub(super) fn if_accessible<T>(result: Result<T, openstack::Error>) -> Result<Option<T>, Error> {
+    match result {
+        Err(openstack::Error::NoEndpoint { .. } | openstack::Error::Refused { status: 403 | 404, .. }) => Ok(None),
+        result => result.map(Some).map_err(transport_error),
+    }
+}
+
+/// As [`if_accessible`], and also `None` if there is no route to the service. Heat may have one, and changes then work without the check.
+pub(super) fn if_reachable<T>(result: Result<T, openstack::Error>) -> Result<Option<T>, Error> {
+    match result {
+        Err(error @ openstack::Error::Unreachable { .. }) => {
+            tracing::warn!(%error, "cannot inspect a stack's servers, images or ports; leaving them to Heat");
+            Ok(None)
+        }
+        result => if_accessible(result),
     }
 }
 

@@ -73,8 +73,13 @@ impl Options {
     }
 
     /// Returns the parameters of a new stack, with new keys.
-    pub(super) fn parameters(self, desired: &DesiredCluster, settings: &Settings) -> Result<Map<String, Value>, Error> {
-        let plan = settings.addons.plan(desired, settings, &self.pods.to_string())?;
+    pub(super) fn parameters(
+        self,
+        desired: &DesiredCluster,
+        settings: &Settings,
+        volume_zones: &[String],
+    ) -> Result<Map<String, Value>, Error> {
+        let plan = settings.addons.plan(desired, settings, &self.pods.to_string(), volume_zones)?;
         let key = || PrivateKey::generate().map_err(|error| Error::Broken(error.to_string()));
         // These two CAs are private to the stack. A certificate of the front proxy's CA can impersonate every user, and would outlast a
         // rotation if tenants could request one.
@@ -122,15 +127,18 @@ impl Options {
 
 /// Returns the ranges of pods and services. Fails on an invalid label.
 pub(super) fn ranges(labels: &Labels, network_driver: Option<&str>) -> Result<ClusterRanges, Error> {
-    // The controller manager gives each node a /24 of the pod range, and at most 2^16 of them.
+    // The controller manager gives each node a /24, by default, of the pod range, and at most 2^16 of them.
     let (pod_label, service_label) = (pod_range_label(labels, network_driver), "service_cluster_ip_range");
     let pods = labels::cidr(labels, pod_label, 8..=24)?.unwrap_or(DEFAULT_PODS);
     let services = labels::cidr(labels, service_label, 12..=24)?.unwrap_or(DEFAULT_SERVICES);
     if pods.overlaps(services) {
         return Err(Error::Refused(format!("label {pod_label} overlaps the service range {services}: the pod range is {pods}")));
     }
+    let options = flags(labels, "kubecontroller_options")?;
+    let mask = options.iter().rfind(|(name, _)| ["node-cidr-mask-size", "node-cidr-mask-size-ipv4"].contains(&name.as_str()));
     // Calico assigns smaller blocks itself.
-    Ok(ClusterRanges { pods: (pod_label, pods), services: (service_label, services), range_per_node: network_driver != Some("calico") })
+    let node_prefix = mask.map_or(Some(24), |(_, size)| size.parse().ok()).filter(|_| network_driver != Some("calico"));
+    Ok(ClusterRanges { pods: (pod_label, pods), services: (service_label, services), node_prefix })
 }
 
 /// Returns the label that sets the pod range.
@@ -225,6 +233,17 @@ mod tests {
             assert!(options(&[(name, value)]).is_err(), "{name}={value}");
         }
         assert!(["..", "a/b", "a\nb"].iter().all(|host| insecure_registry(host).is_err()));
+    }
+
+    #[test]
+    fn the_capacity_of_the_pod_range_follows_the_mask_of_the_nodes() {
+        let fits = |options: &str, nodes| {
+            let labels = labels(&[("flannel_network_cidr", "10.100.0.0/23"), ("kubecontroller_options", options)]);
+            ranges(&labels, None).unwrap().check_capacity(nodes).is_ok()
+        };
+        assert_eq!([fits("", 2), fits("", 3)], [true, false]);
+        assert_eq!([8, 9].map(|nodes| fits("--node-cidr-mask-size=26", nodes)), [true, false]);
+        assert!(!fits("--node-cidr-mask-size-ipv4 22", 1));
     }
 
     #[test]

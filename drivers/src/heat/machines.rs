@@ -5,7 +5,7 @@ use std::{
     net::IpAddr,
 };
 
-use model::operation::Machine;
+use model::{nodegroup::NodeGroup, operation::Machine};
 use serde_json::{Map, Value, json};
 
 use super::{
@@ -29,12 +29,12 @@ pub(super) fn broken(resources: &[Value]) -> BTreeSet<String> {
 }
 
 /// Returns the nested stack that contains a resource; each node has one.
-fn nested_stack(row: &Value) -> Option<&str> {
+pub(super) fn nested_stack(row: &Value) -> Option<&str> {
     let links = row.get("links")?.as_array()?;
     links.iter().find(|link| text(link, "rel") == Some("stack")).and_then(|link| text(link, "href"))
 }
 
-fn text<'r>(row: &'r Value, key: &str) -> Option<&'r str> {
+pub(super) fn text<'r>(row: &'r Value, key: &str) -> Option<&'r str> {
     row.get(key).and_then(Value::as_str)
 }
 
@@ -56,7 +56,7 @@ pub(super) fn nodes(desired: &DesiredCluster, stack: &Stack, server_group: Serve
         external_id: id,
         ..ObservedNode::default()
     };
-    stack.by_number(&server_group.key("ids")).into_iter().map(node).collect()
+    server_group.ids(stack).into_iter().map(node).collect()
 }
 
 /// Returns the image of the node with this index.
@@ -66,7 +66,7 @@ pub(super) fn image(stack: &Stack, server_group: ServerGroup, index: u64) -> Opt
 
 /// Returns the parameters that give a group's new nodes the image `new`, while its existing nodes keep theirs.
 pub(super) fn default_image(stack: &Stack, server_group: ServerGroup, new: &str) -> Map<String, Value> {
-    let existing = stack.by_number(&server_group.key("ids"));
+    let existing = server_group.ids(stack);
     // If a failed stack does not list its nodes, a new default would rebuild them.
     if existing.is_empty() && stack.number(&server_group.count()) > 0 {
         return Map::new();
@@ -85,7 +85,7 @@ pub(super) fn restore_default_image(desired: &DesiredCluster, stack: &Stack, ser
 pub(super) fn removal(desired: &DesiredCluster, stack: &Stack, nodes: &[String]) -> Map<String, Value> {
     let (mut changes, mut removed) = (Map::new(), Vec::new());
     for server_group in ServerGroup::all(stack).into_iter().filter(|server_group| *server_group != ServerGroup::Masters) {
-        let existing = stack.by_number(&server_group.key("ids"));
+        let existing = server_group.ids(stack);
         // The autoscaler names a node that has no server by its index.
         let own = |(group, _): &(_, _)| server_group.is_replaced(stack) && server_group.group(desired) == Some(*group);
         let named = nodes.iter().filter_map(|node| Machine::unobserved_index(node)).filter(own).map(|(_, index)| index);
@@ -94,6 +94,9 @@ pub(super) fn removal(desired: &DesiredCluster, stack: &Stack, nodes: &[String])
         if left < existing.len() {
             changes.insert(server_group.count(), json!(server_group.size(desired).clamp(left, existing.len())));
             changes.extend(restore_default_image(desired, stack, server_group));
+            if left == 0 && server_group.record(desired).is_some_and(NodeGroup::leaves) {
+                changes.extend(neutral_references(stack, server_group));
+            }
             removed.extend(existing.into_values().filter(|id| nodes.contains(id)));
         }
         if !indexes.is_empty() {
@@ -106,10 +109,17 @@ pub(super) fn removal(desired: &DesiredCluster, stack: &Stack, nodes: &[String])
     changes
 }
 
+/// Returns the parameters that give an emptied group the masters' flavor and image. Heat validates those of an empty group too, and the
+/// group may be deleted because its own are gone.
+fn neutral_references(stack: &Stack, server_group: ServerGroup) -> Map<String, Value> {
+    let of_masters = |name: &str| Some((server_group.key(name), json!(stack.parameter(&ServerGroup::Masters.key(name))?)));
+    ["flavor", "image"].into_iter().filter_map(of_masters).chain([(server_group.key("images"), json!({}))]).collect()
+}
+
 /// Returns the parameters that replace a node. A worker is removed while its group keeps its size; a master gets a new server at its port.
 pub(super) fn replacement(desired: &DesiredCluster, stack: &Stack, node: &str) -> Result<Map<String, Value>, Error> {
     let find = |server_group: ServerGroup| {
-        stack.by_number(&server_group.key("ids")).into_iter().find(|(_, id)| id == node).map(|(index, _)| (server_group, index.to_string()))
+        server_group.ids(stack).into_iter().find(|(_, id)| id == node).map(|(index, _)| (server_group, index.to_string()))
     };
     match ServerGroup::all(stack).into_iter().find_map(find) {
         Some((ServerGroup::Masters, _)) if !stack.masters_can_rejoin() => {
@@ -134,7 +144,19 @@ pub(super) fn replacement(desired: &DesiredCluster, stack: &Stack, node: &str) -
     }
 }
 
-/// Adds to an update's `parameters` the removal of workers that a failed upgrade added and that did not boot. They would fail every update.
+/// Returns the IDs of a group's workers that `has_failed` selects, the newest first, as far as the group is complete without them.
+pub(super) fn failed_surplus(
+    desired: &DesiredCluster,
+    stack: &Stack,
+    server_group: ServerGroup,
+    has_failed: impl Fn(&str) -> bool,
+) -> Vec<String> {
+    let existing = server_group.ids(stack);
+    let surplus = existing.len().saturating_sub(server_group.size(desired));
+    existing.into_values().rev().filter(|id| has_failed(id)).take(surplus).collect()
+}
+
+/// Adds to an update's `parameters` the removal of workers that a failed change added and that did not boot. They would fail every update.
 pub(super) fn remove_failed_surplus(
     desired: &DesiredCluster,
     stack: &Stack,
@@ -143,14 +165,42 @@ pub(super) fn remove_failed_surplus(
 ) {
     let mut removed: BTreeSet<String> =
         parameters.get(REMOVED).and_then(|ids| serde_json::from_value(ids.clone()).ok()).unwrap_or_default();
-    let kept = ServerGroup::all(stack).into_iter().filter(|group| group.is_replaced(stack) && group.record(desired).is_some());
+    let kept = ServerGroup::all(stack).into_iter().filter(|group| *group != ServerGroup::Masters && group.record(desired).is_some());
     for server_group in kept {
-        let existing = stack.by_number(&server_group.key("ids"));
-        let failed: Vec<_> = existing.values().skip(server_group.size(desired)).filter(|id| broken.contains(*id)).cloned().collect();
+        let (existing, failed) = (server_group.ids(stack), failed_surplus(desired, stack, server_group, |id| broken.contains(id)));
+        // A node that has failed before it had a server is only counted.
+        let count = existing.len().saturating_sub(failed.len()).max(server_group.size(desired));
+        if u64::try_from(count).is_ok_and(|count| count < stack.number(&server_group.count())) {
+            parameters.entry(server_group.count()).or_insert_with(|| json!(count));
+        }
         if !failed.is_empty() {
-            parameters.entry(server_group.count()).or_insert_with(|| json!(existing.len().saturating_sub(failed.len())));
             removed.extend(failed);
             parameters.insert(REMOVED.to_owned(), json!(removed));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::nodegroup::DEFAULT_WORKER;
+
+    use super::*;
+
+    #[test]
+    fn the_next_update_drops_the_failed_nodes_of_a_resize_and_keeps_those_that_booted() {
+        let ids = json!([{"output_key": "minion_ids", "output_value": {"0": "old", "1": "failed", "2": null, "3": "booted"}}]);
+        let stack = json!({"id": "1", "stack_name": "n", "stack_status": "UPDATE_FAILED", "parameters": {"number_of_minions": "4"}, "outputs": ids});
+        let stack: Stack = serde_json::from_value(stack).unwrap();
+        for (node_count, expected) in [(2, json!({"number_of_minions": 2, REMOVED: ["failed"]})), (4, json!({}))] {
+            let groups = vec![NodeGroup { name: DEFAULT_WORKER.to_owned(), node_count, ..NodeGroup::default() }];
+            let mut parameters = Map::new();
+            remove_failed_surplus(
+                &DesiredCluster { groups, ..DesiredCluster::default() },
+                &stack,
+                &["failed".to_owned()].into(),
+                &mut parameters,
+            );
+            assert_eq!(Value::Object(parameters), expected);
         }
     }
 }

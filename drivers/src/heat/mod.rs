@@ -14,6 +14,9 @@
 //! rebuilt with a per-index image (`upgrade`). No other update replaces a master (`protection`). A node is not ready if a stack check found
 //! it broken. After boot, only join tokens, trusts and CAs (`rotation`) reach a node, through its metadata.
 //!
+//! Servers are deleted in Nova before Heat removes them (`servers`). Because one stack holds all groups, some states of the cloud stop all
+//! its updates (`obstacles`).
+//!
 //! Cinder volumes for containers are attached outside the stack (`volumes`).
 //!
 //! # Limitations
@@ -31,12 +34,15 @@ mod kubeadm;
 mod labels;
 mod machines;
 mod node_labels;
+mod obstacles;
 mod parameters;
+mod pending;
 mod project;
 mod projects;
 mod protection;
 mod rotation;
 mod server_group;
+mod servers;
 pub mod settings;
 mod stack;
 mod trust;
@@ -46,7 +52,7 @@ mod volumes;
 use std::{future::Future, time::Duration};
 
 use async_trait::async_trait;
-use model::template::TemplateSpec;
+use model::{cluster::obstacle::Obstacle, operation::Kind, template::TemplateSpec};
 
 pub use capabilities::HeatCapabilities;
 pub use settings::Settings;
@@ -65,7 +71,7 @@ use crate::{
     limit,
     mark::Mark,
     observed::{ObservedNode, Provisioned, TaggedResource},
-    provision::{Progress, Provisioner},
+    provision::{Pending, Progress, Provisioner},
 };
 
 /// The driver name.
@@ -130,6 +136,14 @@ impl Provisioner for Heat {
     /// Nodes may always need the CA; the engine's address tells whether it uses TLS.
     fn secures(&self, _coe: &str) -> bool {
         true
+    }
+
+    async fn obstacles(&self, cluster: &DesiredCluster) -> Result<Vec<Obstacle>, Error> {
+        with_timeout(limit::PROVISION, "show the servers, images and flavors", self.projects.of(cluster).obstacles(cluster)).await
+    }
+
+    async fn pending(&self, cluster: &DesiredCluster, kind: Kind) -> Result<Pending, Error> {
+        with_timeout(limit::LOOK, "list the stack's resources", self.projects.of(cluster).pending(cluster, kind)).await
     }
 
     async fn tagged(&self) -> Result<Vec<TaggedResource>, Error> {

@@ -27,6 +27,8 @@ use crate::{
 
 /// The volume size in GB for nodes of the default groups.
 pub(super) const VOLUME: &str = "docker_volume_size";
+/// The zones in which Cinder can create a server's volume.
+pub(super) const VOLUME_ZONES: &str = "volume_zones";
 const KUBERNETES: &str = "kubernetes";
 
 /// The `server_type` of bare metal nodes.
@@ -161,7 +163,6 @@ fn all(desired: &DesiredCluster, secured: Map<String, Value>) -> Result<Map<Stri
     ];
     all.extend(texts.into_iter().filter_map(|(name, text)| Some((name.to_owned(), text?.into()))));
     all.extend(labels::load_balancer(&spec.labels)?);
-    all.extend(trust::parameters(desired.trust.as_ref()));
     Ok(all)
 }
 
@@ -171,6 +172,13 @@ pub(super) struct CloudInputs {
     pub(super) public_key: Option<String>,
     /// Keystone's public endpoint.
     pub(super) auth_url: Option<String>,
+    /// Cinder's availability zones, if [`needs_volume_zones`].
+    pub(super) volume_zones: Vec<String>,
+}
+
+/// Whether a cluster may create volumes for servers in a certain zone. A Kubernetes cluster may get such a node group or claim later.
+pub(super) fn needs_volume_zones(desired: &DesiredCluster) -> bool {
+    desired.coe == KUBERNETES || labels::get(&desired.spec.labels, "availability_zone").is_some()
 }
 
 /// Builds the stack create request.
@@ -186,8 +194,10 @@ pub(super) async fn creation(
     let mut parameters = all(desired, secured(desired, coe, settings).await?)?;
     let nested = desired.coe == KUBERNETES;
     if nested {
-        parameters.extend(kubernetes(desired, settings)?);
+        parameters.extend(kubernetes(desired, settings, &inputs.volume_zones)?);
     }
+    parameters.extend(trust::initial(desired.trust.as_ref(), settings.trust_nodes, settings.addons.calls_cloud(desired, settings)?));
+    parameters.insert(VOLUME_ZONES.to_owned(), json!(inputs.volume_zones));
     parameters.extend(inputs.public_key.map(|key| ("ssh_public_key".to_owned(), key.into())));
     // Heat issues a node's signal token once. Only a node that may outlast it has to reach Keystone.
     let auth_url = inputs.auth_url.filter(|_| minutes(desired) > TOKEN_LIFETIME_MIN);
@@ -219,12 +229,13 @@ fn check_user_data(script_bytes: usize, parameters: &Map<String, Value>) -> Resu
 }
 
 /// Returns the parameters that only a Kubernetes stack has.
-fn kubernetes(desired: &DesiredCluster, settings: &Settings) -> Result<Map<String, Value>, Error> {
-    let mut all = kubeadm::Options::of(desired)?.parameters(desired, settings)?;
+fn kubernetes(desired: &DesiredCluster, settings: &Settings, volume_zones: &[String]) -> Result<Map<String, Value>, Error> {
+    let mut all = kubeadm::Options::of(desired)?.parameters(desired, settings, volume_zones)?;
     all.extend(labels::etcd_volume(&desired.spec.labels, desired.template.server_type == BARE_METAL)?);
     let generations: BTreeMap<String, &str> =
         (0..ServerGroup::Masters.size(desired).max(1)).map(|index| (index.to_string(), "0")).collect();
     all.extend([(LAYOUT.to_owned(), json!(NESTED)), (GENERATIONS.to_owned(), json!(generations))]);
+    all.insert("udp_node_ports".to_owned(), true.into());
     Ok(all)
 }
 

@@ -3,15 +3,18 @@
 use std::sync::Arc;
 
 use http::Method;
+use model::cluster::obstacle::Obstacle;
 use openstack::HttpResponse;
 use serde_json::{Map, Value, json};
 
 use super::{
     cloud::{Cloud, refused},
-    machines::{broken, nodes, remove_failed_surplus},
+    machines::{REMOVED, broken, nodes, remove_failed_surplus},
+    obstacles,
     parameters::{self, CloudInputs},
     protection,
     server_group::ServerGroup,
+    servers,
     settings::Settings,
     stack::{self, Stack},
 };
@@ -94,9 +97,21 @@ impl Project {
         self.find_with(desired, Outputs::Always).await
     }
 
-    /// Finds a cluster's stack, which has no outputs while an action is in progress. Fails if there is none.
+    /// Finds a cluster's stack, which has no outputs while an action is in progress.
+    pub(super) async fn find_unless_busy(&self, desired: &DesiredCluster) -> Result<Option<Stack>, Error> {
+        self.find_with(desired, Outputs::UnlessBusy).await
+    }
+
+    /// As [`Self::find_unless_busy`], but fails if there is none.
     async fn poll(&self, desired: &DesiredCluster) -> Result<Stack, Error> {
-        self.find_with(desired, Outputs::UnlessBusy).await?.ok_or_else(|| gone(desired))
+        self.find_unless_busy(desired).await?.ok_or_else(|| gone(desired))
+    }
+
+    pub(super) async fn obstacles(&self, desired: &DesiredCluster) -> Result<Vec<Obstacle>, Error> {
+        match self.find_unless_busy(desired).await?.filter(|stack| matches!(stack.phase(), Some(Phase::Ready | Phase::Failed(_)))) {
+            Some(stack) => obstacles::find(&self.cloud, desired, &stack).await,
+            None => Ok(Vec::new()),
+        }
     }
 
     async fn find_with(&self, desired: &DesiredCluster, outputs: Outputs) -> Result<Option<Stack>, Error> {
@@ -131,7 +146,7 @@ impl Project {
     }
 
     pub(super) async fn create_or_adopt(&self, mark: &Mark, desired: &DesiredCluster) -> Result<Progress<Provisioned>, Error> {
-        let Some(stack) = self.find_with(desired, Outputs::UnlessBusy).await? else { return self.create_stack(mark, desired).await };
+        let Some(stack) = self.find_unless_busy(desired).await? else { return self.create_stack(mark, desired).await };
         if let (Some(Phase::Failed(reason)), true) = (stack.phase(), stack.is_of(mark)) {
             return Ok(Progress::Done(Provisioned { phase: Phase::Failed(reason), ..provisioned(desired, &stack) }));
         }
@@ -139,7 +154,7 @@ impl Project {
             Some(Phase::Working) => Ok(self.working()),
             Some(Phase::Ready) => Ok(Progress::Done(provisioned(desired, &stack))),
             // It failed in another operation. An update retries it, and may replace masters, which have no data yet.
-            Some(Phase::Failed(_)) => self.patch(mark, &stack, Map::new()).await.map(|()| self.working()),
+            Some(Phase::Failed(_)) => self.patch(stack::tags(mark), &stack, Map::new()).await.map(|()| self.working()),
             Some(Phase::Deleting) | None => Err(being_deleted(&stack)),
         }
     }
@@ -147,7 +162,11 @@ impl Project {
     /// Creates the stack. A 409 means a concurrent create, a stack that is being deleted, or a foreign stack of that name.
     async fn create_stack(&self, mark: &Mark, desired: &DesiredCluster) -> Result<Progress<Provisioned>, Error> {
         let name = name(desired);
-        let inputs = CloudInputs { public_key: self.cloud.public_key(desired).await?, auth_url: self.cloud.public_auth_url().await? };
+        let inputs = CloudInputs {
+            public_key: self.cloud.public_key(desired).await?,
+            auth_url: self.cloud.public_auth_url().await?,
+            volume_zones: if parameters::needs_volume_zones(desired) { self.cloud.volume_zones().await? } else { Vec::new() },
+        };
         let body = parameters::creation(&name, &stack::tags(mark), desired, inputs, &self.settings).await?;
         let response = self.cloud.ask(Method::POST, "/stacks", Some(&body)).await?;
         match response.status.as_u16() {
@@ -190,8 +209,16 @@ impl Project {
                 remove_failed_surplus(desired, &stack, &broken(&resources), parameters);
             }
         }
-        protection::protect(&stack, &mut change);
-        self.patch(mark, &stack, change).await.map(|()| Outcome::Working)
+        let servers = self.cloud.servers(desired.id, servers::ids(&stack)).await?;
+        let parameters = change.get("parameters").and_then(Value::as_object).cloned().unwrap_or_default();
+        if !self.cloud.delete_leaving(desired.id, &stack, &parameters, &servers).await? {
+            return Ok(Outcome::Working);
+        }
+        let tags = match protection::protect(&stack, &servers, &mut change) {
+            true => format!("{},{}", stack::tags(mark), stack::REUSED_JOIN_TOKEN),
+            false => stack::tags(mark),
+        };
+        self.patch(tags, &stack, change).await.map(|()| Outcome::Working)
     }
 
     /// Marks the resources that a stack check has failed as healthy, so that the next update does not replace them.
@@ -206,8 +233,8 @@ impl Project {
     }
 
     /// Starts an update of the stack.
-    async fn patch(&self, mark: &Mark, stack: &Stack, mut change: Map<String, Value>) -> Result<(), Error> {
-        change.extend([("tags".to_owned(), stack::tags(mark).into()), ("disable_rollback".to_owned(), true.into())]);
+    async fn patch(&self, tags: String, stack: &Stack, mut change: Map<String, Value>) -> Result<(), Error> {
+        change.extend([("tags".to_owned(), tags.into()), ("disable_rollback".to_owned(), true.into())]);
         let response = self.cloud.ask(Method::PATCH, &format!("/stacks/{}/{}", stack.name, stack.id), Some(&change.into())).await?;
         match response.status.as_u16() {
             200..=202 => Ok(()),
@@ -231,23 +258,31 @@ impl Project {
     }
 
     pub(super) async fn delete_stack(&self, desired: &DesiredCluster) -> Result<Progress<()>, Error> {
-        let Some(stack) = self.find_with(desired, Outputs::UnlessBusy).await? else {
+        let Some(stack) = self.find_unless_busy(desired).await? else {
             // Volumes can be deleted only after the servers that they are attached to.
             return Ok(if self.sweep_volumes(desired).await? { Progress::Done(()) } else { self.working() });
         };
-        if stack.phase() == Some(Phase::Deleting)
-            || (desired.coe == "kubernetes" && !self.cloud.delete_service_load_balancers(desired.id).await?)
-        {
+        if stack.phase() == Some(Phase::Deleting) || !self.delete_ahead(desired, &stack).await? {
             return Ok(self.working());
         }
+        let failure = if stack.status == "DELETE_FAILED" { Some(self.deletion_failure(&stack).await) } else { None };
         let response = self.cloud.ask(Method::DELETE, &format!("/stacks/{}/{}", stack.name, stack.id), None).await?;
         match response.status.as_u16() {
             // The deletion is being retried; report why the previous attempt failed.
-            200..=204 if stack.status == "DELETE_FAILED" => Err(Error::Broken(stack.reason())),
-            200..=204 | 404 => Ok(self.working()),
+            200..=204 => failure.map_or_else(|| Ok(self.working()), |reason| Err(Error::Broken(reason))),
+            404 => Ok(self.working()),
             409 => Err(self.busy(response.message())),
             _ => Err(refused(&response)),
         }
+    }
+
+    /// Starts deleting the resources at which the stack's deletion could stall, and returns whether they are gone. Load balancers count only
+    /// after the servers, because a running cloud controller would create them again.
+    async fn delete_ahead(&self, desired: &DesiredCluster, stack: &Stack) -> Result<bool, Error> {
+        // A running action would create more servers. The stack's deletion cancels it.
+        let servers = if stack.phase() == Some(Phase::Working) { None } else { self.cloud.named_servers(desired.id).await? };
+        let servers_gone = self.cloud.delete_servers(desired.id, servers.iter().flatten().collect()).await?;
+        Ok((desired.coe != "kubernetes" || self.cloud.delete_service_load_balancers(desired.id).await?) && servers_gone)
     }
 
     pub(super) async fn machines(&self, desired: &DesiredCluster) -> Result<Vec<ObservedNode>, Error> {
@@ -259,12 +294,18 @@ impl Project {
         let broken = broken(&self.resources(&stack).await?);
         let mut nodes: Vec<ObservedNode> =
             ServerGroup::all(&stack).into_iter().flat_map(|server_group| nodes(desired, &stack, server_group, &broken)).collect();
+        // The engines of the other COEs notice a deleted server themselves, but not before a failed removal is recorded.
+        if stack.status == "UPDATE_FAILED" || ["swarm", "mesos"].contains(&desired.coe.as_str()) {
+            let (servers, removed) = (self.cloud.servers(desired.id, servers::ids(&stack)).await?, stack.list(REMOVED));
+            nodes.retain(|node| !(servers.is_missing(&node.external_id) && removed.contains(&node.external_id)));
+            nodes.iter_mut().for_each(|node| node.ready &= !servers.is_missing(&node.external_id));
+        }
         nodes.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(nodes)
     }
 
     /// Lists the stack's resources down to those of its nodes.
-    async fn resources(&self, stack: &Stack) -> Result<Vec<Value>, Error> {
+    pub(super) async fn resources(&self, stack: &Stack) -> Result<Vec<Value>, Error> {
         let response = self.cloud.ask(Method::GET, &format!("/stacks/{}/{}/resources?nested_depth=3", stack.name, stack.id), None).await?;
         if response.status.as_u16() == 200 { read_at(&response, "/resources") } else { Err(refused(&response)) }
     }

@@ -8,14 +8,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value, json};
 
-use super::{server_group::ServerGroup, stack::Stack};
+use super::{server_group::ServerGroup, servers::Servers, stack::Stack};
+use crate::engine::JoinToken;
 
 /// The parameter with a counter for each master; incrementing it replaces the server.
 pub(super) const GENERATIONS: &str = "master_generations";
 /// The parameter that remembers the lifted restrictions, so that a failed replacement can be retried.
 const REPLACEABLE: &str = "replaceable_masters";
 /// The parameter whose change makes Heat generate a new join token. Masters also learn from it that the cluster exists.
-const SERIAL: &str = "update_serial";
+pub(super) const SERIAL: &str = "update_serial";
 
 /// Returns whether a stack check has failed a resource.
 pub(super) fn has_failed_check(resource: &Value) -> bool {
@@ -31,21 +32,37 @@ pub(super) fn failed_checks(resources: &[Value]) -> Vec<String> {
     resources.iter().filter(|row| has_failed_check(row)).filter_map(path).collect()
 }
 
-/// Completes the request that updates the stack of an existing cluster.
-pub(super) fn protect(stack: &Stack, request: &mut Map<String, Value>) {
+/// Returns the indexes of the masters that a failed update was changing. The next update does that again.
+pub(super) fn retried(stack: &Stack) -> BTreeSet<String> {
+    if stack.status == "UPDATE_FAILED" { stack.list(REPLACEABLE) } else { BTreeSet::new() }
+}
+
+/// Returns the stack's current join token, from a master that has got it.
+pub(super) fn join_token(stack: &Stack, servers: &Servers) -> Option<JoinToken> {
+    let serial = stack.parameter(SERIAL)?;
+    let mut current = servers.0.values().flatten().filter(|server| server.metadata.get(&format!("jeroboam.{SERIAL}")) == Some(&serial));
+    current.find_map(|server| JoinToken::parse(server.metadata.get("jeroboam.bootstrap_token")?))
+}
+
+/// Completes the request that updates the stack of an existing cluster. Returns whether it reuses the join token.
+///
+/// A new token reaches the masters through their metadata, so it would fail the update while one of them takes none. The last token is then
+/// used again, and the conductor extends its lifetime.
+pub(super) fn protect(stack: &Stack, servers: &Servers, request: &mut Map<String, Value>) -> bool {
     let mut parameters = request.get("parameters").and_then(Value::as_object).cloned().unwrap_or_default();
     let mut replaceable: BTreeSet<String> = masters(stack).filter(|index| is_changed(stack, &parameters, index)).collect();
-    if let Some(previous) = stack.parameter(REPLACEABLE) {
-        if stack.status == "UPDATE_FAILED" {
-            replaceable.extend(previous.split(',').filter(|index| !index.is_empty()).map(str::to_owned));
-        }
+    if stack.parameter(REPLACEABLE).is_some() {
+        replaceable.extend(retried(stack));
         parameters.insert(REPLACEABLE.to_owned(), json!(replaceable));
     }
-    if stack.is_nested() {
+    let frozen = ServerGroup::Masters.ids(stack).values().any(|id| servers.is_frozen(id));
+    let reuses = stack.is_nested() && frozen && replaceable.is_empty();
+    if stack.is_nested() && !reuses {
         parameters.insert(SERIAL.to_owned(), json!(stack.number(SERIAL).saturating_add(1)));
     }
     request.insert("parameters".to_owned(), parameters.into());
     request.insert("environment".to_owned(), environment(stack, &replaceable));
+    reuses
 }
 
 fn masters(stack: &Stack) -> impl Iterator<Item = String> {
@@ -86,7 +103,7 @@ mod tests {
         let shown = json!({"number_of_masters": "3", "master_image": "old", "master_images": r#"{"0": "new"}"#, REPLACEABLE: previous});
         let stack = serde_json::from_value(json!({"id": "1", "stack_name": "n", "stack_status": status, "parameters": shown})).unwrap();
         let mut request = Map::from_iter([("parameters".to_owned(), parameters.clone())]);
-        protect(&stack, &mut request);
+        protect(&stack, &Servers::default(), &mut request);
         let masters = &request["environment"]["resource_registry"]["resources"]["masters"];
         assert!(["0", "1", "2"].iter().all(|index| masters[index]["usual_volume"]["restricted_actions"] == json!(["replace"])));
         let lifted: Vec<_> =

@@ -7,7 +7,7 @@
 //! duplicates, and ordering deletions. With one stack Heat does all that. It runs one action at a time, but so does a cluster. Groups of
 //! Kubernetes workers are nested stacks, because the cluster autoscaler expects a stack per group.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use model::nodegroup::{DEFAULT_MASTER, DEFAULT_WORKER, NodeGroup};
 
@@ -59,6 +59,11 @@ impl ServerGroup {
     /// Returns the node group, unless the cluster no longer has it.
     pub(super) fn record(self, desired: &DesiredCluster) -> Option<&NodeGroup> {
         desired.groups.iter().find(|group| Self::of(group) == self)
+    }
+
+    /// Returns the IDs of the group's servers, by index.
+    pub(super) fn ids(self, stack: &Stack) -> BTreeMap<u64, String> {
+        stack.by_number(&self.key("ids"))
     }
 
     /// Returns the requested number of nodes.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use openstack::{Credentials, Interface};
 
 use super::addons::Catalog;
+use crate::trust::Recipients;
 
 /// The most that a node's user data has room for of [`Settings::node_authorities`].
 pub const MAX_NODE_CA_BYTES: usize = 12_000;
@@ -22,6 +23,8 @@ pub struct Settings {
     pub credentials: Credentials,
     /// Creates each stack in its cluster's project, where the driver's user needs a role, instead of in the credentials' project.
     pub tenant_projects: bool,
+    /// The nodes of a new cluster that get its trust.
+    pub trust_nodes: Recipients,
     /// CA certificates that the members trust besides the system's, as PEM.
     pub authorities: Option<Vec<u8>>,
     /// CA certificates that nodes trust besides their image's, as PEM. They travel in user data.
@@ -60,6 +63,7 @@ impl Settings {
             interface: Interface::Public,
             credentials: Credentials::Application { id: "a".to_owned(), secret: openstack::Secret::new("b") },
             tenant_projects: false,
+            trust_nodes: Recipients::AsNeeded,
             authorities: None,
             node_authorities: None,
             poll: Duration::from_secs(1),

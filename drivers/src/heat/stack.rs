@@ -1,6 +1,6 @@
 //! Heat's representation of a stack, and the meaning of its status.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
 use serde_json::Value;
@@ -14,6 +14,9 @@ use crate::{
 pub(super) const LAYOUT: &str = "layout";
 /// The layout in which each group of workers is a nested stack.
 pub(super) const NESTED: &str = "nested";
+
+/// The tag of an update that leaves the masters' metadata, and so the join token, as they are.
+pub(super) const REUSED_JOIN_TOKEN: &str = "jeroboam.join_token=reused";
 
 /// A stack. Lists leave out parameters and outputs.
 #[derive(Clone, Debug, Deserialize)]
@@ -71,12 +74,24 @@ impl Stack {
     /// Returns Heat's status reason.
     pub(super) fn reason(&self) -> String {
         let reason = self.reason.as_deref().unwrap_or_default();
-        if reason.is_empty() { format!("the stack is {}", self.status) } else { reason.to_owned() }
+        match reason {
+            "" => format!("the stack is {}", self.status),
+            // A node that has booted and failed says why. Silence has other causes.
+            _ if reason.contains("WaitConditionTimeout") => format!(
+                "{reason}; a node sent no signal: read its console log, and check that it can resolve, reach and trust the Heat endpoint \
+                 that heat.conf selects"
+            ),
+            _ => reason.to_owned(),
+        }
     }
 
     /// Returns whether the mark's operation started the last action.
     pub(super) fn is_of(&self, mark: &Mark) -> bool {
         self.tagged(mark::OPERATION) == Some(mark.operation.to_string().as_str())
+    }
+
+    pub(super) fn reuses_join_token(&self) -> bool {
+        self.tags.iter().flatten().any(|tag| tag == REUSED_JOIN_TOKEN)
     }
 
     /// Returns the epoch of the last change.
@@ -105,6 +120,11 @@ impl Stack {
             Value::String(text) => Some(text.clone()),
             value => Some(value.to_string()),
         }
+    }
+
+    /// Returns the entries of a list parameter.
+    pub(super) fn list(&self, name: &str) -> BTreeSet<String> {
+        self.parameter(name).unwrap_or_default().split(',').filter(|entry| !entry.is_empty()).map(str::to_owned).collect()
     }
 
     /// Returns a numeric parameter, or 0.

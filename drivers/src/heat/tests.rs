@@ -36,6 +36,7 @@ fn settings() -> Settings {
         authorities: Some(b"the cloud's".to_vec()),
         poll: std::time::Duration::from_secs(1),
         tenant_projects: false,
+        trust_nodes: crate::trust::Recipients::All,
         api_cidr: "10.9.0.0/24".to_owned(),
         interface: openstack::Interface::Public,
         node_authorities: Some(b"the cloud's".to_vec()),
@@ -125,7 +126,11 @@ fn shown(desired: &DesiredCluster, has: impl Fn(&str) -> bool) -> Stack {
 }
 
 fn creation(desired: &DesiredCluster) -> Result<Value, Error> {
-    let inputs = parameters::CloudInputs { public_key: Some("ssh-ed25519 said".to_owned()), auth_url: Some("http://k/v3".to_owned()) };
+    let inputs = parameters::CloudInputs {
+        public_key: Some("ssh-ed25519 said".to_owned()),
+        auth_url: Some("http://k/v3".to_owned()),
+        volume_zones: vec!["nova".to_owned()],
+    };
     parameters::creation("name", "tags", desired, inputs, &settings()).now_or_never().unwrap()
 }
 

@@ -4,10 +4,27 @@
 
 use serde_json::{Map, Value};
 
-use crate::{heat::stack::Stack, trust::Trust};
+use crate::{
+    heat::stack::Stack,
+    trust::{Recipients, Trust},
+};
 
 /// Trusts are compared by this parameter, because Heat hides passwords.
 const TRUST: &str = "trust_id";
+
+/// The parameter that says which nodes get the trust. A stack without it gives the trust to all.
+const NODES: &str = "trust_nodes";
+const NONE: &str = "none";
+
+/// Returns the parameters of a new stack. `needed` tells whether an add-on calls the cloud.
+pub(super) fn initial(trust: Option<&Trust>, recipients: Recipients, needed: bool) -> Map<String, Value> {
+    let nodes = match recipients {
+        Recipients::All => "all",
+        Recipients::AsNeeded if !needed => NONE,
+        Recipients::AsNeeded | Recipients::Masters => "masters",
+    };
+    parameters(trust.filter(|_| nodes != NONE)).into_iter().chain([(NODES.to_owned(), nodes.into())]).collect()
+}
 
 /// Returns the parameters for a trust.
 pub(super) fn parameters(trust: Option<&Trust>) -> Map<String, Value> {
@@ -21,10 +38,10 @@ pub(super) fn parameters(trust: Option<&Trust>) -> Map<String, Value> {
     all.into_iter().map(|(name, text)| (name.to_owned(), text.as_str().into())).collect()
 }
 
-/// Returns `parameters`, or nothing if the stack already has this trust.
+/// Returns `parameters`, or nothing if the stack already has this trust or gives it to no node.
 pub(super) fn if_changed(stack: &Stack, parameters: Map<String, Value>) -> Map<String, Value> {
     let current = parameters.get(TRUST).and_then(Value::as_str) == stack.parameter(TRUST).as_deref();
-    if current { Map::new() } else { parameters }
+    if current || stack.parameter(NODES).as_deref() == Some(NONE) { Map::new() } else { parameters }
 }
 
 #[cfg(test)]
@@ -41,6 +58,19 @@ mod tests {
     fn stack(parameters: &Value) -> Stack {
         let reported = json!({"id": "1", "stack_name": "n", "stack_status": "CREATE_COMPLETE", "parameters": parameters});
         serde_json::from_value(reported).unwrap()
+    }
+
+    #[test]
+    fn a_stack_whose_nodes_need_no_trust_never_holds_one() {
+        let first = |recipients, needed| Value::Object(initial(Some(&trust("t1")), recipients, needed));
+        let withheld = first(Recipients::AsNeeded, false);
+        assert_eq!(withheld, json!({"trust_nodes": "none"}));
+        assert!(if_changed(&stack(&withheld), parameters(Some(&trust("t2")))).is_empty());
+        for (recipients, needed, nodes) in
+            [(Recipients::AsNeeded, true, "masters"), (Recipients::Masters, false, "masters"), (Recipients::All, false, "all")]
+        {
+            assert_eq!((&first(recipients, needed)[NODES], &first(recipients, needed)[TRUST]), (&json!(nodes), &json!("t1")));
+        }
     }
 
     #[test]

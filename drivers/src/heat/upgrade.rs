@@ -20,7 +20,7 @@ use crate::{desired::DesiredCluster, error::Error, observed::Phase};
 
 /// Fails if rebuilding one of `nodes` would erase the cluster's state: it is a master that has neither a volume nor peers to rejoin.
 fn check_masters(desired: &DesiredCluster, stack: &Stack, nodes: &[String]) -> Result<(), Error> {
-    let named = stack.by_number(&ServerGroup::Masters.key("ids")).values().any(|id| nodes.contains(id));
+    let named = ServerGroup::Masters.ids(stack).values().any(|id| nodes.contains(id));
     let has_volume = stack.number(VOLUME) > 0 || stack.number("etcd_volume_size") > 0;
     if named && Coe::of(&desired.coe)?.stateful && !has_volume && !stack.masters_can_rejoin() {
         let message =
@@ -32,7 +32,7 @@ fn check_masters(desired: &DesiredCluster, stack: &Stack, nodes: &[String]) -> R
 
 /// Returns the IDs of a group's nodes, by index, that are among `nodes` and lack the image `to`.
 fn outdated(stack: &Stack, server_group: ServerGroup, to: &TemplateSpec, nodes: &[String]) -> BTreeMap<u64, String> {
-    let mut ids = stack.by_number(&server_group.key("ids"));
+    let mut ids = server_group.ids(stack);
     ids.retain(|index, id| nodes.contains(id) && machines::image(stack, server_group, *index).as_ref() != Some(&to.image_id));
     ids
 }
@@ -48,7 +48,7 @@ pub(super) fn surge(desired: &DesiredCluster, stack: &Stack, to: &TemplateSpec, 
     for server_group in ServerGroup::all(stack).into_iter().filter(|server_group| server_group.is_replaced(stack)) {
         let size = server_group.size(desired);
         // Nodes beyond the group's size were added by an earlier upgrade, and need no successors.
-        let surplus: Vec<String> = stack.by_number(&server_group.key("ids")).into_values().skip(size).collect();
+        let surplus: Vec<String> = server_group.ids(stack).into_values().skip(size).collect();
         let leaving = outdated(stack, server_group, to, nodes).into_values().filter(|id| !surplus.contains(id)).count();
         if leaving == 0 {
             continue;
@@ -80,7 +80,7 @@ pub(super) fn images(desired: &DesiredCluster, stack: &Stack, to: &TemplateSpec,
             wanted.extend(default_image(stack, server_group, &to.image_id));
             continue;
         }
-        let (mut own, existing) = (stack.map(&server_group.key("images")), stack.by_number(&server_group.key("ids")));
+        let (mut own, existing) = (stack.map(&server_group.key("images")), server_group.ids(stack));
         own.extend(outdated.keys().map(|index| (index.to_string(), to.image_id.clone())));
         // Entries of removed nodes would accumulate. A failed stack may not list all nodes.
         own.retain(|index, _| stack.phase() != Some(Phase::Ready) || index.parse::<u64>().is_ok_and(|index| existing.contains_key(&index)));

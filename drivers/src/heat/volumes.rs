@@ -19,6 +19,7 @@ use openstack::{
 
 use super::{
     cloud::{OVERLOAD_BACKOFF, transport_error},
+    parameters::VOLUME_ZONES,
     project::Project,
     server_group::ServerGroup,
     stack::Stack,
@@ -46,7 +47,8 @@ impl Project {
     ) -> Result<Progress<DesiredContainer>, Error> {
         let stack = self.require_stack(desired).await?;
         let machines = machines(&stack);
-        let volumes = self.volumes(mark, container).await?;
+        let zone = zone(&stack, server(&stack, &machines, container).as_deref());
+        let volumes = self.volumes(mark, container, zone.as_deref()).await?;
         // Once one volume is attached, the others follow it, whichever node would be chosen now.
         let server = volumes.iter().find_map(|volume| holder(volume, &machines)).or_else(|| server(&stack, &machines, container));
         let server = server.ok_or_else(|| self.busy("the container's node is not in the stack's outputs"))?;
@@ -102,7 +104,7 @@ impl Project {
     }
 
     /// Finds or creates the volumes to attach, in the order of the container's spec.
-    async fn volumes(&self, mark: &Mark, container: &DesiredContainer) -> Result<Vec<Volume>, Error> {
+    async fn volumes(&self, mark: &Mark, container: &DesiredContainer, zone: Option<&str>) -> Result<Vec<Volume>, Error> {
         let created = self.marked(mark::CONTAINER, &container.id.to_string()).await?;
         let mut volumes = Vec::new();
         for (place, spec) in container.spec.volumes.iter().enumerate().filter(|(_, spec)| spec.is_attached()) {
@@ -122,7 +124,7 @@ impl Project {
                         mark.labels().into_iter().map(|(key, value)| (key.to_owned(), value)).collect();
                     marks.insert(mark::CONTAINER.to_owned(), container.id.to_string());
                     let (size, volume_type) = (spec.size.unwrap_or_default().into(), spec.volume_type.as_deref());
-                    let spec = Spec { name: &name, size, volume_type, zone: None, marks: &marks };
+                    let spec = Spec { name: &name, size, volume_type, zone, marks: &marks };
                     cinder::create(&self.cloud.session, spec).await.map_err(volume_error)?
                 }
             });
@@ -189,9 +191,7 @@ impl Project {
 }
 
 fn machines(stack: &Stack) -> Machines {
-    let of = |server_group: ServerGroup| {
-        stack.by_number(&server_group.key("ids")).into_iter().map(move |(number, id)| (id, server_group.machine(number)))
-    };
+    let of = |server_group: ServerGroup| server_group.ids(stack).into_iter().map(move |(number, id)| (id, server_group.machine(number)));
     ServerGroup::all(stack).into_iter().flat_map(of).collect()
 }
 
@@ -208,8 +208,14 @@ fn has(server: &str, volume: &Volume) -> bool {
 fn server(stack: &Stack, machines: &Machines, container: &DesiredContainer) -> Option<String> {
     match &container.machine {
         Some(name) => machines.iter().find(|(_, machine)| *machine == name).map(|(server, _)| server.clone()),
-        None => stack.by_number(&ServerGroup::Masters.key("ids")).into_values().next(),
+        None => ServerGroup::Masters.ids(stack).into_values().next(),
     }
+}
+
+/// Returns the availability zone of a server, if Cinder has it too.
+fn zone(stack: &Stack, server: Option<&str>) -> Option<String> {
+    let group = ServerGroup::all(stack).into_iter().find(|group| group.ids(stack).values().any(|id| Some(id.as_str()) == server))?;
+    stack.parameter(&group.key("availability_zone")).filter(|zone| stack.list(VOLUME_ZONES).contains(zone))
 }
 
 /// Treats a missing or forbidden Cinder as having no volumes.

@@ -13,13 +13,14 @@ use serde_json::Value;
 
 use crate::{
     docker,
-    engine::{Bytes, Drain, Engine, EngineNode, Execution, LogOptions, NodeDrain, NodeReport, Watch},
+    engine::{Bytes, Drain, Engine, EngineNode, Execution, JoinToken, LogOptions, NodeDrain, NodeReport, Watch},
     error::Error,
     kubernetes::{
         addons, apply,
         client::{Client, Payload, with_timeout},
         cordon, drain,
         error::{CallError, ErrorResponse},
+        kubeadm,
         list::list_all,
         object::{self, DEFAULT, text},
         observe, output, pod_security, watch,
@@ -157,6 +158,14 @@ impl Engine for KubernetesEngine {
 
     async fn remove_node(&self, _mark: &Mark, node: &EngineNode) -> Result<(), Error> {
         with_timeout(limit::REMOVE, "delete the node", cordon::delete(self.node_client()?, node)).await
+    }
+
+    async fn accept_join_token(&self, token: &JoinToken) -> Result<(), Error> {
+        with_timeout(limit::CHANGE, "store the join token", kubeadm::accept_join_token(self.node_client()?, token)).await
+    }
+
+    async fn prepare_master_upgrade(&self) -> Result<(), Error> {
+        with_timeout(limit::CHANGE, "create a role binding", kubeadm::bind_kubelet_client(self.node_client()?)).await
     }
 
     async fn workloads(&self, cluster: ClusterId) -> Result<Vec<ObservedWorkload>, Error> {

@@ -13,8 +13,8 @@
 //! * A watch only yields hints (`watch.rs`), so relisting after 410 loses nothing.
 //!
 //! # Nodes
-//! The nodes of a cluster with its own server are cordoned (`cordon.rs`) and drained (`drain.rs`), which needs `policy/v1` of 1.22. That is
-//! the one case in which objects without our labels are changed. The state of its add-ons is part of its health (`addons.rs`).
+//! The nodes of a cluster with its own server are cordoned (`cordon.rs`) and drained (`drain.rs`), which needs `policy/v1` of 1.22. That and
+//! `kubeadm.rs` are the only cases in which objects without our labels are changed. The state of its add-ons is part of its health (`addons.rs`).
 //!
 //! # Namespaces
 //! A cluster with its own server has all namespaces. On a shared server ([`attach`](crate::attach)) it has one, which its users call
@@ -28,6 +28,7 @@ mod cordon;
 mod drain;
 mod engine;
 pub(crate) mod error;
+mod kubeadm;
 pub mod kubeconfig;
 mod list;
 pub(crate) mod object;

@@ -22,6 +22,7 @@ fn settings(api_cidr: &str) -> Settings {
         region: None,
         credentials: Credentials::Application { id: "a".to_owned(), secret: Secret::new("b") },
         tenant_projects: false,
+        trust_nodes: drivers::trust::Recipients::All,
         authorities: None,
         poll: Duration::from_secs(1),
         api_cidr: api_cidr.to_owned(),

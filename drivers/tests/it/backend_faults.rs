@@ -32,6 +32,7 @@ impl Harness {
             authorities: None,
             poll: Duration::from_millis(10),
             tenant_projects: false,
+            trust_nodes: drivers::trust::Recipients::All,
             api_cidr: "127.0.0.0/8".to_owned(),
             interface: openstack::Interface::Public,
             node_authorities: None,

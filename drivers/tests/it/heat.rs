@@ -56,6 +56,7 @@ impl Cloud {
             authorities: None,
             poll: SOON,
             tenant_projects: false,
+            trust_nodes: drivers::trust::Recipients::All,
             api_cidr: "127.0.0.0/8".to_owned(),
             interface: openstack::Interface::Public,
             node_authorities: None,
@@ -103,6 +104,7 @@ fn somewhere() -> heat::Settings {
         authorities: None,
         poll: SOON,
         tenant_projects: false,
+        trust_nodes: drivers::trust::Recipients::All,
         api_cidr: "127.0.0.0/8".to_owned(),
         interface: openstack::Interface::Public,
         node_authorities: None,
@@ -393,7 +395,10 @@ async fn broken_node_and_busy_stack_are_reported() {
     let heal = mark(&desired, 2, 2);
     let hour = Duration::from_secs(3600);
     cloud.backend.play(Script { stack: (hour, hour), ..Script::default() });
-    assert!(matches!(provisioner.replace_node(&heal, &desired, &broken.external_id).await, Ok(Progress::Working { .. })));
+    // The first call deletes the server, and the second updates the stack.
+    for _ in 0..2 {
+        assert!(matches!(provisioner.replace_node(&heal, &desired, &broken.external_id).await, Ok(Progress::Working { .. })));
+    }
     assert_eq!(provisioner.nodes(&desired).await.unwrap_err().class(), Class::Busy);
     cloud.backend.play(Script::default());
     cloud.backend.meddle(|world| world.heat.finish_actions());
@@ -512,4 +517,40 @@ async fn a_removal_never_takes_a_group_below_its_size() {
     settled(|| provisioner.remove_nodes(&mark, &desired, &before[..1])).await.unwrap();
     let after = workers().await;
     assert!(after.len() == before.len() && !after.contains(&before[0]) && before[1..].iter().all(|node| after.contains(node)), "{after:?}");
+}
+
+#[tokio::test]
+async fn servers_are_deleted_in_nova_before_heat_removes_them() {
+    let cloud = Cloud::new().await;
+    let (provisioner, desired) = (cloud.provisioner(), desired(1));
+    made(&*provisioner, &desired, 1).await.unwrap();
+    let worker = provisioner.nodes(&desired).await.unwrap().unwrap().pop().unwrap().external_id;
+    let state =
+        || cloud.backend.look(|world, _| (world.heat.deleted_servers.len(), world.heat.stacks()[&desired.id.to_string()][0].status()));
+    let (replace, delete) = (mark(&desired, 1, 2), mark(&desired, 1, 3));
+    provisioner.replace_node(&replace, &desired, &worker).await.unwrap();
+    assert_eq!(state(), (1, "CREATE_COMPLETE".to_owned()));
+    let nodes = provisioner.nodes(&desired).await.unwrap().unwrap();
+    assert!(nodes.iter().all(|node| node.ready == (node.external_id != worker)), "a node without a server is not ready: {nodes:?}");
+    settled(|| provisioner.replace_node(&replace, &desired, &worker)).await.unwrap();
+    provisioner.delete(&delete, &desired).await.unwrap();
+    assert_eq!(state(), (4, "UPDATE_COMPLETE".to_owned()));
+    settled(|| provisioner.delete(&delete, &desired)).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_retired_flavor_is_an_obstacle_until_its_group_is_emptied() {
+    let cloud = Cloud::new().await;
+    let (provisioner, mut desired) = (cloud.provisioner(), desired(1));
+    let flavor_id = Some("gpu.large".to_owned());
+    desired.groups.push(NodeGroup { serial: 7, name: "gpu".to_owned(), node_count: 1, flavor_id, ..NodeGroup::default() });
+    made(&*provisioner, &desired, 1).await.unwrap();
+    assert_eq!(provisioner.obstacles(&desired).await.unwrap(), []);
+    cloud.backend.meddle(|world| world.heat.retired_flavors.insert("gpu.large".to_owned()));
+    let found = provisioner.obstacles(&desired).await.unwrap();
+    assert!(found.len() == 1 && found[0].group.as_deref() == Some("gpu") && found[0].reason.contains("nodegroup delete"), "{found:?}");
+    (desired.groups[2].node_count, desired.groups[2].status) = (0, Status::DeleteInProgress.into());
+    let (removal, node) = (mark(&desired, 1, 2), [provisioner.nodes(&desired).await.unwrap().unwrap().pop().unwrap().external_id]);
+    settled(|| provisioner.remove_nodes(&removal, &desired, &node)).await.unwrap();
+    assert_eq!(provisioner.obstacles(&desired).await.unwrap(), []);
 }

@@ -81,6 +81,7 @@ impl Cloud {
             authorities: None,
             poll: SOON,
             tenant_projects: false,
+            trust_nodes: drivers::trust::Recipients::All,
             api_cidr: "10.9.0.0/24".to_owned(),
             interface: openstack::Interface::Public,
             node_authorities: None,

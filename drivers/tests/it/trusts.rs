@@ -79,13 +79,13 @@ async fn trust_ends_with_its_trustor_and_another_user_renews_it() {
     let bob = cloud.user("bob", "default", "member", &place).await;
     let trusts = Keystone::new(Settings {
         auth_url: cloud.url.clone(),
-        public_url: "http://public:5000/".to_owned(),
+        public_url: Some("http://public:5000/".to_owned()),
         administrator: by_password(User::Id(keyring), "pw", Scope::Domain(DomainRef::Id(trustees))),
         roles: vec!["member".to_owned()],
         authorities: None,
     });
     let trusts = trusts.unwrap();
-    assert_eq!(trusts.public_url(), "http://public:5000/v3");
+    assert_eq!(trusts.public_url().await.unwrap(), "http://public:5000/v3");
 
     let token = cloud.session(&alice, "pw", Scope::Project(project.clone())).granted().await.unwrap();
     let delegated = trusts.delegate("cluster-0", "one", token.secret.expose()).await.unwrap();

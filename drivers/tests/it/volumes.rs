@@ -57,6 +57,7 @@ impl Cloud {
                 authorities: None,
                 poll: SOON,
                 tenant_projects: false,
+                trust_nodes: drivers::trust::Recipients::All,
                 api_cidr: "127.0.0.0/8".to_owned(),
                 interface: openstack::Interface::Public,
                 node_authorities: None,

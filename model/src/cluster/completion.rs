@@ -7,7 +7,7 @@ use crate::{
     context::Context,
     event::EventDraft,
     keypair, node, nodegroup,
-    nodegroup::{NodeGroup, change, queue},
+    nodegroup::{NodeGroup, queue, sizes},
     operation::{
         Kind, Operation, State,
         end::{End, supersede},
@@ -17,6 +17,7 @@ use crate::{
     quota::{self, Resource, counter},
     record,
     tables::Fault,
+    version::Gate,
     workload,
 };
 
@@ -43,7 +44,7 @@ pub(crate) fn apply(context: &mut Context<'_>, operation: &Operation, end: &End)
     queue::promote(context, &queued, operation)
 }
 
-/// Sets the final status, and restores the sizes of a failed resize.
+/// Sets the final status, and the sizes after a failed resize.
 fn conclude(context: &mut Context<'_>, cluster: &Cluster, operation: &Operation, end: &End) -> Result<(), Fault> {
     let succeeded = end.state == State::Succeeded;
     if operation.rollback_of.is_some() {
@@ -59,7 +60,7 @@ fn conclude(context: &mut Context<'_>, cluster: &Cluster, operation: &Operation,
         (_, false) => Status::CreateFailed,
     };
     if status == Status::UpdateFailed {
-        change::restore_sizes(context, operation)?;
+        sizes::settle(context, operation)?;
         if let Some(node_count) = operation.previous_node_count.filter(|_| operation.group_changes.is_empty()) {
             resize::set_node_count(context, cluster, operation.group, node_count)?;
         }
@@ -87,7 +88,13 @@ fn set_final_status(context: &mut Context<'_>, previous: &Cluster, operation: &O
                 cluster.credentials = operation.credentials;
                 cluster_secrets::apply::activate_cas(context, cluster.id)?;
             }
-            Kind::ClusterCredentials => cluster.credentials = operation.credentials,
+            Kind::ClusterCredentials => {
+                cluster.credentials = operation.credentials;
+                // The nodes act as this user now, so the rules that only the creator passes must apply to them too.
+                if operation.project_id == cluster.project_id && context.is_open(Gate::RotationChangesUser) {
+                    cluster.user_id.clone_from(&operation.user_id);
+                }
+            }
             _ => {}
         }
     }

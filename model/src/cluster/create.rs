@@ -88,6 +88,7 @@ pub(crate) fn create(context: &mut Context<'_>, command: &ClusterCreate) -> Comm
         status_reason: None,
         operation: Some(command.operation),
         created_ms: context.wall_ms,
+        resolved: command.resolved.clone().filter(|_| context.is_open(Gate::ResolvedIds)),
         ..Cluster::default()
     };
     record::replace(context.tables, None, &cluster);
@@ -155,6 +156,7 @@ fn group(context: &mut Context<'_>, id: NodeGroupId, cluster: &Cluster, template
         cluster: cluster.id,
         is_default: true,
         image_id: Some(template.spec.image_id.clone()),
+        resolved_image: cluster.resolved.as_ref().and_then(|ids| ids.image.clone()),
         docker_volume_size: cluster.wanted.docker_volume_size,
         labels: cluster.wanted.labels.clone(),
         status: Status::CreateInProgress.into(),
@@ -170,6 +172,7 @@ fn master(context: &mut Context<'_>, command: &ClusterCreate, cluster: &Cluster,
         node_count: command.master_count,
         min_node_count: 1,
         flavor_id: cluster.wanted.master_flavor_id.clone(),
+        resolved_flavor: cluster.resolved.as_ref().and_then(|ids| ids.master_flavor.clone()),
         ..group(context, command.master_group, cluster, template)
     }
 }
@@ -183,6 +186,7 @@ fn worker(context: &mut Context<'_>, command: &ClusterCreate, cluster: &Cluster,
         min_node_count: least,
         max_node_count: command.max_node_count.filter(|_| context.is_open(Gate::Autoscaling)),
         flavor_id: cluster.wanted.flavor_id.clone(),
+        resolved_flavor: cluster.resolved.as_ref().and_then(|ids| ids.flavor.clone()),
         ..group(context, command.worker_group, cluster, template)
     }
 }

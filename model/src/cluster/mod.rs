@@ -22,9 +22,11 @@ pub(crate) mod delete;
 pub mod heal;
 pub mod master;
 pub(crate) mod observation;
+pub mod obstacle;
 pub mod query;
 pub mod reset;
 pub(crate) mod resize;
+pub mod resolved;
 mod rollback;
 pub(crate) mod rotate;
 pub mod skew;
@@ -49,7 +51,7 @@ pub struct Cluster {
     /// Keystone project that owns the cluster.
     #[prost(string, tag = "4")]
     pub project_id: String,
-    /// Keystone user that created the cluster.
+    /// Keystone user that created the cluster, or last rotated its credentials.
     #[prost(string, tag = "5")]
     pub user_id: String,
     /// The cluster's template.
@@ -94,6 +96,9 @@ pub struct Cluster {
     /// The node group change that starts when `operation` ends.
     #[prost(message, optional, tag = "180")]
     pub queued_operation: Option<OperationId>,
+    /// The IDs behind the names in `wanted` and in the template.
+    #[prost(message, optional, boxed, tag = "210")]
+    pub resolved: Option<Box<resolved::ResolvedIds>>,
 }
 
 /// The user-defined fields of a cluster, with the template's values copied at creation. Absent fields are null in the API.

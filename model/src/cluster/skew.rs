@@ -25,6 +25,11 @@ impl KubeVersion {
         Some(Self { major, minor, patch })
     }
 
+    /// Whether this is a release of `major`.`minor` or later.
+    pub fn is_at_least(self, major: u16, minor: u16) -> bool {
+        (self.major, self.minor) >= (major, minor)
+    }
+
     /// Returns by how many minor versions this is newer than `other`; `None` if it is older or has another major version.
     fn minors_ahead_of(self, other: Self) -> Option<u16> {
         self.minor.checked_sub(other.minor).filter(|_| self.major == other.major)

@@ -1,9 +1,9 @@
 //! Rolling upgrades to another template, masters first. Additional node groups are upgraded afterwards, one by one.
 //!
 //! The cluster keeps its old template until the upgrade succeeds, and references both so that neither can be deleted. Labels inherited from
-//! the old template take the new template's values; the cluster's own labels stay.
+//! the old template take the new template's values; the cluster's own labels stay, except for the version of Kubernetes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
     cluster::{
@@ -11,6 +11,7 @@ use crate::{
         create::{accepted, begin, set_group_status, timeout_ms},
         master,
         resize::{ensure_not_deleting, group},
+        skew::KUBE_TAG,
         update::visible,
     },
     command::ClusterUpgrade,
@@ -27,6 +28,13 @@ use crate::{
     version::Gate,
 };
 
+/// The group that an upgrade names, and its new template and image.
+struct Target<'a> {
+    group: &'a NodeGroup,
+    template: TemplateId,
+    resolved_image: Option<String>,
+}
+
 /// Starts an upgrade.
 pub(crate) fn upgrade(context: &mut Context<'_>, command: &ClusterUpgrade) -> CommandResult {
     let cluster = visible(context, command.id)?;
@@ -38,7 +46,10 @@ pub(crate) fn upgrade(context: &mut Context<'_>, command: &ClusterUpgrade) -> Co
     let group = group(context, &cluster, command.group)?;
     let template = validate(context, &cluster, &group, command.template)?;
     let waiting = machines(context, &cluster, &group)?;
-    let done = start(context, &cluster, (&group, template.id), Rollout::new(command.max_batch_size, waiting), (command.operation, None))?;
+    // Nodes are compared with the target by their image's text, so a name and its ID would count as two images.
+    let resolved_image = command.resolved_image.clone().filter(|_| group.resolved_image.is_some());
+    let target = Target { group: &group, template: template.id, resolved_image };
+    let done = start(context, &cluster, target, Rollout::new(command.max_batch_size, waiting), (command.operation, None))?;
     context.warn(&cluster, command.warning.as_deref());
     Ok(done)
 }
@@ -50,7 +61,8 @@ pub(crate) fn retry(context: &mut Context<'_>, old: &Operation, id: OperationId)
     let template = validate(context, &cluster, &group, old.template.unwrap_or(cluster.template_id))?;
     let roll = old.roll.clone().unwrap_or_default();
     let waiting = if context.is_open(Gate::SurplusNodes) { remaining(context, &cluster, &group, &roll)? } else { roll.resume() };
-    start(context, &cluster, (&group, template.id), Rollout::new(roll.batch_max, waiting), (id, Some(old.id)))
+    let target = Target { group: &group, template: template.id, resolved_image: old.resolved_image.clone() };
+    start(context, &cluster, target, Rollout::new(roll.batch_max, waiting), (id, Some(old.id)))
 }
 
 /// Returns the nodes that the retry of `roll` works on.
@@ -114,7 +126,7 @@ fn machines(context: &Context<'_>, cluster: &Cluster, target: &NodeGroup) -> Res
 fn start(
     context: &mut Context<'_>,
     previous: &Cluster,
-    (group, template): (&NodeGroup, TemplateId),
+    Target { group, template, resolved_image }: Target<'_>,
     roll: Rollout,
     (id, retry_of): (OperationId, Option<OperationId>),
 ) -> CommandResult {
@@ -126,6 +138,7 @@ fn start(
         retry_of,
         group: Some(group.id),
         template: Some(template),
+        resolved_image,
         roll: Some(roll),
         ..Request::new(id, &cluster, Kind::ClusterUpgrade, timeout_ms(&cluster.wanted))
     };
@@ -141,18 +154,28 @@ pub(super) fn commit(context: &mut Context<'_>, cluster: Cluster, operation: &Op
     let old = template::query::by_id(context.tables, cluster.template_id)?.map(|template| template.spec).unwrap_or_default();
     let groups = nodegroup::query::of_cluster(context.tables, cluster.id)?;
     let target = groups.iter().find(|group| Some(group.id) == operation.group).cloned();
+    let sets_version = context.is_open(Gate::UpgradedKubeTag);
     for previous in groups.iter().filter(|group| target.as_ref().is_some_and(|target| is_target(target, group))) {
         let mut group = NodeGroup { revision: context.index, image_id: Some(new.spec.image_id.clone()), ..previous.clone() };
-        relabel(&mut group.labels, &old, &new.spec);
+        group.resolved_image.clone_from(&operation.resolved_image);
+        relabel(&mut group.labels, &old, &new.spec, sets_version);
         record::replace(context.tables, Some(previous), &group);
     }
     let mut cluster = Cluster { template_id: new.id, ..cluster };
-    relabel(&mut cluster.wanted.labels, &old, &new.spec);
+    let masters = target.is_some_and(|target| target.is_default);
+    relabel(&mut cluster.wanted.labels, &old, &new.spec, sets_version && masters);
+    if let Some(resolved) = cluster.resolved.as_mut().filter(|_| masters) {
+        resolved.image.clone_from(&operation.resolved_image);
+    }
     Ok(cluster)
 }
 
-/// Replaces the labels inherited from the old template with the new template's.
-fn relabel(labels: &mut std::collections::BTreeMap<String, String>, old: &TemplateSpec, new: &TemplateSpec) {
+/// Replaces the labels inherited from the old template with the new template's. With `sets_version`, the user's version of Kubernetes
+/// goes too: the nodes run the template's now, and a replaced master would refuse to boot with the earlier one.
+fn relabel(labels: &mut BTreeMap<String, String>, old: &TemplateSpec, new: &TemplateSpec, sets_version: bool) {
+    if sets_version {
+        labels.remove(KUBE_TAG);
+    }
     labels.retain(|key, value| old.labels.get(key) != Some(value) || new.labels.contains_key(key));
     for (key, value) in &new.labels {
         let own = labels.get(key).is_some_and(|present| old.labels.get(key) != Some(present));

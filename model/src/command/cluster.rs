@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use prost::Message;
 
 use crate::{
-    cluster::ClusterSpec,
+    cluster::{ClusterSpec, resolved::ResolvedIds},
     cluster_secrets::Secrets,
     id::{ClusterId, NodeGroupId, NodeId, OperationId, TemplateId},
 };
@@ -56,6 +56,9 @@ pub struct ClusterCreate {
     /// The upper bound of `default-worker`, at least `node_count`. Ignored below cluster version 9.
     #[prost(uint32, optional, tag = "190")]
     pub max_node_count: Option<u32>,
+    /// The IDs behind the names in `spec` and in the template. Ignored below cluster version 12.
+    #[prost(message, optional, boxed, tag = "210")]
+    pub resolved: Option<Box<ResolvedIds>>,
 }
 
 /// Update a cluster.
@@ -170,6 +173,9 @@ pub struct ClusterUpgrade {
     /// Settings of the request that have no effect, for the cluster's events. Ignored below cluster version 7.
     #[prost(string, optional, tag = "180")]
     pub warning: Option<String>,
+    /// The ID behind the template's image. Ignored below cluster version 12, and for a group that knows its image only by name.
+    #[prost(string, optional, tag = "210")]
+    pub resolved_image: Option<String>,
 }
 
 /// Rotate a cluster's CAs and credentials.

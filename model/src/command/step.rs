@@ -32,6 +32,9 @@ pub struct StepBegin {
     /// Whether the step works on a batch of nodes: the current one, or the next, which the same entry selects.
     #[prost(bool, tag = "80")]
     pub batch: bool,
+    /// With `goes_on`: says why the step has not finished yet. Ignored below cluster version 12.
+    #[prost(string, optional, tag = "210")]
+    pub progress: Option<String>,
 }
 
 /// Record the result of a step.

@@ -42,11 +42,13 @@ pub(crate) fn create(context: &mut Context<'_>, command: &NodeGroupCreate) -> Co
         status_reason: None,
         node_addresses: Vec::new(),
         backend_id: None,
+        resolved_image: spec.resolved_image.clone().filter(|_| context.is_open(Gate::ResolvedIds)),
+        resolved_flavor: spec.resolved_flavor.clone().filter(|_| context.is_open(Gate::ResolvedIds)),
         created_ms: context.wall_ms,
         updated_ms: None,
         ..spec.clone()
     };
-    let edit = Edit { before: None, after: group, resizes: false };
+    let edit = Edit { before: None, after: group, resizes: context.is_open(Gate::ReachedSizes) };
     let done = submit(context, &cluster, slot, (Kind::NodeGroupCreate, command.operation), edit)?;
     context.warn(&cluster, command.warning.as_deref());
     Ok(done)

@@ -5,7 +5,7 @@
 //! and the nodes that it must remove. Behind any other operation (an upgrade, a healing, a rotation, a rollback, or a paused change) the
 //! request waits in the [`queue`](super::queue), where later requests are merged with it in the same way.
 //!
-//! If the merged operation fails, every group that it resized gets its earlier size back. A retry repeats all of its changes.
+//! If the merged operation fails, [`sizes`] sets the size of every group that it resized. A retry repeats all of its changes.
 
 use prost::Message;
 
@@ -24,7 +24,7 @@ use crate::{
     nodegroup::{
         NodeGroup,
         apply::{done, mark_deleting, store},
-        query, removal,
+        query, removal, sizes,
     },
     operation::{self, Kind, Machine, Operation, Request, Rollout, end::supersede},
     record,
@@ -181,17 +181,8 @@ pub(crate) fn retry(context: &mut Context<'_>, old: &Operation, id: OperationId)
     Ok(reported.map_or_else(|| accepted(&cluster, id), |group| done(&group, context.index, Some(id))))
 }
 
-/// Gives every group that a failed operation resized its earlier size.
-pub(crate) fn restore_sizes(context: &mut Context<'_>, operation: &Operation) -> Result<(), Fault> {
-    for change in operation.group_changes.iter().filter(|change| change.node_count.is_some()) {
-        if let Some(group) = query::by_id(context.tables, change.group)?.filter(|group| !group.leaves()) {
-            store(context, &group, NodeGroup { node_count: change.previous_node_count, ..group.clone() });
-        }
-    }
-    Ok(())
-}
-
-/// Puts groups whose creation or deletion failed back in progress, because the next call reconciles all groups. So is `target`.
+/// Puts groups whose creation or deletion failed back in progress, because the next call reconciles all groups. So is `target`. A group
+/// that the failure has shrunk to its working nodes stays as it is.
 pub(crate) fn resume_failed(context: &mut Context<'_>, cluster: ClusterId, target: Option<NodeGroupId>) -> Result<(), Fault> {
     for previous in &query::of_cluster(context.tables, cluster)? {
         let status = match previous.status() {
@@ -199,7 +190,7 @@ pub(crate) fn resume_failed(context: &mut Context<'_>, cluster: ClusterId, targe
                 store(context, previous, mark_deleting(previous));
                 continue;
             }
-            Status::CreateFailed if !previous.is_default => Status::CreateInProgress,
+            Status::CreateFailed if !previous.is_default && !sizes::is_settled(context, previous)? => Status::CreateInProgress,
             status if Some(previous.id) == target && !status.in_progress() => Status::UpdateInProgress,
             _ => continue,
         };
@@ -235,7 +226,7 @@ fn apply_edit(context: &mut Context<'_>, changes: &mut Vec<GroupChange>, edit: E
     let earlier = changes.iter().position(|change| change.group == after.id).map(|index| changes.remove(index));
     let first = earlier.unwrap_or_else(|| GroupChange {
         group: after.id,
-        previous_node_count: before.as_ref().unwrap_or(&after).node_count,
+        previous_node_count: before.as_ref().map_or(if resizes { 0 } else { after.node_count }, |before| before.node_count),
         previous_status: before.as_ref().map(|before| before.status),
         ..GroupChange::default()
     });

@@ -10,6 +10,7 @@ pub mod change;
 pub mod query;
 pub mod queue;
 pub(crate) mod removal;
+pub(crate) mod sizes;
 
 use crate::{
     cluster::Status,
@@ -99,6 +100,12 @@ pub struct NodeGroup {
     /// The provisioner's ID of the group (Magnum's `stack_id`), if the group is a resource of its own.
     #[prost(string, optional, tag = "190")]
     pub backend_id: Option<String>,
+    /// The ID behind `image_id`; see [`crate::cluster::resolved`].
+    #[prost(string, optional, tag = "210")]
+    pub resolved_image: Option<String>,
+    /// The ID behind `flavor_id`.
+    #[prost(string, optional, tag = "211")]
+    pub resolved_flavor: Option<String>,
 }
 
 impl NodeGroup {

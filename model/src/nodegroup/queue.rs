@@ -20,6 +20,7 @@ use crate::{
     operation::{self, Operation, Rollout, State},
     record,
     tables::{Fault, View},
+    version::Gate,
 };
 
 /// Returns the cluster's node groups without the effects of its queued change.
@@ -47,7 +48,9 @@ fn reverted(group: &NodeGroup, change: &GroupChange) -> Option<NodeGroup> {
 pub(crate) fn revert(context: &mut Context<'_>, queued: &Operation) -> Result<(), Fault> {
     for change in &queued.group_changes {
         let Some(group) = query::by_id(context.tables, change.group)? else { continue };
-        let failed = || NodeGroup { status: Status::CreateFailed.into(), status_reason: queued.reason.clone(), ..group.clone() };
+        let node_count = if context.is_open(Gate::ReachedSizes) && change.node_count.is_some() { 0 } else { group.node_count };
+        let failed =
+            || NodeGroup { status: Status::CreateFailed.into(), status_reason: queued.reason.clone(), node_count, ..group.clone() };
         store(context, &group, reverted(&group, change).unwrap_or_else(failed));
     }
     Ok(())

@@ -18,6 +18,7 @@ use crate::{
     outcome::{Class, Done},
     ownership, record,
     tables::Fault,
+    version::Gate,
 };
 
 /// The maximum number of steps per operation.
@@ -99,6 +100,7 @@ pub(crate) fn step_begin(context: &mut Context<'_>, command: &StepBegin) -> Comm
         troubles: earlier.troubles,
         begun_wall_ms: context.shown_ms(),
         ended_wall_ms: None,
+        progress: None,
     };
     operation.steps.push(step.clone());
     record_step(context, &previous, &operation, "step.begun", &step);
@@ -115,8 +117,19 @@ fn renew_step(context: &mut Context<'_>, command: &StepBegin, previous: &Operati
     };
     (step.begun_ms, step.begun_wall_ms) = (context.at_ms, context.shown_ms());
     step.effect_ms = command.effect_ms;
+    let advanced = command.progress.is_some() && command.progress != step.progress && context.is_open(Gate::StepProgress);
+    let advanced = advanced.then(|| {
+        step.progress.clone_from(&command.progress);
+        step.clone()
+    });
     record::replace(context.tables, Some(previous), &operation);
     context.changes.push(Change::Operation(operation.id, operation.cluster));
+    if let Some(step) = advanced {
+        let progress = step.progress.as_deref().unwrap_or_default();
+        context.event(
+            EventDraft::operation(&operation, "step.progress").step(&step).because(Some(progress)).detail(progress).epoch(step.epoch),
+        );
+    }
     Ok(done(context, &operation))
 }
 
@@ -142,6 +155,7 @@ pub(crate) fn step_end(context: &mut Context<'_>, command: &StepEnd) -> CommandR
     }
     let first = step.outcome() == StepOutcome::Begun;
     step.set_outcome(outcome);
+    step.progress = None;
     step.reason.clone_from(&command.reason);
     (step.ended_ms, step.ended_wall_ms) = (Some(context.at_ms), context.shown_ms());
     if first && outcome != StepOutcome::Done {
@@ -153,6 +167,9 @@ pub(crate) fn step_end(context: &mut Context<'_>, command: &StepEnd) -> CommandR
     if first && outcome == StepOutcome::Done {
         if previous.open() {
             let batch = rollout::complete(&mut operation, &command.name);
+            if !batch.is_empty() && context.is_open(Gate::TimeoutPerBatch) {
+                rollout::restart_timeout(context, &mut operation)?;
+            }
             if operation.kind() != Kind::ClusterUpgrade {
                 node::removed::confirm(context, operation.cluster, &batch, command.epoch)?;
             }

@@ -161,6 +161,9 @@ pub struct Operation {
     /// Wall-clock time of its end.
     #[prost(uint64, optional, tag = "201")]
     pub ended_wall_ms: Option<u64>,
+    /// The ID behind the image of an upgrade's template.
+    #[prost(string, optional, tag = "210")]
+    pub resolved_image: Option<String>,
 }
 
 /// The object of an operation. Operations on the same object run in sequence.
@@ -412,6 +415,9 @@ pub struct Step {
     /// Wall-clock time of its end.
     #[prost(uint64, optional, tag = "61")]
     pub ended_wall_ms: Option<u64>,
+    /// Says why the running attempt has not finished yet, once its owner has reported that.
+    #[prost(string, optional, tag = "70")]
+    pub progress: Option<String>,
 }
 
 /// The number of failed attempts that a step keeps.

@@ -12,11 +12,13 @@
 use std::collections::BTreeSet;
 
 use crate::{
+    cluster::{self, create::timeout_ms},
     context::{Abort, Context, refuse},
     message::Message,
     node::{self, Node},
-    operation::Operation,
+    operation::{LONGEST_MS, Operation, deadline_ms},
     outcome::Class,
+    tables::Fault,
 };
 
 /// The maximum batch size for masters. More would cost a cluster with three masters its quorum.
@@ -235,4 +237,16 @@ pub(super) fn complete(operation: &mut Operation, step: &str) -> Vec<Machine> {
     (roll.fresh, roll.beside) = (0, 0);
     roll.spent = begun;
     std::mem::take(&mut roll.batch)
+}
+
+/// Gives the next batch the cluster's whole timeout, so that a rollout fails only if one batch takes too long. It still ends a day after
+/// its acceptance.
+pub(super) fn restart_timeout(context: &Context<'_>, operation: &mut Operation) -> Result<(), Fault> {
+    let Some(cluster) = cluster::query::by_id(context.tables, operation.cluster)? else { return Ok(()) };
+    let deadline_ms = deadline_ms(context, timeout_ms(&cluster.wanted));
+    match operation.roll.as_mut().filter(|roll| roll.paused) {
+        Some(roll) => roll.left_ms = deadline_ms.saturating_sub(context.at_ms),
+        None => operation.deadline_ms = deadline_ms.min(operation.accepted_ms.saturating_add(LONGEST_MS)).max(operation.deadline_ms),
+    }
+    Ok(())
 }

@@ -220,6 +220,6 @@ fn a_resize_from_before_the_version_was_raised_keeps_its_nodes() {
     bay.world.done(Command::RaiseVersion(RaiseVersion { version: model::VERSION }));
     bay.resize(4, &["w1"], 0, 51).unwrap();
     assert_eq!(waiting(&bay, 51), ["w0", "w1"]);
-    bay.world.end(id(51), bay.epoch, State::Failed).unwrap();
+    bay.world.done(Command::OperationCancel(OperationCancel { operation: id(51) }));
     assert_eq!(bay.group(WORKER).node_count, 2);
 }

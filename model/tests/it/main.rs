@@ -1,6 +1,7 @@
 //! Tests of apply, by command and with random histories.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
+mod accidents;
 mod cluster;
 mod cluster_secrets;
 mod container;

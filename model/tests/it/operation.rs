@@ -14,7 +14,7 @@ use crate::world::{World, id};
 
 fn begin(operation: OperationId, epoch: u64) -> Command {
     let (name, target) = ("network.create".to_owned(), "jeroboam-10".to_owned());
-    Command::StepBegin(StepBegin { operation, epoch, name, target, effect_ms: 5_000, goes_on: false, batch: false })
+    Command::StepBegin(StepBegin { operation, epoch, name, target, effect_ms: 5_000, goes_on: false, batch: false, progress: None })
 }
 
 fn step_end(operation: OperationId, epoch: u64) -> StepEnd {
@@ -174,7 +174,16 @@ fn redeclared_attempt_is_not_counted_again() {
     let (mut world, epoch) = World::begun();
     let again = |epoch| {
         let (name, target) = ("network.create".to_owned(), "jeroboam-10".to_owned());
-        Command::StepBegin(StepBegin { operation: id(CREATE), epoch, name, target, effect_ms: 5_000, goes_on: true, batch: false })
+        Command::StepBegin(StepBegin {
+            operation: id(CREATE),
+            epoch,
+            name,
+            target,
+            effect_ms: 5_000,
+            goes_on: true,
+            batch: false,
+            progress: None,
+        })
     };
     assert_eq!(world.refused(again(epoch)).code, "step-not-open");
     world.done(begin(id(CREATE), epoch));

@@ -162,7 +162,7 @@ fn rolling() -> impl Strategy<Value = Command> {
             Command::ClusterResize(ClusterResize { id: cluster, expected_revision: 0, group, node_count, remove, max_batch_size, operation: id(operation) })
         }),
         3 => (some(), some(), group(), 0_u32..3, operation()).prop_map(|(cluster, template, group, max_batch_size, operation)| {
-            Command::ClusterUpgrade(ClusterUpgrade { id: cluster, expected_revision: 0, template, group, max_batch_size, operation: id(operation), warning: None })
+            Command::ClusterUpgrade(ClusterUpgrade { id: cluster, expected_revision: 0, template, group, max_batch_size, operation: id(operation), ..ClusterUpgrade::default() })
         }),
         1 => (some(), expected(), operation()).prop_map(|(cluster, expected_revision, operation)| {
             Command::ClusterRotate(ClusterRotate { id: cluster, expected_revision, operation: id(operation), secrets: None })
@@ -325,7 +325,7 @@ fn reports() -> impl Strategy<Value = Command> {
     let seen = || proptest::option::weighted(0.3, observation());
     prop_oneof![
         4 => (operation(), present(), "[st]", prop_oneof![3 => Just(false), 1 => Just(true)], any::<bool>()).prop_map(|(operation, epoch, name, goes_on, batch)| {
-            Command::StepBegin(StepBegin { operation: id(operation), epoch, name, target: "t".to_owned(), effect_ms: 9, goes_on, batch })
+            Command::StepBegin(StepBegin { operation: id(operation), epoch, name, target: "t".to_owned(), effect_ms: 9, goes_on, batch, progress: batch.then(|| "waiting".to_owned()) })
         }),
         4 => (operation(), present(), "[st]", 0_i32..5, seen(), proptest::option::of(0_i32..7), left()).prop_map(|(operation, epoch, name, outcome, seen, ends, (left, leftovers_unknown))| {
             let delegated = (name == "t").then(DelegatedTrust::default);

@@ -94,7 +94,16 @@ fn a_second_resize_replaces_the_target_of_the_first() {
 /// The commands that begin a step and report its success. The operation may be superseded between them.
 fn step(operation: u128, epoch: u64) -> [Command; 2] {
     let (name, target) = ("provision".to_owned(), "jeroboam-10".to_owned());
-    let begin = StepBegin { operation: id(operation), epoch, name: name.clone(), target, effect_ms: 5_000, goes_on: false, batch: false };
+    let begin = StepBegin {
+        operation: id(operation),
+        epoch,
+        name: name.clone(),
+        target,
+        effect_ms: 5_000,
+        goes_on: false,
+        batch: false,
+        progress: None,
+    };
     let ends = Some(State::Succeeded.into());
     let end = StepEnd { operation: id(operation), epoch, name, outcome: StepOutcome::Done.into(), ends, ..StepEnd::default() };
     [Command::StepBegin(begin), Command::StepEnd(end)]
@@ -230,6 +239,7 @@ fn begin(world: &mut World, epoch: u64) {
         effect_ms: 5_000,
         goes_on: false,
         batch: false,
+        progress: None,
     }));
 }
 
@@ -335,6 +345,7 @@ fn unreported_create_may_have_leftovers() {
         effect_ms: 5_000,
         goes_on: false,
         batch: false,
+        progress: None,
     }));
     world.done(delete(60, true));
     world.wait(FORCE_TIMEOUT_MS);

@@ -223,7 +223,7 @@ fn a_later_size_takes_over_a_half_removed_batch() {
     assert_eq!((bay.operation(50).state(), names(&bay.roll(51).waiting)), (State::Superseded, vec!["w1".to_owned()]));
     assert_eq!((bay.group(WORKER).node_count, bay.operation(51).previous_node_count), (4, Some(2)));
     bay.world.end(id(51), bay.epoch, State::Failed).unwrap();
-    assert_eq!((bay.cluster().status(), bay.group(WORKER).node_count), (Status::UpdateFailed, 2));
+    assert_eq!((bay.cluster().status(), bay.group(WORKER).node_count), (Status::UpdateFailed, 4), "all four nodes are still there");
     bay.retry(51, 52).unwrap();
     assert_eq!((names(&bay.roll(52).waiting), bay.group(WORKER).node_count), (vec!["w1".to_owned()], 4));
     bay.world.done(Command::OperationCancel(OperationCancel { operation: id(52) }));

@@ -54,7 +54,16 @@ fn step(world: &mut World, at: (u128, u64), name: &str, end: StepEnd) {
 
 fn begin(world: &mut World, (operation, epoch): (u128, u64), name: &str) {
     let (operation, name, target) = (id(operation), name.to_owned(), "jeroboam-10".to_owned());
-    world.done(Command::StepBegin(StepBegin { operation, epoch, name, target, effect_ms: 5_000, goes_on: false, batch: false }));
+    world.done(Command::StepBegin(StepBegin {
+        operation,
+        epoch,
+        name,
+        target,
+        effect_ms: 5_000,
+        goes_on: false,
+        batch: false,
+        progress: None,
+    }));
 }
 
 fn ends(world: &mut World, (operation, epoch): (u128, u64), name: &str, end: StepEnd) {

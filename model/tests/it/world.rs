@@ -233,6 +233,7 @@ pub(crate) fn cluster_spec(number: u128, template_id: TemplateId) -> ClusterCrea
         template_revision: 0,
         warning: None,
         max_node_count: None,
+        resolved: None,
     }
 }
 

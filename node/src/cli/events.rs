@@ -129,6 +129,7 @@ fn describe(event: &EventRow) -> String {
         ("cluster", "reset") => format!("resets the status: {}", event.detail),
         ("operation", "accepted") => format!("{kind} is accepted"),
         ("operation", "step.begun") => format!("begins {step} (attempt {}, epoch {})", event.attempt, event.epoch),
+        ("operation", "step.progress") => format!("{step}: {}", event.detail),
         ("operation", "step.ended") => format!("{step}: {}{because}", event.verdict),
         ("operation", "ended") => format!("{kind} ends: {}{because}", event.verdict),
         ("ownership", "assigned") => format!("the cluster is assigned to {}, epoch {}", event.detail, event.epoch),

@@ -8,12 +8,12 @@ use std::collections::BTreeSet;
 use http::StatusCode;
 use model::{
     Class, Command, Found, Ident, Scope,
-    cluster::{self, Cluster},
+    cluster::{self, Cluster, resolved},
     command::{ClusterResize, ClusterUpgrade},
     driver::Subject,
     id::{NodeGroupId, OperationId},
     nodegroup::{self, NodeGroup, ROLE_MASTER},
-    template,
+    template::{self, TemplateSpec},
 };
 use serde::Serialize;
 
@@ -184,7 +184,7 @@ pub(crate) async fn upgrade(call: &Call<'_>) -> Result<Reply, Error> {
     let mut fields = call.fields()?;
     let Upgrade { wanted, max_batch_size, named } = read_upgrade(&mut fields);
     fields.finish()?;
-    let images = image_versions(call, scope, &wanted).await?;
+    let Images { versions: images, target } = images(call, scope, (&wanted, named.as_deref())).await?;
     let changed = operations::act(call, scope, |view, details, expected_revision| {
         operations::allow(call, "cluster:upgrade", &details.cluster)?;
         let template = require_one(template::query::find(view, ident(&wanted), call.visible_scope())?, "template", &wanted)?;
@@ -192,9 +192,15 @@ pub(crate) async fn upgrade(call: &Call<'_>) -> Result<Reply, Error> {
         let group = group(details, named.as_deref())?;
         let only = details.groups.iter().find(|other| Some(other.id) == group && !other.is_default);
         let (cluster, from, to) = (&details.cluster, &current.spec, &template.spec);
-        let mut warnings = Vec::from_iter(admission::upgrade(call, cluster, (from, to), only.is_none())?);
+        let masters = if only.is_none() { details.counts.masters } else { 0 };
+        let mut warnings = Vec::from_iter(admission::upgrade(call, cluster, (from, to), masters)?);
         if from.coe == to.coe && versions::apply_to(call, &cluster.driver, Subject { cluster: &cluster.wanted, template: from }) {
-            warnings.extend(versions::Upgrade { cluster, groups: &details.groups, only, from, to, images: &images }.check()?);
+            // Under one name there may be another image by now.
+            let ids = cluster.resolved.as_ref().and_then(|ids| ids.image.clone()).zip(target.clone());
+            let (old, new) = ids.unwrap_or_else(|| (from.image_id.clone(), to.image_id.clone()));
+            let (from, to) = (&TemplateSpec { image_id: old, ..from.clone() }, &TemplateSpec { image_id: new, ..to.clone() });
+            let groups: Vec<NodeGroup> = details.groups.iter().cloned().map(resolved::group).collect();
+            warnings.extend(versions::Upgrade { cluster, groups: &groups, only, from, to, images: &images }.check()?);
         }
         let warning = (!warnings.is_empty()).then(|| warnings.join("; "));
         Ok(Command::ClusterUpgrade(ClusterUpgrade {
@@ -204,31 +210,42 @@ pub(crate) async fn upgrade(call: &Call<'_>) -> Result<Reply, Error> {
             group,
             max_batch_size,
             warning,
+            resolved_image: target,
             operation: OperationId::new(call.uuid()),
         }))
     });
     answer(call, &changed.await?).await
 }
 
-/// Checks that the image of an upgrade's template still exists, and returns its version and those of the cluster's images. A missing
-/// template or cluster is reported later.
-async fn image_versions(call: &Call<'_>, scope: Scope<'_>, template: &str) -> Result<ImageVersions, Error> {
+/// The results of an upgrade's lookups.
+#[derive(Default)]
+struct Images {
+    /// The versions of the target and of the cluster's images.
+    versions: ImageVersions,
+    /// The ID of the target.
+    target: Option<String>,
+}
+
+/// Checks that the image of an upgrade's template still exists. A missing template, cluster or node group is reported later.
+async fn images(call: &Call<'_>, scope: Scope<'_>, (template, group): (&str, Option<&str>)) -> Result<Images, Error> {
     if call.app.settings.lookups.is_none() {
-        return Ok(ImageVersions::new());
+        return Ok(Images::default());
     }
     let reading = call.read_newest().await?;
     let found = template::query::find(&*reading.view, ident(template), call.visible_scope())?;
-    let (None, Found::One(template)) = (call.prior_outcome(&reading)?, found) else { return Ok(ImageVersions::new()) };
-    let groups = match cluster::query::find(&*reading.view, ident(call.param(0)), scope)? {
-        Found::One(cluster) => nodegroup::query::of_cluster(&*reading.view, cluster.id)?,
-        Found::Missing | Found::Several => Vec::new(),
-    };
+    let (None, Found::One(template)) = (call.prior_outcome(&reading)?, found) else { return Ok(Images::default()) };
+    let Found::One(cluster) = cluster::query::find(&*reading.view, ident(call.param(0)), scope)? else { return Ok(Images::default()) };
+    let groups = nodegroup::query::of_cluster(&*reading.view, cluster.id)?;
+    let group = group.map(|name| nodegroup::query::find(&*reading.view, cluster.id, ident(name))).transpose()?.flatten();
     drop(reading);
-    let new = template.spec.image_id;
-    let version = lookup::machines(call, None, Some(&new), &template.spec.labels).await?.kube_version;
-    let mut versions = ImageVersions::from_iter(version.map(|version| (new, version)));
-    for image in groups.into_iter().filter_map(|group| group.image_id).collect::<BTreeSet<_>>() {
+    // An additional group follows the masters to the very image that they run.
+    let of_masters = cluster.resolved.and_then(|ids| ids.image).filter(|_| group.is_some_and(|group| !group.is_default));
+    let name = template.spec.image_id;
+    let facts = lookup::machines(call, None, Some(of_masters.as_ref().unwrap_or(&name)), &template.spec.labels).await?;
+    let target = facts.ids.image;
+    let mut versions: ImageVersions = target.iter().cloned().chain([name]).filter_map(|image| Some((image, facts.kube_version?))).collect();
+    for image in groups.into_iter().filter_map(|group| resolved::group(group).image_id).collect::<BTreeSet<_>>() {
         versions.extend(lookup::version_in_use(call, &image).await?.map(|version| (image, version)));
     }
-    Ok(versions)
+    Ok(Images { versions, target })
 }

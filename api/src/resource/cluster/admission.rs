@@ -43,7 +43,18 @@ pub(super) fn create(call: &Call<'_>, driver: &str, subject: Subject<'_>, (maste
     }
     let fields = cluster_fields(subject).into_iter().filter(|field| ignores(call, driver, subject, Setting::Field(field)));
     ignored.extend(fields.map(|field| format!("field {field}")));
-    Ok(warning(driver, &ignored))
+    let warnings: Vec<String> = warning(driver, &ignored).into_iter().chain(not_upgradable(call, driver, subject, masters)).collect();
+    Ok((!warnings.is_empty()).then(|| warnings.join("; ")))
+}
+
+/// Warns of a cluster that looks durable, because it has a load balancer or boot volumes, but whose state no upgrade could keep.
+fn not_upgradable(call: &Call<'_>, driver: &str, subject: Subject<'_>, masters: u32) -> Warning {
+    let boot_volume = subject.cluster.labels.get("boot_volume_size").is_some_and(|size| !["", "0"].contains(&size.trim()));
+    let driver = driver::capabilities(call, driver).filter(|driver| driver.creates_servers())?;
+    ((boot_volume || subject.cluster.master_lb_enabled) && driver.check_upgrade(subject, masters).is_err()).then(|| {
+        "this cluster cannot be upgraded later: that needs docker_volume_size or, for Kubernetes, three masters or the label etcd_volume_size"
+            .to_owned()
+    })
 }
 
 /// Checks the address range of a new cluster's `fixed_subnet`.
@@ -149,7 +160,7 @@ pub(crate) fn relabel_group(call: &Call<'_>, cluster: &Cluster, template: &Templ
     Ok(Some(format!("node group {}: node_labels and node_taints {effect}", group.name)))
 }
 
-/// Checks an upgrade from the template `from` to `to`; `masters` tells whether it includes the masters.
+/// Checks an upgrade from the template `from` to `to`; `masters` is the number of masters that it includes.
 ///
 /// # Errors
 /// 400 if it cannot succeed.
@@ -157,7 +168,7 @@ pub(super) fn upgrade(
     call: &Call<'_>,
     cluster: &Cluster,
     (from, to): (&TemplateSpec, &TemplateSpec),
-    masters: bool,
+    masters: u32,
 ) -> Result<Warning, Error> {
     let (driver, subject) = (cluster.driver.as_str(), Subject { cluster: &cluster.wanted, template: from });
     driver::check(call, driver, |driver| driver.check_upgrade(subject, masters))?;

@@ -131,6 +131,11 @@ fn announced(view: &(impl View + ?Sized)) -> Result<Vec<String>, Fault> {
     Ok(member::query::all(view)?.into_iter().flat_map(|member| member.drivers).filter(|driver| !driver.contains(ENGINE)).collect())
 }
 
+/// Whether the nodes of a driver are servers of an OpenStack cloud.
+pub(crate) fn creates_servers(call: &Call<'_>, driver: &str) -> bool {
+    capabilities(call, driver).is_some_and(|driver| driver.creates_servers())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

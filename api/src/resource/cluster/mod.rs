@@ -10,6 +10,7 @@ pub(crate) mod driver;
 pub(crate) mod events;
 mod filter;
 pub(crate) mod labels;
+pub(crate) mod obstacles;
 pub(crate) mod operations;
 pub(crate) mod privileged;
 pub(crate) mod trust;

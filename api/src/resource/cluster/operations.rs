@@ -7,7 +7,7 @@ use std::{
 
 use model::{
     Class, Command, Fault, Ident, NamePage, Page, Scope, View,
-    cluster::{Cluster, ClusterSpec, query},
+    cluster::{Cluster, ClusterSpec, query, resolved::ResolvedIds},
     command::{ClusterCreate, ClusterDelete, ClusterUpdate, HealthReport},
     defaults,
     driver::Subject,
@@ -19,7 +19,7 @@ use model::{
 use raft::Reading;
 use uuid::Uuid;
 
-use super::{admission, driver, filter::ListFilter, privileged, trust, versions};
+use super::{admission, driver, filter::ListFilter, obstacles, privileged, trust, versions};
 use crate::{
     encrypt,
     error::Error,
@@ -56,8 +56,8 @@ impl ClusterDetails {
         Ok(Self { cluster, counts: nodegroup::query::counts(&groups), groups, inherited })
     }
 
-    /// Joins a whole page: node counts are read in one pass, and each template once. An operation is read only for a cluster that is being
-    /// updated, and only if `detail` shows its status reason.
+    /// Joins a whole page: node counts are read in one pass, and each template once. An operation is read only while it is
+    /// open, and only if `detail` shows its status reason.
     fn page(view: &(impl View + ?Sized), mut clusters: Vec<Cluster>, detail: bool) -> Result<Vec<Self>, Fault> {
         let counts = nodegroup::query::counts_of(view, clusters.iter().map(|cluster| cluster.id))?;
         let mut templates: BTreeMap<TemplateId, Arc<BTreeMap<String, String>>> = BTreeMap::new();
@@ -231,7 +231,7 @@ struct PreparedCreate {
 
 /// Builds the create command and validates the OpenStack resources it refers to.
 async fn prepare_create(call: &Call<'_>, reading: Reading, request: CreateRequest, missing: Class) -> Result<PreparedCreate, Error> {
-    let (command, details, template) =
+    let (mut command, details, template) =
         compose_create(call, &*reading.view, request).map_err(|error| error.reclassify(Class::Missing, missing))?;
     // Lookups can be slow; do not hold the snapshot meanwhile.
     drop(reading);
@@ -242,6 +242,9 @@ async fn prepare_create(call: &Call<'_>, reading: Reading, request: CreateReques
     }
     facts.subnet.map_or(Ok(()), |range| admission::fixed_subnet(call, &command.driver, subject, &range))?;
     trust::check_caller(call, command.secrets.as_ref()).await?;
+    if driver::creates_servers(call, &command.driver) && facts.ids != ResolvedIds::default() {
+        command.resolved = Some(Box::new(facts.ids));
+    }
     Ok(PreparedCreate { command, details, template_revision: template.revision })
 }
 
@@ -281,6 +284,7 @@ fn compose_create(call: &Call<'_>, view: &dyn View, request: CreateRequest) -> R
         template_revision: if privileged::restricted(call, &driver) { template.revision } else { 0 },
         warning,
         max_node_count,
+        resolved: None,
     };
     let cluster = Cluster {
         id,
@@ -350,19 +354,20 @@ pub(super) async fn update(
         let Change { node_count, health, rollback } = change(&details)?;
         admission::group_size(call, &details.cluster.driver, &details.cluster.coe, node_count.unwrap_or(0))?;
         admission::growth(call, &*reading.view, &details.cluster, (details.workers(), node_count.unwrap_or(0)))?;
-        let command = ClusterUpdate {
+        let command = Command::ClusterUpdate(ClusterUpdate {
             id: details.cluster.id,
             expected_revision: details.cluster.revision,
             node_count,
             health,
             operation: OperationId::new(call.uuid()),
             rollback: rollback.then(|| OperationId::new(call.uuid())),
-        };
+        });
+        obstacles::check(call, &reading, &details.cluster, &command).await?;
         if call.options.dry_run {
-            return previewed(call, &reading, Command::ClusterUpdate(command));
+            return previewed(call, &reading, command);
         }
         drop(reading);
-        match call.write(Command::ClusterUpdate(command)).await {
+        match call.write(command).await {
             Ok(applied) => return read_back(call, &applied, details).await,
             Err(error) if call.should_retry(attempt, &error) => attempt += 1,
             Err(error) => return Err(error),
@@ -388,6 +393,7 @@ pub(crate) async fn act(
     if let Command::ClusterCredentials(rotation) = &command {
         trust::check_caller(call, rotation.secrets.as_ref()).await?;
     }
+    obstacles::check(call, &reading, &details.cluster, &command).await?;
     if call.options.dry_run {
         return previewed(call, &reading, command);
     }

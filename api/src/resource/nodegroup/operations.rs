@@ -17,7 +17,7 @@ use super::node_metadata;
 use crate::{
     error::Error,
     lookup,
-    resource::cluster::{admission, driver, operations, versions},
+    resource::cluster::{admission, driver, obstacles, operations, versions},
     rest::{
         call::{Applied, Call, ident, require_one},
         decode::fields::shortened,
@@ -154,7 +154,17 @@ pub(super) async fn show(call: &Call<'_>) -> Result<NodeGroupDetails, Error> {
     call.require_version(crate::rest::version::NODE_GROUPS)?;
     let reading = call.read().await?;
     let cluster = cluster_of(call, &*reading.view, scope)?;
-    let group = named(call, &*reading.view, &cluster, "nodegroup:get")?;
+    let mut group = named(call, &*reading.view, &cluster, "nodegroup:get")?;
+    // The cluster autoscaler finds a flavor only by its ID, and otherwise invents its size. Other
+    // clients compare the field with the name that they sent.
+    if call
+        .headers
+        .get(http::header::USER_AGENT)
+        .and_then(|agent| agent.to_str().ok())
+        .is_some_and(|agent| agent.contains("cluster-autoscaler/"))
+    {
+        group.flavor_id = group.resolved_flavor.clone().or(group.flavor_id);
+    }
     Ok(NodeGroupDetails::of(&*reading.view, &cluster, group)?)
 }
 
@@ -171,7 +181,7 @@ pub(super) async fn create(call: &Call<'_>, request: CreateRequest) -> Result<Wr
     admission::growth(call, &*reading.view, &cluster, (0, request.node_count))?;
     drop(reading);
     let labels = merge_labels(&cluster.wanted.labels, request.labels, request.merge_labels);
-    let group = NodeGroup {
+    let mut group = NodeGroup {
         id: NodeGroupId::new(call.uuid()),
         cluster: cluster.id,
         name: request.name,
@@ -194,14 +204,20 @@ pub(super) async fn create(call: &Call<'_>, request: CreateRequest) -> Result<Wr
     }
     let facts = lookup::machines(call, request.flavor_id.as_deref(), request.image_id.as_deref(), &group.labels).await?;
     versions::create_group(call, (&cluster, &template.spec), &group, facts.kube_version)?;
+    if driver::creates_servers(call, &cluster.driver) {
+        let inherited = cluster.resolved.as_deref().cloned().unwrap_or_default();
+        group.resolved_image = if request.image_id.is_some() { facts.ids.image } else { inherited.image };
+        group.resolved_flavor = if request.flavor_id.is_some() { facts.ids.flavor } else { inherited.flavor };
+    }
     let details = NodeGroupDetails {
         group: group.clone(),
-        inherited: cluster.wanted.labels,
-        project_id: cluster.project_id,
+        inherited: cluster.wanted.labels.clone(),
+        project_id: cluster.project_id.clone(),
         ..NodeGroupDetails::default()
     };
-    let command = NodeGroupCreate { group, operation: OperationId::new(call.uuid()), warning };
-    let applied = call.write(Command::NodeGroupCreate(command)).await?;
+    let command = Command::NodeGroupCreate(NodeGroupCreate { group, operation: OperationId::new(call.uuid()), warning });
+    obstacles::check(call, &call.read_local().await?, &cluster, &command).await?;
+    let applied = call.write(command).await?;
     read_back(call, &applied, details).await
 }
 
@@ -260,10 +276,11 @@ pub(super) async fn delete(call: &Call<'_>) -> Result<bool, Error> {
     }
     let cluster = cluster_of(call, &*reading.view, call.own_scope())?;
     let group = named(call, &*reading.view, &cluster, "nodegroup:delete")?;
-    drop(reading);
     let expected_revision = call.bound_revision(group.revision)?;
-    let command = NodeGroupDelete { id: group.id, expected_revision, operation: OperationId::new(call.uuid()) };
-    Ok(call.write(Command::NodeGroupDelete(command)).await?.replayed)
+    let command = Command::NodeGroupDelete(NodeGroupDelete { id: group.id, expected_revision, operation: OperationId::new(call.uuid()) });
+    obstacles::check(call, &reading, &cluster, &command).await?;
+    drop(reading);
+    Ok(call.write(command).await?.replayed)
 }
 
 /// Reads the group after a write. Falls back to `before` if it has already been deleted.

@@ -1,11 +1,11 @@
-//! Explains why a rolling operation is waiting and how to resume it, for the operation's `reason` and the cluster's `status_reason`.
+//! Explains why an open operation is waiting, for the operation's `reason` and the cluster's `status_reason`.
 
 use model::{
     Fault, View,
     cluster::{Cluster, Status},
     id::OperationId,
     operation::{
-        self, Operation,
+        self, Kind, Operation, StepOutcome,
         blocked::{Blocked, held},
     },
 };
@@ -20,13 +20,39 @@ pub fn of_operation(view: &(impl View + ?Sized), operation: &Operation) -> Resul
     Ok(held(view, operation)?.map(|held| words(&held, operation.id)))
 }
 
-/// Returns a cluster's `status_reason`: the reason why its operation is waiting, or else the stored one.
+/// Returns a cluster's `status_reason`: the reason why its operation is held, the stored one, or else the operation's progress.
 pub fn of_cluster(view: &(impl View + ?Sized), cluster: &Cluster) -> Result<Option<String>, Fault> {
-    // Only rolling operations can be held, and they show as an update.
-    let operation = cluster.operation.filter(|_| cluster.status() == Status::UpdateInProgress);
-    let operation = operation.map(|id| operation::query::by_id(view, id)).transpose()?.flatten();
-    let held = operation.map(|operation| of_operation(view, &operation)).transpose()?.flatten();
-    Ok(held.or_else(|| cluster.status_reason.clone()))
+    let Some(operation) = cluster.operation.map(|id| operation::query::by_id(view, id)).transpose()?.flatten() else {
+        return Ok(cluster.status_reason.clone());
+    };
+    // A rollback keeps the reason of the failure that it undoes.
+    let held = if cluster.status() == Status::UpdateInProgress { of_operation(view, &operation)? } else { None };
+    Ok(held.or_else(|| cluster.status_reason.clone()).or_else(|| progress(&operation)))
+}
+
+/// Describes why the current step of an operation has not finished, and the failure that it is being repeated for.
+fn progress(operation: &Operation) -> Option<String> {
+    let step = operation.steps.last().filter(|step| step.outcome() != StepOutcome::Done)?;
+    // A step keeps the failed attempts of earlier batches too.
+    let previous = step.attempts.saturating_sub(u32::from(step.outcome() == StepOutcome::Begun));
+    let retry = step.troubles.last().filter(|failed| failed.attempt == previous).map(|failed| format!("retrying after: {}", failed.reason));
+    let cause = match (&step.progress, retry) {
+        (Some(progress), Some(retry)) => format!("{progress}; {retry}"),
+        (progress, retry) => progress.clone().or(retry)?,
+    };
+    let Some(roll) = operation.roll.as_ref().filter(|roll| !roll.batch.is_empty()) else { return Some(cause) };
+    let verb = match operation.kind() {
+        Kind::ClusterUpgrade => "upgrading",
+        Kind::ClusterHeal => "replacing",
+        _ => "removing",
+    };
+    let names = roll.batch.iter().map(|node| if node.name.is_empty() { node.external_id.as_str() } else { node.name.as_str() });
+    Some(format!("{verb} {} ({} done, {} to go): {cause}", named(names), roll.done, roll.waiting.len()))
+}
+
+fn named<'a>(names: impl ExactSizeIterator<Item = &'a str>) -> String {
+    let more = if names.len() > NAMED { ", …" } else { "" };
+    names.take(NAMED).collect::<Vec<_>>().join(", ") + more
 }
 
 fn words(held: &Blocked, id: OperationId) -> String {
@@ -38,9 +64,7 @@ fn words(held: &Blocked, id: OperationId) -> String {
             format!("paused{by}, {} remaining; resume with {resume}", nodes(*waiting))
         }
         Blocked::Full { group, down, most } => {
-            let more = if down.len() > NAMED { ", …" } else { "" };
-            let named = down.iter().take(NAMED).map(String::as_str).collect::<Vec<_>>().join(", ");
-            let out = format!("{} of node group {group} out of service ({named}{more})", nodes(down.len()));
+            let out = format!("{} of node group {group} out of service ({})", nodes(down.len()), named(down.iter().map(String::as_str)));
             format!("waiting for nodes to become ready: {out}, at most {most} allowed; resumes automatically")
         }
     }
@@ -52,7 +76,10 @@ fn nodes(count: usize) -> String {
 
 #[cfg(test)]
 mod tests {
-    use model::event::Event;
+    use model::{
+        event::Event,
+        operation::{FailedAttempt, Machine, Rollout, Step},
+    };
 
     use super::*;
 
@@ -65,6 +92,22 @@ mod tests {
         assert!(known.contains(&format!("/v1/operations/{id}/resume")) && known.contains(&format!("operation resume {id}")), "{known}");
         let forgotten = words(&Blocked::Paused { event: None, waiting: 1 }, id);
         assert!(forgotten.starts_with("paused, 1 node remaining; "), "{forgotten}");
+    }
+
+    #[test]
+    fn progress_names_the_work_and_only_a_failure_that_is_being_retried() {
+        let shown = |(outcome, attempts): (StepOutcome, u32), reported: Option<&str>, roll: Option<Rollout>| {
+            let troubles = vec![FailedAttempt { attempt: 2, reason: "connection refused".to_owned(), ..FailedAttempt::default() }];
+            let steps =
+                vec![Step { outcome: outcome.into(), attempts, troubles, progress: reported.map(str::to_owned), ..Step::default() }];
+            progress(&Operation { kind: Kind::ClusterUpgrade.into(), steps, roll, ..Operation::default() })
+        };
+        assert_eq!(shown((StepOutcome::Failed, 2), None, None).unwrap(), "retrying after: connection refused");
+        assert_eq!(shown((StepOutcome::Begun, 3), Some("waiting"), None).unwrap(), "waiting; retrying after: connection refused");
+        assert_eq!((shown((StepOutcome::Done, 3), None, None), shown((StepOutcome::Begun, 4), None, None)), (None, None));
+        let node = |name: &str| Machine { name: name.to_owned(), ..Machine::default() };
+        let roll = Rollout { batch: vec![node("b")], done: 1, ..Rollout::new(1, vec![node("c"), node("d")]) };
+        assert_eq!(shown((StepOutcome::Begun, 4), Some("waiting"), Some(roll)).unwrap(), "upgrading b (1 done, 2 to go): waiting");
     }
 
     #[test]

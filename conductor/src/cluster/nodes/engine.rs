@@ -24,8 +24,16 @@ pub(super) async fn drains(shared: &Shared, desired: &DesiredCluster, job: &Job)
     job.provisioned.is_some() && connect(shared, desired, job).await.ok().is_none_or(|engine| engine.drains())
 }
 
-/// Uncordons the nodes that were not changed after their drain, or have come back since.
-pub(super) async fn uncordon(engine: &dyn Engine, mark: &Mark, listed: &[ObservedNode], report: &NodeReport) -> Result<(), Error> {
+/// Deletes the engine's nodes whose servers are gone. Uncordons those that were not changed after their drain, or have come back since.
+pub(super) async fn tidy(
+    engine: &dyn Engine,
+    mark: &Mark,
+    (listed, batch): (&[ObservedNode], &[Machine]),
+    report: &NodeReport,
+) -> Result<(), Error> {
+    for node in survey::to_delete(listed, batch, report) {
+        engine.remove_node(mark, node).await?;
+    }
     for node in survey::to_uncordon(listed, report) {
         engine.uncordon(mark, node).await?;
     }
@@ -37,7 +45,7 @@ fn unavailable(error: &Error) -> String {
 }
 
 impl NodeChange<'_> {
-    async fn engine(&self) -> Result<Arc<dyn Engine>, Error> {
+    pub(super) async fn engine(&self) -> Result<Arc<dyn Engine>, Error> {
         connect(self.shared, self.desired, self.job).await
     }
 
@@ -129,14 +137,11 @@ impl NodeChange<'_> {
         self.tidy(&*self.engine().await?, &listed, &[]).await.map(drop)
     }
 
-    /// Deletes the engine's nodes whose servers are gone, and uncordons those that are in service. Returns the report from before.
+    /// Calls [`tidy`] if the engine drains. Returns the report from before.
     async fn tidy(&self, engine: &dyn Engine, listed: &[ObservedNode], batch: &[Machine]) -> Result<NodeReport, Error> {
         let report = engine.node_report().await?;
         if self.drains {
-            for node in survey::to_delete(listed, batch, &report) {
-                engine.remove_node(self.mark, node).await?;
-            }
-            uncordon(engine, self.mark, listed, &report).await?;
+            tidy(engine, self.mark, (listed, batch), &report).await?;
         }
         Ok(report)
     }
@@ -144,6 +149,7 @@ impl NodeChange<'_> {
     /// Pauses before the next poll, or fails with `reason` if the time is up.
     async fn wait(&mut self, wait: &Wait, reason: &str) -> Result<(), Error> {
         let pause = wait.next_pause(self.shared, self.mark.operation, reason).await?;
+        self.pacer.report(&format!("waiting for {}: {reason}", wait.goal)).await;
         self.pacer.pause(pause).await
     }
 }

@@ -14,7 +14,7 @@ mod wait;
 use std::{future::Future, time::Duration};
 
 use drivers::{DesiredCluster, Error, Mark, ObservedNode, Phase, Progress, Provisioner};
-use model::{operation::Machine, template::TemplateSpec};
+use model::{node::Node, operation::Machine, template::TemplateSpec};
 
 use crate::{
     cluster::{
@@ -71,14 +71,16 @@ pub(crate) async fn run(
     Ok(Effect::default())
 }
 
-/// Uncordons the nodes that a failed or cancelled operation has drained but not changed.
-pub(crate) async fn release(shared: &Shared, job: &Job, mark: &Mark, desired: &DesiredCluster) -> Result<(), Error> {
-    if !engine::drains(shared, desired, job).await {
-        return Ok(());
+/// Cleans up after a failed or cancelled operation: uncordons the nodes that it has drained but not changed, and deletes those whose servers
+/// it has removed. Returns the remaining nodes.
+pub(crate) async fn release(shared: &Shared, job: &Job, mark: &Mark, desired: &DesiredCluster) -> Result<Option<Vec<Node>>, Error> {
+    if engine::drains(shared, desired, job).await {
+        let Some(listed) = shared.registry.provisioner(desired)?.nodes(desired).await? else { return Ok(None) };
+        let engine = engine::connect(shared, desired, job).await?;
+        let report = engine.node_report().await?;
+        engine::tidy(&*engine, mark, (&listed, &job.batch), &report).await?;
     }
-    let Some(listed) = shared.registry.provisioner(desired)?.nodes(desired).await? else { return Ok(()) };
-    let engine = engine::connect(shared, desired, job).await?;
-    engine::uncordon(&*engine, mark, &listed, &engine.node_report().await?).await
+    observe::nodes(shared, desired).await
 }
 
 fn ids(batch: &[Machine]) -> Vec<String> {
@@ -141,6 +143,9 @@ impl<'a> NodeChange<'a> {
             return Ok(());
         }
         self.await_masters(&listed, batch).await?;
+        if first.master {
+            self.engine().await?.prepare_master_upgrade().await?;
+        }
         self.until_done(|| provisioner.surge(mark, desired, to, &ids)).await?;
         let listed = self.list().await?;
         let mut added = survey::upgraded(&listed, batch, &self.job.waiting, &to.image_id);
@@ -200,6 +205,15 @@ impl<'a> NodeChange<'a> {
                 Progress::Done(result) => return self.pacer.called(None).await.map(|()| result),
                 Progress::Working { poll_after } => self.pacer.called(Some(poll_after)).await?,
             }
+            self.follow().await;
+        }
+    }
+
+    /// Records the provisioner's progress, and passes on a join token that its new nodes are waiting for.
+    async fn follow(&mut self) {
+        let Some(token) = self.pacer.follow(self.desired).await.join_token else { return };
+        if let Err(error) = async { self.engine().await?.accept_join_token(&token).await }.await {
+            tracing::warn!(cluster = %self.desired.id, %error, "failed to store the join token of new nodes; will retry");
         }
     }
 
@@ -215,6 +229,7 @@ impl<'a> NodeChange<'a> {
                 return Ok(self.job.recorded.iter().filter_map(observe::from_record).collect());
             }
             self.pacer.pause(retry_after.max(MIN_PAUSE)).await?;
+            self.follow().await;
         }
     }
 }

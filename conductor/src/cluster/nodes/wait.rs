@@ -22,7 +22,7 @@ const DEADLINE_MARGIN_MS: u64 = 20_000;
 /// One wait.
 pub(super) struct Wait {
     /// Completes "waiting for".
-    goal: String,
+    pub(super) goal: String,
     label: &'static str,
     /// Zero leaves only the operation's deadline.
     limit: Duration,

@@ -106,7 +106,28 @@ addons:
     values:
       clusterID: ${cluster_id}
       secret: { enabled: true, hostMount: false, create: false, name: cinder-csi-cloud-config }
-      storageClass: { delete: { isDefault: true } }
+      # The chart's own classes create a volume before its pod has a node, and so possibly in another zone.
+      storageClass:
+        enabled: false
+        custom: |-
+          ---
+          apiVersion: storage.k8s.io/v1
+          kind: StorageClass
+          metadata: { name: csi-cinder-sc-delete, annotations: { storageclass.kubernetes.io/is-default-class: "true" } }
+          provisioner: cinder.csi.openstack.org
+          reclaimPolicy: Delete
+          allowVolumeExpansion: true
+          volumeBindingMode: WaitForFirstConsumer
+          parameters: { availability: "${volume_zone}" }
+          ---
+          apiVersion: storage.k8s.io/v1
+          kind: StorageClass
+          metadata: { name: csi-cinder-sc-retain }
+          provisioner: cinder.csi.openstack.org
+          reclaimPolicy: Retain
+          allowVolumeExpansion: true
+          volumeBindingMode: WaitForFirstConsumer
+          parameters: { availability: "${volume_zone}" }
       csi:
         plugin:
           volumes: []
@@ -166,9 +187,11 @@ addons:
     cloud_config: true
     repository: https://kubernetes.github.io/autoscaler
     chart: cluster-autoscaler
-    version: 9.53.0
+    # The first chart whose role covers resource.k8s.io, without which an autoscaler from 1.35 on never starts scaling.
+    version: 9.54.0
     namespace: kube-system
     values:
+      image: { tag: v1.34.2 }
       cloudProvider: magnum
       # It scales each group that has this role and a max_node_count.
       autoDiscovery: { clusterName: "${cluster_id}", roles: [worker] }

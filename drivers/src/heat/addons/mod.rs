@@ -15,12 +15,13 @@ mod values;
 
 use std::collections::BTreeMap;
 
+use model::cluster::skew::KubeVersion;
 use serde_json::Value;
 
 pub use self::catalog::Catalog;
 use self::{
     catalog::{Addon, DEFAULT},
-    labels::{CLOUD_PROVIDER, KEYSTONE_AUTH},
+    labels::{CINDER_CSI, CLOUD_PROVIDER, KEYSTONE_AUTH},
 };
 use super::settings::Settings;
 use crate::{desired::DesiredCluster, error::Error};
@@ -57,7 +58,10 @@ pub(super) fn check(desired: &DesiredCluster) -> Result<(), Error> {
             labels::value(desired, label)?;
         }
         if let Some(label) = &addon.version_label {
-            labels::word(desired, label)?;
+            let version = labels::word(desired, label)?.and_then(KubeVersion::parse);
+            if label == "calico_tag" && version.is_some_and(|version| version.is_at_least(3, 32)) {
+                return Err(Error::Refused(format!("label {label} must be below v3.32, whose chart no longer has Calico's CRDs")));
+            }
         }
         if addon.cloud_config {
             labels::load_balancer_section(desired)?;
@@ -72,7 +76,13 @@ pub(super) fn check(desired: &DesiredCluster) -> Result<(), Error> {
 
 impl Catalog {
     /// Plans the add-ons of a new cluster. Fails if a label is invalid, or asks for something that this installation cannot provide.
-    pub(super) fn plan(&self, desired: &DesiredCluster, settings: &Settings, pod_cidr: &str) -> Result<Plan, Error> {
+    pub(super) fn plan(
+        &self,
+        desired: &DesiredCluster,
+        settings: &Settings,
+        pod_cidr: &str,
+        volume_zones: &[String],
+    ) -> Result<Plan, Error> {
         check(desired)?;
         let mut selected = self.selected(desired)?;
         check_complete(desired, &selected)?;
@@ -89,6 +99,14 @@ impl Catalog {
         if selected.iter().any(|(_, addon)| addon.cloud_config) {
             lines.extend(labels::load_balancer_section(desired)?.iter().map(|line| format!("config {line}")));
         }
+        // With one zone in Cinder, every server uses it, whatever Nova's zones are called. With several, the names have to agree.
+        let volume_zone = match volume_zones {
+            [only] if values::is_word(only) => only.as_str(),
+            _ => "",
+        };
+        if !volume_zone.is_empty() && selected.iter().any(|(_, addon)| addon.label.as_deref() == Some(CINDER_CSI)) {
+            lines.extend(["config [BlockStorage]", "config ignore-volume-az=true"].map(str::to_owned));
+        }
         let cluster_id = desired.id.to_string();
         let auth_url = desired.trust.as_ref().map_or(&settings.auth_url, |trust| &trust.auth_url);
         let known = BTreeMap::from([
@@ -96,6 +114,7 @@ impl Catalog {
             ("cluster_id", &cluster_id),
             ("pod_cidr", pod_cidr),
             ("project_id", &desired.project_id),
+            ("volume_zone", volume_zone),
         ]);
         for (name, addon) in &selected {
             lines.push(addon.line(name, desired, &known)?);
@@ -115,6 +134,12 @@ impl Catalog {
             keystone_auth: has(KEYSTONE_AUTH),
             own_network: selected.iter().any(|(_, addon)| addon.network_driver.is_some()),
         })
+    }
+
+    /// Returns whether an add-on of a new cluster will call the cloud with the cluster's trust.
+    pub(super) fn calls_cloud(&self, desired: &DesiredCluster, settings: &Settings) -> Result<bool, Error> {
+        let works = |addon: &Addon| addon.network_driver.is_some() || missing_cloud_access(desired, settings).is_none();
+        Ok(self.selected(desired)?.iter().any(|(_, addon)| addon.cloud_config && works(addon)))
     }
 
     /// Returns the add-ons that a cluster asks for. The pod network and the cloud controller come first, because pods wait for them.

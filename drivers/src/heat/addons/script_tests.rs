@@ -46,7 +46,7 @@ impl Cluster {
     }
 
     fn plan(&self, network: &str, labels: &[(&str, &str)]) {
-        let plan = Catalog::with_overrides(&test_catalog()).unwrap().plan(&cluster(network, labels), &settings(), "10.100.0.0/16");
+        let plan = Catalog::with_overrides(&test_catalog()).unwrap().plan(&cluster(network, labels), &settings(), "10.100.0.0/16", &[]);
         self.write("addons", &plan.unwrap().manifest);
     }
 
@@ -185,4 +185,28 @@ fn a_downloaded_helm_runs_only_with_the_right_checksum() {
     assert!(cluster.state().ends_with("does not have the SHA-256 of the add-on catalog"));
     source(sum.trim());
     assert_eq!(cluster.pass(), [INSTALL]);
+}
+
+#[test]
+fn add_ons_are_reported_as_missing_even_if_no_master_gets_the_lease() {
+    let cluster = Cluster::new("unleased", "flannel", &HELLO);
+    cluster.write("lease", "7 another-master");
+    assert_eq!((cluster.pass_on("m0", 0), cluster.read("states")), (vec![], "hello=installing".to_owned()));
+}
+
+#[test]
+fn passes_are_quick_while_an_add_on_starts_but_not_after_a_failure() {
+    let cluster = Cluster::new("quick", "flannel", &HELLO);
+    let quick = || {
+        cluster.pass_on("m0", 0);
+        cluster.0.join("state-m0/starting").exists()
+    };
+    cluster.write("helm-error", "Error: no such chart");
+    assert!(!quick());
+    fs::remove_file(cluster.0.join("helm-error")).unwrap();
+    assert!(quick());
+    cluster.write("workloads", "Deployment/hello:1:0:1:1:hello/hello");
+    assert!(quick());
+    cluster.write("workloads", "Deployment/hello:1:1:1:1:hello/hello");
+    assert!(!quick());
 }

@@ -39,11 +39,11 @@ pub(super) fn test_catalog() -> String {
 }
 
 fn plan(desired: &DesiredCluster) -> Plan {
-    Catalog::default().plan(desired, &settings(), PODS).unwrap()
+    Catalog::default().plan(desired, &settings(), PODS, &[]).unwrap()
 }
 
 fn plan_with(catalog: &str, desired: &DesiredCluster) -> Result<Plan, String> {
-    Catalog::with_overrides(catalog).unwrap().plan(desired, &settings(), PODS).map_err(|error| error.to_string())
+    Catalog::with_overrides(catalog).unwrap().plan(desired, &settings(), PODS, &[]).map_err(|error| error.to_string())
 }
 
 fn names(plan: &Plan) -> Vec<&str> {
@@ -120,7 +120,7 @@ fn cloud_add_ons_need_a_trust_and_tenant_projects() {
         let untrusted = DesiredCluster { trust: None, ..desired.clone() };
         for (desired, settings, key) in [(desired, shared, "drivers.heat.tenant_projects"), (untrusted, settings(), "trustee_domain_name")]
         {
-            let plan = Catalog::default().plan(&desired, &settings, PODS).unwrap();
+            let plan = Catalog::default().plan(&desired, &settings, PODS, &[]).unwrap();
             let lines: Vec<_> = plan.manifest.lines().filter(|line| line.starts_with("addon ")).collect();
             assert!(matches!(lines[..], [line] if [" unavailable ", key, label].iter().all(|word| line.contains(word))), "{lines:?}");
             assert!(!plan.external_cloud_provider, "nodes would wait for a controller that never comes");
@@ -215,4 +215,33 @@ fn mistakes_in_a_catalog_name_their_place() {
         let error = Catalog::with_overrides(catalog).unwrap_err();
         assert!(error.contains(expected), "{catalog}: {error}");
     }
+}
+
+#[test]
+fn claims_use_cinders_only_zone_and_otherwise_the_zone_of_their_pod() {
+    let desired = cluster("flannel", &[("cinder_csi_enabled", "true")]);
+    for (zones, zone) in [(vec!["nova"], "nova"), (vec!["az1", "az2"], ""), (vec!["a\"b"], "")] {
+        let zones: Vec<String> = zones.into_iter().map(str::to_owned).collect();
+        let plan = Catalog::default().plan(&desired, &settings(), PODS, &zones).unwrap();
+        assert_eq!(plan.manifest.contains("config ignore-volume-az=true"), !zone.is_empty());
+        let values = release(&plan, "cinder-csi").1;
+        let classes: Vec<&str> = values["storageClass"]["custom"].as_str().unwrap().split("---\n").skip(1).collect();
+        assert_eq!(classes.len(), 2);
+        for class in classes.into_iter().map(|text| serde_saphyr::from_str::<Value>(text).unwrap()) {
+            assert_eq!((&class["parameters"]["availability"], &class["volumeBindingMode"]), (&json!(zone), &json!("WaitForFirstConsumer")));
+        }
+    }
+}
+
+#[test]
+fn only_add_ons_that_call_the_cloud_need_the_trust() {
+    let needs = |label, settings: &Settings| Catalog::default().calls_cloud(&cluster("calico", &[(label, "true")]), settings).unwrap();
+    assert_eq!(ALL.map(|(label, _)| needs(label, &settings())), [true, true, true, false, false]);
+    assert!(!needs("cloud_provider_enabled", &Settings::example()), "it is not installed without tenant_projects");
+}
+
+#[test]
+fn a_calico_chart_without_its_crds_is_refused() {
+    let checked = |tag| check(&cluster("calico", &[("calico_tag", tag)])).is_ok();
+    assert_eq!(["v3.31.9", "v3.32.0", "v4.0.0"].map(checked), [true, false, false]);
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value};
 
 /// The placeholders of all values.
-pub(super) const PLACEHOLDERS: [&str; 4] = ["auth_url", "cluster_id", "pod_cidr", "project_id"];
+pub(super) const PLACEHOLDERS: [&str; 5] = ["auth_url", "cluster_id", "pod_cidr", "project_id", "volume_zone"];
 /// The placeholder for the label's value in `label_values`.
 pub(super) const VALUE: &str = "value";
 

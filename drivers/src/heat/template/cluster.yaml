@@ -264,6 +264,19 @@ parameters:
     default: ''
     hidden: true
     description: Lines of the masters' boot script that write their keys and the list of add-ons
+  trust_nodes:
+    type: string
+    default: all
+    description: The nodes that get the trust
+    constraints:
+      - allowed_values: [all, masters, none]
+  volume_zones:
+    type: comma_delimited_list
+    default: []
+    description: Cinder's availability zones; a node in one of them gets its volume there
+  udp_node_ports:
+    type: boolean
+    default: false
   # Additional groups add parameters: group.yaml
 
 conditions:
@@ -278,6 +291,9 @@ conditions:
   flat: { equals: [{ get_param: layout }, flat] }
   nested: { not: flat }
   rotating: { not: { equals: [{ get_param: rotation }, ''] } }
+  trusted_masters: { not: { equals: [{ get_param: trust_nodes }, none] } }
+  trusted_minions: { equals: [{ get_param: trust_nodes }, all] }
+  udp: { equals: [{ get_param: udp_node_ports }, true] }
   grouped_masters: { not: { equals: [{ get_param: master_server_group_policy }, ''] } }
   etcd_volume: { not: { equals: [{ get_param: etcd_volume_size }, 0] } }
   restricted: { not: { equals: [{ get_param: allowed_cidrs }, []] } }
@@ -340,6 +356,7 @@ resources:
           port_range_min: { get_param: api_port }
           port_range_max: { get_param: api_port }
           remote_ip_prefix: { get_param: api_cidr }
+        - if: [udp, { protocol: udp, port_range_min: 30000, port_range_max: 32767 }]
 
   # Ingress from nodes to masters, never to the ports of the cluster's state store.
   master_group:
@@ -524,11 +541,7 @@ resources:
             openstack_ca: { get_param: openstack_ca }
             boot_timeout: { get_param: boot_timeout }
             signal_auth_url: { get_param: signal_auth_url }
-            trust:
-              jeroboam.auth_url: { get_param: auth_url }
-              jeroboam.trustee_user_id: { get_param: trustee_user_id }
-              jeroboam.trustee_password: { get_param: trustee_password }
-              jeroboam.trust_id: { get_param: trust_id }
+            volume_zones: { get_param: volume_zones }
             rotation: { get_param: rotation }
             # Settings for the boot scripts, which use these names as variables.
             settings:
@@ -565,6 +578,15 @@ resources:
                   $boot_timeout: { get_param: boot_timeout }
                   $bootstrap_token: &bootstrap_token { if: [nested, { get_attr: [bootstrap_token, value] }, ''] }
                   $node_settings: { get_param: node_settings }
+          trust:
+            if:
+              - trusted_masters
+              - &trust
+                jeroboam.auth_url: { get_param: auth_url }
+                jeroboam.trustee_user_id: { get_param: trustee_user_id }
+                jeroboam.trustee_password: { get_param: trustee_password }
+                jeroboam.trust_id: { get_param: trust_id }
+              - {}
           role: master
           prefix: master
           image: { get_param: master_image }
@@ -606,6 +628,7 @@ resources:
         type: node.yaml
         properties: &minion
           <<: *machine
+          trust: { if: [trusted_minions, *trust, {}] }
           role: minion
           prefix: minion
           image: { get_param: minion_image }

@@ -85,6 +85,9 @@ parameters:
   availability_zone:
     type: string
     default: ''
+  volume_zones:
+    type: comma_delimited_list
+    default: []
   boot_volume_size:
     type: number
     default: 0
@@ -144,6 +147,7 @@ conditions:
   # A missing key yields ''. Do not use yaql here: Heat's threads share one parser, and expressions fail at random.
   common_image: { equals: [{ get_param: [images, { get_param: number }] }, ''] }
   has_zone: { not: { equals: [{ get_param: availability_zone }, ''] } }
+  zoned_volume: { and: [has_zone, { contains: [{ get_param: availability_zone }, { get_param: volume_zones }] }] }
   local_disk: { equals: [{ get_param: boot_volume_size }, 0] }
   boot_volume: { not: local_disk }
   has_boot_volume_type: { not: { equals: [{ get_param: boot_volume_type }, ''] } }
@@ -190,6 +194,7 @@ resources:
     properties:
       <<: &volume
         size: { get_param: volume_size }
+        availability_zone: { if: [zoned_volume, { get_param: availability_zone }] }
         metadata:
           jeroboam.cluster: { get_param: cluster_uuid }
       volume_type: { get_param: volume_type }

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::VolumeRequest;
+use super::{ComputeRequest, PROJECT, VolumeRequest};
 use crate::backend::ask::{decoded, parameter};
 
 /// The path of Keystone on the scripted endpoint.
@@ -85,6 +85,13 @@ pub enum HeatRequest {
         /// The stack's id.
         id: String,
     },
+    /// A request about servers.
+    Compute {
+        /// The project and token.
+        who: Credentials,
+        /// The parsed request.
+        request: ComputeRequest,
+    },
     /// Something about volumes.
     Volume {
         /// The project and token.
@@ -112,6 +119,9 @@ impl HeatRequest {
         let json = || serde_json::from_slice(body).unwrap_or(Value::Null);
         if let Some((project, ask)) = VolumeRequest::read((method, parts.as_slice(), query), json) {
             return Some(Self::Volume { who: Credentials { project, token: token.to_owned() }, ask });
+        }
+        if let Some(request) = ComputeRequest::read((method, parts.as_slice(), query), json) {
+            return Some(Self::Compute { who: Credentials { project: PROJECT.to_owned(), token: token.to_owned() }, request });
         }
         let (project, rest) = match parts.as_slice() {
             [first, "v3", "auth", "tokens"] if *first == IDENTITY && method == "POST" => {
@@ -151,6 +161,7 @@ impl HeatRequest {
             Self::Resources { .. } => "stack.resources",
             Self::Update { .. } => "stack.update",
             Self::Delete { .. } => "stack.delete",
+            Self::Compute { request, .. } => request.verb(),
             Self::Volume { ask, .. } => ask.verb(),
         }
     }
@@ -159,6 +170,7 @@ impl HeatRequest {
     #[must_use]
     pub fn changes(&self) -> bool {
         match self {
+            Self::Compute { request, .. } => matches!(request, ComputeRequest::Delete(_)),
             Self::Volume { ask, .. } => ask.changes(),
             _ => matches!(self, Self::Create { .. } | Self::Update { .. } | Self::Delete { .. }),
         }
@@ -172,6 +184,7 @@ impl HeatRequest {
             Self::List { tags, .. } => tags.first().map_or("", String::as_str),
             Self::Create { body, .. } => body.get("stack_name").and_then(Value::as_str).unwrap_or_default(),
             Self::Half { which, .. } => which,
+            Self::Compute { request, .. } => request.key(),
             Self::Volume { ask, .. } => ask.key(),
             Self::Show { name, .. } | Self::Resources { name, .. } | Self::Update { name, .. } | Self::Delete { name, .. } => name,
         }
@@ -187,6 +200,7 @@ impl HeatRequest {
             | Self::Resources { who, .. }
             | Self::Update { who, .. }
             | Self::Delete { who, .. }
+            | Self::Compute { who, .. }
             | Self::Volume { who, .. } => Some(who),
         }
     }

@@ -8,11 +8,12 @@
 //! group of machines for each count parameter. Machine indexes are never reused, machines can be removed by id, and images can be set per
 //! machine. The parameter names are deliberately duplicated here.
 //!
-//! Cinder volumes, which can be attached to the machines, are in [`volumes`].
+//! Cinder volumes, which can be attached to the machines, are in [`volumes`], and Nova's view of the machines is in `compute`.
 //!
 //! Not implemented: events, nested stacks as stacks, snapshots, signals, rollback, and all other cloud services.
 
 mod ask;
+mod compute;
 mod identity;
 mod stack;
 #[cfg(test)]
@@ -24,6 +25,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 
 pub use ask::HeatRequest;
+pub use compute::ComputeRequest;
 pub use identity::{Identity, PASSWORD, PROJECT, SECRET};
 pub use stack::{Server, Stack};
 pub use volumes::{VolumeRequest, Volumes};
@@ -55,6 +57,10 @@ pub struct Heat {
     pub identity: Identity,
     /// The Cinder volumes.
     pub volumes: Volumes,
+    /// The servers that were deleted in Nova.
+    pub deleted_servers: BTreeSet<String>,
+    /// The flavors that do not exist. All others do.
+    pub retired_flavors: BTreeSet<String>,
     stacks: BTreeMap<String, Stack>,
     next: u64,
     pace: Pace,
@@ -78,7 +84,8 @@ impl Heat {
 
     /// Returns the ids of all machines.
     fn servers(&self) -> BTreeSet<String> {
-        self.stacks.values().flat_map(|stack| stack.masters().chain(stack.minions())).map(|server| server.id.clone()).collect()
+        let all = self.stacks.values().flat_map(|stack| stack.masters().chain(stack.minions())).map(|server| server.id.clone());
+        all.filter(|id| !self.deleted_servers.contains(id)).collect()
     }
 
     /// Executes a request. `docker` is the engine address that every stack reports.
@@ -107,6 +114,7 @@ impl Heat {
             },
             HeatRequest::Update { name, id, body, .. } => self.update(name, id, body),
             HeatRequest::Delete { name, id, .. } => self.delete(name, id),
+            HeatRequest::Compute { request, .. } => self.compute(request),
             HeatRequest::Volume { ask, .. } => {
                 let servers = self.servers();
                 self.volumes.execute(ask, self.pace, &servers)

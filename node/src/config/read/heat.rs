@@ -16,12 +16,14 @@ impl Reader<'_> {
         let certificates = |key| self.optional(key, |read, key| Ok(read.ca_file(key)?.into_bytes()));
         let authorities = certificates("drivers.heat.ca_file")?;
         let interface = self.text("drivers.heat.interface")?.parse();
+        let trust_nodes = self.text("drivers.heat.trust_nodes")?.parse();
         Ok(heat::Settings {
             auth_url: auth_url.to_owned(),
             region: self.optional("drivers.heat.region", |read, key| Ok(read.text(key)?.to_owned()))?,
             interface: interface.map_err(|error: String| self.invalid("drivers.heat.interface", &error))?,
             credentials: self.cloud_credentials()?,
             tenant_projects: self.flag("drivers.heat.tenant_projects")?,
+            trust_nodes: trust_nodes.map_err(|error: String| self.invalid("drivers.heat.trust_nodes", &error))?,
             node_authorities: certificates("drivers.heat.node_ca_file")?.or_else(|| authorities.clone()),
             authorities,
             poll: self.duration("drivers.heat.poll")?,

@@ -19,7 +19,7 @@ impl Reader<'_> {
         let password = self.secret("keystone.trustee_domain_admin_password", "keystone.trustee_domain_admin_password_file")?;
         Ok(Some(trust::Settings {
             auth_url: keystone.auth_url.clone(),
-            public_url: keystone.advertised.clone(),
+            public_url: self.optional("keystone.www_authenticate_uri", Self::url)?,
             administrator: Credentials::Password { user: self.administrator(&domain)?, password, scope: Scope::Domain(domain) },
             roles,
             authorities: keystone.authorities.clone(),
