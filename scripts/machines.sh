@@ -5,7 +5,7 @@ caller=$PWD
 . "$(dirname "$0")/env.sh"
 . scripts/packages.sh
 
-usage="usage: machines.sh install | up | env | in COMMAND… | exec SERVER-ID COMMAND… | restart SERVICE… | members BINARY | member NUMBER | down"
+usage="usage: machines.sh install | up | env | in COMMAND… | exec SERVER-ID COMMAND… | lose SERVER-ID | restart SERVICE… | members BINARY | member NUMBER | down"
 home="$JEROBOAM_CACHE/machines"
 run="$home/run"
 outside=203.0.113.1
@@ -89,6 +89,7 @@ case "${1:-}:$#" in
         inside "${@:2}"
         ;;
     exec:*) inside runc --root "$run/runc" exec --env HOME=/root "${@:2}" ;;
+    lose:2) with_services "$python" -m testcloud.machine "$2" ;;
     restart:*)
         for name in "${@:2}"; do
             [ -e "$run/openstack/run/pid/$name" ] || fail "there is no service $name; see $run/openstack/run/pid"

@@ -5,7 +5,7 @@
 . scripts/machines/programs.sh
 . scripts/machines/preload.sh
 
-current=1.34.0 next=1.34.3
+previous=1.33.4 current=1.34.0 next=1.34.3
 images="$JEROBOAM_CACHE/machines/images"
 guest=scripts/machines/guest
 recipe=$(cat deploy/node-image/{install.sh,packages.txt,files/*} scripts/machines/{images.sh,programs.sh,preload.sh,guest/*,wrappers/*} \
@@ -55,9 +55,10 @@ build_kubernetes() {
     need debian
     cp -a "$images/debian" "$1"
     install_node "$1" "$current"
+    node_programs "$previous"
     node_programs "$next"
     fetch_etcd
-    preload "$1" "$current" "$next"
+    preload "$1" "$previous" "$current" "$next"
 }
 
 # The variants share files with `kubernetes` through hard links, so they replace files and never write into one.
@@ -65,6 +66,12 @@ build_kubernetes-next() {
     need kubernetes
     cp -al "$images/kubernetes" "$1"
     install_node "$1" "$next"
+}
+
+build_kubernetes-previous() {
+    need kubernetes
+    cp -al "$images/kubernetes" "$1"
+    install_node "$1" "$previous"
 }
 
 build_kubernetes-broken() {
@@ -111,5 +118,5 @@ need() {
 }
 
 mkdir -p "$images" "$programs"
-[ $# -gt 0 ] || set -- kubernetes kubernetes-{next,broken,classic} swarm
+[ $# -gt 0 ] || set -- kubernetes kubernetes-{previous,next,broken,classic} swarm
 for image; do need "$image"; done

@@ -41,14 +41,30 @@ cores = 80
 ram = 163840
 server_groups = 40
 server_group_members = 40
+[scheduler]
+discover_hosts_in_cells_interval = 30
+CONF
+    # A second hypervisor, so that one can die.
+    mkdir -p "$run/state/nova-second/instances"
+    cat >"$etc/nova/second.conf" <<CONF
+[DEFAULT]
+host = second
+state_path = $run/state/nova-second
+instances_path = $run/state/nova-second/instances
 CONF
     cat >>"$etc/cinder/cinder.conf" <<CONF
 [DEFAULT]
 quota_volumes = 60
 periodic_interval = 600
+enabled_backends = fake,elsewhere
+default_availability_zone = storage
 [fake]
 volume_driver = testcloud.cinder_driver.Driver
 backend_stats_polling_interval = 600
+[elsewhere]
+volume_driver = testcloud.cinder_driver.Driver
+backend_stats_polling_interval = 600
+backend_availability_zone = storage
 CONF
     cat >>"$etc/neutron/neutron.conf" <<CONF
 [quotas]
@@ -71,6 +87,7 @@ profile_start() {
     TEST_CLOUD_DATABASE_PORT=${port[maria]} TEST_CLOUD_METADATA_PORT=$metadata_port begin agent "$venv/bin/python" -m testcloud.agent
     # nova_start then finds it running.
     begin nova-compute "$venv/bin/python" -m testcloud.nova_compute --config-file "$etc/nova/nova.conf"
+    begin nova-compute-second "$venv/bin/python" -m testcloud.nova_compute --config-file "$etc/nova/nova.conf" --config-file "$etc/nova/second.conf"
     OS_NOVA_CONFIG_DIR="$etc/nova" OS_NOVA_CONFIG_FILES='api-paste.ini;nova.conf' \
         begin_api nova-metadata nova.wsgi.metadata:application "$metadata_port"
 }

@@ -48,10 +48,10 @@ def eventually(what: str, check: Callable[[], T | None], timeout_s: float = 300)
 
 
 class Tenant:
-    def __init__(self, name: str, endpoint: str | None = None) -> None:
-        """With `endpoint`, `magnum` calls that URL instead of the catalog's."""
+    def __init__(self, name: str, endpoint: str | None = None, username: str | None = None) -> None:
+        """With `endpoint`, `magnum` calls that URL instead of the catalog's. With `username`, it calls as that user of the project."""
         self.name, self.endpoint = name, endpoint
-        self.api = openstack.connect(cloud=name)
+        self.api = openstack.connect(cloud=name, auth={"username": username or name})
 
     def cli(self, *arguments: str) -> str:
         return run("openstack", "--os-cloud", self.name, *arguments)
@@ -171,6 +171,14 @@ class Cluster:
             return shown["health_status_reason"]
 
         return eventually(f"{self.name} to be healthy", healthy)
+
+
+def etcd_members(cluster: Cluster) -> dict[str, int]:
+    pki = "/etc/kubernetes/pki/etcd"
+    command = ["etcdctl", f"--cacert={pki}/ca.crt", f"--cert={pki}/peer.crt", f"--key={pki}/peer.key", "member", "list", "-w", "json"]
+    members = json.loads(cluster.kubectl("-n", "kube-system", "exec", "etcd-master-000000", "--", *command))["members"]
+    assert not any(member.get("isLearner") for member in members), members
+    return {member["name"]: member["ID"] for member in members}
 
 
 def is_ready(item: Json) -> bool:

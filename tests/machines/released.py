@@ -7,6 +7,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from keystoneauth1.exceptions import Conflict
+
 from cloud import MEMBERS, OPERATION_TIMEOUT_S, WORK, Cluster, Tenant, eventually, run
 
 HOME = WORK / "released"
@@ -25,6 +27,19 @@ def member(binary: Path, *options: str) -> Iterator[None]:
             yield
         finally:
             process.terminate()
+
+
+def assert_ambiguous_image_is_refused(tenant: Tenant) -> None:
+    """The release's stack knows its image only by name."""
+    twin = tenant.api.image.post("/images", json={"name": "kubernetes-classic"}).json()["id"]
+    try:
+        tenant.magnum("POST", "/clusters/released/actions/resize", {"node_count": 0})
+    except Conflict as error:
+        assert f"openstack image set --name NAME {twin}" in error.response.text, error.response.text
+    else:
+        raise AssertionError("the resize was accepted")
+    finally:
+        tenant.api.image.delete_image(twin)
 
 
 def take_over(released: Path) -> None:
@@ -53,5 +68,6 @@ def take_over(released: Path) -> None:
         assert "signal_auth_url" in tenant.api.orchestration.find_stack(f"jeroboam-{cluster.show()['uuid']}").parameters, "the old template"
         assert len(before) == 2 and before < servers(), servers()
         cluster.wait_healthy()
+        assert_ambiguous_image_is_refused(tenant)
         tenant.magnum("DELETE", "/clusters/released")
         eventually("the deletion", lambda: not cluster.exists(), OPERATION_TIMEOUT_S)

@@ -13,9 +13,10 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
+import accidents
 import autoscaler
 import released
-from cloud import MEMBERS, ROOT, WORK, Cluster, Tenant, eventually, log, machines, run
+from cloud import MEMBERS, ROOT, WORK, Cluster, Tenant, etcd_members, eventually, log, machines, run
 from workloads import Availability, deploy_web, fetch, pod, start
 
 demo, other, admin = Tenant("demo"), Tenant("other"), Tenant("admin")
@@ -64,14 +65,6 @@ def connects(server: str, address: str, port: int) -> bool:
     return machines("exec", server, "bash", "-c", f"timeout 5 bash -c '</dev/tcp/{address}/{port}' 2>/dev/null; echo $?") == "0"
 
 
-def etcd_members(cluster: Cluster) -> dict[str, int]:
-    pki = "/etc/kubernetes/pki/etcd"
-    command = ["etcdctl", f"--cacert={pki}/ca.crt", f"--cert={pki}/peer.crt", f"--key={pki}/peer.key", "member", "list", "-w", "json"]
-    members = json.loads(cluster.kubectl("-n", "kube-system", "exec", "etcd-master-000000", "--", *command))["members"]
-    assert not any(member.get("isLearner") for member in members), members
-    return {member["name"]: member["ID"] for member in members}
-
-
 @step
 def prepare() -> None:
     """Publishes a Helm chart, adds it to the members' catalog, and records the cloud's resources."""
@@ -79,7 +72,9 @@ def prepare() -> None:
     WORK.mkdir(exist_ok=True)
     run("helm", "package", str(chart / "hello"), "-d", str(files))
     run("helm", "repo", "index", str(files))
-    (WORK / "catalog.yaml").write_text((chart / "catalog.yaml").read_text().replace("@REPOSITORY@", os.environ["TEST_CLOUD_FILES_URL"]))
+    catalog = (chart / "catalog.yaml").read_text().replace("@REPOSITORY@", os.environ["TEST_CLOUD_FILES_URL"])
+    # An add-on that calls the cloud gives the masters the trust, which the autoscaler's replay uses.
+    (WORK / "catalog.yaml").write_text(catalog.replace("  hello:\n", "  hello:\n    cloud_config: true\n"))
     config = MEMBERS / "jeroboam.toml"
     if "addon_catalog" not in config.read_text():
         config.write_text(config.read_text().replace("[drivers.heat]\n", f'[drivers.heat]\naddon_catalog = "{WORK}/catalog.yaml"\n'))
@@ -107,6 +102,8 @@ def services() -> None:
     assert "NodeRestriction,DenyServiceExternalIPs" in json.dumps(web.get("-n", "kube-system", "pod", "kube-apiserver-master-000000"))
     tokens = web.get("-n", "kube-system", "secrets", "--field-selector", "type=bootstrap.kubernetes.io/token")["items"]
     assert tokens and all("expiration" in token["data"] for token in tokens), "join tokens expire"
+    trusted = [name for name, server in web.servers().items() if "jeroboam.trust_id" in demo.api.compute.get_server(server).metadata]
+    assert trusted == ["master-000000"], trusted
     deploy_web(web)
     start(web, pod("client", "master-000000"))
     assert eventually("the service", lambda: fetch(web, "client", "web")).startswith("minion-")
@@ -351,6 +348,10 @@ def host_programs() -> None:
 @step
 def released_stack() -> None:
     released.take_over(Path(os.environ["JEROBOAM_PREVIOUS"]))
+
+
+for accident in accidents.STEPS:
+    step(accident)
 
 
 @step

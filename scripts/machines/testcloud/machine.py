@@ -5,6 +5,7 @@ import os
 import shutil
 import stat
 import subprocess
+import sys
 import time
 from collections.abc import Callable
 from pathlib import Path
@@ -203,6 +204,6 @@ def release_loop_devices(volume_id: str) -> None:
 
 
 if __name__ == "__main__":
-    # For `machines.sh down`: control groups and loop devices would outlive the namespaces.
-    for machine in Machine.all():
+    # Removes the named servers behind Nova's back, or all for `machines.sh down`: control groups and loop devices would outlive it.
+    for machine in [Machine(uuid) for uuid in sys.argv[1:]] or Machine.all():
         machine.remove()

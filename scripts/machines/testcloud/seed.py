@@ -6,7 +6,15 @@ from typing import Any
 from . import api
 
 OUTSIDE = os.environ["JEROBOAM_OPENSTACK_CATALOG_HOST"]
-IMAGES = ["kubernetes", "kubernetes-next", "kubernetes-broken", "kubernetes-classic", "swarm"]
+# The images, with their Glance property kube_version.
+IMAGES = {
+    "kubernetes": "v1.34.0",
+    "kubernetes-previous": "v1.33.4",
+    "kubernetes-next": "v1.34.3",
+    "kubernetes-broken": "v1.34.3",
+    "kubernetes-classic": None,
+    "swarm": None,
+}
 # Servers are not limited to their flavor. One without a disk boots only from a volume.
 FLAVORS = {"node": 10, "node-diskless": 0}
 cloud = api.admin()
@@ -31,9 +39,11 @@ def set_endpoint(kind: str, name: str, url: str) -> None:
 
 
 def add_images() -> None:
-    for name in IMAGES:
+    for name, version in IMAGES.items():
         if not call("GET", "image", f"/v2/images?name={name}")["images"]:
             image = {"name": name, "disk_format": "raw", "container_format": "bare", "visibility": "public"}
+            if version:
+                image["kube_version"] = version
             made = call("POST", "image", "/v2/images", json={**image, "os_distro": "ubuntu", "test_cloud_root": name})
             call("PUT", "image", f"/v2/images/{made['id']}/file", data=bytes(1024), headers={"Content-Type": "application/octet-stream"})
 
