@@ -262,7 +262,7 @@ impl Project {
             // Volumes can be deleted only after the servers that they are attached to.
             return Ok(if self.sweep_volumes(desired).await? { Progress::Done(()) } else { self.working() });
         };
-        if stack.phase() == Some(Phase::Deleting) || !self.delete_ahead(desired, &stack).await? {
+        if !self.delete_ahead(desired, &stack).await? || stack.phase() == Some(Phase::Deleting) {
             return Ok(self.working());
         }
         let failure = if stack.status == "DELETE_FAILED" { Some(self.deletion_failure(&stack).await) } else { None };
@@ -279,7 +279,7 @@ impl Project {
     /// Starts deleting the resources at which the stack's deletion could stall, and returns whether they are gone. Load balancers count only
     /// after the servers, because a running cloud controller would create them again.
     async fn delete_ahead(&self, desired: &DesiredCluster, stack: &Stack) -> Result<bool, Error> {
-        // A running action would create more servers. The stack's deletion cancels it.
+        // A running action would create more servers. The stack's deletion cancels it, and they are deleted beside that.
         let servers = if stack.phase() == Some(Phase::Working) { None } else { self.cloud.named_servers(desired.id).await? };
         let servers_gone = self.cloud.delete_servers(desired.id, servers.iter().flatten().collect()).await?;
         Ok((desired.coe != "kubernetes" || self.cloud.delete_service_load_balancers(desired.id).await?) && servers_gone)

@@ -554,3 +554,18 @@ async fn a_retired_flavor_is_an_obstacle_until_its_group_is_emptied() {
     settled(|| provisioner.remove_nodes(&removal, &desired, &node)).await.unwrap();
     assert_eq!(provisioner.obstacles(&desired).await.unwrap(), []);
 }
+
+#[tokio::test]
+async fn a_deletion_that_interrupts_an_update_deletes_the_servers_too() {
+    let cloud = Cloud::new().await;
+    let (provisioner, mut desired) = (cloud.provisioner(), desired(1));
+    made(&*provisioner, &desired, 1).await.unwrap();
+    let hour = Duration::from_secs(3600);
+    cloud.backend.play(Script { stack: (hour, hour), ..Script::default() });
+    desired.groups[1].node_count = 3;
+    provisioner.update(&mark(&desired, 1, 2), &desired).await.unwrap();
+    for deleted in [0, 3] {
+        provisioner.delete(&mark(&desired, 1, 3), &desired).await.unwrap();
+        assert_eq!(cloud.backend.look(|world, _| world.heat.deleted_servers.len()), deleted);
+    }
+}
