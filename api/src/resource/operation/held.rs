@@ -8,6 +8,7 @@ use model::{
         self, Kind, Operation, StepOutcome,
         blocked::{Blocked, held},
     },
+    version::Gate,
 };
 
 use crate::rest::time::Timestamp;
@@ -27,7 +28,9 @@ pub fn of_cluster(view: &(impl View + ?Sized), cluster: &Cluster) -> Result<Opti
     };
     // A rollback keeps the reason of the failure that it undoes.
     let held = if cluster.status() == Status::UpdateInProgress { of_operation(view, &operation)? } else { None };
-    Ok(held.or_else(|| cluster.status_reason.clone()).or_else(|| progress(&operation)))
+    // Until every member is upgraded, all of them give the response of the earlier release.
+    let shown = Gate::StepProgress.is_open(model::meta::cluster_version(view)?);
+    Ok(held.or_else(|| cluster.status_reason.clone()).or_else(|| progress(&operation).filter(|_| shown)))
 }
 
 /// Describes why the current step of an operation has not finished, and the failure that it is being repeated for.
