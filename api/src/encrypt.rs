@@ -20,7 +20,7 @@ use secrets::{DataKey, Keyring, Secret, Wrapped};
 
 use crate::{error::Error, rest::call::Call};
 
-/// Lifetime of a CA and of the certificates it signs: five years, ignoring leap days.
+/// Lifetime of a CA: five years, ignoring leap days.
 pub(crate) const VALID: Duration = Duration::from_secs(5 * 365 * 24 * 3600);
 
 /// Returns the keyring, or 503 if this member has none.

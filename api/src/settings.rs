@@ -62,6 +62,10 @@ pub struct Settings {
     pub drivers: Drivers,
     /// Whether Keystone users other than administrators may create `local` clusters with privileged nodes. Default: no.
     pub tenant_machines: bool,
+    /// The lifetime of the client certificates that users get. Default: that of a CA.
+    pub certificate_lifetime: Duration,
+    /// The network drivers that templates may name, by COE. A COE without an entry may use all that it supports.
+    pub network_drivers: BTreeMap<String, Vec<String>>,
     /// Whether `/v1/mservices` merges all members into one row, for tools that expect a single conductor. Default: one row per member.
     pub one_service: bool,
     /// Whether the web console is served. Default: yes.
@@ -114,6 +118,8 @@ impl Default for Settings {
             default_quotas: DefaultQuotas::new(),
             drivers: Drivers::default(),
             tenant_machines: false,
+            certificate_lifetime: crate::encrypt::VALID,
+            network_drivers: BTreeMap::new(),
             one_service: false,
             console: true,
             join_token_life: Duration::from_secs(3600),

@@ -223,6 +223,8 @@ fn api_settings(config: &Config) -> api::Settings {
         trust_forwarded: config.api.trust_forwarded,
         drivers: config.api.drivers.clone(),
         tenant_machines: config.tenant_machines,
+        certificate_lifetime: config.api.certificate_lifetime,
+        network_drivers: config.api.network_drivers.clone(),
         one_service: config.api.one_service,
         console: config.api.console,
         reach: config.api.reach.clone(),

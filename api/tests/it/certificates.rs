@@ -111,6 +111,21 @@ async fn requests_are_signed() {
 }
 
 #[tokio::test]
+async fn the_operator_limits_the_lifetime_of_signed_and_issued_certificates() {
+    let server = Server::start_with(|settings| settings.certificate_lifetime = std::time::Duration::from_secs(30 * 86_400)).await;
+    kube(&server).await;
+    owner::start(&server);
+    server.post("/v1/clusters", r#"{"name":"r","cluster_template_id":"kube"}"#).send().await.is(202);
+    settled(&server, "/v1/clusters/r", "CREATE_COMPLETE").await;
+    let days =
+        |pem: &str| look(pem, |parsed| (parsed.validity().not_after.timestamp() - parsed.validity().not_before.timestamp()) / 86_400);
+    let signed = server.post("/v1/certificates", &body("r", REQUEST)).send().await.is(201).json();
+    let config = server.get("/v1/clusters/r/kubeconfig").send().await.is(200).json();
+    let issued = decoded(&config, "users", "user", "client-certificate-data");
+    assert_eq!([signed["pem"].as_str().unwrap(), &issued, &authority(&server, "").await].map(days), [30, 30, 1825]);
+}
+
+#[tokio::test]
 async fn invalid_signing_requests_are_refused() {
     let (server, _) = made().await;
     for bad in [

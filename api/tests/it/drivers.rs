@@ -36,6 +36,19 @@ async fn triplets_and_names_resolve_to_a_driver() {
 }
 
 #[tokio::test]
+async fn config_restricts_the_network_drivers_of_a_coe() {
+    let server = Server::start_with(|settings| settings.network_drivers = [("kubernetes".into(), vec!["calico".into()])].into()).await;
+    let template = |rest: &str| format!(r#"{{"name":"t","image_id":"i",{rest}}}"#);
+    for refused in [r#""coe":"kubernetes""#, r#""coe":"kubernetes","network_driver":"cilium""#] {
+        let response = server.post("/v1/clustertemplates", &template(refused)).send().await.is(400).json();
+        assert!(response.to_string().contains("use one of calico"), "{response}");
+    }
+    server.post("/v1/clustertemplates", &template(r#""coe":"kubernetes","network_driver":"calico""#)).send().await.is(201);
+    server.patch("/v1/clustertemplates/t", r#"[{"op":"replace","path":"/network_driver","value":"flannel"}]"#).send().await.is(400);
+    server.post("/v1/clustertemplates", &template(r#""coe":"swarm","network_driver":"flannel""#)).send().await.is(201);
+}
+
+#[tokio::test]
 async fn config_disables_drivers_and_sets_the_default() {
     let disabled = Drivers { disabled: vec!["local".to_owned()], default: Some("racks".to_owned()) };
     let server = Server::start_with(|settings| settings.drivers = disabled).await;

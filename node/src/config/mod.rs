@@ -142,6 +142,10 @@ pub struct Api {
     pub trust_forwarded: bool,
     /// The disabled and default drivers.
     pub drivers: api::Drivers,
+    /// The lifetime of the client certificates that users get.
+    pub certificate_lifetime: Duration,
+    /// The network drivers that templates may name, by COE.
+    pub network_drivers: std::collections::BTreeMap<String, Vec<String>>,
     /// Whether the list of services shows all members as one.
     pub one_service: bool,
     /// Whether the web console is served.

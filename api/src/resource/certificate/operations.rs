@@ -72,7 +72,8 @@ pub(super) async fn sign(call: &Call<'_>, name: &str, request: &str, purpose: Pu
     let request = SigningRequest::from_pem(request).map_err(|error| Error::invalid(error.to_string()))?;
     let authority = encrypt::authority(call, &cluster_secrets, purpose).await?;
     let platform = call.app.handle.platform();
-    let terms = SigningOptions { now_ms: platform.wall.now_ms(), valid: encrypt::VALID, serial: platform.rng.uuid().into_bytes() };
+    let valid = call.app.settings.certificate_lifetime;
+    let terms = SigningOptions { now_ms: platform.wall.now_ms(), valid, serial: platform.rng.uuid().into_bytes() };
     let certificate = authority.sign(&request, &terms).map_err(|error| signing_error(&error))?;
     log_signing(call, &cluster);
     Ok(ClusterCertificate { cluster, certificate, revision: cluster_secrets.revision })
@@ -136,7 +137,7 @@ pub(super) async fn access(call: &Call<'_>) -> Result<Access, Error> {
 
 fn issue_client(call: &Call<'_>, authority: &CertificateAuthority) -> Result<Issued, Error> {
     let (name, organization) = ADMINISTRATOR;
-    let now_ms = call.app.handle.platform().wall.now_ms();
-    let client = Client { name: name.to_owned(), organization: organization.to_owned(), now_ms, valid: encrypt::VALID };
+    let (now_ms, valid) = (call.app.handle.platform().wall.now_ms(), call.app.settings.certificate_lifetime);
+    let client = Client { name: name.to_owned(), organization: organization.to_owned(), now_ms, valid };
     authority.issue_client(&client).map_err(|error| signing_error(&error))
 }

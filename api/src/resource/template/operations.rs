@@ -67,9 +67,21 @@ pub(super) async fn show(call: &Call<'_>, name: &str) -> Result<Template, Error>
     Ok(template)
 }
 
-/// Checks the labels and the driver of a new template.
+/// Checks the network driver against the operator's restriction.
+fn check_network_driver(call: &Call<'_>, spec: &TemplateSpec) -> Result<(), Error> {
+    let driver = spec.network_driver.as_deref().unwrap_or_else(|| defaults::network_driver(&spec.coe));
+    match call.app.settings.network_drivers.get(&spec.coe) {
+        Some(allowed) if !allowed.iter().any(|name| name == driver) => {
+            Err(Error::invalid(format!("network_driver {driver} is not allowed on this cloud; use one of {}", allowed.join(", "))))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Checks the labels and the drivers of a new template.
 pub(super) async fn validate_new(call: &Call<'_>, spec: &TemplateSpec) -> Result<(), Error> {
     labels::validate(&spec.labels)?;
+    check_network_driver(call, spec)?;
     if let Some(driver) = &spec.driver {
         driver::check_exists(call, &*call.read().await?.view, driver)?;
     }
@@ -130,6 +142,9 @@ pub(super) async fn update(
         let mut spec = change(&template.spec)?;
         if spec.labels != template.spec.labels {
             labels::validate(&spec.labels)?;
+        }
+        if (&spec.coe, &spec.network_driver) != (&template.spec.coe, &template.spec.network_driver) {
+            check_network_driver(call, &spec)?;
         }
         if let Some(driver) = spec.driver.as_ref().filter(|driver| Some(*driver) != template.spec.driver.as_ref()) {
             driver::check_exists(call, &*reading.view, driver)?;

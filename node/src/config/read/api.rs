@@ -1,5 +1,9 @@
 //! `[api]`
 
+use std::{collections::BTreeMap, time::Duration};
+
+use model::defaults::COES;
+
 use super::Reader;
 use crate::config::{Api, ApiTls, Error};
 
@@ -39,6 +43,8 @@ impl Reader<'_> {
                 disabled: self.list("api.disabled_drivers")?,
                 default: Some(self.text("api.default_driver")?.to_owned()).filter(|name| !name.is_empty()),
             },
+            certificate_lifetime: Duration::from_secs(86_400) * self.number::<u32>("api.certificate_days", 1, 1825)?,
+            network_drivers: self.network_drivers("api.network_drivers")?,
             one_service: self.flag("api.one_service")?,
             console: self.flag("api.console")?,
             reach: self.reach("api.manifest_allow")?,
@@ -69,6 +75,17 @@ impl Reader<'_> {
         let per_second = self.number(rate, 0, 1_000_000)?;
         let burst = self.number(burst, 1, 1_000_000)?;
         Ok((per_second != 0).then_some(api::Rate { per_second, burst }))
+    }
+
+    fn network_drivers(&self, key: &str) -> Result<BTreeMap<String, Vec<String>>, Error> {
+        let mut allowed: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        for entry in self.list(key)? {
+            let Some((coe, driver)) = entry.split_once(':').filter(|(coe, driver)| COES.contains(coe) && !driver.is_empty()) else {
+                return Err(self.invalid(key, &format!("must hold a COE and a driver, such as kubernetes:calico, not {entry:?}")));
+            };
+            allowed.entry(coe.to_owned()).or_default().push(driver.to_owned());
+        }
+        Ok(allowed)
     }
 
     fn origins(&self, key: &str) -> Result<Vec<String>, Error> {
@@ -103,6 +120,14 @@ mod tests {
         assert_eq!(load(&[largest]).unwrap().request_memory_bytes, api::Settings::default().request_memory_bytes);
         assert!(load(&[largest, ("api.request_memory_bytes", "100000000")]).unwrap_err().contains("four times api.body_bytes"));
         assert!(load(&[("api.request_memory_bytes", "256")]).unwrap_err().contains("must be from 16777216"));
+    }
+
+    #[test]
+    fn network_drivers_name_their_coe_and_certificates_last_as_long_as_a_ca() {
+        assert_eq!(load(&[]).unwrap().certificate_lifetime, api::Settings::default().certificate_lifetime);
+        for wrong in ["calico", "k8s:calico", "kubernetes:"] {
+            assert!(load(&[("api.network_drivers", wrong)]).unwrap_err().contains("such as kubernetes:calico"), "{wrong}");
+        }
     }
 
     #[test]

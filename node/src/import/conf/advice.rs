@@ -42,15 +42,12 @@ const ADVICE: &[(&str, &str, &str)] = &[
     ("cluster", "etcd_discovery_*", "not needed: masters find each other without a discovery service"),
     ("cluster_heat", "create_timeout", "set create_timeout on each cluster"),
     ("cinder", "default_boot_volume_size", "set the label boot_volume_size in the templates"),
-    ("x509", "term_of_validity", NOT_ENFORCED),
-    ("x509", "allowed_*", NOT_ENFORCED),
-    ("cluster_template", "kubernetes_allowed_*", NOT_ENFORCED),
+    ("x509", "allowed_*", "WARNING: Jeroboam cannot enforce this restriction; its own list of extensions applies"),
     ("capi*", "*", "there is no Cluster API driver"),
 ];
 
 const NO_QUEUE: &str = "not needed: there is no message queue";
 const NO_TRUST: &str = "left out, because cluster_user_trust is off and every cluster would get a trust; see keystone.trustee_domain_name";
-const NOT_ENFORCED: &str = "WARNING: Jeroboam cannot enforce this restriction";
 const WORKERS: &str = "not needed: a member is one process; see runtime.workers";
 const LOG: &str = "the log goes to standard error; see log.format and log.filter";
 const CACHE: &str = "not needed: each member caches in memory";

@@ -28,6 +28,8 @@ const RULES: &[Rule] = &[
     ("drivers", "disabled_drivers", "api.disabled_drivers", list),
     ("drivers", "openstack_ca_file", "drivers.heat.node_ca_file", text),
     ("certificates", "cert_manager_type", "secrets.certificate_store", certificate_store),
+    // No certificate outlasts its CA, which is valid for five years.
+    ("x509", "term_of_validity", "api.certificate_days", |found| Ok(Some(found.integer()?.min(1825).to_string()))),
     // The default of conductor.poll_min is the lower bound.
     ("kubernetes", "health_polling_interval", "conductor.poll_max", |found| seconds(found, 10)),
     (AUTHTOKEN, "www_authenticate_uri", "keystone.www_authenticate_uri", keystone_url),
@@ -83,6 +85,7 @@ pub(super) fn apply(translator: &mut Translator<'_>, directory: &Path) -> Result
     }
     translator.convert((AUTHTOKEN, "region_name"), "keystone.region_name", text)?;
     listener(translator)?;
+    network_drivers(translator)?;
     credentials(translator)?;
     policy(translator, directory)
 }
@@ -103,6 +106,27 @@ fn listener(translator: &mut Translator<'_>) -> Result<(), Error> {
             translator.convert(("api", "ssl_cert_file"), "api.tls_certificate", text)?;
             translator.convert(("api", "ssl_key_file"), "api.tls_key", text)?;
         }
+    }
+    Ok(())
+}
+
+/// Magnum has one list for each COE, in which `all` lifts the restriction. Its list for Swarm also covers Swarm mode.
+fn network_drivers(translator: &mut Translator<'_>) -> Result<(), Error> {
+    let (mut options, mut allowed) = (Vec::new(), Vec::new());
+    for (prefix, coes) in [("kubernetes", &["kubernetes"][..]), ("swarm", &["swarm", "swarm-mode"]), ("mesos", &["mesos"])] {
+        let Some(found) = translator.find("cluster_template", &format!("{prefix}_allowed_network_drivers"))? else { continue };
+        let drivers = found.items()?;
+        if drivers.is_empty() {
+            return Err(found.invalid("must name a driver, or all"));
+        }
+        if !drivers.contains(&"all") {
+            allowed.extend(coes.iter().flat_map(|coe| drivers.iter().map(move |driver| format!("{coe}:{driver}"))));
+        }
+        options.push(found);
+    }
+    let allowed = serde_json::Value::from(allowed).to_string();
+    for found in &options {
+        translator.set("api.network_drivers", allowed.clone(), found);
     }
     Ok(())
 }

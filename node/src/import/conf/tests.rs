@@ -42,6 +42,15 @@ fn translation_grants_no_trust_and_no_driver_that_magnum_withholds() {
 }
 
 #[test]
+fn translation_keeps_the_limits_on_certificates_and_network_drivers() {
+    let api = |options: &str| loaded(&translated(&[("magnum.conf", SAMPLE), ("site.conf", options)], true).unwrap()).api;
+    assert_eq!(api("[x509]\nterm_of_validity = 30\n").certificate_lifetime, Duration::from_secs(30 * 86_400));
+    assert_eq!(api("[x509]\nterm_of_validity = 3650\n").certificate_lifetime, Duration::from_secs(1825 * 86_400));
+    let lists = "[cluster_template]\nkubernetes_allowed_network_drivers = calico, cilium\nswarm_allowed_network_drivers = all\n";
+    assert_eq!(api(lists).network_drivers, [("kubernetes".to_owned(), vec!["calico".to_owned(), "cilium".to_owned()])].into());
+}
+
+#[test]
 fn every_other_option_is_named_and_no_secret_is_shown() {
     let translation = translated(&[("magnum.conf", SAMPLE)], false).unwrap();
     loaded(&translation);

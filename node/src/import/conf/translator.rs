@@ -45,11 +45,16 @@ impl Found {
 
     /// Returns a comma-separated list in the JSON form that flags accept.
     pub(super) fn list(&self) -> Result<String, Error> {
+        Ok(serde_json::Value::from(self.items()?).to_string())
+    }
+
+    /// Returns the items of a comma-separated list.
+    pub(super) fn items(&self) -> Result<Vec<&str>, Error> {
         let items: Vec<&str> = self.text.split(',').map(str::trim).filter(|item| !item.is_empty()).collect();
         if items.iter().any(|item| item.contains('\n')) {
             return Err(self.invalid("continues on an indented line without a comma; add the comma, or remove the indentation"));
         }
-        Ok(serde_json::Value::from(items).to_string())
+        Ok(items)
     }
 }
 
