@@ -91,7 +91,7 @@ pub enum About {
     Container(ContainerId),
     /// A workload.
     Workload(WorkloadId),
-    /// Any of the nodes.
+    /// Any of the nodes, or anything else that counts toward the cluster's health.
     Machines,
 }
 

@@ -113,6 +113,20 @@ def services() -> None:
 
 
 @step
+def add_on_health() -> None:
+    """The cluster's health follows an add-on that stops and starts again."""
+    web.kubectl("-n", "hello", "scale", "deployment", "hello", "--replicas=0")
+    eventually("bad health", lambda: web.show()["health_status_reason"]["addon.hello"].startswith("waiting"))
+    # The owner's regular polls have slowed down to 30 s by then.
+    time.sleep(35)
+    web.kubectl("-n", "hello", "scale", "deployment", "hello", "--replicas=1")
+    eventually("the add-on's pod", lambda: web.get("-n", "hello", "deployment", "hello")["status"].get("availableReplicas"))
+    began = time.monotonic()
+    assert web.wait_healthy()["addon.hello"] == "ok"
+    log(f"web: healthy {time.monotonic() - began:.0f} s after the add-on's pod")
+
+
+@step
 def volume() -> None:
     """Data on a Cinder volume is read back after its pod has moved. There is no CSI plugin here, so the test attaches the volume."""
     disk = demo.api.create_volume(1, name="data", wait=True)

@@ -10,6 +10,8 @@ use crate::{kubernetes::observe::shortened, observed::ObservedEngine};
 
 /// The ConfigMap's path.
 pub(super) const PATH: &str = "/api/v1/namespaces/kube-system/configmaps/jeroboam-addons";
+/// A list that holds only this ConfigMap, for watches.
+pub(super) const LIST_PATH: &str = "/api/v1/namespaces/kube-system/configmaps?fieldSelector=metadata.name%3Djeroboam-addons&";
 /// The most add-ons in the health reason.
 const MAX_ADDONS: usize = 32;
 /// The most characters of an add-on's name.

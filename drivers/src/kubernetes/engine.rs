@@ -137,7 +137,7 @@ impl Engine for KubernetesEngine {
 
     fn watch(&self) -> Option<Watch> {
         let endpoint = format!("{} {}", self.client.address(), self.cluster);
-        Some(Watch { endpoint, hints: watch::hints(&self.client, self.cluster) })
+        Some(Watch { endpoint, hints: watch::hints(&self.client, self.cluster, self.namespace_on_server.is_none()) })
     }
 
     fn drains(&self) -> bool {

@@ -1,4 +1,4 @@
-//! Watches nodes and our pods and replication controllers, and yields hints.
+//! Watches nodes, the state of the add-ons, and our pods and replication controllers, and yields hints.
 //!
 //! Each kind is listed once for its `resourceVersion`, then watched; an ended watch is resumed. After 410 Gone, as a response or an event,
 //! the kind is relisted, and a hint stands for any missed changes. Any other error ends the stream, and the reader decides when to reopen
@@ -31,6 +31,7 @@ use crate::{
     engine::{About, Hint},
     error::Error,
     kubernetes::{
+        addons,
         client::{Client, Payload},
         error::{CallError, ErrorResponse},
         object::{self, Metadata, text},
@@ -51,25 +52,28 @@ const MAX_RELISTS: u32 = 3;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     Machines,
+    Addons,
     Workloads(WorkloadKind),
 }
 
 impl Kind {
-    const ALL: [Self; 3] = [Self::Machines, Self::Workloads(WorkloadKind::Pod), Self::Workloads(WorkloadKind::ReplicationController)];
+    const ALL: [Self; 4] =
+        [Self::Machines, Self::Addons, Self::Workloads(WorkloadKind::Pod), Self::Workloads(WorkloadKind::ReplicationController)];
 
     /// Returns the path for lists and watches, ending in `?` or `&`.
     fn path(self, cluster: ClusterId) -> String {
         match self {
             Self::Machines => "/api/v1/nodes?".to_owned(),
+            Self::Addons => addons::LIST_PATH.to_owned(),
             Self::Workloads(kind) => format!("{}&", object::list_path(kind, cluster)),
         }
     }
 }
 
 /// Returns the merged hints of all kinds. The stream connects when it is first polled.
-pub(crate) fn hints(client: &Arc<Client>, cluster: ClusterId) -> BoxStream<'static, Result<Hint, Error>> {
-    let watcher = Kind::ALL.map(|kind| Watcher::new(Arc::clone(client), cluster, kind).stream());
-    stream::select_all(watcher).boxed()
+pub(crate) fn hints(client: &Arc<Client>, cluster: ClusterId, with_addons: bool) -> BoxStream<'static, Result<Hint, Error>> {
+    let kinds = Kind::ALL.into_iter().filter(|kind| with_addons || *kind != Kind::Addons);
+    stream::select_all(kinds.map(|kind| Watcher::new(Arc::clone(client), cluster, kind).stream())).boxed()
 }
 
 type Lines = BoxStream<'static, Result<String, LinesCodecError>>;
@@ -122,6 +126,8 @@ impl Watcher {
             match self.advance().await {
                 Ok(()) => {}
                 Err(failure) if failure.is(410) && self.relists < MAX_RELISTS => self.relist(),
+                // Polls still read the add-ons' state, so an API server that withholds the list must not end the other watches.
+                Err(failure) if self.kind == Kind::Addons && (failure.is(403) || failure.is(404)) => return None,
                 Err(failure) => {
                     self.failed = true;
                     return Some(Err(failure.into()));
@@ -184,6 +190,8 @@ impl Watcher {
         }
         let about = match self.kind {
             Kind::Machines => self.changed(object, text(&event, "/type") == Some("DELETED")).then_some(About::Machines),
+            // The masters write it only when a state changes.
+            Kind::Addons => Some(About::Machines),
             Kind::Workloads(_) => meta.workload.filter(|_| meta.cluster == Some(self.cluster)).map(About::Workload),
         };
         self.pending.extend(about.map(|about| Hint { cluster: self.cluster, about }));

@@ -210,13 +210,18 @@ fn act(world: &mut World, method: &Method, path: &str, query: &BTreeMap<String, 
 
 /// Whether a path is that of a list: it ends with a word that is one of several things.
 fn listing(path: &str) -> bool {
-    ["nodes", "pods", "services", "replicationcontrollers", "namespaces"].iter().any(|word| path.ends_with(&format!("/{word}")))
+    let kinds = ["nodes", "pods", "services", "replicationcontrollers", "namespaces", "configmaps"];
+    kinds.iter().any(|word| path.ends_with(&format!("/{word}")))
 }
 
 fn fits(object: &Value, query: &BTreeMap<String, String>) -> bool {
     let labels = object["metadata"]["labels"].as_object().cloned().unwrap_or_default();
     let node = query.get("fieldSelector").and_then(|selector| selector.strip_prefix("spec.nodeName="));
     if node.is_some_and(|node| object["spec"]["nodeName"] != node) {
+        return false;
+    }
+    let name = query.get("fieldSelector").and_then(|selector| selector.strip_prefix("metadata.name="));
+    if name.is_some_and(|name| object["metadata"]["name"] != name) {
         return false;
     }
     query.get("labelSelector").is_none_or(|selector| {

@@ -89,6 +89,26 @@ async fn watch_reports_nodes_and_own_objects_and_resumes_after_expiry() {
     assert!(fake.world(|world| world.lists) > lists, "it was listed again");
 }
 
+#[tokio::test]
+async fn watch_reports_a_change_of_the_add_ons_and_no_other_config_map() {
+    let fake = Fake::start().await;
+    let mut hints = engine(&fake.address).watch().unwrap().hints;
+    let write = |name: &str| {
+        let config_map = json!({"metadata": {"name": name}, "data": {"cloud-controller": "ok"}});
+        fake.world(|world| world.set(&format!("/api/v1/namespaces/kube-system/configmaps/{name}"), config_map));
+    };
+    let listed = async {
+        while !fake.world(|world| world.asked.iter().any(|request| request.ends_with("/configmaps")) && world.lists >= 4) {
+            assert!(timeout(Duration::from_millis(50), hints.next()).await.is_err(), "nothing has happened yet");
+        }
+    };
+    timeout(Duration::from_secs(10), listed).await.unwrap();
+    write("coredns");
+    assert!(timeout(Duration::from_millis(300), hints.next()).await.is_err());
+    write("jeroboam-addons");
+    assert_eq!(next(&mut hints).await, About::Machines);
+}
+
 pub(super) fn attached(fake: &Fake) -> Registry {
     attached_with(fake, false)
 }
