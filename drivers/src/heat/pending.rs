@@ -100,13 +100,13 @@ fn blocked_by(mut ports: Vec<Port>, own_routers: &[String]) -> Option<String> {
 fn describe(resources: &[Value]) -> Option<String> {
     let mut counts: BTreeMap<(String, String), usize> = BTreeMap::new();
     let mut silent = Vec::new();
+    let servers = resources.iter().filter(|row| text(row, "resource_type") == Some("OS::Nova::Server"));
+    let servers: BTreeMap<_, _> = servers.filter_map(|row| Some((nested_stack(row), text(row, "physical_resource_id")?))).collect();
     for row in resources {
         let Some(action) = text(row, "resource_status").and_then(|status| status.strip_suffix("_IN_PROGRESS")) else { continue };
         match text(row, "resource_type").unwrap_or_default() {
             "OS::Heat::WaitCondition" if action == "CREATE" => {
-                let server =
-                    |other: &&Value| text(other, "resource_type") == Some("OS::Nova::Server") && nested_stack(other) == nested_stack(row);
-                silent.extend(resources.iter().find(server).and_then(|server| text(server, "physical_resource_id")).map(str::to_owned));
+                silent.extend(servers.get(&nested_stack(row)).map(|id| (*id).to_owned()));
             }
             // Groups and nested stacks only wait for their members.
             kind if kind.starts_with("OS::Heat::") || !kind.starts_with("OS::") => {}

@@ -18,7 +18,7 @@ use openstack::{
 };
 
 use super::{
-    cloud::{OVERLOAD_BACKOFF, transport_error},
+    cloud::{OVERLOAD_BACKOFF, if_accessible, transport_error},
     parameters::VOLUME_ZONES,
     project::Project,
     server_group::ServerGroup,
@@ -220,10 +220,7 @@ fn zone(stack: &Stack, server: Option<&str>) -> Option<String> {
 
 /// Treats a missing or forbidden Cinder as having no volumes.
 fn listed(volumes: Result<Vec<Volume>, Cause>) -> Result<Vec<Volume>, Error> {
-    match volumes {
-        Err(Cause::NoEndpoint { .. } | Cause::Refused { status: 403 | 404, .. }) => Ok(Vec::new()),
-        volumes => volumes.map_err(volume_error),
-    }
+    Ok(if_accessible(volumes)?.unwrap_or_default())
 }
 
 /// Classifies a Cinder or Nova error.
