@@ -6,13 +6,13 @@
 //! *One worker per cluster* and epoch (`worker`). The `supervisor` starts it on assignment, and stops and awaits it when the assignment
 //! ends. Operations on different containers run concurrently, those on one container in order.
 //!
-//! *Only the owner polls* a cluster, at an adaptive interval (`poll_interval`). Engine events (`watches`) bring a poll forward but never
-//! replace one.
+//! *Only the owner polls* a cluster (`poller`), at an adaptive interval (`poll_schedule`). Engine events (`watches`) bring a poll forward
+//! but never replace one.
 //!
 //! *A step* (`step`) records its intent, checks the lease, calls the backend and records the outcome, all under the epoch. A later owner
 //! continues from the recorded intent.
 //!
-//! Reading order: `next`, `in_doubt`, `retry`, `poll_interval`, `cluster_view`, `step`, `worker`, `poll`, `baseline`, `healer`,
+//! Reading order: `next`, `in_doubt`, `retry`, `poll_schedule`, `cluster_view`, `step`, `worker`, `poller`, `poll`, `baseline`, `healer`,
 //! `report`, `startup_throttle`, `poll_limiter`, `watches`, `supervisor`.
 
 pub mod next;
@@ -21,7 +21,7 @@ pub mod in_doubt;
 
 pub mod retry;
 
-pub mod poll_interval;
+pub(crate) mod poll_schedule;
 
 pub(crate) mod cluster_view;
 
@@ -34,6 +34,8 @@ pub(crate) mod pacer;
 pub(crate) mod step;
 
 pub(crate) mod worker;
+
+pub(crate) mod poller;
 
 pub(crate) mod poll;
 

@@ -17,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     error::{Error, TaskError},
     reconcile::{
+        poller::Poller,
         report::Reports,
         startup_throttle::StartupThrottle,
         watches::Watches,
@@ -168,8 +169,8 @@ impl Supervisor {
         if self.shared.lease.may_act(epoch).is_none() {
             self.renew_now.notify_one();
         }
-        let common = (self.reports.clone(), self.throttle.clone(), Arc::clone(&self.watches));
-        let worker = Worker::new(Arc::clone(&self.shared), common, cluster, handle);
+        let poller = Poller::new(Arc::clone(&self.shared), self.reports.clone(), Arc::clone(&self.watches), cluster, Arc::clone(&handle));
+        let worker = Worker::new(Arc::clone(&self.shared), poller, self.throttle.clone(), cluster, handle);
         workers.spawn(async move {
             worker.run().await;
             (cluster, epoch)

@@ -2,7 +2,7 @@
 //!
 //! Each iteration rereads the state, drops the calls of operations that have ended, decides the next action for every open operation and
 //! starts the steps that may start. It then sleeps until a wake-up, the end of a step, or the next due time. An idle worker that has not been
-//! woken reads less ([`Baseline`]).
+//! woken reads less ([`Baseline`](super::baseline::Baseline)).
 //!
 //! Its in-memory state (`pauses`, `in_doubt_calls`) affects only timing: a new worker derives from the log how long it must wait.
 
@@ -20,7 +20,6 @@ use model::{
     command::{ClusterHeal, ClusterResize, Command, Observation, OperationEnd, OperationRetry, Release},
     id::{ClusterId, OperationId},
     operation::{self, Failure, Kind, Operation, State, StepOutcome, Subject},
-    ownership::{self, Reason},
     peer::{Ended, Output},
 };
 use raft::handle::SharedView;
@@ -34,27 +33,21 @@ use crate::{
     cluster,
     error::TaskError,
     reconcile::{
-        baseline::Baseline,
         cluster_view::ClusterView,
         healer::Healer,
         in_doubt,
         next::{Facts, Next, NodeWork, Plan},
         poll,
-        poll_interval::{self, PollInterval, PollOutcome},
         poll_limiter::{self, Slot},
-        report::Reports,
+        poller::{Poller, is_pending_master_replacement},
         retry,
         startup_throttle::{Permit, StartupThrottle},
         step::{Act, AttemptResult, Step},
-        watches::{Watches, Watching},
         worker_handle::WorkerHandle,
     },
     shared::Shared,
     workload,
 };
-
-/// Polls triggered by simultaneous events are spread over this many milliseconds.
-const SPREAD_MS: u64 = 500;
 
 /// Converts a step's subject to the form in which engine events name it.
 fn about(subject: Subject) -> Option<About> {
@@ -63,11 +56,6 @@ fn about(subject: Subject) -> Option<About> {
         Subject::Container(container) => Some(About::Container(container)),
         Subject::Workload(workload) => Some(About::Workload(workload)),
     }
-}
-
-/// Whether `operation` replaces a master and has not touched it yet.
-fn is_pending_master_replacement(operation: &Operation) -> bool {
-    operation.roll.as_ref().is_some_and(|roll| roll.needs_quorum && roll.batches == 0)
 }
 
 struct Running {
@@ -96,7 +84,7 @@ struct EndDetails {
 /// Reconciles one cluster.
 pub(crate) struct Worker {
     shared: Arc<Shared>,
-    reports: Reports,
+    poller: Poller,
     throttle: StartupThrottle,
     cluster: ClusterId,
     handle: Arc<WorkerHandle>,
@@ -106,60 +94,35 @@ pub(crate) struct Worker {
     running: BTreeMap<Subject, Running>,
     pauses: BTreeMap<OperationId, (Instant, u32)>,
     in_doubt_calls: Vec<InDoubtCall>,
-    poll_at: Instant,
-    poll_interval: PollInterval,
-    /// End and duration of the last poll.
-    last_poll: (Instant, Duration),
-    /// Dropped by every wake-up.
-    baseline: Option<Baseline>,
-    watches: Arc<Watches>,
-    /// Keeps the cluster's engine watched.
-    watching: Option<Watching>,
     /// The last iteration did nothing for lack of a lease.
     awaits_lease: bool,
     /// The last iteration found no open operation.
     idle: bool,
-    /// Consecutive polls that timed out.
-    timed_out: u32,
-    /// Another owner may have acted before, and the backend has not been shown this epoch yet.
-    inherited: bool,
     healer: Healer,
-    /// The replacement of a master during which the last poll saw all nodes and got the provisioner's answer.
-    polled_for: Option<OperationId>,
 }
 
 impl Worker {
     pub(crate) fn new(
         shared: Arc<Shared>,
-        (reports, throttle, watches): (Reports, StartupThrottle, Arc<Watches>),
+        poller: Poller,
+        throttle: StartupThrottle,
         cluster: ClusterId,
         handle: Arc<WorkerHandle>,
     ) -> Self {
-        let now = Instant::now();
-        let (least, most) = shared.settings.looks;
         Self {
-            poll_interval: PollInterval::new(least, most),
-            awaits_lease: false,
-            idle: false,
-            timed_out: 0,
-            inherited: true,
             shared,
-            reports,
+            poller,
             throttle,
             cluster,
             handle,
-            began: now,
+            began: Instant::now(),
             jobs: JoinSet::new(),
             running: BTreeMap::new(),
             pauses: BTreeMap::new(),
             in_doubt_calls: Vec::new(),
-            poll_at: now,
-            last_poll: (now, Duration::ZERO),
-            baseline: None,
-            watches,
-            watching: None,
+            awaits_lease: false,
+            idle: false,
             healer: Healer::default(),
-            polled_for: None,
         }
     }
 
@@ -179,7 +142,7 @@ impl Worker {
         }
         handle.lost.cancel();
         // No worker is left to receive events.
-        drop(self.watching.take());
+        self.poller.stop_watching();
         self.jobs.shutdown().await;
     }
 
@@ -199,13 +162,13 @@ impl Worker {
             };
             drop(permit.take());
             let again = handle.next_pause().map_or(again, |pause_at| pause_at.min(again));
-            let (shared, needs_slot) = (&self.shared, self.idle && again >= self.poll_at);
+            let (shared, needs_slot) = (&self.shared, self.idle && again >= self.poller.due());
             let due = async {
                 sleep_until(again).await;
                 if needs_slot { shared.polls.acquire(&shared.metrics.polls_waiting).await } else { None }
             };
             tokio::select! {
-                () = handle.wake.notified() => self.baseline = None,
+                () = handle.wake.notified() => self.poller.drop_baseline(),
                 acquired = due => slot = acquired,
                 () = self.shared.lease.wait(handle.epoch), if std::mem::take(&mut self.awaits_lease) => {}
                 () = handle.park.cancelled(), if !handle.park.is_cancelled() => {}
@@ -218,7 +181,7 @@ impl Worker {
                 }
             }
             if handle.wake.notified().now_or_never().is_some() {
-                self.baseline = None;
+                self.poller.drop_baseline();
             }
         }
         Box::pin(self.release()).await;
@@ -292,7 +255,7 @@ impl Worker {
             return Err(TaskError::Stale);
         }
         if self.occupied(&view)? {
-            return Ok(Some(self.poll_at));
+            return Ok(Some(self.poller.due()));
         }
         let Some(cluster_view) = self.read_cluster(&view)? else { return Ok(None) };
         self.idle = cluster_view.open.is_empty();
@@ -306,36 +269,43 @@ impl Worker {
             self.awaits_lease = true;
             return Ok(Some(Instant::now() + self.shared.jittered(self.shared.settings.resync)));
         }
-        self.follow_hint();
+        self.poller.follow_hint();
         let requested = self.handle.take_poll_request();
-        if requested || self.poll_at <= Instant::now() {
+        if requested || self.poller.due() <= Instant::now() {
             let slot = slot.or_else(|| self.shared.polls.try_acquire());
             if slot.is_none() && self.idle && !requested {
-                return Ok(Some(self.poll_at));
+                return Ok(Some(self.poller.due()));
             }
             if poll_limiter::hold(slot, pin!(self.poll(&cluster_view))).await? {
                 // The view is outdated after the poll. That matters only to operations and healing; any change wakes this worker anyway.
-                return Ok(Some(if self.idle && cluster_view.nodes.is_empty() { self.poll_at } else { Instant::now() }));
+                return Ok(Some(if self.idle && cluster_view.nodes.is_empty() { self.poller.due() } else { Instant::now() }));
             }
         } else {
             drop(slot);
         }
-        let mut again = self.poll_at.min(self.heal(&view, &cluster_view).await?);
+        let mut again = self.poller.due().min(self.heal(&view, &cluster_view).await?);
         for operation in self.runnable(&cluster_view) {
             again = again.min(self.advance(&cluster_view, operation).await?);
         }
         Ok(Some(again))
     }
 
+    /// Polls inline, so that no new step of this worker can outdate the result. Returns false if there was nothing to poll.
+    async fn poll(&mut self, cluster_view: &ClusterView) -> Result<bool, TaskError> {
+        let running = &self.running;
+        let busy: &(dyn Fn(Subject) -> bool + Sync) = &|subject| running.contains_key(&subject);
+        self.poller.poll(cluster_view, (!self.idle || !running.is_empty()).then_some(busy), &mut self.healer).await
+    }
+
     /// Reads the records for an iteration; `None` if the cluster is gone.
     fn read_cluster(&mut self, view: &SharedView) -> Result<Option<ClusterView>, TaskError> {
-        if let Some(baseline) = self.baseline
+        if let Some(baseline) = self.poller.baseline()
             && let Some(cluster_view) = self.shared.endpoint_view(&**view, self.cluster)?
             && baseline.applies_to(&cluster_view.cluster)
         {
             return Ok(Some(cluster_view));
         }
-        self.baseline = None;
+        self.poller.drop_baseline();
         // Earlier owners' steps matter only while their calls may be in doubt.
         let young = self.began.elapsed() <= in_doubt::residual(Kind::ContainerStop, self.shared.settings.tail);
         let waited = !self.handle.awaited_operations().is_empty();
@@ -345,20 +315,10 @@ impl Worker {
     /// Whether the iteration can be skipped: a step of an open operation on the cluster itself is running, and no poll or output is wanted.
     fn occupied(&self, view: &SharedView) -> Result<bool, TaskError> {
         let Some(own) = self.running.get(&Subject::Cluster) else { return Ok(false) };
-        if self.poll_at <= Instant::now() || self.handle.has_requests() {
+        if self.poller.due() <= Instant::now() || self.handle.has_requests() {
             return Ok(false);
         }
         Ok(operation::query::by_id(&**view, own.operation)?.is_some_and(|operation| operation.open()))
-    }
-
-    /// Brings the next poll forward after an engine event, with jitter, so that a restarted engine is not polled for all its clusters at
-    /// once.
-    fn follow_hint(&mut self) {
-        if self.handle.hinted() {
-            let (ended, took) = self.last_poll;
-            let jitter = Duration::from_millis(self.shared.rng.number() % SPREAD_MS);
-            self.poll_at = self.poll_at.min(Instant::now() + poll_interval::hinted(ended.elapsed(), took) + jitter);
-        }
     }
 
     /// Makes the next request of auto-healing if it is due. Returns when to check again. Apply decides, so a repeated request is harmless.
@@ -366,10 +326,10 @@ impl Worker {
         let ClusterView { cluster, nodes, .. } = cluster_view;
         let now_ms = self.shared.handle.now_ms();
         let Some((due_ms, action)) = self.healer.next(&brake::plan(&**view, cluster, nodes)?, cluster, nodes, now_ms) else {
-            return Ok(self.poll_at);
+            return Ok(self.poller.due());
         };
         if due_ms > now_ms {
-            return Ok(self.poll_at.min(Instant::now() + Duration::from_millis(due_ms - now_ms)));
+            return Ok(self.poller.due().min(Instant::now() + Duration::from_millis(due_ms - now_ms)));
         }
         let operation = OperationId::new(self.shared.handle.platform().id());
         // The next request needs a new poll, whatever becomes of this one.
@@ -393,7 +353,7 @@ impl Worker {
             Ok(_) => tracing::warn!(cluster = %self.cluster, ?action, "replacing a failed node"),
             Err(refusal) => tracing::debug!(cluster = %self.cluster, ?action, %refusal.message, "node replacement was refused"),
         }
-        Ok(self.poll_at)
+        Ok(self.poller.due())
     }
 
     /// Drops the calls of operations that were superseded, cancelled or expired.
@@ -455,13 +415,12 @@ impl Worker {
             return Ok(now + Duration::from_millis(backoff_ms));
         }
         if self.running.len() >= self.shared.settings.concurrency {
-            return Ok(self.poll_at); // woken when a step ends
+            return Ok(self.poller.due()); // woken when a step ends
         }
         if is_pending_master_replacement(operation) {
             // The records may be minutes old, and a second master that has failed since must hold the replacement.
-            if self.polled_for != Some(operation.id) {
-                self.poll_at = self.poll_at.min(self.last_poll.0 + self.shared.settings.looks.0);
-                return Ok(self.poll_at);
+            if !self.poller.require_poll_for(operation.id) {
+                return Ok(self.poller.due());
             }
             if !self.healer.replaces_masters {
                 let reason = "the masters of this cluster cannot admit a new one, so no node was changed; create a new cluster instead";
@@ -480,7 +439,7 @@ impl Worker {
             Next::Wait(time) => Ok(now + time),
             Next::Step(plan) => {
                 self.begin(cluster_view, operation, plan).await?;
-                Ok(self.poll_at)
+                Ok(self.poller.due())
             }
             Next::End(state, reason) => {
                 self.end(operation, state, EndDetails { reason: (!reason.is_empty()).then_some(reason), ..EndDetails::default() }).await?;
@@ -607,86 +566,6 @@ impl Worker {
             self.shared.metrics.step(StepOutcome::Unknown);
         }
         Ok(())
-    }
-
-    /// Shows this epoch to the backend before the first change, if the cluster had an earlier owner.
-    async fn announce_epoch(&mut self, cluster_view: &ClusterView) -> Result<(), TaskError> {
-        let view = self.shared.view().await?;
-        let row = ownership::query::of(&*view, self.cluster)?;
-        self.inherited = row.is_some_and(|row| row.reason() != Reason::New);
-        if self.inherited {
-            let caller = self.shared.caller(self.cluster, self.handle.epoch, "list");
-            // Without a response, this is repeated at the next poll; steps do not wait for it.
-            self.inherited = !caller.makes(poll::announce_epoch(&self.shared, cluster_view)).await;
-        }
-        Ok(())
-    }
-
-    /// Polls inline, so that no new step of this worker can outdate the result. Returns false if there was nothing to poll.
-    async fn poll(&mut self, cluster_view: &ClusterView) -> Result<bool, TaskError> {
-        // Applies if there is nothing to poll or the poll is interrupted.
-        self.poll_at = Instant::now() + self.shared.jittered(self.shared.settings.looks.0);
-        self.handle.clear_hint();
-        self.polled_for = None;
-        let baseline = self.baseline.take();
-        let deleting = cluster_view.open.iter().any(|operation| operation.kind() == Kind::ClusterDelete);
-        if self.inherited && (deleting || cluster_view.provisioned().is_none()) {
-            self.announce_epoch(cluster_view).await?;
-        }
-        let caller = |step| self.shared.caller(self.cluster, self.handle.epoch, step);
-        self.watching = poll::engine(&self.shared, cluster_view).await.ok().and_then(|engine| self.watches.watch(engine));
-        let began = Instant::now();
-        let seen = if deleting { None } else { caller("look").makes(poll::run(&self.shared, cluster_view, self.handle.epoch)).await? };
-        self.last_poll = (Instant::now(), began.elapsed());
-        model::fault_point!("look::cluster::after", Err(raft::Error::Timeout.into()));
-        let Some(seen) = seen else { return Ok(false) };
-        self.timed_out = if seen.timed_out() { self.timed_out.saturating_add(1) } else { 0 };
-        if self.timed_out == 1 {
-            return Ok(true); // ignore a single timeout; the next poll follows soon
-        }
-        let unchanged = if seen.healthy() { PollOutcome::Unchanged } else { PollOutcome::Unhealthy };
-        if let Some(baseline) = baseline.filter(|baseline| baseline.matches(seen.digest())) {
-            self.baseline = baseline.after_poll();
-            self.schedule_poll(unchanged);
-            return Ok(true);
-        }
-        let suspects = caller("sweep").makes(poll::remove_orphans(&self.shared, cluster_view, self.handle.epoch, &seen)).await?;
-        let view: SharedView = self.shared.view().await?;
-        let Some(cluster) = model::cluster::query::by_id(&*view, self.cluster)? else { return Ok(true) };
-        self.healer.down = poll::unready_nodes(&seen).filter(|_| cluster_view.cluster.operation.is_none());
-        let busy = |subject: Subject| self.running.contains_key(&subject);
-        let changes = poll::diff(&view, &cluster, self.handle.epoch, &seen, &busy)?;
-        self.schedule_poll(if changes.is_some() { PollOutcome::Changed } else { unchanged });
-        if let Some(changes) = changes {
-            self.reports.submit(changes).await;
-        } else if baseline.is_none() && !suspects && self.idle && self.running.is_empty() && !poll::needs_node_status(cluster_view) {
-            self.baseline = seen.digest().map(|digest| Baseline::new(&cluster_view.cluster, digest));
-        }
-        if seen.has_nodes() {
-            self.ask_about_masters(cluster_view).await;
-        }
-        Ok(true)
-    }
-
-    /// Asks whether the provisioner can replace a master, if one is down or about to be replaced.
-    async fn ask_about_masters(&mut self, cluster_view: &ClusterView) {
-        let pending = cluster_view.open.iter().find(|operation| is_pending_master_replacement(operation));
-        let may_heal =
-            cluster_view.cluster.operation.is_none() && cluster_view.nodes.iter().any(|node| node.master && self.healer.is_down(node));
-        if pending.is_none() && !may_heal {
-            return;
-        }
-        let caller = self.shared.caller(self.cluster, self.handle.epoch, "look");
-        match caller.makes(poll::replaces_masters(&self.shared, cluster_view)).await {
-            Ok(replaces_masters) => {
-                (self.healer.replaces_masters, self.polled_for) = (replaces_masters, pending.map(|operation| operation.id))
-            }
-            Err(error) => tracing::debug!(cluster = %self.cluster, %error, "failed to ask whether a master can be replaced"),
-        }
-    }
-
-    fn schedule_poll(&mut self, outcome: PollOutcome) {
-        self.poll_at = Instant::now() + self.shared.jittered(self.poll_interval.after(outcome));
     }
 
     /// Releases the cluster, so that the next owner need not wait for the lease to expire.

@@ -1,0 +1,179 @@
+//! Polls one cluster for its worker, and keeps the state between polls.
+//!
+//! [`PollSchedule`] decides when, and [`poll`] makes the calls and compares their results with the records.
+
+use std::{sync::Arc, time::Duration};
+
+use model::{
+    id::{ClusterId, OperationId},
+    operation::{Kind, Operation, Subject},
+    ownership::{self, Reason},
+};
+use raft::handle::SharedView;
+use tokio::time::Instant;
+
+use crate::{
+    error::TaskError,
+    reconcile::{
+        baseline::Baseline,
+        cluster_view::ClusterView,
+        healer::Healer,
+        poll,
+        poll_schedule::{PollOutcome, PollSchedule},
+        report::Reports,
+        watches::{Watches, Watching},
+        worker_handle::WorkerHandle,
+    },
+    shared::Shared,
+};
+
+/// Polls triggered by simultaneous events are spread over this many milliseconds.
+const SPREAD_MS: u64 = 500;
+
+/// Whether `operation` replaces a master and has not touched it yet.
+pub(crate) fn is_pending_master_replacement(operation: &Operation) -> bool {
+    operation.roll.as_ref().is_some_and(|roll| roll.needs_quorum && roll.batches == 0)
+}
+
+/// Polls one cluster under one epoch.
+pub(crate) struct Poller {
+    shared: Arc<Shared>,
+    reports: Reports,
+    watches: Arc<Watches>,
+    cluster: ClusterId,
+    handle: Arc<WorkerHandle>,
+    schedule: PollSchedule,
+    /// Dropped by every wake-up.
+    baseline: Option<Baseline>,
+    /// Keeps the cluster's engine watched.
+    watching: Option<Watching>,
+    /// Another owner may have acted before, and the backend has not been shown this epoch yet.
+    inherited: bool,
+    /// The replacement of a master during which the last poll saw all nodes and got the provisioner's answer.
+    polled_for: Option<OperationId>,
+}
+
+impl Poller {
+    pub(crate) fn new(shared: Arc<Shared>, reports: Reports, watches: Arc<Watches>, cluster: ClusterId, handle: Arc<WorkerHandle>) -> Self {
+        let (least, most) = shared.settings.looks;
+        let schedule = PollSchedule::new(Instant::now(), least, most);
+        Self { shared, reports, watches, cluster, handle, schedule, baseline: None, watching: None, inherited: true, polled_for: None }
+    }
+
+    /// Returns the time of the next poll.
+    pub(crate) const fn due(&self) -> Instant {
+        self.schedule.due()
+    }
+
+    /// Returns the last poll that agreed with the records, unless they may have changed since.
+    pub(crate) const fn baseline(&self) -> Option<Baseline> {
+        self.baseline
+    }
+
+    /// Makes the next poll compare the records again.
+    pub(crate) const fn drop_baseline(&mut self) {
+        self.baseline = None;
+    }
+
+    pub(crate) fn stop_watching(&mut self) {
+        self.watching = None;
+    }
+
+    /// Brings the next poll forward after an engine event, with jitter, so that a restarted engine is not polled for all its clusters at
+    /// once.
+    pub(crate) fn follow_hint(&mut self) {
+        if self.handle.hinted() {
+            self.schedule.hint(Instant::now(), Duration::from_millis(self.shared.rng.number() % SPREAD_MS));
+        }
+    }
+
+    /// Whether the last poll saw all nodes during this replacement of a master. If not, the next poll is brought forward.
+    pub(crate) fn require_poll_for(&mut self, replacement: OperationId) -> bool {
+        let polled = self.polled_for == Some(replacement);
+        if !polled {
+            self.schedule.expedite();
+        }
+        polled
+    }
+
+    /// Polls, reports the differences from the records, and gives `healer` its evidence. `busy` tells which subjects have a running step;
+    /// it is `None` if no operation is open and no step runs. Returns false if there was nothing to poll.
+    pub(crate) async fn poll(
+        &mut self,
+        cluster_view: &ClusterView,
+        busy: Option<&(dyn Fn(Subject) -> bool + Sync)>,
+        healer: &mut Healer,
+    ) -> Result<bool, TaskError> {
+        self.schedule.begin(Instant::now(), |span| self.shared.jittered(span));
+        self.handle.clear_hint();
+        self.polled_for = None;
+        let baseline = self.baseline.take();
+        let deleting = cluster_view.open.iter().any(|operation| operation.kind() == Kind::ClusterDelete);
+        if self.inherited && (deleting || cluster_view.provisioned().is_none()) {
+            self.announce_epoch(cluster_view).await?;
+        }
+        let caller = |step| self.shared.caller(self.cluster, self.handle.epoch, step);
+        self.watching = poll::engine(&self.shared, cluster_view).await.ok().and_then(|engine| self.watches.watch(engine));
+        let began = Instant::now();
+        let seen = if deleting { None } else { caller("look").makes(poll::run(&self.shared, cluster_view, self.handle.epoch)).await? };
+        self.schedule.responded(began, Instant::now());
+        model::fault_point!("look::cluster::after", Err(raft::Error::Timeout.into()));
+        let Some(seen) = seen else { return Ok(false) };
+        if !self.schedule.accepts(seen.timed_out()) {
+            return Ok(true);
+        }
+        let unchanged = if seen.healthy() { PollOutcome::Unchanged } else { PollOutcome::Unhealthy };
+        if let Some(baseline) = baseline.filter(|baseline| baseline.matches(seen.digest())) {
+            self.baseline = baseline.after_poll();
+            self.finish(unchanged);
+            return Ok(true);
+        }
+        let suspects = caller("sweep").makes(poll::remove_orphans(&self.shared, cluster_view, self.handle.epoch, &seen)).await?;
+        let view: SharedView = self.shared.view().await?;
+        let Some(cluster) = model::cluster::query::by_id(&*view, self.cluster)? else { return Ok(true) };
+        healer.down = poll::unready_nodes(&seen).filter(|_| cluster_view.cluster.operation.is_none());
+        let changes = poll::diff(&view, &cluster, self.handle.epoch, &seen, &|subject| busy.is_some_and(|busy| busy(subject)))?;
+        self.finish(if changes.is_some() { PollOutcome::Changed } else { unchanged });
+        if let Some(changes) = changes {
+            self.reports.submit(changes).await;
+        } else if baseline.is_none() && !suspects && busy.is_none() && !poll::needs_node_status(cluster_view) {
+            self.baseline = seen.digest().map(|digest| Baseline::new(&cluster_view.cluster, digest));
+        }
+        if seen.has_nodes() {
+            self.ask_about_masters(cluster_view, healer).await;
+        }
+        Ok(true)
+    }
+
+    fn finish(&mut self, outcome: PollOutcome) {
+        self.schedule.finish(outcome, Instant::now(), |span| self.shared.jittered(span));
+    }
+
+    /// Shows this epoch to the backend before the first change, if the cluster had an earlier owner.
+    async fn announce_epoch(&mut self, cluster_view: &ClusterView) -> Result<(), TaskError> {
+        let view = self.shared.view().await?;
+        let row = ownership::query::of(&*view, self.cluster)?;
+        self.inherited = row.is_some_and(|row| row.reason() != Reason::New);
+        if self.inherited {
+            let caller = self.shared.caller(self.cluster, self.handle.epoch, "list");
+            // Without a response, this is repeated at the next poll; steps do not wait for it.
+            self.inherited = !caller.makes(poll::announce_epoch(&self.shared, cluster_view)).await;
+        }
+        Ok(())
+    }
+
+    /// Asks whether the provisioner can replace a master, if one is down or about to be replaced.
+    async fn ask_about_masters(&mut self, cluster_view: &ClusterView, healer: &mut Healer) {
+        let pending = cluster_view.open.iter().find(|operation| is_pending_master_replacement(operation));
+        let may_heal =
+            cluster_view.cluster.operation.is_none() && cluster_view.nodes.iter().any(|node| node.master && healer.is_down(node));
+        if pending.is_none() && !may_heal {
+            return;
+        }
+        let caller = self.shared.caller(self.cluster, self.handle.epoch, "look");
+        match caller.makes(poll::replaces_masters(&self.shared, cluster_view)).await {
+            Ok(replaces_masters) => (healer.replaces_masters, self.polled_for) = (replaces_masters, pending.map(|operation| operation.id)),
+            Err(error) => tracing::debug!(cluster = %self.cluster, %error, "failed to ask whether a master can be replaced"),
+        }
+    }
+}
