@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Benchmarks the release build; `--help` lists the benchmarks, and docs/benchmarks.md gives their methods.
+# Benchmarks the release build; `--help` lists the benchmarks, and docs/reference/benchmarks.md gives their methods.
 # JEROBOAM_BINARY names a release build to measure instead of this clone's.
 . "$(dirname "$0")/env.sh"
 scripts/install.sh

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# config-reference.sh [--check]: generates docs/configuration.md from the default configuration, or checks that the page is current.
+# config-reference.sh [--check]: generates docs/reference/configuration.md from the default configuration, or checks that the page is current.
 . "$(dirname "$0")/env.sh"
 
-page=docs/configuration.md
+page=docs/reference/configuration.md
 generate() { awk -f tests/docs/config-reference.awk node/src/config/default.toml; }
 
 case "${1:-}" in

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Tests the Helm chart on a one-node Kubernetes with a real kubelet, kube-proxy and CoreDNS. The node is a runc container with its own
-# namespaces and cgroups and no route out. It needs root, and micromamba for the first run. docs/helm.md lists the checks.
+# namespaces and cgroups and no route out. It needs root, and micromamba for the first run. docs/operating/helm.md lists the checks.
 caller=$PWD
 . "$(dirname "$0")/env.sh"
 . scripts/machines/programs.sh

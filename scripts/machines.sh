@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # A test cloud whose servers boot: the OpenStack of openstack.sh in network, mount and process namespaces that have no route out. Servers are
-# containers with systemd and cloud-init. It needs root. docs/testing.md describes it.
+# containers with systemd and cloud-init. It needs root. docs/internals/testing.md describes it.
 caller=$PWD
 . "$(dirname "$0")/env.sh"
 . scripts/packages.sh

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # record-compat.sh [COMMIT]: records the compatibility fixture of the cluster version that a commit has; default HEAD. If that version has one
-# already, the commit is a later release, and gets a fixture under its own name. See docs/compatibility.md.
+# already, the commit is a later release, and gets a fixture under its own name. See docs/internals/compatibility.md.
 . "$(dirname "$0")/env.sh"
 
 commit="${1:-HEAD}"

@@ -1,5 +1,5 @@
 # Prometheus alert rules for Jeroboam. Scrape each Raft group as one job whose name contains "jeroboam".
-# `runbook` is a path in the source tree; docs/monitoring.md explains the setup. Check changes with `make monitoring`.
+# `runbook` is a path in the source tree; docs/operating/monitoring.md explains the setup. Check changes with `make monitoring`.
 groups:
   - name: jeroboam-availability
     rules:
@@ -10,7 +10,7 @@ groups:
           severity: critical
         annotations:
           summary: "No Jeroboam member can be scraped."
-          runbook: docs/runbook.md#jeroboamdown
+          runbook: docs/operating/runbook.md#jeroboamdown
 
       - alert: JeroboamQuorumLost
         expr: max by (job) (jeroboam_raft_has_leader) == 0
@@ -19,7 +19,7 @@ groups:
           severity: critical
         annotations:
           summary: "The Raft group {{ $labels.job }} has no leader with a quorum, and refuses requests."
-          runbook: docs/runbook.md#jeroboamquorumlost
+          runbook: docs/operating/runbook.md#jeroboamquorumlost
 
       - alert: JeroboamQuorumAtRisk
         expr: |-
@@ -30,7 +30,7 @@ groups:
           severity: critical
         annotations:
           summary: "The Raft group {{ $labels.job }} loses its quorum if one more voter fails."
-          runbook: docs/runbook.md#jeroboamquorumatrisk
+          runbook: docs/operating/runbook.md#jeroboamquorumatrisk
 
       - alert: JeroboamMemberDown
         expr: up{job=~".*jeroboam.*"} == 0 and on (job) max by (job) (up) == 1
@@ -39,7 +39,7 @@ groups:
           severity: warning
         annotations:
           summary: "The member {{ $labels.instance }} cannot be scraped."
-          runbook: docs/runbook.md#jeroboammemberdown
+          runbook: docs/operating/runbook.md#jeroboammemberdown
 
       - alert: JeroboamMemberNotReady
         expr: jeroboam_raft_ready == 0 and on (job) max by (job) (jeroboam_raft_has_leader) == 1
@@ -48,7 +48,7 @@ groups:
           severity: warning
         annotations:
           summary: "The member {{ $labels.instance }} serves no requests, although its group has a leader."
-          runbook: docs/runbook.md#jeroboammembernotready
+          runbook: docs/operating/runbook.md#jeroboammembernotready
 
       - alert: JeroboamMemberRestarting
         expr: changes(jeroboam_raft_incarnation[15m]) > 3
@@ -56,7 +56,7 @@ groups:
           severity: warning
         annotations:
           summary: "The member {{ $labels.instance }} has restarted {{ $value }} times in 15 minutes."
-          runbook: docs/runbook.md#jeroboammemberrestarting
+          runbook: docs/operating/runbook.md#jeroboammemberrestarting
 
       - alert: JeroboamLeaderChanging
         expr: sum by (job) (resets(jeroboam_raft_is_leader[15m])) > 3
@@ -64,7 +64,7 @@ groups:
           severity: warning
         annotations:
           summary: "The Raft group {{ $labels.job }} has lost its leader {{ $value }} times in 15 minutes."
-          runbook: docs/runbook.md#jeroboamleaderchanging
+          runbook: docs/operating/runbook.md#jeroboamleaderchanging
 
       - alert: JeroboamLatencyHigh
         expr: jeroboam_raft_latency_seconds > 0.075
@@ -73,7 +73,7 @@ groups:
           severity: warning
         annotations:
           summary: "The network or disk of {{ $labels.instance }} is slow enough to delay a failover."
-          runbook: docs/runbook.md#jeroboamlatencyhigh
+          runbook: docs/operating/runbook.md#jeroboamlatencyhigh
 
       - alert: JeroboamRequestsFailing
         expr: |-
@@ -84,7 +84,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $value | humanizePercentage }} of the requests to {{ $labels.job }} fail with a server error."
-          runbook: docs/runbook.md#jeroboamrequestsfailing
+          runbook: docs/operating/runbook.md#jeroboamrequestsfailing
 
       - alert: JeroboamFileDescriptorsLow
         expr: process_open_fds / process_max_fds > 0.9 and on (job, instance) jeroboam_build_info
@@ -93,7 +93,7 @@ groups:
           severity: warning
         annotations:
           summary: "The member {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors."
-          runbook: docs/runbook.md#jeroboamfiledescriptorslow
+          runbook: docs/operating/runbook.md#jeroboamfiledescriptorslow
 
   - name: jeroboam-data
     rules:
@@ -104,7 +104,7 @@ groups:
           severity: critical
         annotations:
           summary: "The disk of {{ $labels.instance }} is nearly full. If it is a voter, all members refuse creates and updates."
-          runbook: docs/runbook.md#jeroboamdiskfull
+          runbook: docs/operating/runbook.md#jeroboamdiskfull
 
       - alert: JeroboamDiskFillingUp
         expr: |-
@@ -115,7 +115,7 @@ groups:
           severity: warning
         annotations:
           summary: "The disk of {{ $labels.instance }} has only {{ $value | humanize1024 }}B free."
-          runbook: docs/runbook.md#jeroboamdiskfillingup
+          runbook: docs/operating/runbook.md#jeroboamdiskfillingup
 
       - alert: JeroboamFsyncSlow
         expr: histogram_quantile(0.99, rate(jeroboam_log_fsync_duration_seconds_bucket[5m])) > 0.25
@@ -124,7 +124,7 @@ groups:
           severity: warning
         annotations:
           summary: "One fsync in a hundred takes over {{ $value | humanizeDuration }} on {{ $labels.instance }}."
-          runbook: docs/runbook.md#jeroboamfsyncslow
+          runbook: docs/operating/runbook.md#jeroboamfsyncslow
 
       - alert: JeroboamDataLoss
         expr: jeroboam_raft_data_loss_alarm == 1
@@ -132,7 +132,7 @@ groups:
           severity: critical
         annotations:
           summary: "The member {{ $labels.instance }} reports that the Raft group has lost acknowledged writes."
-          runbook: docs/runbook.md#jeroboamdataloss
+          runbook: docs/operating/runbook.md#jeroboamdataloss
 
       - alert: JeroboamStateDiverged
         expr: jeroboam_raft_digest_mismatches > 0
@@ -140,7 +140,7 @@ groups:
           severity: critical
         annotations:
           summary: "The state of {{ $labels.instance }} differs from another member's."
-          runbook: docs/runbook.md#jeroboamstatediverged
+          runbook: docs/operating/runbook.md#jeroboamstatediverged
 
       - alert: JeroboamDigestCheckStalled
         expr: |-
@@ -151,7 +151,7 @@ groups:
           severity: warning
         annotations:
           summary: "The member {{ $labels.instance }} applies writes, but has not compared its state with another member's for an hour."
-          runbook: docs/runbook.md#jeroboamdigestcheckstalled
+          runbook: docs/operating/runbook.md#jeroboamdigestcheckstalled
 
       - alert: JeroboamBackupFailed
         expr: increase(jeroboam_backup_failures_total[1h]) > 0
@@ -159,7 +159,7 @@ groups:
           severity: warning
         annotations:
           summary: "A scheduled backup has failed on {{ $labels.instance }}."
-          runbook: docs/runbook.md#jeroboambackupfailed
+          runbook: docs/operating/runbook.md#jeroboambackupfailed
 
       - alert: JeroboamBackupStale
         expr: |-
@@ -171,7 +171,7 @@ groups:
           severity: critical
         annotations:
           summary: "The Raft group {{ $labels.job }} has had no scheduled backup for {{ $value | humanizeDuration }}."
-          runbook: docs/runbook.md#jeroboambackupstale
+          runbook: docs/operating/runbook.md#jeroboambackupstale
 
   - name: jeroboam-clusters
     rules:
@@ -182,7 +182,7 @@ groups:
           severity: warning
         annotations:
           summary: "Clusters of {{ $labels.job }} have no owner that can act on them."
-          runbook: docs/runbook.md#jeroboamclustersunowned
+          runbook: docs/operating/runbook.md#jeroboamclustersunowned
 
       - alert: JeroboamLeasesExpiring
         expr: increase(jeroboam_ownership_lease_expirations_total[15m]) > 3 or increase(jeroboam_ownership_fenced_writes_total[15m]) > 10
@@ -191,7 +191,7 @@ groups:
           severity: warning
         annotations:
           summary: "The member {{ $labels.instance }} keeps losing its lease or its clusters."
-          runbook: docs/runbook.md#jeroboamleasesexpiring
+          runbook: docs/operating/runbook.md#jeroboamleasesexpiring
 
       - alert: JeroboamPinsUnmet
         expr: sum by (job) (jeroboam_ownership_unmet_pins) > 0
@@ -200,7 +200,7 @@ groups:
           severity: info
         annotations:
           summary: "{{ $value }} clusters of {{ $labels.job }} are not on the member that they are pinned to."
-          runbook: docs/runbook.md#jeroboampinsunmet
+          runbook: docs/operating/runbook.md#jeroboampinsunmet
 
       - alert: JeroboamOperationsStuck
         expr: sum by (job, cause) (jeroboam_operations_stuck) > 0
@@ -209,7 +209,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $value }} operations of {{ $labels.job }} are stuck ({{ $labels.cause }})."
-          runbook: docs/runbook.md#jeroboamoperationsstuck
+          runbook: docs/operating/runbook.md#jeroboamoperationsstuck
 
       - alert: JeroboamClusterCaExpiring
         expr: min by (job, kind) (jeroboam_cluster_ca_expiry_seconds) < 30 * 86400
@@ -217,7 +217,7 @@ groups:
           severity: warning
         annotations:
           summary: "A cluster's {{ $labels.kind }} CA expires within 30 days, or has expired."
-          runbook: docs/runbook.md#jeroboamclustercaexpiring
+          runbook: docs/operating/runbook.md#jeroboamclustercaexpiring
 
   - name: jeroboam-exports
     rules:
@@ -228,7 +228,7 @@ groups:
           severity: warning
         annotations:
           summary: "The audit sink {{ $labels.sink }} does not accept records."
-          runbook: docs/runbook.md#jeroboamauditdeliveryfailing
+          runbook: docs/operating/runbook.md#jeroboamauditdeliveryfailing
 
       - alert: JeroboamAuditEventsLost
         expr: delta((max by (job, sink) (jeroboam_audit_lost_events))[1h:1m]) > 0
@@ -236,7 +236,7 @@ groups:
           severity: critical
         annotations:
           summary: "Events were dropped before they reached the audit sink {{ $labels.sink }}."
-          runbook: docs/runbook.md#jeroboamauditeventslost
+          runbook: docs/operating/runbook.md#jeroboamauditeventslost
 
       - alert: JeroboamSpansDropped
         expr: sum by (job, instance) (rate(jeroboam_trace_spans_total{outcome!="exported"}[5m])) > 0
@@ -245,4 +245,4 @@ groups:
           severity: info
         annotations:
           summary: "The member {{ $labels.instance }} drops trace spans."
-          runbook: docs/runbook.md#jeroboamspansdropped
+          runbook: docs/operating/runbook.md#jeroboamspansdropped

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the `sh` blocks of docs/quickstart.md in one shell, in a temporary directory, and checks their output.
+# Runs the `sh` blocks of docs/guide/quickstart.md in one shell, in a temporary directory, and checks their output.
 # Only the ports and the container image differ from the page, so that the test needs neither port 9511 nor a registry.
 # shellcheck source=scripts/env.sh
 . "$(dirname "$0")/../../scripts/env.sh"
@@ -23,7 +23,7 @@ cat >"$work/commands.sh" <<'PRELUDE'
 trap 'printf %s "${cluster:-}" >cluster; jobs -pr | xargs -r kill -KILL; wait' EXIT
 set -euxo pipefail
 PRELUDE
-awk '/^```/ { copy = $0 == "```sh"; next } copy' docs/quickstart.md |
+awk '/^```/ { copy = $0 == "```sh"; next } copy' docs/guide/quickstart.md |
     sed "s/127\.0\.0\.1:9511/127.0.0.1:$api_port/g; s|^image=busybox\$|image=jeroboam/busybox:1|" >>"$work/commands.sh"
 grep -q "127.0.0.1:$api_port" "$work/commands.sh" || fail "the page no longer names 127.0.0.1:9511"
 grep -qx image=jeroboam/busybox:1 "$work/commands.sh" || fail "the page no longer has the line image=busybox"
@@ -33,7 +33,7 @@ if ! env -i -C "$work" HOME="$work" PATH="$CARGO_TARGET_DIR/debug:$PATH" \
     JEROBOAM__API__LISTEN="127.0.0.1:$api_port" JEROBOAM__PEER__LISTEN="127.0.0.1:$peer_port" \
     timeout --kill-after=3 35 bash commands.sh >"$work/output" 2>"$work/trace" </dev/null; then
     tail -n 18 "$work/output" "$work/quickstart.log" "$work/trace" || true
-    fail "a command of docs/quickstart.md failed, or they took more than 35 s"
+    fail "a command of docs/guide/quickstart.md failed, or they took more than 35 s"
 fi
 cat "$work/output"
 for expected in '"status": "CREATE_COMPLETE"' '^hello$' '^Linux$' ': healthy'; do

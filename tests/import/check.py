@@ -1,4 +1,4 @@
-"""Migrates from a real Magnum as docs/from-magnum.md describes it. scripts/import-magnum.sh runs this.
+"""Migrates from a real Magnum as docs/operating/from-magnum.md describes it. scripts/import-magnum.sh runs this.
 
 usage: check.py JEROBOAM OPENSTACK DIRECTORY KEYSTONE_PORT
 """

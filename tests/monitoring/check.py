@@ -71,7 +71,7 @@ def check_metrics(prometheus: Prometheus) -> None:
         served |= set(re.findall(r"^# TYPE (\w+)", current, re.MULTILINE))
     passed(f"promtool accepts the {len(served)} current metrics")
 
-    documented = set(re.findall(CURRENT_NAME, Path("docs/monitoring.md").read_text()))
+    documented = set(re.findall(CURRENT_NAME, Path("docs/operating/monitoring.md").read_text()))
     assert served == documented, f"served or documented, but not both: {served ^ documented}"
     stored = set(prometheus.get("label/__name__/values"))
     used = set(re.findall(CURRENT_NAME, (SHIPPED / "alerts.yml").read_text()))

@@ -1,4 +1,4 @@
-# docs/helm.md is the manual of this chart.
+# docs/operating/helm.md is the manual of this chart.
 
 image:
   # Required: the repository to which you pushed the image from `make package`.
@@ -11,7 +11,7 @@ image:
 # The number of members: 1, 3, 5 or 7. Remove members from the Raft group before you lower it.
 replicas: 3
 
-# Jeroboam's configuration (docs/configuration.md), as nested maps. It is stored in a Secret.
+# Jeroboam's configuration (docs/reference/configuration.md), as nested maps. It is stored in a Secret.
 config:
   drivers:
     docker:

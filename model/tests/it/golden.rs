@@ -1,7 +1,7 @@
 //! Golden logs: entries that an earlier release applied must still give the same outcomes and the same rows, byte for byte.
 //!
 //! A golden log holds every entry that the tests of this crate applied at one commit, a history per test. A line is `# test name`, or
-//! `index term time payload digest`. See docs/compatibility.md for how to record one.
+//! `index term time payload digest`. See docs/internals/compatibility.md for how to record one.
 
 use std::{cell::RefCell, fmt::Write as _, fs::File, io::Write as _, path::Path, process};
 

@@ -50,7 +50,7 @@ pub(super) fn check(config: &Config, now_ms: u64) -> Vec<Finding> {
 
 /// With discovery, members sign their own certificates, which last as long as the CA.
 fn shared_ca(directory: &Path, now_s: i64) -> Vec<Finding> {
-    let cure = "put a valid ca.pem and its ca.key into peer.tls_dir; see docs/helm.md#replace-the-peer-ca";
+    let cure = "put a valid ca.pem and its ca.key into peer.tls_dir; see docs/operating/helm.md#replace-the-peer-ca";
     match credentials::check(directory) {
         Ok(()) => list(directory).iter().map(|(path, pem)| evaluate(path, pem, now_s, cure)).collect(),
         Err(error) => vec![Finding::fail(CHECK, error, cure)],

@@ -8,7 +8,9 @@ const CHECK: &str = "member";
 /// Reports an outage, each alarm, and members that are down or not ready.
 pub(super) fn evaluate(report: &Report) -> Vec<Finding> {
     let member = report.asked;
-    let alarm = |alarm| Finding::fail(CHECK, format!("alarm: {alarm}"), "see docs/failures.md; `jeroboam status` shows the members");
+    let alarm = |alarm| {
+        Finding::fail(CHECK, format!("alarm: {alarm}"), "see docs/operating/troubleshooting.md; `jeroboam status` shows the members")
+    };
     let mut findings: Vec<Finding> = report.alarms.iter().map(alarm).collect();
     let down: Vec<String> = report.members.iter().filter(|row| row.is_missing()).map(|row| row.number.to_string()).collect();
     if let Some(reason) = report.outage() {

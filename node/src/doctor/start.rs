@@ -108,7 +108,9 @@ fn restarts(config: &Config, store: &Store) -> Result<(Finding, String), Error> 
     }
     let conflict = store.directory.conflict().map_err(membership::directory_error)?;
     let finding = match (conflict, store.directory.repair().map_err(membership::directory_error)?.filter(|repair| repair.certain)) {
-        (Some(reason), _) => Finding::fail(CHECK, raft::Loss::Conflict(member), format!("see docs/failures.md; the evidence: {reason}")),
+        (Some(reason), _) => {
+            Finding::fail(CHECK, raft::Loss::Conflict(member), format!("see docs/operating/troubleshooting.md; the evidence: {reason}"))
+        }
         (None, Some(repair)) => {
             let cure = "start it while the other voters run, so that they repair it; without them, run `jeroboam recover`";
             Finding::fail(CHECK, format!("member {member} has lost data: {}", repair.reason), cure)

@@ -1,4 +1,4 @@
-//! The compatibility gate: this build against the fixture of every cluster version and release. See docs/compatibility.md.
+//! The compatibility gate: this build against the fixture of every cluster version and release. See docs/internals/compatibility.md.
 
 use std::path::Path;
 

@@ -87,10 +87,10 @@ fn every_alert_links_to_its_own_runbook_entry() {
     let mut alerts = BTreeSet::new();
     for rule in rules["groups"].as_array().unwrap().iter().flat_map(|group| group["rules"].as_array().unwrap()) {
         let name = rule["alert"].as_str().unwrap();
-        assert_eq!(rule["annotations"]["runbook"], format!("docs/runbook.md#{}", name.to_lowercase()));
+        assert_eq!(rule["annotations"]["runbook"], format!("docs/operating/runbook.md#{}", name.to_lowercase()));
         assert!(alerts.insert(name), "{name} is defined twice");
     }
-    let (runbook, scenarios) = (read("docs/runbook.md"), read("deploy/monitoring/alerts_test.yml"));
+    let (runbook, scenarios) = (read("docs/operating/runbook.md"), read("deploy/monitoring/alerts_test.yml"));
     assert_eq!(alerts, runbook.lines().filter_map(|line| line.strip_prefix("### ")).collect());
     assert!(!alerts.is_empty());
     for name in alerts {

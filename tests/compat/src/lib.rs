@@ -1,7 +1,8 @@
 //! The compatibility gate: records the data and the interfaces of a release, and checks a later build against the record.
 //!
 //! Both sides run the same code against a `jeroboam` binary, from outside. A fixture is the directory `fixtures/vN` of one cluster version, or
-//! `fixtures/COMMIT` of a later release with that version; docs/compatibility.md describes its files. The golden logs in it are replayed by the tests of `model`.
+//! `fixtures/COMMIT` of a later release with that version; docs/internals/compatibility.md describes its files. The golden logs in it
+//! are replayed by the tests of `model`.
 
 mod backup;
 mod cli;

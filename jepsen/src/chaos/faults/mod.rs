@@ -1,4 +1,4 @@
-//! Campaigns on the [testbed](crate::testbed): seeded combinations of faults, and scripted scenarios. See `docs/fault-testing.md`.
+//! Campaigns on the [testbed](crate::testbed): seeded combinations of faults, and scripted scenarios. See `docs/internals/testing.md`.
 //!
 //! This file is the supervisor. It starts each run as a [`Job`] in a sandbox of its own, so that runs cannot disturb each other's
 //! network, and collects the results.
