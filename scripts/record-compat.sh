@@ -38,9 +38,8 @@ record_golden_log() {
 
 cargo build --locked --workspace --bin jeroboam --bin record-compat
 # RocksDB writes the host name into its files.
-as_root unshare --uts sh -c 'hostname fixture && exec "$@"' - "$CARGO_TARGET_DIR/debug/record-compat" "$binary" "$name"
+as_root unshare --uts sh -c 'hostname fixture && exec "$@"' - "$CARGO_TARGET_DIR/debug/record-compat" "$binary" "$source/Makefile" "$name"
 as_root chown -R "$(id -u):$(id -g)" "$fixture"
 # A later release applies entries as its cluster version does.
 [ "$name" != "$version" ] || record_golden_log
-git show "$commit:Makefile" | sed -n 's/^\([a-z-]*\):.*/\1/p' | sort >"$fixture/make-targets.txt"
 du -h "$fixture"/*

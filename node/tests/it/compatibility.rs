@@ -1,8 +1,11 @@
-//! The compatibility gate: this build against the fixture of every cluster version and release. See docs/internals/compatibility.md.
+//! The compatibility gate: this build against the fixture of every cluster version and release, and against all released interfaces. See
+//! docs/internals/compatibility.md.
+//!
+//! Each test also shows that the gate fails when an interface is missing.
 
 use std::path::Path;
 
-use compat::Fixture;
+use compat::{Fixture, Interfaces, Kind};
 
 fn fixtures() -> impl Iterator<Item = Fixture> {
     (model::version::FIRST..=model::VERSION).map(Fixture::new).chain(Fixture::releases())
@@ -16,10 +19,35 @@ fn assert_unbroken(fixture: &Fixture, broken: &[String]) {
     assert!(broken.is_empty(), "this build breaks {fixture:?}:\n{}", broken.join("\n"));
 }
 
+/// Asserts that `lost` has one entry, which names the interface that the test has made up.
+fn assert_only_lost(lost: &[String], made_up: &str) {
+    assert!(matches!(lost, [only] if only.contains(made_up)), "expected only {made_up}, but this build lacks:\n{}", lost.join("\n"));
+}
+
+/// Returns the released interfaces, and one that this build lacks.
+fn released_with(kind: Kind, made_up: &str) -> Interfaces {
+    let mut released = Interfaces::released().unwrap();
+    released.list_mut(kind).insert(made_up.to_owned());
+    released
+}
+
 #[tokio::test]
 async fn released_data_opens_and_the_api_keeps_its_routes_fields_and_metrics() {
-    let check = |fixture: Fixture| async move { assert_unbroken(&fixture, &fixture.check_server(binary()).await.unwrap()) };
-    futures::future::join_all(fixtures().map(check)).await;
+    let check = |fixture: Fixture| async move {
+        let (broken, served) = fixture.check_server(binary()).await.unwrap();
+        assert_unbroken(&fixture, &broken);
+        (fixture, served)
+    };
+    let all = futures::future::join_all(fixtures().map(check)).await;
+    // Some metrics and fields appear only at the newest cluster version.
+    let (newest, served) = all.iter().find(|(fixture, _)| *fixture == Fixture::new(model::VERSION)).unwrap();
+    let released = Interfaces::released().unwrap();
+    assert_unbroken(newest, &released.lost_by_server(served));
+    for kind in [Kind::Routes, Kind::Fields, Kind::CliFields, Kind::Metrics] {
+        let (mut served, removed) = (served.clone(), released.clone().list_mut(kind).pop_first().unwrap());
+        served.list_mut(kind).remove(&removed);
+        assert_only_lost(&released.lost_by_server(&served), &removed);
+    }
 }
 
 #[tokio::test]
@@ -32,19 +60,16 @@ async fn released_backups_restore_whole() {
 
 #[test]
 fn released_commands_and_flags_still_work() {
-    assert_eq!(Fixture::check_flags(fixtures(), binary()).unwrap(), [""; 0]);
+    assert_only_lost(&released_with(Kind::Flags, "jeroboam status --removed").lost_flags(binary()).unwrap(), "--removed");
 }
 
 #[test]
 fn released_config_keys_and_exit_codes_still_work() {
-    for fixture in fixtures() {
-        assert_unbroken(&fixture, &fixture.check_config_and_exit_codes(binary()).unwrap());
-    }
+    let released = released_with(Kind::ConfigKeys, "api.removed = 1");
+    assert_only_lost(&released.lost_config_keys_and_exit_codes(binary()).unwrap(), "api.removed");
 }
 
 #[test]
 fn released_make_targets_still_exist() {
-    for fixture in fixtures() {
-        assert_unbroken(&fixture, &fixture.check_make_targets(include_str!("../../../Makefile")).unwrap());
-    }
+    assert_only_lost(&released_with(Kind::MakeTargets, "removed").lost_make_targets(include_str!("../../../Makefile")), "lost removed");
 }

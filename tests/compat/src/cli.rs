@@ -88,12 +88,20 @@ pub(crate) fn config_keys(binary: &Path) -> Result<Lines> {
     Ok(lines)
 }
 
-/// The error, if `binary` rejects a configuration file that sets all these keys.
-pub(crate) fn rejected_config_keys(binary: &Path, keys: &Lines) -> Result<Option<String>> {
+/// The lines of [`config_keys`] that `binary` does not accept. Each has a file of its own, because the list holds a key's former names and
+/// defaults too.
+pub(crate) fn rejected_config_keys(binary: &Path, keys: &Lines) -> Result<Vec<String>> {
     let file = tempfile::NamedTempFile::new()?;
-    std::fs::write(&file, keys.iter().map(|line| format!("{line}\n")).collect::<String>())?;
     let arguments = ["config", "show", "--config", &file.path().display().to_string(), "--set", "peer.insecure=true"];
-    Ok(stdout(binary, &arguments).err().map(|error| error.to_string()))
+    let mut rejected = Vec::new();
+    for line in keys {
+        std::fs::write(&file, line)?;
+        let output = run(binary, &arguments)?;
+        if !output.status.success() {
+            rejected.push(format!("{line}: {}", String::from_utf8_lossy(&output.stderr).trim()));
+        }
+    }
+    Ok(rejected)
 }
 
 pub(crate) fn exit_codes(binary: &Path) -> Result<Lines> {

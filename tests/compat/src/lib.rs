@@ -7,6 +7,7 @@
 mod backup;
 mod cli;
 mod group;
+mod interfaces;
 mod json;
 mod observe;
 mod openapi;
@@ -21,26 +22,27 @@ use std::{
 use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
 
-pub use crate::group::Group;
+pub use crate::{
+    group::Group,
+    interfaces::{Interfaces, Kind},
+};
 
 const DATA: &str = "data.tar.gz";
 const BACKUP: &str = "state.backup";
 const DIGESTS: &str = "digests.txt";
 const RESPONSES: &str = "responses.json";
-const FLAGS: &str = "flags.txt";
-const CONFIG_KEYS: &str = "config-keys.txt";
-const EXIT_CODES: &str = "exit-codes.txt";
+const HEADERS: &str = "headers.txt";
 
 /// The releases that came after the commit of their cluster version.
 const RELEASES: [&str; 1] = ["bbea2ef"];
 /// The subnet of the first of those releases. Cluster versions use their own number.
 const RELEASE_SUBNET: u32 = 200;
 
-/// A list in a fixture: one fact per line.
-type Lines = BTreeSet<String>;
+/// A list with one fact per line.
+pub type Lines = BTreeSet<String>;
 
 /// The record of one cluster version or release.
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq)]
 pub struct Fixture {
     /// The third byte of its members' addresses.
     subnet: u32,
@@ -72,8 +74,8 @@ impl Fixture {
         self.directory.join(BACKUP).exists()
     }
 
-    /// Writes the fixture from the behaviour of `binary`.
-    pub async fn record(&self, binary: &Path) -> Result<()> {
+    /// Writes the fixture from the behaviour of `binary`, and adds its interfaces and the targets of `makefile` to the released ones.
+    pub async fn record(&self, binary: &Path, makefile: &Path) -> Result<()> {
         fs::create_dir_all(&self.directory)?;
         let mut group = Group::new(binary, self.subnet).await?;
         populate::populate(&mut group).await?;
@@ -82,48 +84,27 @@ impl Fixture {
         backup::save(self.restore(binary).await?, &self.directory.join(BACKUP)).await?;
         let observed = self.observe(binary).await?;
         fs::write(self.directory.join(RESPONSES), format!("{:#}\n", observed.responses))?;
-        let offline = [(FLAGS, cli::flags(binary)?), (CONFIG_KEYS, cli::config_keys(binary)?), (EXIT_CODES, cli::exit_codes(binary)?)];
-        for (name, lines) in observed.lists.into_iter().chain(offline) {
-            fs::write(self.directory.join(name), lines.iter().map(|line| format!("{line}\n")).collect::<String>())?;
-        }
-        Ok(())
+        write_lines(&self.directory.join(DIGESTS), &observed.digests)?;
+        write_lines(&self.directory.join(HEADERS), &observed.headers)?;
+        observed.interfaces.record(binary, makefile)
     }
 
-    /// Runs `binary` on the recorded data directories. Returns each digest, response, route, field, header and metric that it has lost.
-    pub async fn check_server(&self, binary: &Path) -> Result<Vec<String>> {
+    /// Runs `binary` on the recorded data directories. Returns each digest, response and header that it has lost, and the interfaces that
+    /// it serves.
+    pub async fn check_server(&self, binary: &Path) -> Result<(Vec<String>, Interfaces)> {
         let observed = self.observe(binary).await?;
-        let responses: Value = serde_json::from_str(&self.read(RESPONSES)?)?;
-        let mut broken = json::differences(RESPONSES, &responses, &observed.responses);
-        for (name, lines) in &observed.lists {
-            broken.extend(self.missing(name, lines)?);
+        let mut broken = json::differences(RESPONSES, &self.responses()?, &observed.responses);
+        for (name, lines) in [(DIGESTS, &observed.digests), (HEADERS, &observed.headers)] {
+            broken.extend(lost(name, &read_lines(&self.directory.join(name))?, lines));
         }
-        Ok(broken)
+        Ok((broken, observed.interfaces))
     }
 
     /// Restores the recorded backup with `binary`. Returns each stored object that the API then shows differently.
     pub async fn check_backup(&self, binary: &Path) -> Result<Vec<String>> {
         let mut group = self.restore(binary).await?;
         let restored = backup::restore(&mut group, &self.directory.join(BACKUP)).await.with_context(|| group.log_tails())?;
-        Ok(json::differences(BACKUP, &serde_json::from_str(&self.read(RESPONSES)?)?, &restored))
-    }
-
-    /// Returns each config key and exit code that `binary` has lost.
-    pub fn check_config_and_exit_codes(&self, binary: &Path) -> Result<Vec<String>> {
-        let mut broken = self.missing(EXIT_CODES, &cli::exit_codes(binary)?)?;
-        broken.extend(cli::rejected_config_keys(binary, &self.lines(CONFIG_KEYS)?)?);
-        Ok(broken)
-    }
-
-    /// Returns each command and flag that `binary` has lost. Each costs a process, and most are in all fixtures, so they are checked together.
-    pub fn check_flags(fixtures: impl Iterator<Item = Self>, binary: &Path) -> Result<Vec<String>> {
-        let flags = fixtures.map(|fixture| fixture.lines(FLAGS)).collect::<Result<Vec<_>>>()?;
-        cli::rejected_flags(binary, &flags.into_iter().flatten().collect())
-    }
-
-    /// Returns each make target that `makefile` has lost.
-    pub fn check_make_targets(&self, makefile: &str) -> Result<Vec<String>> {
-        let targets = makefile.lines().filter_map(|line| Some(line.split_once(':')?.0.to_owned()));
-        self.missing("make-targets.txt", &targets.collect())
+        Ok(json::differences(BACKUP, &self.responses()?, &restored))
     }
 
     /// Unpacks the recorded data directories for members that run `binary`. None is started.
@@ -138,18 +119,26 @@ impl Fixture {
         observe::observe(&mut group).await.with_context(|| group.log_tails())
     }
 
-    fn missing(&self, name: &str, present: &Lines) -> Result<Vec<String>> {
-        Ok(self.lines(name)?.difference(present).map(|line| format!("{name}: lost {line}")).collect())
+    fn responses(&self) -> Result<Value> {
+        Ok(serde_json::from_str(&read(&self.directory.join(RESPONSES))?)?)
     }
+}
 
-    fn lines(&self, name: &str) -> Result<Lines> {
-        let lines: Lines = self.read(name)?.lines().map(str::to_owned).collect();
-        ensure!(!lines.is_empty(), "{name} in {} is empty", self.directory.display());
-        Ok(lines)
-    }
+/// Describes each line of the list `name` that is not `present`.
+fn lost(name: &str, released: &Lines, present: &Lines) -> Vec<String> {
+    released.difference(present).map(|line| format!("{name}: lost {line}")).collect()
+}
 
-    fn read(&self, name: &str) -> Result<String> {
-        let path = self.directory.join(name);
-        fs::read_to_string(&path).with_context(|| format!("failed to read {}", path.display()))
-    }
+fn read(path: &Path) -> Result<String> {
+    fs::read_to_string(path).with_context(|| format!("failed to read {}", path.display()))
+}
+
+fn read_lines(path: &Path) -> Result<Lines> {
+    let lines: Lines = read(path)?.lines().map(str::to_owned).collect();
+    ensure!(!lines.is_empty(), "{} is empty", path.display());
+    Ok(lines)
+}
+
+fn write_lines(path: &Path, lines: &Lines) -> Result<()> {
+    Ok(fs::write(path, lines.iter().map(|line| format!("{line}\n")).collect::<String>())?)
 }

@@ -1,4 +1,4 @@
-//! `record-compat BINARY CLUSTER-VERSION|RELEASE`: writes a fixture. `scripts/record-compat.sh` calls it.
+//! `record-compat BINARY MAKEFILE CLUSTER-VERSION|RELEASE`: writes a fixture. `scripts/record-compat.sh` calls it.
 
 use std::path::Path;
 
@@ -8,7 +8,10 @@ use compat::Fixture;
 #[tokio::main]
 async fn main() -> Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let [binary, name] = arguments.as_slice() else { bail!("usage: record-compat BINARY CLUSTER-VERSION|RELEASE") };
+    let [binary, makefile, name] = arguments.as_slice() else { bail!("usage: record-compat BINARY MAKEFILE CLUSTER-VERSION|RELEASE") };
     let fixture = name.parse().ok().map(Fixture::new).or_else(|| Fixture::release(name));
-    fixture.with_context(|| format!("{name} is neither a cluster version nor in RELEASES"))?.record(Path::new(binary)).await
+    fixture
+        .with_context(|| format!("{name} is neither a cluster version nor in RELEASES"))?
+        .record(Path::new(binary), Path::new(makefile))
+        .await
 }

@@ -7,7 +7,7 @@ use reqwest::{Method, RequestBuilder};
 use serde_json::{Map, Value};
 
 use crate::{
-    DIGESTS, Lines,
+    Interfaces, Kind, Lines,
     group::{Group, MEMBERS, json},
     json::fields,
     openapi,
@@ -39,8 +39,9 @@ const LATE_SERIES: [&str; 4] = ["bays", "audit_lag_events", "http_limited_total"
 pub(crate) struct Observed {
     /// Response bodies by request.
     pub(crate) responses: Value,
-    /// Lists by the name of their file.
-    pub(crate) lists: Vec<(&'static str, Lines)>,
+    pub(crate) digests: Lines,
+    pub(crate) headers: Lines,
+    pub(crate) interfaces: Interfaces,
 }
 
 pub(crate) async fn observe(group: &mut Group) -> Result<Observed> {
@@ -60,15 +61,13 @@ pub(crate) async fn observe(group: &mut Group) -> Result<Observed> {
         group.start(member, &settings)?;
     }
     finish_open_operations(group).await?;
-    let lists = vec![
-        (DIGESTS, digests),
-        ("routes.txt", openapi::routes(&document)),
-        ("fields.txt", openapi::fields(&document)),
-        ("headers.txt", transcript.headers),
-        ("cli-fields.txt", cli_fields(group).await?),
-        ("metrics.txt", metrics(group).await?),
-    ];
-    Ok(Observed { responses: transcript.bodies.into(), lists })
+    let interfaces = Interfaces::from([
+        (Kind::Routes, openapi::routes(&document)),
+        (Kind::Fields, openapi::fields(&document)),
+        (Kind::CliFields, cli_fields(group).await?),
+        (Kind::Metrics, metrics(group).await?),
+    ]);
+    Ok(Observed { responses: transcript.bodies.into(), digests, headers: transcript.headers, interfaces })
 }
 
 /// Starts each member alone. Without a quorum it replays its log as far as it knows it to be committed, and adds nothing.
