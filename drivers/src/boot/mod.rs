@@ -78,4 +78,6 @@ pub(crate) fn compressed(script: &str) -> Result<String, Error> {
 #[cfg(test)]
 mod proxy_tests;
 #[cfg(test)]
+mod stub_tests;
+#[cfg(test)]
 mod tests;

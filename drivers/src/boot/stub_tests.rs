@@ -1,0 +1,151 @@
+//! Runs the boot scripts of Mesos and of a single Docker Engine to their end, with stubs for systemd and for the image's programs.
+
+use std::{fs, net::TcpListener, os::unix::fs::PermissionsExt as _, process::Command};
+
+use certificates::CertificateAuthority;
+use tempfile::TempDir;
+
+use super::{MESOS, SWARM};
+
+/// The real programs that the scripts may use. Nothing else of the host is on their `PATH`.
+const TOOLS: [&str; 13] = ["bash", "cat", "chmod", "cp", "cut", "grep", "mkdir", "mv", "openssl", "python3", "sed", "seq", "tr"];
+
+/// Ends the script where it would pause before it tries again.
+const SLEEP: &str = "sleep() { exit 3; }\n";
+
+/// A node whose files are in a temporary directory.
+struct Node {
+    root: TempDir,
+    /// Stands for the service on the API port.
+    api: TcpListener,
+}
+
+impl Node {
+    /// Creates a node whose image has these programs. Each logs its arguments and succeeds.
+    fn with(programs: &[&str]) -> Self {
+        let node = Self { root: tempfile::tempdir().unwrap(), api: TcpListener::bind("127.0.0.1:0").unwrap() };
+        for directory in ["bin", "etc/systemd/system", "var/log"] {
+            fs::create_dir_all(node.root.path().join(directory)).unwrap();
+        }
+        for tool in TOOLS {
+            let found =
+                ["/usr/bin", "/bin"].into_iter().map(|directory| format!("{directory}/{tool}")).find(|path| fs::exists(path).unwrap());
+            std::os::unix::fs::symlink(found.unwrap(), node.root.path().join("bin").join(tool)).unwrap();
+        }
+        for program in ["systemctl", "hostnamectl", "iptables"].iter().chain(programs) {
+            node.stub(program, "");
+        }
+        node.stub("curl", r#"case "$*" in */slaves) echo '{"slaves":[{"hostname":"10.0.0.5"}]}' ;; *meta_data.json) echo '{}' ;; esac"#);
+        node
+    }
+
+    fn stub(&self, program: &str, body: &str) {
+        let path = self.root.path().join("bin").join(program);
+        fs::write(&path, format!("#!/bin/sh\necho \"{program} $*\" >>{}/calls\n{body}\n", self.root.path().display())).unwrap();
+        fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
+    }
+
+    fn port(&self) -> u16 {
+        self.api.local_addr().unwrap().port()
+    }
+
+    /// Runs the script as cloud-init would, and returns the signal that Heat receives.
+    fn boot(&self, parts: &[&str], prefix: &str, files: &str) -> String {
+        let root = self.root.path().display();
+        let unset = "OUTSIDE VOLUME BALANCER BALANCER_OUTSIDE PODS PROXY PROXY_TLS PROXY_NOT ".replace(' ', "=\n");
+        let settings = format!(
+            "take <<'END'\n{unset}PREFIX={prefix}\nNUMBER=2\nADDRESS=10.0.0.5\nMASTERS=10.0.0.4\nCLUSTER=c1\nAPI_PORT={}\nTRUST={{}}\n\
+             SIGNAL_URL=http://heat.invalid/signal\nSIGNAL_TOKEN=t\nEND\n",
+            self.port()
+        );
+        let script = parts.concat().replace("/etc/", &format!("{root}/etc/")).replace("/var/log/", &format!("{root}/var/log/"));
+        let path = self.root.path().join("user-data");
+        fs::write(&path, format!("{script}{settings}{files}{SLEEP}up \"$@\"\n")).unwrap();
+        let output = Command::new("/bin/bash").arg(path).env_clear().env("PATH", format!("{root}/bin")).output().unwrap();
+        let calls = self.read("calls");
+        let signal = calls.lines().find(|call| call.ends_with("heat.invalid/signal"));
+        signal.unwrap_or_else(|| panic!("no signal: {output:?}\n{calls}\n{}", self.read("var/log/jeroboam.log"))).to_owned()
+    }
+
+    fn read(&self, path: &str) -> String {
+        fs::read_to_string(self.root.path().join(path)).unwrap_or_default()
+    }
+
+    /// Returns the last `ExecStart` of a unit, with the program's name instead of its path.
+    fn command_of(&self, unit: &str) -> String {
+        let text = self.read(&format!("etc/systemd/system/{unit}"));
+        let command = text.lines().rev().find_map(|line| line.strip_prefix("ExecStart=")).unwrap_or_else(|| panic!("{unit}: {text}"));
+        command.replace(&format!("{}/bin/", self.root.path().display()), "").trim().to_owned()
+    }
+
+    #[track_caller]
+    fn assert_called(&self, call: &str) {
+        assert!(self.read("calls").lines().any(|line| line == call), "{call} is not in:\n{}", self.read("calls"));
+    }
+}
+
+#[track_caller]
+fn assert_signal(signal: &str, status: &str, reason: &str) {
+    assert!(signal.contains(&format!(r#""status": "{status}", "reason": "{reason}"#)), "{signal}");
+}
+
+#[test]
+fn a_mesos_master_starts_zookeeper_mesos_and_marathon() {
+    let node = Node::with(&["mesos-master", "marathon"]);
+    assert_signal(&node.boot(MESOS.master, "master", ""), "SUCCESS", "master-000002 is up");
+    node.assert_called("systemctl enable -q --now zookeeper");
+    node.assert_called(&format!("curl -sf --noproxy * http://10.0.0.5:{}/v2/info", node.port()));
+    assert!(node.command_of("jeroboam-mesos.service").starts_with("mesos-master --zk=zk://10.0.0.5:2181/mesos --quorum=1 "));
+    assert!(node.command_of("jeroboam-marathon.service").ends_with(&format!("--hostname 10.0.0.5 --http_port {}", node.port())));
+}
+
+#[test]
+fn a_mesos_agent_registers_with_its_master_under_either_name() {
+    for agent in ["mesos-agent", "mesos-slave"] {
+        let node = Node::with(&["docker", agent]);
+        assert_signal(&node.boot(MESOS.minion, "minion", ""), "SUCCESS", "minion-000002 is up");
+        node.assert_called("systemctl enable -q --now docker");
+        assert!(node.command_of("jeroboam-mesos.service").starts_with(&format!("{agent} --master=zk://10.0.0.4:2181/mesos ")));
+    }
+}
+
+#[test]
+fn an_agent_that_its_master_does_not_list_is_not_up() {
+    let node = Node::with(&["docker", "mesos-agent"]);
+    node.stub("curl", r#"case "$*" in */slaves) echo '{"slaves":[{"hostname":"10.0.0.55"}]}' ;; esac"#);
+    assert_signal(&node.boot(MESOS.minion, "minion", ""), "FAILURE", "minion-000002");
+}
+
+#[test]
+fn a_missing_program_or_a_failed_command_is_reported_to_heat() {
+    let lacking =
+        [(MESOS.master, "mesos-master", "marathon"), (MESOS.minion, "docker", "mesos-agent"), (SWARM.master, "docker", "dockerd")];
+    for (parts, present, missing) in lacking {
+        assert_signal(&Node::with(&[present]).boot(parts, "n", ""), "FAILURE", &format!("n-000002: the image lacks the program {missing}"));
+    }
+    let node = Node::with(&["dockerd", "docker"]);
+    node.stub("systemctl", r#"[ "$*" != "restart docker" ]"#);
+    assert_signal(&node.boot(SWARM.master, "n", ""), "FAILURE", "n-000002: failed: systemctl restart docker");
+}
+
+#[test]
+fn an_engine_without_a_ca_listens_on_the_api_port() {
+    let node = Node::with(&["dockerd", "docker"]);
+    assert_signal(&node.boot(SWARM.master, "master", ""), "SUCCESS", "master-000002 is up");
+    let expected = format!("dockerd -H unix:///var/run/docker.sock -H tcp://0.0.0.0:{}", node.port());
+    assert_eq!(node.command_of("docker.service.d/jeroboam.conf"), expected);
+}
+
+#[test]
+fn an_engine_with_a_ca_is_reached_only_through_the_tls_proxy() {
+    let node = Node::with(&["dockerd", "docker"]);
+    let ca = CertificateAuthority::new("cluster", 1_800_000_000_000).unwrap();
+    let files = format!("hold ca.crt <<'END'\n{}\nEND\nhold ca.key <<'END'\n{}\nEND\n", ca.certificate_pem(), ca.key().pem());
+    assert_signal(&node.boot(SWARM.master, "master", &files), "SUCCESS", "master-000002 is up");
+    assert_eq!(node.command_of("docker.service.d/jeroboam.conf"), "dockerd -H unix:///var/run/docker.sock");
+    assert!(node.command_of("jeroboam-door.service").ends_with(&format!("/etc/jeroboam {}", node.port())));
+    node.assert_called("systemctl restart jeroboam-authorities");
+    let verify = ["verify", "-no_check_time", "-verify_ip", "10.0.0.5", "-CAfile", "ca.crt", "engine.pem"];
+    let verified = Command::new("openssl").args(verify).current_dir(node.root.path().join("etc/jeroboam")).output().unwrap();
+    assert!(verified.status.success(), "{verified:?}");
+}
