@@ -32,11 +32,14 @@ step() {
     fi
 }
 
+# required COMMAND…: runs a command for which a skip is a failure.
+required() { "$@" || return 1; }
+
 lint() {
     step "formatting" cargo fmt --all -- --check
     step "shellcheck" scripts/lint-shell.sh
-    step "ruff" scripts/lint-python.sh
-    step "eslint and JavaScript types" scripts/lint-js.sh
+    step "ruff" required scripts/lint-python.sh
+    step "eslint and JavaScript types" required scripts/lint-js.sh
     step "clippy" cargo clippy --workspace --all-targets --locked -- -D warnings
 }
 
