@@ -139,14 +139,19 @@ def take_over() -> None:
 
 
 def blocked_deletion() -> None:
-    """The deletion gets past a worker in ERROR that has a volume, and names the tenant's port that it cannot get past."""
-    (network,) = demo.api.network.networks(tags=f"jeroboam.cluster={fragile.show()['uuid']}")
+    """The deletion gets past an ingress's load balancer and a worker in ERROR with a volume, and names the tenant's port that blocks it."""
+    uuid = fragile.show()["uuid"]
+    (network,) = demo.api.network.networks(tags=f"jeroboam.cluster={uuid}")
+    description = f"Kubernetes Ingress shop in namespace default from cluster {uuid}, version: 7"
+    ingress = demo.api.load_balancer.create_load_balancer(vip_subnet_id=network.subnet_ids[0], description=description)
+    demo.api.load_balancer.wait_for_load_balancer(ingress.id)
     port = demo.api.network.create_port(network_id=network.id)
     admin.api.compute.reset_server_state(*fragile.servers("minion").values(), "error")
     demo.cli("coe", "cluster", "delete", "fragile")
     await_reason(fragile, f"openstack port delete {port.id}")
     demo.cli("port", "delete", port.id)
     eventually("the deletion", lambda: not fragile.exists(), 600)
+    assert demo.api.load_balancer.find_load_balancer(ingress.id) is None
     admin.api.identity.delete_user(admin.api.identity.find_user("colleague", ignore_missing=False))
 
 

@@ -192,6 +192,19 @@ def autoscale() -> None:
 
 
 @step
+def outage() -> None:
+    """No worker is replaced while all are down for longer than the healing delay, or as they return."""
+    before = web.servers("minion")
+    demo.cli("server", "stop", *before.values())
+    log(eventually("the healing to pause", lambda: web.show()["health_status_reason"].get("auto_healing")))
+    time.sleep(120)
+    assert web.show()["status"].endswith("_COMPLETE")
+    demo.cli("server", "start", *before.values())
+    assert "auto_healing" not in web.wait_healthy()
+    assert web.servers("minion") == before
+
+
+@step
 def heal() -> None:
     before = web.servers("minion")
     broken = min(before)
