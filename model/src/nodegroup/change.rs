@@ -5,7 +5,7 @@
 //! and the nodes that it must remove. Behind any other operation (an upgrade, a healing, a rotation, a rollback, or a paused change) the
 //! request waits in the [`queue`](super::queue), where later requests are merged with it in the same way.
 //!
-//! If the merged operation fails, [`sizes`] sets the size of every group that it resized. A retry repeats all of its changes.
+//! If the merged operation fails, `sizes` sets the size of every group that it resized. A retry repeats all of its changes.
 
 use prost::Message;
 
