@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The story from nothing: installs, builds, and tells it (node/src/bin/demo). Ends with `demo: PASS …` or says what failed.
+# The story from nothing: installs, builds, and tells it (tests/demo). Ends with `demo: PASS …` or says what failed.
 . "$(dirname "$0")/env.sh"
 bold "0. What this machine needs"
 scripts/install.sh

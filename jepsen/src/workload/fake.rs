@@ -206,7 +206,7 @@ fn fields(patch: &Value) -> [String; 2] {
 }
 
 mod tests {
-    use std::collections::BTreeMap;
+    use std::{collections::BTreeMap, sync::atomic::Ordering::Relaxed};
 
     use super::*;
     use crate::{
@@ -225,7 +225,7 @@ mod tests {
         ApiClient::new(fake.roster.clone(), ATTEMPT, Duration::from_secs(10))
     }
 
-    /// Runs creates against a fake for a second. Returns the report and the number of lost responses.
+    /// Runs 200 creates or more against a fake. Returns the report and the number of lost responses.
     async fn creates(behavior: Behavior) -> (sets::Report, u64) {
         let directory = tempfile::tempdir().unwrap();
         let fake = Fake::start(behavior).await.unwrap();
@@ -233,12 +233,18 @@ mod tests {
         let creates = Creates::new(api_client(&fake), recorder.clone());
         let mut load = Load::default();
         creates.run(&mut load, "x", 200, RandomSource::seeded(1));
-        sleep(Duration::from_secs(1)).await;
+        // Counted, not timed: a busy machine sends fewer in a second. Each lost response causes one further attempt.
+        let (attempts, lost) = (&creates.tally().attempts, &creates.tally().lost);
+        let sent = async {
+            while attempts.load(Relaxed) < 200 + lost.load(Relaxed) {
+                sleep(Duration::from_millis(10)).await;
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(60), sent).await.expect("200 creates were sent");
         assert!(load.stop().await);
         let lists = BTreeMap::from([("n1".to_owned(), fake.list())]);
         let report = sets::check(&operation::pair(&recorder.finish().unwrap()), &lists);
-        let lost = creates.tally().lost.load(std::sync::atomic::Ordering::Relaxed);
-        (report, lost)
+        (report, lost.load(Relaxed))
     }
 
     /// Runs a few thousand register operations against a fake, and reads the history back from its file.
