@@ -1,7 +1,7 @@
 //! Master keys in Barbican, against a mock with fault injection and against a real one.
 
 use std::{
-    process::{Child, Command, Output, Stdio},
+    process::Output,
     sync::{Arc, Mutex},
     time::{Duration, Instant},
 };
@@ -118,19 +118,20 @@ async fn small() -> (Cloud, Arc<Mutex<World>>) {
 
 /// A single member with its master keys in Barbican.
 struct Member {
+    /// Before the directory, so that it is killed first.
+    process: crate::Member,
     directory: tempfile::TempDir,
     settings: Vec<String>,
-    child: Option<Child>,
 }
 
 impl Member {
     fn new(cloud: &Cloud) -> Self {
         let directory = tempfile::tempdir().unwrap();
-        let address = || std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+        let process = crate::Member::new(directory.path());
         let settings = vec![
-            format!("member.data_dir={}", directory.path().join("data").display()),
-            format!("api.listen={}", address()),
-            format!("peer.listen={}", address()),
+            format!("member.data_dir={}", process.directory.display()),
+            format!("api.listen={}", process.listen),
+            format!("peer.listen={}", process.peer),
             "peer.insecure=true".to_owned(),
             "cluster.bootstrap=true".to_owned(),
             "drivers.docker.endpoint=".to_owned(),
@@ -143,23 +144,15 @@ impl Member {
             format!("secrets.barbican={}", cloud.keys),
             "secrets.key_reload=100ms".to_owned(),
         ];
-        Self { directory, settings, child: None }
+        Self { process, directory, settings }
     }
 
-    fn command(&self, arguments: &[&str]) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_jeroboam"));
-        for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("JEROBOAM")) {
-            command.env_remove(name);
-        }
-        command.args(arguments).stdin(Stdio::null());
-        for setting in &self.settings {
-            command.args(["--set", setting.as_str()]);
-        }
-        command
+    fn flags(&self) -> Vec<&str> {
+        self.settings.iter().flat_map(|setting| ["--set", setting.as_str()]).collect()
     }
 
     fn ask(&self, arguments: &[&str]) -> Output {
-        self.command(arguments).output().unwrap()
+        crate::run(&[arguments, &self.flags()].concat())
     }
 
     /// Runs a command that must succeed and returns its output.
@@ -184,14 +177,11 @@ impl Member {
     }
 
     fn start(&mut self) {
-        self.child = Some(self.command(&["server"]).spawn().unwrap());
+        self.process.child = Some(crate::jeroboam(&["server"]).args(self.flags()).spawn().unwrap());
     }
 
     fn stop(&mut self) {
-        if let Some(mut child) = self.child.take() {
-            let _killed = child.kill();
-            let _ended = child.wait();
-        }
+        self.process.kill();
     }
 
     /// Waits until the member has exactly these keys and the given one is active (empty: none).
@@ -207,7 +197,7 @@ impl Member {
             if found == expected {
                 return;
             }
-            let ended = self.child.as_mut().unwrap().try_wait().unwrap();
+            let ended = self.process.child.as_mut().unwrap().try_wait().unwrap();
             assert!(ended.is_none() && began.elapsed() < Duration::from_secs(60), "{ended:?}, {found:?} instead of {expected:?}");
             std::thread::park_timeout(Duration::from_millis(50));
         }
@@ -218,12 +208,6 @@ impl Member {
         let findings: Vec<Value> = serde_json::from_slice(&self.ask(&["doctor", "--json"]).stdout).unwrap();
         let finding = findings.iter().find(|finding| finding["about"] == "secrets").unwrap();
         ["verdict", "found", "cure"].map(|part| finding[part].as_str().unwrap().to_owned())
-    }
-}
-
-impl Drop for Member {
-    fn drop(&mut self) {
-        self.stop();
     }
 }
 
@@ -268,13 +252,13 @@ async fn keys_are_taken_from_barbican_and_change_while_the_member_runs() {
 #[tokio::test(flavor = "multi_thread")]
 async fn real_cloud_serves_keys_like_the_mock() {
     let Ok(url) = std::env::var("JEROBOAM_TEST_OPENSTACK") else {
-        println!("SKIPPED: no cloud (JEROBOAM_TEST_OPENSTACK); `scripts/openstack.sh up barbican` starts one");
+        println!("SKIPPED: no cloud (JEROBOAM_TEST_OPENSTACK); `cargo xtask openstack up barbican` starts one");
         return;
     };
     let password = std::env::var("JEROBOAM_TEST_OPENSTACK_PASSWORD").unwrap();
     let cloud = Cloud { url, user: "demo".to_owned(), password, keys: format!("it-{}", std::process::id()) };
     if let Err(error @ openstack::Error::NoEndpoint { .. }) = barbican::named(&cloud.session(), &cloud.keys).await {
-        println!("SKIPPED: {error}; `scripts/openstack.sh up barbican` starts it");
+        println!("SKIPPED: {error}; `cargo xtask openstack up barbican` starts it");
         return;
     }
     used(&cloud).await;

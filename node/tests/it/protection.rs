@@ -2,9 +2,8 @@
 
 use std::{
     io::{Read as _, Write as _},
-    net::{TcpListener, TcpStream},
+    net::TcpStream,
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
     time::{Duration, Instant},
 };
 
@@ -30,33 +29,20 @@ const TOKENS: &str = r#"
 
 /// A Raft group of one member.
 struct Member {
-    listen: String,
-    child: Child,
+    process: crate::Member,
     _directory: tempfile::TempDir,
-}
-
-fn address() -> String {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
 }
 
 impl Member {
     fn start(set: &[&str]) -> Self {
         let directory = tempfile::tempdir().unwrap();
-        let listen = address();
-        let (data, tokens) = (directory.path().join("data"), directory.path().join("tokens.toml"));
+        let tokens = directory.path().join("tokens.toml");
         std::fs::write(&tokens, TOKENS).unwrap();
-        let mut command = Command::new(env!("CARGO_BIN_EXE_jeroboam"));
-        for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("JEROBOAM")) {
-            command.env_remove(name);
-        }
-        command.args(["server", "--bootstrap", "--insecure", "--log", "error", "--set", "drivers.docker.endpoint="]);
-        command.args(["--listen", &listen, "--peer-listen", &address()]);
-        command.arg("--data-dir").arg(data).arg("--tokens").arg(tokens);
-        set.iter().for_each(|set| {
-            command.args(["--set", *set]);
-        });
-        let child = command.stdin(Stdio::null()).spawn().unwrap();
-        Self { listen, child, _directory: directory }
+        let mut process = crate::Member::new(directory.path());
+        process.log.0 = "error";
+        let flags = ["--bootstrap", "--tokens", tokens.to_str().unwrap()].into_iter();
+        process.start(&flags.chain(set.iter().flat_map(|set| ["--set", *set])).collect::<Vec<_>>());
+        Self { process, _directory: directory }
     }
 
     /// Waits until it serves.
@@ -70,13 +56,13 @@ impl Member {
     }
 
     fn connect(&self) -> TcpStream {
-        let stream = TcpStream::connect(&self.listen).unwrap();
+        let stream = TcpStream::connect(&self.process.listen).unwrap();
         stream.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
         stream
     }
 
     fn try_ask(&self, bytes: &str) -> Option<String> {
-        let mut stream = TcpStream::connect(&self.listen).ok()?;
+        let mut stream = TcpStream::connect(&self.process.listen).ok()?;
         stream.write_all(bytes.as_bytes()).ok()?;
         Some(rest(&mut stream))
     }
@@ -90,13 +76,6 @@ impl Member {
 
     fn get(&self, path: &str, token: &str) -> String {
         self.ask(&format!("GET {path} HTTP/1.1\r\nhost: a\r\nx-auth-token: {token}\r\nconnection: close\r\n\r\n"))
-    }
-}
-
-impl Drop for Member {
-    fn drop(&mut self) {
-        let _killed = self.child.kill();
-        let _ended = self.child.wait();
     }
 }
 
@@ -323,7 +302,7 @@ fn pair(directory: &Path) -> (PathBuf, PathBuf, reqwest::Certificate) {
 /// Sends a request over a new connection that trusts only this CA.
 async fn trusted(member: &Member, authority: &reqwest::Certificate) -> Result<String, reqwest::Error> {
     let client = reqwest::Client::builder().tls_certs_only([authority.clone()]).build()?;
-    client.get(format!("https://{}/", member.listen)).timeout(Duration::from_secs(5)).send().await?.text().await
+    client.get(format!("https://{}/", member.process.listen)).timeout(Duration::from_secs(5)).send().await?.text().await
 }
 
 #[tokio::test]
@@ -340,7 +319,7 @@ async fn new_certificate_is_served_without_a_restart() {
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     };
-    assert!(text.contains(&format!("https://{}/v1/", member.listen)), "links follow the port: {text}");
+    assert!(text.contains(&format!("https://{}/v1/", member.process.listen)), "links follow the port: {text}");
     assert!(member.try_ask("GET / HTTP/1.1\r\nhost: a\r\n\r\n").is_none_or(|text| !text.starts_with("HTTP")), "nothing in the clear");
 
     let (_, _, second) = pair(directory.path());
