@@ -20,24 +20,17 @@
 //! A verdict is true, false or unknown, and *unknown is not a pass*. Too few faults, too little traffic or a harness error make it unknown;
 //! only a fault of the product makes it false.
 
-pub mod backend;
 pub mod chaos;
 pub mod check;
-pub mod clock;
 pub mod cluster;
 pub mod docker;
-pub mod error;
 pub mod history;
 pub mod nemesis;
-pub mod process;
 pub mod report;
 pub mod rest;
-pub mod rng;
 pub mod testbed;
 pub mod verdict;
 pub mod workload;
 
-pub use clock::Clock;
-pub use error::Error;
-pub use rng::RandomSource;
+pub use testkit::{Clock, Error, RandomSource, backend, clock, process};
 pub use verdict::Verdict;

@@ -12,7 +12,7 @@ use std::{
 
 use clap::{Parser, Subcommand};
 use jepsen::{
-    Error, RandomSource, Verdict, backend,
+    Error, RandomSource, Verdict,
     chaos::{
         Options, authorities, balancer, calls, churn, clients, cloud, containers, durability, failover, faults, fuzz, hang, kubernetes,
         linearizable, local, matrix, membership, pairs, quick, race, rolling, scale, secrets, stacks, storm, swarm, upgrade, volumes,
@@ -26,7 +26,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 /// Free disk space that a campaign requires, in bytes. A full campaign writes up to half of it as logs, data and histories.
 const ROOM: u64 = 4 << 30;
-/// The exit status that the test scripts count as a skipped step.
+/// The exit status that the task runner counts as a skipped step.
 const SKIPPED: u8 = 77;
 
 /// Injects faults into real Jeroboam members and checks what their clients observed.
@@ -151,7 +151,7 @@ enum Campaign {
     },
     /// A rolling upgrade from the previous release, a rollback, a second upgrade and its finalization, under load
     Upgrade {
-        /// The binary of the previous release; `scripts/build-previous.sh` builds it
+        /// The binary of the previous release; `cargo xtask build-previous` builds it
         #[arg(long, value_name = "FILE")]
         previous: PathBuf,
     },
@@ -286,35 +286,35 @@ enum Campaign {
         /// Minimum number of requests
         #[arg(long, default_value_t = 100_000)]
         requests: u64,
-        /// The schemathesis executable; `scripts/fuzz.sh` installs it
+        /// The schemathesis executable; `cargo xtask fuzz` installs it
         #[arg(long, value_name = "FILE")]
         schemathesis: PathBuf,
     },
-    /// Run pods, services and controllers on a real Kubernetes while owners, a node and the API server fail; needs scripts/kubernetes.sh up
+    /// Run pods, services and controllers on a real Kubernetes while owners, a node and the API server fail; needs cargo xtask kubernetes up
     Kubernetes {
         /// Kills of the bay's owner per phase
         #[arg(long, default_value_t = 3)]
         kills: u64,
-        /// The kubeconfig written by the script
+        /// The kubeconfig of that Kubernetes
         #[arg(long, env = "JEROBOAM_TEST_KUBERNETES", value_name = "FILE")]
         kubeconfig: PathBuf,
-        /// The script that stops and starts Kubernetes components
-        #[arg(long, default_value = "scripts/kubernetes.sh", value_name = "FILE")]
-        script: PathBuf,
+        /// The task runner, which stops and starts Kubernetes components
+        #[arg(long, env = "XTASK", value_name = "FILE")]
+        xtask: PathBuf,
     },
     /// Scale a local Swarm from two nodes to three and back, with containers on each, while its owner and a node are killed
     Swarm {
-        /// The node image; `scripts/swarm-node.sh` builds it
+        /// The node image; `cargo xtask node-image swarm` builds it
         #[arg(long, default_value = "jeroboam/swarm-node:1", value_name = "IMAGE")]
         machines: String,
     },
     /// Run pods, rotate the CA and resize a local Kubernetes while its owner is killed
     Local {
-        /// The node image; `scripts/kubernetes-node.sh` builds it
+        /// The node image; `cargo xtask node-image kubernetes` builds it
         #[arg(long, default_value = "jeroboam/kubernetes-node:1", value_name = "IMAGE")]
         machines: String,
     },
-    /// Test on a real OpenStack: doctor, project isolation, failing creates, and lifecycles under kills; needs scripts/openstack.sh up
+    /// Test on a real OpenStack: doctor, project isolation, failing creates, and lifecycles under kills; needs cargo xtask openstack up
     Cloud {
         /// Only this part; may be repeated
         #[arg(long, value_parser = cloud::names())]
@@ -342,8 +342,6 @@ enum Campaign {
         #[arg(long)]
         without_docker: bool,
     },
-    /// Serve the mock Docker, Heat and Kubernetes APIs until standard input ends, and print their addresses
-    Backend,
     /// Check a recorded register history again
     Judge {
         /// The history.jsonl of a run
@@ -387,9 +385,6 @@ async fn run(cli: Cli) -> Result<Verdict, Error> {
         return job.execute().await;
     }
     let seed = cli.seed.unwrap_or_else(RandomSource::fresh_seed);
-    if matches!(cli.campaign, Campaign::Backend) {
-        return backend::standalone::serve(seed).await.map(|()| Verdict::True);
-    }
     let binary = cli.bin.clone().map_or_else(|| find("jeroboam"), Ok)?;
     let directory = directory(&cli)?;
     room(&directory)?;
@@ -478,8 +473,8 @@ async fn campaign(campaign: &Campaign, options: &Options) -> Result<Summary, Err
         Campaign::Fuzz { requests, schemathesis } => {
             fuzz::run(options, &fuzz::Plan { requests: *requests, schemathesis: schemathesis.clone() }).await
         }
-        Campaign::Kubernetes { kills, kubeconfig, script } => {
-            let plan = kubernetes::Plan { kills: *kills, kubeconfig: kubeconfig.clone(), script: script.clone() };
+        Campaign::Kubernetes { kills, kubeconfig, xtask } => {
+            let plan = kubernetes::Plan { kills: *kills, kubeconfig: kubeconfig.clone(), xtask: xtask.clone() };
             kubernetes::run(options, &plan).await
         }
         Campaign::Swarm { machines } => swarm::run(options, &swarm::Plan { machines: machines.clone() }).await,
@@ -492,7 +487,6 @@ async fn campaign(campaign: &Campaign, options: &Options) -> Result<Summary, Err
         Campaign::Scenarios(plan) => faults::run_scenarios(options, plan).await,
         Campaign::SandboxedRun { .. } => Err(Error::Setup("a sandboxed run is not a campaign".to_owned())),
         Campaign::Quick { only, without_docker } => Ok(quick::run(options, only, *without_docker).await),
-        Campaign::Backend => Err(Error::Setup("the mock backend is not a campaign".to_owned())),
         Campaign::Judge { file } => Err(Error::Setup(format!("{} is checked without starting members", file.display()))),
     }
 }

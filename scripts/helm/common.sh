@@ -1,9 +1,9 @@
 # shellcheck shell=bash
-# Sourced by the scripts that run in the node of helm.sh.
+# Sourced by the scripts that run in the node of `make helm`.
 set -euo pipefail
 
 # They change mounts and packet filters, and must never do so on the host.
-[[ $PWD == /clone && $(uname -n) == node ]] || { echo "run scripts/helm.sh instead" >&2; exit 2; }
+[[ $PWD == /clone && $(uname -n) == node ]] || { echo "run make helm instead" >&2; exit 2; }
 
 fail() { echo "FAILED: $*" >&2; exit 1; }
 

@@ -1,11 +1,8 @@
 #!/bin/bash
-# The first process of the node of helm.sh: starts Kubernetes, creates /ready, and then reaps orphans.
+# The first process of the node of `make helm`: starts Kubernetes, creates /ready, and then reaps orphans.
 . scripts/helm/common.sh
-. scripts/kubernetes/pki.sh
 
-# shellcheck disable=SC2034 # pki.sh reads them
-pki=/pki port=6443 first_service=10.96.0.1 real_node=127.0.0.1 hollow=0
-address=192.0.2.1 pods=10.244.0.0/24
+real_node=127.0.0.1 address=192.0.2.1 pods=10.244.0.0/24
 
 start() { "$@" >"/var/log/$1.log" 2>&1 & }
 
@@ -34,10 +31,9 @@ isolate() {
 }
 
 start_control_plane() {
-    make_pki
     start etcd --data-dir /var/lib/etcd --unsafe-no-fsync
     start kube-apiserver --etcd-servers=http://127.0.0.1:2379 --advertise-address=$address --service-cluster-ip-range=10.96.0.0/24 \
-        --tls-cert-file=/pki/api.crt --tls-private-key-file=/pki/api.key --client-ca-file=/pki/authority.crt --authorization-mode=Node,RBAC \
+        --tls-cert-file=/pki/api.crt --tls-private-key-file=/pki/api.key --client-ca-file=/pki/ca.crt --authorization-mode=Node,RBAC \
         --service-account-issuer=test --service-account-key-file=/pki/accounts.pub --service-account-signing-key-file=/pki/accounts.key \
         --kubelet-client-certificate=/pki/to-kubelets.crt --kubelet-client-key=/pki/to-kubelets.key
     eventually 400 "the API server is not ready" kubectl get --raw /readyz
@@ -68,7 +64,7 @@ start_node() {
     cat >/etc/kubelet.yaml <<CONFIG
 apiVersion: kubelet.config.k8s.io/v1beta1
 kind: KubeletConfiguration
-authentication: {x509: {clientCAFile: /pki/authority.crt}}
+authentication: {x509: {clientCAFile: /pki/ca.crt}}
 clusterDNS: [$address]
 clusterDomain: cluster.local
 resolvConf: ""

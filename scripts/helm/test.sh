@@ -1,5 +1,5 @@
 #!/bin/bash
-# Installs the chart in the node of helm.sh, and disturbs it while a client writes through the Service.
+# Installs the chart in the node of `make helm`, and disturbs it while a client writes through the Service.
 . scripts/helm/common.sh
 
 chart=deploy/helm/jeroboam

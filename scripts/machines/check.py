@@ -1,6 +1,6 @@
 """Checks the test cloud itself with plain servers, so that a test of Jeroboam cannot pass on a cloud that enforces nothing.
 
-usage: scripts/machines.sh in python scripts/machines/check.py
+usage: cargo xtask machines in python scripts/machines/check.py
 """
 
 import base64

@@ -5,6 +5,7 @@ usage: wsgi.py MODULE:NAME PORT [arguments that the application looks for]
 """
 
 import importlib
+import os
 import sys
 
 from waitress import serve
@@ -18,4 +19,4 @@ if module == "paste":
     application = deploy.loadapp(f"config:{name}")
 else:
     application = getattr(importlib.import_module(module), name)
-serve(application, listen=f"127.0.0.1:{port}", threads=8)
+serve(application, listen=f"127.0.0.1:{port}", threads=int(os.environ.get("WSGI_THREADS", "8")))

@@ -87,7 +87,7 @@ def record(listing: Path) -> None:
     tests = discover()
     # That test lists the pods of a running Kubernetes, which the test OpenStack cannot boot.
     passed = run([test for test in tests if not name(test).endswith(".test_create_list_sign_delete_clusters")])
-    lines = ["# Tests that Magnum 23 passes. Written by `scripts/conformance.sh --record-magnum`.", *sorted(passed)]
+    lines = ["# Tests that Magnum 23 passes. Written by `cargo xtask conformance --record-magnum`.", *sorted(passed)]
     lines += [f"# not passed: {test}" for test in sorted(set(map(name, tests)) - passed)]
     listing.write_text("\n".join(lines) + "\n")
     print(f"{len(passed)} of {len(tests)} tests passed")

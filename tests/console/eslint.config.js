@@ -1,4 +1,4 @@
-// The paths are relative to the repository's root, where scripts/lint-js.sh runs.
+// The paths are relative to the repository's root, where `make lint` runs.
 
 import js from '@eslint/js';
 import globals from 'globals';

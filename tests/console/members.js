@@ -1,18 +1,15 @@
-// Starts real members on loopback, with every driver pointed at the mock backends of `chaos backend`.
+// Real members on loopback, with every driver pointed at the mock backends. The program `testkit` runs both.
 
 import assert from 'node:assert/strict';
-import { execFileSync, spawn } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:net';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-/** @import { ChildProcess } from 'node:child_process' */
-/** @typedef {{name: string, url: string, flags: string[], process?: ChildProcess}} Member */
-/** @typedef {{docker: string, identity: string, application_credential_secret: string, kubernetes: string}} MockAddresses */
+/** @typedef {{docker: string, identity: string, kubernetes: string, settings: Record<string, string>}} MockAddresses */
 
 /** The limit of every wait. It is generous, because no test measures speed. */
 export const PATIENCE_MS = 120_000;
@@ -31,7 +28,7 @@ const USERS = [
 
 /** @param {string} name */
 export function setting(name) {
-  return process.env[name] ?? assert.fail(`${name} is not set; run scripts/test-console.sh`);
+  return process.env[name] ?? assert.fail(`${name} is not set; run cargo xtask test-console`);
 }
 
 /**
@@ -47,39 +44,25 @@ export async function until(what, check, limitMs = PATIENCE_MS) {
   }
 }
 
-async function freeAddress() {
-  const server = createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const { port } = /** @type {import('node:net').AddressInfo} */ (server.address());
-  await once(server.close(), 'close');
-  return `127.0.0.1:${port}`;
-}
-
 export class Group {
-  /** @type {Member[]} */
-  members = [];
+  /** @type {{url: string}[]} */
+  #members = [];
   #directory = mkdtempSync(join(tmpdir(), 'jeroboam-console-'));
-  #jeroboam = join(setting('JEROBOAM_BIN_DIR'), 'jeroboam');
-  #backend = spawn(join(setting('JEROBOAM_BIN_DIR'), 'chaos'), ['backend'], { stdio: ['pipe', 'pipe', 'inherit'] });
-  #backendLines = createInterface(this.#backend.stdout)[Symbol.asyncIterator]();
+  #kit = spawn(join(setting('JEROBOAM_BIN_DIR'), 'testkit'), { stdio: ['pipe', 'pipe', 'inherit'] });
+  #responses = createInterface(this.#kit.stdout)[Symbol.asyncIterator]();
   /** @type {Promise<MockAddresses>} */
-  mock = this.#backendLines.next().then((line) => JSON.parse(line.value));
-  /** An empty configuration keeps the members from reading this machine's own. */
-  #config = ['--config', this.#write('empty.toml', '')];
+  mock = this.request({ mock: this.#directory });
 
   /**
-   * @param {string} name
-   * @param {string} text
+   * Sends one of the requests that tests/kit/src/main.rs lists.
+   * @param {unknown} request
+   * @returns {Promise<any>}
    */
-  #write(name, text) {
-    const path = join(this.#directory, name);
-    writeFileSync(path, text, { mode: 0o600 });
-    return path;
-  }
-
-  /** @param {string[]} words */
-  #run(...words) {
-    return execFileSync(this.#jeroboam, [...words, ...this.#config], { encoding: 'utf8', timeout: PATIENCE_MS }).trim();
+  async request(request) {
+    this.#kit.stdin.write(`${JSON.stringify(request)}\n`);
+    const response = JSON.parse((await this.#responses.next()).value);
+    assert.ifError(response.error);
+    return response;
   }
 
   /**
@@ -87,68 +70,20 @@ export class Group {
    * @param {Record<string, string>} overrides configuration keys
    */
   async start(size, overrides = {}) {
-    process.once('exit', () => this.members.forEach((member) => member.process?.kill('SIGKILL')));
-    const mock = await this.mock;
-    const tokens = USERS.map(([token, project, user, role]) =>
-      `[[token]]\ntoken = "${token}"\nproject_id = ${JSON.stringify(project)}\nuser_id = ${JSON.stringify(user)}\nroles = ["${role}"]\n`);
-    const key = join(this.#directory, 'secrets.key');
-    this.#run('pki', 'key', key);
-    const settings = Object.entries({
-      'api.tokens': this.#write('tokens.toml', tokens.join('')),
-      'api.default_quota': '1000000',
-      'secrets.key_file': key,
-      'drivers.docker.endpoint': mock.docker,
-      'drivers.heat.auth_url': mock.identity,
-      'drivers.heat.region': 'RegionOne',
-      'drivers.heat.application_credential': 'conductor-credential',
-      'drivers.heat.application_credential_secret_file': this.#write('credential', mock.application_credential_secret),
-      'drivers.heat.api_cidr': '127.0.0.0/8',
-      'drivers.heat.poll': '200ms',
-      ...overrides,
-    }).flatMap(([name, value]) => ['--set', `${name}=${value}`]);
-    for (let number = 1; number <= size; number += 1) {
-      const [name, api, peer] = [`member-${number}`, await freeAddress(), await freeAddress()];
-      const identity = ['--name', name, '--zone', `zone-${number}`, '--data-dir', join(this.#directory, name)];
-      const member = { name, url: `http://${api}`, flags: [...identity, '--listen', api, '--peer-listen', peer, '--insecure', ...settings] };
-      this.members.push(member);
-      const token = number > 1 && this.#run('member', 'add', '--quiet', '--data-dir', join(this.#directory, 'member-1'));
-      await this.launch([member], token ? ['--token', token] : ['--bootstrap']);
-    }
+    const group = {
+      binary: join(setting('JEROBOAM_BIN_DIR'), 'jeroboam'),
+      directory: this.#directory,
+      tokens: USERS.map(([token, project, user, role]) => ({ token, project, user, role })),
+      settings: { ...(await this.mock).settings, 'api.default_quota': '1000000', ...overrides },
+      members: Array.from({ length: size }, (_, index) => ({ 'member.zone': `zone-${index + 1}` })),
+    };
+    await this.request({ group });
+    this.#members = await this.request('start');
   }
 
   /** @param {number} number from 1 */
   member(number) {
-    return this.members[number - 1] ?? assert.fail(`there is no member ${number}`);
-  }
-
-  /**
-   * Starts members together, and waits until they are ready.
-   * @param {Member[]} members
-   * @param {string[]} flags
-   */
-  async launch(members, flags = []) {
-    await Promise.all(members.map(async (member) => {
-      const path = join(this.#directory, `${member.name}.log`);
-      const log = openSync(path, 'a');
-      const child = spawn(this.#jeroboam, ['server', ...this.#config, ...member.flags, ...flags], { stdio: ['ignore', log, log] });
-      closeSync(log);
-      member.process = child;
-      await until(`${member.name} is ready`, () => {
-        if (child.exitCode !== null) assert.fail(`${member.name} exited: ${readFileSync(path, 'utf8').slice(-2000)}`);
-        return fetch(`${member.url}/readyz`).then((response) => response.ok, () => false);
-      });
-    }));
-  }
-
-  /** @param {Member} member */
-  async kill({ process: child }) {
-    if (child?.kill('SIGKILL')) await once(child, 'exit');
-  }
-
-  /** @param {'fail-stacks' | 'repair'} command */
-  async tellBackend(command) {
-    this.#backend.stdin.write(`${command}\n`);
-    assert.equal((await this.#backendLines.next()).value, command);
+    return this.#members[number - 1] ?? assert.fail(`there is no member ${number}`);
   }
 
   /**
@@ -201,8 +136,8 @@ export class Group {
   }
 
   async stop() {
-    await Promise.all(this.members.map((member) => this.kill(member)));
-    this.#backend.stdin.end();
-    rmSync(this.#directory, { recursive: true, force: true });
+    this.#kit.stdin.end();
+    await once(this.#kit, 'exit');
+    rmSync(this.#directory, { recursive: true, force: true, maxRetries: 3 });
   }
 }

@@ -96,13 +96,13 @@ test('a creation whose response was lost is repeated without a second cluster', 
 
 test('a failed creation shows its reason and is retried', async (t) => {
   const page = await loggedIn(t, 'blue-token');
-  await group.tellBackend('fail-stacks');
-  t.after(() => group.tellBackend('repair'));
+  await group.request({ 'fail-stacks': true });
+  t.after(() => group.request({ 'fail-stacks': false }));
   const uuid = await group.createCluster('blue-token', 'blue-retried', 'standard');
   await visit(page, `/clusters/${uuid}`);
   await statusIs(page, 'Create failed');
   await page.getByRole('alert').getByText((await group.call('blue-token', 'GET', `/v1/clusters/${uuid}`)).status_reason).waitFor();
-  await group.tellBackend('repair');
+  await group.request({ 'fail-stacks': false });
   await button(page, 'Retry').click();
   await page.getByRole('dialog').getByRole('button', { name: 'Retry' }).click();
   await statusIs(page, 'Create complete');
@@ -224,7 +224,7 @@ test('clusters move on the ownership map when a member is killed', async (t) => 
   await until('all are owned, some by member 3', async () => (await cells('member-').count()) === total && (await cells('member-3').count()) > 0);
   const lost = await cells('member-3').evaluateAll((links) => links.map((link) => link.getAttribute('href')));
 
-  await group.kill(group.member(3));
+  await group.request({ kill: 3 });
   await region(page, 'Quorum').getByText('Cannot lose a voter').waitFor();
   await region(page, 'Members').getByRole('row', { name: 'member-3' }).getByText('Down').waitFor();
   await until('the clusters have moved', async () => (await cells('member-3').count()) === 0 && (await cells('member-').count()) === total);
@@ -238,19 +238,19 @@ test('clusters move on the ownership map when a member is killed', async (t) => 
 
 test('a lost quorum and a lost member are shown, and the pages recover', async (t) => {
   const page = await loggedIn(t, 'operator-token');
-  await Promise.all([2, 3].map((number) => group.kill(group.member(number))));
+  await Promise.all([2, 3].map((number) => group.request({ kill: number })));
   await region(page, 'Quorum').getByText('No quorum').waitFor();
   await visit(page, '/clusters');
   await page.getByRole('alert').getByText('This member has no quorum').waitFor();
   await page.getByRole('link', { name: 'blue-once' }).waitFor();
 
-  await group.kill(group.member(1));
+  await group.request({ kill: 1 });
   await connectionIs(page, 'Disconnected');
   await page.getByRole('alert').getByText('Showing the state of').waitFor();
   await visit(page, '/overview');
   await page.getByText('The API is unreachable').waitFor();
 
-  await group.launch(group.members);
+  await group.request('start');
   await connectionIs(page, 'Live');
   await region(page, 'Quorum').getByText('Can lose 1 voter').waitFor();
 });

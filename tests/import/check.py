@@ -1,4 +1,4 @@
-"""Migrates from a real Magnum as docs/operating/from-magnum.md describes it. scripts/import-magnum.sh runs this.
+"""Migrates from a real Magnum as docs/operating/from-magnum.md describes it. `make import-magnum` runs this.
 
 usage: check.py JEROBOAM OPENSTACK DIRECTORY KEYSTONE_PORT
 """
@@ -16,6 +16,7 @@ from typing import Any
 import cloud
 import seed
 from cloud import KEYSTONE, PASSWORD, login, openrc
+from testkit import Kit
 
 BINARY, OPENSTACK, RUN = Path(sys.argv[1]).resolve(), sys.argv[2], Path(sys.argv[3])
 GLANCE_PORT, MAGNUM_PORT, JEROBOAM_PORT = (int(sys.argv[4]) + offset for offset in (1, 2, 3))
@@ -85,8 +86,11 @@ def start_jeroboam(stack: ExitStack, conf: Path) -> None:
     run("admin", BINARY, "import", "magnum-conf", conf, "--output", toml, *(f"--set={pair}" for pair in overrides))
     expect("the written configuration is private", toml.stat().st_mode & 0o777, 0o600)
     run("admin", BINARY, "import", "magnum-conf", conf, "--output", toml, status=1)
-    command = [BINARY, "server", "--config", toml, "--data-dir", RUN / "member", "--listen", f"127.0.0.1:{JEROBOAM_PORT}", "--bootstrap"]
-    cloud.serve(stack, RUN / "jeroboam.log", command, f"http://127.0.0.1:{JEROBOAM_PORT}/readyz", openrc("admin"))
+    kit = Kit(openrc("admin"))
+    stack.callback(kit.close)
+    member = {"api.listen": f"127.0.0.1:{JEROBOAM_PORT}", "peer.insecure": "true"}
+    kit.request({"group": {"binary": BINARY, "directory": RUN / "group", "config": toml, "members": [member]}})
+    kit.request("start")
 
 
 def check_refusals() -> None:
@@ -168,7 +172,7 @@ def main(stack: ExitStack) -> None:
         tofu("plan", "-detailed-exitcode")
         print("ok: OpenTofu's state from Magnum needs no change")
     else:
-        print("SKIPPED: the check of OpenTofu's state; `scripts/conformance.sh opentofu` installs OpenTofu")
+        print("SKIPPED: the check of OpenTofu's state; `cargo xtask conformance opentofu` installs OpenTofu")
     check_difference()
 
 

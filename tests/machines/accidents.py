@@ -45,7 +45,7 @@ def dead_hypervisor(server: str) -> Iterator[Any]:
     """Kills the server and its host's nova-compute, and yields that service. The host's other servers keep running."""
     host = admin.api.compute.get_server(server).compute_host
     (service,) = admin.api.compute.services(host=host, binary="nova-compute")
-    os.killpg(int((WORK.parent / "openstack/run/pid" / COMPUTE_SERVICES[host]).read_text()), signal.SIGKILL)
+    os.killpg(int((WORK.parent / f"openstack/run/log/{COMPUTE_SERVICES[host]}.pid").read_text()), signal.SIGKILL)
     machines("lose", server)
     try:
         yield service

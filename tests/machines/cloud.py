@@ -27,7 +27,7 @@ def run(*command: str, stdin: str | None = None, cwd: Path | None = None, timeou
 
 
 def machines(*arguments: str) -> str:
-    return run(str(ROOT / "scripts/machines.sh"), *arguments)
+    return run(os.environ["XTASK"], "machines", *arguments)
 
 
 def log(message: str) -> None:
@@ -137,7 +137,7 @@ class Cluster:
             os.kill(int((MEMBERS / f"member-{owner}.pid").read_text()), signal.SIGKILL)
             log(f"{self.name}: killed its owner, member {owner}")
             time.sleep(8)
-            machines("member", str(owner))
+            machines("members")
         return bool(owner)
 
     def configure(self) -> None:

@@ -2,31 +2,28 @@
 
 import os
 import shutil
-import subprocess
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
 
 from keystoneauth1.exceptions import Conflict
 
-from cloud import MEMBERS, OPERATION_TIMEOUT_S, WORK, Cluster, Tenant, eventually, run
+from cloud import MEMBERS, OPERATION_TIMEOUT_S, WORK, Cluster, Tenant, eventually
+from testkit import Kit
 
 HOME = WORK / "released"
 ADDRESS = "127.0.0.1:9561"
 
 
 @contextmanager
-def member(binary: Path, *options: str) -> Iterator[None]:
+def member(binary: Path) -> Iterator[None]:
     """Runs a group of one member, because the test cloud's group has a cluster version that the release does not know."""
-    paths = ["--config", HOME / "jeroboam.toml", "--data-dir", HOME / "data", "--tls-dir", HOME / "pki/member-1"]
-    command = [binary, "server", *map(str, paths), "--listen", ADDRESS, "--peer-listen", "127.0.0.1:9562", *options]
-    environment = {name: value for name, value in os.environ.items() if not name.startswith("JEROBOAM")}
-    with (HOME / "member.log").open("a") as output, subprocess.Popen(command, stderr=output, env=environment) as process:
-        try:
-            eventually("the member", lambda: run("curl", "-sf", "-w", "%{http_code}", f"http://{ADDRESS}/readyz"), 90)
-            yield
-        finally:
-            process.terminate()
+    addresses = {"api.listen": ADDRESS, "peer.listen": "127.0.0.1:9562"}
+    with closing(Kit({name: value for name, value in os.environ.items() if not name.startswith("JEROBOAM")})) as kit:
+        kit.request({"group": {"binary": binary, "directory": HOME, "config": HOME / "jeroboam.toml", "members": [addresses]}})
+        kit.request("start")
+        yield
+        kit.request("stop")
 
 
 def assert_ambiguous_image_is_refused(tenant: Tenant) -> None:
@@ -47,8 +44,6 @@ def take_over(released: Path) -> None:
     HOME.mkdir()
     config = (MEMBERS / "jeroboam.toml").read_text().splitlines(keepends=True)
     (HOME / "jeroboam.toml").write_text("".join(line for line in config if "addon_catalog" not in line))
-    run(str(released), "pki", "init", "--dir", str(HOME / "pki"))
-    run(str(released), "pki", "member", "1", "--dir", str(HOME / "pki"))
     tenant = Tenant("other", f"http://{ADDRESS}/v1")
     cluster = Cluster(tenant, "released")
 
@@ -56,7 +51,7 @@ def take_over(released: Path) -> None:
         """A rebuild keeps a server's ID, but changes its launch time."""
         return {(server.id, server.launched_at) for server in tenant.api.compute.servers()}
 
-    with member(released, "--bootstrap"):
+    with member(released):
         template = {"name": "released", "coe": "kubernetes", "driver": "heat", "image_id": "kubernetes-classic"}
         tenant.magnum("POST", "/clustertemplates", template | {"flavor_id": "node", "master_flavor_id": "node"})
         tenant.magnum("POST", "/clusters", {"name": "released", "cluster_template_id": "released", "node_count": 1})

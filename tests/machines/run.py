@@ -1,6 +1,6 @@
 """Runs clusters on the test cloud whose servers boot, and kills the owner during each operation.
 
-usage: scripts/machines.sh in python tests/machines/run.py [STEP…]
+usage: cargo xtask machines in python tests/machines/run.py [STEP…]
 
 The steps run in order, and later ones use the clusters of earlier ones. After a failure, the remaining steps can be named.
 """

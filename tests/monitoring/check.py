@@ -1,4 +1,4 @@
-"""Checks metrics, alerts, the dashboard and traces on a running Raft group. scripts/monitoring.sh runs it in namespaces of its own."""
+"""Checks metrics, alerts, the dashboard and traces on a running Raft group. `make monitoring` runs it in namespaces of its own."""
 
 import json
 import os
@@ -111,12 +111,11 @@ def check_full_disk(group: Group, prometheus: Prometheus) -> None:
 
 
 def check_lost_quorum(group: Group, prometheus: Prometheus) -> None:
-    group.kill(3)
+    group.kit.request({"kill": 3})
     wait_for("the quorum to be at risk", lambda: "JeroboamQuorumAtRisk" in dict(prometheus.alerts("pending")))
-    group.kill(2)
+    group.kit.request({"kill": 2})
     expect_alert(prometheus, "a lost quorum", ("JeroboamQuorumLost", ""))
-    group.start(2)
-    group.start(3)
+    group.kit.request("start")
     wait_for("the alert to end", lambda: not prometheus.alerts("firing") and prometheus.query("jeroboam_raft_voters_responding == 3"))
     assert prometheus.ever_fired() == {"JeroboamDiskFull", "JeroboamQuorumLost"}, prometheus.ever_fired()
     passed("both alerts have ended with their causes, and no other has fired")

@@ -1,4 +1,4 @@
-//! Every kind of token against a real Keystone (`scripts/keystone.sh`), and outages against a mock.
+//! Every kind of token against a real Keystone (`cargo xtask keystone up`), and outages against a mock.
 
 mod flood;
 pub(crate) mod mock;
@@ -152,7 +152,7 @@ async fn server(cloud: &Cloud, people: &Accounts) -> Server {
 #[tokio::test]
 async fn tokens_of_every_scope_match_keystone() {
     let Some(cloud) = Cloud::find() else {
-        println!("SKIPPED: no Keystone (JEROBOAM_TEST_KEYSTONE); `scripts/keystone.sh up` starts one");
+        println!("SKIPPED: no Keystone (JEROBOAM_TEST_KEYSTONE); `cargo xtask keystone up` starts one");
         return;
     };
     let admin = cloud.admin(project("admin"));
@@ -198,7 +198,7 @@ async fn tokens_of_every_scope_match_keystone() {
 #[tokio::test]
 async fn revoked_token_is_refused_on_revalidation() {
     let Some(cloud) = Cloud::find() else {
-        println!("SKIPPED: no Keystone (JEROBOAM_TEST_KEYSTONE); `scripts/keystone.sh up` starts one");
+        println!("SKIPPED: no Keystone (JEROBOAM_TEST_KEYSTONE); `cargo xtask keystone up` starts one");
         return;
     };
     let people = Accounts::make(&cloud.admin(project("admin"))).await;

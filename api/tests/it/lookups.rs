@@ -320,11 +320,11 @@ async fn repeated_request_gets_its_original_response() {
     assert_eq!(send().await.is(201).json()["uuid"], first["uuid"]);
 }
 
-/// Runs against real services (`scripts/openstack.sh`), to verify the mock's response formats.
+/// Runs against real services (`cargo xtask openstack up`), to verify the mock's response formats.
 #[tokio::test]
 async fn lookups_on_a_real_cloud() {
     let Ok(url) = std::env::var("JEROBOAM_TEST_OPENSTACK") else {
-        println!("SKIPPED: no cloud (JEROBOAM_TEST_OPENSTACK); `scripts/openstack.sh up` starts one");
+        println!("SKIPPED: no cloud (JEROBOAM_TEST_OPENSTACK); `cargo xtask openstack up` starts one");
         return;
     };
     let password = std::env::var("JEROBOAM_TEST_OPENSTACK_PASSWORD").unwrap();

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Prints vectors.json: what the real oslo.policy decides, for the tests of ours (`scripts/vectors.sh` runs it).
+"""Prints vectors.json: what the real oslo.policy decides, for the tests of ours (`cargo xtask vectors` runs it).
 
 Three parts: random files of rules (with a seed of their own, so the output is always the same), a list by hand of everything odd, and the
 files of `files/`, which have the shapes of real deployments' and are laid over our own defaults. Each rule is asked for every caller and

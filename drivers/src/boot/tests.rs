@@ -1,4 +1,4 @@
-//! Tests the boot scripts without a node; `scripts/boot.sh` runs them on nodes.
+//! Tests the boot scripts without a node; `cargo xtask boot` runs them on nodes.
 
 use std::{
     fs,

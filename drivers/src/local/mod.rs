@@ -6,10 +6,10 @@
 //! * With the COE `swarm`, the engine's host is the only node, whatever node counts were requested. A resize changes only the recorded
 //!   count, nodes cannot be removed, replaced or upgraded, and the engine does not use the cluster's CA.
 //! * With `swarm-mode`, nodes are containers that each run an engine (`machines`) and form a swarm (`swarm`). The template's image is the
-//!   node image, such as the one that `scripts/swarm-node.sh` builds. Groups can be resized, and workers removed or replaced. Masters are
+//!   node image, such as the one that `cargo xtask node-image swarm` builds. Groups can be resized, and workers removed or replaced. Masters are
 //!   not replaced and nothing is upgraded in place, because a swarm loses its state with its only manager. Members must run on the same
 //!   host to reach the network.
-//! * `kubernetes` works likewise (`kubernetes`, `scripts/kubernetes-node.sh`). Its nodes trust the cluster's CA and support rotation.
+//! * `kubernetes` works likewise (`kubernetes`, `cargo xtask node-image kubernetes`). Its nodes trust the cluster's CA and support rotation.
 //!
 //! Deletion removes the cluster's containers, volumes and networks, then lists again, because a former owner's create may have landed
 //! meanwhile.

@@ -17,7 +17,7 @@
 //! supported.
 //!
 //! This code has not run against a real Mesos. It is tested against a mock that validates requests with Marathon's published API
-//! definitions (`jepsen/src/backend/marathon`).
+//! definitions (`tests/kit/src/backend/marathon`).
 
 mod app;
 mod apps;

@@ -7,13 +7,13 @@ use drivers::{
     docker::{Client, DockerConnector},
     local::Local,
 };
-use jepsen::{
-    Clock, RandomSource,
-    backend::{Backend, BackendRequest, Journal, Script},
-};
 use model::{
     container::{ContainerSpec, Volume},
     id::{ContainerId, OperationId},
+};
+use testkit::{
+    Clock, RandomSource,
+    backend::{Backend, BackendRequest, Journal, Script},
 };
 use uuid::Uuid;
 

@@ -1,4 +1,4 @@
-//! Fault injection for every driver with a mock in `jepsen/src/backend`; Kubernetes has its own in `tests/it/kubernetes`. Each test waits for
+//! Fault injection for every driver with a mock in `tests/kit/src/backend`; Kubernetes has its own in `tests/it/kubernetes`. Each test waits for
 //! one driver timeout, and they run concurrently.
 
 use std::time::Duration;
@@ -9,12 +9,12 @@ use drivers::{
     heat, mesos,
     registry::Settings,
 };
-use jepsen::{
+use model::template::TemplateSpec;
+use openstack::{Credentials, Secret};
+use testkit::{
     Clock, RandomSource,
     backend::{Backend, Journal, Script, heat::SECRET},
 };
-use model::template::TemplateSpec;
-use openstack::{Credentials, Secret};
 use uuid::Uuid;
 
 struct Harness {

@@ -1,4 +1,4 @@
-//! Runs the contract suite against a real Docker Engine: `JEROBOAM_TEST_DOCKER`, the usual socket, or one that `scripts/docker.sh` starts.
+//! Runs the contract suite against a real Docker Engine: `JEROBOAM_TEST_DOCKER`, or the usual socket.
 //! Without one, each test prints SKIPPED and the reason.
 
 use std::{
@@ -17,9 +17,8 @@ use model::id::OperationId;
 use tokio::sync::OnceCell;
 use uuid::Uuid;
 
-/// The image that `scripts/docker.sh` builds.
+/// The image that `cargo xtask docker up` imports.
 const IMAGE: &str = "jeroboam/busybox:1";
-const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/docker.sh");
 
 /// The driver registry, or the reason why there is no engine. Computed once.
 static FOUND: OnceCell<Result<Registry, String>> = OnceCell::const_new();
@@ -40,9 +39,7 @@ async fn find() -> Result<Registry, String> {
         return Err("JEROBOAM_TEST_DOCKER is none".to_owned());
     }
     let registry = Registry::standard(&Settings { local: Some(address), ..Settings::default() }).map_err(|error| error.to_string())?;
-    let up = Command::new(SCRIPT).arg("up").output().map_err(|error| format!("{SCRIPT}: {error}"))?;
-    let answer = look(&registry).await;
-    answer.map_err(|error| format!("{error}; {SCRIPT} said: {}{}", text(&up.stdout), text(&up.stderr)))?;
+    look(&registry).await.map_err(|error| format!("{error}; `cargo xtask docker up` starts one"))?;
     Ok(registry)
 }
 

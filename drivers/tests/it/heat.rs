@@ -7,13 +7,6 @@ use drivers::{
     CertificateAuthorities, Class, DesiredCluster, Error, Mark, Phase, Progress, Provisioned, Provisioner, Registry, Trust, contract, heat,
     registry::Settings,
 };
-use jepsen::{
-    Clock, RandomSource,
-    backend::{
-        Backend, Journal, Script,
-        heat::{PASSWORD, SECRET},
-    },
-};
 use model::{
     cluster::Status,
     id::OperationId,
@@ -21,6 +14,13 @@ use model::{
     template::TemplateSpec,
 };
 use openstack::{Credentials, DomainRef, Scope, Secret, User};
+use testkit::{
+    Clock, RandomSource,
+    backend::{
+        Backend, Journal, Script,
+        heat::{PASSWORD, SECRET},
+    },
+};
 use uuid::Uuid;
 
 const SOON: Duration = Duration::from_millis(10);

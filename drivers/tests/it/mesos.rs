@@ -10,10 +10,6 @@ use drivers::{
     mesos,
     registry::Settings,
 };
-use jepsen::{
-    Clock, RandomSource,
-    backend::{Backend, Journal, Script},
-};
 use model::{
     container::{ContainerSpec, ContainerStatus},
     id::{ContainerId, OperationId},
@@ -22,6 +18,10 @@ use model::{
 use rustls::{ServerConfig, crypto::aws_lc_rs};
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
 use serde_json::{Value, json};
+use testkit::{
+    Clock, RandomSource,
+    backend::{Backend, Journal, Script},
+};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 use uuid::Uuid;
@@ -229,7 +229,7 @@ async fn settle() {
 
 /// Changes an app as another client would.
 async fn put(rig: &Harness, id: &str, body: &Value) {
-    use jepsen::backend::{
+    use testkit::backend::{
         BackendRequest,
         marathon::{MarathonAction, MarathonRequest},
     };

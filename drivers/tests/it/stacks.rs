@@ -1,4 +1,4 @@
-//! Stacks on a real OpenStack (`scripts/openstack.sh`), for every COE: create, resize, node groups, trust and CA rotation, upgrade, healing,
+//! Stacks on a real OpenStack (`cargo xtask openstack up`), for every COE: create, resize, node groups, trust and CA rotation, upgrade, healing,
 //! container volumes, and deletion including a load balancer outside the stack.
 //!
 //! Nova uses its fake hypervisor, so the tests send each node's boot signal, and the boot scripts do not run.
@@ -63,7 +63,7 @@ impl Cloud {
     /// Returns `None`, and prints SKIPPED, if there is no cloud.
     fn find() -> Option<Self> {
         let Ok(auth_url) = std::env::var("JEROBOAM_TEST_OPENSTACK") else {
-            println!("SKIPPED: no cloud (JEROBOAM_TEST_OPENSTACK); `scripts/openstack.sh up` starts one");
+            println!("SKIPPED: no cloud (JEROBOAM_TEST_OPENSTACK); `cargo xtask openstack up` starts one");
             return None;
         };
         let domain = DomainRef::Name("Default".to_owned());

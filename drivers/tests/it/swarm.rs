@@ -1,4 +1,4 @@
-//! Runs the contract suite against a real swarm, which the driver `local` builds from the image of `scripts/swarm-node.sh`.
+//! Runs the contract suite against a real swarm, which the driver `local` builds from the image of `cargo xtask node-image swarm`.
 //! The nodes are privileged and take minutes to start, so the tests print SKIPPED unless `JEROBOAM_TEST_SWARM=1` is set and the nodes can run.
 
 use std::{io::Write, process::Command, time::Duration};
@@ -18,7 +18,7 @@ use uuid::Uuid;
 
 /// The image that is preloaded in the nodes.
 const GUEST: &str = "jeroboam/busybox:1";
-const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/swarm-node.sh");
+const NODE: &str = "jeroboam/swarm-node:1";
 /// Timeout for creating a swarm.
 const PATIENCE: Duration = Duration::from_secs(180);
 
@@ -62,13 +62,9 @@ fn registry() -> Result<(Registry, String), String> {
         return Err("JEROBOAM_TEST_SWARM is not set".to_owned());
     }
     let address = std::env::var("JEROBOAM_TEST_DOCKER").unwrap_or_else(|_| "unix:///var/run/docker.sock".to_owned());
-    let image = Command::new(SCRIPT).output().map_err(|error| format!("{SCRIPT}: {error}"))?;
-    if !image.status.success() {
-        return Err(format!("{SCRIPT} said: {}", text(&image.stderr)));
-    }
     let settings = Settings { local: Some(address), ..Settings::default() };
     let registry = Registry::standard(&settings).map_err(|error| error.to_string())?;
-    Ok((registry, text(&image.stdout).trim().to_owned()))
+    Ok((registry, NODE.to_owned()))
 }
 
 async fn led(registry: &Registry, desired: &DesiredCluster) -> Result<Provisioned, String> {

@@ -7,15 +7,15 @@ use drivers::{
     contract::{self, CheckResult, Fixture},
     registry::Settings,
 };
-use jepsen::{
-    Clock, RandomSource,
-    backend::{Backend, BackendRequest, Journal, Outcome, Script},
-};
 use model::{
     container::{ContainerSpec, ContainerStatus, Volume},
     id::{ContainerId, OperationId},
 };
 use serde_json::json;
+use testkit::{
+    Clock, RandomSource,
+    backend::{Backend, BackendRequest, Journal, Outcome, Script},
+};
 use uuid::Uuid;
 
 struct Harness {

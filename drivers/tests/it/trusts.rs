@@ -1,4 +1,4 @@
-//! Creates, adopts and revokes trusts on a real Keystone (`scripts/keystone.sh`), and checks that they depend on their trustor.
+//! Creates, adopts and revokes trusts on a real Keystone (`cargo xtask keystone up`), and checks that they depend on their trustor.
 
 use std::{sync::Arc, time::Duration};
 
@@ -28,7 +28,7 @@ impl Cloud {
     /// Returns `None`, and prints SKIPPED, if there is no Keystone.
     fn find() -> Option<Self> {
         let Ok(url) = std::env::var("JEROBOAM_TEST_KEYSTONE") else {
-            println!("SKIPPED: no Keystone (JEROBOAM_TEST_KEYSTONE); `scripts/keystone.sh up` starts one");
+            println!("SKIPPED: no Keystone (JEROBOAM_TEST_KEYSTONE); `cargo xtask keystone up` starts one");
             return None;
         };
         let password = std::env::var("JEROBOAM_TEST_KEYSTONE_PASSWORD").unwrap();

@@ -3,13 +3,6 @@
 use std::{sync::Arc, time::Duration};
 
 use drivers::{DesiredCluster, DesiredContainer, Error, Mark, Progress, Provisioner, Registry, heat, registry::Settings};
-use jepsen::{
-    Clock, RandomSource,
-    backend::{
-        Backend, Journal, Script,
-        heat::{PROJECT, SECRET},
-    },
-};
 use model::{
     container::{ContainerSpec, Volume, volume::CINDER},
     id::OperationId,
@@ -17,6 +10,13 @@ use model::{
     template::TemplateSpec,
 };
 use openstack::{Credentials, Secret};
+use testkit::{
+    Clock, RandomSource,
+    backend::{
+        Backend, Journal, Script,
+        heat::{PROJECT, SECRET},
+    },
+};
 use uuid::Uuid;
 
 const SOON: Duration = Duration::from_millis(10);

@@ -7,11 +7,11 @@ use drivers::{
     docker::{Client, DockerEngine},
 };
 use futures::{StreamExt, stream::BoxStream};
-use jepsen::{
+use serde_json::json;
+use testkit::{
     Clock, RandomSource,
     backend::{Backend, BackendRequest, Journal, Script, ask::Action},
 };
-use serde_json::json;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpListener,

@@ -4,7 +4,7 @@
 //! a CSR signed. The old CA must be used until the rotation succeeds, and the new one afterwards. OpenSSL verifies which CA signed, as an
 //! engine that trusts only one of them would.
 //!
-//! Not covered: delivering the new CAs to an engine. `scripts/boot.sh` tests that for stack machines, and the conductor's tests cover the
+//! Not covered: delivering the new CAs to an engine. `cargo xtask boot` tests that for stack machines, and the conductor's tests cover the
 //! certificate that an owner presents to such an engine.
 
 use std::{

@@ -1,7 +1,7 @@
 //! Runs pods, services and replication controllers on a real Kubernetes while the bay's owner, a node and the API server fail.
 //!
 //! At the end, the API server must hold exactly the objects that the members list and that were acknowledged to clients.
-//! `scripts/kubernetes.sh` starts the server, and also stops the node and the API server.
+//! `cargo xtask kubernetes` starts the server, and also stops the node and the API server.
 
 use std::{
     collections::BTreeMap,
@@ -32,8 +32,8 @@ pub struct Plan {
     pub kills: u64,
     /// The server's kubeconfig, with its certificates in the same directory.
     pub kubeconfig: PathBuf,
-    /// The script that stops and starts Kubernetes components.
-    pub script: PathBuf,
+    /// The task runner, which stops and starts Kubernetes components.
+    pub xtask: PathBuf,
 }
 
 /// Pods of a controller in the beginning, later, and after the API server's death.
@@ -62,7 +62,7 @@ struct Server {
 }
 
 impl Server {
-    /// Opens a kubeconfig with its certificates in the same directory, as the script writes them.
+    /// Opens a kubeconfig with its certificates in the same directory, as the task runner writes them.
     fn open(kubeconfig: &Path) -> Result<Self, Error> {
         let beside = |name: &str| {
             let path = kubeconfig.with_file_name(name);
@@ -77,7 +77,7 @@ impl Server {
         let client = reqwest::Client::builder()
             .no_proxy()
             .timeout(ASKED)
-            .tls_certs_only(reqwest::Certificate::from_pem_bundle(&beside("authority.crt")?).map_err(unusable)?)
+            .tls_certs_only(reqwest::Certificate::from_pem_bundle(&beside("ca.crt")?).map_err(unusable)?)
             .identity(reqwest::Identity::from_pem(&identity).map_err(unusable)?)
             .build()
             .map_err(unusable)?;
@@ -354,8 +354,8 @@ impl Run<'_> {
 
     /// Ends or starts a part of the server.
     async fn part(&self, verb: &str, part: &str) -> Result<(), Error> {
-        let program = format!("{} {verb} {part}", self.plan.script.display());
-        let output = Command::new(&self.plan.script).args([verb, part]).output().await;
+        let program = format!("xtask kubernetes {verb} {part}");
+        let output = Command::new(&self.plan.xtask).args(["kubernetes", verb, part]).output().await;
         let reason = match output {
             Ok(output) if output.status.success() => return Ok(()),
             Ok(output) => String::from_utf8_lossy(&output.stderr).into_owned(),

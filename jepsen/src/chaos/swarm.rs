@@ -54,7 +54,7 @@ struct Run<'a> {
 pub async fn run(options: &Options, plan: &Plan) -> Result<Summary, Error> {
     docker::fit(&options.image).await?;
     if !docker::has_image(&plan.machines).await {
-        return Err(Error::Setup(format!("Docker has no node image {}; build it with scripts/swarm-node.sh", plan.machines)));
+        return Err(Error::Setup(format!("Docker has no node image {}; build it with cargo xtask node-image swarm", plan.machines)));
     }
     let mut harness = Harness::set(options, "swarm", 3, &[("conductor.look_min", "1s"), ("conductor.look_max", "4s")]).await?;
     let mut summary = Summary::default();

@@ -5,20 +5,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Finding;
+pub use testkit::backend::world::Seen;
 
-/// A line of Docker's listing, read from the labels.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Seen {
-    /// Docker's id.
-    pub id: String,
-    /// The uuid of the container object, from the label.
-    pub container: String,
-    /// The epoch in which the container was created.
-    pub epoch: u64,
-    /// Docker's state: `created`, `running`, `exited`, …
-    pub state: String,
-}
+use super::Finding;
 
 /// A container object of the API.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use testkit::shared_str;
 
 /// Whether an operation begins or how it ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,7 +64,7 @@ pub enum Value {
     /// From, to.
     Swap(u64, u64),
     /// A name, or the description of a fault.
-    Text(#[serde(with = "words")] Arc<str>),
+    Text(#[serde(with = "shared_str")] Arc<str>),
 }
 
 /// An event that has no index or timestamp yet.
@@ -77,12 +78,12 @@ pub struct Draft {
     /// The operation's verb.
     pub f: Verb,
     /// The independent object it concerns, when there is one.
-    #[serde(default, skip_serializing_if = "Option::is_none", with = "words::maybe")]
+    #[serde(default, skip_serializing_if = "Option::is_none", with = "shared_str::optional")]
     pub key: Option<Arc<str>>,
     /// With which value.
     pub value: Value,
     /// The member that sent the last response.
-    #[serde(default, skip_serializing_if = "Option::is_none", with = "words::maybe")]
+    #[serde(default, skip_serializing_if = "Option::is_none", with = "shared_str::optional")]
     pub member: Option<Arc<str>>,
     /// The object's revision in the response (`ETag`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -94,7 +95,7 @@ pub struct Draft {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub served: Option<u64>,
     /// The reason for a failure or an unknown outcome.
-    #[serde(default, skip_serializing_if = "Option::is_none", with = "words::maybe")]
+    #[serde(default, skip_serializing_if = "Option::is_none", with = "shared_str::optional")]
     pub error: Option<Arc<str>>,
 }
 
@@ -130,34 +131,4 @@ pub struct Event {
     /// The line itself.
     #[serde(flatten)]
     pub line: Draft,
-}
-
-/// Shared strings as plain ones; serde's own feature for this would change how the whole workspace is built.
-pub(crate) mod words {
-    use std::sync::Arc;
-
-    use serde::{Deserialize, Deserializer, Serializer};
-
-    pub(crate) fn serialize<S: Serializer>(words: &Arc<str>, to: S) -> Result<S::Ok, S::Error> {
-        to.serialize_str(words)
-    }
-
-    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Arc<str>, D::Error> {
-        String::deserialize(from).map(Arc::from)
-    }
-
-    pub(crate) mod maybe {
-        use super::{Arc, Deserialize, Deserializer, Serializer};
-
-        pub(crate) fn serialize<S: Serializer>(words: &Option<Arc<str>>, to: S) -> Result<S::Ok, S::Error> {
-            match words {
-                Some(words) => to.serialize_some(&**words),
-                None => to.serialize_none(),
-            }
-        }
-
-        pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Arc<str>>, D::Error> {
-            Ok(Option::<String>::deserialize(from)?.map(Arc::from))
-        }
-    }
 }

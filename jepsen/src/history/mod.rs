@@ -11,6 +11,5 @@ mod edn;
 mod event;
 mod recorder;
 
-pub(crate) use event::words;
 pub use event::{Draft, Event, Kind, Process, Value, Verb};
 pub use recorder::{Recorder, load};

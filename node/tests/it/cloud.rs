@@ -22,7 +22,7 @@ struct Keystone {
 impl Keystone {
     fn find() -> Option<Self> {
         let Ok(url) = std::env::var("JEROBOAM_TEST_KEYSTONE") else {
-            println!("SKIPPED: no Keystone (JEROBOAM_TEST_KEYSTONE); `scripts/keystone.sh up` starts one");
+            println!("SKIPPED: no Keystone (JEROBOAM_TEST_KEYSTONE); `cargo xtask keystone up` starts one");
             return None;
         };
         Some(Self { url, password: std::env::var("JEROBOAM_TEST_KEYSTONE_PASSWORD").unwrap(), word: crate::secrets::canary() })

@@ -18,7 +18,7 @@ async fn cluster_version(group: &Group) -> Value {
 }
 
 async fn start(group: &mut Group, members: &[usize], auto_finalize: bool) {
-    let settings = if auto_finalize { vec![("cluster.auto_finalize", "true".to_owned())] } else { Vec::new() };
+    let settings = if auto_finalize { vec![("cluster.auto_finalize", "true")] } else { Vec::new() };
     for member in members {
         group.start(*member, &settings).unwrap();
     }

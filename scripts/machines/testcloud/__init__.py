@@ -1,1 +1,1 @@
-"""The hypervisor, volume backend and network agent of the test cloud (scripts/machines.sh)."""
+"""The hypervisor, volume backend and network agent of the test cloud (cargo xtask machines)."""

@@ -15,7 +15,7 @@ from .router import Router
 from .state import State, connect
 
 POLL = 0.5
-# machines.sh makes this link; its other end has the cloud's outside address.
+# The task runner makes this link; its other end has the cloud's outside address.
 UPLINK = "uplink"
 
 

@@ -204,6 +204,6 @@ def release_loop_devices(volume_id: str) -> None:
 
 
 if __name__ == "__main__":
-    # Removes the named servers behind Nova's back, or all for `machines.sh down`: control groups and loop devices would outlive it.
+    # Removes the named servers behind Nova's back, or all when the cloud stops: control groups and loop devices would outlive it.
     for machine in [Machine(uuid) for uuid in sys.argv[1:]] or Machine.all():
         machine.remove()

@@ -1,4 +1,4 @@
-"""Adds what the test cloud has beyond openstack.sh's: catalog entries that servers can reach, images and flavors. Safe to run again."""
+"""Adds what the test cloud has beyond the loopback one: catalog entries that servers can reach, images and flavors. Safe to run again."""
 
 import os
 from typing import Any

@@ -13,7 +13,7 @@ use crate::{
 /// Saves a backup of a group that is not running yet.
 pub(crate) async fn save(mut group: Group, file: &Path) -> Result<()> {
     for member in MEMBERS {
-        group.start(member, &Vec::new())?;
+        group.start(member, &[])?;
     }
     group.wait_for(1, "/v1/stats", |_| true).await?;
     group.command(1, &["backup", "save", &file.display().to_string()]).await.map(drop)
@@ -23,7 +23,7 @@ pub(crate) async fn save(mut group: Group, file: &Path) -> Result<()> {
 pub(crate) async fn restore(group: &mut Group, file: &Path) -> Result<Value> {
     fs::remove_dir_all(group.path("member-1"))?;
     group.command(1, &["backup", "restore", &file.display().to_string(), "--peer", &group.peer_address(1)]).await?;
-    group.start(1, &Vec::new())?;
+    group.start(1, &[])?;
     let responses = observe::stored(group).await?.bodies.into();
     observe::sign(group).await?;
     Ok(responses)

@@ -1,35 +1,31 @@
 //! Three members in a temporary directory, and requests to them.
 
-use std::{
-    fs,
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::{fs, path::Path, time::Duration};
 
 use anyhow::{Context as _, Result, bail, ensure};
-use jepsen::{
-    Clock, RandomSource,
-    backend::{Backend, Journal, Script, heat},
-    process::{Program, run},
-};
 use reqwest::{Method, RequestBuilder};
 use serde_json::Value;
 use tempfile::TempDir;
+use testkit::{
+    Clock, RandomSource,
+    backend::{Backend, Journal, Script},
+    group::{Settings, Token},
+    process::{Program, run},
+};
 use tokio::time::{Instant, sleep};
 
 /// The numbers of the members.
 pub(crate) const MEMBERS: [usize; 3] = [1, 2, 3];
+const API_PORT: u16 = 19511;
 /// The limit for every command, request and wait.
 const LIMIT: Duration = Duration::from_secs(90);
-
-/// Keys of the configuration with their values.
-pub(crate) type Settings = Vec<(&'static str, String)>;
 
 /// Three members. Dropping the group kills them and deletes their data.
 #[derive(Debug)]
 pub struct Group {
-    members: Vec<Program>,
-    binary: PathBuf,
+    members: testkit::Group,
+    /// Empty until the backend runs.
+    drivers: Settings,
     subnet: u32,
     client: reqwest::Client,
     directory: TempDir,
@@ -46,94 +42,57 @@ impl Group {
             sleep(Duration::from_millis(100)).await;
         }
         let directory = tempfile::tempdir()?;
-        let token = |role| format!("[[token]]\ntoken = \"{role}\"\nproject_id = \"compat\"\nuser_id = \"{role}\"\nroles = [\"{role}\"]\n");
-        fs::write(directory.path().join("tokens.toml"), token("admin") + &token("member"))?;
-        let program = |member| {
-            let log = directory.path().join(format!("member-{member}.log"));
-            let config = directory.path().join(format!("member-{member}.toml")).display().to_string();
-            Program::new(&format!("member {member}"), binary, vec!["server".to_owned(), "--config".to_owned(), config], log)
-        };
-        let members = MEMBERS.iter().map(program).collect();
+        let mut builder = testkit::Group::builder(binary, directory.path())
+            .set("peer.insecure", "true")
+            .set("secrets.key_file", &directory.path().join("secrets.key").display().to_string())
+            .set("drivers.docker.endpoint", "")
+            .set("conductor.unseen", "1h")
+            // A member then flushes its state only when asked to, and one that is killed replays its whole log.
+            .set("raft.purge_interval", "1h");
+        for role in ["admin", "member"] {
+            builder = builder.token(Token::new(role, "compat", role, role));
+        }
+        let members = MEMBERS.iter().fold(builder, |builder, member| builder.member_at(&host(subnet, *member), API_PORT)).build().await?;
         let client = reqwest::Client::builder().no_proxy().timeout(LIMIT).pool_max_idle_per_host(0).build()?;
-        Ok(Self { members, binary: binary.to_owned(), subnet, client, directory, _lock: lock })
+        Ok(Self { members, drivers: Settings::new(), subnet, client, directory, _lock: lock })
     }
 
     pub(crate) fn path(&self, name: &str) -> String {
         self.directory.path().join(name).display().to_string()
     }
 
-    /// Peer addresses are stored in the data, so they are fixed. Each fixture has its own, so that checks can run side by side.
-    fn address(&self, member: usize, port: u16) -> String {
-        format!("127.95.{}.{member}:{port}", self.subnet)
-    }
-
     pub(crate) fn peer_address(&self, member: usize) -> String {
-        self.address(member, 19512)
+        format!("{}:{}", host(self.subnet, member), API_PORT + 1)
     }
 
-    pub(crate) fn member(&mut self, member: usize) -> &mut Program {
-        &mut self.members[member - 1]
+    pub(crate) fn member(&mut self, member: usize) -> Result<&mut Program> {
+        Ok(self.members.program(member)?)
     }
 
-    /// Starts a member. Without `settings` it has no driver, so it changes no bay.
-    pub fn start(&mut self, member: usize, settings: &Settings) -> Result<()> {
-        let mut config = toml::Table::new();
-        let defaults = [
-            ("member.name", format!("member-{member}")),
-            ("member.data_dir", self.path(&format!("member-{member}"))),
-            ("api.listen", self.address(member, 19511)),
-            ("api.tokens", self.path("tokens.toml")),
-            ("peer.listen", self.peer_address(member)),
-            ("secrets.key_file", self.path("secrets.key")),
-            ("drivers.docker.endpoint", String::new()),
-            ("conductor.unseen", "1h".to_owned()),
-            // A member then flushes its state only when asked to, and one that is killed replays its whole log.
-            ("raft.purge_interval", "1h".to_owned()),
-        ];
-        for (key, value) in defaults.iter().chain(settings) {
-            let literal = value.starts_with('[') || value == "true" || value.parse::<u32>().is_ok();
-            config.insert((*key).to_owned(), if literal { value.parse()? } else { value.as_str().into() });
-        }
-        let lines: String = config.iter().map(|(key, value)| format!("{key} = {value}\n")).collect();
-        fs::write(self.path(&format!("member-{member}.toml")), format!("{lines}peer.insecure = true\n"))?;
-        Ok(self.member(member).start()?)
+    /// Starts a member. Until a mock backend runs it has no driver, so it changes no cluster.
+    pub fn start(&mut self, member: usize, settings: &[(&str, &str)]) -> Result<()> {
+        let settings = settings.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
+        Ok(self.members.spawn(member, &self.drivers.clone().into_iter().chain(settings).collect())?)
     }
 
     pub(crate) async fn kill_all(&mut self) -> Result<()> {
-        for member in &mut self.members {
-            member.kill().await?;
+        for member in MEMBERS {
+            self.member(member)?.kill().await?;
         }
         Ok(())
     }
 
-    /// Starts a scripted backend and returns the settings that give a member all four drivers on it.
-    pub(crate) async fn backend(&self) -> Result<(Backend, Settings)> {
+    /// Starts a scripted backend. Members that start afterwards have all four drivers on it.
+    pub(crate) async fn backend(&mut self) -> Result<Backend> {
         let backend = Backend::start(Clock::start(), RandomSource::seeded(1), Script::default(), Journal::default()).await?;
-        let server = backend.kubernetes();
-        let kubeconfig = format!(
-            "current-context: c\nclusters: [{{name: k, cluster: {{server: \"{server}\"}}}}]\ncontexts: [{{name: c, context: {{cluster: k}}}}]\n"
-        );
-        fs::write(self.path("kubeconfig"), kubeconfig)?;
-        fs::write(self.path("credential"), heat::SECRET)?;
-        let settings = vec![
-            ("drivers.docker.endpoint", backend.endpoint()),
-            ("drivers.heat.auth_url", backend.identity()),
-            ("drivers.heat.region", "RegionOne".to_owned()),
-            ("drivers.heat.application_credential", "conductor-credential".to_owned()),
-            ("drivers.heat.application_credential_secret_file", self.path("credential")),
-            ("drivers.heat.api_cidr", "127.0.0.0/8".to_owned()),
-            ("drivers.heat.poll", "200ms".to_owned()),
-            ("drivers.attach.kubeconfigs", format!("[\"lab={}\"]", self.path("kubeconfig"))),
-            ("drivers.marathon.servers", format!("[\"lab={0},{0}\"]", backend.marathon())),
-            ("audit.file", self.path("audit.jsonl")),
-        ];
-        Ok((backend, settings))
+        self.drivers = backend.member_settings(self.directory.path())?;
+        self.drivers.insert("audit.file".to_owned(), self.path("audit.jsonl"));
+        Ok(backend)
     }
 
     /// Runs a command of the CLI against a member and returns its output.
     pub async fn command(&self, member: usize, arguments: &[&str]) -> Result<String> {
-        let data = self.path(&format!("member-{member}"));
-        Ok(run(&self.binary, &[arguments, &["--data-dir", &data]].concat(), LIMIT).await?)
+        Ok(self.members.command(member, arguments).await?)
     }
 
     /// An administrator's request at the latest microversion.
@@ -152,7 +111,7 @@ impl Group {
     }
 
     fn anonymous(&self, member: usize, method: Method, path: &str) -> RequestBuilder {
-        self.client.request(method, format!("http://{}{path}", self.address(member, 19511)))
+        self.client.request(method, format!("http://{}:{API_PORT}{path}", host(self.subnet, member)))
     }
 
     /// The JSON body of a successful GET.
@@ -186,8 +145,14 @@ impl Group {
     }
 
     pub(crate) fn log_tails(&self) -> String {
-        self.members.iter().map(|member| format!("last log line of {}: {}\n", member.name(), member.last_line())).collect()
+        let programs = self.members.members().iter().map(|member| &member.program);
+        programs.map(|member| format!("last log line of {}: {}\n", member.name(), member.last_line())).collect()
     }
+}
+
+/// Peer addresses are stored in the data, so they are fixed. Each fixture has its own, so that checks can run side by side.
+fn host(subnet: u32, member: usize) -> String {
+    format!("127.95.{subnet}.{member}")
 }
 
 /// Sends a request that must succeed, and returns its JSON body or null.

@@ -1,4 +1,4 @@
-//! `record-compat BINARY MAKEFILE CLUSTER-VERSION|RELEASE`: writes a fixture. `scripts/record-compat.sh` calls it.
+//! `record-compat BINARY MAKEFILE CLUSTER-VERSION|RELEASE`: writes a fixture. `cargo xtask record-compat` calls it.
 
 use std::path::Path;
 

@@ -48,15 +48,15 @@ pub(crate) async fn observe(group: &mut Group) -> Result<Observed> {
     let digests = digests(group).await?;
 
     for member in MEMBERS {
-        group.start(member, &Vec::new())?;
+        group.start(member, &[])?;
     }
     let transcript = stored(group).await?;
     let document = group.get(1, "/openapi.json").await?;
     group.kill_all().await?;
 
-    let (_backend, mut settings) = group.backend().await?;
+    let _backend = group.backend().await?;
     // The limit spares administrators, so it only serves to produce the metric of limited requests.
-    settings.extend([("api.project_rate", "1".to_owned()), ("api.project_burst", "1".to_owned())]);
+    let settings = [("api.project_rate", "1"), ("api.project_burst", "1")];
     for member in MEMBERS {
         group.start(member, &settings)?;
     }
@@ -74,7 +74,7 @@ pub(crate) async fn observe(group: &mut Group) -> Result<Observed> {
 async fn digests(group: &mut Group) -> Result<Lines> {
     let mut lines = Lines::new();
     for member in MEMBERS {
-        group.start(member, &Vec::new())?;
+        group.start(member, &[])?;
         let replayed = |status: &Value| status["applied"].as_u64() > Some(0) && status["applied"] == status["committed"];
         group.wait_for(member, "/v1/jeroboam/status", replayed).await?;
         let state = group.get(member, "/v1/jeroboam/digest").await?;

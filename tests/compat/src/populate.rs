@@ -7,11 +7,11 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use jepsen::backend::Script;
 use reqwest::Method;
 use serde_json::{Value, json};
+use testkit::backend::Script;
 
-use crate::group::{Group, Settings, json};
+use crate::group::{Group, json};
 
 /// Clusters that are complete in the fixture: name, driver and COE.
 const CLUSTERS: [(&str, &str, &str); 5] = [
@@ -23,12 +23,11 @@ const CLUSTERS: [(&str, &str, &str); 5] = [
 ];
 
 pub(crate) async fn populate(group: &mut Group) -> Result<()> {
-    let (backend, drivers) = group.backend().await?;
+    let backend = group.backend().await?;
     group.command(1, &["pki", "key", &group.path("secrets.key")]).await?;
-    let with = |more: Settings| [drivers.clone(), more].concat();
-    group.start(1, &with(vec![("cluster.bootstrap", "true".to_owned())]))?;
+    group.start(1, &[("cluster.bootstrap", "true")])?;
     group.wait_for(1, "/v1/jeroboam/members", |body| body["members"][0]["incarnation"] == 1).await?;
-    join(group, 2, with(vec![("raft.keep_entries", "100".to_owned())])).await?;
+    join(group, 2, &[("raft.keep_entries", "100")]).await?;
     clusters(group).await?;
     workloads(group).await?;
     records(group).await?;
@@ -40,7 +39,7 @@ pub(crate) async fn populate(group: &mut Group) -> Result<()> {
     group.command(1, &["member", "transfer-leader", "2"]).await?;
     group.command(2, &["snapshot"]).await?;
     group.wait_for(2, "/v1/jeroboam/status", |status| status["purged"].as_u64() > Some(0)).await?;
-    join(group, 3, drivers.clone()).await?;
+    join(group, 3, &[]).await?;
     group.command(2, &["member", "add"]).await?;
 
     backend.play(Script { hang: (100, Duration::from_secs(600)), ..Script::default() });
@@ -50,15 +49,14 @@ pub(crate) async fn populate(group: &mut Group) -> Result<()> {
     json(group.request(1, Method::DELETE, "/v1/clusters/doomed")).await?;
     let begun = |body: &Value| body["operations"][0]["steps"].as_array().is_some_and(|steps| !steps.is_empty());
     group.wait_for(1, "/v1/clusters/open-docker/operations", begun).await?;
-    group.member(3).ask_to_stop()?;
-    group.member(3).wait(Duration::from_secs(60)).await?;
+    group.member(3)?.ask_to_stop()?;
+    group.member(3)?.wait(Duration::from_secs(60)).await?;
     group.kill_all().await
 }
 
-async fn join(group: &mut Group, member: usize, mut settings: Settings) -> Result<()> {
+async fn join(group: &mut Group, member: usize, settings: &[(&str, &str)]) -> Result<()> {
     let token = group.command(1, &["member", "add", "--quiet"]).await?;
-    settings.push(("cluster.token", token.trim().to_owned()));
-    group.start(member, &settings)?;
+    group.start(member, &[settings, &[("cluster.token", token.trim())]].concat())?;
     group.wait_for(member, "/v1/jeroboam/status", |status| status["voters"].as_array().map(Vec::len) == Some(member)).await.map(drop)
 }
 

@@ -1,6 +1,6 @@
 //! An exhaustively explored model of the ownership protocol: owner, incarnation, epoch, lease and step.
 //!
-//! Every design that is known to be unsafe must fail here, with its shortest counterexample (`scripts/cargo.sh test -p lease-model --
+//! Every design that is known to be unsafe must fail here, with its shortest counterexample (`cargo xtask cargo test -p lease-model --
 //! --nocapture`). Every bug planted in the actual design must be found. The actual design must hold in every state and be able to finish
 //! from every state.
 //!

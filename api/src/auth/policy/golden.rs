@@ -168,7 +168,7 @@ fn decisions_match_oslo_policy_on_deployment_files() {
 #[test]
 fn golden_data_covers_every_default_and_file() {
     let vectors = vectors();
-    let hint = "scripts/vectors.sh has oslo.policy decide again";
+    let hint = "cargo xtask vectors has oslo.policy decide again";
     let unseen: Vec<&str> = DEFAULTS.iter().map(|rule| rule.name).filter(|name| !vectors.usual.contains_key(*name)).collect();
     assert!(unseen.is_empty(), "{unseen:?}: {hint}");
     let there = std::fs::read_dir(directory("files")).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());

@@ -125,7 +125,7 @@ async fn every_rule_decides_for_every_caller_as_the_table_says() {
 #[tokio::test]
 async fn every_rule_decides_for_every_caller_of_a_real_keystone_as_the_table_says() {
     let Some(cloud) = Cloud::find() else {
-        println!("SKIPPED: no Keystone (JEROBOAM_TEST_KEYSTONE); `scripts/keystone.sh up` starts one");
+        println!("SKIPPED: no Keystone (JEROBOAM_TEST_KEYSTONE); `cargo xtask keystone up` starts one");
         return;
     };
     play(callers::real(&cloud).await).await;

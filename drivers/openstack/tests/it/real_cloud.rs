@@ -1,4 +1,4 @@
-//! Checks against a real cloud (`scripts/openstack.sh`) that the services behave like the fake ones.
+//! Checks against a real cloud (`cargo xtask openstack up`) that the services behave like the fake ones.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -19,7 +19,7 @@ impl Real {
     /// Returns `None` and reports a skip if there is no cloud.
     fn find() -> Option<Self> {
         let Ok(url) = std::env::var("JEROBOAM_TEST_OPENSTACK") else {
-            println!("SKIPPED: no cloud (JEROBOAM_TEST_OPENSTACK); `scripts/openstack.sh up` starts one");
+            println!("SKIPPED: no cloud (JEROBOAM_TEST_OPENSTACK); `cargo xtask openstack up` starts one");
             return None;
         };
         let password = std::env::var("JEROBOAM_TEST_OPENSTACK_PASSWORD").unwrap();

@@ -1,6 +1,6 @@
 //! A proxy that provokes rare conditions on a real server. All responses are the server's own, and other clients are unaffected.
 //!
-//! The first pod watch starts at an expired version (`scripts/kubernetes.sh` ensures that there is one), and the object is modified right
+//! The first pod watch starts at an expired version (`cargo xtask kubernetes` ensures that there is one), and the object is modified right
 //! before the first apply.
 
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Tests against the real server whose kubeconfig is at `JEROBOAM_TEST_KUBERNETES` (see `scripts/kubernetes.sh env`). Without one, each test
+//! Tests against the real server whose kubeconfig is at `JEROBOAM_TEST_KUBERNETES` (see `cargo xtask kubernetes env`). Without one, each test
 //! prints SKIPPED.
 
 use std::{io::Write, path::PathBuf, sync::Arc, time::Duration};
@@ -35,7 +35,7 @@ fn skipped(why: &str) {
 /// An engine for the real server, as the cluster with this id.
 fn engine(cluster: ClusterId) -> Option<Arc<dyn Engine>> {
     let Some(path) = std::env::var_os("JEROBOAM_TEST_KUBERNETES").map(PathBuf::from) else {
-        skipped("JEROBOAM_TEST_KUBERNETES names no kubeconfig; `scripts/kubernetes.sh up` starts one");
+        skipped("JEROBOAM_TEST_KUBERNETES names no kubeconfig; `cargo xtask kubernetes up` starts one");
         return None;
     };
     let server = kubeconfig::read(&path).unwrap();

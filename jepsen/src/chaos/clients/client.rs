@@ -85,7 +85,7 @@ pub(super) const CLIENTS: &[Client] = &[
 ];
 
 impl Client {
-    /// Returns the executable and its leading arguments. `installed` is the target directory of `scripts/clients.sh`.
+    /// Returns the executable and its leading arguments. `installed` is the target directory of `cargo xtask clients install`.
     pub(super) fn program(&self, installed: &Path) -> (PathBuf, Vec<String>) {
         let programs = self.programs(installed);
         match self.start {

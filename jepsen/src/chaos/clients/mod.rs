@@ -85,12 +85,12 @@ impl Prerequisites {
     /// Names the missing prerequisite and how to get it.
     pub fn find() -> Result<Self, String> {
         let told =
-            |name: &str, script: &str| std::env::var(name).map_err(|_| format!("{name} is not set; `scripts/{script} env` prints it"));
+            |name: &str, task: &str| std::env::var(name).map_err(|_| format!("{name} is not set; `cargo xtask {task} env` prints it"));
         Ok(Self {
-            keystone: told("JEROBOAM_TEST_KEYSTONE", "keystone.sh")?,
-            password: told("JEROBOAM_TEST_KEYSTONE_PASSWORD", "keystone.sh")?,
-            installed: told("JEROBOAM_TEST_CLIENTS", "clients.sh")?.into(),
-            kubernetes: told("JEROBOAM_TEST_KUBERNETES", "kubernetes.sh"),
+            keystone: told("JEROBOAM_TEST_KEYSTONE", "keystone")?,
+            password: told("JEROBOAM_TEST_KEYSTONE_PASSWORD", "keystone")?,
+            installed: told("JEROBOAM_TEST_CLIENTS", "clients")?.into(),
+            kubernetes: told("JEROBOAM_TEST_KUBERNETES", "kubernetes"),
         })
     }
 }
@@ -180,7 +180,7 @@ fn chosen(plan: &Plan, prerequisites: &Prerequisites) -> Result<Vec<&'static Cli
     if missing.is_empty() {
         return Ok(clients);
     }
-    Err(Error::Setup(format!("client {0} is not installed; run `scripts/clients.sh install {0}`", missing.join(" "))))
+    Err(Error::Setup(format!("client {0} is not installed; run `cargo xtask clients install {0}`", missing.join(" "))))
 }
 
 fn know_pods(clients: &[&Client]) -> bool {

@@ -1,4 +1,4 @@
-//! Tests bays on the real OpenStack that `scripts/openstack.sh up` starts.
+//! Tests bays on the real OpenStack that `cargo xtask openstack up` starts.
 //!
 //! The harness queries Heat, Neutron, Nova, Cinder, Octavia and Keystone directly to see what the members created or leaked. The machines
 //! never boot, so the harness sends their boot signals and `engine` stands in for the masters.
@@ -90,7 +90,7 @@ impl Prerequisites {
     pub fn find() -> Result<Self, String> {
         let told = |name: &str| {
             std::env::var(name).map_err(|_| {
-                format!("SKIPPED: no cloud ({name} is not set); `scripts/openstack.sh up` starts one, `scripts/openstack.sh env` prints its variables")
+                format!("SKIPPED: no cloud ({name} is not set); `cargo xtask openstack up` starts one, `cargo xtask openstack env` prints its variables")
             })
         };
         let keystone = told("JEROBOAM_TEST_OPENSTACK")?.trim_end_matches('/').to_owned();

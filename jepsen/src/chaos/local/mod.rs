@@ -45,7 +45,7 @@ struct Run<'a> {
 /// Runs the campaign with machines of this image.
 pub async fn run(options: &Options, image: &str) -> Result<Summary, Error> {
     if !docker::has_image(image).await {
-        return Err(Error::Setup(format!("Docker has no node image {image}; build it with scripts/kubernetes-node.sh")));
+        return Err(Error::Setup(format!("Docker has no node image {image}; build it with cargo xtask node-image kubernetes")));
     }
     let mut harness = Harness::set(options, "local", 3, &[("conductor.look_min", "2s"), ("conductor.look_max", "5s")]).await?;
     let fields = json!({"name": "machines", "image_id": image, "keypair_id": "chaos", "coe": "kubernetes", "driver": "local"});

@@ -67,7 +67,7 @@ pub(super) async fn kill_the_leader(demo: &mut Demo) -> Result<Duration, Failure
 
 async fn bring_back(demo: &mut Demo, victim: u64) -> Result<(), Failure> {
     let rest = demo.rest.clone();
-    let again = demo.members()?.start_again(&rest, victim).await?;
+    let again = demo.members()?.start_again(victim).await?;
     line(&format!("member {victim} restarted on its data directory and was ready after {}", span(again)));
     let back = Instant::now();
     let (addresses, own) = (demo.members()?.addresses(), demo.members()?.get(victim)?.address.clone());
@@ -86,7 +86,7 @@ async fn line_up(demo: &mut Demo) -> Result<u64, Failure> {
     let addresses = members.addresses();
     let leading = until(Duration::from_secs(10), "a leader", async || leader(&rest, &addresses).await).await?;
     if leading != victim {
-        members.on(members.get(leading)?, &["member", "transfer-leader", &victim.to_string()]).await?;
+        members.on(leading, &["member", "transfer-leader", &victim.to_string()]).await?;
         until(Duration::from_secs(10), "the leadership transfer", async || (leader(&rest, &addresses).await == Some(victim)).then_some(()))
             .await?;
         line(&format!("member {leading} transfers leadership to member {victim}, the bay's owner, so that one kill hits both roles"));

@@ -12,9 +12,8 @@ pub(super) async fn tell(demo: &mut Demo) -> Result<(), Failure> {
     let (rest, bay, any) = (demo.rest.clone(), demo.bay()?, demo.any()?);
     let (_, epoch) = owner(&rest, &any, &bay).await.ok_or("the bay has no owner")?;
     let members = demo.members()?;
-    let member = members.all.last().ok_or("there are no members")?;
-    let told = members.on(member, &["events", &bay]).await?;
-    line(&format!("$ jeroboam events {bay} --data-dir {}", member.directory().display()));
+    let told = members.on(3, &["events", &bay]).await?;
+    line(&format!("$ jeroboam events {bay} --data-dir {}", members.get(3)?.data));
     quote(&told);
     for expected in ["requests the cluster", "provision.create: success", "the cluster is CREATE_COMPLETE", &format!("epoch {epoch}")] {
         if !told.contains(expected) {

@@ -71,16 +71,15 @@ async fn members(demo: &mut Demo) -> Result<(), Failure> {
     chapter("1. Three members");
     let mut members = Members::prepare(&demo.directory).await?;
     line("created a peer CA and three certificates: members communicate over mutual TLS");
-    let rest = demo.rest.clone();
     for number in 1..=3 {
-        let time = members.start_next(&rest).await?;
+        let time = members.add(number).await?;
         let how = if number == 1 { "bootstraps the Raft group" } else { "joins with a token, copies the state and becomes a voter" };
         took(&format!("member {number} {how}"), time);
     }
     demo.members = Some(members);
     until(Duration::from_secs(20), "three voters", async || {
         let members = demo.members.as_ref()?;
-        let voters = status(&demo.rest, &members.all.first()?.address).await.ok()?;
+        let voters = status(&demo.rest, &members.get(1).ok()?.address).await.ok()?;
         (voters.get("voters")?.as_array()?.len() == 3).then_some(())
     })
     .await?;
@@ -90,9 +89,8 @@ async fn members(demo: &mut Demo) -> Result<(), Failure> {
 /// Prints `jeroboam status`.
 async fn show_status(demo: &mut Demo) -> Result<(), Failure> {
     let members = demo.members()?;
-    let first = members.get(1)?;
-    let shown = members.on(first, &["status"]).await?;
-    line(&format!("$ jeroboam status --data-dir {}", first.directory().display()));
+    let shown = members.on(1, &["status"]).await?;
+    line(&format!("$ jeroboam status --data-dir {}", members.get(1)?.data));
     quote(&shown);
     Ok(())
 }
@@ -100,7 +98,7 @@ async fn show_status(demo: &mut Demo) -> Result<(), Failure> {
 /// Prints this member's ownership map.
 async fn show_map(demo: &mut Demo, through: u64) -> Result<(), Failure> {
     let members = demo.members()?;
-    let shown = members.on(members.get(through)?, &["ownership", "map"]).await?;
+    let shown = members.on(through, &["ownership", "map"]).await?;
     line("$ jeroboam ownership map");
     quote(&shown);
     Ok(())

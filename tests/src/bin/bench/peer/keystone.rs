@@ -1,4 +1,4 @@
-//! A real Keystone (`scripts/keystone.sh`): a project and a user for the loads, and their tokens.
+//! A real Keystone (`cargo xtask keystone up`): a project and a user for the loads, and their tokens.
 
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ pub(super) struct Keystone {
 impl Keystone {
     /// Creates the project and the user.
     pub(super) async fn prepare() -> Result<Self> {
-        let told = |name: &str| std::env::var(name).map_err(|_| format!("{name} is not set; `scripts/bench.sh peer` starts a Keystone"));
+        let told = |name: &str| std::env::var(name).map_err(|_| format!("{name} is not set; `cargo xtask bench peer` starts a Keystone"));
         let client = Client::builder().no_proxy().timeout(Duration::from_secs(60)).build()?;
         let name = format!("bench-{:016x}", rand::random::<u64>());
         let keystone = Self { client, url: told(URL)?, password: told(PASSWORD)?, name };

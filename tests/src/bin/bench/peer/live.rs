@@ -9,7 +9,7 @@ use super::{
     table::{Row, word},
 };
 
-/// A running Magnum (`scripts/openstack.sh up magnum`).
+/// A running Magnum (`cargo xtask openstack up magnum`).
 pub(super) struct Magnum {
     /// `host:port`.
     pub(super) endpoint: String,
@@ -28,7 +28,7 @@ impl Magnum {
 /// Renders both systems' results as Markdown.
 pub(super) fn markdown(ours: &[Row], theirs: &[Row]) -> String {
     if theirs.is_empty() {
-        return "SKIPPED: no Magnum is running; `scripts/bench.sh peer` starts one\n".to_owned();
+        return "SKIPPED: no Magnum is running; `cargo xtask bench peer` starts one\n".to_owned();
     }
     let head = "Magnum 23.0.0 (one API process) in this run; per cell Magnum / Jeroboam. The multiple is of Magnum's cheapest load.\n\n\
                 | request | connections | req/s | p50 ms | CPU ms per request | errors | less CPU | goal | |\n|---|---|---|---|---|---|---|---|---|\n";

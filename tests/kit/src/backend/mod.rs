@@ -1,0 +1,45 @@
+//! A scripted Docker endpoint: real HTTP, no containers.
+//!
+//! Members reach it through their ordinary driver, given only its address. It models networks, containers and volumes with Docker's rules:
+//! container names and bridge interfaces are unique, ids are never reused, and lists filter by label. It sees every call and none of the
+//! members' own claims, so the invariants about effects are checked against it.
+//!
+//! * The **journal** records each call with the sequence numbers of its arrival, effect and response, and with its caller: member,
+//!   incarnation, cluster, epoch, operation and step.
+//! * The **script** makes calls slow, late, failing or hanging, drops the response after the effect, or makes cluster health flap. A call
+//!   that has arrived takes effect even if its caller is gone, so a dead owner's call can act after its successor has taken over.
+//! * The **fence** is the highest epoch that any call has carried for a cluster. When it is on, changes from a lower epoch are rejected.
+//!   When it is off, as with real Docker, they take effect and are counted.
+//!
+//! The same server, journal and script also provide Heat ([`heat`]), Marathon ([`marathon`]), a Swarm manager ([`swarm`]) and an idle
+//! Kubernetes API ([`kubernetes`]).
+//!
+//! In reading order: [`caller`], [`journal`], [`ask`], [`events`], [`world`], [`heat`], [`marathon`], [`swarm`], [`kubernetes`],
+//! [`script`], [`server`].
+//!
+//! Not implemented: images (every image exists), events other than those of containers, and exec. No type is shared with the product or its
+//! client library: paths and payloads are written from Docker's API description.
+
+pub mod ask;
+pub mod caller;
+pub mod events;
+pub mod heat;
+pub mod journal;
+pub mod kubernetes;
+pub mod marathon;
+mod program;
+pub mod script;
+pub mod server;
+mod settings;
+pub mod swarm;
+#[cfg(test)]
+mod tests;
+pub mod world;
+
+pub use ask::BackendRequest;
+pub use caller::Caller;
+pub use events::Event;
+pub use journal::{Call, Journal, Outcome};
+pub use script::Script;
+pub use server::Backend;
+pub use world::{Effect, World};

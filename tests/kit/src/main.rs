@@ -1,0 +1,117 @@
+//! `testkit`: the test kit as a process, for tests that are not written in Rust.
+//!
+//! Each line of standard input is a [`Request`] in JSON, and gets one line of JSON in response: the result, or `{"error": …}`. The members
+//! and the mock backends end with standard input, or at SIGTERM.
+
+use std::{path::PathBuf, process::ExitCode};
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+use testkit::{
+    Clock, Error, Group, RandomSource,
+    backend::{Backend, Journal, Script},
+    group::{Builder, Member},
+    process::Program,
+};
+use tokio::{
+    io::{AsyncBufReadExt, BufReader, stdin},
+    signal::unix::{SignalKind, signal},
+};
+
+#[derive(Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum Request {
+    /// `{"mock": DIRECTORY}` starts the mock backends. Returns their addresses, and the `settings` that point all drivers at them.
+    Mock(PathBuf),
+    /// `{"fail-stacks": true}` makes all later Heat actions fail.
+    FailStacks(bool),
+    /// `{"group": {"binary": …, "directory": …, "members": [{}, {}, {}]}}` describes the members; [`Builder`] has all fields.
+    Group(Builder),
+    /// `"start"` starts those that do not run, and returns each member's `url`, and its `pid` if this process has started it.
+    Start,
+    /// `"start-detached"` does the same. If all are ready, they outlive this process.
+    StartDetached,
+    /// `{"kill": NUMBER}` sends SIGKILL.
+    Kill(usize),
+    /// `{"command": [WORD…]}` runs the CLI against member 1, and returns its output.
+    Command(Vec<String>),
+    /// `"stop"` stops the members gracefully.
+    Stop,
+}
+
+#[derive(Default)]
+struct Kit {
+    backend: Option<Backend>,
+    group: Option<Group>,
+}
+
+impl Kit {
+    fn group(&mut self) -> Result<&mut Group, Error> {
+        self.group.as_mut().ok_or_else(|| Error::Setup("no group is described".to_owned()))
+    }
+
+    async fn serve(&mut self, line: &str) -> Result<Value, Error> {
+        match serde_json::from_str(line).map_err(|error| Error::Setup(format!("invalid request: {error}")))? {
+            Request::Mock(directory) => {
+                let backend = Backend::start(Clock::start(), RandomSource::seeded(1), Script::default(), Journal::of_changes()).await?;
+                let backend = self.backend.insert(backend);
+                return Ok(json!({
+                    "docker": backend.endpoint(),
+                    "identity": backend.identity(),
+                    "kubernetes": backend.kubernetes(),
+                    "settings": backend.member_settings(&directory)?,
+                }));
+            }
+            Request::FailStacks(fail) => {
+                let backend = self.backend.as_ref().ok_or_else(|| Error::Setup("the mock backends do not run".to_owned()))?;
+                backend.play(Script { stack_failed: if fail { 100 } else { 0 }, ..Script::default() });
+            }
+            Request::Group(builder) => self.group = Some(builder.build().await?),
+            request @ (Request::Start | Request::StartDetached) => {
+                let group = self.group()?;
+                group.start().await?;
+                let describe = |member: &Member| json!({"url": format!("http://{}", member.address), "pid": member.program.id()});
+                let members = group.members().iter().map(describe).collect();
+                if matches!(request, Request::StartDetached) {
+                    (1..=group.members().len()).try_for_each(|number| group.program(number).map(Program::detach))?;
+                }
+                return Ok(members);
+            }
+            Request::Kill(number) => self.group()?.program(number)?.kill().await?,
+            Request::Command(words) => {
+                return Ok(self.group()?.command(1, &words.iter().map(String::as_str).collect::<Vec<_>>()).await?.into());
+            }
+            Request::Stop => self.group()?.stop().await?,
+        }
+        Ok(json!({}))
+    }
+}
+
+async fn serve() -> std::io::Result<()> {
+    let mut terminated = signal(SignalKind::terminate())?;
+    let (mut kit, mut lines) = (Kit::default(), BufReader::new(stdin()).lines());
+    let requests = async {
+        while let Some(line) = lines.next_line().await? {
+            println!("{}", kit.serve(&line).await.unwrap_or_else(|error| json!({"error": error.to_string()})));
+        }
+        Ok(())
+    };
+    tokio::select! {
+        result = requests => result,
+        _ = terminated.recv() => Err(std::io::Error::other("terminated")),
+    }
+}
+
+fn main() -> ExitCode {
+    if std::env::args_os().len() > 1 {
+        eprintln!("usage: testkit < REQUESTS   (tests/kit/src/main.rs lists them)");
+        return ExitCode::from(2);
+    }
+    let served = tokio::runtime::Runtime::new().and_then(|runtime| {
+        let served = runtime.block_on(serve());
+        // A read of standard input cannot be cancelled.
+        runtime.shutdown_background();
+        served
+    });
+    served.inspect_err(|error| eprintln!("testkit: {error}")).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
+}

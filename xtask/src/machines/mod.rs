@@ -1,0 +1,182 @@
+//! The test cloud: an [`OpenStack`] whose servers boot, as containers with systemd and cloud-init. docs/internals/testing.md describes it.
+//!
+//! Process IDs are valid only inside its namespaces, so tasks that start or stop a process run themselves again there.
+
+pub(crate) mod images;
+pub(crate) mod namespace;
+mod preload;
+pub(crate) mod programs;
+
+use anyhow::{Result, ensure};
+use serde_json::{Value, json};
+
+use crate::{
+    command::{self, Variables},
+    daemon::Daemon,
+    files::{self, cache, checkout},
+    install, members,
+    services::{
+        keystone::{Keystone, PASSWORD},
+        openstack::{self, OpenStack, Process, Profile},
+    },
+    tasks::Usage,
+};
+
+const OUTSIDE: &str = "203.0.113.1";
+const SERVICES: &[&str] = &["neutron", "cinder", "heat", "glance", "nova", "octavia"];
+const CLIENT: &[&str] = &["python-openstackclient", "python-magnumclient==4.11.0", "python-heatclient", "python-octaviaclient"];
+
+#[rustfmt::skip]
+const PROCESSES: &[Process] = &[
+    ("neutron", "agent", "TEST_CLOUD_DATABASE_PORT=${port:maria} TEST_CLOUD_METADATA_PORT=15530 ${bin}/python -m testcloud.agent"),
+    ("nova", "nova-compute", "${bin}/python -m testcloud.nova_compute --config-file ${etc}/nova/nova.conf"),
+    ("nova", "nova-compute-second",
+        "${bin}/python -m testcloud.nova_compute --config-file ${etc}/nova/nova.conf --config-file ${etc}/nova/second.conf"),
+    ("nova", "nova-metadata", "OS_NOVA_CONFIG_DIR=${etc}/nova OS_NOVA_CONFIG_FILES=api-paste.ini;nova.conf
+        ${bin}/python ${helpers}/wsgi.py nova.wsgi.metadata:application 15530"),
+    // The agent removes the ports of deleted load balancers, without polling.
+    ("octavia", "octavia-ports", ""),
+];
+
+fn run_directory() -> String {
+    cache("machines/run")
+}
+
+/// For tests and the `openstack` client.
+fn variables() -> Variables {
+    let (home, run) = (cache("machines"), run_directory());
+    let own = [
+        ("OS_CLIENT_CONFIG_FILE", format!("{run}/clouds.yaml")),
+        ("TEST_CLOUD_FILES", format!("{run}/files")),
+        ("TEST_CLOUD_FILES_URL", format!("http://{OUTSIDE}:8080")),
+        ("TEST_CLOUD_MEMBERS", format!("{run}/members")),
+        ("PATH", format!("{home}/client/bin:{home}/bin:{}", command::search_path())),
+        ("TEST_CLOUD_HOME", home),
+    ];
+    [own.to_vec(), members::kit_variables()].concat()
+}
+
+fn cloud() -> OpenStack {
+    let variables = vec![("JEROBOAM_OPENSTACK_CATALOG_HOST", OUTSIDE.to_owned()), ("PYTHONPATH", checkout("scripts/machines"))];
+    let (run, profile) = (run_directory(), Profile { templates: &["test-cloud"], processes: PROCESSES, variables });
+    OpenStack {
+        run: format!("{run}/openstack/run"),
+        first_port: 15510,
+        keystone: Keystone { run: format!("{run}/keystone/run"), port: 15035 },
+        profile,
+    }
+}
+
+pub(crate) fn task(arguments: &[&str]) -> Result<()> {
+    if arguments == ["env"] {
+        variables().iter().for_each(|(name, value)| println!("{name}={value}"));
+        return Ok(());
+    }
+    if !command::is_root() {
+        skip!("the test cloud needs root; run the command with sudo");
+    }
+    let (run, xtask, caller) = (run_directory(), command::xtask(), files::argument("."));
+    match arguments {
+        ["install"] => install(),
+        ["up"] => install().and_then(|()| task(&["start"])),
+        ["down"] => down(),
+        ["in", program, arguments @ ..] => namespace::enter(cmd!("{program} {arguments...}"), &caller)?.exec(),
+        ["exec", server, words @ ..] if !words.is_empty() => {
+            namespace::enter(cmd!("runc --root {run}/runc exec --env HOME=/root {server} {words...}"), &caller)?.exec()
+        }
+        ["start" | "lose" | "restart" | "members" | "remove-servers", ..] if !namespace::is_inside() => {
+            if arguments == ["start"] && !namespace::exists() {
+                down()?;
+                files::create_directories(&run, &["volumes", "servers", "files"])?;
+                namespace::create()?;
+            }
+            namespace::enter(cmd!("{xtask} machines {arguments...}"), &caller)?.run()
+        }
+        ["start"] => start(),
+        ["lose", server] => cloud().command("${bin}/python -m testcloud.machine")?.args([server]).run(),
+        ["remove-servers"] => cloud().command("${bin}/python -m testcloud.machine")?.run(),
+        ["restart", names @ ..] if !names.is_empty() => {
+            for name in names {
+                ensure!(
+                    files::exists(&format!("{run}/openstack/run/log/{name}.log")),
+                    "there is no service {name}; see {run}/openstack/run/log"
+                );
+                cloud().daemon(name).kill()?;
+            }
+            cloud().up(SERVICES).map(|cleanup| cleanup.cancel())
+        }
+        ["members"] => start_members(None),
+        ["members", binary] => start_members(Some(&files::argument(binary))),
+        _ => Err(Usage.into()),
+    }
+}
+
+/// Everything that needs the network, which the namespaces do not have.
+fn install() -> Result<()> {
+    install::debian(&["mmdebstrap", "runc", "iproute2", "iptables", "haproxy", "procps", "systemd"])?;
+    openstack::install()?;
+    install::python("machines/client", CLIENT)?;
+    // Running servers use the images.
+    if !namespace::exists() {
+        images::build_all()?;
+    }
+    let image = cache("machines/images/kubernetes-next/usr");
+    files::link(&format!("{image}/bin/kubectl"), &cache("machines/bin/kubectl"))?;
+    files::link(&format!("{image}/local/bin/helm"), &cache("machines/bin/helm"))
+}
+
+fn start() -> Result<()> {
+    let run = run_directory();
+    let login = |name: &str| {
+        let auth = json!({
+            "auth_url": format!("http://{OUTSIDE}:15035/v3"), "username": name, "password": PASSWORD, "project_name": name,
+            "user_domain_id": "default", "project_domain_id": "default",
+        });
+        (name.to_owned(), json!({"region_name": "here", "auth": auth}))
+    };
+    files::write(&format!("{run}/clouds.yaml"), json!({"clouds": Value::from_iter(["demo", "other", "admin"].map(login))}).to_string())?;
+    Daemon::new(&run, "files").start(cmd!("python3 -m http.server --bind {OUTSIDE} --directory {run}/files 8080"))?;
+    cloud().up(SERVICES)?.cancel();
+    cloud().daemon("nova-metadata").wait_for_http("http://127.0.0.1:15530/")?;
+    cloud().command("${bin}/python -m testcloud.seed")?.run()
+}
+
+fn down() -> Result<()> {
+    ensure!(!namespace::is_inside(), "the test cloud cannot be stopped from inside");
+    if namespace::exists() {
+        // Their control groups and loop devices would outlive the namespaces.
+        if let Err(error) = task(&["remove-servers"]) {
+            say!("not every server could be removed: {error:#}");
+        }
+        namespace::destroy()?;
+    }
+    files::remove(&run_directory())
+}
+
+/// Starts the members that do not run, or restarts all with another binary. They keep their data and their configuration.
+fn start_members(binary: Option<&str>) -> Result<()> {
+    let directory = format!("{}/members", run_directory());
+    let [copy, config, password, balancer] =
+        ["jeroboam", "jeroboam.toml", "password", "haproxy.cfg"].map(|name| format!("{directory}/{name}"));
+    if let Some(binary) = binary {
+        ensure!(files::exists(binary), "{binary} does not exist");
+        members::kill(&directory)?;
+        // A build may replace the original.
+        files::copy(binary, &format!("{copy}.new"))?;
+        files::rename(&format!("{copy}.new"), &copy)?;
+    }
+    ensure!(files::exists(&copy), "there are no members yet; name a binary");
+    if !files::exists(&config) {
+        let (keystone, cidr) = (format!("http://{OUTSIDE}:15035/v3"), format!("{OUTSIDE}/32"));
+        let heat = [("heat_identity", keystone.as_str()), ("heat_user", "jeroboam"), ("heat_project", "service"), ("api_cidr", &cidr)];
+        let text =
+            files::template("keystone-members.toml", &[&heat[..], &[("keystone", &keystone), ("password_file", &password)]].concat())?;
+        files::write(&password, PASSWORD)?;
+        files::write(&config, text + "tenant_projects = true\n")?;
+        files::write(&balancer, files::template("test-cloud-haproxy.cfg", &[("outside", OUTSIDE)])?)?;
+    }
+    members::start(&copy, &directory, [9521, 9531, 9541], json!({ "config": config }))?;
+    Daemon::new(&directory, "haproxy").start(cmd!("haproxy -f {balancer}"))?.wait_for_http(&format!("http://{OUTSIDE}:9511/"))?;
+    say!("three members behind http://{OUTSIDE}:9511/v1");
+    Ok(())
+}

@@ -1,0 +1,85 @@
+//! Container images from packaged programs, under the names that kubeadm would pull.
+
+use anyhow::Result;
+use serde_json::json;
+
+use super::programs;
+use crate::{
+    files::{self, base_name},
+    node_image::{libraries, xtables},
+    package::oci,
+};
+
+/// Copies files of `root` into `tree`, with their libraries.
+fn add_programs(root: &str, tree: &str, paths: &[String]) -> Result<()> {
+    let mut all = paths.iter().cloned().chain(libraries(root, paths)?);
+    all.try_for_each(|path| files::copy(&format!("{root}{}", cmd!("chroot {root} realpath {path}").read()?), &format!("{tree}{path}")))
+}
+
+/// Writes an image to `ROOT/images`. Every image has the root's BusyBox and C library.
+pub(super) fn pack(root: &str, name: &str, version: &str) -> Result<()> {
+    let (_directory, tree) = files::temporary()?;
+    let (program, bin) = (base_name(name).split(':').next().unwrap_or(name), format!("{tree}/usr/local/bin/"));
+    files::create_directories(&tree, &["tmp", "etc", "run", "opt", "usr/local/bin"])?;
+    files::set_mode(&tree, 0o755)?;
+    files::set_mode(&format!("{tree}/tmp"), 0o1777)?;
+    let runtime = ["libpthread.so.0", "libdl.so.2", "libm.so.6"].map(|name| format!("/lib/{}-linux-gnu/{name}", std::env::consts::ARCH));
+    add_programs(root, &tree, &[&runtime[..], &["/bin/busybox".to_owned()]].concat())?;
+    cmd!("chroot {tree} /bin/busybox --install -s /bin").quietly()?;
+    let mut config = json!({"Env": ["PATH=/usr/local/bin:/usr/sbin:/usr/bin:/bin"]});
+    // The real program goes to /opt, and a wrapper takes its place.
+    let wrap = |path: String| {
+        files::copy(&path, &format!("{tree}/opt/"))?;
+        files::copy("scripts/machines/guest/container-wrapper", &format!("{bin}{program}"))
+    };
+    match program {
+        "busybox" => config["Cmd"] = json!(["sh"]),
+        "pause" => config["Entrypoint"] = json!(["/bin/sleep", "2147483647"]),
+        "etcd" => {
+            wrap(programs::etcd()? + "/usr/bin/etcd")?;
+            files::copy(&(programs::etcd()? + "/usr/bin/etcdctl"), &bin)?;
+        }
+        "coredns" => {
+            wrap(programs::tools()? + "/bin/coredns")?;
+            config["Entrypoint"] = json!(["/usr/local/bin/coredns"]);
+        }
+        "kube-proxy" => {
+            wrap(programs::kubernetes(version)? + "/bin/kube-proxy")?;
+            add_programs(
+                root,
+                &tree,
+                &[xtables(root), vec!["/usr/sbin/xtables-nft-multi".to_owned(), "/usr/sbin/conntrack".to_owned()]].concat(),
+            )?;
+            for name in
+                ["iptables", "ip6tables"].into_iter().flat_map(|name| ["", "-save", "-restore"].map(|suffix| format!("{name}{suffix}")))
+            {
+                files::link("xtables-nft-multi", &format!("{tree}/usr/sbin/{name}"))?;
+            }
+        }
+        _ => files::copy(&format!("{}/bin/{program}", programs::kubernetes(version)?), &bin)?,
+    }
+    oci::pack(&tree, name, config, &format!("{root}/images/{}.tar", base_name(name)))
+}
+
+/// Unpacks the images of these Kubernetes versions into containerd's store. During an upgrade a node runs pods of two versions.
+pub(super) fn preload(root: &str, versions: &[&str]) -> Result<()> {
+    for version in versions {
+        let programs = programs::kubernetes(version)?;
+        for name in cmd!("{programs}/bin/kubeadm config images list --kubernetes-version v{version}")
+            .read()?
+            .lines()
+            .chain(["registry.k8s.io/busybox:1"])
+        {
+            if !files::exists(&format!("{root}/images/{}.tar", base_name(name))) {
+                pack(root, name, version)?;
+            }
+        }
+    }
+    let enter = r#"mount --bind "$0" "$0"; mount -t proc proc "$0/proc"; mount -t tmpfs tmpfs "$0/run"; exec chroot "$0" bash -ec "$1""#;
+    let import = r#"containerd >/run/containerd.log 2>&1 &
+        for _ in $(seq 300); do [ -S /run/containerd/containerd.sock ] || sleep 0.2; done
+        for archive in /images/*.tar; do ctr -n k8s.io images import "$archive"; done
+        kill $!; wait"#;
+    cmd!("unshare --mount --net --pid --fork --kill-child bash -ec {enter} {root} {import}").quietly()?;
+    files::remove(&format!("{root}/images"))
+}

@@ -1,0 +1,47 @@
+//! Members that outlive the task. The program `testkit` starts them.
+
+use anyhow::{Context, Result, bail};
+use serde_json::{Value, json};
+
+use crate::{
+    cargo,
+    command::Variables,
+    daemon::Daemon,
+    files::{checkout, variable},
+};
+
+fn testkit() -> String {
+    variable("TESTKIT").unwrap_or_else(|| cargo::program("testkit"))
+}
+
+/// Lets a Python test import the kit.
+pub(crate) fn kit_variables() -> Variables {
+    vec![("TESTKIT", testkit()), ("PYTHONPATH", checkout("tests/kit"))]
+}
+
+/// Starts those of three members on loopback that do not run. Their API ports are `ports`, and the peer ports one higher.
+/// `group` has the further fields of the kit's description.
+pub(crate) fn start(binary: &str, directory: &str, ports: [u16; 3], mut group: Value) -> Result<()> {
+    let addresses = |port| json!({"api.listen": format!("127.0.0.1:{port}"), "peer.listen": format!("127.0.0.1:{}", port + 1)});
+    (group["binary"], group["directory"], group["members"]) = (json!(binary), json!(directory), json!(ports.map(addresses)));
+    let (testkit, requests) = (testkit(), format!("{}\n\"start-detached\"\n", json!({ "group": group })));
+    for line in cmd!("setsid --wait {testkit}").input(requests).read()?.lines() {
+        let response: Value = serde_json::from_str(line)?;
+        if let Some(error) = response["error"].as_str() {
+            bail!("{error}; the logs are in {directory}");
+        }
+        for (number, member) in (1..).zip(response.as_array().into_iter().flatten()).filter(|(_, member)| !member["pid"].is_null()) {
+            let pid = member["pid"].as_u64().and_then(|pid| pid.try_into().ok()).context("testkit printed no pid")?;
+            daemon(directory, number).adopt(pid)?;
+        }
+    }
+    Ok(())
+}
+
+pub(crate) fn daemon(directory: &str, number: u8) -> Daemon {
+    Daemon::new(directory, &format!("member-{number}"))
+}
+
+pub(crate) fn kill(directory: &str) -> Result<()> {
+    (1..=3).try_for_each(|number| daemon(directory, number).kill())
+}

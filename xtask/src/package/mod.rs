@@ -1,0 +1,52 @@
+//! The release binary as a Debian package and as an OCI image.
+
+mod deb;
+pub(crate) mod oci;
+
+use anyhow::{Context, Result};
+
+use crate::{
+    cargo,
+    files::{self, target, variable},
+};
+
+/// A binary, and the facts about it that packages record.
+pub(crate) struct Build {
+    binary: String,
+    version: String,
+    commit: String,
+    /// Seconds since 1970, for every timestamp.
+    time: String,
+}
+
+impl Build {
+    pub(crate) fn of(binary: &str) -> Result<Self> {
+        rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
+        let line = cmd!("{binary} --version").read()?;
+        let (version, commit) = line.strip_prefix("jeroboam ").and_then(|rest| rest.split_once(' ')).context("no version and commit")?;
+        let time = variable("SOURCE_DATE_EPOCH")
+            .map_or_else(|| cmd!("git log -1 --format=%ct").read().or_else(|_| cmd!("date +%s").read()), Ok)?;
+        Ok(Self { binary: binary.to_owned(), version: version.to_owned(), commit: commit.replace(['(', ')'], ""), time })
+    }
+}
+
+pub(crate) fn build(output: &str) -> Result<()> {
+    // A build from an archive sets this itself.
+    let commit = variable("JEROBOAM_COMMIT").or_else(|| cmd!("git describe --always --abbrev=7 --dirty --exclude *").read().ok());
+    cargo::release(&["build", "--release", "--locked", "--package", "jeroboam"])?
+        .env("JEROBOAM_COMMIT", &commit.unwrap_or_default())
+        .run()?;
+    let ((_directory, work), binary) = (files::temporary()?, target("release/jeroboam"));
+    // Symbols stay, so that backtraces and profiles name functions.
+    cmd!("strip --strip-debug -o {work}/jeroboam {binary}").run()?;
+    let build = Build::of(&format!("{work}/jeroboam"))?;
+    files::create_directory(output)?;
+    say!("{}\n{}", deb::build(&build, output)?, oci::build(&build, output)?);
+    Ok(())
+}
+
+/// Copies a file with a mode that does not depend on the checkout's.
+fn install(from: &str, to: &str, mode: u32) -> Result<()> {
+    files::copy(from, to)?;
+    files::set_mode(to, mode)
+}

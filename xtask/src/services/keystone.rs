@@ -1,0 +1,80 @@
+//! Keystone with an empty SQLite database.
+
+use anyhow::{Result, ensure};
+
+use crate::{
+    command::Variables,
+    daemon::{self, Daemon},
+    files::{self, cache, checkout},
+    install,
+    wait::Cleanup,
+};
+
+/// Every user's password, in all services.
+pub(crate) const PASSWORD: &str = "only-for-tests";
+
+#[derive(Clone)]
+pub(crate) struct Keystone {
+    pub run: String,
+    pub port: u16,
+}
+
+pub(crate) fn install() -> Result<String> {
+    install::debian(&["curl"])?;
+    install::python("keystone/venv-30.0.0", &["keystone==30.0.0", "waitress"])
+}
+
+impl Keystone {
+    /// The one that most tests share.
+    pub(crate) fn shared() -> Result<Self> {
+        Ok(Self { run: cache("keystone/run"), port: files::port_variable("JEROBOAM_KEYSTONE_PORT", 15035)? })
+    }
+
+    pub(crate) fn url(&self) -> String {
+        format!("http://127.0.0.1:{}/v3", self.port)
+    }
+
+    pub(crate) fn variables(&self) -> Variables {
+        vec![("JEROBOAM_TEST_KEYSTONE", self.url()), ("JEROBOAM_TEST_KEYSTONE_PASSWORD", PASSWORD.to_owned())]
+    }
+
+    fn daemon(&self) -> Daemon {
+        Daemon::new(&self.run, "server")
+    }
+
+    pub(crate) fn runs(&self) -> bool {
+        self.daemon().runs()
+    }
+
+    pub(crate) fn up(&self) -> Result<Cleanup<'static>> {
+        if self.runs() {
+            return Ok(Cleanup::default());
+        }
+        let (venv, run, url, this) = (install()?, &self.run, self.url(), self.clone());
+        ensure!(daemon::responds(&url).is_err(), "another server responds at {url}; stop it, or set JEROBOAM_KEYSTONE_PORT");
+        let cleanup = Cleanup::new(move || this.daemon().stop());
+        files::clear(run)?;
+        files::create_directories(run, &["tokens", "credentials"])?;
+        let config = format!("{run}/keystone.conf");
+        files::write(&config, files::template("keystone.conf", &[("run", run)])?)?;
+        let (user, group) = (cmd!("id -un").read()?, cmd!("id -gn").read()?);
+        let manage = || cmd!("{venv}/bin/keystone-manage --config-file {config}");
+        manage().args(["db_sync"]).quietly()?;
+        for keys in ["fernet_setup", "credential_setup"] {
+            manage().args([keys, "--keystone-user", &user, "--keystone-group", &group]).quietly()?;
+        }
+        // The other services look for the internal address.
+        let options = [("password", PASSWORD), ("region-id", "here"), ("public-url", &url), ("internal-url", &url)];
+        manage().args(["bootstrap"]).args(options.map(|(name, value)| format!("--bootstrap-{name}={value}"))).quietly()?;
+        // One request at a time, because SQLite locks out a second writer.
+        let (wsgi, port) = (checkout("scripts/openstack/wsgi.py"), self.port.to_string());
+        let server = cmd!("{venv}/bin/python -W ignore {wsgi} keystone.wsgi.api:application {port}").env("WSGI_THREADS", "1");
+        self.daemon().start(server.env("OS_KEYSTONE_CONFIG_DIR", run).env("OS_KEYSTONE_CONFIG_FILES", &config))?.wait_for_http(&url)?;
+        Ok(cleanup)
+    }
+
+    pub(crate) fn down(&self) -> Result<()> {
+        self.daemon().stop()?;
+        files::remove(&self.run)
+    }
+}

@@ -1,0 +1,186 @@
+//! The steps of a suite: one line for each, with its output in a log. `VERBOSE=1` also streams the output.
+
+use std::{collections::BTreeMap, fs::File, io::IsTerminal, sync::Mutex, time::Instant};
+
+use anyhow::{Result, anyhow, bail, ensure};
+
+use crate::{
+    command::{self, SKIPPED, Skipped},
+    files, log, wait,
+};
+
+pub(crate) struct Steps {
+    began: Instant,
+    logs: String,
+    tally: Mutex<Tally>,
+}
+
+#[derive(Default)]
+struct Tally {
+    passed: usize,
+    skips: BTreeMap<String, usize>,
+    failed: Vec<String>,
+    keep_going: bool,
+}
+
+impl Steps {
+    pub(crate) fn new() -> Self {
+        Self { began: Instant::now(), logs: files::cache("logs"), tally: Mutex::default() }
+    }
+
+    fn tally(&self) -> std::sync::MutexGuard<'_, Tally> {
+        self.tally.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+    }
+
+    /// From now on a failed step fails only the summary, so that one run of a long suite reports all of them.
+    pub(crate) fn keep_going(&self) {
+        self.tally().keep_going = true;
+    }
+
+    /// Runs a step for which a skip is a failure.
+    pub(crate) fn require(&self, name: &str, work: impl FnOnce() -> Result<()>) -> Result<()> {
+        self.run(name, || work().map_err(|error| anyhow!("{error:#}")))
+    }
+
+    pub(crate) fn run(&self, name: &str, work: impl FnOnce() -> Result<()>) -> Result<()> {
+        let (path, began) = (format!("{}/{}.log", self.logs, name.replace(' ', "-")), Instant::now());
+        files::write(&path, "")?;
+        let verbose = files::variable("VERBOSE").is_some();
+        let follower = verbose.then(|| cmd!("tail -n +1 -f {path}").spawn(None, None)).transpose()?;
+        if std::io::stdout().is_terminal() && !verbose {
+            eprint!("{name} …\r");
+        }
+        let status = log::redirected(File::options().append(true).open(&path)?, || {
+            let result = work();
+            if let Err(error) = &result {
+                error.downcast_ref().map_or_else(|| say!("{error:#}"), |Skipped(reason)| say!("SKIPPED: {reason}"));
+            }
+            command::status(&result)
+        });
+        if let Some(mut follower) = follower {
+            follower.kill().and_then(|()| follower.wait())?;
+        }
+        let (seconds, mut tally) = (began.elapsed().as_secs(), self.tally());
+        match (status, tally.count(&files::read(&path)?)) {
+            (0, 0) => println!("{name:<52}ok   {seconds:4} s"),
+            (0, skipped) => println!("{name:<52}ok   {seconds:4} s, {skipped} skipped"),
+            // A skip without a reason is a failure.
+            (SKIPPED, 1..) => println!("{name:<52}skipped"),
+            _ => {
+                println!("{name:<52}FAILED after {seconds} s\n{}\nthe whole output: {path}", files::tail(&path, 60));
+                tally.failed.push(name.to_owned());
+                ensure!(tally.keep_going, "FAILED: {name}");
+            }
+        }
+        wait::check_interrupt()
+    }
+
+    /// Lists the skips with their reasons, and prints the totals.
+    pub(crate) fn summarize(&self, suite: &str) -> Result<()> {
+        let tally = self.tally();
+        for (reason, count) in &tally.skips {
+            println!("{count:7} {reason}");
+        }
+        if !tally.failed.is_empty() {
+            bail!("FAILED: {}", tally.failed.join("; "));
+        }
+        println!("{} passed, 0 failed, {} skipped", tally.passed, tally.skips.values().sum::<usize>());
+        println!("{suite}: PASS ({} s)", self.began.elapsed().as_secs());
+        Ok(())
+    }
+}
+
+impl Tally {
+    /// Adds a step's tests and skips, and returns the number of its skips.
+    fn count(&mut self, log: &str) -> usize {
+        let passed: usize =
+            log.lines().filter_map(|line| line.strip_prefix("test result: ok. ")?.split(' ').next()?.parse::<usize>().ok()).sum();
+        let after = |marker: &'static str| log.lines().filter_map(move |line| Some(line.split_once(marker)?.1));
+        // To cargo, a test that has skipped itself has passed.
+        self.passed += passed.saturating_sub(after("SKIPPED").count());
+        let reasons: Vec<_> = after("SKIPPED").chain(after("... ignored")).collect();
+        for reason in &reasons {
+            *self.skips.entry(format!("SKIPPED: {}", reason.trim_start_matches([':', ',', ' ']))).or_default() += 1;
+        }
+        reasons.len()
+    }
+}
+
+/// Runs two things at once, and waits for both even if one fails.
+pub(crate) fn side_by_side(first: impl FnOnce() -> Result<()>, second: impl FnOnce() -> Result<()> + Send) -> Result<()> {
+    std::thread::scope(|scope| {
+        let second = scope.spawn(second);
+        first().and(second.join().unwrap_or_else(|_| bail!("a thread panicked")))
+    })
+}
+
+/// Runs `work` on each item, at most `width` at a time, each with its output in the log that `log` names. Returns the results in order.
+pub(crate) fn in_parallel<T: Sync>(
+    items: &[T],
+    width: usize,
+    log: impl Fn(&T) -> String + Sync,
+    work: impl Fn(&T) -> Result<()> + Sync,
+) -> Vec<Result<()>> {
+    let (next, results) = (Mutex::new(items.iter().enumerate()), Mutex::new(BTreeMap::new()));
+    let logged = |item: &T| {
+        files::write(&log(item), "")?;
+        log::redirected(File::options().append(true).open(log(item))?, || work(item))
+    };
+    std::thread::scope(|scope| {
+        for _ in 0..width {
+            scope.spawn(|| {
+                while let Some((index, item)) = next.lock().ok().and_then(|mut next| next.next()) {
+                    let result = logged(item);
+                    results.lock().ok().map(|mut results| results.insert(index, result));
+                }
+            });
+        }
+    });
+    let mut results = results.into_inner().unwrap_or_default();
+    (0..items.len()).map(|index| results.remove(&index).unwrap_or_else(|| bail!("no result"))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn steps() -> (tempfile::TempDir, Steps) {
+        let (directory, logs) = files::temporary().unwrap();
+        (directory, Steps { logs, ..Steps::new() })
+    }
+
+    #[test]
+    fn tests_that_skip_themselves_or_are_ignored_do_not_count_as_passed() {
+        let mut tally = Tally::default();
+        let log = "SKIPPED: no cloud\nSKIPPED: no cloud\ntest a ... ignored, slow\ntest result: ok. 5 passed; 0 failed; 1 ignored\n";
+        assert_eq!((tally.count(log), tally.passed), (3, 3));
+        assert_eq!(tally.skips, [("SKIPPED: no cloud".to_owned(), 2), ("SKIPPED: slow".to_owned(), 1)].into());
+    }
+
+    #[test]
+    fn a_skip_passes_only_with_a_reason_and_never_for_a_required_step() {
+        let (_directory, steps) = steps();
+        let missing = || -> Result<()> { skip!("no tool") };
+        steps.run("optional", missing).unwrap();
+        steps.summarize("suite").unwrap();
+        assert!(steps.require("linter", missing).is_err());
+        assert!(steps.run("silent", || cmd!("sh -c 'exit 77'").run()).is_err());
+    }
+
+    #[test]
+    fn a_suite_that_keeps_going_still_fails() {
+        let (_directory, steps) = steps();
+        steps.keep_going();
+        steps.run("broken", || cmd!("false").run()).unwrap();
+        assert_eq!(steps.summarize("suite").unwrap_err().to_string(), "FAILED: broken");
+    }
+
+    #[test]
+    fn parallel_results_and_logs_belong_to_their_items() {
+        let (_directory, path) = files::temporary().unwrap();
+        let log = |code: &&str| format!("{path}/{code}");
+        let results = in_parallel(&["0", "3", "4"], 2, log, |code| cmd!("sh -c 'echo $0; exit $0' {code}").run());
+        assert_eq!(results.iter().map(command::status).collect::<Vec<_>>(), [0, 3, 4]);
+        assert_eq!(files::read(&log(&"3")).unwrap(), "3\n");
+    }
+}

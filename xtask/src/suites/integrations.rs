@@ -1,0 +1,133 @@
+//! Suites that try the product with other real programs.
+
+use anyhow::{Context, Result};
+
+use super::selection;
+use crate::{
+    cargo::{self, program},
+    command::{self, search_path, which},
+    files::{self, cache, checkout, variable},
+    install, machines, members,
+    services::{
+        clients,
+        keystone::Keystone,
+        kubernetes::Kubernetes,
+        openstack::{OpenStack, USUAL},
+    },
+    steps::Steps,
+    wait::Cleanup,
+};
+
+/// The directory of `jeroboam` and `testkit`: the one that a variable names, or else a fresh dev build.
+fn programs(name: &str) -> Result<String> {
+    variable(name)
+        .map_or_else(|| cargo::build(&["jeroboam", "testkit"]).map(|()| files::target("debug")), |path| Ok(files::argument(&path)))
+}
+
+pub(crate) fn console(arguments: &[&str]) -> Result<()> {
+    let suites = selection(arguments, &["pages", "keystone", "scale"])?;
+    install::npm()?;
+    install::debian(if variable("CHROMIUM").is_some() { &["openssl"] } else { &["openssl", "chromium"] })?;
+    let browser = variable("CHROMIUM").or_else(|| which("chromium")).context("chromium is missing")?;
+    let mut variables = vec![("CHROMIUM", browser), ("JEROBOAM_BIN_DIR", programs("JEROBOAM_BIN_DIR")?)];
+    let mut _keystone = Cleanup::default();
+    if suites.contains(&"keystone") && variable("JEROBOAM_TEST_KEYSTONE").is_none() {
+        _keystone = Keystone::shared()?.up()?;
+        variables.extend(Keystone::shared()?.variables());
+    }
+    let files = suites.iter().map(|suite| format!("tests/console/{suite}.test.js"));
+    cmd!("node --test --test-concurrency=1 --test-reporter=spec {files...}").envs(&variables).run()
+}
+
+pub(crate) fn monitoring() -> Result<()> {
+    // Unpacked and not installed, because the package brings a system service.
+    let prometheus = cache("prometheus");
+    install::once(&prometheus, "", || {
+        let (_directory, work) = files::temporary()?;
+        install::debian_mirror()?;
+        install::apt_get().args(["download", "prometheus"]).directory(&work).quietly()?;
+        files::list(&work).iter().try_for_each(|package| cmd!("dpkg-deb -x {package} {work}").quietly())?;
+        cmd!("cp -r {work}/usr/bin {prometheus}").quietly()
+    })?;
+    let (venv, programs) = (install::python("otlp-1.46.2", &["opentelemetry-proto==1.46.2"])?, programs("JEROBOAM_PROGRAMS")?);
+    cmd!("{prometheus}/promtool check config deploy/monitoring/prometheus.yml").run()?;
+    cmd!("{prometheus}/promtool test rules deploy/monitoring/alerts_test.yml").run()?;
+    // The namespaces give the test its own ports and mounts, and end all its processes with it.
+    let user = (!command::is_root()).then_some("--map-root-user");
+    let unshare = || cmd!("unshare --net --mount --pid --fork --kill-child --mount-proc {user...}");
+    if !unshare().args(["true"]).succeeds() {
+        skip!("this user cannot create namespaces; run: sudo make monitoring");
+    }
+    let logs = cache("monitoring");
+    files::clear(&logs)?;
+    let check = unshare().args([&format!("{venv}/bin/python"), "tests/monitoring/check.py", &logs]).envs(&members::kit_variables());
+    let check = check.env("TESTKIT", &format!("{programs}/testkit")).env("PATH", &format!("{prometheus}:{programs}:{}", search_path()));
+    check.run().with_context(|| format!("the logs are in {logs}"))
+}
+
+pub(crate) fn import_magnum() -> Result<()> {
+    let (venv, client) = (install::python("import/magnum-23.0.0", &["magnum==23.0.0", "waitress"])?, "openstack-5.0.0");
+    clients::install(&[client])?;
+    cargo::build(&["jeroboam", "testkit"])?;
+    // The test changes the catalog, so it gets a Keystone of its own. The other servers use the three ports above it.
+    let keystone = Keystone { run: cache("import/keystone"), port: files::port_variable("JEROBOAM_IMPORT_PORT", 15590)? };
+    keystone.down()?;
+    let (_keystone, run) = (keystone.up()?, cache("import/run"));
+    files::clear(&run)?;
+    let arguments = [cargo::member(), cache(&format!("clients/{client}/bin/openstack")), run, keystone.port.to_string()];
+    let check = cmd!("{venv}/bin/python tests/import/check.py {arguments...}").env("PYTHONWARNINGS", "ignore");
+    check.envs(&keystone.variables()).envs(&members::kit_variables()).run()
+}
+
+/// Logs and exec need a real kubelet.
+pub(crate) fn kubelet() -> Result<()> {
+    let (kubernetes, tests) = (Kubernetes::shared()?, || cargo::dev(&["test", "--locked", "--workspace", "--test", "it"]));
+    tests()?.args(["--no-run"]).run()?;
+    kubernetes.down()?;
+    let _kubernetes = kubernetes.up(true)?;
+    tests()?.args(["kubernetes::"]).envs(&kubernetes.variables()).run()
+}
+
+pub(crate) fn openstack_up(further: &[&str]) -> Result<Cleanup<'static>> {
+    OpenStack::shared()?.up(&[USUAL, further].concat())
+}
+
+pub(crate) fn tests_on_openstack(variables: &[(&str, String)]) -> Result<()> {
+    let tests = cargo::dev(&["test", "--workspace", "--locked", "--test", "it", "real_cloud", "--", "--show-output"])?;
+    tests.envs(&OpenStack::shared()?.variables()).envs(variables).run()
+}
+
+/// The drivers' tests and `chaos cloud` with these arguments; then the cluster campaign on the test cloud.
+pub(crate) fn openstack(arguments: &[&str]) -> Result<()> {
+    let (steps, chaos, member) = (Steps::new(), program("chaos"), program("jeroboam"));
+    cargo::build(&[])?;
+    let (cloud, all_stacks) = (openstack_up(&["barbican", "octavia"])?, [("JEROBOAM_TEST_ALL_STACKS", "1".to_owned())]);
+    steps.run("drivers on a real OpenStack", || tests_on_openstack(&all_stacks))?;
+    cmd!("{chaos} --jeroboam {member} cloud {arguments...}")
+        .envs(&OpenStack::shared()?.variables())
+        .envs(&all_stacks)
+        .limit(3 * 3600)
+        .run()?;
+    drop(cloud);
+
+    let (previous, xtask) = (cargo::previous("a3c8d5e")?, command::xtask());
+    let task = |arguments: &[&str]| cmd!("{xtask} machines {arguments...}").directory(&checkout("")).privileged().limit(6 * 3600).run();
+    task(&["down"])?;
+    let _machines = Cleanup::new(|| task(&["down"]));
+    if install::conda_installer().is_none() {
+        machines::programs::tools()?;
+    }
+    steps.run("a cloud whose servers boot", || task(&["up"]))?;
+    steps.run("the test cloud's own checks", || task(&["in", "python", "scripts/machines/check.py"]))?;
+    steps.run("three members in the test cloud", || task(&["members", &member]))?;
+    task(&["in", "env", &format!("JEROBOAM_PREVIOUS={previous}"), "python", "tests/machines/run.py"])?;
+    steps.summarize("openstack")
+}
+
+pub(crate) fn demo() -> Result<()> {
+    say!("Building (the first build takes minutes; much longer if RocksDB is compiled from source)");
+    cargo::build(&["jeroboam", "demo"]).context("demo: FAIL it does not build")?;
+    // The demo removes the directory unless it fails.
+    let (demo, directory) = (program("demo"), files::temporary()?.0.keep());
+    cmd!("{demo} {directory}").run()
+}

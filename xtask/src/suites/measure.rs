@@ -1,0 +1,28 @@
+//! Benchmarks. docs/reference/benchmarks.md gives their methods.
+
+use anyhow::Result;
+
+use crate::{cargo, files, services::openstack::OpenStack};
+
+/// `JEROBOAM_BINARY` names a release build to measure instead of this clone's.
+pub(crate) fn bench(arguments: &[&str]) -> Result<()> {
+    let member = match files::variable("JEROBOAM_BINARY") {
+        Some(path) => files::argument(&path),
+        None => cargo::release(&["build", "--release", "--locked", "--package", "jeroboam"])?
+            .run()
+            .map(|()| files::target("release/jeroboam"))?,
+    };
+    // The loads come from wrk, so the program that starts them needs no release build.
+    cargo::build(&["bench"])?;
+    let (bench, cloud) = (cargo::program("bench"), OpenStack::shared()?);
+    let started = (arguments.first() == Some(&"peer")).then(|| cloud.up(&["neutron", "glance", "nova", "magnum"])).transpose()?;
+    let variables = started.as_ref().map(|_| cloud.variables()).unwrap_or_default();
+    cmd!("{bench} {arguments...} --jeroboam {member}").envs(&variables).limit(6 * 3600).run()
+}
+
+/// These tests print times and check nothing, so the other suites leave them out.
+pub(crate) fn in_process() -> Result<()> {
+    let tests = || cargo::release(&["test", "--release", "--locked", "--package", "api", "--package", "raft", "--test", "it"]);
+    tests()?.args(["cost", "--", "--ignored", "--nocapture"]).run()?;
+    tests()?.args(["speed", "--", "--ignored", "--nocapture", "--test-threads=1"]).run()
+}

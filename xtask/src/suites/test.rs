@@ -1,0 +1,189 @@
+//! `make check`, `make test` and `make test-full`.
+
+use anyhow::{Context, Result, ensure};
+
+use super::{conformance, docs, installation, integrations, lint, recordings};
+use crate::{
+    cargo::{self, program},
+    command::{self, Variables},
+    files::{self, cache, target, variable},
+    node_image, package,
+    services::{clients, keystone::Keystone, kubernetes::Kubernetes},
+    steps::{Steps, in_parallel, side_by_side},
+    wait::Cleanup,
+};
+
+const CLIENTS: &[&str] = &["magnum-2.17.0", "openstack-5.0.0"];
+
+pub(crate) fn check() -> Result<()> {
+    let steps = Steps::new();
+    side_by_side(|| lint::rust(&steps).and_then(|()| build_tests(&steps)), || lint::scripts(&steps))?;
+    steps.run("tests", || rust_tests(&vec![("JEROBOAM_TEST_DOCKER", "none".to_owned())], &[]))?;
+    steps.summarize("check")
+}
+
+pub(crate) fn test() -> Result<()> {
+    let steps = Steps::new();
+    let (_keystone, variables) = lint_and_build(&steps)?;
+    steps.run("tests", || rust_tests(&variables, &[]))?;
+    examples_and_manual(&steps)?;
+    simulations(&steps, 20)?;
+    let campaigns = ["kill-leader", "durability", "linearizable", "containers"].map(|name| ["--only", name]).concat();
+    steps.run("chaos: failover, durability, real containers", || {
+        chaos(&program("jeroboam"), &variables, &[&["quick"], &campaigns[..]].concat())
+    })?;
+    steps.summarize("test")
+}
+
+pub(crate) fn full() -> Result<()> {
+    let steps = Steps::new();
+    let (_keystone, mut variables) = lint_and_build(&steps)?;
+    steps.keep_going();
+    // The chaos steps run the release build. It is copied, because `cargo install` moves its own out of the target directory.
+    let (release, dist) = (cache("jeroboam-release"), files::checkout("dist"));
+    files::remove(&release)?;
+    steps.run("packages", || package::build(&dist).and_then(|()| files::copy(&target("release/jeroboam"), &release)))?;
+    for method in ["deb", "image", "git"] {
+        steps.run(&format!("installation from {method}"), || installation::test(method, &dist))?;
+    }
+    steps.run("planted bugs", || planted(&[]))?;
+    steps.run("a member with fault points", cargo::build_faulty)?;
+    steps.run("the developers' manual", docs::rustdoc)?;
+    steps.run("two clients as published", || clients::install(CLIENTS).map(|()| variables.extend(clients::variables())))?;
+    tests_on_clusters(&steps, variables.clone())?;
+    examples_and_manual(&steps)?;
+    steps.run("the web console in Chromium", || integrations::console(&["pages", "keystone"]))?;
+    steps.run("metrics, alerts and traces", integrations::monitoring)?;
+    simulations(&steps, 200)?;
+    for commit in ["a3c8d5e", "bbea2ef"] {
+        let upgrade = || chaos(&release, &variables, &["upgrade", "--previous", &cargo::previous(commit)?]);
+        steps.run(&format!("upgrade from {commit}, rollback, upgrade"), upgrade)?;
+    }
+    steps.run("chaos on real members", || chaos(&release, &variables, &["quick"]))?;
+    let chaos = program("chaos");
+    steps.run("fault scenarios", || cmd!("{chaos} --jeroboam {release} scenarios").run())?;
+    steps.run("combined faults: registers, 3 members", || cmd!("{chaos} --jeroboam {release} faults --seeds 0..6").run())?;
+    let ownership = cmd!("{chaos} --jeroboam {release} faults --seeds 0..3 --members 5 --workload ownership");
+    steps.run("combined faults: ownership, 5 members", || ownership.run())?;
+    // Always the same cells, so that the result does not depend on luck; `make chaos` runs all of them.
+    steps.run("crash matrix: 40 cells", || cmd!("{chaos} matrix --sample 40 --seed 40").run())?;
+    // Last, because its services stay in Keystone's catalog. The conformance suites use them too, and install OpenTofu for the import.
+    let mut _openstack = Cleanup::default();
+    steps.run("tests on OpenStack", || {
+        _openstack = integrations::openstack_up(&["barbican"])?;
+        integrations::tests_on_openstack(&[])
+    })?;
+    steps.run("tempest, OpenTofu and Horizon", || conformance::run(&[]))?;
+    steps.run("import from Magnum", integrations::import_magnum)?;
+    steps.summarize("test-full")
+}
+
+fn build_tests(steps: &Steps) -> Result<()> {
+    steps.run("building the tests", || cargo::dev(&["test", "--workspace", "--no-run", "--locked"])?.run())
+}
+
+/// Also starts Keystone, and returns its variables. Everything but Cargo runs beside the builds, which often leave a core idle.
+fn lint_and_build(steps: &Steps) -> Result<(Cleanup<'static>, Variables)> {
+    let (keystone, mut cleanup) = (Keystone::shared()?, Cleanup::default());
+    let build = || {
+        lint::rust(steps)?;
+        steps.run("building", || cargo::build(&[]))?;
+        build_tests(steps)
+    };
+    side_by_side(build, || {
+        lint::scripts(steps)?;
+        steps.require("a Keystone for the tests", || keystone.up().map(|started| cleanup = started))?;
+        steps.run("the decisions of oslo.policy", || recordings::policy_vectors(true))
+    })?;
+    Ok((cleanup, keystone.variables()))
+}
+
+/// Kubernetes runs only during the tests, because it is never idle.
+fn tests_on_clusters(steps: &Steps, mut variables: Variables) -> Result<()> {
+    let mut _kubernetes = Cleanup::default();
+    steps.run("a Kubernetes for the tests", || {
+        let mut kubernetes = Kubernetes::shared()?;
+        if let Err(error) = kubernetes.install(&["kubemark"]) {
+            say!("{error:#}\nSKIPPED: that Kubernetes cannot be built here; 1.34 takes its place");
+            kubernetes = Kubernetes::of_version("1.34")?;
+        }
+        _kubernetes = kubernetes.up(false)?;
+        variables.extend(kubernetes.variables());
+        Ok(())
+    })?;
+    steps.run("an image for Swarm nodes", || node_image::swarm(false))?;
+    variables.push(("JEROBOAM_TEST_SWARM", "1".to_owned()));
+    steps.run("tests", || rust_tests(&variables, &["--skip", "real_cloud"]))
+}
+
+fn examples_and_manual(steps: &Steps) -> Result<()> {
+    steps.run("examples in the API docs", || cargo::dev(&["test", "--workspace", "--doc", "--locked"])?.run())?;
+    steps.run("the manual: links and quickstart", || docs::check(&[]))
+}
+
+fn simulations(steps: &Steps, seeds: u32) -> Result<()> {
+    [("whole", "the whole product", seeds), ("power", "power loss", 5 * seeds)].into_iter().try_for_each(|(kind, subject, seeds)| {
+        let (simulate, range) = (program("simulate"), format!("0..{seeds}"));
+        steps.run(&format!("simulation: {seeds} seeds of {subject}"), || cmd!("{simulate} {kind} --seeds {range}").run())
+    })
+}
+
+/// A run that proved nothing (status 2), as on a busy machine, is repeated once. A run that found a violation is not.
+fn chaos(member: &str, variables: &Variables, arguments: &[&str]) -> Result<()> {
+    let chaos = program("chaos");
+    let run = || cmd!("{chaos} --jeroboam {member} {arguments...}").envs(variables).run();
+    let first = run();
+    if command::status(&first) != 2 {
+        return first;
+    }
+    say!("the verdict is unknown; running once more");
+    run()
+}
+
+/// Runs several test binaries at a time. `cargo test` runs one, which leaves the cores idle while tests wait for timeouts.
+fn rust_tests(variables: &Variables, options: &[&str]) -> Result<()> {
+    let mut binaries = cargo::test_binaries(cargo::dev(&["test", "--workspace", "--locked"])?)?;
+    // The integration tests take longest, so they start first.
+    binaries.sort_by_key(|binary| (binary.target != "it", format!("{}/Cargo.toml", binary.package)));
+    let ((_directory, logs), threads) = (files::temporary()?, variable("RUST_TEST_THREADS").unwrap_or_else(|| "4".to_owned()));
+    let log = |binary: &cargo::TestBinary| format!("{logs}/{}", files::base_name(&binary.executable));
+    let results = in_parallel(
+        &binaries,
+        std::thread::available_parallelism()?.get() + 1,
+        log,
+        |cargo::TestBinary { executable, package, .. }| {
+            cmd!("{executable} --show-output --test-threads={threads} {options...}").envs(variables).directory(package).limit(1800).run()
+        },
+    );
+    let mut failures = Vec::new();
+    for (binary, result) in binaries.iter().zip(results) {
+        let (name, output) = (
+            format!("{} ({})", binary.package.trim_start_matches(&(files::checkout("") + "/")), binary.target),
+            files::read(&log(binary))?,
+        );
+        say!("=== {name}\n{output}");
+        failures.extend(
+            output
+                .lines()
+                .filter(|line| line.starts_with("test ") && line.ends_with(" FAILED"))
+                .filter(|_| result.is_err())
+                .map(str::to_owned),
+        );
+        failures.extend(result.err().map(|error| format!("{name}: {error:#}")));
+    }
+    ensure!(failures.is_empty(), "tests failed:\n{}", failures.join("\n"));
+    Ok(())
+}
+
+/// Applies the patch to a copy of the sources, and shows the check that finds each bug.
+pub(crate) fn planted(bugs: &[&str]) -> Result<()> {
+    let (copy, messages, planted) = (cache("planted"), cache("logs/planted.json"), program("planted"));
+    cargo::build(&["planted"])?;
+    files::clear(&copy)?;
+    // With their times, so that Cargo compiles only the patched crates again.
+    cmd!("cp -a --parents -t {copy}").args(super::sources(&[])?).run()?;
+    cmd!("git apply -p0 tests/planted-bugs.patch").directory(&copy).run().context("the head of the patch says how to update it")?;
+    let build = ["test", "--manifest-path", &format!("{copy}/Cargo.toml"), "--test", "it", "--no-run", "--message-format=json"];
+    files::write(&messages, cargo::dev(&build)?.args(cargo::WITH_FAULTS).read_verbosely()?)?;
+    cmd!("{planted} {messages} {bugs...}").run()
+}
