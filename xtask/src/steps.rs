@@ -162,7 +162,7 @@ mod tests {
         let (_directory, steps) = steps();
         let missing = || -> Result<()> { skip!("no tool") };
         steps.run("optional", missing).unwrap();
-        steps.summarize("suite").unwrap();
+        assert_eq!(steps.tally().skips.len(), 1);
         assert!(steps.require("linter", missing).is_err());
         assert!(steps.run("silent", || cmd!("sh -c 'exit 77'").run()).is_err());
     }
