@@ -18,7 +18,7 @@ fn sources(directory: &Path, found: &mut Vec<PathBuf>) {
 }
 
 fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
+    PathBuf::from("..")
 }
 
 /// Returns each fault point in the code, and whether it can lose a response. Names must be unique.

@@ -30,7 +30,7 @@ fn next_path(answer: &Answer) -> String {
 async fn every_file_is_served_with_a_strict_policy_unless_the_console_is_off() {
     let server = Server::start().await;
     let (on, off) = (server.beside(|_| ()), server.beside(|settings| settings.console = false));
-    for entry in std::fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("src/console/assets")).unwrap() {
+    for entry in std::fs::read_dir(Path::new("src/console/assets")).unwrap() {
         let name = entry.unwrap().file_name().into_string().unwrap();
         let path = if name == "index.html" { "/console/".to_owned() } else { format!("/console/assets/{name}") };
         let answer = server.get(&path).anonymous().send_to(&on).await.is(200);

@@ -1,4 +1,4 @@
-//! A manual benchmark of request cost: `cargo test -p api --test it cost -- --ignored --nocapture`.
+//! A manual benchmark of request cost: `cargo xtask cargo test --workspace --test api-it cost -- --ignored --nocapture`.
 
 use std::time::Instant;
 

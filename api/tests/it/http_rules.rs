@@ -155,6 +155,6 @@ fn legacy_terms_appear_only_in_allowed_files() {
         }
     }
     let mut wrong = Vec::new();
-    look(&std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("src"), &mut wrong);
+    look(std::path::Path::new("src"), &mut wrong);
     assert_eq!(wrong, Vec::<String>::new());
 }

@@ -123,7 +123,7 @@ fn replay(log: &str) -> Result<usize, String> {
 }
 
 fn golden_log(version: u32) -> String {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../tests/compat/fixtures/v{version}/golden.log.gz"));
+    let path = Path::new("../tests/compat/fixtures").join(format!("v{version}/golden.log.gz"));
     let output = process::Command::new("gzip").arg("-dc").arg(path).output().unwrap();
     assert!(output.status.success(), "no golden log for cluster version {version}: {}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).unwrap()

@@ -472,7 +472,7 @@ mod tests {
 
     #[test]
     fn cloud_settings_must_be_complete_or_absent() {
-        let secret = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");
+        let secret = "Cargo.toml";
         let mut flags = vec![("peer.insecure", "true")];
         assert!(load(&flags).unwrap().drivers.heat.is_none());
         flags.push(("drivers.heat.auth_url", "https://cloud.example:5000/v3"));

@@ -82,7 +82,7 @@ fn spans(member: &Member, outcome: &str) -> f64 {
 
 #[test]
 fn every_alert_links_to_its_own_runbook_entry() {
-    let read = |path| std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path)).unwrap();
+    let read = |path| std::fs::read_to_string(Path::new("..").join(path)).unwrap();
     let rules = input::yaml::document(&read("deploy/monitoring/alerts.yml")).unwrap().unwrap().to_json().unwrap();
     let mut alerts = BTreeSet::new();
     for rule in rules["groups"].as_array().unwrap().iter().flat_map(|group| group["rules"].as_array().unwrap()) {

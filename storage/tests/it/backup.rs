@@ -102,7 +102,7 @@ async fn failed_restore_leaves_no_files_and_a_running_one_is_no_member() {
 /// The file was saved from the compatibility fixture of cluster version 4. Never record it again: a new format gets a new file.
 #[test]
 fn format_version_1_stays_readable() {
-    let file = std::fs::File::open(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/format-1.backup")).unwrap();
+    let file = std::fs::File::open("tests/format-1.backup").unwrap();
     let Summary { header, rows, .. } = Reader::open(file).unwrap().verify().unwrap();
     assert_eq!((header.cluster_version, header.member, header.last_member), (4, 2, 4));
     assert!(rows > 0 && !header.master_key.is_empty());

@@ -49,7 +49,7 @@ impl Kind {
     }
 
     fn path(self) -> PathBuf {
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("interfaces").join(self.file())
+        testkit::checkout("tests/compat/interfaces").join(self.file())
     }
 }
 

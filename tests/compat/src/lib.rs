@@ -66,7 +66,7 @@ impl Fixture {
     }
 
     fn named(name: &str, subnet: u32) -> Self {
-        Self { subnet, directory: Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures").join(name) }
+        Self { subnet, directory: testkit::checkout("tests/compat/fixtures").join(name) }
     }
 
     /// Whether the fixture's program has written a backup. Those of the versions up to 10 have not.

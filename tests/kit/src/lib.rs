@@ -15,3 +15,9 @@ pub use clock::Clock;
 pub use error::Error;
 pub use group::Group;
 pub use rng::RandomSource;
+
+/// A path in the checkout that contains the working directory. It is found at run time, because checkouts share their compiled programs.
+pub fn checkout(name: &str) -> std::path::PathBuf {
+    let current = std::env::current_dir().unwrap_or_default();
+    current.ancestors().find(|directory| directory.join("tests/kit").is_dir()).unwrap_or(&current).join(name)
+}

@@ -81,7 +81,7 @@ pub(crate) fn import_magnum() -> Result<()> {
 
 /// Logs and exec need a real kubelet.
 pub(crate) fn kubelet() -> Result<()> {
-    let (kubernetes, tests) = (Kubernetes::shared()?, || cargo::dev(&["test", "--locked", "--workspace", "--test", "it"]));
+    let (kubernetes, tests) = (Kubernetes::shared()?, || cargo::dev(&["test", "--locked", "--workspace", "--test", "*-it"]));
     tests()?.args(["--no-run"]).run()?;
     kubernetes.down()?;
     let _kubernetes = kubernetes.up(true)?;
@@ -93,7 +93,7 @@ pub(crate) fn openstack_up(further: &[&str]) -> Result<Cleanup<'static>> {
 }
 
 pub(crate) fn tests_on_openstack(variables: &[(&str, String)]) -> Result<()> {
-    let tests = cargo::dev(&["test", "--workspace", "--locked", "--test", "it", "real_cloud", "--", "--show-output"])?;
+    let tests = cargo::dev(&["test", "--workspace", "--locked", "--test", "*-it", "real_cloud", "--", "--show-output"])?;
     tests.envs(&OpenStack::shared()?.variables()).envs(variables).run()
 }
 

@@ -22,7 +22,7 @@ pub(crate) fn bench(arguments: &[&str]) -> Result<()> {
 
 /// These tests print times and check nothing, so the other suites leave them out.
 pub(crate) fn in_process() -> Result<()> {
-    let tests = || cargo::release(&["test", "--release", "--locked", "--package", "api", "--package", "raft", "--test", "it"]);
+    let tests = || cargo::release(&["test", "--release", "--locked", "--package", "api", "--package", "raft", "--test", "*-it"]);
     tests()?.args(["cost", "--", "--ignored", "--nocapture"]).run()?;
     tests()?.args(["speed", "--", "--ignored", "--nocapture", "--test-threads=1"]).run()
 }

@@ -144,7 +144,7 @@ fn chaos(member: &str, variables: &Variables, arguments: &[&str]) -> Result<()> 
 fn rust_tests(variables: &Variables, options: &[&str]) -> Result<()> {
     let mut binaries = cargo::test_binaries(cargo::dev(&["test", "--workspace", "--locked"])?)?;
     // The integration tests take longest, so they start first.
-    binaries.sort_by_key(|binary| (binary.target != "it", format!("{}/Cargo.toml", binary.package)));
+    binaries.sort_by_key(|binary| (!binary.target.ends_with("-it"), format!("{}/Cargo.toml", binary.package)));
     let ((_directory, logs), threads) = (files::temporary()?, variable("RUST_TEST_THREADS").unwrap_or_else(|| "4".to_owned()));
     let log = |binary: &cargo::TestBinary| format!("{logs}/{}", files::base_name(&binary.executable));
     let results = in_parallel(
@@ -183,7 +183,7 @@ pub(crate) fn planted(bugs: &[&str]) -> Result<()> {
     // With their times, so that Cargo compiles only the patched crates again.
     cmd!("cp -a --parents -t {copy}").args(super::sources(&[])?).run()?;
     cmd!("git apply -p0 tests/planted-bugs.patch").directory(&copy).run().context("the head of the patch says how to update it")?;
-    let build = ["test", "--manifest-path", &format!("{copy}/Cargo.toml"), "--test", "it", "--no-run", "--message-format=json"];
+    let build = ["test", "--manifest-path", &format!("{copy}/Cargo.toml"), "--test", "*-it", "--no-run", "--message-format=json"];
     files::write(&messages, cargo::dev(&build)?.args(cargo::WITH_FAULTS).read_verbosely()?)?;
     cmd!("{planted} {messages} {bugs...}").run()
 }

@@ -84,7 +84,7 @@ fn vectors() -> Vectors {
 }
 
 fn directory(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/policy").join(name)
+    Path::new("tests/policy").join(name)
 }
 
 fn target(values: &BTreeMap<String, String>) -> Target<'_> {

@@ -100,8 +100,7 @@ fn every_proof_is_a_test() {
 /// Whether the sources contain this test: `clusters::name` in `tests/it`, or the unit test `src/rest/patch::name`.
 fn is_test(name: &str) -> bool {
     let Some((module, function)) = name.rsplit_once("::") else { return false };
-    let directory = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let file = if module.contains('/') { directory.join(module) } else { directory.join("tests/it").join(module) };
+    let file = Path::new(if module.contains('/') { "." } else { "tests/it" }).join(module);
     let text = std::fs::read_to_string(file.with_extension("rs")).or_else(|_| std::fs::read_to_string(file.join("mod.rs")));
     let text = text.unwrap_or_else(|error| panic!("{name}: {error}"));
     let lines: Vec<&str> = text.lines().map(str::trim).collect();

@@ -58,7 +58,7 @@ pub(super) fn page(rows: &[(&Row, Option<Observations>)]) -> String {
 
 /// Compares the page with the file, after rewriting the file if `JEROBOAM_PAGES=write`.
 pub(super) fn compare(page: &str) {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("ROWS.md");
+    let file = Path::new("ROWS.md").to_owned();
     if std::env::var("JEROBOAM_PAGES").is_ok_and(|spec| spec == "write") {
         std::fs::write(&file, page).unwrap();
     }

@@ -2,9 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-/// The directory with the clients' requirements and commands.
-const DIRECTORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/clients");
-
 /// A client as it was published.
 #[derive(Debug)]
 pub(super) struct Client {
@@ -90,7 +87,7 @@ impl Client {
         let programs = self.programs(installed);
         match self.start {
             Start::Installed(name) => (programs.join(name), Vec::new()),
-            Start::Ours(file) => (programs.join("python"), vec![format!("{DIRECTORY}/{file}")]),
+            Start::Ours(file) => (programs.join("python"), vec![testkit::checkout("jepsen/clients").join(file).display().to_string()]),
         }
     }
 
@@ -107,5 +104,5 @@ impl Client {
 
 /// Returns the path of a support file.
 pub(super) fn ours(file: &str) -> PathBuf {
-    Path::new(DIRECTORY).join(file)
+    testkit::checkout("jepsen/clients").join(file)
 }

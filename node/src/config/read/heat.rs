@@ -70,7 +70,7 @@ mod tests {
             ("peer.insecure", "true"),
             ("drivers.heat.auth_url", "http://k:5000/v3"),
             ("drivers.heat.user", "jeroboam"),
-            ("drivers.heat.password_file", concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml")),
+            ("drivers.heat.password_file", "Cargo.toml"),
             ("drivers.heat.project", "service"),
             ("drivers.heat.api_cidr", "10.1.0.0/24"),
         ];

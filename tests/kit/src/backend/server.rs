@@ -370,7 +370,7 @@ impl Inner {
 fn asked(head: &Parts, body: &[u8]) -> BackendRequest {
     let header = |name: &str| head.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let (method, path, query) = (head.method.as_str(), head.uri.path(), head.uri.query().unwrap_or_default());
-    if let Some(ask) = HeatRequest::read((method, path, query), (header("host"), header("x-auth-token")), body) {
+    if let Some(ask) = HeatRequest::read(head, body) {
         return BackendRequest::Heat(ask);
     }
     if let Some(ask) = KubernetesRequest::read((method, path, query), body) {

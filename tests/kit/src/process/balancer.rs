@@ -5,9 +5,6 @@ use std::path::{Path, PathBuf};
 use super::{Program, free_port};
 use crate::Error;
 
-/// The shipped HAProxy configuration.
-const CONFIGURATION: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/haproxy.cfg");
-
 /// A running HAProxy.
 #[derive(Debug)]
 pub struct Balancer {
@@ -22,7 +19,7 @@ impl Balancer {
             return Err(Error::Setup(format!("the load balancer needs three members, got {}", members.len())));
         };
         let front = format!("127.0.0.1:{}", free_port()?);
-        let arguments = ["-db", "-f", CONFIGURATION].map(str::to_owned).to_vec();
+        let arguments = vec!["-db".to_owned(), "-f".to_owned(), crate::checkout("deploy/haproxy.cfg").display().to_string()];
         let program = Program::new("haproxy", &PathBuf::from("haproxy"), arguments, directory.join("haproxy.log"));
         let variables = [("JEROBOAM_FRONT", &front), ("JEROBOAM_1", first), ("JEROBOAM_2", second), ("JEROBOAM_3", third)];
         let mut program = variables.into_iter().fold(program, |program, (name, value)| program.with_environment(name, value));

@@ -18,11 +18,7 @@ mod table;
 mod throughput;
 mod usage;
 
-use std::{
-    path::{Path, PathBuf},
-    process::ExitCode,
-    time::Duration,
-};
+use std::{path::PathBuf, process::ExitCode, time::Duration};
 
 use arguments::{Arguments, Benchmark, Capacity};
 use clap::Parser;
@@ -81,7 +77,7 @@ fn main() -> ExitCode {
 
 fn run(arguments: &Arguments) -> Result<()> {
     // The load scripts are in this crate's directory.
-    let (root, given) = (Path::new(env!("CARGO_MANIFEST_DIR")), arguments.jeroboam.as_deref());
+    let (root, given) = (&testkit::checkout("tests"), arguments.jeroboam.as_deref());
     let goals = match &arguments.what {
         None if !arguments.only_creates => {
             let mut goals = throughput::run(arguments, root)?;

@@ -24,7 +24,7 @@ pub(crate) fn built(messages: &str) -> Built {
         .filter_map(|artifact| {
             let program = artifact["executable"].as_str()?;
             let package = Path::new(artifact["manifest_path"].as_str()?).parent()?.file_name()?.to_str()?;
-            (artifact["target"]["name"] == "it").then(|| (package.to_owned(), program.into()))
+            artifact["target"]["name"].as_str()?.ends_with("-it").then(|| (package.to_owned(), program.into()))
         })
         .collect()
 }

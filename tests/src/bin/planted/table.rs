@@ -139,8 +139,7 @@ mod tests {
 
     #[test]
     fn the_patch_still_applies() {
-        let root = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
-        let check = Command::new("git").args(["-C", root, "apply", "-p0", "--check", "tests/planted-bugs.patch"]).output().unwrap();
+        let check = Command::new("git").args(["-C", "..", "apply", "-p0", "--check", "tests/planted-bugs.patch"]).output().unwrap();
         assert!(check.status.success(), "{}", String::from_utf8_lossy(&check.stderr));
     }
 }

@@ -113,7 +113,10 @@ pub struct Credentials {
 impl HeatRequest {
     /// Reads a request; `None`: it is for none of them.
     #[must_use]
-    pub fn read((method, path, query): (&str, &str, &str), (host, token): (&str, &str), body: &[u8]) -> Option<Self> {
+    pub fn read(head: &hyper::http::request::Parts, body: &[u8]) -> Option<Self> {
+        let header = |name: &str| head.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
+        let (method, path, query) = (head.method.as_str(), head.uri.path(), head.uri.query().unwrap_or_default());
+        let (host, token) = (header("host"), header("x-auth-token"));
         let parts: Vec<String> = path.split('/').filter(|part| !part.is_empty()).map(decoded).collect();
         let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
         let json = || serde_json::from_slice(body).unwrap_or(Value::Null);

@@ -30,7 +30,8 @@ impl Cloud {
         self.now += 1;
         self.heat.pass(Pace { now: self.now, takes: 10, fails: false });
         let (path, query) = path.split_once('?').unwrap_or((path, ""));
-        let ask = HeatRequest::read((method, path, query), ("h", &self.token), body.to_string().as_bytes()).unwrap();
+        let request = hyper::Request::builder().method(method).uri(format!("{path}?{query}")).header("x-auth-token", &self.token);
+        let ask = HeatRequest::read(&request.body(()).unwrap().into_parts().0, body.to_string().as_bytes()).unwrap();
         let (answer, _) = self.heat.execute(&ask, "tcp://docker");
         (answer.status, answer.body)
     }
