@@ -1,21 +1,21 @@
 //! The web console's routes, and the API additions that it uses. `tests/console` tests the pages in a browser.
 
-use std::{path::Path, sync::Arc};
+use std::path::Path;
 
-use api::{Identity, Keystone, KeystoneSettings};
+use api::KeystoneSettings;
 use axum::Router;
-use openstack::Limits;
-use raft::platform::OsWallClock;
 use serde_json::{Value, json};
+use testkit::backend::heat::{Fault, Service};
 
 use crate::{
+    cloud,
     clusters::with_template,
-    keystone::mock::{FailureMode, MockKeystone},
     observed::{OwnedCluster, node},
     server::{Answer, Server},
 };
 
-const LOGIN: &str = r#"{"username":"u","password":"hunter2","project_name":"p","user_domain_name":"d","project_domain_name":"d"}"#;
+const LOGIN: &str =
+    r#"{"username":"demo","password":"hunter2","project_name":"demo","user_domain_name":"Default","project_domain_name":"Default"}"#;
 
 fn names(answer: &Answer, collection: &str) -> Vec<String> {
     answer.json()[collection].as_array().unwrap().iter().map(|row| row["name"].as_str().unwrap().to_owned()).collect()
@@ -70,9 +70,9 @@ async fn the_session_reflects_the_policy() {
 
 #[tokio::test]
 async fn logins_hide_keystone_failures_and_are_rate_limited() {
-    let mock = MockKeystone::start().await;
-    let keystone = Keystone::new(mock.session(Limits::default()), KeystoneSettings::default(), Arc::new(OsWallClock));
-    let identity = Identity::Keystone(Arc::new(keystone));
+    let backend = cloud::start(&[]).await;
+    backend.cloud(|cloud| cloud.resources.find_mut("users", "demo").unwrap()["password"] = json!("hunter2"));
+    let identity = cloud::identity(&backend, KeystoneSettings::default());
     let server = Server::start().await;
     let router: Router = api::router(api::App::new(server.handle.clone(), identity, api::Policy::default(), api::Settings::default()));
     let login = async |body: &str| server.post("/console/login", body).anonymous().send_to(&router).await;
@@ -82,7 +82,7 @@ async fn logins_hide_keystone_failures_and_are_rate_limited() {
     assert_eq!((issued.header("cache-control"), issued.header("set-cookie")), (Some("no-store"), None));
     let elsewhere = login(&LOGIN.replace('{', r#"{"auth_url":"http://keystone.invalid","#)).await.is(400);
     assert!(elsewhere.text.contains("unknown field") && !elsewhere.text.contains("hunter2"), "{}", elsewhere.text);
-    mock.feels(FailureMode::Broken);
+    backend.cloud(|cloud| cloud.faults.inject(Service::Keystone, Fault::Error(500, "no database")));
     assert!(!login(LOGIN).await.is(503).text.contains("database"));
 
     for _ in 0..100 {

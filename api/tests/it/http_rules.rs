@@ -127,7 +127,7 @@ async fn links_use_the_request_host() {
 
 #[test]
 fn the_api_page_lists_every_route() {
-    let readme = include_str!("../../../docs/reference/api.md");
+    let readme = std::fs::read_to_string("../docs/reference/api.md").unwrap();
     let named: Vec<_> = readme.lines().filter(|line| line.ends_with("` |") && line.contains("| `/")).collect();
     let routes: Vec<_> = api::routes().iter().map(|(method, path)| format!("| {method} | `{path}` |")).collect();
     assert_eq!(named, routes);

@@ -1,7 +1,6 @@
 //! Every kind of token against a real Keystone (`cargo xtask keystone up`), and outages against a mock.
 
 mod flood;
-pub(crate) mod mock;
 mod outage;
 
 use std::{sync::Arc, time::Duration};

@@ -1,23 +1,29 @@
 //! The resources that templates and clusters refer to are looked up in OpenStack with the caller's token.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use api::{Identity, Keystone, KeystoneSettings, LookupService, LookupSettings, Lookups};
 use openstack::{Credentials, DomainRef, HttpTransport, Limits, Scope, Secret, Session, User};
 use raft::platform::OsWallClock;
 use serde_json::{Value, json};
+use testkit::backend::{
+    Backend,
+    heat::{self as fake, Endpoint, Fault, Heat, Service},
+};
 
 use crate::{
     admission::with_heat,
-    cloud::{Cloud, CloudFault},
+    cloud,
     clusters::settled,
     owner,
     server::{Answer, Server},
     trusts::CATALOG,
 };
 
+const SERVICES: [Service; 3] = [Service::Nova, Service::Glance, Service::Neutron];
+
 struct Fixture {
-    cloud: Cloud,
+    cloud: Backend,
     server: Server,
 }
 
@@ -27,22 +33,41 @@ async fn bed(settings: LookupSettings, takes: Duration) -> Fixture {
 }
 
 async fn bed_with(settings: LookupSettings, takes: Duration, change: impl FnOnce(&mut api::Settings)) -> Fixture {
-    let cloud = Cloud::start(takes).await;
-    let wire = Arc::new(HttpTransport::new(Limits::default(), None).unwrap());
-    let credentials = Credentials::Password {
-        user: User::Id("jeroboam".to_owned()),
-        password: Secret::new("pw"),
-        scope: Scope::Project("service".to_owned()),
-    };
-    let session = || Session::new(&cloud.url, credentials.clone(), wire.clone());
-    let keystone = Keystone::new(session(), KeystoneSettings::default(), Arc::new(OsWallClock));
-    let lookups = Lookups::new(session(), settings);
-    let server = Server::start_as(Identity::Keystone(Arc::new(keystone)), |settings| {
+    let backend = cloud::start(&[]).await;
+    backend.cloud(|cloud| {
+        populate(cloud);
+        SERVICES.into_iter().for_each(|service| cloud.faults.inject(service, Fault::Slow(takes)));
+    });
+    let lookups = Lookups::new(cloud::session(&backend, Limits::default()), settings);
+    let server = Server::start_as(cloud::identity(&backend, KeystoneSettings::default()), |settings| {
         settings.lookups = Some(Arc::new(lookups));
         change(settings);
     })
     .await;
-    Fixture { cloud, server }
+    Fixture { cloud: backend, server }
+}
+
+/// Adds the callers, and of each kind one resource, two with the same name, and one that is incomplete.
+fn populate(cloud: &mut Heat) {
+    for user in ["alice", "bob", "member", "impersonated", "app-restricted", "app-unrestricted"] {
+        let mut token = fake::describe_token(user, fake::Scope::Project(&format!("p-{user}")), cloud::MEMBER);
+        token["application_credential"] =
+            json!(user.strip_prefix("app-").map(|kind| json!({"id": "1", "restricted": kind == "restricted"})));
+        if user == "impersonated" {
+            token["OS-TRUST:trust"] = json!({"id": "1"});
+        }
+        cloud.identity.add_token(user, token);
+    }
+    let atomic = ("11111111-2222-3333-4444-555555555555", "atomic", Some("fedora-atomic"));
+    let images = [atomic, ("i2", "plain", None), ("i3", "twice", Some("ubuntu")), ("i4", "twice", Some("ubuntu"))];
+    let flavors = [("1", "small", 20), ("2", "diskless", 0)];
+    let networks = [("n1", "public", true), ("n2", "inner", false), ("n3", "private", false), ("n4", "private", true)];
+    let resources = &mut cloud.resources;
+    resources.all("images").extend(images.map(|(id, name, distro)| json!({"id": id, "name": name, "os_distro": distro})));
+    resources.all("flavors").extend(flavors.map(|(id, name, disk)| json!({"id": id, "name": name, "disk": disk})));
+    resources.all("networks").extend(networks.map(|(id, name, external)| json!({"id": id, "name": name, "router:external": external})));
+    resources.all("subnets").extend([("s1", "range"), ("s2", "two"), ("s3", "two")].map(|(id, name)| json!({"id": id, "name": name})));
+    resources.add("keypairs", json!({"name": "ops", "user_id": "alice"}));
 }
 
 /// A member without a lookup cache and with a short timeout.
@@ -65,6 +90,19 @@ fn cluster(changes: Value) -> String {
 }
 
 impl Fixture {
+    fn resources<T>(&self, kind: &'static str, access: impl FnOnce(&mut Vec<Value>) -> T) -> T {
+        self.cloud.cloud(|cloud| access(cloud.resources.all(kind)))
+    }
+
+    /// Returns the lookups since the last call.
+    fn lookups(&self) -> Vec<fake::HeatRequest> {
+        self.cloud.cloud(|cloud| cloud.faults.take_requests()).into_iter().filter(|request| request.service != Service::Keystone).collect()
+    }
+
+    fn asked(&self) -> Vec<String> {
+        self.lookups().into_iter().map(|request| request.line).collect()
+    }
+
     async fn post(&self, path: &str, body: &str) -> Answer {
         self.server.post(path, body).as_("alice").at("1.14").send().await
     }
@@ -103,7 +141,7 @@ async fn application_credential_that_cannot_create_a_trust_is_refused() {
     refused(create("app-restricted", "racks").await, 403, "application credential");
     create("app-restricted", "local").await.is(202);
     create("app-unrestricted", "racks").await.is(202);
-    bed.cloud.with(|world| world.forbids_trusts = true);
+    bed.cloud.cloud(|cloud| cloud.identity.forbids_trusts = true);
     refused(create("app-unrestricted", "racks").await, 403, "application credential");
     refused(bed.server.ask("PATCH", "/v1/credentials/c").as_("app-unrestricted").at("1.12").send().await, 403, "application credential");
     create("alice", "racks").await.is(202);
@@ -156,11 +194,11 @@ async fn cluster_with_missing_resources_is_refused() {
     }
     // In the classic API a missing template is a 400, but a missing key pair is still a 404.
     let bay = json!({ "name": "b", "baymodel_id": "web" }).to_string();
-    bed.cloud.with(|world| world.keypairs.clear());
+    bed.resources("keypairs", Vec::clear);
     refused(bed.post("/v1/bays", &bay).await, 404, "keypair ops");
     // The template's references are checked again, because they may have been deleted.
-    bed.cloud.with(|world| world.keypairs.insert("alice/ops"));
-    bed.cloud.with(|world| world.things.insert("images", Vec::new()));
+    bed.resources("keypairs", |pairs| pairs.push(json!({"name": "ops", "user_id": "alice"})));
+    bed.resources("images", Vec::clear);
     refused(bed.post("/v1/clusters", &cluster(json!({}))).await, 400, "image atomic could not be found");
 }
 
@@ -187,13 +225,13 @@ async fn node_group_resources_are_looked_up_like_a_templates() {
 async fn patch_looks_up_only_changed_fields() {
     let bed = forgetful().await;
     bed.post("/v1/clustertemplates", &template(json!({}))).await.is(201);
-    bed.cloud.with(|world| world.things.insert("images", Vec::new()));
-    bed.cloud.asked();
+    bed.resources("images", Vec::clear);
+    bed.asked();
     let path = "/v1/clustertemplates/web";
     bed.patch(path, &json!([{ "op": "add", "path": "/dns_nameserver", "value": "9.9.9.9" }])).await.is(200);
-    assert_eq!(bed.cloud.asked(), Vec::<String>::new());
+    assert_eq!(bed.asked(), Vec::<String>::new());
     refused(bed.patch(path, &json!([{ "op": "replace", "path": "/flavor_id", "value": "huge" }])).await, 400, "flavor huge");
-    assert_eq!(bed.cloud.asked(), ["/nova/v2.1/flavors/detail"]);
+    assert_eq!(bed.asked(), ["GET /compute/v2.1/flavors/detail"]);
     refused(bed.patch(path, &json!([{ "op": "replace", "path": "/image_id", "value": "plain" }])).await, 400, "image plain");
     // A flavor without a disk requires the root volume label, so the label cannot be removed either.
     let both = json!([
@@ -209,31 +247,33 @@ async fn patch_looks_up_only_changed_fields() {
 async fn cloud_failure_is_not_success_rejection_or_internal_error() {
     let bed = forgetful().await;
     bed.post("/v1/clustertemplates", &template(json!({}))).await.is(201);
-    for service in ["nova", "glance", "neutron"] {
-        for trouble in [
-            CloudFault::Unreachable,
-            CloudFault::TimedOut,
-            CloudFault::Broken,
-            CloudFault::Busy,
-            CloudFault::InvalidResponse,
-            CloudFault::Stranger,
-        ] {
-            bed.cloud.with(|world| world.trouble.insert(service, trouble));
+    let catalog = bed.cloud.cloud(|cloud| cloud.catalog.clone());
+    for service in SERVICES {
+        // Without a fault, the service is unreachable.
+        let disturb = |fault: Option<Fault>| {
+            bed.cloud.cloud(|cloud| {
+                let reach = |endpoint: &Endpoint| Endpoint { reachable: endpoint.service != service || fault.is_some(), ..*endpoint };
+                cloud.catalog = catalog.iter().map(reach).collect();
+                cloud.faults.clear();
+                fault.inspect(|fault| cloud.faults.inject(service, *fault));
+            });
+        };
+        let errors = [(500, "database is locked"), (503, "later"), (401, "who is that?")].map(|(status, text)| Fault::Error(status, text));
+        for fault in errors.into_iter().chain([Fault::HANG, Fault::Body("<html>")]).map(Some).chain([None]) {
+            disturb(fault);
             for (path, body) in [("/v1/clustertemplates", template(json!({}))), ("/v1/clusters", cluster(json!({})))] {
                 let answer = bed.post(path, &body).await;
-                assert_eq!(answer.status.as_u16(), 503, "{service} {trouble:?} {path}: {}", answer.text);
-                assert!(answer.header("retry-after").is_some(), "{service} {trouble:?}");
+                assert_eq!(answer.status.as_u16(), 503, "{service:?} {fault:?} {path}: {}", answer.text);
+                assert!(answer.header("retry-after").is_some(), "{service:?} {fault:?}");
             }
             // A definite error is still reported.
-            let wrong = if service == "glance" { json!({ "flavor_id": "huge" }) } else { json!({ "image_id": "nowhere" }) };
+            let wrong = if service == Service::Glance { json!({ "flavor_id": "huge" }) } else { json!({ "image_id": "nowhere" }) };
             bed.post("/v1/clustertemplates", &template(wrong)).await.is(400);
-            bed.cloud.with(|world| world.trouble.clear());
         }
-        bed.cloud.with(|world| world.trouble.insert(service, CloudFault::Forbidden));
+        disturb(Some(Fault::Error(403, "not for you")));
         refused(bed.post("/v1/clustertemplates", &template(json!({}))).await, 403, "not for you");
-        bed.cloud.with(|world| world.trouble.insert(service, CloudFault::Absent));
+        bed.cloud.cloud(|cloud| cloud.catalog.retain(|endpoint| endpoint.service != service));
         bed.post("/v1/clustertemplates", &template(json!({ "name": "more" }))).await.is(201);
-        bed.cloud.with(|world| world.trouble.clear());
     }
 }
 
@@ -242,22 +282,23 @@ async fn lookups_run_concurrently_with_the_callers_token() {
     let bed = bed(LookupSettings::default(), Duration::from_millis(50)).await;
     let made = bed.post("/v1/baymodels", &template(json!({}))).await.is(201);
     let id = made.header("x-openstack-request-id").unwrap().to_owned();
-    assert_eq!(
-        bed.cloud.with(|world| world.ids.clone()),
-        BTreeSet::from([id]),
-        "services know the request by the id that the client is told"
-    );
-    assert_eq!(bed.cloud.asked().len(), 7, "image, flavor by id and by name, three of networks, key pair");
-    assert!(bed.cloud.most() >= 5, "{} at once", bed.cloud.most());
+    let (lookups, most) = (bed.lookups(), bed.cloud.cloud(|cloud| cloud.faults.most_delayed));
+    assert!(lookups.iter().all(|lookup| lookup.header("x-openstack-request-id") == id), "services get the client's request ID");
+    assert_eq!(lookups.len(), 7, "image, flavor by id and by name, three of networks, key pair");
+    assert!(most >= 5, "{most} at once");
     bed.post("/v1/baymodels", &template(json!({ "name": "again" }))).await.is(201);
-    assert_eq!(bed.cloud.asked(), Vec::<String>::new(), "what was there a moment ago is there");
+    assert_eq!(bed.asked(), Vec::<String>::new(), "what was there a moment ago is there");
     let stranger = bed.server.post("/v1/baymodels", &template(json!({}))).as_("bob").send().await;
     refused(stranger, 404, "keypair ops");
-    bed.cloud.asked();
+    bed.asked();
     refused(bed.post("/v1/baymodels", &template(json!({ "keypair_id": "new" }))).await, 404, "keypair new");
-    bed.cloud.with(|world| world.keypairs.insert("alice/new"));
+    bed.resources("keypairs", |pairs| pairs.push(json!({"name": "new", "user_id": "alice"})));
     bed.post("/v1/baymodels", &template(json!({ "keypair_id": "new" }))).await.is(201);
-    assert_eq!(bed.cloud.asked(), ["/nova/v2.1/os-keypairs/new", "/nova/v2.1/os-keypairs/new"], "what was not there is asked for again");
+    assert_eq!(
+        bed.asked(),
+        ["GET /compute/v2.1/os-keypairs/new", "GET /compute/v2.1/os-keypairs/new"],
+        "what was not there is asked for again"
+    );
 }
 
 #[tokio::test]
@@ -267,17 +308,18 @@ async fn concurrent_requests_share_one_lookup() {
     for answer in futures::future::join_all((0..20).map(|_| bed.post("/v1/baymodels", &body))).await {
         answer.is(201);
     }
-    assert_eq!(bed.cloud.asked().len(), 7);
+    assert_eq!(bed.asked().len(), 7);
 }
 
 #[tokio::test]
 async fn cached_catalog_survives_a_keystone_outage() {
-    for (trouble, grace) in [(CloudFault::Broken, 300), (CloudFault::TimedOut, 300), (CloudFault::Broken, 0)] {
+    let broken = Fault::Error(500, "database is locked");
+    for (trouble, grace) in [(broken, 300), (Fault::HANG, 300), (broken, 0)] {
         let wait = Duration::from_secs(2);
         let settings = LookupSettings { cache_ttl: Duration::ZERO, grace: Duration::from_secs(grace), wait, ..LookupSettings::default() };
         let bed = bed(settings, Duration::ZERO).await;
         bed.post("/v1/clustertemplates", &template(json!({}))).await.is(201);
-        bed.cloud.with(|world| world.trouble.insert("keystone", trouble));
+        bed.cloud.cloud(|cloud| cloud.faults.inject(Service::Keystone, trouble));
         let again = bed.post("/v1/clustertemplates", &template(json!({}))).await;
         let wrong = bed.post("/v1/clustertemplates", &template(json!({ "image_id": "nowhere" }))).await;
         let expected = if grace == 0 { (503, 503) } else { (201, 400) };
@@ -289,7 +331,7 @@ async fn cached_catalog_survives_a_keystone_outage() {
 async fn expired_token_is_reported_as_expired() {
     let bed = forgetful().await;
     bed.post("/v1/clustertemplates", &template(json!({}))).await.is(201);
-    bed.cloud.with(|world| world.ended.insert("alice".to_owned()));
+    bed.cloud.cloud(|cloud| cloud.identity.revoke_token("alice"));
     bed.post("/v1/clustertemplates", &template(json!({}))).await.is(401);
 }
 
@@ -306,7 +348,7 @@ async fn only_enabled_services_are_queried() {
     let settings = LookupSettings { services: vec![LookupService::Nova], ..LookupSettings::default() };
     let bed = bed(settings, Duration::ZERO).await;
     bed.post("/v1/clustertemplates", &template(json!({ "image_id": "nowhere" }))).await.is(201);
-    assert!(bed.cloud.asked().iter().all(|path| path.starts_with("/nova/")));
+    assert!(bed.asked().iter().all(|path| path.starts_with("GET /compute/")));
     refused(bed.post("/v1/clustertemplates", &template(json!({ "flavor_id": "huge" }))).await, 400, "flavor huge");
 }
 
@@ -316,7 +358,7 @@ async fn repeated_request_gets_its_original_response() {
     let send =
         async || bed.server.post("/v1/clustertemplates", &template(json!({}))).as_("alice").header("idempotency-key", "k").send().await;
     let first = send().await.is(201).json();
-    bed.cloud.with(|world| world.things.insert("images", Vec::new()));
+    bed.resources("images", Vec::clear);
     assert_eq!(send().await.is(201).json()["uuid"], first["uuid"]);
 }
 
@@ -327,14 +369,24 @@ async fn lookups_on_a_real_cloud() {
         println!("SKIPPED: no cloud (JEROBOAM_TEST_OPENSTACK); `cargo xtask openstack up` starts one");
         return;
     };
-    let password = std::env::var("JEROBOAM_TEST_OPENSTACK_PASSWORD").unwrap();
+    look_up_test_resources(&url, &std::env::var("JEROBOAM_TEST_OPENSTACK_PASSWORD").unwrap()).await;
+}
+
+#[tokio::test]
+async fn lookups_on_the_fake_of_that_cloud() {
+    let backend = cloud::start(&[]).await;
+    backend.cloud(Heat::add_test_resources);
+    look_up_test_resources(&backend.identity(), fake::PASSWORD).await;
+}
+
+async fn look_up_test_resources(url: &str, password: &str) {
     let patient = Duration::from_secs(60);
     let wire = Arc::new(HttpTransport::new(Limits { whole: patient, ..Limits::default() }, None).unwrap());
     let session = |name: &str| {
         let default = || DomainRef::Id("default".to_owned());
         let user = User::Name { name: name.to_owned(), domain: default() };
         let scope = Scope::ProjectNamed { name: name.to_owned(), domain: default() };
-        Session::new(&url, Credentials::Password { user, password: Secret::new(&password), scope }, wire.clone())
+        Session::new(url, Credentials::Password { user, password: Secret::new(password), scope }, wire.clone())
     };
     let keystone =
         Keystone::new(session("admin"), KeystoneSettings { wait: patient, ..KeystoneSettings::default() }, Arc::new(OsWallClock));
@@ -375,7 +427,7 @@ async fn kubernetes() -> Fixture {
     for minor in 30..=35 {
         let name = format!("k{minor}");
         let image = json!({ "id": name, "name": name, "os_distro": "ubuntu", "kube_version": format!("v1.{minor}.3") });
-        bed.cloud.with(|world| world.things.get_mut("images").unwrap().push(image));
+        bed.resources("images", |images| images.push(image));
         let fields = json!({ "name": name, "coe": "kubernetes", "image_id": name, "docker_volume_size": 5 });
         bed.post("/v1/clustertemplates", &template(fields)).await.is(201);
     }
@@ -421,7 +473,7 @@ async fn images_and_labels_that_break_the_skew_policy_are_refused() {
     refused(bed.upgrade("k34", None).await, 400, "node group old would run Kubernetes v1.30.3");
     bed.upgrade("k33", Some("old")).await.is(202);
     // An image in use may be deleted, and the running version still counts.
-    bed.cloud.with(|world| world.things.get_mut("images").unwrap().retain(|image| image["name"] != "k33"));
+    bed.resources("images", |images| images.retain(|image| image["name"] != "k33"));
     refused(bed.upgrade("k35", None).await, 400, "upgrade to v1.34 first");
     bed.upgrade("k34", None).await.is(202);
 }
@@ -430,7 +482,7 @@ async fn images_and_labels_that_break_the_skew_policy_are_refused() {
 async fn a_subnet_that_nodes_cannot_use_is_refused() {
     let bed = kubernetes().await;
     let create = async |range: &str| {
-        bed.cloud.with(|world| world.things.get_mut("subnets").unwrap()[0]["cidr"] = json!(range));
+        bed.resources("subnets", |subnets| subnets[0]["cidr"] = json!(range));
         bed.post("/v1/clusters", &cluster(json!({ "cluster_template_id": "k34" }))).await
     };
     refused(create("2001:db8::/64").await, 400, "IPv4");
@@ -443,9 +495,7 @@ async fn a_subnet_that_nodes_cannot_use_is_refused() {
 async fn names_are_resolved_once_and_stay_visible() {
     const IDS: [&str; 2] = ["11111111-1111-4111-8111-111111111111", "22222222-2222-4222-8222-222222222222"];
     let bed = kubernetes().await;
-    let upload = |id: &str| {
-        bed.cloud.with(|world| world.things.get_mut("images").unwrap().push(json!({ "id": id, "name": "os", "os_distro": "ubuntu" })))
-    };
+    let upload = |id: &str| bed.resources("images", |images| images.push(json!({ "id": id, "name": "os", "os_distro": "ubuntu" })));
     upload(IDS[0]);
     let fields = json!({ "name": "os", "coe": "kubernetes", "image_id": "os", "docker_volume_size": 5 });
     bed.post("/v1/clustertemplates", &template(fields)).await.is(201);

@@ -1,32 +1,26 @@
 //! Clusters whose nodes are privileged containers on a member's host: who may create them, by every route.
 
-use std::sync::Arc;
-
-use api::{Identity, Keystone, KeystoneSettings};
+use api::KeystoneSettings;
 use model::{id::ClusterId, operation};
-use openstack::Limits;
-use raft::{Consistency, platform::OsWallClock};
+use raft::Consistency;
 use serde_json::json;
 
 use crate::{
+    cloud,
     clusters::complete,
-    keystone::mock::{MockKeystone, TokenOwner, TokenScope},
     server::{Answer, Server, soon},
 };
 
 const COES: [&str; 2] = ["swarm-mode", "kubernetes"];
 
 /// A server behind a mock Keystone, with the tokens `member` and `admin` of one project.
-async fn behind_keystone(tenant_machines: bool) -> (Server, MockKeystone) {
-    let double = MockKeystone::start().await;
-    double.knows("member", TokenOwner { user: "alice", of: TokenScope::Project("a"), roles: &["member", "reader"] });
-    double.knows("admin", TokenOwner { user: "root", of: TokenScope::Project("a"), roles: &["admin", "member", "reader"] });
-    let keystone = Keystone::new(double.session(Limits::default()), KeystoneSettings::default(), Arc::new(OsWallClock));
-    let server = Server::start_as(Identity::Keystone(Arc::new(keystone)), |settings| {
+async fn behind_keystone(tenant_machines: bool) -> (Server, testkit::backend::Backend) {
+    let backend = cloud::start(&[("member", "alice", "a", cloud::MEMBER), ("admin", "root", "a", cloud::ADMIN)]).await;
+    let server = Server::start_as(cloud::identity(&backend, KeystoneSettings::default()), |settings| {
         settings.tenant_machines = tenant_machines;
         settings.default_quota = 1000;
     });
-    (server.await, double)
+    (server.await, backend)
 }
 
 /// Creates a template of the driver `local` and returns its id.

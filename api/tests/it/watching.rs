@@ -1,18 +1,13 @@
 //! The stream of changes.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
-use api::{Identity, Keystone, KeystoneSettings};
+use api::KeystoneSettings;
 use axum::body::Body;
 use futures::StreamExt;
 use http::Request;
-use openstack::Limits;
-use raft::platform::OsWallClock;
 
-use crate::{
-    keystone::mock::{MockKeystone, TokenOwner, TokenScope},
-    server::Server,
-};
+use crate::{cloud, server::Server};
 
 pub(crate) struct Stream {
     pieces: axum::body::BodyDataStream,
@@ -111,15 +106,13 @@ async fn watch_sends_keepalives_and_a_final_event() {
 
 #[tokio::test]
 async fn a_watch_ends_with_the_token_that_opened_it() {
-    let double = MockKeystone::start().await;
-    double.knows("alice", TokenOwner { user: "alice", of: TokenScope::Project("a"), roles: &["member", "reader"] });
+    let backend = cloud::start(&[("alice", "alice", "a", cloud::MEMBER)]).await;
     let settings = KeystoneSettings { cache_ttl: Duration::from_millis(50), ..KeystoneSettings::default() };
-    let keystone = Keystone::new(double.session(Limits::default()), settings, Arc::new(OsWallClock));
     let set = |settings: &mut api::Settings| settings.keep_alive = Duration::from_millis(50);
-    let server = Server::start_as(Identity::Keystone(Arc::new(keystone)), set).await;
+    let server = Server::start_as(cloud::identity(&backend, settings), set).await;
     let mut stream = Stream::open(&server, "alice", "", None).await.ok().unwrap();
     stream.until(": alive\n\n: alive").await;
-    double.forgets("alice");
+    backend.cloud(|cloud| cloud.identity.revoke_token("alice"));
     let ended = tokio::time::timeout(Duration::from_secs(5), async { while stream.pieces.next().await.is_some() {} }).await;
     assert!(ended.is_ok(), "it goes on: {}", stream.text);
 }

@@ -135,8 +135,8 @@ pub(super) fn transport_error(error: openstack::Error) -> Error {
 mod tests {
     use bytes::Bytes;
     use http::{HeaderMap, StatusCode};
-    use openstack::Interface;
-    use serde_json::json;
+    use openstack::{Credentials, Interface, Secret};
+    use testkit::backend::{Backend, heat as fake};
 
     use super::*;
     use crate::error::Class;
@@ -148,17 +148,15 @@ mod tests {
 
     #[tokio::test]
     async fn heat_is_called_at_the_configured_interface() {
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let url = format!("http://{}", listener.local_addr().unwrap());
-        let endpoints = ["public", "internal"].map(|name| json!({"interface": name, "region_id": "here", "url": format!("{url}/{name}")}));
-        let token = json!({"token": {"user": {"id": "u"}, "catalog": [{"type": "orchestration", "endpoints": endpoints}],
-            "issued_at": "2026-01-01T00:00:00Z", "expires_at": "2026-01-01T01:00:00Z"}});
-        let login = axum::routing::post(move || std::future::ready((StatusCode::CREATED, [("x-subject-token", "t")], token.to_string())));
-        let router = axum::Router::new().route("/v3/auth/tokens", login).fallback(async |uri: http::Uri| uri.to_string());
-        tokio::spawn(async move { axum::serve(listener, router).await.unwrap() });
-        for (interface, path) in [(Interface::Public, "/public/stacks"), (Interface::Internal, "/internal/stacks")] {
-            let cloud = Cloud::new(&Settings { auth_url: format!("{url}/v3"), interface, ..Settings::example() }).unwrap();
-            assert_eq!(cloud.ask(Method::GET, "/stacks", None).await.unwrap().body, path);
+        let backend = Backend::start_cloud().await.unwrap();
+        let credentials = Credentials::Application { id: "conductor-credential".to_owned(), secret: Secret::new(fake::SECRET) };
+        let settings = Settings { auth_url: backend.identity(), credentials, region: None, ..Settings::example() };
+        for interface in [Interface::Public, Interface::Internal] {
+            let public = fake::Endpoint::public(fake::Service::Heat);
+            let endpoint = |name| fake::Endpoint { interface: name, reachable: name == interface.as_str(), ..public };
+            backend.cloud(|cloud| cloud.catalog = ["public", "internal"].map(endpoint).to_vec());
+            let cloud = Cloud::new(&Settings { interface, ..settings.clone() }).unwrap();
+            assert_eq!(cloud.ask(Method::GET, "/stacks", None).await.unwrap().status, StatusCode::OK);
         }
     }
 

@@ -111,14 +111,15 @@ impl Cloud {
 
     /// The volumes that are there, each with its status and the machine that has it.
     fn there(&self) -> Vec<(String, &'static str, Option<String>)> {
-        self.backend.look(|world, _| {
-            let all = world.heat.volumes.all().iter();
-            all.map(|(id, volume)| (id.clone(), volume.status, volume.server.clone())).collect()
-        })
+        let row = |volume: &serde_json::Value| {
+            let (status, server) = (volume["status"].as_str().unwrap(), volume["attachments"][0]["server_id"].as_str());
+            (volume["id"].as_str().unwrap().to_owned(), &*status.to_owned().leak(), server.map(str::to_owned))
+        };
+        self.backend.look(|world, _| world.heat.resources.list("volumes").iter().map(row).collect())
     }
 
     fn plant(&self, project: &str) -> String {
-        self.backend.meddle(|world| world.heat.volumes.plant(project))
+        self.backend.meddle(|world| world.heat.add_volume(project))
     }
 }
 

@@ -1,16 +1,12 @@
 //! Runs all checks against a mock cloud over HTTP.
 
-use std::{path::Path, sync::Arc};
+use std::path::Path;
 
-use axum::{
-    Router,
-    body::{Body, Bytes},
-    extract::State,
-    response::Response,
+use serde_json::json;
+use testkit::backend::{
+    Backend,
+    heat::{Endpoint, Fault, Heat, PASSWORD, PROJECT, SECRET, Service},
 };
-use http::{Method, StatusCode, Uri};
-use serde_json::{Value, json};
-use tokio::net::TcpListener;
 
 use super::{Verdict, examine};
 use crate::config::{Config, Sources};
@@ -20,58 +16,32 @@ use crate::config::{Config, Sources};
 struct Cloud {
     role: &'static str,
     distro: Option<&'static str>,
-    /// Heat's status code for a stack without a name.
-    stacks: u16,
-    /// Whether the catalog names Heat.
-    heat: bool,
-    /// The interface at which the catalog has Heat.
-    heat_interface: &'static str,
-    /// The number of stacks in the project.
-    stack_count: u64,
-    /// For a token of an application credential, whether that is restricted.
+    heat_fault: Option<Fault>,
+    /// The interface at which the catalog has Heat, if at any.
+    heat_interface: Option<&'static str>,
+    /// If the driver has an application credential, whether that is restricted.
     restricted: Option<bool>,
-    /// Keystone's status code for a list of trusts.
-    trusts: u16,
+    forbids_trusts: bool,
 }
 
 const FIT: Cloud = Cloud {
     role: "admin",
     distro: Some("fedora-coreos"),
-    stacks: 400,
-    heat: true,
-    heat_interface: "public",
-    stack_count: 3,
+    heat_fault: None,
+    heat_interface: Some("public"),
     restricted: None,
-    trusts: 200,
+    forbids_trusts: false,
 };
 
-async fn respond(State((cloud, url)): State<(Cloud, Arc<str>)>, method: Method, uri: Uri, _body: Bytes) -> Response {
-    let of = |status: u16, body: Value| {
-        let response = Response::builder().status(StatusCode::from_u16(status).unwrap()).header("x-subject-token", "t");
-        response.body(Body::from(body.to_string())).unwrap()
-    };
-    let service = |kind: &str| {
-        let interface = if kind == "orchestration" { cloud.heat_interface } else { "public" };
-        json!({"type": kind, "endpoints": [{"interface": interface, "region_id": "here", "url": format!("{url}/{kind}")}]})
-    };
-    match (method, uri.path()) {
-        (Method::POST, "/v3/auth/tokens") => {
-            let mut catalog = vec![service("compute"), service("image"), service("network")];
-            catalog.extend(cloud.heat.then(|| service("orchestration")));
-            let token = json!({
-                "user": {"id": "u", "name": "jeroboam"}, "project": {"id": "p", "name": "service"}, "roles": [{"id": "r", "name": cloud.role}],
-                "issued_at": "2026-01-01T00:00:00.000000Z", "expires_at": "2026-01-01T01:00:00.000000Z", "catalog": catalog,
-                "application_credential": cloud.restricted.map(|restricted| json!({"id": "a", "restricted": restricted})),
-            });
-            of(201, json!({"token": token}))
-        }
-        (Method::GET, "/image/v2/images") => of(200, json!({"images": [{"id": "i", "name": "core", "os_distro": cloud.distro}]})),
-        (Method::POST, "/orchestration/stacks") => of(cloud.stacks, json!({"error": {"message": "no"}})),
-        (Method::GET, "/orchestration/stacks") if uri.query().is_some_and(|query| query.contains("with_count=true")) => {
-            of(200, json!({"stacks": [], "count": cloud.stack_count}))
-        }
-        (Method::GET, "/v3/OS-TRUST/trusts") => of(cloud.trusts, json!({"trusts": []})),
-        _ => of(200, json!({})),
+impl Cloud {
+    fn apply(self, fake: &mut Heat) {
+        fake.add_user("jeroboam", PROJECT, &[self.role]);
+        fake.catalog = [Service::Nova, Service::Glance, Service::Neutron].map(Endpoint::public).to_vec();
+        fake.catalog.extend(self.heat_interface.map(|interface| Endpoint { interface, ..Endpoint::public(Service::Heat) }));
+        fake.resources.add("images", json!({"name": "core", "os_distro": self.distro}));
+        fake.resources.all("application_credentials")[0]["unrestricted"] = json!(self.restricted == Some(false));
+        fake.identity.forbids_trusts = self.forbids_trusts;
+        self.heat_fault.inspect(|fault| fake.faults.inject(Service::Heat, *fault));
     }
 }
 
@@ -81,16 +51,22 @@ async fn examined(cloud: Cloud, directory: &Path) -> Vec<(String, String)> {
 }
 
 async fn examined_with(cloud: Cloud, directory: &Path, more: &[(&str, &str)]) -> Vec<(String, String)> {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let url = format!("http://{}", listener.local_addr().unwrap());
-    let router = Router::new().fallback(respond).with_state((cloud, Arc::from(url.as_str())));
-    tokio::spawn(async move { axum::serve(listener, router).await.unwrap() });
+    let backend = Backend::start_cloud().await.unwrap();
+    backend.cloud(|fake| cloud.apply(fake));
+    let secret = directory.join("secret").display().to_string();
+    std::fs::write(&secret, if cloud.restricted.is_some() { SECRET } else { PASSWORD }).unwrap();
+    let account: &[(&str, &str)] = match cloud.restricted {
+        None => &[("drivers.heat.user", "jeroboam"), ("drivers.heat.password_file", &secret), ("drivers.heat.project", "service")],
+        Some(_) => {
+            &[("drivers.heat.application_credential", "conductor-credential"), ("drivers.heat.application_credential_secret_file", &secret)]
+        }
+    };
     let key = directory.join("secrets.key");
     if !key.exists() {
         crate::certificates::create_master_key(&key).unwrap();
     }
-    let (key, directory, auth_url) = (key.display().to_string(), directory.display().to_string(), format!("{url}/v3"));
-    let told: [(&str, &str); 15] = [
+    let (key, directory, auth_url) = (key.display().to_string(), directory.display().to_string(), backend.identity());
+    let told: [(&str, &str); 12] = [
         ("cluster.bootstrap", "true"),
         ("api.listen", "127.0.0.1:0"),
         ("peer.listen", "127.0.0.1:0"),
@@ -99,15 +75,13 @@ async fn examined_with(cloud: Cloud, directory: &Path, more: &[(&str, &str)]) ->
         ("secrets.key_file", &key),
         ("keystone.auth_url", &auth_url),
         ("keystone.username", "jeroboam"),
-        ("keystone.password", "pw"),
+        ("keystone.password", PASSWORD),
         ("drivers.docker.endpoint", ""),
         ("drivers.heat.auth_url", &auth_url),
-        ("drivers.heat.user", "jeroboam"),
-        ("drivers.heat.password_file", &key),
-        ("drivers.heat.project", "service"),
         ("drivers.heat.api_cidr", "10.0.0.0/24"),
     ];
-    let flags = told.iter().chain(more).map(|&(key, value)| (key.to_owned(), value.to_owned(), "--set".to_owned())).collect();
+    let flags =
+        told.iter().chain(account).chain(more).map(|&(key, value)| (key.to_owned(), value.to_owned(), "--set".to_owned())).collect();
     let config = Config::load(&Sources { flags, ..Sources::default() }).unwrap();
     let findings = examine(&config).await;
     assert!(findings.iter().all(|finding| finding.cure.is_empty() == (finding.verdict == Verdict::Good)), "{findings:?}");
@@ -151,13 +125,17 @@ async fn each_problem_is_reported_with_its_fix() {
         ),
         (Cloud { distro: None, ..FIT }, "none of 1 images", "openstack image set --property os_distro"),
         (
-            Cloud { stacks: 403, ..FIT },
+            Cloud { heat_fault: Some(Fault::Error(403, "no")), ..FIT },
             "may not create stacks in the project service: no",
             "openstack role add --user jeroboam --project service member",
         ),
         (Cloud { restricted: Some(true), ..FIT }, "forbids trusts to this application credential", "drivers.heat.user"),
-        (Cloud { restricted: Some(false), trusts: 403, ..FIT }, "forbids trusts to this application credential", "drivers.heat.user"),
-        (Cloud { heat: false, ..FIT }, "has no endpoint for Heat", "openstack endpoint create"),
+        (
+            Cloud { restricted: Some(false), forbids_trusts: true, ..FIT },
+            "forbids trusts to this application credential",
+            "drivers.heat.user",
+        ),
+        (Cloud { heat_interface: None, ..FIT }, "has no endpoint for Heat", "openstack endpoint create"),
     ];
     for (cloud, found, cure) in cases {
         let wrong = wrong(cloud, directory.path()).await;
@@ -181,8 +159,11 @@ async fn an_application_credential_that_still_works_gets_a_note() {
 
 #[tokio::test]
 async fn a_project_near_heats_stack_limit_gets_a_note() {
-    let (few, many) = (Cloud { role: "service", ..FIT }, Cloud { role: "service", stack_count: 500, ..FIT });
-    assert!(about_heat(few, &[]).await.contains("heat ok: the project has 3 stacks"));
+    let (few, many) = (
+        Cloud { role: "service", ..FIT },
+        Cloud { role: "service", heat_fault: Some(Fault::Body(r#"{"stacks": [], "count": 500}"#)), ..FIT },
+    );
+    assert!(about_heat(few, &[]).await.contains("heat ok: the project has 0 stacks"));
     let found = about_heat(many, &[]).await;
     assert!(found.contains("heat note: the project has 500 stacks") && found.contains("max_stacks_per_tenant"), "{found}");
     assert!(!about_heat(Cloud { role: "admin", ..many }, &[]).await.contains("500"));
@@ -191,7 +172,7 @@ async fn a_project_near_heats_stack_limit_gets_a_note() {
 
 #[tokio::test]
 async fn heat_is_called_at_the_configured_interface() {
-    let internal = Cloud { heat_interface: "internal", ..FIT };
+    let internal = Cloud { heat_interface: Some("internal"), ..FIT };
     assert_eq!(about_heat(internal, &[]).await, "");
     assert!(about_heat(internal, &[("drivers.heat.interface", "internal")]).await.starts_with("heat ok: jeroboam may create stacks"));
 }

@@ -13,15 +13,17 @@ use std::{
     time::Duration,
 };
 
-use api::{Identity, Keystone, KeystoneSettings};
+use api::KeystoneSettings;
 use bytes::Bytes;
 use http::Request;
 use openstack::{HttpTransport, Limits, Transport};
-use raft::platform::OsWallClock;
+use testkit::backend::{
+    Backend,
+    heat::{Fault, Scope, Service, describe_token},
+};
 use tokio::{net::TcpListener, task::JoinSet, time::Instant};
 
-use super::mock::{self, FailureMode, GUEST, MockKeystone, TokenOwner, TokenScope};
-use crate::server::Server;
+use crate::{cloud, server::Server};
 
 /// As in production, but shorter.
 const SETTINGS: KeystoneSettings =
@@ -67,7 +69,7 @@ impl Kind {
     fn token(self, number: usize) -> Option<String> {
         match self {
             Self::Known(which) => Some(format!("known-{which}")),
-            Self::New => Some(format!("{GUEST}{number}")),
+            Self::New => Some(format!("new-{number}")),
             Self::MadeUp => Some(format!("made-up-{number}")),
             Self::Nobody => None,
         }
@@ -104,6 +106,7 @@ struct Sent {
 
 /// The continuous load.
 struct Load {
+    cloud: Backend,
     api: SocketAddr,
     wire: HttpTransport,
     number: AtomicUsize,
@@ -114,6 +117,9 @@ impl Load {
     async fn one(&self, kind: Kind) -> Sent {
         let mut request = Request::get(format!("http://{}/v1/clusters", self.api));
         if let Some(token) = kind.token(self.number.fetch_add(1, Ordering::Relaxed)) {
+            if kind != Kind::MadeUp {
+                self.cloud.cloud(|cloud| cloud.identity.add_token(&token, describe_token("alice", Scope::Project("a"), cloud::MEMBER)));
+            }
             request = request.header("x-auth-token", token);
         }
         let at = Instant::now();
@@ -141,7 +147,6 @@ struct Phase {
 }
 
 struct Fixture {
-    double: MockKeystone,
     load: Arc<Load>,
     phases: Vec<Phase>,
     /// Keep the API alive.
@@ -150,24 +155,20 @@ struct Fixture {
 }
 
 async fn bed() -> Fixture {
-    let double = MockKeystone::start().await;
-    for which in 0..KNOWN {
-        let roles = &["member", "reader"];
-        double.knows(&format!("known-{which}"), TokenOwner { user: "alice", of: TokenScope::Project("a"), roles });
-    }
-    let limits = Limits { whole: SETTINGS.wait, connect: SETTINGS.wait, ..Limits::default() };
-    let keystone = Keystone::new(double.session(limits), SETTINGS, Arc::new(OsWallClock));
-    let server = Server::start_as(Identity::Keystone(Arc::new(keystone)), |_| ()).await;
+    let backend = cloud::start(&[]).await;
+    let server = Server::start_as(cloud::identity(&backend, SETTINGS), |_| ()).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let load = Load {
+        cloud: backend,
         api: listener.local_addr().unwrap(),
         wire: HttpTransport::new(Limits { whole: Duration::from_secs(30), ..Limits::default() }, None).unwrap(),
         number: AtomicUsize::new(0),
         ended: AtomicBool::new(false),
     };
     let mut front = JoinSet::new();
-    front.spawn(mock::accept(listener, api::router(server.app.clone())));
-    Fixture { double, load: Arc::new(load), phases: Vec::new(), _server: server, _front: front }
+    let router = api::router(server.app.clone());
+    front.spawn(async move { axum::serve(listener, router).await.unwrap() });
+    Fixture { load: Arc::new(load), phases: Vec::new(), _server: server, _front: front }
 }
 
 impl Fixture {
@@ -183,23 +184,23 @@ impl Fixture {
         self.last("well", Duration::from_secs(2)).await;
     }
 
-    async fn trouble(&mut self, name: &'static str, mood: FailureMode) {
-        self.double.feels(mood);
+    async fn trouble(&mut self, name: &'static str, fault: Fault) {
+        self.load.cloud.cloud(|cloud| cloud.faults.inject(Service::Keystone, fault));
         self.last(name, Duration::from_secs(6)).await;
-        self.double.feels(FailureMode::Well);
-        self.well(if matches!(mood, FailureMode::TimedOut) { AFTER_SILENCE } else { AFTER }).await;
+        self.load.cloud.cloud(|cloud| cloud.faults.clear());
+        self.well(if fault == Fault::HANG { AFTER_SILENCE } else { AFTER }).await;
     }
 
     async fn troubles(&mut self) {
         self.well(AFTER).await;
-        self.double.kill().await;
+        self.load.cloud.stop_listening().await;
         self.last("killed", Duration::from_secs(6)).await;
-        self.double.revive().await;
+        self.load.cloud.listen_again().await.unwrap();
         self.well(AFTER).await;
-        self.trouble("slow (2 s)", FailureMode::Slow(SLOW)).await;
-        self.trouble("garbage", FailureMode::InvalidResponse).await;
-        self.trouble("failing", FailureMode::Broken).await;
-        self.trouble("silent", FailureMode::TimedOut).await;
+        self.trouble("slow (2 s)", Fault::Slow(SLOW)).await;
+        self.trouble("garbage", Fault::Body("<html><body>Back soon</body></html>")).await;
+        self.trouble("failing", Fault::Error(500, "no database")).await;
+        self.trouble("silent", Fault::HANG).await;
     }
 }
 

@@ -1,17 +1,20 @@
 //! The callers of the policy table, one per column, registered in a mock or real Keystone.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
-use api::{Identity, Keystone, KeystoneSettings};
+use api::{Identity, KeystoneSettings};
 use jiff::{SignedDuration, Timestamp};
-use openstack::{DomainRef, Limits, Scope};
+use openstack::{DomainRef, Scope};
 use raft::platform::{OsWallClock, WallClock};
 use serde_json::json;
+use testkit::backend::{
+    Backend,
+    heat::{Scope as TokenScope, describe_token},
+};
 
-use crate::keystone::{
-    Accounts, Cloud,
-    mock::{self, MockKeystone, TokenOwner, TokenScope},
-    project, revoke, rule_domain, token,
+use crate::{
+    cloud::{self, ADMIN, MEMBER},
+    keystone::{Accounts, Cloud, project, revoke, rule_domain, token},
 };
 
 /// The columns. The admin has its own project. All but `other`, `system` and `domain` belong to the project of the objects, which `member`
@@ -41,8 +44,8 @@ pub(super) struct Callers {
     tokens: Vec<Option<String>>,
     /// The project of most of them.
     pub(super) project: String,
-    /// Keeps the double alive.
-    _double: Option<MockKeystone>,
+    /// Keeps the fake Keystone alive.
+    _fake: Option<Backend>,
 }
 
 impl Callers {
@@ -59,9 +62,9 @@ fn now() -> Timestamp {
 
 /// Registers the callers in a mock Keystone.
 pub(super) async fn doubled() -> Callers {
-    const ADMIN: &[&str] = &["admin", "member", "reader"];
-    const MEMBER: &[&str] = &["member", "reader"];
-    let double = MockKeystone::start().await;
+    let backend = cloud::start(&[]).await;
+    backend.cloud(|cloud| cloud.resources.all("projects").push(json!({"id": "home"})));
+    let add = |token, description| backend.cloud(|cloud| cloud.identity.add_token(token, description));
     let home = TokenScope::Project("home");
     for (caller, user, of, roles) in [
         ("admin", "root", TokenScope::Project("cloud"), ADMIN),
@@ -73,25 +76,23 @@ pub(super) async fn doubled() -> Callers {
         ("system", "root", TokenScope::System, ADMIN),
         ("domain", "root", TokenScope::Domain, ADMIN),
     ] {
-        double.knows(caller, TokenOwner { user, of, roles });
+        add(caller, describe_token(user, of, roles));
     }
-    let alice = TokenOwner { user: "alice", of: home, roles: MEMBER };
+    let [mut expired, mut trust, mut application] = [(); 3].map(|()| describe_token("alice", home, MEMBER));
     // Keystone forgets expired tokens. If it still described them, their expiry would have to be enforced.
-    double.says("expired", mock::token(alice, "2020-01-01T01:00:00.000000Z"));
-    let mut trust = mock::token(alice, mock::LATE);
+    (expired["issued_at"], expired["expires_at"]) = (json!("2020-01-01T00:00:00.000000Z"), json!("2020-01-01T01:00:00.000000Z"));
+    add("expired", expired);
     trust["OS-TRUST:trust"] =
         json!({ "id": "t1", "impersonation": true, "trustor_user": { "id": "alice" }, "trustee_user": { "id": "svc" } });
-    double.says("trust", trust);
-    let mut application = mock::token(alice, mock::LATE);
+    add("trust", trust);
     application["methods"] = json!(["application_credential"]);
     application["application_credential"] = json!({ "id": "c1", "name": "ci", "restricted": true });
-    double.says("application", application);
-    let keystone = Keystone::new(double.session(Limits::default()), KeystoneSettings::default(), Arc::new(OsWallClock));
+    add("application", application);
     Callers {
-        identity: Identity::Keystone(Arc::new(keystone)),
+        identity: cloud::identity(&backend, KeystoneSettings::default()),
         tokens: CALLERS.iter().map(|caller| (*caller != "none").then(|| (*caller).to_owned())).collect(),
         project: "home".to_owned(),
-        _double: Some(double),
+        _fake: Some(backend),
     }
 }
 
@@ -125,5 +126,5 @@ pub(super) async fn real(cloud: &Cloud) -> Callers {
     }
     let left = Duration::try_from(ends.duration_since(now())).unwrap_or_default();
     tokio::time::sleep(left + Duration::from_secs(1)).await;
-    Callers { identity: people.identity(cloud, Duration::from_secs(60)), tokens, project: people.alpha, _double: None }
+    Callers { identity: people.identity(cloud, Duration::from_secs(60)), tokens, project: people.alpha, _fake: None }
 }

@@ -145,23 +145,20 @@ fn certificates_are_verified_unless_the_cloud_turns_that_off() {
 
 #[tokio::test]
 async fn endpoints_of_the_profile_replace_the_catalog() {
-    use axum::{
-        Router,
-        routing::{get, post},
-    };
-    let token = r#"{"token": {"user": {"id": "u"}, "issued_at": "2026-01-01T00:00:00Z", "expires_at": "2026-01-01T01:00:00Z"}}"#;
-    let router = Router::new()
-        .route("/identity/v3/auth/tokens", post(move || async move { ([("x-subject-token", "issued")], token) }))
-        .route("/image/v2/echo", get(|headers: http::HeaderMap| async move { format!("{:?}", headers["x-auth-token"].to_str().unwrap()) }));
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let url = format!("http://{}", listener.local_addr().unwrap());
-    tokio::spawn(async move { axum::serve(listener, router).await.unwrap() });
+    use testkit::backend::{Backend, heat as cloud};
+    let backend = Backend::start_cloud().await.unwrap();
+    backend.cloud(|fake| fake.identity.add_token("fixed", cloud::describe_token("u", cloud::Scope::System, &[])));
+    let (identity, password) = (backend.identity(), cloud::PASSWORD);
+    let image = identity.replace("identity/v3", "image");
+    // The unscoped token of the first entry has no catalog.
     for (entry, sent) in [
-        (format!("auth: {{auth_url: '{url}/identity', user_id: u, password: p}}, image_endpoint_override: '{url}/image/'"), "issued"),
-        (format!("auth_type: admin_token, auth: {{endpoint: '{url}/image', token: fixed}}"), "fixed"),
-        (format!("auth_type: token_endpoint, auth: {{url: '{url}/image/v2', token: fixed}}"), "fixed"),
+        (format!("auth: {{auth_url: '{identity}', user_id: demo, password: {password}}}, image_endpoint_override: '{image}/'"), "token-1"),
+        (format!("auth_type: admin_token, auth: {{endpoint: '{image}', token: fixed}}"), "fixed"),
+        (format!("auth_type: token_endpoint, auth: {{url: '{image}/v2', token: fixed}}"), "fixed"),
     ] {
         let session = lab(&entry, "").service_session(Limits::default(), &["image"]).unwrap();
-        assert_eq!(session.get::<String>(crate::Target::GLANCE, "/echo").await.unwrap(), sent);
+        session.get::<serde_json::Value>(crate::Target::GLANCE, "/images").await.unwrap();
+        let request = backend.cloud(|fake| fake.faults.take_requests()).pop().unwrap();
+        assert_eq!((request.line.as_str(), request.header("x-auth-token")), ("GET /image/v2/images", sent));
     }
 }

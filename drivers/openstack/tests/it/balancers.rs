@@ -18,7 +18,7 @@ async fn balancers_are_found_by_tag_and_kubernetes_description() {
             balancer("ingress", "Kubernetes Ingress shop in namespace default from cluster c1, version: 7", &[]),
             balancer("other", "Kubernetes Ingress shop in namespace default from cluster c10, version: 7", &[]),
         ]);
-        world.page = 1;
+        world.page_size = Some(1);
     });
     let ids = |found: Vec<octavia::Balancer>| found.into_iter().map(|balancer| balancer.id).collect::<Vec<_>>();
     assert_eq!(ids(octavia::tagged(&session, "cluster=c1").await.unwrap()), ["api"]);
@@ -30,11 +30,14 @@ async fn busy_balancer_is_deleted_later() {
     let cloud = Cloud::start().await;
     let session = cloud.session();
     cloud.with(|world| world.all("loadbalancers").push(json!({ "id": "api", "provisioning_status": "PENDING_UPDATE" })));
-    assert_eq!(octavia::remove(&session, "api").await.unwrap(), Removal::Held("it is immutable".to_owned()));
+    assert_eq!(
+        octavia::remove(&session, "api").await.unwrap(),
+        Removal::Held("Load Balancer api is immutable and cannot be updated.".to_owned())
+    );
     cloud.with(|world| world.all("loadbalancers")[0]["provisioning_status"] = json!("ACTIVE"));
     cloud.asked();
     assert_eq!(octavia::remove(&session, "api").await.unwrap(), Removal::Going);
-    assert_eq!(cloud.asked(), ["DELETE /balancer/v2/lbaas/loadbalancers/api?cascade=true"]);
+    assert_eq!(cloud.asked(), ["DELETE /load-balancer/v2/lbaas/loadbalancers/api?cascade=true"]);
     assert_eq!(octavia::show(&session, "api").await.unwrap(), None);
     assert_eq!(octavia::remove(&session, "api").await.unwrap(), Removal::Gone);
 }

@@ -1,8 +1,16 @@
 use std::sync::Arc;
 
 use openstack::{Error, Secret, Session, nova};
+use serde_json::json;
+use testkit::backend::heat::{Scope, describe_token};
 
-use crate::cloud::Cloud;
+use crate::cloud::{Cloud, DEMO};
+
+async fn cloud_with_bob() -> Cloud {
+    let cloud = Cloud::start().await;
+    cloud.state(|cloud| cloud.identity.add_token("token-bob", describe_token("bob", Scope::Project(DEMO), &["member"])));
+    cloud
+}
 
 fn guest(cloud: &Cloud, known: Option<Arc<openstack::Token>>) -> Session {
     Session::guest(&cloud.url, Secret::new("token-bob"), known, Cloud::wire())
@@ -10,31 +18,31 @@ fn guest(cloud: &Cloud, known: Option<Arc<openstack::Token>>) -> Session {
 
 #[tokio::test]
 async fn guest_token_is_validated_once_and_used_for_calls() {
-    let cloud = Cloud::start().await;
-    cloud.with(|world| world.keypairs.insert("bobs".to_owned()));
+    let cloud = cloud_with_bob().await;
+    cloud.with(|world| world.add("keypairs", json!({"name": "bobs", "user_id": "bob"})));
     let session = guest(&cloud, None);
     for _ in 0..2 {
         assert!(nova::has_keypair(&session, "bobs").await.unwrap());
     }
-    let journal = cloud.with(|world| std::mem::take(&mut world.journal));
-    assert_eq!(journal[0], "GET /v3/auth/tokens");
-    assert_eq!(journal.len(), 3, "{journal:?}");
+    let requests = cloud.requests();
+    assert_eq!(requests[0], "GET /identity/v3/auth/tokens");
+    assert_eq!(requests.len(), 3, "{requests:?}");
     let known = Arc::clone(&session.granted().await.unwrap().token);
     assert_eq!(known.user.id, "bob");
     assert!(nova::has_keypair(&guest(&cloud, Some(known)), "bobs").await.unwrap());
-    assert_eq!(cloud.with(|world| world.journal.len()), 1, "who is known is not asked again");
+    assert_eq!(cloud.requests().len(), 1, "a known token is not validated again");
     assert!(!format!("{session:?}").contains("token-bob"));
 }
 
 #[tokio::test]
 async fn expired_guest_token_is_not_replaced() {
-    let cloud = Cloud::start().await;
+    let cloud = cloud_with_bob().await;
     let session = guest(&cloud, None);
     nova::has_keypair(&session, "bobs").await.unwrap();
-    cloud.with(|world| world.ended.insert("bob".to_owned()));
+    cloud.state(|cloud| cloud.identity.revoke_token("token-bob"));
     for session in [session, guest(&cloud, None)] {
         let error = nova::has_keypair(&session, "bobs").await.unwrap_err();
-        assert_eq!(error, Error::Credentials("no such token".to_owned()));
+        assert_eq!(error, Error::Credentials("The request you have made requires authentication.".to_owned()));
     }
-    assert!(!cloud.with(|world| world.journal.iter().any(|line| line.starts_with("POST"))), "nobody logs in for him");
+    assert!(!cloud.requests().iter().any(|line| line.starts_with("POST")), "a guest cannot log in");
 }

@@ -1,7 +1,7 @@
 use openstack::{glance, neutron, nova};
 use serde_json::json;
 
-use crate::cloud::Cloud;
+use crate::cloud::{Cloud, DEMO};
 
 const ID: &str = "11111111-2222-3333-4444-555555555555";
 
@@ -10,7 +10,7 @@ async fn flavor_is_found_by_id_and_name_on_any_page() {
     let cloud = Cloud::start().await;
     let session = cloud.session();
     cloud.with(|world| {
-        world.page = 2;
+        world.page_size = Some(2);
         let flavors = (1..=7).map(|number| json!({ "id": number.to_string(), "name": format!("m{number}"), "disk": number }));
         world.all("flavors").extend(flavors);
         world.all("flavors").push(json!({ "id": "8", "name": "1", "disk": 0 }));
@@ -27,7 +27,7 @@ async fn flavor_is_found_by_id_and_name_on_any_page() {
 async fn key_pair_lookup_escapes_its_name() {
     let cloud = Cloud::start().await;
     let session = cloud.session();
-    cloud.with(|world| world.keypairs.insert("ops".to_owned()));
+    cloud.with(|world| world.add("keypairs", json!({"name": "ops", "user_id": DEMO})));
     assert!(nova::has_keypair(&session, "ops").await.unwrap());
     assert!(!nova::has_keypair(&session, "other").await.unwrap());
     cloud.asked();

@@ -3,10 +3,9 @@
 
 mod balancers;
 mod cloud;
+mod contract;
 mod guests;
 mod lookups;
-mod real_cloud;
 mod secrets;
 mod trusts;
 mod volumes;
-mod world;

@@ -22,6 +22,8 @@ async fn volume_is_created_once_per_cluster() {
     cloud.with(|world| world.all("volumes").push(foreign));
     let spec = Spec { name: "data", size: 2, volume_type: Some("fast"), zone: None, marks: &marks };
     let made = cinder::find_or_create(&session, spec).await.unwrap();
+    assert_eq!(made.status, "creating");
+    let made = cinder::Volume { status: "available".to_owned(), ..made };
     assert_eq!(cinder::find_or_create(&session, spec).await.unwrap(), made);
     assert_eq!(cloud.with(|world| world.all("volumes").len()), 2);
     assert_eq!(cloud.with(|world| world.all("volumes")[1]["volume_type"].clone()), "fast");
@@ -32,9 +34,12 @@ async fn volume_is_created_once_per_cluster() {
 async fn exhausted_quota_gives_cinders_message() {
     let cloud = Cloud::start().await;
     let marks = marks();
-    let spec = Spec { name: "data", size: 1000, volume_type: None, zone: None, marks: &marks };
+    let spec = Spec { name: "data", size: 2000, volume_type: None, zone: None, marks: &marks };
     let error = cinder::find_or_create(&cloud.session(), spec).await.unwrap_err();
-    assert_eq!(error.to_string(), "Cinder answered 413: VolumeSizeExceedsAvailableQuota");
+    assert_eq!(
+        error.to_string(),
+        "Cinder answered 413: VolumeSizeExceedsAvailableQuota: Requested volume or snapshot exceeds allowed gigabytes quota."
+    );
     assert!(!error.is_transient());
 }
 
@@ -48,7 +53,7 @@ async fn volumes_are_deleted_once_detached() {
     }
     cloud.with(|world| world.all("volumes")[0]["status"] = json!("in-use"));
     let held = cinder::clear(&session, "cluster", "c1").await.unwrap();
-    assert_eq!(held, Removal::Held("the volume is attached".to_owned()));
+    assert_eq!(held, Removal::Held("Invalid volume: Volume status must be available or error, but is in-use".to_owned()));
     assert_eq!(cloud.with(|world| world.all("volumes").len()), 1, "the other one went");
     cloud.with(|world| world.all("volumes")[0]["status"] = json!("deleting"));
     assert_eq!(cinder::clear(&session, "cluster", "c1").await.unwrap(), Removal::Going, "what is going already is not held");
@@ -65,6 +70,7 @@ async fn volume_stays_attached_until_detached() {
     let marks = marks();
     let made =
         cinder::find_or_create(&session, Spec { name: "data", size: 1, volume_type: None, zone: None, marks: &marks }).await.unwrap();
+    cloud.with(|world| world.all("servers").push(json!({"id": "s1"})));
     nova::attach(&session, "s1", &made.id).await.unwrap();
     let shown = cinder::show(&session, &made.id).await.unwrap().unwrap();
     assert_eq!((shown.status.as_str(), shown.attachments[0].server_id.as_deref()), ("in-use", Some("s1")));

@@ -35,7 +35,7 @@ pub(super) fn cluster(network: &str, labels: &[(&str, &str)]) -> DesiredCluster 
 
 /// The catalog of the tests on real clusters.
 pub(super) fn test_catalog() -> String {
-    include_str!("../../../../tests/machines/chart/catalog.yaml").replace("@REPOSITORY@", "http://charts.example/")
+    std::fs::read_to_string("../tests/machines/chart/catalog.yaml").unwrap().replace("@REPOSITORY@", "http://charts.example/")
 }
 
 fn plan(desired: &DesiredCluster) -> Plan {

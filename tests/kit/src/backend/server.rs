@@ -32,7 +32,7 @@ use tokio::{
 
 use super::{
     BackendRequest, Caller, Event, Journal, Outcome, Script, World, events,
-    heat::{HeatRequest, Pace},
+    heat::{Heat, HeatRequest, Pace},
     journal::Line,
     kubernetes::{self, KubernetesRequest},
     marathon::MarathonRequest,
@@ -53,7 +53,7 @@ const HELD: Duration = Duration::from_secs(60);
 pub struct Backend {
     address: SocketAddr,
     inner: Arc<Inner>,
-    _accepts: JoinSet<()>,
+    accepts: Mutex<JoinSet<()>>,
 }
 
 #[derive(Debug)]
@@ -132,10 +132,47 @@ impl Backend {
             events: broadcast::Sender::new(events::BEHIND),
             effects: Mutex::default(),
         };
-        let inner = Arc::new(inner);
-        let mut accepts = JoinSet::new();
-        accepts.spawn(accept(listener, Arc::clone(&inner)));
-        Ok(Self { address, inner, _accepts: accepts })
+        let backend = Self { address, inner: Arc::new(inner), accepts: Mutex::default() };
+        backend.accepts().spawn(accept(listener, Arc::clone(&backend.inner)));
+        Ok(backend)
+    }
+
+    /// Starts a backend without scripted faults, whose cloud has [all services](Heat::with_all_services).
+    pub async fn start_cloud() -> Result<Self, Error> {
+        let script = Script { change: Default::default(), stack: Default::default(), ..Script::default() };
+        let backend = Self::start(Clock::start(), RandomSource::seeded(1), script, Journal::of_changes()).await?;
+        backend.cloud(|cloud| *cloud = Heat::with_all_services());
+        Ok(backend)
+    }
+
+    /// Reads or changes the cloud, after the actions that are due have ended.
+    pub fn cloud<T>(&self, access: impl FnOnce(&mut Heat) -> T) -> T {
+        self.meddle(|world| {
+            world.pass(Pace { now: self.now(), ..Pace::default() });
+            access(&mut world.heat)
+        })
+    }
+
+    fn accepts(&self) -> MutexGuard<'_, JoinSet<()>> {
+        self.accepts.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Closes all connections and refuses new ones. The state is kept.
+    pub async fn stop_listening(&self) {
+        let mut accepts = std::mem::take(&mut *self.accepts());
+        accepts.shutdown().await;
+    }
+
+    /// Listens on the same address again. Another program's connection may hold the port for a moment.
+    pub async fn listen_again(&self) -> Result<(), Error> {
+        for _ in 0..50 {
+            if let Ok(listener) = TcpListener::bind(self.address).await {
+                self.accepts().spawn(accept(listener, Arc::clone(&self.inner)));
+                return Ok(());
+            }
+            sleep(Duration::from_millis(100)).await;
+        }
+        Err(Error::Setup(format!("{} is in use", self.address)))
     }
 
     /// Returns the Docker address for members: `tcp://host:port`.
@@ -264,6 +301,13 @@ impl Inner {
         let (head, body) = request.into_parts();
         let body = Limited::new(body, BODY).collect().await.map_err(|_| Lost)?.to_bytes();
         let ask = asked(&head, &body);
+        if let BackendRequest::Heat(request) = &ask {
+            let delay = self.state().world.heat.faults.arrive(request);
+            if let Some(delay) = delay {
+                sleep(delay).await;
+                self.state().world.heat.faults.resume();
+            }
+        }
         if let Some(lines) = self.heard(&ask) {
             self.state().journal.listen(ask.verb());
             return Ok(Response::new(StreamBody::new(lines.map(|line| Ok(Frame::data(line)))).boxed_unsync()));

@@ -1,112 +1,184 @@
-//! Authenticates the scripted cloud's single user, by password or application credential.
+//! Keystone: logins, the validation of tokens, and the rules for trusts.
+//!
+//! There are no role assignments. A user has its `roles` in its `project_id`, and on its domain.
 
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::refusal;
-use crate::backend::{
-    Outcome,
-    world::{Answer, Effect},
-};
+use super::{Heat, HeatRequest, Service::Keystone, catalog, response::Reply, text};
+use crate::backend::world::looked;
 
-/// The one project.
-pub const PROJECT: &str = "5f6c0ffee0000000000000000000000a";
-/// The password of the user `conductor` of the domain `Default`, in the project `service`.
-pub const PASSWORD: &str = "geheim";
-/// The secret of the application credential `conductor-credential`.
-pub const SECRET: &str = "noch geheimer";
+pub(super) const UNAUTHORIZED: &str = "The request you have made requires authentication.";
 
-/// A second, in nanoseconds.
-const SECOND: u64 = 1_000_000_000;
+/// The scope of a token.
+#[derive(Clone, Copy, Debug)]
+pub enum Scope<'a> {
+    /// The project with this ID and name.
+    Project(&'a str),
+    /// The default domain.
+    Domain,
+    /// The whole cloud.
+    System,
+}
 
-/// Tokens that were given out.
+/// Returns Keystone's description of a token. Its times are far in the future, because the fake does not read the wall clock.
+pub fn describe_token(user: &str, scope: Scope<'_>, roles: &[&str]) -> Value {
+    let domain = json!({"id": "default", "name": "Default"});
+    let mut token = json!({
+        "methods": ["password"], "issued_at": "2100-01-01T00:00:00.000000Z", "expires_at": "2100-01-01T01:00:00.000000Z",
+        "user": {"id": user, "name": user, "domain": domain},
+        "roles": roles.iter().map(|role| json!({"id": format!("id-of-{role}"), "name": role})).collect::<Value>(),
+    });
+    match scope {
+        Scope::Project(id) => token["project"] = json!({"id": id, "name": id, "domain": domain}),
+        Scope::Domain => token["domain"] = domain,
+        Scope::System => token["system"] = json!({"all": true}),
+    }
+    token
+}
+
+/// The valid tokens.
 #[derive(Clone, Debug)]
 pub struct Identity {
-    /// The lifetime of a token, in seconds.
+    /// The lifetime of the tokens that logins get, in seconds; less than a day.
     pub lifetime_s: u64,
-    /// Until when each is, nanoseconds on the run's clock.
-    tokens: BTreeMap<String, u64>,
+    /// Whether unrestricted application credentials may not use trusts either, as after the fix for CVE-2026-43000.
+    pub forbids_trusts: bool,
+    /// Each token's description, and its expiry on the run's clock.
+    tokens: BTreeMap<String, (Value, u64)>,
     issued: u64,
 }
 
 impl Default for Identity {
     fn default() -> Self {
-        Self { lifetime_s: 3600, tokens: BTreeMap::new(), issued: 0 }
+        Self { lifetime_s: 3600, forbids_trusts: false, tokens: BTreeMap::new(), issued: 0 }
     }
 }
 
 impl Identity {
-    /// Revokes all issued tokens.
+    /// Makes a token valid without a login, until it is revoked.
+    pub fn add_token(&mut self, token: &str, description: Value) {
+        self.tokens.insert(token.to_owned(), (description, u64::MAX));
+    }
+
+    /// Revokes one token.
+    pub fn revoke_token(&mut self, token: &str) {
+        self.tokens.remove(token);
+    }
+
+    /// Revokes all tokens.
     pub fn revoke(&mut self) {
         self.tokens.clear();
     }
 
-    /// Returns the number of issued tokens.
-    #[must_use]
+    /// Returns the number of successful logins.
     pub fn issued(&self) -> u64 {
         self.issued
     }
 
-    pub(super) fn knows(&self, token: &str, now: u64) -> bool {
-        self.tokens.get(token).is_some_and(|until| *until > now)
-    }
-
-    /// Gives out a token.
-    pub(super) fn issue(&mut self, body: &Value, host: &str, now: u64) -> (Answer, Effect) {
-        if !known(body) {
-            return refusal(401, "Unauthorized", "The request you have made requires authentication.");
-        }
-        self.issued += 1;
-        let token = format!("token-{}", self.issued);
-        self.tokens.insert(token.clone(), now.saturating_add(self.lifetime_s.saturating_mul(SECOND)));
-        let (minutes, seconds) = (self.lifetime_s / 60, self.lifetime_s % 60);
-        let body = json!({"token": {
-            "methods": ["password"],
-            "issued_at": "2026-01-01T00:00:00.000000Z",
-            "expires_at": format!("2026-01-01T{:02}:{:02}:{seconds:02}.000000Z", minutes / 60, minutes % 60),
-            "project": {"id": PROJECT, "name": "service", "domain": {"id": "default", "name": "Default"}},
-            "user": {"id": "u1", "name": "conductor", "domain": {"id": "default", "name": "Default"}},
-            "roles": [{"id": "r1", "name": "member"}],
-            "catalog": [
-                endpoint("identity", &format!("http://{host}/identity/v3")),
-                endpoint("orchestration", &format!("http://{host}/orchestration/v1/{PROJECT}")),
-                endpoint("block-storage", &format!("http://{host}/volume/v3/{PROJECT}")),
-                endpoint("compute", &format!("http://{host}/compute/v2.1")),
-            ],
-        }});
-        let answer = Answer { token: Some(token), ..Answer::plain(201, body) };
-        (answer, Effect { outcome: Outcome::Nothing, name: None })
+    pub(super) fn find(&self, token: &str, now: u64) -> Option<Value> {
+        self.tokens.get(token).filter(|(_, expiry)| *expiry > now).map(|(description, _)| description.clone())
     }
 }
 
-fn endpoint(kind: &str, url: &str) -> Value {
-    let one = |interface: &str, region: &str, url: &str| json!({"id": interface, "interface": interface, "region": region, "region_id": region, "url": url});
-    // The first entry catches clients that take any endpoint.
-    json!({"type": kind, "id": kind, "name": kind, "endpoints": [
-        one("admin", "RegionOne", "http://127.0.0.1:1/nobody"),
-        one("public", "RegionTwo", "http://127.0.0.1:1/elsewhere"),
-        one("public", "RegionOne", url),
-    ]})
+impl Heat {
+    pub(super) fn log_in(&mut self, request: &HeatRequest) -> Reply {
+        let Some(mut token) = self.authenticate(&request.body["auth"]) else { return Keystone.error(401, UNAUTHORIZED) };
+        let life = self.identity.lifetime_s;
+        token["expires_at"] = format!("2100-01-01T{:02}:{:02}:{:02}.000000Z", life / 3600, life / 60 % 60, life % 60).into();
+        self.identity.issued += 1;
+        let (secret, expiry) = (format!("token-{}", self.identity.issued), self.pace.now.saturating_add(life * 1_000_000_000));
+        self.identity.tokens.insert(secret.clone(), (token.clone(), expiry));
+        let (mut response, effect) = self.show_token(token, request);
+        (response.status, response.token) = (201, Some(secret));
+        (response, effect)
+    }
+
+    fn authenticate(&self, auth: &Value) -> Option<Value> {
+        let method = auth["identity"]["methods"][0].as_str()?;
+        let (given, scope) = (&auth["identity"][method], &auth["scope"]);
+        match method {
+            "password" => {
+                let user = self.referenced("users", &given["user"])?;
+                self.scoped(user, scope).filter(|_| user["password"] == given["user"]["password"])
+            }
+            "token" => self.scoped(self.referenced("users", &self.identity.find(text(given, "id"), self.pace.now)?["user"])?, scope),
+            // It has a scope of its own, and Keystone rejects any other.
+            "application_credential" if scope.is_null() => {
+                let credential = self.referenced("application_credentials", given).filter(|found| found["secret"] == given["secret"])?;
+                let user = self.resources.find("users", text(credential, "user_id"))?;
+                let mut token = self.scoped(user, &json!({"project": {"id": user["project_id"]}}))?;
+                token["application_credential"] = json!({"id": credential["id"], "restricted": credential["unrestricted"] != true});
+                Some(token)
+            }
+            _ => None,
+        }
+    }
+
+    /// Finds a resource by `{"id": …}`, or by `{"name": …, "domain": …}`.
+    fn referenced(&self, kind: &'static str, reference: &Value) -> Option<&Value> {
+        if let Some(id) = reference["id"].as_str() {
+            return self.resources.find(kind, id);
+        }
+        let domain = if kind == "domains" { &Value::Null } else { &self.referenced("domains", &reference["domain"])?["id"] };
+        self.resources.list(kind).iter().find(|found| found["name"] == reference["name"] && found["domain_id"] == *domain)
+    }
+
+    /// Describes a user's token, unless the user has no role in the scope.
+    fn scoped(&self, user: &Value, scope: &Value) -> Option<Value> {
+        let roles: Vec<&str> = user["roles"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
+        let (mut token, domain) = (describe_token("", Scope::System, &roles), self.resources.find("domains", text(user, "domain_id"))?);
+        token["user"] = json!({"id": user["id"], "name": user["name"], "domain": domain});
+        token.as_object_mut()?.remove("system");
+        match scope.as_object().and_then(|scope| scope.iter().next()).map(|(kind, reference)| (kind.as_str(), reference)) {
+            None => token["roles"] = json!([]),
+            Some(("project", reference)) => {
+                let project = self.referenced("projects", reference).filter(|project| project["id"] == user["project_id"])?;
+                token["project"] = json!({"id": project["id"], "name": project["name"], "domain": domain});
+            }
+            Some(("domain", reference)) => {
+                token["domain"] = self.referenced("domains", reference).filter(|found| *found == domain)?.clone()
+            }
+            Some(("OS-TRUST:trust", reference)) => {
+                let trust = self.referenced("trusts", reference).filter(|trust| trust["trustee_user_id"] == user["id"])?;
+                let trustor = self.resources.find("users", text(trust, "trustor_user_id"))?;
+                token = self.scoped(trustor, &json!({"project": {"id": trust["project_id"]}}))?;
+                (token["OS-TRUST:trust"], token["roles"]) = (json!({"id": trust["id"]}), trust["roles"].clone());
+            }
+            Some(_) => return None,
+        }
+        Some(token)
+    }
+
+    fn show_token(&self, mut token: Value, request: &HeatRequest) -> Reply {
+        let is_scoped = ["project", "domain", "system"].iter().any(|scope| token.get(scope).is_some());
+        if is_scoped && request.parameter("nocatalog").is_none() {
+            token["catalog"] = catalog::render(&self.catalog, request.header("host"), text(&token["project"], "id"));
+        }
+        looked(json!({"token": token}))
+    }
+
+    pub(super) fn keystone(&mut self, request: &HeatRequest, caller: &Value) -> Option<Reply> {
+        let forbidden = |action| Keystone.error(403, &format!("You are not authorized to perform the requested action: {action}."));
+        let credential = &caller["application_credential"];
+        Some(match (request.method(), &request.path()[..]) {
+            ("GET", ["auth", "tokens"]) => match self.identity.find(request.header("x-subject-token"), self.pace.now) {
+                Some(subject) if may_validate(caller, &subject) => self.show_token(subject, request),
+                Some(_) => forbidden("identity:validate_token"),
+                None => Keystone.not_found("The token"),
+            },
+            ("GET", ["auth", "projects"]) => looked(json!({"projects": [{"id": caller["project"]["id"], "enabled": true}]})),
+            (_, ["OS-TRUST", ..]) if !credential.is_null() && (credential["restricted"] == true || self.identity.forbids_trusts) => {
+                forbidden("identity:create_trust")
+            }
+            _ => return None,
+        })
+    }
 }
 
-/// Returns whether the credentials are those of the single user.
-fn known(body: &Value) -> bool {
-    let at = |pointer: &str| body.pointer(pointer).and_then(Value::as_str);
-    match at("/auth/identity/methods/0") {
-        Some("password") => {
-            at("/auth/identity/password/user/name") == Some("conductor")
-                && at("/auth/identity/password/user/domain/name") == Some("Default")
-                && at("/auth/identity/password/user/password") == Some(PASSWORD)
-                && at("/auth/scope/project/name") == Some("service")
-                && at("/auth/scope/project/domain/name") == Some("Default")
-        }
-        Some("application_credential") => {
-            // Real Keystone rejects a scope here.
-            body.pointer("/auth/scope").is_none()
-                && at("/auth/identity/application_credential/id") == Some("conductor-credential")
-                && at("/auth/identity/application_credential/secret") == Some(SECRET)
-        }
-        _ => false,
-    }
+/// By Keystone's policy, an impersonating trustee is not the subject of its token.
+fn may_validate(caller: &Value, subject: &Value) -> bool {
+    let is_service = caller["roles"].as_array().into_iter().flatten().any(|role| ["admin", "service"].contains(&text(role, "name")));
+    is_service || (caller["user"]["id"] == subject["user"]["id"] && caller.get("OS-TRUST:trust").is_none())
 }

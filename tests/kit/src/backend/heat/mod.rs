@@ -1,43 +1,36 @@
-//! A scripted Heat, with as much of Keystone as a client needs.
+//! The fake cloud: Keystone, Heat, Nova, Cinder, Glance, Neutron, Octavia and Barbican, as far as the product calls them.
 //!
-//! Unlike Docker, Heat is asynchronous: a request starts an action on a stack, which succeeds or fails later. The pitfalls of the real
-//! service are reproduced: a name is unique in its project, even while its stack is being deleted; a stack with an action in progress
-//! rejects other changes (409); a path with only the name or only the id is redirected; a deleted stack can still be read by id.
-//!
-//! Templates are not evaluated; only their parameter names are read. A stack looks like the result of the product's swarm template: one
-//! group of machines for each count parameter. Machine indexes are never reused, machines can be removed by id, and images can be set per
-//! machine. The parameter names are deliberately duplicated here.
-//!
-//! Cinder volumes, which can be attached to the machines, are in [`volumes`], and Nova's view of the machines is in `compute`.
-//!
-//! Not implemented: events, nested stacks as stacks, snapshots, signals, rollback, and all other cloud services.
+//! Resources are JSON objects in [`Resources`], which tests read and change directly. Actions on stacks and volumes end later, as the
+//! [`Pace`] says. Each service can be given a [`Fault`]. `drivers/openstack/tests/it/contract.rs` runs the same tests on this fake and on a
+//! real cloud.
 
-mod ask;
+mod block_storage;
+mod catalog;
 mod compute;
+mod faults;
 mod identity;
+mod orchestration;
+mod request;
+mod resources;
+mod response;
+mod seed;
 mod stack;
 #[cfg(test)]
 mod tests;
-pub mod volumes;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
-pub use ask::HeatRequest;
-pub use compute::ComputeRequest;
-pub use identity::{Identity, PASSWORD, PROJECT, SECRET};
+pub use catalog::{Endpoint, REGION, Service};
+pub use faults::{Fault, Faults};
+pub use identity::{Identity, Scope, describe_token};
+pub use request::HeatRequest;
+pub use resources::Resources;
+pub use seed::{PASSWORD, PROJECT, SECRET};
 pub use stack::{Server, Stack};
-pub use volumes::{VolumeRequest, Volumes};
 
-use super::{
-    Outcome,
-    world::{Answer, Effect, done, looked},
-};
-use stack::Action;
-
-/// The maximum number of stacks per page, regardless of the requested limit.
-const PAGE: usize = 20;
+use response::Reply;
 
 /// The duration of new actions, and whether the next one fails.
 #[derive(Clone, Copy, Debug, Default)]
@@ -50,18 +43,24 @@ pub struct Pace {
     pub fails: bool,
 }
 
-/// The state of the scripted Heat: all stacks, including deleted ones.
-#[derive(Clone, Debug, Default)]
+/// The state of the fake cloud.
+#[derive(Clone, Debug)]
 pub struct Heat {
-    /// The Keystone state.
+    /// The tokens.
     pub identity: Identity,
-    /// The Cinder volumes.
-    pub volumes: Volumes,
-    /// The servers that were deleted in Nova.
+    /// The service catalog.
+    pub catalog: Vec<Endpoint>,
+    /// Everything but tokens and stacks.
+    pub resources: Resources,
+    /// The injected faults, and the log of requests.
+    pub faults: Faults,
+    /// The servers of stacks that were deleted in Nova.
     pub deleted_servers: BTreeSet<String>,
-    /// The flavors that do not exist. All others do.
+    /// While Nova lists no flavor, every flavor exists but these.
     pub retired_flavors: BTreeSet<String>,
+    /// By ID, including the deleted ones.
     stacks: BTreeMap<String, Stack>,
+    volume_actions: BTreeMap<String, block_storage::Action>,
     next: u64,
     pace: Pace,
 }
@@ -76,165 +75,35 @@ impl Heat {
                 gone.push(stack.cluster().to_owned());
             }
         }
-        if !self.volumes.all().is_empty() {
-            self.volumes.settle(pace.now, &self.servers());
-        }
+        self.settle_volumes();
         gone
     }
 
-    /// Returns the ids of all machines.
-    fn servers(&self) -> BTreeSet<String> {
-        let all = self.stacks.values().flat_map(|stack| stack.masters().chain(stack.minions())).map(|server| server.id.clone());
-        all.filter(|id| !self.deleted_servers.contains(id)).collect()
-    }
-
     /// Executes a request. `docker` is the engine address that every stack reports.
-    pub fn execute(&mut self, ask: &HeatRequest, docker: &str) -> (Answer, Effect) {
-        if let HeatRequest::Token { body, host } = ask {
-            return self.identity.issue(body, host, self.pace.now);
+    pub fn execute(&mut self, request: &HeatRequest, docker: &str) -> Reply {
+        if let Some(reply) = self.faults.reply(request) {
+            return reply;
         }
-        if !self.identity.knows(ask.token(), self.pace.now) {
-            return refusal(401, "Unauthorized", "The request you have made requires authentication.");
+        if let (Service::Keystone, ("POST", ["auth", "tokens"])) = (request.service, (request.method(), &request.path()[..])) {
+            return self.log_in(request);
         }
-        if ask.project() != PROJECT {
-            return refusal(403, "Forbidden", "You are not authorized to access this project.");
+        let Some(token) = self.identity.find(request.header("x-auth-token"), self.pace.now) else {
+            return request.service.error(401, identity::UNAUTHORIZED);
+        };
+        if request.project.as_deref().is_some_and(|project| token["project"]["id"] != project) {
+            return request.service.error(403, "You are not authorized to access this project.");
         }
-        match ask {
-            HeatRequest::Token { .. } => refusal(500, "Internal", "unreachable"),
-            HeatRequest::List { tags, name, marker, limit, .. } => self.list(tags, name.as_deref(), (marker.as_deref(), *limit)),
-            HeatRequest::Create { body, .. } => self.create(body),
-            HeatRequest::Half { which, .. } => self.half(which),
-            HeatRequest::Show { name, id, .. } => match self.find(name, id) {
-                Some(stack) => looked(json!({"stack": stack.shown(docker)})),
-                None => missing(name),
-            },
-            HeatRequest::Resources { name, id, .. } => match self.find(name, id) {
-                Some(stack) => looked(json!({"resources": stack.resources()})),
-                None => missing(name),
-            },
-            HeatRequest::Update { name, id, body, .. } => self.update(name, id, body),
-            HeatRequest::Delete { name, id, .. } => self.delete(name, id),
-            HeatRequest::Compute { request, .. } => self.compute(request),
-            HeatRequest::Volume { ask, .. } => {
-                let servers = self.servers();
-                self.volumes.execute(ask, self.pace, &servers)
-            }
-        }
-    }
-
-    /// Stacks that are there, by cluster.
-    #[must_use]
-    pub fn stacks(&self) -> BTreeMap<String, Vec<&Stack>> {
-        let mut stacks: BTreeMap<String, Vec<&Stack>> = BTreeMap::new();
-        for stack in self.stacks.values().filter(|stack| !stack.gone()) {
-            stacks.entry(stack.cluster().to_owned()).or_default().push(stack);
-        }
-        stacks
-    }
-
-    /// Returns the number of stacks ever created for a cluster.
-    #[must_use]
-    pub fn ever(&self, cluster: &str) -> usize {
-        self.stacks.values().filter(|stack| stack.cluster() == cluster).count()
-    }
-
-    /// Marks a machine as failed, as a stack check would.
-    pub fn fail(&mut self, server: &str) {
-        for stack in self.stacks.values_mut() {
-            stack.fail(server);
-        }
-    }
-
-    /// Makes all running actions end with the next call, however long they were to take.
-    pub fn finish_actions(&mut self) {
-        for stack in self.stacks.values_mut() {
-            stack.due = 0;
-        }
-    }
-
-    /// Replaces the tags of all stacks.
-    pub fn retag(&mut self, tags: &str) {
-        for stack in self.stacks.values_mut() {
-            stack.tags = tags.split(',').map(str::to_owned).collect();
-        }
-    }
-
-    fn find(&self, name: &str, id: &str) -> Option<&Stack> {
-        self.stacks.get(id).filter(|stack| stack.name == name)
-    }
-
-    /// Stacks that fit; of them a page, in the order of their ids.
-    fn list(&self, tags: &[String], name: Option<&str>, (marker, limit): (Option<&str>, Option<usize>)) -> (Answer, Effect) {
-        let fits =
-            |stack: &&Stack| !stack.gone() && tags.iter().all(|tag| stack.tags.contains(tag)) && name.is_none_or(|name| stack.name == name);
-        let behind = |stack: &&Stack| marker.is_none_or(|marker| stack.id.as_str() > marker);
-        let page = limit.unwrap_or(PAGE).min(PAGE);
-        let rows: Vec<Value> = self.stacks.values().filter(behind).filter(fits).take(page).map(Stack::row).collect();
-        looked(json!({"stacks": rows}))
-    }
-
-    fn create(&mut self, body: &Value) -> (Answer, Effect) {
-        let name = text(body, "stack_name");
-        if let Err(words) = stack::validate(&name, body) {
-            return refusal(400, "StackValidationFailed", &words);
-        }
-        if self.stacks.values().any(|stack| stack.name == name && !stack.gone()) {
-            return refusal(409, "StackExists", &format!("The Stack ({name}) already exists."));
-        }
-        self.next += 1;
-        let id = format!("00000000-0000-4000-8000-{:012x}", self.next);
-        let mut stack = Stack::new(id.clone(), name.clone(), body);
-        stack.begin(Action::Create, self.pace);
-        self.stacks.insert(id.clone(), stack);
-        done(201, json!({"stack": {"id": id, "links": []}}), Outcome::Made, name)
-    }
-
-    /// Handles a path with only the name or only the id.
-    fn half(&self, which: &str) -> (Answer, Effect) {
-        match self.stacks.values().find(|stack| stack.id == which || (stack.name == which && !stack.gone())) {
-            Some(_) => refusal(302, "Found", "the full path has both name and id"),
-            None => missing(which),
-        }
-    }
-
-    fn update(&mut self, name: &str, id: &str, body: &Value) -> (Answer, Effect) {
-        let pace = self.pace;
-        let Some(stack) = self.stacks.get_mut(id).filter(|stack| stack.name == name) else { return missing(name) };
-        if stack.gone() || stack.action == Action::Delete {
-            return refusal(400, "NotSupported", "Updating a stack when it is deleted or being deleted is not supported.");
-        }
-        if stack.working() {
-            return refusal(409, "ActionInProgress", &format!("Stack {name} already has an action (UPDATE) in progress."));
-        }
-        if let Err(words) = stack.take(body) {
-            return refusal(400, "StackValidationFailed", &words);
-        }
-        stack.begin(Action::Update, pace);
-        done(202, json!("The server has accepted the request."), Outcome::Changed, name.to_owned())
-    }
-
-    fn delete(&mut self, name: &str, id: &str) -> (Answer, Effect) {
-        let pace = self.pace;
-        let Some(stack) = self.stacks.get_mut(id).filter(|stack| stack.name == name && !stack.gone()) else { return missing(name) };
-        if stack.action == Action::Delete && stack.working() {
-            return (Answer::plain(204, Value::Null), Effect { outcome: Outcome::Nothing, name: Some(name.to_owned()) });
-        }
-        stack.begin(Action::Delete, pace);
-        done(204, Value::Null, Outcome::Removed, name.to_owned())
+        let reply = match request.service {
+            Service::Keystone => self.keystone(request, &token),
+            Service::Heat => self.orchestration(request, docker),
+            Service::Nova => self.compute(request, &token),
+            Service::Cinder => self.block_storage(request),
+            Service::Glance | Service::Neutron | Service::Octavia | Service::Barbican => None,
+        };
+        reply.or_else(|| self.resources.execute(request)).unwrap_or_else(|| request.service.error(404, "The resource could not be found."))
     }
 }
 
-fn missing(which: &str) -> (Answer, Effect) {
-    refusal(404, "EntityNotFound", &format!("The Stack ({which}) could not be found."))
-}
-
-/// Builds an error response in Heat's format.
-fn refusal(status: u16, kind: &str, message: &str) -> (Answer, Effect) {
-    let body =
-        json!({"code": status, "title": kind, "explanation": message, "error": {"type": kind, "message": message, "traceback": null}});
-    (Answer::plain(status, body), Effect { outcome: Outcome::Nothing, name: None })
-}
-
-fn text(body: &Value, key: &str) -> String {
-    body.get(key).and_then(Value::as_str).unwrap_or_default().to_owned()
+fn text<'a>(object: &'a Value, key: &str) -> &'a str {
+    object[key].as_str().unwrap_or_default()
 }

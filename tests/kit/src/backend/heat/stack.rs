@@ -99,7 +99,7 @@ pub(super) fn validate(name: &str, body: &Value) -> Result<(), String> {
     if !template.contains("heat_template_version") {
         return Err("The template version is missing".to_owned());
     }
-    let known = parameters(&template);
+    let known = parameters(template);
     let given = body.get("parameters").and_then(Value::as_object).cloned().unwrap_or_default();
     if let Some(unknown) = given.keys().find(|name| !known.contains_key(*name)) {
         return Err(format!("The Parameter ({unknown}) was not defined in template."));
@@ -153,7 +153,7 @@ impl Stack {
             reason: String::new(),
             due: 0,
             fails: false,
-            known: self::parameters(&text(body, "template")),
+            known: self::parameters(text(body, "template")),
             groups: BTreeMap::new(),
         }
     }
@@ -226,7 +226,7 @@ impl Stack {
     /// ignores parameters that the template lacks.
     pub(super) fn take(&mut self, body: &Value) -> Result<(), String> {
         let template = text(body, "template");
-        let known = if template.is_empty() { self.known.clone() } else { parameters(&template) };
+        let known = if template.is_empty() { self.known.clone() } else { parameters(template) };
         let mut parameters = self.parameters.clone();
         parameters.extend(body.get("parameters").and_then(Value::as_object).cloned().unwrap_or_default());
         parameters.retain(|name, _| known.contains_key(name));

@@ -17,8 +17,7 @@ impl Cloud {
         let mut cloud = Self { heat: Heat::default(), now: 0, token: String::new() };
         let body = json!({"auth": {"identity": {"methods": ["application_credential"],
             "application_credential": {"id": "conductor-credential", "secret": SECRET}}}});
-        let (answer, _) = cloud.heat.execute(&HeatRequest::Token { body, host: "h".to_owned() }, "");
-        cloud.token = answer.token.unwrap();
+        assert_eq!(cloud.ask_at("POST", "/identity/v3/auth/tokens", &body).0, 201);
         cloud
     }
 
@@ -29,10 +28,10 @@ impl Cloud {
     fn ask_at(&mut self, method: &str, path: &str, body: &Value) -> (u16, Value) {
         self.now += 1;
         self.heat.pass(Pace { now: self.now, takes: 10, fails: false });
-        let (path, query) = path.split_once('?').unwrap_or((path, ""));
-        let request = hyper::Request::builder().method(method).uri(format!("{path}?{query}")).header("x-auth-token", &self.token);
+        let request = hyper::Request::builder().method(method).uri(path).header("x-auth-token", &self.token);
         let ask = HeatRequest::read(&request.body(()).unwrap().into_parts().0, body.to_string().as_bytes()).unwrap();
         let (answer, _) = self.heat.execute(&ask, "tcp://docker");
+        self.token = answer.token.unwrap_or_else(|| self.token.clone());
         (answer.status, answer.body)
     }
 
@@ -131,7 +130,8 @@ fn volume_attaches_to_one_node_and_is_deleted_only_when_free() {
     cloud.wait();
     cloud.ask("GET", "", &Value::Null);
     let server = cloud.heat.stacks()["1"][0].masters().next().unwrap().id.clone();
-    let (volumes, attachments) = (format!("/volume/v3/{PROJECT}/volumes"), format!("/compute/v2.1/servers/{server}/os-volume_attachments"));
+    let (volumes, attachments) =
+        (format!("/block-storage/v3/{PROJECT}/volumes"), format!("/compute/v2.1/servers/{server}/os-volume_attachments"));
     let wish = |size: u64, kind: Option<&str>| json!({"volume": {"name": "v", "size": size, "volume_type": kind, "metadata": {"k": "v"}}});
     assert_eq!([(2000, None), (1, Some("slow"))].map(|(size, kind)| cloud.ask_at("POST", &volumes, &wish(size, kind)).0), [413, 404]);
     let (status, volume) = cloud.ask_at("POST", &volumes, &wish(1, Some("fast")));
@@ -158,5 +158,5 @@ fn unauthenticated_requests_are_refused() {
     cloud.heat.identity.revoke();
     assert_eq!(cloud.ask("GET", "", &Value::Null).0, 401);
     let wrong = json!({"auth": {"identity": {"methods": ["password"]}}});
-    assert_eq!(cloud.heat.execute(&HeatRequest::Token { body: wrong, host: String::new() }, "").0.status, 401);
+    assert_eq!(cloud.ask_at("POST", "/identity/v3/auth/tokens", &wrong).0, 401);
 }

@@ -1,30 +1,67 @@
-//! Checks against a real cloud (`cargo xtask openstack up`) that the services behave like the fake ones.
+//! The same tests on the fake cloud and on a real one (`cargo xtask openstack up`), so that the fake cannot drift from the services.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use http::Method;
 use openstack::{
-    Credentials, DomainRef, Error, HttpTransport, Limits, Removal, Scope, Secret, Session, User, barbican,
+    Credentials, DomainRef, Error, HttpTransport, Limits, Removal, Scope, Secret, Session, Target, User, barbican,
     cinder::{self, Spec},
     glance, keystone, neutron, nova, octavia, trust,
 };
+use serde_json::{Value, json};
+use testkit::backend::heat::{Heat, PASSWORD};
+
+/// Runs each function as `fake::NAME` and as `real_cloud::NAME`.
+macro_rules! on_both {
+    ($($name:ident),+) => {
+        mod fake {
+            $(#[tokio::test]
+            async fn $name() {
+                let fake = crate::cloud::Cloud::start().await;
+                fake.state(super::Heat::add_test_resources);
+                super::$name(super::Cloud::at(fake.url.clone(), super::PASSWORD.to_owned())).await;
+            })+
+        }
+        mod real_cloud {
+            $(#[tokio::test]
+            async fn $name() {
+                let Some(cloud) = super::Cloud::real() else { return };
+                super::$name(cloud).await;
+            })+
+        }
+    };
+}
+
+on_both!(
+    networks_are_found_by_name_and_by_id,
+    cinder_volume_is_created_once_and_deleted,
+    images_and_flavors_are_found,
+    trust_is_created_once_and_revoked,
+    secret_and_balancer_requests_work,
+    logins_and_tokens_are_checked,
+    stack_is_unique_and_outlives_its_deletion
+);
 
 /// The cloud's address. Users and their projects have the same names.
-struct Real {
+struct Cloud {
     url: String,
     password: String,
     wire: Arc<HttpTransport>,
 }
 
-impl Real {
+impl Cloud {
     /// Returns `None` and reports a skip if there is no cloud.
-    fn find() -> Option<Self> {
+    fn real() -> Option<Self> {
         let Ok(url) = std::env::var("JEROBOAM_TEST_OPENSTACK") else {
             println!("SKIPPED: no cloud (JEROBOAM_TEST_OPENSTACK); `cargo xtask openstack up` starts one");
             return None;
         };
-        let password = std::env::var("JEROBOAM_TEST_OPENSTACK_PASSWORD").unwrap();
+        Some(Self::at(url, std::env::var("JEROBOAM_TEST_OPENSTACK_PASSWORD").unwrap()))
+    }
+
+    fn at(url: String, password: String) -> Self {
         let limits = Limits { whole: Duration::from_secs(60), ..Limits::default() };
-        Some(Self { url, password, wire: Arc::new(HttpTransport::new(limits, None).unwrap()) })
+        Self { url, password, wire: Arc::new(HttpTransport::new(limits, None).unwrap()) }
     }
 
     fn of(&self, user: &str, domain: &str, scope: Scope) -> Session {
@@ -54,9 +91,7 @@ fn there<T>(answer: Result<T, Error>) -> Option<T> {
     }
 }
 
-#[tokio::test]
-async fn real_networks_are_found_by_name_and_by_id() {
-    let Some(cloud) = Real::find() else { return };
+async fn networks_are_found_by_name_and_by_id(cloud: Cloud) {
     let session = cloud.user("demo");
     let Some(external) = there(neutron::external_networks(&session, "public").await) else { return };
     assert_eq!(external.len(), 1);
@@ -64,9 +99,7 @@ async fn real_networks_are_found_by_name_and_by_id() {
     assert_eq!(neutron::networks(&session, "nowhere").await.unwrap(), []);
 }
 
-#[tokio::test]
-async fn real_cinder_volume_is_created_once_and_deleted() {
-    let Some(cloud) = Real::find() else { return };
+async fn cinder_volume_is_created_once_and_deleted(cloud: Cloud) {
     let (session, word) = (cloud.user("demo"), word());
     let Some(limits) = there(cinder::limits(&session).await) else { return };
     assert!(limits.have_room(1, 1));
@@ -83,9 +116,7 @@ async fn real_cinder_volume_is_created_once_and_deleted() {
     assert_eq!(cinder::show(&session, &made.id).await.unwrap(), None);
 }
 
-#[tokio::test]
-async fn real_images_and_flavors_are_found() {
-    let Some(cloud) = Real::find() else { return };
+async fn images_and_flavors_are_found(cloud: Cloud) {
     let session = cloud.user("demo");
     if let Some(images) = there(glance::images(&session, "atomic").await) {
         assert_eq!(images[0].os_distro.as_deref(), Some("fedora-atomic"));
@@ -101,9 +132,7 @@ async fn real_images_and_flavors_are_found() {
     }
 }
 
-#[tokio::test]
-async fn real_trust_is_created_once_and_revoked() {
-    let Some(cloud) = Real::find() else { return };
+async fn trust_is_created_once_and_revoked(cloud: Cloud) {
     let word = word();
     let trustees = DomainRef::Name("trustees".to_owned());
     let keyring = cloud.of("trustee-admin", "trustees", Scope::Domain(trustees));
@@ -136,9 +165,7 @@ async fn real_trust_is_created_once_and_revoked() {
     assert_eq!(trust::delete_trustee(&keyring, &trustee).await.unwrap(), Removal::Gone);
 }
 
-#[tokio::test]
-async fn real_secret_and_balancer_requests_work() {
-    let Some(cloud) = Real::find() else { return };
+async fn secret_and_balancer_requests_work(cloud: Cloud) {
     let (session, word) = (cloud.user("demo"), word());
     if there(barbican::named(&session, &word).await).is_some() {
         let id = barbican::store(&session, &word, barbican::Kind::Certificate, &Secret::new("-----BEGIN")).await.unwrap();
@@ -153,6 +180,69 @@ async fn real_secret_and_balancer_requests_work() {
         assert!(balancers.is_empty());
         assert!(octavia::of_cluster(&session, &word).await.unwrap().is_empty());
     }
+}
+
+async fn logins_and_tokens_are_checked(cloud: Cloud) {
+    let (admin, demo) = (cloud.user("admin"), cloud.user("demo"));
+    let foreign = Scope::ProjectNamed { name: "other".to_owned(), domain: DomainRef::Id("default".to_owned()) };
+    let guesser = Cloud::at(cloud.url.clone(), "guessed".to_owned());
+    for refused in [guesser.user("demo"), cloud.user("nobody"), cloud.of("demo", "Default", foreign)] {
+        assert!(matches!(refused.granted().await, Err(Error::Credentials(_))));
+    }
+    let unscoped = cloud.of("demo", "Default", Scope::None).granted().await.unwrap();
+    assert!(unscoped.token.project.is_none() && unscoped.token.roles.is_empty() && unscoped.token.catalog.is_empty());
+
+    let granted = demo.granted().await.unwrap();
+    let validated = keystone::validate(&admin, granted.secret.expose()).await.unwrap().unwrap();
+    assert_eq!((&validated.user, &validated.project, validated.catalog.is_empty()), (&granted.token.user, &granted.token.project, true));
+    assert_eq!(keystone::validate(&admin, "made-up").await, Ok(None));
+    assert!(matches!(keystone::validate(&cloud.user("other"), granted.secret.expose()).await, Err(Error::Credentials(_))));
+    let project = validated.project.unwrap().id;
+    assert_eq!(keystone::own_projects(&demo).await.unwrap(), [project.as_str()]);
+    assert_eq!((keystone::has_project(&admin, &project).await, keystone::has_project(&admin, "nowhere").await), (Ok(true), Ok(false)));
+}
+
+async fn stack_is_unique_and_outlives_its_deletion(cloud: Cloud) {
+    const TEMPLATE: &str = "heat_template_version: 2018-08-31
+parameters:
+  size:
+    type: number
+  key:
+    type: string
+    hidden: true
+    default: secret
+";
+    let (session, name) = (cloud.user("demo"), word());
+    if there(session.get::<Value>(Target::HEAT, "/stacks").await).is_none() {
+        return;
+    }
+    let send = async |method: Method, path: &str, body: Option<Value>| {
+        let response = session.ask(Target::HEAT, method, &format!("/stacks{path}"), body.as_ref(), &[]).await.unwrap();
+        (response.status.as_u16(), serde_json::from_slice::<Value>(&response.body).unwrap_or_default())
+    };
+    let create = async |parameters: Value| {
+        send(Method::POST, "", Some(json!({"stack_name": name, "template": TEMPLATE, "tags": name, "parameters": parameters}))).await
+    };
+    assert_eq!(send(Method::POST, "", Some(json!({}))).await.0, 400);
+    assert_eq!((create(json!({})).await.0, create(json!({"size": 1, "unknown": 1})).await.0), (400, 400));
+    let (status, created) = create(json!({"size": 1})).await;
+    let (again, conflict) = create(json!({"size": 1})).await;
+    assert_eq!((status, again, &conflict["error"]["type"]), (201, 409, &json!("StackExists")));
+
+    let path = format!("/{name}/{}", created["stack"]["id"].as_str().unwrap());
+    let show = async || send(Method::GET, &path, None).await.1["stack"].clone();
+    let listed = async || send(Method::GET, &format!("?tags={name}&with_count=true"), None).await.1["count"].clone();
+    until(async || show().await["stack_status"] == "CREATE_COMPLETE").await;
+    assert_eq!((send(Method::GET, &format!("/{name}"), None).await.0, listed().await), (302, json!(1)));
+    assert_eq!(send(Method::PATCH, &path, Some(json!({"parameters": {"size": 2}}))).await.0, 202);
+    until(async || show().await["stack_status"] == "UPDATE_COMPLETE").await;
+    let stack = show().await;
+    assert_eq!([&stack["parameters"]["size"], &stack["parameters"]["key"], &stack["tags"][0]], ["2", "******", &name]);
+
+    assert_eq!(send(Method::DELETE, &path, None).await.0, 204);
+    until(async || show().await["stack_status"] == "DELETE_COMPLETE").await;
+    assert_eq!((send(Method::GET, &format!("/{name}"), None).await.0, listed().await), (404, json!(0)));
+    assert_eq!(send(Method::DELETE, &path, None).await.0, 404);
 }
 
 /// Waits a minute at the most.

@@ -1,0 +1,139 @@
+//! Cinder's volumes, and their attachment to servers.
+//!
+//! As in the real services, actions end later, names are not unique, only an available volume can be attached or deleted, and an unknown
+//! type or an exhausted quota is reported at once.
+
+use serde_json::{Value, json};
+
+use super::{
+    Heat, HeatRequest,
+    Service::{Cinder, Nova},
+    response::Reply,
+    text,
+};
+use crate::backend::{
+    Outcome,
+    world::{done, looked},
+};
+
+/// The field that names a volume's project.
+pub(super) const PROJECT_KEY: &str = "os-vol-tenant-attr:tenant_id";
+/// Gigabytes that all volumes may have together.
+const QUOTA: u64 = 1000;
+/// The only volume type.
+const TYPE: &str = "fast";
+/// The user message for a volume whose creation failed.
+const NO_BACKEND: &str = "schedule allocate volume:Could not find any available weighted backend.";
+
+/// An action in progress.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Action {
+    due: u64,
+    /// The volume's status afterwards.
+    result: &'static str,
+}
+
+impl Heat {
+    /// Creates an available volume in a project, and returns its ID.
+    pub fn add_volume(&mut self, project: &str) -> String {
+        let volume = json!({"name": "planted", "size": 1, "status": "available", "metadata": {}, "attachments": [], PROJECT_KEY: project});
+        text(&self.resources.add("volumes", volume), "id").to_owned()
+    }
+
+    /// Ends the actions that are due, and detaches the volumes of deleted servers.
+    pub(super) fn settle_volumes(&mut self) {
+        let (mut volumes, now) = (std::mem::take(self.resources.all("volumes")), self.pace.now);
+        for volume in &mut volumes {
+            let id = text(volume, "id").to_owned();
+            let is_orphaned = volume["attachments"][0]["server_id"].as_str().is_some_and(|server| self.server(server).is_none());
+            let ended = self.volume_actions.get(&id).filter(|action| action.due <= now).map(|action| action.result);
+            let Some(status) = is_orphaned.then_some("available").or(ended) else { continue };
+            self.volume_actions.remove(&id);
+            volume["status"] = status.into();
+            match status {
+                "available" => volume["attachments"] = json!([]),
+                "error" => self.resources.all("messages").push(json!({"resource_uuid": id, "user_message": NO_BACKEND})),
+                _ => {}
+            }
+        }
+        volumes.retain(|volume| volume["status"] != "deleted");
+        *self.resources.all("volumes") = volumes;
+    }
+
+    pub(super) fn block_storage(&mut self, request: &HeatRequest) -> Option<Reply> {
+        let used: u64 = self.resources.list("volumes").iter().filter_map(|volume| volume["size"].as_u64()).sum();
+        Some(match (request.method(), &request.path()[..]) {
+            ("POST", ["volumes"]) => self.create_volume(request, used),
+            ("DELETE", ["volumes", id]) => match self.begin(id, &["available", "error"], ["deleting", "deleted"]) {
+                Ok(volume) => done(202, Value::Null, Outcome::Removed, text(volume, "name").to_owned()),
+                Err(refusal) => *refusal,
+            },
+            ("GET", ["types"]) => looked(json!({"volume_types": [{"id": TYPE, "name": TYPE}]})),
+            ("GET", ["limits"]) => looked(json!({"limits": {"absolute": {
+                "maxTotalVolumes": -1, "totalVolumesUsed": self.resources.list("volumes").len(),
+                "maxTotalVolumeGigabytes": QUOTA, "totalGigabytesUsed": used,
+            }}})),
+            ("GET", ["os-availability-zone"]) => {
+                looked(json!({"availabilityZoneInfo": [{"zoneName": "nova", "zoneState": {"available": true}}]}))
+            }
+            _ => return None,
+        })
+    }
+
+    fn create_volume(&mut self, request: &HeatRequest, used: u64) -> Reply {
+        let spec = &request.body["volume"];
+        let (kind, size) = (spec["volume_type"].as_str().unwrap_or(TYPE), spec["size"].as_u64().unwrap_or(0));
+        if kind != TYPE {
+            return Cinder.not_found(&format!("Volume type with name {kind}"));
+        }
+        if size == 0 {
+            return Cinder.error(400, "Invalid input received: Invalid volume size provided for create request");
+        }
+        if used.saturating_add(size) > QUOTA {
+            return Cinder.error(413, "VolumeSizeExceedsAvailableQuota: Requested volume or snapshot exceeds allowed gigabytes quota.");
+        }
+        let volume = json!({
+            "name": spec["name"], "size": size, "volume_type": kind, "metadata": spec.get("metadata").unwrap_or(&json!({})),
+            "status": "creating", "attachments": [], "created_at": "2026-01-01T00:00:00.000000", PROJECT_KEY: request.project,
+        });
+        let volume = self.resources.add("volumes", volume);
+        self.schedule(text(&volume, "id"), if self.pace.fails { "error" } else { "available" });
+        done(202, json!({"volume": volume}), Outcome::Made, text(&volume, "name").to_owned())
+    }
+
+    pub(super) fn attach(&mut self, server: &str, id: &str) -> Reply {
+        let attached = |volume: &mut Value| {
+            volume["attachments"] = json!([{"server_id": server, "volume_id": id}]);
+            done(200, json!({"volumeAttachment": {"volumeId": id}}), Outcome::Changed, text(volume, "name").to_owned())
+        };
+        self.begin(id, &["available"], ["attaching", "in-use"]).map_or_else(|refusal| *refusal, attached)
+    }
+
+    pub(super) fn detach(&mut self, server: &str, id: &str) -> Reply {
+        if self.resources.find("volumes", id).is_none_or(|volume| volume["attachments"][0]["server_id"] != server) {
+            return Nova.not_found(id);
+        }
+        let detached = |volume: &mut Value| done(202, Value::Null, Outcome::Changed, text(volume, "name").to_owned());
+        self.begin(id, &["in-use"], ["detaching", "available"]).map_or_else(|refusal| *refusal, detached)
+    }
+
+    /// Starts an action on a volume whose status is `allowed`.
+    fn begin(&mut self, id: &str, allowed: &[&str], [meanwhile, result]: [&'static str; 2]) -> Result<&mut Value, Box<Reply>> {
+        let status = self.resources.find("volumes", id).map(|volume| text(volume, "status"));
+        if let Some(status) = status.filter(|status| !allowed.contains(status)) {
+            return Err(Cinder
+                .error(400, &format!("Invalid volume: Volume status must be {}, but is {status}", allowed.join(" or ")))
+                .into());
+        }
+        if status.is_some() {
+            self.schedule(id, result);
+        }
+        let volume = self.resources.find_mut("volumes", id).ok_or_else(|| Cinder.not_found(id))?;
+        volume["status"] = meanwhile.into();
+        Ok(volume)
+    }
+
+    fn schedule(&mut self, id: &str, result: &'static str) {
+        self.volume_actions.insert(id.to_owned(), Action { due: self.pace.now.saturating_add(self.pace.takes), result });
+    }
+}

@@ -1,0 +1,151 @@
+//! Collections of JSON resources, with the few rules of the real services that clients meet.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Map, Value, json};
+
+use super::{
+    HeatRequest,
+    Service::{self, Barbican, Cinder, Glance, Keystone, Neutron, Nova, Octavia},
+    response::Reply,
+    text,
+};
+use crate::backend::{
+    Outcome,
+    world::{done, looked},
+};
+
+/// The collections of each service. The key of a single resource is that of its collection without the `s`.
+const COLLECTIONS: [(Service, &[&str]); 7] = [
+    (Keystone, &["users", "projects", "domains", "trusts"]),
+    (Nova, &["flavors"]),
+    (Cinder, &["volumes", "messages"]),
+    (Glance, &["images"]),
+    (Neutron, &["networks", "subnets", "ports", "floatingips"]),
+    (Octavia, &["loadbalancers"]),
+    (Barbican, &["secrets"]),
+];
+
+/// Resources by the key of their collection, such as `networks`. Nova also reads `keypairs` and `servers`, and Keystone
+/// `application_credentials`.
+#[derive(Clone, Debug, Default)]
+pub struct Resources {
+    collections: BTreeMap<&'static str, Vec<Value>>,
+    created: u64,
+    /// The most resources on a page of a list.
+    pub page_size: Option<usize>,
+}
+
+impl Resources {
+    /// Returns a collection, oldest first.
+    pub fn list(&self, kind: &str) -> &[Value] {
+        self.collections.get(kind).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns a collection to change.
+    pub fn all(&mut self, kind: &'static str) -> &mut Vec<Value> {
+        self.collections.entry(kind).or_default()
+    }
+
+    /// Finds a resource by its ID.
+    pub fn find(&self, kind: &str, id: &str) -> Option<&Value> {
+        self.list(kind).iter().find(|resource| resource["id"] == id)
+    }
+
+    /// Finds a resource to change.
+    pub fn find_mut(&mut self, kind: &'static str, id: &str) -> Option<&mut Value> {
+        self.all(kind).iter_mut().find(|resource| resource["id"] == id)
+    }
+
+    /// Adds a resource under a new ID, and returns it.
+    pub fn add(&mut self, kind: &'static str, mut resource: Value) -> Value {
+        self.created += 1;
+        let id = format!("00000000-0000-4000-9000-{:012x}", self.created);
+        if kind == "secrets" {
+            // No client may send its token to this address.
+            resource["secret_ref"] = format!("http://127.0.0.1:1/v1/secrets/{id}").into();
+            resource["created"] = format!("2026-01-01T00:00:00.{:06}", self.created).into();
+        }
+        resource["id"] = id.into();
+        self.all(kind).push(resource.clone());
+        resource
+    }
+
+    pub(super) fn execute(&mut self, request: &HeatRequest) -> Option<Reply> {
+        let (service, path) = (request.service, request.path());
+        let path = path.strip_prefix(&["OS-TRUST"]).or(path.strip_prefix(&["lbaas"])).unwrap_or(&path);
+        let (_, kinds) = COLLECTIONS.iter().find(|(owner, _)| *owner == service)?;
+        let kind = *kinds.iter().find(|kind| path.first() == Some(kind))?;
+        let key = kind.trim_end_matches('s');
+        let (id, rest) = match (request.method(), path) {
+            ("GET", [_] | [_, "detail"]) => return Some(self.page(kind, request)),
+            ("POST", [_]) => return Some(self.create(service, kind, if service == Barbican { &request.body } else { &request.body[key] })),
+            (_, [_, id, rest @ ..]) => (*id, rest),
+            _ => return None,
+        };
+        let Some(resource) = self.find_mut(kind, id) else { return Some(service.not_found(id)) };
+        Some(match (request.method(), rest) {
+            ("GET", []) if service == Glance => looked(resource.clone()),
+            ("GET", []) => looked(json!({key: resource})),
+            ("GET", ["payload"]) if request.header("accept") == "text/plain" => looked(resource["payload"].clone()),
+            ("GET", ["payload"]) => service.error(406, "Wrong payload content-type."),
+            ("PATCH", []) => {
+                resource.as_object_mut()?.extend(request.body[key].as_object()?.clone());
+                done(200, json!({key: resource}), Outcome::Changed, id.to_owned())
+            }
+            ("DELETE", []) if text(resource, "provisioning_status").starts_with("PENDING") => {
+                service.error(409, &format!("Load Balancer {id} is immutable and cannot be updated."))
+            }
+            ("DELETE", []) => {
+                self.all(kind).retain(|resource| resource["id"] != id);
+                self.all("trusts").retain(|trust| kind != "users" || trust["trustee_user_id"] != id);
+                done(204, Value::Null, Outcome::Removed, id.to_owned())
+            }
+            _ => return None,
+        })
+    }
+
+    fn page(&self, kind: &str, request: &HeatRequest) -> Reply {
+        let is_visible = |resource: &Value| {
+            resource.get(super::block_storage::PROJECT_KEY).is_none_or(|project| project.as_str() == request.project.as_deref())
+        };
+        let fits = |resource: &&Value| is_visible(resource) && request.query.iter().all(|(key, wanted)| matches(resource, key, wanted));
+        let mut rows: Vec<&Value> = self.list(kind).iter().filter(fits).collect();
+        if let Some(marker) = request.parameter("marker") {
+            let Some(last) = rows.iter().position(|row| row["id"] == marker) else { return request.service.not_found(marker) };
+            rows.drain(..=last);
+        }
+        let size = self.page_size.unwrap_or(usize::MAX);
+        // No client may send its token to this address.
+        let links = Vec::from_iter((rows.len() > size).then(|| json!({"rel": "next", "href": "http://127.0.0.1:1/elsewhere"})));
+        rows.truncate(size);
+        looked(json!({kind: rows, format!("{kind}_links"): links}))
+    }
+
+    fn create(&mut self, service: Service, kind: &'static str, resource: &Value) -> Reply {
+        if !resource.is_object() {
+            return service.error(400, "The request body is invalid.");
+        }
+        let is_same = |other: &Value| other["name"] == resource["name"] && other["domain_id"] == resource["domain_id"];
+        if kind == "users" && self.list(kind).iter().any(is_same) {
+            return service.error(409, "Duplicate entry found.");
+        }
+        let created = self.add(kind, resource.clone());
+        let body =
+            if service == Barbican { json!({"secret_ref": created["secret_ref"]}) } else { json!({kind.trim_end_matches('s'): created}) };
+        done(201, body, Outcome::Made, text(&created, "id").to_owned())
+    }
+}
+
+/// Whether a resource passes one filter of a query.
+fn matches(resource: &Value, key: &str, wanted: &str) -> bool {
+    match (key, &resource[key]) {
+        ("marker" | "limit" | "fields", _) => true,
+        (_, Value::Array(values)) => values.iter().any(|value| value == wanted),
+        (_, Value::Bool(value)) => *value == wanted.eq_ignore_ascii_case("true"),
+        (_, Value::Object(values)) => {
+            serde_json::from_str::<Map<_, _>>(wanted).is_ok_and(|wanted| wanted.iter().all(|(key, value)| values.get(key) == Some(value)))
+        }
+        (_, value) => value == wanted,
+    }
+}
