@@ -6,7 +6,7 @@ use serde_json::Value;
 use crate::{
     command::{Command, which},
     files::{self, cache, checkout, target, variable},
-    install,
+    install, source_times,
 };
 
 /// All packages are named, so that libraries keep the features of the other builds.
@@ -40,14 +40,9 @@ fn base() -> Command {
     cargo.envs(if which("ccache").is_some() { &ccache } else { &[] })
 }
 
-/// Checkouts share one target directory, and Cargo compares only file times: it would take another checkout's newer build for this one's.
-fn discard_other_checkout(profile: &str) -> Result<()> {
-    // Builds of different versions have different file names.
-    let marker = target(&format!("checkout-{profile}-{}", env!("CARGO_PKG_VERSION")));
-    if files::read(&marker).is_ok_and(|other| other.trim_end() != checkout("")) {
-        base().args(["clean", "--quiet", "--workspace", "--profile", profile]).run()?;
-    }
-    files::write(&marker, checkout("") + "\n")
+/// One record serves all profiles, because a file has one time.
+fn share_builds() -> Result<()> {
+    source_times::align(&checkout(""), &target("sources"))
 }
 
 fn with_rocksdb() -> Result<Command> {
@@ -63,7 +58,7 @@ fn with_rocksdb() -> Result<Command> {
 pub(crate) fn dev(arguments: &[&str]) -> Result<Command> {
     // These read no build products, so they must not take the target directory from a build in another checkout.
     if !matches!(arguments, ["fmt" | "metadata" | "tree", ..]) {
-        discard_other_checkout("dev")?;
+        share_builds()?;
     }
     Ok(with_rocksdb()?.args(arguments))
 }
@@ -71,7 +66,7 @@ pub(crate) fn dev(arguments: &[&str]) -> Result<Command> {
 /// Cargo for packages and measurements. RocksDB is compiled from source: conda-forge's build computes CRC32C in software, and needs conda's
 /// C++ runtime. RUSTFLAGS replaces the flags of .cargo/config.toml, so that the result is that of the documented `cargo install`.
 pub(crate) fn release(arguments: &[&str]) -> Result<Command> {
-    discard_other_checkout("release")?;
+    share_builds()?;
     let processor = cfg!(target_arch = "x86_64").then(|| "-C target-feature=+sse4.2,+pclmulqdq".to_owned());
     Ok(base().args(arguments).env("RUSTFLAGS", &processor.into_iter().chain(variable("RUSTFLAGS")).collect::<Vec<_>>().join(" ")))
 }

@@ -18,6 +18,7 @@ mod node_image;
 mod package;
 mod playground;
 mod services;
+mod source_times;
 mod steps;
 mod suites;
 mod tasks;
@@ -27,16 +28,14 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 
-use crate::command::{Failed, SKIPPED, Skipped};
+use crate::command::Skipped;
 
 fn main() -> ExitCode {
-    let Err(error) = run() else { return ExitCode::SUCCESS };
-    if let Some(Skipped(reason)) = error.downcast_ref() {
-        eprintln!("SKIPPED: {reason}");
-        return SKIPPED.into();
+    let result = run();
+    if let Err(error) = &result {
+        error.downcast_ref().map_or_else(|| eprintln!("xtask: {error:#}"), |Skipped(reason)| eprintln!("SKIPPED: {reason}"));
     }
-    eprintln!("xtask: {error:#}");
-    if error.is::<tasks::Usage>() { 2 } else { error.downcast_ref::<Failed>().map_or(1, |failed| failed.status) }.into()
+    if result.as_ref().is_err_and(anyhow::Error::is::<tasks::Usage>) { 2 } else { command::status(&result) }.into()
 }
 
 fn run() -> Result<()> {
