@@ -1,10 +1,10 @@
 // Every page and action, on three members with static tokens. The tests run in order and share the members.
 
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { after, before, test } from 'node:test';
 import { button, connectionIs, launchBrowser, listedNames, logIn, openConsole, region, submit, visit } from './browser.js';
-import { startKubernetesMaster } from './kubernetes-master.js';
 import { Group, MARKUP, until } from './members.js';
 
 /** @import { Page } from 'playwright-core' */
@@ -111,10 +111,15 @@ test('a failed creation shows its reason and is retried', async (t) => {
 test('a Kubernetes cluster’s kubeconfig is downloaded', async (t) => {
   const single = new Group();
   t.after(() => single.stop());
-  const master = await startKubernetesMaster(t, await single.mock);
-  await single.start(1, { 'drivers.heat.auth_url': master.identity });
+  await single.start(1);
+  await single.request({ 'stack-api': `https://${(await single.request('kubernetes')).address}` });
   const uuid = await single.createCluster('green-token', 'kube', await single.createTemplate('green-token', { name: 't', coe: 'kubernetes' }));
-  await master.boot(async (csr) => (await single.call('green-token', 'POST', '/v1/certificates', { cluster_uuid: uuid, csr })).pem);
+  // The master has its certificate signed, as a booting node does.
+  const options = 'req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout - -subj /CN=master -addext subjectAltName=IP:127.0.0.1';
+  const [key, csr] = execFileSync('openssl', options.split(' '), { encoding: 'utf8', stdio: 'pipe' }).split(/(?=-----BEGIN)/);
+  const signed = await single.call('green-token', 'POST', '/v1/certificates', { cluster_uuid: uuid, csr });
+  const ca = await single.call('green-token', 'GET', `/v1/certificates/${uuid}`);
+  await single.request({ 'kubernetes-tls': { certificate: signed.pem, key, client_cas: ca.pem } });
 
   const page = await openConsole(t, browser, single.member(1).url);
   await logIn(page, 'green-token');

@@ -1,8 +1,7 @@
 //! Engines that require a client certificate from the cluster's CA, over real TLS.
 
-use std::{io, net::SocketAddr, sync::Arc, time::Duration};
+use std::time::Duration;
 
-use axum::{Json, Router, http::Uri, serve::Listener};
 use certificates::{CertificateAuthority, Request};
 use drivers::{Access, CertificateAuthorities, Class, DesiredCluster, Error, Identity, Registry, registry::Settings};
 use futures::FutureExt as _;
@@ -10,12 +9,11 @@ use model::{
     cluster_secrets::{self, ClusterSecrets, Encrypted, Purpose},
     id::ClusterId,
 };
-use rustls::{RootCertStore, ServerConfig, crypto::aws_lc_rs, server::WebPkiClientVerifier};
-use rustls_pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
 use secrets::{DataKey, Keyring, Secret};
-use serde_json::{Value, json};
-use tokio::net::{TcpListener, TcpStream};
-use tokio_rustls::{TlsAcceptor, server::TlsStream};
+use testkit::{
+    Clock, RandomSource,
+    backend::{Backend, Journal, Script, Tls, kubernetes::FakeKubernetes},
+};
 use uuid::Uuid;
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -67,63 +65,32 @@ fn shown(authorities: &CertificateAuthorities) -> Access {
     authorities.access(now_ms(), HOUR).now_or_never().unwrap().unwrap()
 }
 
-/// A TLS listener that drops failed handshakes.
-struct TlsListener {
-    listener: TcpListener,
-    acceptor: TlsAcceptor,
+/// A Docker Engine and a Kubernetes API.
+struct Engines {
+    docker: Backend,
+    kubernetes: FakeKubernetes,
 }
 
-impl Listener for TlsListener {
-    type Io = TlsStream<TcpStream>;
-    type Addr = SocketAddr;
-
-    async fn accept(&mut self) -> (Self::Io, Self::Addr) {
-        loop {
-            let (socket, from) = self.listener.accept().await.unwrap();
-            if let Ok(stream) = self.acceptor.accept(socket).await {
-                return (stream, from);
-            }
-        }
+impl Engines {
+    /// Starts them with a certificate from `own`. They accept clients of these CAs.
+    async fn start(own: &CertificateAuthority, clients: &[&CertificateAuthority]) -> Self {
+        let issued =
+            own.issue(&Request { name: "engine".to_owned(), names: vec!["127.0.0.1".to_owned()], now_ms: now_ms(), valid: HOUR }).unwrap();
+        let client_cas = clients.iter().map(|client| client.certificate_pem()).collect::<Vec<_>>().join("\n");
+        let tls = Tls { key: issued.key.pem().to_owned(), certificate: issued.certificate_pem, client_cas };
+        let docker = Backend::start(Clock::start(), RandomSource::seeded(1), Script::default(), Journal::default()).await.unwrap();
+        let kubernetes = FakeKubernetes::start().unwrap();
+        docker.listener().set_tls(&tls).unwrap();
+        kubernetes.listener.set_tls(&tls).unwrap();
+        Self { docker, kubernetes }
     }
-
-    fn local_addr(&self) -> io::Result<Self::Addr> {
-        self.listener.local_addr()
-    }
-}
-
-/// An engine of any kind, as far as it describes itself.
-async fn answer(uri: Uri) -> Json<Value> {
-    Json(match uri.path() {
-        "/version" => json!({"gitVersion": "v1.20.2"}),
-        "/info" => json!({"ServerVersion": "27.0"}),
-        "/nodes" => json!([]),
-        _ => json!({}),
-    })
-}
-
-/// Starts an engine with a certificate from `own` that accepts clients of these CAs, and returns its address.
-async fn engine(own: &CertificateAuthority, clients: &[&CertificateAuthority]) -> String {
-    let certificate = |pem: &str| CertificateDer::from_pem_slice(pem.as_bytes()).unwrap();
-    let issued =
-        own.issue(&Request { name: "engine".to_owned(), names: vec!["127.0.0.1".to_owned()], now_ms: now_ms(), valid: HOUR }).unwrap();
-    let mut roots = RootCertStore::empty();
-    clients.iter().for_each(|client| roots.add(certificate(client.certificate_pem())).unwrap());
-    let provider = Arc::new(aws_lc_rs::default_provider());
-    let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&provider)).build().unwrap();
-    let config = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions().unwrap();
-    let key = PrivateKeyDer::from_pem_slice(issued.key.pem().as_bytes()).unwrap();
-    let config = config.with_client_cert_verifier(verifier).with_single_cert(vec![certificate(&issued.certificate_pem)], key).unwrap();
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = format!("https://{}", listener.local_addr().unwrap());
-    let door = TlsListener { listener, acceptor: TlsAcceptor::from(Arc::new(config)) };
-    tokio::spawn(async move { axum::serve(door, Router::new().fallback(answer)).await });
-    address
 }
 
 /// Queries an engine's version with these credentials.
-async fn version(coe: &str, address: &str, access: Access) -> Result<Option<String>, Error> {
+async fn version(coe: &str, engines: &Engines, access: Access) -> Result<Option<String>, Error> {
     let desired = DesiredCluster { coe: coe.to_owned(), access: Some(access), ..DesiredCluster::default() };
-    let provisioned = crate::addresses::at(address);
+    let listener = if coe == "kubernetes" { &engines.kubernetes.listener } else { engines.docker.listener() };
+    let provisioned = crate::addresses::at(&listener.url());
     let engine = Registry::standard(&Settings::default())?.connect(&desired, &provisioned)?;
     engine.look().await.map(|seen| seen.coe_version)
 }
@@ -132,8 +99,8 @@ async fn version(coe: &str, address: &str, access: Access) -> Result<Option<Stri
 async fn only_certificates_of_the_cluster_ca_are_accepted() {
     let (vault, own, strange) = (Vault::new(), authority(), authority());
     let (access, stranger) = (shown(&vault.holding(&own, None, false)), shown(&vault.holding(&strange, None, false)));
-    let (ours, theirs) = (engine(&own, &[&own]).await, engine(&strange, &[&own]).await);
-    for (coe, version_there) in [("swarm", "27.0"), ("swarm-mode", "27.0"), ("kubernetes", "v1.20.2")] {
+    let (ours, theirs) = (Engines::start(&own, &[&own]).await, Engines::start(&strange, &[&own]).await);
+    for (coe, version_there) in [("swarm", "scripted"), ("swarm-mode", "scripted"), ("kubernetes", "v1.20.2")] {
         assert_eq!(version(coe, &ours, access.clone()).await.unwrap().as_deref(), Some(version_there), "{coe}");
         let nobody = Access { identity: Identity::Anonymous, ..access.clone() };
         let another = Access { identity: stranger.identity.clone(), ..access.clone() };
@@ -148,23 +115,34 @@ async fn only_certificates_of_the_cluster_ca_are_accepted() {
 #[tokio::test]
 async fn in_each_phase_of_a_rotation_the_engine_is_reached() {
     let (vault, old, new) = (Vault::new(), authority(), authority());
-    let (before, after) = (engine(&old, &[&old]).await, engine(&new, &[&new]).await);
+    let (before, after) = (Engines::start(&old, &[&old]).await, Engines::start(&new, &[&new]).await);
     // Nodes switch to a certificate from the new CA one by one, and accept clients of both.
-    let (first, last) = (engine(&old, &[&old, &new]).await, engine(&new, &[&old, &new]).await);
+    let (first, last) = (Engines::start(&old, &[&old, &new]).await, Engines::start(&new, &[&old, &new]).await);
     let reached =
-        |authorities: CertificateAuthorities, address: String| async move { version("swarm", &address, shown(&authorities)).await.is_ok() };
+        async |authorities: CertificateAuthorities, engines: &Engines| version("swarm", engines, shown(&authorities)).await.is_ok();
     let works = vault.holding(&old, Some(&new), false);
-    for address in [&before, &first, &last] {
-        assert!(reached(works.clone(), address.clone()).await);
+    for engines in [&before, &first, &last] {
+        assert!(reached(works.clone(), engines).await);
     }
-    assert!(!reached(works, after.clone()).await, "the old one goes last");
+    assert!(!reached(works, &after).await, "the old one goes last");
     let brought = vault.holding(&old, Some(&new), true);
-    for address in [&last, &after] {
-        assert!(reached(brought.clone(), address.clone()).await);
+    for engines in [&last, &after] {
+        assert!(reached(brought.clone(), engines).await);
     }
     assert!(brought.in_use().coming(Purpose::Cluster).await.unwrap().is_none(), "other credentials are not the matter of a rotation");
     let ended = vault.holding(&new, None, false);
-    assert!(reached(ended.clone(), after).await && !reached(ended, before).await);
+    assert!(reached(ended.clone(), &after).await && !reached(ended, &before).await);
+}
+
+#[tokio::test]
+async fn a_master_that_gets_the_ca_is_reached_until_it_gets_another() {
+    let (vault, old, new) = (Vault::new(), authority(), authority());
+    let engines = Engines::start(&old, &[&old]).await;
+    let listener = &engines.kubernetes.listener;
+    for (ca, reached) in [(&old, true), (&new, false)] {
+        listener.set_tls(&Tls::issue(ca.certificate_pem(), ca.key().pem(), listener.address().ip()).unwrap()).unwrap();
+        assert_eq!(version("kubernetes", &engines, shown(&vault.holding(&old, None, false))).await.is_ok(), reached);
+    }
 }
 
 #[tokio::test]

@@ -9,7 +9,10 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use testkit::{
     Clock, Error, Group, RandomSource,
-    backend::{Backend, Journal, Script},
+    backend::{
+        Backend, Journal, Script, Tls,
+        kubernetes::{FakeKubernetes, Fault},
+    },
     group::{Builder, Member},
     process::Program,
 };
@@ -25,6 +28,14 @@ enum Request {
     Mock(PathBuf),
     /// `{"fail-stacks": true}` makes all later Heat actions fail.
     FailStacks(bool),
+    /// `{"stack-api": URL}` sets the API address that all stacks report.
+    StackApi(String),
+    /// `"kubernetes"` starts a Kubernetes API on a port of its own, without TLS. Returns its `address`.
+    Kubernetes,
+    /// `{"kubernetes-tls": {"certificate": …, "key": …, "client_cas": …}}` turns on its TLS.
+    KubernetesTls(Tls),
+    /// `{"kubernetes-fault": {"method": "POST", "fault": {"status": 503}}}` queues a [`Fault`] for it.
+    KubernetesFault { method: String, fault: Fault },
     /// `{"group": {"binary": …, "directory": …, "members": [{}, {}, {}]}}` describes the members; [`Builder`] has all fields.
     Group(Builder),
     /// `"start"` starts those that do not run, and returns each member's `url`, and its `pid` if this process has started it.
@@ -42,10 +53,19 @@ enum Request {
 #[derive(Default)]
 struct Kit {
     backend: Option<Backend>,
+    kubernetes: Option<FakeKubernetes>,
     group: Option<Group>,
 }
 
 impl Kit {
+    fn backend(&self) -> Result<&Backend, Error> {
+        self.backend.as_ref().ok_or_else(|| Error::Setup("the mock backends do not run".to_owned()))
+    }
+
+    fn kubernetes(&self) -> Result<&FakeKubernetes, Error> {
+        self.kubernetes.as_ref().ok_or_else(|| Error::Setup("the Kubernetes API does not run".to_owned()))
+    }
+
     fn group(&mut self) -> Result<&mut Group, Error> {
         self.group.as_mut().ok_or_else(|| Error::Setup("no group is described".to_owned()))
     }
@@ -62,10 +82,11 @@ impl Kit {
                     "settings": backend.member_settings(&directory)?,
                 }));
             }
-            Request::FailStacks(fail) => {
-                let backend = self.backend.as_ref().ok_or_else(|| Error::Setup("the mock backends do not run".to_owned()))?;
-                backend.play(Script { stack_failed: if fail { 100 } else { 0 }, ..Script::default() });
-            }
+            Request::FailStacks(fail) => self.backend()?.play(Script { stack_failed: if fail { 100 } else { 0 }, ..Script::default() }),
+            Request::StackApi(url) => self.backend()?.meddle(|world| world.api_address = url),
+            Request::Kubernetes => return Ok(json!({"address": self.kubernetes.insert(FakeKubernetes::start()?).listener.address()})),
+            Request::KubernetesTls(tls) => self.kubernetes()?.listener.set_tls(&tls)?,
+            Request::KubernetesFault { method, fault } => self.kubernetes()?.inject(&method, fault),
             Request::Group(builder) => self.group = Some(builder.build().await?),
             request @ (Request::Start | Request::StartDetached) => {
                 let group = self.group()?;

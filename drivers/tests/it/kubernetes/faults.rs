@@ -2,79 +2,81 @@
 
 use std::time::Duration;
 
-use axum::http::Method;
 use drivers::{Class, Error, Progress, contract};
 use serde_json::json;
+use testkit::backend::kubernetes::{FakeKubernetes, Fault};
 
 use super::{
-    cluster, engine,
-    fake::{Fake, ServerFault},
-    mark,
+    cluster, engine, exists, mark,
     mock_contract::{attached, bay},
-    place, pod,
+    place, pod, start,
 };
 
 const WEB: &str = "/api/v1/namespaces/default/pods/web";
 
+fn pods(fake: &FakeKubernetes) -> usize {
+    fake.with(|api| api.list("/api/v1/pods").len())
+}
+
 /// Injects a fault into the next call that it applies to.
-fn play(fake: &Fake, trouble: contract::InjectedFault) {
+fn play(fake: &FakeKubernetes, trouble: contract::InjectedFault) {
     match trouble {
         contract::InjectedFault::None => {}
-        contract::InjectedFault::Slow => fake.script(Method::GET, ServerFault::Slow(Duration::from_secs(60))),
-        contract::InjectedFault::Broken => fake.script(Method::POST, ServerFault::Answer(500)),
-        contract::InjectedFault::Lost => fake.script(Method::POST, ServerFault::Lost),
+        contract::InjectedFault::Slow => fake.inject("GET", Fault::Slow(60)),
+        contract::InjectedFault::Broken => fake.inject("POST", Fault::Status(500)),
+        contract::InjectedFault::Lost => fake.inject("POST", Fault::Lost),
     }
 }
 
 #[tokio::test]
 async fn kubernetes_server_faults() {
-    let fake = Fake::start().await;
-    let place = place(engine(&fake.address), "i", cluster(7), 1_000);
+    let fake = start();
+    let place = place(engine(&fake.listener.url()), "i", cluster(7), 1_000);
     contract::engine_faults(&place, |trouble| play(&fake, trouble)).await.unwrap();
 }
 
 #[tokio::test]
 async fn attach_provisioner_faults() {
-    let fake = Fake::start().await;
+    let fake = start();
     contract::provisioner_faults(&attached(&fake), &bay(1), 1, |trouble| play(&fake, trouble)).await.unwrap();
 }
 
 #[tokio::test]
 async fn lost_create_is_adopted_by_the_next_owner() {
-    let fake = Fake::start().await;
-    let engine = engine(&fake.address);
-    fake.script(Method::POST, ServerFault::Lost);
+    let fake = start();
+    let engine = engine(&fake.listener.url());
+    fake.inject("POST", Fault::Lost);
     let lost = engine.apply(&mark(3), &pod("web")).await.unwrap_err();
     assert_eq!(lost.class(), Class::Timeout, "{lost}");
-    let uid = fake.world(|world| world.objects[WEB]["metadata"]["uid"].clone());
+    let uid = fake.with(|api| api.get(WEB)["metadata"]["uid"].clone());
     let Progress::Done(next) = engine.apply(&mark(4), &pod("web")).await.unwrap() else { panic!("it is applied at once") };
-    assert_eq!((json!(next.external_id), next.epoch, fake.there(WEB)), (uid, 4, 1));
+    assert_eq!((json!(next.external_id), next.epoch, pods(&fake)), (uid, 4, 1));
 }
 
 #[tokio::test]
 async fn conflict_is_retried_a_bounded_number_of_times() {
-    let fake = Fake::start().await;
-    let engine = engine(&fake.address);
+    let fake = start();
+    let engine = engine(&fake.listener.url());
     engine.apply(&mark(1), &pod("web")).await.unwrap();
-    fake.script(Method::PATCH, ServerFault::Overtaken);
+    fake.inject("PATCH", Fault::ConcurrentWrite);
     engine.apply(&mark(2), &pod("web")).await.unwrap();
     for _ in 0..5 {
-        fake.script(Method::PATCH, ServerFault::Overtaken);
+        fake.inject("PATCH", Fault::ConcurrentWrite);
     }
     assert_eq!(engine.apply(&mark(3), &pod("web")).await.unwrap_err().class(), Class::Busy);
-    let epoch = fake.world(|world| world.objects[WEB]["metadata"]["annotations"]["jeroboam.epoch"].clone());
+    let epoch = fake.with(|api| api.get(WEB)["metadata"]["annotations"]["jeroboam.epoch"].clone());
     assert_eq!(epoch, json!("2"), "nothing was changed");
 }
 
 #[tokio::test]
 async fn delayed_change_has_no_effect_after_a_newer_owner() {
-    let fake = Fake::start().await;
-    let engine = engine(&fake.address);
+    let fake = start();
+    let engine = engine(&fake.listener.url());
     engine.apply(&mark(1), &pod("web")).await.unwrap();
     // The former owner's call arrives after the version that it read has changed.
-    let version = fake.world(|world| world.objects[WEB]["metadata"]["resourceVersion"].clone());
+    let version = fake.with(|api| api.get(WEB)["metadata"]["resourceVersion"].clone());
     engine.apply(&mark(5), &pod("web")).await.unwrap();
-    assert_ne!(fake.world(|world| world.objects[WEB]["metadata"]["resourceVersion"].clone()), version);
+    assert_ne!(fake.with(|api| api.get(WEB)["metadata"]["resourceVersion"].clone()), version);
     for late in [
         engine.apply(&mark(4), &pod("web")).await.map(|_| ()),
         engine.withdraw(&mark(4), pod("web").id, &pod("web").name).await.map(|_| ()),
@@ -82,38 +84,38 @@ async fn delayed_change_has_no_effect_after_a_newer_owner() {
         let error = late.unwrap_err();
         assert!(error.class() == Class::Refused && error.to_string().contains("epoch 5"), "{error}");
     }
-    assert_eq!(fake.there(WEB), 1);
+    assert!(exists(&fake, WEB));
 }
 
 #[tokio::test]
 async fn object_recreated_between_read_and_delete_is_kept() {
-    let fake = Fake::start().await;
-    let engine = engine(&fake.address);
+    let fake = start();
+    let engine = engine(&fake.listener.url());
     engine.apply(&mark(1), &pod("web")).await.unwrap();
-    fake.script(Method::DELETE, ServerFault::Overtaken);
+    fake.inject("DELETE", Fault::ConcurrentWrite);
     let withdrawn = engine.withdraw(&mark(1), pod("web").id, &pod("web").name).await.unwrap();
-    assert_eq!((withdrawn, fake.there(WEB)), (Progress::Done(()), 0), "409 was another look");
+    assert_eq!((withdrawn, exists(&fake, WEB)), (Progress::Done(()), false), "409 was another look");
 }
 
 #[tokio::test]
 async fn foreign_object_with_the_same_name_is_left_alone() {
-    let fake = Fake::start().await;
-    let engine = engine(&fake.address);
-    fake.world(|world| world.set(WEB, json!({"kind": "Pod", "metadata": {"name": "web"}})));
+    let fake = start();
+    let engine = engine(&fake.listener.url());
+    fake.with(|api| api.set(WEB, json!({"kind": "Pod", "metadata": {"name": "web"}})));
     assert_eq!(engine.apply(&mark(1), &pod("web")).await.unwrap_err().class(), Class::Refused);
     assert_eq!(engine.withdraw(&mark(1), pod("web").id, &pod("web").name).await.unwrap(), Progress::Done(()));
     assert_eq!(engine.workload(pod("web").id, &pod("web").name).await.unwrap(), None);
-    assert_eq!(fake.there(WEB), 1);
+    assert!(exists(&fake, WEB));
 }
 
 #[tokio::test]
 async fn refused_busy_broken_and_gone_are_distinguished() {
-    let fake = Fake::start().await;
-    let engine = engine(&fake.address);
+    let fake = start();
+    let engine = engine(&fake.listener.url());
     for (code, class) in
         [(403, Class::Refused), (422, Class::Refused), (429, Class::Busy), (500, Class::Broken), (503, Class::Busy), (504, Class::Timeout)]
     {
-        fake.script(Method::POST, ServerFault::Answer(code));
+        fake.inject("POST", Fault::Status(code));
         assert_eq!(engine.apply(&mark(1), &pod("web")).await.unwrap_err().class(), class, "{code}");
     }
     let mut elsewhere = pod("web");
@@ -123,31 +125,31 @@ async fn refused_busy_broken_and_gone_are_distinguished() {
         engine.pod_logs(&pod("web").name, None, &drivers::LogOptions::default()).await.map(|_| ()).unwrap_err().class(),
         Class::Gone
     );
-    assert_eq!(fake.there(WEB), 0);
+    assert!(!exists(&fake, WEB));
 }
 
 #[tokio::test]
 async fn expired_list_is_restarted() {
-    let fake = Fake::start().await;
-    let engine = engine(&fake.address);
+    let fake = start();
+    let engine = engine(&fake.listener.url());
     for name in ["a", "b", "c"] {
         let mut one = pod(name);
         one.id = uuid::Uuid::from_u128(u128::from(name.as_bytes()[0])).into();
         engine.apply(&mark(1), &one).await.unwrap();
     }
-    fake.script(Method::GET, ServerFault::Answer(410));
+    fake.inject("GET", Fault::Status(410));
     assert_eq!(engine.workloads(mark(1).cluster).await.unwrap().len(), 3, "the server gives two at a time");
     for _ in 0..3 {
-        fake.script(Method::GET, ServerFault::Answer(410));
+        fake.inject("GET", Fault::Status(410));
     }
     assert_eq!(engine.workloads(mark(1).cluster).await.unwrap_err().class(), Class::Broken);
 }
 
 #[tokio::test]
 async fn slow_response_times_out_as_unknown() {
-    let fake = Fake::start().await;
-    let engine = engine(&fake.address);
-    fake.script(Method::GET, ServerFault::Slow(Duration::from_secs(60)));
+    let fake = start();
+    let engine = engine(&fake.listener.url());
+    fake.inject("GET", Fault::Slow(60));
     let began = std::time::Instant::now();
     let error = engine.look().await.unwrap_err();
     assert!(matches!(error, Error::Timeout(_)), "{error}");
@@ -156,10 +158,10 @@ async fn slow_response_times_out_as_unknown() {
 
 #[tokio::test]
 async fn dropped_call_can_be_repeated() {
-    let fake = Fake::start().await;
-    let engine = engine(&fake.address);
-    fake.script(Method::POST, ServerFault::Slow(Duration::from_secs(60)));
+    let fake = start();
+    let engine = engine(&fake.listener.url());
+    fake.inject("POST", Fault::Slow(60));
     drop(tokio::time::timeout(Duration::from_millis(300), engine.apply(&mark(1), &pod("web"))).await);
     let Progress::Done(seen) = engine.apply(&mark(2), &pod("web")).await.unwrap() else { panic!("it is applied at once") };
-    assert_eq!((seen.epoch, fake.there(WEB)), (2, 1));
+    assert_eq!((seen.epoch, pods(&fake)), (2, 1));
 }

@@ -1,12 +1,13 @@
-//! The Kubernetes engine and the `attach` provisioner, against a mock server and, if available, a real one.
+//! The Kubernetes engine and the `attach` provisioner, against the test kit's fake API and, if available, a real one.
 
-mod fake;
+mod api_contract;
+mod engine_contract;
 mod fault_proxy;
 mod faults;
 mod mock_contract;
 mod nodes;
 mod pod_security;
-mod real;
+mod server;
 
 use std::sync::Arc;
 
@@ -20,6 +21,7 @@ use model::{
     workload::WorkloadKind,
 };
 use serde_json::json;
+use testkit::backend::kubernetes::{FakeKubernetes, Node};
 use uuid::Uuid;
 
 fn cluster(number: u128) -> ClusterId {
@@ -28,6 +30,17 @@ fn cluster(number: u128) -> ClusterId {
 
 fn mark(epoch: u64) -> Mark {
     Mark { cluster: cluster(7), epoch, operation: OperationId::new(Uuid::from_u128(9)) }
+}
+
+/// Starts the fake with the nodes `n1` and `n2`.
+fn start() -> FakeKubernetes {
+    let fake = FakeKubernetes::start().unwrap();
+    fake.with(|api| api.set_nodes(&["n1", "n2"].map(Node::new)));
+    fake
+}
+
+fn exists(fake: &FakeKubernetes, path: &str) -> bool {
+    fake.with(|api| api.get(path).is_object())
 }
 
 fn engine(address: &str) -> Arc<dyn Engine> {

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use axum::http::Method;
 use drivers::{
     Access, Class, Engine,
     engine::{Cordon, Drain, EngineNode, NodeDrain},
@@ -10,44 +9,37 @@ use drivers::{
 };
 use model::cluster::Health;
 use serde_json::{Value, json};
+use testkit::backend::kubernetes::{FakeKubernetes, Fault};
 
-use super::{
-    cluster, engine,
-    fake::{self, Fake, ServerFault},
-    mark,
-};
+use super::{cluster, engine, exists, mark, start};
 
 const N1: &str = "/api/v1/nodes/n1";
+const BUDGET: &str = "/apis/policy/v1/namespaces/default/poddisruptionbudgets/db-pdb";
 const ADDONS: &str = "/api/v1/namespaces/kube-system/configmaps/jeroboam-addons";
 
 fn pod_path(name: &str) -> String {
     format!("/api/v1/namespaces/default/pods/{name}")
 }
 
-fn add_pod(fake: &Fake, name: &str, node: &str, edit: impl FnOnce(&mut Value)) {
-    let mut pod = json!({"metadata": {"name": name, "namespace": "default"}, "spec": {"nodeName": node}, "status": {"phase": "Running"}});
+fn add_pod(fake: &FakeKubernetes, name: &str, node: &str, edit: impl FnOnce(&mut Value)) {
+    let mut pod = json!({"metadata": {"labels": {"app": name}}, "spec": {"nodeName": node}, "status": {"phase": "Running"}});
     edit(&mut pod);
-    fake.world(|world| world.set(&pod_path(name), pod));
+    fake.with(|api| api.set(&pod_path(name), pod));
 }
 
-fn edit_n1(fake: &Fake, edit: impl FnOnce(&mut Value)) {
-    fake.world(|world| {
-        let mut node = world.objects[N1].clone();
-        edit(&mut node);
-        world.set(N1, node);
-    });
+/// Adds a disruption budget that holds the pod `db`.
+fn add_budget(fake: &FakeKubernetes) {
+    fake.with(|api| api.set(BUDGET, json!({"spec": {"minAvailable": 1, "selector": {"matchLabels": {"app": "db"}}}})));
 }
 
-fn unschedulable(fake: &Fake) -> bool {
-    fake.world(|world| world.objects[N1]["spec"]["unschedulable"] == true)
+fn unschedulable(fake: &FakeKubernetes) -> bool {
+    fake.with(|api| api.get(N1)["spec"]["unschedulable"] == true)
 }
 
 /// Returns the names of the pods that were evicted and have not terminated yet.
-fn terminating(fake: &Fake) -> Vec<String> {
-    fake.world(|world| {
-        let pods = world.objects.values().filter(|object| object["metadata"]["deletionTimestamp"].is_string());
-        pods.map(|pod| pod["metadata"]["name"].as_str().unwrap().to_owned()).collect()
-    })
+fn terminating(fake: &FakeKubernetes) -> Vec<String> {
+    let pods = fake.with(|api| api.list("/api/v1/pods")).into_iter().filter(|pod| pod["metadata"]["deletionTimestamp"].is_string());
+    pods.map(|pod| pod["metadata"]["name"].as_str().unwrap().to_owned()).collect()
 }
 
 fn request() -> [NodeDrain; 1] {
@@ -60,59 +52,59 @@ async fn n1(engine: &Arc<dyn Engine>) -> EngineNode {
 
 #[tokio::test]
 async fn a_drain_waits_for_the_budget_and_then_for_the_termination() {
-    let fake = Fake::start().await;
-    let engine = engine(&fake.address);
+    let fake = start();
+    let engine = engine(&fake.listener.url());
     add_pod(&fake, "bare", "n1", |_| {});
     add_pod(&fake, "db", "n1", |_| {});
     add_pod(&fake, "elsewhere", "n2", |_| {});
     add_pod(&fake, "daemon", "n1", |pod| pod["metadata"]["ownerReferences"] = json!([{"kind": "DaemonSet", "controller": true}]));
     add_pod(&fake, "static", "n1", |pod| pod["metadata"]["annotations"] = json!({"kubernetes.io/config.mirror": "hash"}));
     add_pod(&fake, "job", "n1", |pod| pod["status"]["phase"] = json!("Succeeded"));
-    fake.world(|world| world.budgets.insert(pod_path("db"), "db-pdb".to_owned()));
+    add_budget(&fake);
     let Drain::Waiting(reason) = engine.drain(&mark(1), &request()).await.unwrap() else { panic!("the budget holds") };
     assert!(reason.starts_with("pod default/db on node n1 cannot be evicted") && reason.contains("budget db-pdb needs"), "{reason}");
     assert!(unschedulable(&fake));
     assert_eq!(terminating(&fake), ["bare"]);
 
-    fake.world(|world| {
-        world.budgets.clear();
-        world.remove(&pod_path("bare"));
+    fake.with(|api| {
+        api.remove(BUDGET);
+        api.remove(&pod_path("bare"));
     });
     for _ in 0..2 {
         let waiting = Drain::Waiting("pod default/db on node n1 is still terminating".to_owned());
         assert_eq!(engine.drain(&mark(1), &request()).await.unwrap(), waiting);
     }
     assert_eq!(terminating(&fake), ["db"]);
-    fake.world(|world| world.remove(&pod_path("db")));
+    fake.with(|api| api.remove(&pod_path("db")));
     assert_eq!(engine.drain(&mark(1), &request()).await.unwrap(), Drain::Done);
-    let count = |start: &str| fake.world(|world| world.asked.iter().filter(|asked| asked.starts_with(start)).count());
+    let count = |method: &str| fake.received().iter().filter(|request| request.method == method).count();
     assert_eq!([count("PATCH"), count("POST"), count("DELETE")], [1, 3, 0], "repetitions only read");
 }
 
 #[tokio::test]
 async fn a_node_that_is_down_or_unknown_is_not_waited_for() {
-    let fake = Fake::start().await;
-    let engine = engine(&fake.address);
-    fake.world(|world| world.set(N1, fake::node("n1", "Unknown")));
+    let fake = start();
+    let engine = engine(&fake.listener.url());
+    fake.with(|api| api.set_ready("n1", "Unknown"));
     add_pod(&fake, "db", "n1", |_| {});
     add_pod(&fake, "web", "n1", |_| {});
-    fake.world(|world| world.budgets.insert(pod_path("db"), "db-pdb".to_owned()));
+    add_budget(&fake);
     assert_eq!(engine.drain(&mark(1), &request()).await.unwrap(), Drain::Done);
     assert_eq!(terminating(&fake), ["web"]);
-    fake.world(|world| world.remove(N1));
+    fake.with(|api| api.remove(N1));
     assert_eq!(engine.drain(&mark(1), &request()).await.unwrap(), Drain::Done);
 }
 
 #[tokio::test]
 async fn only_a_boot_after_the_last_drain_counts_as_a_restart() {
-    let fake = Fake::start().await;
-    let engine = engine(&fake.address);
+    let fake = start();
+    let engine = engine(&fake.listener.url());
     let cordon = |restarted| Some(Cordon { server: "server image".to_owned(), restarted });
     for field in ["bootID", "machineID"] {
-        fake.script(Method::PATCH, ServerFault::Overtaken);
+        fake.inject("PATCH", Fault::ConcurrentWrite);
         assert_eq!(engine.drain(&mark(1), &request()).await.unwrap(), Drain::Done);
         assert_eq!(n1(&engine).await.cordon, cordon(false));
-        edit_n1(&fake, |node| node["status"]["nodeInfo"][field] = json!("another"));
+        fake.with(|api| api.patch(N1, &json!({"status": {"nodeInfo": {field: "another"}}})));
         assert_eq!(n1(&engine).await.cordon, cordon(true));
     }
     engine.uncordon(&mark(1), &n1(&engine).await).await.unwrap();
@@ -121,9 +113,9 @@ async fn only_a_boot_after_the_last_drain_counts_as_a_restart() {
 
 #[tokio::test]
 async fn a_cordon_of_the_tenant_or_of_a_newer_owner_stays() {
-    let fake = Fake::start().await;
-    let engine = engine(&fake.address);
-    edit_n1(&fake, |node| node["spec"]["unschedulable"] = json!(true));
+    let fake = start();
+    let engine = engine(&fake.listener.url());
+    fake.with(|api| api.patch(N1, &json!({"spec": {"unschedulable": true}})));
     for epoch in [1, 2] {
         engine.drain(&mark(epoch), &request()).await.unwrap();
     }
@@ -136,33 +128,36 @@ async fn a_cordon_of_the_tenant_or_of_a_newer_owner_stays() {
 
 #[tokio::test]
 async fn a_late_deletion_spares_a_new_node_of_the_same_name() {
-    let fake = Fake::start().await;
-    let engine = engine(&fake.address);
+    let fake = start();
+    let engine = engine(&fake.listener.url());
     let old = n1(&engine).await;
     for _ in 0..2 {
         engine.remove_node(&mark(1), &old).await.unwrap();
-        assert_eq!(fake.there(N1), 0);
+        assert!(!exists(&fake, N1));
     }
-    fake.world(|world| world.set(N1, json!({"metadata": {"name": "n1"}})));
+    fake.with(|api| api.set(N1, json!({"metadata": {"name": "n1"}})));
     engine.remove_node(&mark(1), &old).await.unwrap();
-    assert_eq!(fake.there(N1), 1);
+    assert!(exists(&fake, N1));
 }
 
 #[tokio::test]
 async fn an_api_that_is_not_ready_is_reported() {
-    let fake = Fake::start().await;
-    let engine = engine(&fake.address);
+    let fake = start();
+    let engine = engine(&fake.listener.url());
     assert_eq!(engine.node_report().await.unwrap().api_problem, None);
-    fake.world(|world| world.sick = true);
-    assert_eq!(engine.node_report().await.unwrap().api_problem.as_deref(), Some("[-]etcd failed"));
+    fake.with(|api| api.etcd_failed = true);
+    assert_eq!(
+        engine.node_report().await.unwrap().api_problem.as_deref(),
+        Some("HTTP 500: [+]ping ok [-]etcd failed: reason withheld readyz check failed")
+    );
 }
 
 #[tokio::test]
 async fn addons_are_part_of_the_health_within_limits() {
-    let fake = Fake::start().await;
-    let engine = engine(&fake.address);
+    let fake = start();
+    let engine = engine(&fake.listener.url());
     let look = async |data: Value| {
-        fake.world(|world| world.set(ADDONS, json!({"metadata": {"name": "jeroboam-addons"}, "data": data})));
+        fake.with(|api| api.set(ADDONS, json!({"metadata": {"name": "jeroboam-addons"}, "data": data})));
         let mut observed = engine.look().await.unwrap();
         observed.health_reason.retain(|part, _| part.starts_with("addon."));
         (observed.health.unwrap(), observed.health_reason)
@@ -180,13 +175,13 @@ async fn addons_are_part_of_the_health_within_limits() {
 
 #[tokio::test]
 async fn a_cluster_on_a_shared_server_has_no_nodes_and_no_addons() {
-    let fake = Fake::start().await;
-    let client = Arc::new(Client::new(&fake.address, Access::default()).unwrap());
+    let fake = start();
+    let client = Arc::new(Client::new(&fake.listener.url(), Access::default()).unwrap());
     let engine: Arc<dyn Engine> = Arc::new(KubernetesEngine::new(client, cluster(7), Some("tenant".to_owned())));
-    fake.world(|world| world.set(ADDONS, json!({"metadata": {"name": "jeroboam-addons"}, "data": {"csi": "installing"}})));
+    fake.with(|api| api.set(ADDONS, json!({"metadata": {"name": "jeroboam-addons"}, "data": {"csi": "installing"}})));
     assert_eq!(engine.look().await.unwrap().health, Some(Health::Healthy));
     assert!(!engine.drains());
     assert_eq!(engine.drain(&mark(1), &request()).await.unwrap_err().class(), Class::Refused);
     assert_eq!(engine.remove_node(&mark(1), &n1(&engine).await).await.unwrap_err().class(), Class::Refused);
-    assert_eq!((fake.there(N1), unschedulable(&fake)), (1, false));
+    assert_eq!((exists(&fake, N1), unschedulable(&fake)), (true, false));
 }

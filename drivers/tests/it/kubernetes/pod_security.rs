@@ -2,17 +2,15 @@
 
 use std::sync::Arc;
 
-use axum::http::Method;
 use drivers::{DesiredWorkload, Engine, Error, Progress, Registry};
 use model::workload::WorkloadKind;
 use serde_json::{Value, json};
+use testkit::backend::kubernetes::{FakeKubernetes, Fault};
 
 use super::{
-    cluster, engine,
-    fake::{Fake, ServerFault},
-    mark,
+    cluster, engine, mark,
     mock_contract::{attached, attached_with, bay},
-    pod,
+    pod, start,
 };
 
 const LABEL: &str = "pod-security.kubernetes.io/enforce";
@@ -27,8 +25,8 @@ fn namespace() -> String {
     format!("/api/v1/namespaces/jeroboam-{}", cluster(7))
 }
 
-fn level(fake: &Fake) -> Value {
-    fake.world(|world| world.objects[&namespace()]["metadata"]["labels"][LABEL].clone())
+fn level(fake: &FakeKubernetes) -> Value {
+    fake.with(|api| api.get(&namespace())["metadata"]["labels"][LABEL].clone())
 }
 
 fn workload(kind: WorkloadKind, manifest: Value) -> DesiredWorkload {
@@ -91,17 +89,17 @@ fn forbidden() -> Vec<(Value, String)> {
 }
 
 /// Asserts that the workload is rejected for this field alone, before any request.
-async fn assert_rejected(fake: &Fake, engine: &dyn Engine, workload: &DesiredWorkload, field: &str) {
-    let requests = fake.world(|world| world.asked.len());
+async fn assert_rejected(fake: &FakeKubernetes, engine: &dyn Engine, workload: &DesiredWorkload, field: &str) {
+    let requests = fake.received().len();
     let result = engine.apply(&mark(1), workload).await;
     let Err(Error::Refused(message)) = result else { panic!("{field}: {result:?}") };
     assert!(message.contains(&format!("forbids {field} on")) && message.contains("drivers.attach.allow_privileged"), "{message}");
-    assert_eq!(fake.world(|world| world.asked.len()), requests, "{field}");
+    assert_eq!(fake.received().len(), requests, "{field}");
 }
 
 #[tokio::test]
 async fn forbidden_fields_are_rejected_on_create_and_on_update() {
-    let fake = Fake::start().await;
+    let fake = start();
     let engine = create_bay(&attached(&fake)).await;
     let service = |desired: Value| workload(WorkloadKind::Service, json!({"spec": desired}));
     for _create_then_update in 0..2 {
@@ -120,7 +118,7 @@ async fn forbidden_fields_are_rejected_on_create_and_on_update() {
 
 #[tokio::test]
 async fn values_that_the_baseline_allows_are_accepted() {
-    let fake = Fake::start().await;
+    let fake = start();
     let engine = create_bay(&attached(&fake)).await;
     let annotations = json!({
         "container.apparmor.security.beta.kubernetes.io/c": "localhost/web", "seccomp.security.alpha.kubernetes.io/pod": "runtime/default",
@@ -144,7 +142,7 @@ async fn values_that_the_baseline_allows_are_accepted() {
 
 #[tokio::test]
 async fn the_error_names_a_bounded_number_of_fields() {
-    let fake = Fake::start().await;
+    let fake = start();
     let many = workload(WorkloadKind::Pod, json!({"spec": {"volumes": vec![json!({"hostPath": {}}); 1000]}}));
     let message = create_bay(&attached(&fake)).await.apply(&mark(1), &many).await.unwrap_err().to_string();
     assert!(message.contains("spec.volumes[9].hostPath and 990 more"), "{message}");
@@ -152,33 +150,33 @@ async fn the_error_names_a_bounded_number_of_fields() {
 
 #[tokio::test]
 async fn the_opt_out_and_a_server_of_the_bays_own_allow_privileged_pods() {
-    let fake = Fake::start().await;
+    let fake = start();
     let privileged = workload(WorkloadKind::Pod, json!({"spec": {"hostPID": true, "containers": [{"name": "c", "image": "i"}]}}));
     create_bay(&attached_with(&fake, true)).await.apply(&mark(1), &privileged).await.unwrap();
     assert_eq!(level(&fake), Value::Null);
-    engine(&fake.address).apply(&mark(1), &privileged).await.unwrap();
+    engine(&fake.listener.url()).apply(&mark(1), &privileged).await.unwrap();
 }
 
 #[tokio::test]
 async fn a_new_namespace_is_labelled_without_a_patch() {
-    let fake = Fake::start().await;
+    let fake = start();
     create_bay(&attached(&fake)).await;
     assert_eq!(level(&fake), "baseline");
-    assert!(!fake.world(|world| world.asked.contains(&format!("PATCH {}", namespace()))));
+    assert!(!fake.received().iter().any(|request| request.method == "PATCH" && request.path == namespace()));
 }
 
 #[tokio::test]
 async fn an_update_labels_an_old_namespace_and_keeps_a_level_set_by_hand() {
-    let fake = Fake::start().await;
+    let fake = start();
     create_bay(&attached_with(&fake, true)).await;
     let provisioner = attached(&fake).provisioner(&bay(7)).unwrap();
     let update = async || assert!(matches!(provisioner.update(&mark(2), &bay(7)).await, Ok(Progress::Done(_))));
-    fake.script(Method::PATCH, ServerFault::Answer(403));
+    fake.inject("PATCH", Fault::Status(403));
     update().await;
     assert_eq!(level(&fake), Value::Null);
     update().await;
     assert_eq!(level(&fake), "baseline");
-    fake.world(|world| world.objects.get_mut(&namespace()).unwrap()["metadata"]["labels"][LABEL] = json!("restricted"));
+    fake.with(|api| api.patch(&namespace(), &json!({"metadata": {"labels": {LABEL: "restricted"}}})));
     update().await;
     assert_eq!(level(&fake), "restricted");
 }

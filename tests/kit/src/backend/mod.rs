@@ -11,11 +11,11 @@
 //! * The **fence** is the highest epoch that any call has carried for a cluster. When it is on, changes from a lower epoch are rejected.
 //!   When it is off, as with real Docker, they take effect and are counted.
 //!
-//! The same server, journal and script also provide Heat ([`heat`]), Marathon ([`marathon`]), a Swarm manager ([`swarm`]) and an idle
+//! The same server, journal and script also provide Heat ([`heat`]), Marathon ([`marathon`]), a Swarm manager ([`swarm`]) and a
 //! Kubernetes API ([`kubernetes`]).
 //!
 //! In reading order: [`caller`], [`journal`], [`ask`], [`events`], [`world`], [`heat`], [`marathon`], [`swarm`], [`kubernetes`],
-//! [`script`], [`server`].
+//! [`script`], [`listener`], [`server`].
 //!
 //! Not implemented: images (every image exists), events other than those of containers, and exec. No type is shared with the product or its
 //! client library: paths and payloads are written from Docker's API description.
@@ -26,6 +26,7 @@ pub mod events;
 pub mod heat;
 pub mod journal;
 pub mod kubernetes;
+pub mod listener;
 pub mod marathon;
 mod program;
 pub mod script;
@@ -34,6 +35,7 @@ mod settings;
 pub mod swarm;
 #[cfg(test)]
 mod tests;
+mod tls;
 pub mod world;
 
 pub use ask::BackendRequest;
@@ -42,4 +44,5 @@ pub use events::Event;
 pub use journal::{Call, Journal, Outcome};
 pub use script::Script;
 pub use server::Backend;
+pub use tls::Tls;
 pub use world::{Effect, World};

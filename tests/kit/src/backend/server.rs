@@ -1,30 +1,20 @@
-//! The backend's HTTP server: connections, call handling and shutdown.
+//! The backend's server: call handling and shutdown.
 //!
 //! Each call takes effect in its own task, so a caller that disconnects or dies does not cancel it. The backend owns all tasks and ends
 //! them on shutdown.
 
 use std::{
     collections::BTreeSet,
-    convert::Infallible,
-    net::{Ipv4Addr, SocketAddr},
+    net::Ipv4Addr,
     path::Path,
     sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock},
     time::Duration,
 };
 
 use futures::{StreamExt, stream::BoxStream};
-use http_body_util::{BodyExt, Full, Limited, StreamBody, combinators::UnsyncBoxBody};
-use hyper::{
-    Request, Response, StatusCode,
-    body::{Bytes, Frame, Incoming},
-    http::request::Parts,
-    server::conn::http1,
-    service::service_fn,
-};
-use hyper_util::rt::TokioIo;
-use serde_json::{Value, json};
+use hyper::{Response, body::Bytes, http::request::Parts};
+use serde_json::json;
 use tokio::{
-    net::{TcpListener, TcpStream},
     sync::{broadcast, oneshot},
     task::JoinSet,
     time::sleep,
@@ -35,6 +25,7 @@ use super::{
     heat::{HeatRequest, Pace},
     journal::Line,
     kubernetes::{self, KubernetesRequest},
+    listener::{self, Body, Listener, Lost},
     marathon::MarathonRequest,
     script::CallOutcome,
     swarm::SwarmRequest,
@@ -42,18 +33,14 @@ use super::{
 };
 use crate::{Clock, Error, RandomSource};
 
-/// The longest body of a request that is read, in bytes.
-const BODY: usize = 1 << 20;
-
 /// The time for which a call for a held cluster hangs.
 const HELD: Duration = Duration::from_secs(60);
 
 /// A running backend; it ends when dropped.
 #[derive(Debug)]
 pub struct Backend {
-    address: SocketAddr,
+    listener: Listener,
     inner: Arc<Inner>,
-    _accepts: JoinSet<()>,
 }
 
 #[derive(Debug)]
@@ -105,14 +92,6 @@ impl State {
     }
 }
 
-/// A response body.
-type Body = UnsyncBoxBody<Bytes, Infallible>;
-
-/// Breaks the connection instead of responding.
-#[derive(Debug, thiserror::Error)]
-#[error("the answer is lost")]
-struct Lost;
-
 impl Backend {
     /// Listens on a free port of 127.0.0.1.
     pub async fn start(clock: Clock, rng: RandomSource, script: Script, journal: Journal) -> Result<Self, Error> {
@@ -121,45 +100,50 @@ impl Backend {
 
     /// Listens on a free port of `host`.
     pub async fn start_on(host: Ipv4Addr, clock: Clock, rng: RandomSource, script: Script, journal: Journal) -> Result<Self, Error> {
-        let failed = |error: std::io::Error| Error::Setup(format!("the scripted backend failed to listen: {error}"));
-        let listener = TcpListener::bind((host, 0)).await.map_err(failed)?;
-        let address = listener.local_addr().map_err(failed)?;
         let inner = Inner {
             clock,
             script: RwLock::new(script),
-            state: Mutex::new(State { world: World::at(format!("tcp://{address}")), journal, ..State::default() }),
+            state: Mutex::new(State { journal, ..State::default() }),
             rng: Mutex::new(rng),
             events: broadcast::Sender::new(events::BEHIND),
             effects: Mutex::default(),
         };
         let inner = Arc::new(inner);
-        let mut accepts = JoinSet::new();
-        accepts.spawn(accept(listener, Arc::clone(&inner)));
-        Ok(Self { address, inner, _accepts: accepts })
+        let served = Arc::clone(&inner);
+        let listener = Listener::start((host, 0).into(), move |head, body| Arc::clone(&served).serve(head, body))?;
+        let backend = Self { listener, inner };
+        backend.inner.state().world.api_address = backend.endpoint();
+        Ok(backend)
+    }
+
+    /// Returns the listener, which can turn on TLS.
+    #[must_use]
+    pub fn listener(&self) -> &Listener {
+        &self.listener
     }
 
     /// Returns the Docker address for members: `tcp://host:port`.
     #[must_use]
     pub fn endpoint(&self) -> String {
-        format!("tcp://{}", self.address)
+        format!("tcp://{}", self.listener.address())
     }
 
     /// Returns the Keystone URL: `http://host:port/identity/v3`.
     #[must_use]
     pub fn identity(&self) -> String {
-        format!("http://{}/identity/v3", self.address)
+        format!("http://{}/identity/v3", self.listener.address())
     }
 
     /// Returns the URL of Marathon and the Mesos master: `http://host:port`.
     #[must_use]
     pub fn marathon(&self) -> String {
-        format!("http://{}", self.address)
+        format!("http://{}", self.listener.address())
     }
 
     /// Returns the URL of the Kubernetes API: `http://host:port/kubernetes`.
     #[must_use]
     pub fn kubernetes(&self) -> String {
-        format!("http://{}{}", self.address, kubernetes::PATH)
+        format!("http://{}{}", self.listener.address(), kubernetes::PATH)
     }
 
     /// Changes the backend's state directly, bypassing the journal.
@@ -231,26 +215,6 @@ impl Backend {
     }
 }
 
-async fn accept(listener: TcpListener, inner: Arc<Inner>) {
-    let mut connections = JoinSet::new();
-    loop {
-        tokio::select! {
-            accepted = listener.accept() => if let Ok((stream, _)) = accepted {
-                connections.spawn(connection(stream, Arc::clone(&inner)));
-            },
-            Some(_) = connections.join_next(), if !connections.is_empty() => {}
-        }
-    }
-}
-
-async fn connection(stream: TcpStream, inner: Arc<Inner>) {
-    // Requests and responses are small, so Nagle's algorithm only adds latency.
-    stream.set_nodelay(true).ok();
-    let service = service_fn(|request| Inner::serve(Arc::clone(&inner), request));
-    // Lost responses and client disconnects both end here, and both are expected.
-    http1::Builder::new().serve_connection(TokioIo::new(stream), service).await.ok();
-}
-
 impl Inner {
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
@@ -260,13 +224,11 @@ impl Inner {
         self.script.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    async fn serve(self: Arc<Self>, request: Request<Incoming>) -> Result<Response<Body>, Lost> {
-        let (head, body) = request.into_parts();
-        let body = Limited::new(body, BODY).collect().await.map_err(|_| Lost)?.to_bytes();
+    async fn serve(self: Arc<Self>, head: Parts, body: Bytes) -> Result<Response<Body>, Lost> {
         let ask = asked(&head, &body);
         if let Some(lines) = self.heard(&ask) {
             self.state().journal.listen(ask.verb());
-            return Ok(Response::new(StreamBody::new(lines.map(|line| Ok(Frame::data(line)))).boxed_unsync()));
+            return Ok(listener::streamed(lines));
         }
         let (caller, line) = match Caller::read(&head.headers) {
             // A member asks for the engine's ID on behalf of no bay, so this is no poll of one.
@@ -307,7 +269,7 @@ impl Inner {
     fn heard(&self, ask: &BackendRequest) -> Option<BoxStream<'static, Bytes>> {
         match ask {
             BackendRequest::Events(filters) => Some(events::lines(self.events.subscribe(), filters.clone()).boxed()),
-            BackendRequest::Kubernetes(KubernetesRequest::Watch(time)) => Some(kubernetes::silence(*time).boxed()),
+            BackendRequest::Kubernetes(request) => self.state().world.kubernetes.watch(request),
             _ => None,
         }
     }
@@ -373,7 +335,7 @@ fn asked(head: &Parts, body: &[u8]) -> BackendRequest {
     if let Some(ask) = HeatRequest::read(head, body) {
         return BackendRequest::Heat(ask);
     }
-    if let Some(ask) = KubernetesRequest::read((method, path, query), body) {
+    if let Some(ask) = KubernetesRequest::read(kubernetes::PATH, head, body) {
         return BackendRequest::Kubernetes(ask);
     }
     if let Some(ask) = MarathonRequest::read((method, path, query), header("authorization"), body) {
@@ -383,19 +345,10 @@ fn asked(head: &Parts, body: &[u8]) -> BackendRequest {
 }
 
 fn response(answer: Answer, ask: &BackendRequest) -> Response<Body> {
-    let (kind, body) = match (&answer.body, ask) {
-        (_, BackendRequest::Logs(_)) if answer.status == 200 => ("application/vnd.docker.raw-stream", framed(b"scripted\n")),
-        (Value::Null, _) => ("text/plain", Bytes::new()),
-        (Value::String(words), _) => ("text/plain", words.clone().into()),
-        (body, _) => ("application/json", body.to_string().into()),
-    };
-    let mut response = Response::new(Full::new(body).boxed_unsync());
-    *response.status_mut() = StatusCode::from_u16(answer.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-    if let Some(token) = answer.token.and_then(|token| token.parse().ok()) {
-        response.headers_mut().insert("x-subject-token", token);
+    match ask {
+        BackendRequest::Logs(_) if answer.status == 200 => listener::whole("application/vnd.docker.raw-stream", framed(b"scripted\n")),
+        _ => listener::response(answer),
     }
-    response.headers_mut().insert(hyper::header::CONTENT_TYPE, hyper::header::HeaderValue::from_static(kind));
-    response
 }
 
 /// Frames a chunk of stdout as in Docker's multiplexed streams.

@@ -118,17 +118,11 @@ pub struct World {
     pub kubernetes: Kubernetes,
     /// Container events that have not been broadcast yet.
     untold: Vec<Event>,
-    /// The engine address that every stack reports.
-    docker: String,
+    /// The API address that every stack reports: the Docker Engine's, unless a test sets another.
+    pub api_address: String,
 }
 
 impl World {
-    /// Creates an empty state whose engine has this address.
-    #[must_use]
-    pub fn at(docker: String) -> Self {
-        Self { docker, ..Self::default() }
-    }
-
     /// Advances time. Deleting a stack also deletes the resources on its machines.
     pub fn pass(&mut self, pace: Pace) {
         self.marathon.pass(pace);
@@ -170,7 +164,7 @@ impl World {
             },
             BackendRequest::RemoveVolume(name) => self.remove_volume(name),
             BackendRequest::Image(name) => looked(json!({"Id": "sha256:0", "RepoTags": [name]})),
-            BackendRequest::Heat(ask) => self.heat.execute(ask, &self.docker),
+            BackendRequest::Heat(ask) => self.heat.execute(ask, &self.api_address),
             BackendRequest::Marathon(ask) => self.marathon.execute(ask),
             BackendRequest::Swarm(ask) => self.swarm.execute(ask),
             BackendRequest::Kubernetes(ask) => self.kubernetes.execute(ask),

@@ -1,65 +1,47 @@
-//! Tests against the real server whose kubeconfig is at `JEROBOAM_TEST_KUBERNETES` (see `cargo xtask kubernetes env`). Without one, each test
-//! prints SKIPPED.
+//! The product's engine, on the fake and on a real server.
 
-use std::{io::Write, path::PathBuf, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use drivers::{
     About, Access, DesiredWorkload, Engine, LogOptions, Mark, Progress,
     contract::{self, CheckResult},
-    kubernetes::{Client, KubernetesEngine, kubeconfig},
+    kubernetes::{Client, KubernetesEngine},
 };
 use futures::StreamExt;
-use model::{
-    id::ClusterId,
-    workload::{WorkloadKind, WorkloadStatus},
-};
+use model::workload::{WorkloadKind, WorkloadStatus};
 use serde_json::json;
 use uuid::Uuid;
 
-use super::{fault_proxy::FaultProxy, place, pod};
+use super::{
+    fault_proxy::FaultProxy,
+    place, pod,
+    server::{IMAGE, Server, eventually, fresh, on_both_servers, skipped},
+};
 
-/// An image that needs no pull: hollow nodes run nothing, and the script preloads real ones.
-const IMAGE: &str = "jeroboam-test:1";
-
-/// Returns an unused seed.
-fn fresh() -> u128 {
-    let text = std::fs::read_to_string("/proc/sys/kernel/random/uuid").unwrap();
-    text.trim().parse::<Uuid>().unwrap().as_u128() & !0xffff
-}
-
-fn skipped(why: &str) {
-    // Bypasses the test harness, which captures the output of passing tests.
-    std::io::stderr().write_all(format!("SKIPPED: no Kubernetes to test against: {why}\n").as_bytes()).unwrap();
-}
-
-/// An engine for the real server, as the cluster with this id.
-fn engine(cluster: ClusterId) -> Option<Arc<dyn Engine>> {
-    let Some(path) = std::env::var_os("JEROBOAM_TEST_KUBERNETES").map(PathBuf::from) else {
-        skipped("JEROBOAM_TEST_KUBERNETES names no kubeconfig; `cargo xtask kubernetes up` starts one");
-        return None;
-    };
-    let server = kubeconfig::read(&path).unwrap();
-    let client = Client::new(&server.address, server.access).unwrap();
-    Some(Arc::new(KubernetesEngine::new(Arc::new(client), cluster, None)))
-}
+on_both_servers![
+    server_describes_itself,
+    the_contract_of_workloads_holds,
+    second_manifest_removes_fields_of_the_first,
+    changes_emit_events,
+    expired_watch_is_restarted,
+    conflicting_apply_is_retried,
+];
 
 /// An engine that reaches the server through a proxy.
-async fn troubled(cluster: ClusterId) -> (FaultProxy, KubernetesEngine) {
-    let between = FaultProxy::start(&PathBuf::from(std::env::var_os("JEROBOAM_TEST_KUBERNETES").unwrap())).await;
+async fn troubled(server: &Server) -> (FaultProxy, KubernetesEngine) {
+    let between = FaultProxy::start(server.http.clone()).await;
     let client = Client::new(&between.address, Access::default()).unwrap();
-    (between, KubernetesEngine::new(Arc::new(client), cluster, None))
+    (between, KubernetesEngine::new(Arc::new(client), server.cluster, None))
 }
 
 async fn withdrawn(engine: &dyn Engine, mark: &Mark, wanted: &DesiredWorkload) {
-    while engine.withdraw(mark, wanted.id, &wanted.name).await.unwrap() != Progress::Done(()) {
-        tokio::time::sleep(Duration::from_secs(1)).await;
-    }
+    let gone = async || (engine.withdraw(mark, wanted.id, &wanted.name).await.unwrap() == Progress::Done(())).then_some(());
+    eventually("the workload is gone", gone).await;
 }
 
 /// Runs a part of the suite, and leaves nothing of the cluster behind.
-async fn inhabit<F: Future<Output = CheckResult>>(part: impl FnOnce(contract::Fixture) -> F) {
-    let cluster = ClusterId::new(Uuid::from_u128(fresh()));
-    let Some(engine) = engine(cluster) else { return };
+async fn inhabit<F: Future<Output = CheckResult>>(server: &Server, part: impl FnOnce(contract::Fixture) -> F) {
+    let (cluster, engine) = (server.cluster, server.engine());
     let verdict = part(place(Arc::clone(&engine), IMAGE, cluster, fresh())).await;
     for seen in engine.workloads(cluster).await.unwrap() {
         let mark = Mark { cluster, epoch: u64::MAX, operation: Uuid::from_u128(1).into() };
@@ -68,24 +50,39 @@ async fn inhabit<F: Future<Output = CheckResult>>(part: impl FnOnce(contract::Fi
     verdict.unwrap();
 }
 
-#[tokio::test]
-async fn server_describes_itself() {
-    inhabit(|place| async move {
+async fn server_describes_itself(server: &Server) {
+    inhabit(server, |place| async move {
         contract::observation(&place).await?;
         contract::machines(&place).await.map(drop)
     })
     .await;
 }
 
-#[tokio::test]
-async fn the_contract_of_workloads_holds() {
-    inhabit(|place| async move { contract::workloads(&place).await }).await;
+async fn the_contract_of_workloads_holds(server: &Server) {
+    inhabit(server, |place| async move { contract::workloads(&place).await }).await;
+    for kind in ["pods", "services", "replicationcontrollers"] {
+        assert!(server.fake.iter().all(|fake| fake.with(|api| api.list(&format!("/api/v1/{kind}")).is_empty())), "{kind} are left");
+    }
 }
 
-#[tokio::test]
-async fn changes_emit_events() {
-    let cluster = ClusterId::new(Uuid::from_u128(fresh()));
-    let Some(engine) = engine(cluster) else { return };
+async fn second_manifest_removes_fields_of_the_first(server: &Server) {
+    let (engine, mark) = (server.engine(), Mark { cluster: server.cluster, epoch: 1, operation: Uuid::from_u128(1).into() });
+    let mut wanted = pod(&format!("pruned-{:x}", fresh() >> 100));
+    wanted.name.kind = WorkloadKind::Service;
+    let path = format!("/api/v1/namespaces/default/services/{}", wanted.name.name);
+    for key in ["first", "second"] {
+        wanted.manifest = json!({"metadata": {"annotations": {key: "1"}}, "spec": {"ports": [{"port": 80}]}});
+        engine.apply(&mark, &wanted).await.unwrap();
+        let metadata = server.http.get(&path).await.1["metadata"].take();
+        assert_eq!(["first", "second"].map(|name| metadata["annotations"].get(name).is_some()), [key == "first", key == "second"]);
+        let owners = metadata["managedFields"].as_array().unwrap().iter().map(|entry| [&entry["manager"], &entry["operation"]]);
+        assert_eq!(owners.collect::<Vec<_>>(), [["jeroboam", "Apply"]], "what was created is owned by applying");
+    }
+    withdrawn(&*engine, &mark, &wanted).await;
+}
+
+async fn changes_emit_events(server: &Server) {
+    let (cluster, engine) = (server.cluster, server.engine());
     let mark = Mark { cluster, epoch: 1, operation: Uuid::from_u128(1).into() };
     let mut wanted = pod(&format!("told-{:x}", fresh() >> 100));
     wanted.id = Uuid::from_u128(fresh()).into();
@@ -108,11 +105,9 @@ async fn changes_emit_events() {
     both.unwrap();
 }
 
-#[tokio::test]
-async fn expired_watch_is_restarted() {
-    let cluster = ClusterId::new(Uuid::from_u128(fresh()));
-    let Some(engine) = engine(cluster) else { return };
-    let (between, watcher) = troubled(cluster).await;
+async fn expired_watch_is_restarted(server: &Server) {
+    let (cluster, engine) = (server.cluster, server.engine());
+    let (between, watcher) = troubled(server).await;
     let mark = Mark { cluster, epoch: 1, operation: Uuid::from_u128(1).into() };
     let mut wanted = pod(&format!("anew-{:x}", fresh() >> 100));
     wanted.id = Uuid::from_u128(fresh()).into();
@@ -137,11 +132,9 @@ async fn expired_watch_is_restarted() {
 }
 
 /// Uses a service, because no controller changes one.
-#[tokio::test]
-async fn conflicting_apply_is_retried() {
-    let cluster = ClusterId::new(Uuid::from_u128(fresh()));
-    let Some(engine) = engine(cluster) else { return };
-    let (between, late) = troubled(cluster).await;
+async fn conflicting_apply_is_retried(server: &Server) {
+    let (cluster, engine) = (server.cluster, server.engine());
+    let (between, late) = troubled(server).await;
     let mark = |epoch: u64| Mark { cluster, epoch, operation: Uuid::from_u128(1).into() };
     let mut wanted = pod(&format!("disputed-{:x}", fresh() >> 100));
     (wanted.id, wanted.name.kind) = (Uuid::from_u128(fresh()).into(), WorkloadKind::Service);
@@ -156,8 +149,8 @@ async fn conflicting_apply_is_retried() {
 /// Only a real kubelet has logs and runs commands.
 #[tokio::test]
 async fn logs_and_executions_of_a_pod() {
-    let cluster = ClusterId::new(Uuid::from_u128(fresh()));
-    let Some(engine) = engine(cluster) else { return };
+    let Some(server) = Server::real() else { return };
+    let (cluster, engine) = (server.cluster, server.engine());
     if std::env::var_os("JEROBOAM_TEST_KUBELET").is_none() {
         skipped("its nodes are hollow: they have neither logs nor processes");
         return;

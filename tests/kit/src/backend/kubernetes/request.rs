@@ -1,0 +1,134 @@
+//! Parses requests: their verb, the objects that their path names, and their selectors.
+
+use hyper::{Method, header::CONTENT_TYPE, http::request::Parts};
+use serde_json::Value;
+
+use crate::backend::ask::{decoded, parameter};
+
+/// A type of object.
+#[derive(Debug)]
+pub(super) struct Resource {
+    pub(super) api_version: &'static str,
+    pub(super) kind: &'static str,
+    pub(super) plural: &'static str,
+}
+
+/// The types that the product uses.
+const RESOURCES: &[Resource] = &[
+    Resource { api_version: "v1", kind: "ConfigMap", plural: "configmaps" },
+    Resource { api_version: "v1", kind: "Namespace", plural: "namespaces" },
+    Resource { api_version: "v1", kind: "Node", plural: "nodes" },
+    Resource { api_version: "v1", kind: "Pod", plural: "pods" },
+    Resource { api_version: "v1", kind: "ReplicationController", plural: "replicationcontrollers" },
+    Resource { api_version: "v1", kind: "Secret", plural: "secrets" },
+    Resource { api_version: "v1", kind: "Service", plural: "services" },
+    Resource { api_version: "networking.k8s.io/v1", kind: "NetworkPolicy", plural: "networkpolicies" },
+    Resource { api_version: "policy/v1", kind: "PodDisruptionBudget", plural: "poddisruptionbudgets" },
+    Resource { api_version: "rbac.authorization.k8s.io/v1", kind: "ClusterRoleBinding", plural: "clusterrolebindings" },
+];
+
+/// An object or, without a name, a collection. The parts that a path lacks are empty.
+#[derive(Clone, Debug)]
+pub(super) struct Target {
+    pub(super) resource: &'static Resource,
+    pub(super) namespace: String,
+    pub(super) name: String,
+    pub(super) subresource: String,
+}
+
+impl Target {
+    pub(super) fn parse(path: &str) -> Option<Self> {
+        let parts: Vec<&str> = path.split('/').collect();
+        let (api_version, rest) = match parts.as_slice() {
+            ["", "api", version, rest @ ..] => ((*version).to_owned(), rest),
+            ["", "apis", group, version, rest @ ..] => (format!("{group}/{version}"), rest),
+            _ => return None,
+        };
+        let (namespace, rest) = match rest {
+            ["namespaces", namespace, rest @ ..] if !rest.is_empty() => (decoded(namespace), rest),
+            _ => (String::new(), rest),
+        };
+        let part = |index: usize| rest.get(index).map(|part| decoded(part)).unwrap_or_default();
+        let resource = RESOURCES.iter().find(|resource| resource.api_version == api_version && rest.first() == Some(&resource.plural))?;
+        Some(Self { resource, namespace, name: part(1), subresource: part(2) })
+    }
+
+    /// Returns an object's key in the store, or the prefix of the keys of a collection.
+    pub(super) fn key(&self) -> String {
+        match (self.namespace.as_str(), self.name.as_str()) {
+            ("", "") => format!("{}/", self.resource.plural),
+            (namespace, name) => format!("{}/{namespace}/{name}", self.resource.plural),
+        }
+    }
+}
+
+/// A request to the Kubernetes API.
+#[derive(Clone, Debug, PartialEq)]
+pub struct KubernetesRequest {
+    pub(super) method: Method,
+    pub(super) path: String,
+    query: String,
+    pub(super) content_type: String,
+    pub(super) body: Value,
+}
+
+impl KubernetesRequest {
+    /// Parses a request to an API under this path prefix. Returns `None` if the path lacks the prefix.
+    #[must_use]
+    pub fn read(prefix: &str, head: &Parts, body: &[u8]) -> Option<Self> {
+        Some(Self {
+            method: head.method.clone(),
+            path: head.uri.path().strip_prefix(prefix)?.to_owned(),
+            query: head.uri.query().unwrap_or_default().to_owned(),
+            content_type: head.headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default().to_owned(),
+            body: serde_json::from_slice(body).unwrap_or_default(),
+        })
+    }
+
+    /// Returns the verb recorded in the journal.
+    #[must_use]
+    pub fn verb(&self) -> &'static str {
+        match (self.method.as_str(), self.path.as_str()) {
+            ("GET", "/version") => "api.version",
+            ("GET", "/readyz") => "api.readyz",
+            ("GET", path) if Target::parse(path).is_none_or(|target| !target.name.is_empty()) => "api.show",
+            ("GET", _) if self.parameter("watch").is_some() => "api.watch",
+            ("GET", _) => "api.list",
+            ("POST", _) => "api.create",
+            ("PATCH", _) => "api.apply",
+            ("DELETE", _) => "api.delete",
+            _ => "unknown",
+        }
+    }
+
+    /// Returns whether the request is mutating.
+    #[must_use]
+    pub fn changes(&self) -> bool {
+        [Method::POST, Method::PATCH, Method::DELETE].contains(&self.method)
+    }
+
+    /// Returns the request's path.
+    #[must_use]
+    pub fn key(&self) -> &str {
+        &self.path
+    }
+
+    pub(super) fn parameter(&self, name: &str) -> Option<String> {
+        parameter(&self.query, name).filter(|value| !value.is_empty())
+    }
+
+    /// Returns whether an object matches the label and field selectors.
+    pub(super) fn selects(&self, object: &Value) -> bool {
+        let label = |name: &str| object["metadata"]["labels"].get(name);
+        let field = |name: &str| object.pointer(&format!("/{}", name.replace('.', "/")));
+        matches(self.parameter("labelSelector"), label) && matches(self.parameter("fieldSelector"), field)
+    }
+}
+
+/// Evaluates a list of the terms `name=value` and `name`.
+fn matches<'a>(selector: Option<String>, value_of: impl Fn(&str) -> Option<&'a Value>) -> bool {
+    selector.iter().flat_map(|selector| selector.split(',')).all(|term| match term.split_once('=') {
+        Some((name, wanted)) => value_of(name).is_some_and(|value| value == wanted),
+        None => value_of(term).is_some(),
+    })
+}

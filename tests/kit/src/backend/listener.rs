@@ -1,0 +1,152 @@
+//! The HTTP server of the mocks: connections, optional TLS, and responses.
+
+use std::{
+    convert::Infallible,
+    io,
+    net::SocketAddr,
+    sync::{Arc, PoisonError, RwLock},
+};
+
+use futures::{Stream, StreamExt};
+use http_body_util::{BodyExt, Full, Limited, StreamBody, combinators::UnsyncBoxBody};
+use hyper::{
+    Request, Response, StatusCode,
+    body::{Bytes, Frame, Incoming},
+    header::{CONTENT_TYPE, HeaderValue},
+    http::request::Parts,
+    server::conn::http1,
+    service::service_fn,
+};
+use hyper_util::rt::TokioIo;
+use rustls::ServerConfig;
+use serde_json::Value;
+use tokio::{
+    net::{TcpListener, TcpSocket, TcpStream},
+    task::JoinSet,
+};
+use tokio_rustls::TlsAcceptor;
+
+use super::{Tls, world::Answer};
+use crate::Error;
+
+/// The longest body of a request that is read, in bytes.
+const BODY: usize = 1 << 20;
+/// The number of connections that may wait to be accepted.
+const BACKLOG: u32 = 1024;
+
+/// A response body.
+pub(super) type Body = UnsyncBoxBody<Bytes, Infallible>;
+
+/// Breaks the connection instead of responding.
+#[derive(Debug, thiserror::Error)]
+#[error("the response is lost")]
+pub(super) struct Lost;
+
+/// A listening port. It ends with all its connections when dropped.
+#[derive(Debug)]
+pub struct Listener {
+    address: SocketAddr,
+    tls: Arc<RwLock<Option<Arc<ServerConfig>>>>,
+    _accepts: JoinSet<()>,
+}
+
+impl Listener {
+    /// Listens without TLS, and passes the head and the body of each request to `handler`.
+    pub(super) fn start<H, F>(address: SocketAddr, handler: H) -> Result<Self, Error>
+    where
+        H: Fn(Parts, Bytes) -> F + Clone + Send + Sync + 'static,
+        F: Future<Output = Result<Response<Body>, Lost>> + Send + 'static,
+    {
+        let (listener, address) = bind(address).map_err(|error| Error::Setup(format!("a mock failed to listen on {address}: {error}")))?;
+        let (tls, mut accepts) = (Arc::new(RwLock::new(None)), JoinSet::new());
+        let current = Arc::clone(&tls);
+        accepts.spawn(async move {
+            let mut connections = JoinSet::new();
+            loop {
+                tokio::select! {
+                    accepted = listener.accept() => if let Ok((stream, _)) = accepted {
+                        let tls = current.read().unwrap_or_else(PoisonError::into_inner).clone();
+                        connections.spawn(connection(stream, tls, handler.clone()));
+                    },
+                    Some(_) = connections.join_next(), if !connections.is_empty() => {}
+                }
+            }
+        });
+        Ok(Self { address, tls, _accepts: accepts })
+    }
+
+    /// Returns the address, with the port that was chosen.
+    #[must_use]
+    pub fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// Returns `http://host:port`, or `https://host:port` once TLS is on.
+    #[must_use]
+    pub fn url(&self) -> String {
+        let scheme = if self.tls.read().unwrap_or_else(PoisonError::into_inner).is_some() { "https" } else { "http" };
+        format!("{scheme}://{}", self.address)
+    }
+
+    /// Turns on TLS or replaces the certificates, for new connections.
+    pub fn set_tls(&self, tls: &Tls) -> Result<(), Error> {
+        let config = tls.server_config().map_err(|error| Error::Setup(format!("invalid TLS settings for a mock: {error}")))?;
+        *self.tls.write().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(config));
+        Ok(())
+    }
+}
+
+fn bind(address: SocketAddr) -> io::Result<(TcpListener, SocketAddr)> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    let address = socket.local_addr()?;
+    Ok((socket.listen(BACKLOG)?, address))
+}
+
+async fn connection<F>(stream: TcpStream, tls: Option<Arc<ServerConfig>>, handler: impl Fn(Parts, Bytes) -> F)
+where
+    F: Future<Output = Result<Response<Body>, Lost>>,
+{
+    // Requests and responses are small, so Nagle's algorithm only adds latency.
+    stream.set_nodelay(true).ok();
+    let handler = &handler;
+    let service = service_fn(move |request: Request<Incoming>| async move {
+        let (head, body) = request.into_parts();
+        let body = Limited::new(body, BODY).collect().await.map_err(|_| Lost)?.to_bytes();
+        handler(head, body).await
+    });
+    // Failed handshakes, lost responses and client disconnects all end here, and all are expected.
+    let Some(config) = tls else {
+        return drop(http1::Builder::new().serve_connection(TokioIo::new(stream), service).await);
+    };
+    if let Ok(stream) = TlsAcceptor::from(config).accept(stream).await {
+        http1::Builder::new().serve_connection(TokioIo::new(stream), service).await.ok();
+    }
+}
+
+/// Returns a response in JSON or, if its body is a string or null, in plain text.
+pub(super) fn response(answer: Answer) -> Response<Body> {
+    let mut response = match answer.body {
+        Value::Null => whole("text/plain", Bytes::new()),
+        Value::String(text) => whole("text/plain", text.into()),
+        body => whole("application/json", body.to_string().into()),
+    };
+    *response.status_mut() = StatusCode::from_u16(answer.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    if let Some(token) = answer.token.and_then(|token| token.parse().ok()) {
+        response.headers_mut().insert("x-subject-token", token);
+    }
+    response
+}
+
+/// Returns 200 with this body.
+pub(super) fn whole(content_type: &'static str, body: Bytes) -> Response<Body> {
+    let mut response = Response::new(Full::new(body).boxed_unsync());
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
+    response
+}
+
+/// Returns 200 with a body that is sent as it is produced.
+pub(super) fn streamed(chunks: impl Stream<Item = Bytes> + Send + 'static) -> Response<Body> {
+    Response::new(StreamBody::new(chunks.map(|chunk| Ok(Frame::data(chunk)))).boxed_unsync())
+}

@@ -1,0 +1,47 @@
+//! The TLS settings of a mock that, like a cluster's master, accepts only clients with a certificate.
+
+use std::{net::IpAddr, sync::Arc};
+
+use rcgen::{CertificateParams, Issuer, KeyPair};
+use rustls::{
+    RootCertStore, ServerConfig,
+    crypto::aws_lc_rs,
+    pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
+    server::WebPkiClientVerifier,
+};
+use serde::Deserialize;
+
+use crate::Error;
+
+/// A server's certificate and key, and the CAs of its clients, all in PEM.
+#[derive(Clone, Debug, Deserialize)]
+pub struct Tls {
+    /// The server's certificate chain.
+    pub certificate: String,
+    /// Its private key.
+    pub key: String,
+    /// The certificates of the CAs whose clients are accepted.
+    pub client_cas: String,
+}
+
+impl Tls {
+    /// Issues a certificate for this address from a CA, and accepts the clients of that CA.
+    pub fn issue(ca_certificate: &str, ca_key: &str, address: IpAddr) -> Result<Self, Error> {
+        let issue = || {
+            let (issuer, key) = (Issuer::from_ca_cert_pem(ca_certificate, KeyPair::from_pem(ca_key)?)?, KeyPair::generate()?);
+            let certificate = CertificateParams::new([address.to_string()])?.signed_by(&key, &issuer)?;
+            Ok(Self { certificate: certificate.pem(), key: key.serialize_pem(), client_cas: ca_certificate.to_owned() })
+        };
+        issue().map_err(|error: rcgen::Error| Error::Setup(format!("failed to issue a certificate for {address}: {error}")))
+    }
+
+    pub(super) fn server_config(&self) -> Result<ServerConfig, Box<dyn std::error::Error>> {
+        let certificates = |pem: &str| CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<Vec<_>, _>>();
+        let (mut roots, provider) = (RootCertStore::empty(), Arc::new(aws_lc_rs::default_provider()));
+        certificates(&self.client_cas)?.into_iter().try_for_each(|ca| roots.add(ca))?;
+        let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&provider)).build()?;
+        let config =
+            ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?.with_client_cert_verifier(verifier);
+        Ok(config.with_single_cert(certificates(&self.certificate)?, PrivateKeyDer::from_pem_slice(self.key.as_bytes())?)?)
+    }
+}
