@@ -19,7 +19,7 @@ use tokio::time::sleep;
 
 use crate::{
     fixture::{Fixture, swarm},
-    fleet::{DRIVER, Fleet, FleetDriver},
+    fleet::{Fleet, KUBERNETES},
 };
 
 const LABELS: [(&str, &str); 3] = [("auto_healing_enabled", "true"), ("auto_healing_after", "90"), ("node_ready_timeout", "40")];
@@ -37,7 +37,7 @@ struct Cluster {
 impl Cluster {
     async fn new(workers: u32, labels: &[(&str, &str)]) -> Self {
         let rig = Fixture::new().await;
-        let mut create = rig.rng.creation(DRIVER, rig.template(TemplateSpec { coe: "kubernetes".to_owned(), ..swarm() }).await);
+        let mut create = rig.rng.creation(KUBERNETES.driver, rig.template(TemplateSpec { coe: "kubernetes".to_owned(), ..swarm() }).await);
         create.node_count = workers;
         create.spec.labels = LABELS.iter().chain(labels).map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
         let (id, operation) = rig.begin_with(create).await;
@@ -46,7 +46,7 @@ impl Cluster {
     }
 
     fn fleet<T>(&self, work: impl FnOnce(&mut Fleet) -> T) -> T {
-        FleetDriver(self.rig.outside.clone()).with(work)
+        self.rig.outside.fleet(self.id, work)
     }
 
     async fn crash(self) -> Self {

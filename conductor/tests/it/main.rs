@@ -12,7 +12,6 @@ mod group;
 mod healing;
 mod listening;
 mod node_operations;
-mod node_pool;
 mod outbox;
 mod overlap;
 mod overload;

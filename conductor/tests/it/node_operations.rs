@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::{
     fixture::{Fixture, swarm},
-    fleet::{BROKEN, DRIVER, Fleet, FleetDriver},
+    fleet::{BROKEN, Fleet, KUBERNETES},
 };
 
 /// Short limits, so that waits that must fail end soon.
@@ -35,7 +35,7 @@ fn template(image: &str) -> TemplateSpec {
 impl Cluster {
     async fn new(masters: u32, labels: &[(&str, &str)]) -> Self {
         let rig = Fixture::new().await;
-        let mut create = rig.rng.creation(DRIVER, rig.template(template("old")).await);
+        let mut create = rig.rng.creation(KUBERNETES.driver, rig.template(template("old")).await);
         (create.master_count, create.node_count) = (masters, 2);
         create.spec.labels = labels.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
         let (id, operation) = rig.begin_with(create).await;
@@ -46,7 +46,7 @@ impl Cluster {
     }
 
     fn fleet<T>(&self, work: impl FnOnce(&mut Fleet) -> T) -> T {
-        FleetDriver(self.rig.outside.clone()).with(work)
+        self.rig.outside.fleet(self.id, work)
     }
 
     /// Takes the changes since the last call, and checks that none did harm.
@@ -225,7 +225,7 @@ async fn a_surplus_that_no_batch_covers_is_drained_and_stale_nodes_are_deleted()
 async fn an_upgrade_makes_the_same_changes_if_the_owner_dies_after_each() {
     for (in_place, kills) in [(false, false), (false, true), (true, false), (true, true)] {
         let mut cluster = Cluster::new(3, &[]).await;
-        cluster.fleet(|fleet| fleet.in_place = in_place);
+        cluster.fleet(|fleet| fleet.profile.in_place = in_place);
         let upgrade = cluster.upgrade("new").await;
         if kills {
             cluster = cluster.kill_owners(upgrade).await;
@@ -272,7 +272,7 @@ async fn a_broken_image_stops_at_the_only_master_and_another_upgrade_repairs_it(
 /// Creates a cluster and starts its upgrade to an image that boots only as a master.
 async fn upgrade_broken_for_workers(in_place: bool) -> (Cluster, OperationId) {
     let cluster = Cluster::new(1, &IMPATIENT).await;
-    cluster.fleet(|fleet| (fleet.in_place, fleet.broken_for_workers) = (in_place, Some("new".to_owned())));
+    cluster.fleet(|fleet| (fleet.profile.in_place, fleet.broken_for_workers) = (in_place, Some("new".to_owned())));
     let upgrade = cluster.upgrade("new").await;
     (cluster, upgrade)
 }
@@ -316,7 +316,7 @@ async fn a_node_that_no_batch_covers_is_upgraded_like_the_others() {
     let cluster = Cluster::new(1, &[]).await;
     let upgrade = cluster.upgrade("new").await;
     cluster.fleet(|fleet| {
-        fleet.in_place = true;
+        fleet.profile.in_place = true;
         fleet.add(DEFAULT_WORKER, "old", None);
     });
     let ended = cluster.ended(upgrade).await;

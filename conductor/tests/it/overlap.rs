@@ -287,7 +287,7 @@ async fn overlapping_requests_remove_exactly_the_named_nodes_and_all_take_effect
         merged += history.overlaps.0;
         queued += history.overlaps.1;
         named += history.named.len();
-        healed += history.rig.outside.gone().iter().filter(|name| history.failed.contains(*name)).count();
+        healed += history.rig.outside.gone(history.cluster).iter().filter(|name| history.failed.contains(*name)).count();
     }
     println!("{merged} requests merged, {queued} queued; {named} nodes named, {healed} failed nodes removed");
     assert!(merged > 100 && queued > 20 && named > 100 && healed > 5, "the histories are too tame: {merged} {queued} {named} {healed}");

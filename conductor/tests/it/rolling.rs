@@ -18,7 +18,7 @@ use tokio::time::sleep;
 
 use crate::{
     fixture::{Fixture, swarm},
-    node_pool::REBUILT,
+    fleet::RACKS,
     scripted::{RecordedCall, ScriptedFault},
 };
 
@@ -81,7 +81,7 @@ async fn named_nodes_are_removed_in_batches_across_owner_crashes() {
     let ended = rig.ended(operation).await;
     assert_eq!((ended.state(), ended.reason.as_deref()), (State::Succeeded, None));
     assert_eq!(names(&rig, bay), ["default-master-001", NAMES[3]], "those that were named, and then the youngest");
-    assert_eq!(rig.outside.gone(), [NAMES[0], NAMES[1], NAMES[2], NAMES[4]], "batches in the order of the records");
+    assert_eq!(rig.outside.gone(bay), [NAMES[0], NAMES[1], NAMES[2], NAMES[4]], "batches in the order of the records");
     assert_eq!(rig.outside.most_out(bay), 2);
     assert_eq!(ended.roll.unwrap().batches, 2);
 }
@@ -93,7 +93,7 @@ async fn upgrade_pauses_between_batches_and_resumes() {
     let id = upgrade(&rig, bay, 2).await;
     batch(&rig, id, 2, "nodes.upgrade").await;
     rig.done(Command::OperationPause(OperationPause { operation: id, paused: true })).await;
-    sleep(REBUILT * 2).await;
+    sleep(RACKS.outage * 2).await;
     rig = rig.crash().await;
     sleep(Duration::from_secs(60)).await;
     let upgraded = |rig: &Fixture| rig.outside.machines(bay).iter().filter(|machine| machine.image.as_deref() == Some("next")).count();
@@ -101,7 +101,7 @@ async fn upgrade_pauses_between_batches_and_resumes() {
     assert_eq!((upgraded(&rig), paused.roll.clone().unwrap().done, paused.open_step()), (3, 3, None), "the batch that was begun, no more");
     rig.done(Command::OperationPause(OperationPause { operation: id, paused: false })).await;
     assert_eq!(rig.ended(id).await.state(), State::Succeeded);
-    assert_eq!((upgraded(&rig), rig.outside.most_out(bay), rig.outside.count("racks.upgrade") > 0), (6, 2, true));
+    assert_eq!((upgraded(&rig), rig.outside.most_out(bay), rig.outside.count("fleet.upgrade") > 0), (6, 2, true));
     assert_eq!(rig.cluster(bay).await.unwrap().status(), Status::UpdateComplete);
 }
 
@@ -158,7 +158,7 @@ async fn a_batch_is_not_done_until_its_nodes_were_observed() {
         rig.outside.script("look", ScriptedFault::Fails(Error::Broken("connection refused".to_owned())));
     }
     sleep(Duration::from_secs(30)).await;
-    assert_eq!((operation(&rig, id).await.roll.unwrap().done, rig.outside.gone()), (0, vec![NAMES[0].to_owned()]));
+    assert_eq!((operation(&rig, id).await.roll.unwrap().done, rig.outside.gone(bay)), (0, vec![NAMES[0].to_owned()]));
     rig.outside.heal();
     assert_eq!(rig.ended(id).await.state(), State::Succeeded);
 }
@@ -171,7 +171,7 @@ async fn a_late_call_of_a_batch_is_waited_out_before_the_next_batch() {
     let id = resize(&rig, bay, 3, &[NAMES[0], NAMES[1]], 1).await;
     let ended = rig.ended(id).await;
     assert_eq!(ended.state(), State::Succeeded);
-    assert_eq!((rig.outside.most_out(bay), rig.outside.gone()), (1, vec![NAMES[0].to_owned(), NAMES[1].to_owned()]));
+    assert_eq!((rig.outside.most_out(bay), rig.outside.gone(bay)), (1, vec![NAMES[0].to_owned(), NAMES[1].to_owned()]));
 }
 
 #[tokio::test(start_paused = true)]
@@ -186,7 +186,7 @@ async fn failed_batch_ends_the_operation_and_is_retried_first() {
     let retry = OperationId::new(rig.uuid());
     rig.done(Command::OperationRetry(OperationRetry { operation: id, retry, secrets: None })).await;
     assert_eq!(rig.ended(retry).await.state(), State::Succeeded);
-    assert_eq!(rig.outside.gone(), [NAMES[1]]);
+    assert_eq!(rig.outside.gone(bay), [NAMES[1]]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -221,7 +221,7 @@ async fn missing_node_is_replaced_once_across_owner_crashes() {
     rig = rig.crash().await;
     assert_eq!(rig.ended(heal.id).await.state(), State::Succeeded);
     sleep(Duration::from_secs(600)).await;
-    assert_eq!(rig.outside.gone(), [NAMES[1]], "one machine was replaced, once");
+    assert_eq!(rig.outside.gone(bay), [NAMES[1]], "one machine was replaced, once");
     assert_eq!(names(&rig, bay).len(), 6);
     let operations = rig.read(|view| operation::query::of_cluster(view, bay, 100).unwrap()).await;
     assert_eq!(operations.iter().filter(|operation| operation.kind() == Kind::ClusterHeal).count(), 1);
@@ -312,7 +312,7 @@ async fn failed_node_in_a_deleting_group_is_skipped_and_hides_no_other() {
     sleep(Duration::from_secs(100)).await;
     rig.outside.set_ready(bay, NAMES[1], false);
     sleep(Duration::from_secs(300)).await;
-    assert_eq!(rig.outside.gone(), [NAMES[1]]);
+    assert_eq!(rig.outside.gone(bay), [NAMES[1]]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -26,10 +26,8 @@ use model::{
 use tokio::sync::{Notify, broadcast};
 
 use crate::{
-    fleet::{self, Fleet, FleetDriver},
-    node_pool::{GroupProvisioner, NodePool},
+    fleet::{self, Fleet, engine::FleetEngine, provisioner::FleetProvisioner},
     secured::Secured,
-    stacks::{Stack, Stacks},
 };
 
 /// A fault injected into the next call of a name.
@@ -77,14 +75,10 @@ pub(crate) struct World {
     effects: Vec<RecordedCall>,
     script: BTreeMap<&'static str, VecDeque<ScriptedFault>>,
     sick: bool,
-    /// Machines in groups.
-    pub(crate) racks: NodePool,
-    /// The servers of the driver `heat`.
-    pub(crate) stack: Stack,
+    /// The servers of the clusters that have node groups.
+    pub(crate) fleets: BTreeMap<ClusterId, Fleet>,
     /// Nodes that the engine reports as down.
     pub(crate) reported_down: Vec<String>,
-    /// The servers and Nodes of a cluster whose engine drains.
-    pub(crate) fleet: Fleet,
     /// The client certificate last presented to each cluster's engine.
     pub(crate) shown: BTreeMap<ClusterId, Option<Access>>,
     /// Keystone trustees by name, each with its trustor's token.
@@ -107,11 +101,11 @@ pub(crate) struct ScriptedBackend {
 
 impl ScriptedBackend {
     pub(crate) fn registry(&self) -> Registry {
-        let registry =
-            Registry::new().with_provisioner("local", Arc::new(self.clone())).with_provisioner("racks", GroupProvisioner::shared(self));
+        let mut registry = Registry::new().with_provisioner("local", Arc::new(self.clone()));
+        for profile in [fleet::INSTANT, fleet::RACKS, fleet::KUBERNETES] {
+            registry = registry.with_provisioner(profile.driver, Arc::new(FleetProvisioner { backend: self.clone(), profile }));
+        }
         let registry = registry.with_provisioner("secured", Arc::new(Secured(self.clone())));
-        let registry = registry.with_provisioner(fleet::DRIVER, Arc::new(FleetDriver(self.clone())));
-        let registry = registry.with_provisioner("heat", Arc::new(Stacks(self.clone())));
         let registry = registry.with_trusts(Arc::new(self.clone()));
         registry.with_connector("swarm", Arc::new(self.clone())).with_connector("kubernetes", Arc::new(self.clone()))
     }
@@ -418,8 +412,8 @@ impl ScriptedBackend {
 impl Connector for ScriptedBackend {
     fn connect(&self, cluster: &DesiredCluster, _provisioned: &Provisioned) -> Result<Arc<dyn Engine>, Error> {
         self.world(|world| world.shown.insert(cluster.id, cluster.access.clone()));
-        if cluster.driver == fleet::DRIVER {
-            return Ok(Arc::new(FleetDriver(self.clone())));
+        if cluster.driver == fleet::KUBERNETES.driver {
+            return Ok(Arc::new(FleetEngine { backend: self.clone(), cluster: cluster.id }));
         }
         Ok(Arc::new(self.clone()))
     }
