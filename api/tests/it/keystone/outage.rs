@@ -193,9 +193,9 @@ impl Fixture {
 
     async fn troubles(&mut self) {
         self.well(AFTER).await;
-        self.load.cloud.stop_listening().await;
+        self.load.cloud.listener().set_open(false);
         self.last("killed", Duration::from_secs(6)).await;
-        self.load.cloud.listen_again().await.unwrap();
+        self.load.cloud.listener().set_open(true);
         self.well(AFTER).await;
         self.trouble("slow (2 s)", Fault::Slow(SLOW)).await;
         self.trouble("garbage", Fault::Body("<html><body>Back soon</body></html>")).await;
