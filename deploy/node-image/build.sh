@@ -26,6 +26,8 @@ trap clean_up EXIT
 truncate --size=4G "$work/disk"
 echo 'start=2048, type=83, bootable' | sfdisk --quiet "$work/disk"
 loop=$(losetup --find --show --partscan "$work/disk")
+# Some kernels cannot read this partition table themselves.
+partx --update "$loop"
 mkfs.ext4 -q -L root "${loop}p1"
 mkdir "$root"
 mount "${loop}p1" "$root"

@@ -19,6 +19,7 @@ const PROBES: &[(&str, &str)] = &[
     ("dpkg-dev", "dpkg-shlibdeps"),
     ("e2fsprogs", "mkfs.ext4"),
     ("etcd-server", "etcd"),
+    ("fdisk", "sfdisk"),
     ("golang-1.19-go", "/usr/lib/go-1.19/bin/go"),
     ("golang-github-modern-go-reflect2-dev", "/usr/share/gocode/src/github.com/modern-go/reflect2/go_above_118.go"),
     ("iproute2", "ip"),
@@ -26,6 +27,7 @@ const PROBES: &[(&str, &str)] = &[
     ("mariadb-server-core", "mariadbd"),
     ("nodejs", "node"),
     ("procps", "sysctl"),
+    ("qemu-utils", "qemu-img"),
     ("rabbitmq-server", "/usr/lib/rabbitmq"),
     ("systemd", "/lib/systemd/systemd"),
 ];

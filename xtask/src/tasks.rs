@@ -15,7 +15,7 @@ use crate::{
         openstack::{self, OpenStack},
     },
     steps::Steps,
-    suites::{boot, chaos, conformance, docs, helm, installation, integrations, lint, measure, recordings, test},
+    suites::{boot, chaos, conformance, docs, helm, installation, integrations, lint, measure, recordings, test, virtual_machine},
     wait::Cleanup,
 };
 
@@ -82,6 +82,10 @@ const TASKS: &[Task] = &[
         needs: &[Compilers, NODES, Packages(&["busybox-static", "containerd", "iptables", "runc"])], run: helm::task },
     Task { usage: "boot [swarm-mode] [kubernetes]", duration: "5 min", summary: "the nodes' boot scripts for host programs, in containers",
         needs: &[NODES, Packages(&["curl", "gcc"]), Docker], run: boot::run },
+    Task { usage: "test-node-image", duration: "8 min", summary: "builds the node image, and boots it in QEMU to the end of cloud-init",
+        needs: &[], run: |_| virtual_machine::run() },
+    Task { usage: "test-kubeadm", duration: "10 min", summary: "a Kubernetes cluster boots with kubeadm on the test cloud, and serves a Deployment",
+        needs: &[Compilers], run: |_| integrations::kubeadm() },
     Task { usage: "test-openstack [OPTION…]", duration: "3 h", summary: "drivers and members on a real OpenStack; then clusters on the test cloud",
         needs: &[Compilers, TOOLS], run: integrations::openstack },
     Task { usage: "conformance [tempest] [opentofu] [horizon] | --record-magnum", duration: "7 min", summary: "Magnum's tempest plugin, OpenTofu and Horizon",

@@ -110,18 +110,35 @@ pub(crate) fn openstack(arguments: &[&str]) -> Result<()> {
         .run()?;
     drop(cloud);
 
-    let (previous, xtask) = (cargo::previous("a3c8d5e")?, command::xtask());
-    let task = |arguments: &[&str]| cmd!("{xtask} machines {arguments...}").directory(&checkout("")).privileged().limit(6 * 3600).run();
-    task(&["down"])?;
-    let _machines = Cleanup::new(|| task(&["down"]));
+    let (previous, mut _cloud) = (cargo::previous("a3c8d5e")?, Cleanup::default());
+    steps.run("a cloud whose servers boot", || test_cloud_up().map(|started| _cloud = started))?;
+    steps.run("the test cloud's own checks", || on_test_cloud(&["in", "python", "scripts/machines/check.py"]))?;
+    on_test_cloud(&["in", "env", &format!("JEROBOAM_PREVIOUS={previous}"), "python", "tests/machines/run.py"])?;
+    steps.summarize("openstack")
+}
+
+/// The first steps of the cluster campaign.
+pub(crate) fn kubeadm() -> Result<()> {
+    cargo::build(&["jeroboam", "testkit"])?;
+    let _cloud = test_cloud_up()?;
+    on_test_cloud(&["in", "python", "tests/machines/run.py", "prepare", "create", "services"])
+}
+
+fn on_test_cloud(arguments: &[&str]) -> Result<()> {
+    let xtask = command::xtask();
+    cmd!("{xtask} machines {arguments...}").directory(&checkout("")).privileged().limit(6 * 3600).run()
+}
+
+/// Starts an empty test cloud with three members.
+fn test_cloud_up() -> Result<Cleanup<'static>> {
     if install::conda_installer().is_none() {
         machines::programs::tools()?;
     }
-    steps.run("a cloud whose servers boot", || task(&["up"]))?;
-    steps.run("the test cloud's own checks", || task(&["in", "python", "scripts/machines/check.py"]))?;
-    steps.run("three members in the test cloud", || task(&["members", &member]))?;
-    task(&["in", "env", &format!("JEROBOAM_PREVIOUS={previous}"), "python", "tests/machines/run.py"])?;
-    steps.summarize("openstack")
+    on_test_cloud(&["down"])?;
+    let cleanup = Cleanup::new(|| on_test_cloud(&["down"]));
+    on_test_cloud(&["up"])?;
+    on_test_cloud(&["members", &cargo::member()])?;
+    Ok(cleanup)
 }
 
 pub(crate) fn demo() -> Result<()> {

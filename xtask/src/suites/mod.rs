@@ -11,6 +11,7 @@ pub(crate) mod lint;
 pub(crate) mod measure;
 pub(crate) mod recordings;
 pub(crate) mod test;
+pub(crate) mod virtual_machine;
 
 use std::fmt::Debug;
 

@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 
-use super::{conformance, docs, installation, integrations, lint, recordings};
+use super::{conformance, docs, installation, integrations, lint, recordings, virtual_machine};
 use crate::{
     cargo::{self, program},
     command::{self, Variables},
@@ -67,6 +67,8 @@ pub(crate) fn full() -> Result<()> {
     steps.run("combined faults: ownership, 5 members", || ownership.run())?;
     // Always the same cells, so that the result does not depend on luck; `make chaos` runs all of them.
     steps.run("crash matrix: 40 cells", || cmd!("{chaos} matrix --sample 40 --seed 40").run())?;
+    steps.run("the node image in QEMU", virtual_machine::run)?;
+    steps.run("a kubeadm cluster on the test cloud", integrations::kubeadm)?;
     // Last, because its services stay in Keystone's catalog. The conformance suites use them too, and install OpenTofu for the import.
     let mut _openstack = Cleanup::default();
     steps.run("tests on OpenStack", || {
