@@ -7,7 +7,8 @@ use crate::{
     cargo,
     command::Variables,
     daemon::Daemon,
-    files::{checkout, variable},
+    files::{self, checkout, variable},
+    services::keystone::PASSWORD,
 };
 
 fn testkit() -> String {
@@ -17,6 +18,25 @@ fn testkit() -> String {
 /// Lets a Python test import the kit.
 pub(crate) fn kit_variables() -> Variables {
     vec![("TESTKIT", testkit()), ("PYTHONPATH", checkout("tests/kit"))]
+}
+
+/// Writes the configuration of members behind a test Keystone, which ends with `further`, and returns its path. `password` lies beside it.
+pub(crate) fn configure(directory: &str, keystone: &str, further: &str) -> Result<String> {
+    let (config, password) = (format!("{directory}/jeroboam.toml"), format!("{directory}/password"));
+    files::write(&password, PASSWORD)?;
+    files::write(&config, files::template("keystone-members.toml", &[("keystone", keystone), ("password_file", &password)])? + further)?;
+    Ok(config)
+}
+
+/// Starts the kit's Heat, whose Kubernetes stacks have an API, and returns the members' settings for it.
+pub(crate) fn start_fake_heat(directory: &str) -> Result<Value> {
+    let (testkit, requests) = (testkit(), format!("{}\n\"boot-stacks\"", json!({"mock": directory})));
+    let response = || Ok(serde_json::from_str::<Value>(&files::read(&format!("{directory}/fake-heat.log"))?)?);
+    let daemon = Daemon::new(directory, "fake-heat");
+    daemon.start(cmd!("bash -c 'exec \"$0\" <<<\"$1\"' {testkit} {requests}"))?.wait(30, || response().map(drop))?;
+    let mut settings = response()?["settings"].take();
+    settings.as_object_mut().context("the kit's Heat did not start")?.retain(|key, _| key.starts_with("drivers.heat."));
+    Ok(settings)
 }
 
 /// Starts those of three members on loopback that do not run. Their API ports are `ports`, and the peer ports one higher.

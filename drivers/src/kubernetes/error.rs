@@ -44,11 +44,17 @@ impl ErrorResponse {
             reported.as_ref().and_then(|reported| reported.get("message")).and_then(Value::as_str).filter(|message| !message.is_empty());
         let message = match message {
             Some(message) => [message].into_iter().chain(reported.iter().flat_map(budgets)).collect::<Vec<_>>().join(" "),
-            None => format!("HTTP {status}: {}", String::from_utf8_lossy(body).trim().chars().take(MAX_EXCERPT).collect::<String>()),
+            None => format!("HTTP {status}: {}", excerpt(&String::from_utf8_lossy(body))),
         };
         let seconds = retry_after.and_then(|seconds| seconds.parse().ok()).map(Duration::from_secs);
         Self { status, message, retry_after: seconds.map(|pause| pause.min(MAX_RETRY_AFTER)) }
     }
+}
+
+/// Shortens a body that is no `Status`. That of `/readyz` has a line for each of some 30 checks, and the passed ones would hide the failed.
+fn excerpt(body: &str) -> String {
+    let lines: Vec<_> = body.trim().lines().filter(|line| !line.starts_with("[+]")).collect();
+    lines.join("\n").chars().take(MAX_EXCERPT).collect()
 }
 
 /// Returns the causes that name the PodDisruptionBudget of a refused eviction, which the message itself does not.

@@ -3,16 +3,13 @@
 //! Each line of standard input is a [`Request`] in JSON, and gets one line of JSON in response: the result, or `{"error": …}`. The members
 //! and the mock backends end with standard input, or at SIGTERM.
 
-use std::{path::PathBuf, process::ExitCode};
+use std::{path::PathBuf, process::ExitCode, time::Duration};
 
 use serde::Deserialize;
 use serde_json::{Value, json};
 use testkit::{
     Clock, Error, Group, RandomSource,
-    backend::{
-        Backend, Journal, Script, Tls,
-        kubernetes::{FakeKubernetes, Fault},
-    },
+    backend::{Backend, Journal, Masters, Script, Tls, heat::Service, kubernetes::FakeKubernetes},
     group::{Builder, Member},
     process::Program,
 };
@@ -34,8 +31,9 @@ enum Request {
     Kubernetes,
     /// `{"kubernetes-tls": {"certificate": …, "key": …, "client_cas": …}}` turns on its TLS.
     KubernetesTls(Tls),
-    /// `{"kubernetes-fault": {"method": "POST", "fault": {"status": 503}}}` queues a [`Fault`] for it.
-    KubernetesFault { method: String, fault: Fault },
+    /// `"boot-stacks"` reduces the cloud to Heat, for members that use a real cloud otherwise. Until SIGTERM, each action takes two seconds,
+    /// and each Kubernetes stack has an API.
+    BootStacks,
     /// `{"group": {"binary": …, "directory": …, "members": [{}, {}, {}]}}` describes the members; [`Builder`] has all fields.
     Group(Builder),
     /// `"start"` starts those that do not run, and returns each member's `url`, and its `pid` if this process has started it.
@@ -86,7 +84,7 @@ impl Kit {
             Request::StackApi(url) => self.backend()?.meddle(|world| world.api_address = url),
             Request::Kubernetes => return Ok(json!({"address": self.kubernetes.insert(FakeKubernetes::start()?).listener.address()})),
             Request::KubernetesTls(tls) => self.kubernetes()?.listener.set_tls(&tls)?,
-            Request::KubernetesFault { method, fault } => self.kubernetes()?.inject(&method, fault),
+            Request::BootStacks => boot_stacks(self.backend()?).await?,
             Request::Group(builder) => self.group = Some(builder.build().await?),
             request @ (Request::Start | Request::StartDetached) => {
                 let group = self.group()?;
@@ -105,6 +103,19 @@ impl Kit {
             Request::Stop => self.group()?.stop().await?,
         }
         Ok(json!({}))
+    }
+}
+
+async fn boot_stacks(backend: &Backend) -> Result<(), Error> {
+    backend.play(Script { stack: (Duration::from_secs(2), Duration::from_secs(2)), ..Script::default() });
+    backend.cloud(|cloud| {
+        cloud.catalog.retain(|endpoint| endpoint.service == Service::Heat);
+        cloud.identity.accepts_any_trust = true;
+    });
+    let mut masters = Masters::default();
+    loop {
+        backend.cloud(|cloud| masters.reconcile(cloud))?;
+        tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }
 

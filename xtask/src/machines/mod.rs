@@ -167,12 +167,9 @@ fn start_members(binary: Option<&str>) -> Result<()> {
     }
     ensure!(files::exists(&copy), "there are no members yet; name a binary");
     if !files::exists(&config) {
-        let (keystone, cidr) = (format!("http://{OUTSIDE}:15035/v3"), format!("{OUTSIDE}/32"));
-        let heat = [("heat_identity", keystone.as_str()), ("heat_user", "jeroboam"), ("heat_project", "service"), ("api_cidr", &cidr)];
-        let text =
-            files::template("keystone-members.toml", &[&heat[..], &[("keystone", &keystone), ("password_file", &password)]].concat())?;
-        files::write(&password, PASSWORD)?;
-        files::write(&config, text + "tenant_projects = true\n")?;
+        let keystone = format!("http://{OUTSIDE}:15035/v3");
+        let values = [("keystone", keystone.as_str()), ("password_file", &password), ("outside", OUTSIDE)];
+        members::configure(&directory, &keystone, &files::template("test-cloud-heat.toml", &values)?)?;
         files::write(&balancer, files::template("test-cloud-haproxy.cfg", &[("outside", OUTSIDE)])?)?;
     }
     members::start(&copy, &directory, [9521, 9531, 9541], json!({ "config": config }))?;

@@ -72,18 +72,10 @@ impl Run {
     fn start_members(&self) -> Result<u16> {
         cargo::build(&["jeroboam", "testkit"])?;
         let (directory, port) = (&self.directory, files::port_variable("JEROBOAM_CONFORMANCE_PORT", 15560)?);
-        let fake_heat = self.python("fake_heat.py").args([port.to_string()]);
-        Daemon::new(directory, "fake-heat").start(fake_heat)?.wait_for_http(&format!("http://127.0.0.1:{port}/v1/any/stacks"))?;
-        let (config, password) = (format!("{directory}/jeroboam.toml"), format!("{directory}/password"));
-        let (keystone, identity) = (self.cloud.keystone.url(), format!("http://127.0.0.1:{port}/v3"));
-        let heat = [("heat_identity", identity.as_str()), ("heat_user", "stacks"), ("heat_project", "stacks"), ("api_cidr", "127.0.0.0/8")];
-        files::write(&password, PASSWORD)?;
-        files::write(
-            &config,
-            files::template("keystone-members.toml", &[&heat[..], &[("keystone", &keystone), ("password_file", &password)]].concat())?,
-        )?;
+        let (config, mut settings) = (members::configure(directory, &self.cloud.keystone.url(), "")?, members::start_fake_heat(directory)?);
         // The tempest plugin expects exactly one conductor.
-        let group = json!({"config": config, "settings": {"api.one_service": "true", "drivers.heat.poll": "300ms"}});
+        settings["api.one_service"] = json!("true");
+        let group = json!({"config": config, "settings": settings});
         members::start(&cargo::member(), directory, [port + 2, port + 4, port + 6], group)?;
         Ok(port + 6)
     }

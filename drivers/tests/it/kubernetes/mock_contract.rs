@@ -29,10 +29,7 @@ async fn nodes_and_health_are_reported() {
     let seen = engine.look().await.unwrap();
     assert_eq!((seen.health, seen.health_reason["n2.Ready"].as_str()), (Some(Health::Unhealthy), "Unknown"));
     fake.with(|api| api.etcd_failed = true);
-    assert_eq!(
-        engine.look().await.unwrap().health_reason["api"],
-        "HTTP 500: [+]ping ok\n[-]etcd failed: reason withheld\nreadyz check failed"
-    );
+    assert_eq!(engine.look().await.unwrap().health_reason["api"], "HTTP 500: [-]etcd failed: reason withheld\nreadyz check failed");
 }
 
 #[tokio::test]

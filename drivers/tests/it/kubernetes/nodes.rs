@@ -148,7 +148,7 @@ async fn an_api_that_is_not_ready_is_reported() {
     fake.with(|api| api.etcd_failed = true);
     assert_eq!(
         engine.node_report().await.unwrap().api_problem.as_deref(),
-        Some("HTTP 500: [+]ping ok [-]etcd failed: reason withheld readyz check failed")
+        Some("HTTP 500: [-]etcd failed: reason withheld readyz check failed")
     );
 }
 

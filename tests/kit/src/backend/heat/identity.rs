@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::{Heat, HeatRequest, Service::Keystone, catalog, response::Reply, text};
+use super::{Heat, HeatRequest, PROJECT, Service::Keystone, catalog, response::Reply, text};
 use crate::backend::world::looked;
 
 pub(super) const UNAUTHORIZED: &str = "The request you have made requires authentication.";
@@ -45,6 +45,8 @@ pub struct Identity {
     pub lifetime_s: u64,
     /// Whether unrestricted application credentials may not use trusts either, as after the fix for CVE-2026-43000.
     pub forbids_trusts: bool,
+    /// Whether any login with a trust succeeds, as the user `conductor`. A real Keystone beside this one may have created the trust.
+    pub accepts_any_trust: bool,
     /// Each token's description, and its expiry on the run's clock.
     tokens: BTreeMap<String, (Value, u64)>,
     issued: u64,
@@ -52,7 +54,7 @@ pub struct Identity {
 
 impl Default for Identity {
     fn default() -> Self {
-        Self { lifetime_s: 3600, forbids_trusts: false, tokens: BTreeMap::new(), issued: 0 }
+        Self { lifetime_s: 3600, forbids_trusts: false, accepts_any_trust: false, tokens: BTreeMap::new(), issued: 0 }
     }
 }
 
@@ -99,6 +101,9 @@ impl Heat {
         let method = auth["identity"]["methods"][0].as_str()?;
         let (given, scope) = (&auth["identity"][method], &auth["scope"]);
         match method {
+            _ if self.identity.accepts_any_trust && scope.get("OS-TRUST:trust").is_some() => {
+                self.scoped(self.resources.find("users", "conductor")?, &json!({"project": {"id": PROJECT}}))
+            }
             "password" => {
                 let user = self.referenced("users", &given["user"])?;
                 self.scoped(user, scope).filter(|_| user["password"] == given["user"]["password"])

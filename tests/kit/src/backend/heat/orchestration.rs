@@ -37,6 +37,10 @@ impl Heat {
         stacks
     }
 
+    pub(crate) fn stacks_mut(&mut self) -> impl Iterator<Item = &mut Stack> {
+        self.stacks.values_mut().filter(|stack| !stack.gone())
+    }
+
     /// Returns the number of stacks ever created for a cluster.
     pub fn ever(&self, cluster: &str) -> usize {
         self.stacks.values().filter(|stack| stack.cluster() == cluster).count()

@@ -76,6 +76,8 @@ pub struct Stack {
     pub parameters: Map<String, Value>,
     /// The most machines that were out of service at a time because of an update.
     pub most_out: usize,
+    /// The address that it reports in the place of the cloud's common one.
+    pub api_address: Option<String>,
     pub(super) action: Action,
     state: State,
     reason: String,
@@ -148,6 +150,7 @@ impl Stack {
             tags: tags(body),
             parameters,
             most_out: 0,
+            api_address: None,
             action: Action::Create,
             state: State::Progress,
             reason: String::new(),
@@ -176,6 +179,13 @@ impl Stack {
 
     fn servers(&self, of: impl Fn(&str) -> bool) -> impl Iterator<Item = &Server> {
         self.groups.iter().filter(move |((noun, _), _)| of(noun)).flat_map(|(_, group)| group.servers.values())
+    }
+
+    /// Returns all machines with their host names.
+    pub fn named_servers(&self) -> impl Iterator<Item = (String, &Server)> {
+        self.groups.iter().flat_map(|((noun, end), group)| {
+            group.servers.iter().map(move |(index, server)| (format!("{noun}{}-{index:06}", end.replace('_', "-")), server))
+        })
     }
 
     /// Returns the machine groups of the template.
@@ -335,7 +345,8 @@ impl Stack {
         let parameters: Map<String, Value> = self.known.iter().map(parameter).collect();
         let ready = self.state == State::Complete && !self.gone();
         let output = |key: String, value: Value| json!({"output_key": key, "output_value": value, "description": ""});
-        let mut outputs = vec![output("api_address".to_owned(), if ready { json!(docker) } else { Value::Null })];
+        let mut outputs =
+            vec![output("api_address".to_owned(), if ready { json!(self.api_address.as_deref().unwrap_or(docker)) } else { Value::Null })];
         let (none, names) = (Group::default(), self.names());
         let groups: Vec<(&Name, &Group)> = names.iter().map(|name| (name, self.groups.get(name).unwrap_or(&none))).collect();
         outputs.extend(groups.iter().map(|((noun, end), group)| output(format!("{noun}_ids{end}"), group.ids())));

@@ -7,7 +7,7 @@ use super::Kubernetes;
 const NODES: &str = "/api/v1/nodes";
 
 /// A ready node.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Node {
     /// The object's name.
     pub name: String,

@@ -8,7 +8,6 @@ use std::{
 };
 
 use hyper::{Response, body::Bytes, http::request::Parts};
-use serde::Deserialize;
 use tokio::time::sleep;
 
 use super::{Kubernetes, KubernetesRequest, verbs::failure};
@@ -21,8 +20,7 @@ use crate::{
 const REMEMBERED: usize = 10_000;
 
 /// A fault for one request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
     /// The request gets this status and has no effect.
     Status(u16),

@@ -14,7 +14,7 @@ use crate::backend::{
 
 /// The most items of a page, if the request has a limit. A server may return fewer than that limit, and so small tests need several pages.
 const PAGE: usize = 2;
-const ETCD_FAILED: &str = "[+]ping ok\n[-]etcd failed: reason withheld\nreadyz check failed\n";
+const ETCD_FAILED: &str = "[-]etcd failed: reason withheld\nreadyz check failed\n";
 const MODIFIED: &str = "the object has been modified; please apply your changes to the latest version and try again";
 
 /// A response and its effect, or an error response.
@@ -29,7 +29,9 @@ impl Kubernetes {
     fn route(&mut self, request: &KubernetesRequest) -> Executed {
         match request.path.as_str() {
             "/version" => return Ok(looked(json!({"gitVersion": "v1.20.2"}))),
-            "/readyz" if self.etcd_failed => return Err(Answer::plain(500, json!(ETCD_FAILED))),
+            "/readyz" if self.etcd_failed => {
+                return Err(Answer::plain(500, json!("[+]poststarthook/passed ok\n".repeat(30) + ETCD_FAILED)));
+            }
             "/readyz" => return Ok(looked(json!("ok"))),
             _ => {}
         }

@@ -1,0 +1,54 @@
+//! Gives each Kubernetes stack of the fake cloud an API, as its masters would: with the cluster's CA, and all its servers as ready nodes.
+
+use std::{
+    collections::{BTreeMap, btree_map::Entry},
+    net::Ipv4Addr,
+};
+
+use super::{
+    Tls,
+    heat::{Heat, Server, Stack},
+    kubernetes::{FakeKubernetes, Node},
+};
+use crate::Error;
+
+/// The running APIs with their nodes, by the ID of their stack.
+#[derive(Debug, Default)]
+pub struct Masters {
+    apis: BTreeMap<String, (FakeKubernetes, Option<Vec<Node>>)>,
+}
+
+impl Masters {
+    /// Starts, updates and stops APIs to match the stacks.
+    pub fn reconcile(&mut self, cloud: &mut Heat) -> Result<(), Error> {
+        self.apis.retain(|id, _| cloud.stacks_mut().any(|stack| stack.id == *id));
+        for stack in cloud.stacks_mut() {
+            let [Some(certificate), Some(key)] = ["ca_certificate", "ca_key"].map(|name| stack.parameters.get(name)?.as_str()) else {
+                continue;
+            };
+            let (api, registered) = match self.apis.entry(stack.id.clone()) {
+                Entry::Occupied(entry) => entry.into_mut(),
+                Entry::Vacant(entry) => entry.insert((FakeKubernetes::start()?, None)),
+            };
+            // Every time, because a rotation changes the CA.
+            api.listener.set_tls(&Tls::issue(certificate, key, Ipv4Addr::LOCALHOST.into())?)?;
+            stack.api_address = Some(api.listener.url());
+            let nodes = nodes(stack);
+            if registered.as_ref() != Some(&nodes) {
+                api.with(|kubernetes| kubernetes.set_nodes(&nodes));
+                *registered = Some(nodes);
+            }
+        }
+        Ok(())
+    }
+}
+
+fn nodes(stack: &Stack) -> Vec<Node> {
+    let node = |(name, server): (String, &Server)| Node {
+        name,
+        uid: server.id.clone(),
+        address: Some(server.address.clone()),
+        boot: server.image.clone(),
+    };
+    stack.named_servers().map(node).collect()
+}
