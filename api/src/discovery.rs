@@ -1,39 +1,45 @@
 //! Version discovery documents, served without a token.
 
-use serde::{Serialize, Serializer, ser::SerializeMap};
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::Serialize;
 
 use crate::{
     error::Error,
     rest::{
         call::Call,
-        link::Link,
+        link::{self, Link, Links},
         reply::Reply,
         router::COLLECTIONS,
         version::{MAX_TEXT, MIN_TEXT},
     },
 };
 
-#[derive(Serialize)]
-struct Root {
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+pub(crate) struct Root<'a> {
     name: &'static str,
     description: &'static str,
-    versions: [Entry; 1],
-    default_version: Entry,
+    versions: [Entry<'a>; 1],
+    default_version: Entry<'a>,
 }
 
-#[derive(Clone, Serialize)]
-struct Entry {
+#[derive(Clone, Serialize, JsonSchema)]
+#[schemars(rename = "Version")]
+struct Entry<'a> {
     id: &'static str,
-    links: [Link; 1],
+    links: [Link<'a>; 1],
     status: &'static str,
     max_version: &'static str,
     min_version: &'static str,
 }
 
 /// `GET /`
-pub(crate) async fn root(call: &Call<'_>) -> Result<Reply, Error> {
-    let entry = Entry { id: "v1", links: [home(call)], status: "CURRENT", max_version: MAX_TEXT, min_version: MIN_TEXT };
-    Reply::ok(&Root {
+pub(crate) async fn root(call: &Call<'_>) -> Result<Reply<Root<'static>>, Error> {
+    let [home, _] = link::of_path(&call.base, "");
+    let entry = Entry { id: "v1", links: [home], status: "CURRENT", max_version: MAX_TEXT, min_version: MIN_TEXT };
+    Reply::json(&Root {
         name: "OpenStack Magnum API",
         description: "Container clusters for the projects of a cloud, served by Jeroboam.",
         versions: [entry.clone()],
@@ -41,49 +47,47 @@ pub(crate) async fn root(call: &Call<'_>) -> Result<Reply, Error> {
     })
 }
 
-fn home(call: &Call<'_>) -> Link {
-    Link { href: format!("{}/v1/", call.base), rel: "self" }
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+pub(crate) struct Resources<'a> {
+    id: &'static str,
+    media_types: [MediaType; 1],
+    links: [TypedLink<'a>; 2],
+    #[serde(flatten)]
+    collections: BTreeMap<&'static str, Links<'a>>,
+    /// The client substitutes a cluster's id for `{cluster_id}`.
+    nodegroups: Links<'a>,
 }
 
-struct Document<'a>(&'a str);
-
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
 struct MediaType {
     base: &'static str,
     r#type: &'static str,
 }
 
-#[derive(Serialize)]
-struct Described {
-    href: &'static str,
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+struct TypedLink<'a> {
+    href: &'a str,
     rel: &'static str,
-    r#type: &'static str,
-}
-
-impl Serialize for Document<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let base = self.0;
-        let mut map = serializer.serialize_map(None)?;
-        map.serialize_entry("id", "v1")?;
-        map.serialize_entry("media_types", &[MediaType { base: "application/json", r#type: "application/vnd.openstack.magnum.v1+json" }])?;
-        let described = Described {
-            href: "https://docs.openstack.org/api-ref/container-infrastructure-management/",
-            rel: "describedby",
-            r#type: "text/html",
-        };
-        map.serialize_entry("links", &(Link { href: format!("{base}/v1/"), rel: "self" }, described))?;
-        for collection in COLLECTIONS {
-            let link = |path: &str, rel| Link { href: format!("{base}{path}/{collection}/"), rel };
-            map.serialize_entry(collection, &[link("/v1", "self"), link("", "bookmark")])?;
-        }
-        // The braces are literal: the client substitutes the cluster id.
-        let groups = |path: &str, rel| Link { href: format!("{base}{path}/clusters/{{cluster_id}}/nodegroups"), rel };
-        map.serialize_entry("nodegroups", &[groups("/v1", "self"), groups("", "bookmark")])?;
-        map.end()
-    }
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
+    r#type: Option<&'static str>,
 }
 
 /// `GET /v1`
-pub(crate) async fn version(call: &Call<'_>) -> Result<Reply, Error> {
-    Reply::ok(&Document(&call.base))
+pub(crate) async fn version(call: &Call<'_>) -> Result<Reply<Resources<'static>>, Error> {
+    const REFERENCE: &str = "https://docs.openstack.org/api-ref/container-infrastructure-management/";
+    let paths = COLLECTIONS.map(|collection| (collection, format!("{collection}/")));
+    Reply::json(&Resources {
+        id: "v1",
+        media_types: [MediaType { base: "application/json", r#type: "application/vnd.openstack.magnum.v1+json" }],
+        links: [
+            TypedLink { href: &format!("{}/v1/", call.base), rel: "self", r#type: None },
+            TypedLink { href: REFERENCE, rel: "describedby", r#type: Some("text/html") },
+        ],
+        collections: paths.iter().map(|(collection, path)| (*collection, link::of_path(&call.base, path))).collect(),
+        nodegroups: link::of_path(&call.base, "clusters/{cluster_id}/nodegroups"),
+    })
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use axum::body::Body;
 use http::{HeaderName, HeaderValue, Response, StatusCode, header};
 use model::{Class, Fault, Refusal};
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::rest::version;
@@ -249,18 +250,18 @@ impl Error {
     }
 
     fn body(&self, request_id: &str) -> Vec<u8> {
-        let bytes = match &self.kind {
+        let response = match &self.kind {
             Kind::Class(Class::Unauthenticated) => {
-                serde_json::to_vec(&Refused { error: Unauthorized { code: 401, title: "Unauthorized", message: &self.message } })
+                ErrorResponse::Unauthenticated { error: Unauthorized { code: 401, title: "Unauthorized", message: &self.message } }
             }
-            Kind::Version(_) => serde_json::to_vec(&Versions { errors: [VersionEntry::new(&self.message)] }),
-            _ => serde_json::to_vec(&self.ordinary(request_id)),
+            Kind::Version(_) => ErrorResponse::Version { errors: [VersionEntry::new(&self.message)] },
+            _ => self.ordinary(request_id),
         };
         // Serializing strings into memory cannot fail.
-        bytes.unwrap_or_default()
+        serde_json::to_vec(&response).unwrap_or_default()
     }
 
-    fn ordinary<'a>(&'a self, request_id: &'a str) -> Ordinary<'a> {
+    fn ordinary<'a>(&'a self, request_id: &'a str) -> ErrorResponse<'a> {
         let status = self.status();
         let title = match self.kind {
             Kind::Path => "Not Found",
@@ -271,7 +272,7 @@ impl Error {
         let fault =
             Soap { debuginfo: None, faultcode: if status.is_server_error() { "Server" } else { "Client" }, faultstring: &self.message };
         let entry = Entry { request_id, code: self.code(), status: status.as_u16(), title, detail: &self.message, links: [] };
-        Ordinary { errors: [entry], error_message: serde_json::to_string(&fault).unwrap_or_default() }
+        ErrorResponse::Ordinary { errors: [entry], error_message: serde_json::to_string(&fault).unwrap_or_default() }
     }
 }
 
@@ -312,14 +313,28 @@ impl From<raft::Error> for Error {
     }
 }
 
-#[derive(Serialize)]
-struct Ordinary<'a> {
-    errors: [Entry<'a>; 1],
-    error_message: String,
+/// The body of a failed request.
+#[derive(Serialize, JsonSchema)]
+#[serde(untagged)]
+#[schemars(rename = "Error")]
+pub(crate) enum ErrorResponse<'a> {
+    Ordinary {
+        errors: [Entry<'a>; 1],
+        error_message: String,
+    },
+    /// The token is missing or invalid.
+    Unauthenticated {
+        error: Unauthorized<'a>,
+    },
+    /// The microversion is not supported.
+    Version {
+        errors: [VersionEntry<'a>; 1],
+    },
 }
 
-#[derive(Serialize)]
-struct Entry<'a> {
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Fault")]
+pub(crate) struct Entry<'a> {
     request_id: &'a str,
     code: &'a str,
     status: u16,
@@ -335,25 +350,17 @@ struct Soap<'a> {
     faultstring: &'a str,
 }
 
-#[derive(Serialize)]
-struct Refused<'a> {
-    error: Unauthorized<'a>,
-}
-
-#[derive(Serialize)]
-struct Unauthorized<'a> {
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+pub(crate) struct Unauthorized<'a> {
     code: u16,
     title: &'a str,
     message: &'a str,
 }
 
-#[derive(Serialize)]
-struct Versions<'a> {
-    errors: [VersionEntry<'a>; 1],
-}
-
-#[derive(Serialize)]
-struct VersionEntry<'a> {
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "VersionFault")]
+pub(crate) struct VersionEntry<'a> {
     code: &'a str,
     title: &'a str,
     description: &'a str,
@@ -375,7 +382,8 @@ impl<'a> VersionEntry<'a> {
     }
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
 struct Help {
     rel: &'static str,
     href: &'static str,

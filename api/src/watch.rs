@@ -13,7 +13,7 @@ use std::{collections::VecDeque, fmt::Write as _, sync::Arc};
 
 use axum::body::Body;
 use bytes::Bytes;
-use http::{HeaderName, StatusCode, header};
+use http::{HeaderName, header};
 use model::event::{Event, query};
 use openstack::Secret;
 use raft::{Changed, Changes, Consistency};
@@ -25,7 +25,12 @@ use crate::{
     audit,
     auth::{Caller, Target},
     error::Error,
-    rest::{call::Call, guard::limiter::Permit, memory::Charge, reply::Reply},
+    rest::{
+        call::Call,
+        guard::limiter::Permit,
+        memory::Charge,
+        reply::{MediaType, Raw, Reply},
+    },
 };
 
 /// Events read at once.
@@ -101,17 +106,24 @@ impl Drop for Watch {
     }
 }
 
+/// Server-sent events.
+pub(crate) enum EventStream {}
+
+impl MediaType for EventStream {
+    const NAME: &'static str = "text/event-stream";
+}
+
 /// `GET /v1/jeroboam/watch?after=`
-pub(crate) async fn watch(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn watch(call: &Call<'_>) -> Result<Reply<Raw<EventStream>>, Error> {
     stream(call, StreamKind::Events).await
 }
 
 /// `GET /v1/jeroboam/audit?after=`: the same cursor, as audit records.
-pub(crate) async fn audit(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn audit(call: &Call<'_>) -> Result<Reply<Raw<EventStream>>, Error> {
     stream(call, StreamKind::Audit).await
 }
 
-async fn stream(call: &Call<'_>, form: StreamKind) -> Result<Reply, Error> {
+async fn stream(call: &Call<'_>, form: StreamKind) -> Result<Reply<Raw<EventStream>>, Error> {
     call.allow(form.rule())?;
     let permit = call.app.watches.take(&call.caller.project_id, call.admin);
     let permit = permit.ok_or_else(|| Error::busy("too many open watches on this member; close some or retry later"))?;
@@ -145,7 +157,7 @@ async fn stream(call: &Call<'_>, form: StreamKind) -> Result<Reply, Error> {
         let piece = watch.next().await?;
         Some((Ok::<_, std::convert::Infallible>(piece), watch))
     });
-    let reply = Reply::of(StatusCode::OK, "text/event-stream", Body::from_stream(stream));
+    let reply = Reply::raw(Body::from_stream(stream));
     Ok(reply.with(header::CACHE_CONTROL, "no-cache").with(BUFFERING, "no"))
 }
 

@@ -58,7 +58,7 @@ pub(crate) fn declare_fields(fields: &mut Fields) {
 }
 
 /// `POST /v1/jeroboam/control` with `{"command": …}`
-pub(crate) async fn command(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn command(call: &Call<'_>) -> Result<Reply<Value>, Error> {
     call.allow(RULE)?;
     let mut fields = call.fields()?;
     declare_fields(&mut fields);
@@ -70,5 +70,5 @@ pub(crate) async fn command(call: &Call<'_>) -> Result<Reply, Error> {
     let operator = Operator { actor: call.actor(), key: call.options.key.clone() };
     let answer = control.execute(command, &operator).await.map_err(unknown)?;
     // Some responses contain secrets.
-    Ok(Reply::ok(&answer)?.with(header::CACHE_CONTROL, "no-store"))
+    Ok(Reply::json(&answer)?.with(header::CACHE_CONTROL, "no-store"))
 }

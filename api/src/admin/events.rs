@@ -4,6 +4,7 @@ use model::{
     Scope, cluster,
     event::{Event, query},
 };
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::RULE;
@@ -11,13 +12,13 @@ use crate::{
     error::Error,
     rest::{
         call::{Call, ident, require_one},
-        page::Listing,
         reply::Reply,
         time::Timestamp,
     },
 };
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "Change")]
 pub(crate) struct EventResponse<'a> {
     index: u64,
     part: u32,
@@ -52,8 +53,14 @@ impl<'a> From<&'a Event> for EventResponse<'a> {
     }
 }
 
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+pub(crate) struct Events<'a> {
+    events: Vec<EventResponse<'a>>,
+}
+
 /// `GET /v1/jeroboam/events?after=&cluster=&limit=`
-pub(crate) async fn list(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Events<'static>>, Error> {
     call.allow(RULE)?;
     let limit = super::limit(call)?;
     let after = match call.query.get("after") {
@@ -72,5 +79,5 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Reply, Error> {
             query::of_cluster(view, cluster, after, limit)?
         }
     };
-    Reply::ok(&Listing { name: "events", rows: events.iter().map(EventResponse::from).collect(), next: None })
+    Reply::json(&Events { events: events.iter().map(EventResponse::from).collect() })
 }

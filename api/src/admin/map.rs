@@ -18,13 +18,15 @@ use model::{
 };
 use prost::Message;
 use raft::Handle;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The members and the clusters that they own.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
 pub struct Map {
     /// The Raft leader.
     pub leader: Option<u64>,
@@ -36,8 +38,9 @@ pub struct Map {
     pub unowned: u64,
 }
 
-/// A member in a [`Map`].
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// A member in the ownership map.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Carrier")]
 pub struct MapMember {
     /// Its number.
     pub member: u64,
@@ -51,9 +54,9 @@ pub struct MapMember {
     pub drivers: Vec<String>,
     /// Whether it is being drained.
     pub draining: bool,
-    /// Milliseconds since it last requested its lease; absent if unknown.
+    /// Milliseconds since it last requested its lease; null if unknown.
     pub lease_age_ms: Option<u64>,
-    /// Whether its lease is withheld until its clusters have moved; absent if unknown.
+    /// Whether its lease is withheld until its clusters have moved; null if unknown.
     pub suspect: Option<bool>,
     /// The number of clusters it owns.
     pub clusters: u64,
@@ -61,8 +64,9 @@ pub struct MapMember {
     pub pinned: u64,
 }
 
-/// A cluster in a [`Map`].
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// A cluster in the ownership map.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Owned")]
 pub struct MapCluster {
     /// Its id.
     pub cluster: uuid::Uuid,

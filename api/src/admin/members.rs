@@ -1,10 +1,11 @@
 //! Raft group membership: join tokens, promotion, removal, draining and leadership transfer.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::time::Duration;
 
-use http::{StatusCode, header};
+use http::header;
 use model::{Command, MemberId, command::MemberDrain};
 use raft::Write;
+use schemars::JsonSchema;
 use serde::Serialize;
 use tokio::time::Instant;
 
@@ -15,7 +16,6 @@ use crate::{
     rest::{
         call::Call,
         decode::{Fields, fields::shortened},
-        page::Listing,
         reply::Reply,
         time::Timestamp,
     },
@@ -28,7 +28,8 @@ fn change_deadline() -> Instant {
     Instant::now() + CHANGE
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Member")]
 struct MemberResponse {
     member: u64,
     name: String,
@@ -51,8 +52,14 @@ struct MemberResponse {
     silence_ms: Option<u64>,
 }
 
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+pub(crate) struct Members {
+    members: Vec<MemberResponse>,
+}
+
 /// `GET /v1/jeroboam/members`
-pub(crate) async fn list(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Members>, Error> {
     call.allow(RULE)?;
     let members = mservice::members(call).await?;
     let status = call.app.handle.status();
@@ -85,23 +92,24 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Reply, Error> {
             silence_ms: peer.and_then(|peer| peer.silence).map(|silence| u64::try_from(silence.as_millis()).unwrap_or(u64::MAX)),
         }
     });
-    Reply::ok(&Listing { name: "members", rows: rows.collect(), next: None })
+    Reply::json(&Members { members: rows.collect() })
 }
 
-#[derive(Serialize)]
-struct Token {
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+pub(crate) struct Token {
     token: String,
     member: u64,
     seconds: u64,
 }
 
 /// `POST /v1/jeroboam/members/token`: creates a join token for one new member.
-pub(crate) async fn token(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn token(call: &Call<'_>) -> Result<Reply<Token, 201>, Error> {
     call.allow(RULE)?;
     call.no_body()?;
     let life = call.app.settings.join_token_life;
     let token = call.app.handle.create_token(life, call.deadline).await?;
-    let reply = Reply::json(StatusCode::CREATED, &Token { token: token.to_string(), member: token.member.0, seconds: life.as_secs() })?;
+    let reply = Reply::json(&Token { token: token.to_string(), member: token.member.0, seconds: life.as_secs() })?;
     Ok(reply.with(header::CACHE_CONTROL, "no-store"))
 }
 
@@ -112,17 +120,18 @@ fn member(call: &Call<'_>) -> Result<MemberId, Error> {
     text.parse().map(MemberId).map_err(|_| Error::missing(format!("there is no member {}", shortened(text))))
 }
 
-#[derive(Serialize)]
-struct Done {
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+pub(crate) struct Done {
     member: u64,
 }
 
-fn done(member: MemberId) -> Result<Reply, Error> {
-    Reply::ok(&Done { member: member.0 })
+fn done(member: MemberId) -> Result<Reply<Done>, Error> {
+    Reply::json(&Done { member: member.0 })
 }
 
 /// `POST /v1/jeroboam/members/{member}/promote`
-pub(crate) async fn promote(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn promote(call: &Call<'_>) -> Result<Reply<Done>, Error> {
     call.allow(RULE)?;
     let member = known(call)?;
     call.app.handle.promote(member, change_deadline()).await?;
@@ -130,7 +139,7 @@ pub(crate) async fn promote(call: &Call<'_>) -> Result<Reply, Error> {
 }
 
 /// `POST /v1/jeroboam/members/{member}/demote`
-pub(crate) async fn demote(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn demote(call: &Call<'_>) -> Result<Reply<Done>, Error> {
     call.allow(RULE)?;
     let member = known(call)?;
     call.app.handle.demote(member, change_deadline()).await?;
@@ -138,7 +147,7 @@ pub(crate) async fn demote(call: &Call<'_>) -> Result<Reply, Error> {
 }
 
 /// `POST /v1/jeroboam/members/{member}/remove`
-pub(crate) async fn remove(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn remove(call: &Call<'_>) -> Result<Reply<Done>, Error> {
     call.allow(RULE)?;
     let member = member(call)?;
     call.app.handle.remove(member, change_deadline()).await?;
@@ -156,7 +165,7 @@ fn known(call: &Call<'_>) -> Result<MemberId, Error> {
     }
 }
 
-async fn set_draining(call: &Call<'_>, draining: bool) -> Result<Reply, Error> {
+async fn set_draining(call: &Call<'_>, draining: bool) -> Result<Reply<Done>, Error> {
     call.allow(RULE)?;
     let member = member(call)?;
     let write = Write::system(Command::MemberDrain(MemberDrain { member: member.0, draining }));
@@ -166,12 +175,12 @@ async fn set_draining(call: &Call<'_>, draining: bool) -> Result<Reply, Error> {
 }
 
 /// `POST /v1/jeroboam/members/{member}/drain`
-pub(crate) async fn drain(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn drain(call: &Call<'_>) -> Result<Reply<Done>, Error> {
     set_draining(call, true).await
 }
 
 /// `POST /v1/jeroboam/members/{member}/undrain`
-pub(crate) async fn undrain(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn undrain(call: &Call<'_>) -> Result<Reply<Done>, Error> {
     set_draining(call, false).await
 }
 
@@ -184,8 +193,14 @@ pub(crate) fn declare_transfer(fields: &mut Fields) {
     read_transfer(fields);
 }
 
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+pub(crate) struct Leader {
+    leader: Option<u64>,
+}
+
 /// `POST /v1/jeroboam/transfer-leader` with `{"to": <member>}`, or nothing for the most advanced voter.
-pub(crate) async fn transfer_leader(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn transfer_leader(call: &Call<'_>) -> Result<Reply<Leader>, Error> {
     call.allow(RULE)?;
     let to = if call.body.is_empty() {
         None
@@ -197,5 +212,5 @@ pub(crate) async fn transfer_leader(call: &Call<'_>) -> Result<Reply, Error> {
     };
     call.app.handle.transfer_leader(to, call.deadline).await?;
     let leader = call.app.handle.leadership().borrow().leader;
-    Reply::ok(&BTreeMap::from([("leader", leader.map(|leader| leader.0))]))
+    Reply::json(&Leader { leader: leader.map(|leader| leader.0) })
 }

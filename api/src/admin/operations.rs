@@ -6,17 +6,17 @@ use model::{
     command::ClusterReset,
     operation::{Operation, query, stuck::stuck},
 };
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::RULE;
 use crate::{
     error::Error,
-    resource::operation::current::{LeftoverResponse, left, to_response},
+    resource::operation::current::{LeftoverResponse, Operations, left, to_response},
     resource::operation::times::{self, Moment},
     rest::{
         call::{Call, ident, require_one},
         decode::Fields,
-        page::Listing,
         reply::Reply,
         time::Timestamp,
     },
@@ -27,7 +27,7 @@ const SCAN_MAX: usize = 100_000;
 
 /// `GET /v1/jeroboam/operations?cluster=&stuck=`: a cluster's latest operations in order of acceptance, or all open ones. A deleted
 /// cluster is found by id.
-pub(crate) async fn list(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Operations<'static>>, Error> {
     call.allow(RULE)?;
     let limit = super::limit(call)?;
     let only_stuck = call.query.flag("stuck")?.unwrap_or(false);
@@ -36,7 +36,7 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Reply, Error> {
     if only_stuck { call.scanner().whole(select).await? } else { select() }
 }
 
-fn select(call: &Call<'_>, view: &dyn model::View, limit: usize, only_stuck: bool) -> Result<Reply, Error> {
+fn select(call: &Call<'_>, view: &dyn model::View, limit: usize, only_stuck: bool) -> Result<Reply<Operations<'static>>, Error> {
     let now = Moment::now(&call.app.handle);
     let mut operations: Vec<Operation> = match call.query.get("cluster") {
         None => query::all_open(view, if only_stuck { SCAN_MAX } else { limit })?,
@@ -61,11 +61,11 @@ fn select(call: &Call<'_>, view: &dyn model::View, limit: usize, only_stuck: boo
         operations.drain(..surplus);
     }
     let rows = operations.iter().map(|operation| to_response(view, operation, now)).collect::<Result<_, _>>()?;
-    Reply::ok(&Listing { name: "operations", rows, next: None })
+    Reply::json(&Operations { operations: rows })
 }
 
 /// The resources that a forced deletion left behind.
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 pub(super) struct Orphans<'a> {
     operation: uuid::Uuid,
     cluster: uuid::Uuid,
@@ -90,8 +90,9 @@ impl<'a> Orphans<'a> {
     }
 }
 
-#[derive(Serialize)]
-struct Reset {
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+pub(crate) struct Reset {
     cluster: uuid::Uuid,
     status: &'static str,
 }
@@ -109,7 +110,7 @@ pub(crate) fn declare_fields(fields: &mut Fields) {
 }
 
 /// `POST /v1/jeroboam/clusters/{cluster}/reset-status` with `{"status": "UPDATE_COMPLETE", "reason": "…"}`
-pub(crate) async fn reset(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn reset(call: &Call<'_>) -> Result<Reply<Reset>, Error> {
     call.allow(RULE)?;
     let mut fields = call.fields()?;
     let (word, reason) = read_reset(&mut fields);
@@ -119,11 +120,11 @@ pub(crate) async fn reset(call: &Call<'_>) -> Result<Reply, Error> {
     let name = call.param(0);
     let reading = call.read_newest().await?;
     if let Some(applied) = call.prior_outcome(&reading)? {
-        return Ok(Reply::ok(&Reset { cluster: applied.object(), status: status.word() })?.replayed(true));
+        return Ok(Reply::json(&Reset { cluster: applied.object(), status: status.word() })?.replayed(true));
     }
     let cluster = require_one(cluster::query::find(&*reading.view, ident(name), Scope::All)?, "cluster", name)?;
     drop(reading);
     let command = ClusterReset { id: cluster.id, status: status.into(), reason };
     let applied = call.write(Command::ClusterReset(command)).await?;
-    Ok(Reply::ok(&Reset { cluster: applied.object(), status: status.word() })?.replayed(applied.replayed))
+    Ok(Reply::json(&Reset { cluster: applied.object(), status: status.word() })?.replayed(applied.replayed))
 }

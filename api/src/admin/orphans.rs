@@ -15,6 +15,7 @@ use model::{
 };
 use prost::Message;
 use raft::Handle;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -31,7 +32,8 @@ const SCAN_TIMEOUT: Duration = Duration::from_secs(12);
 const RESPONSE_RESERVE: Duration = Duration::from_millis(200);
 
 /// The merged scan results of all members.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(description = "")]
 pub struct Outside {
     /// Resources whose cluster no longer exists and, after a restore, containers and workloads that are not in the backup.
     pub strays: Vec<Row>,
@@ -40,7 +42,8 @@ pub struct Outside {
 }
 
 /// A tagged resource that the state does not know.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Stray")]
 pub struct Row {
     /// The cluster whose tag it carries.
     pub cluster: uuid::Uuid,
@@ -94,15 +97,16 @@ fn row(member: u64, thing: Orphan) -> Row {
     Row { cluster: thing.cluster.uuid(), driver: thing.driver, what: thing.what, name: thing.name, id: thing.id, member }
 }
 
-#[derive(Serialize)]
-struct OrphansResponse<'a> {
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+pub(crate) struct OrphansResponse<'a> {
     orphans: Vec<Orphans<'a>>,
     #[serde(flatten)]
     outside: Outside,
 }
 
 /// `GET /v1/jeroboam/orphans`
-pub(crate) async fn show(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<OrphansResponse<'static>>, Error> {
     call.allow(RULE)?;
     let limit = super::limit(call)?;
     let reading = call.read().await?;
@@ -110,7 +114,7 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply, Error> {
     let members = member::query::all(&*reading.view)?;
     drop(reading);
     let outside = outside(&call.app.handle, &members, call.deadline - RESPONSE_RESERVE).await;
-    Reply::ok(&OrphansResponse { orphans: operations.iter().map(Orphans::of).collect(), outside })
+    Reply::json(&OrphansResponse { orphans: operations.iter().map(Orphans::of).collect(), outside })
 }
 
 #[cfg(test)]

@@ -9,12 +9,13 @@ use model::{
     peer::plan::{PlanRequest, Question},
 };
 use raft::Handle;
+use schemars::JsonSchema;
 use serde::Serialize;
 use tokio::time::Instant;
 
 use super::{
     RULE,
-    map::{leases, map},
+    map::{Map, leases, map},
     plan::plan,
 };
 use crate::{
@@ -30,7 +31,7 @@ use crate::{
 const REMARK: Duration = Duration::from_secs(1);
 
 /// `GET /v1/jeroboam/ownership?member=`: the ownership map, optionally for one member (0: unowned clusters).
-pub(crate) async fn list(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Map>, Error> {
     call.allow(RULE)?;
     let member = call.query.get("member").map(|text| super::number("member", text)).transpose()?;
     let leases = leases(&call.app.handle, call.deadline).await;
@@ -41,7 +42,7 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Reply, Error> {
         if let Some(member) = member {
             map.ownership.retain(|row| row.member.unwrap_or(0) == member);
         }
-        Reply::ok(&map)
+        Reply::json(&map)
     };
     call.scanner().whole(reply).await?
 }
@@ -53,8 +54,8 @@ fn found(view: &(impl View + ?Sized), name: &str) -> Result<ClusterId, Error> {
     })
 }
 
-#[derive(Serialize)]
-struct Pinned {
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Pinned {
     cluster: uuid::Uuid,
     pin: Option<u64>,
     /// The reason why the pin is currently not satisfied.
@@ -68,13 +69,13 @@ pub async fn remark(handle: &Handle, cluster: ClusterId, deadline: Instant) -> O
     planned.unmet.into_iter().find(|one| one.cluster == cluster.uuid()).map(|one| one.why)
 }
 
-async fn set(call: &Call<'_>, member: u64) -> Result<Reply, Error> {
+async fn set(call: &Call<'_>, member: u64) -> Result<Reply<Pinned>, Error> {
     let reading = call.read_newest().await?;
     let cluster = found(&*reading.view, call.param(0))?;
     drop(reading);
     call.write(Command::Pin(Pin { cluster, member })).await?;
     let remark = if member == 0 { None } else { remark(&call.app.handle, cluster, call.deadline).await };
-    Reply::ok(&Pinned { cluster: cluster.uuid(), pin: (member != 0).then_some(member), remark })
+    Reply::json(&Pinned { cluster: cluster.uuid(), pin: (member != 0).then_some(member), remark })
 }
 
 /// Reads the member to pin the cluster to.
@@ -90,7 +91,7 @@ pub(crate) fn declare_fields(fields: &mut Fields) {
 }
 
 /// `POST /v1/jeroboam/ownership/{cluster}/pin` with `{"member": <number>}`.
-pub(crate) async fn pin(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn pin(call: &Call<'_>) -> Result<Reply<Pinned>, Error> {
     call.allow(RULE)?;
     let mut fields = call.fields()?;
     let member = read_pin(&mut fields);
@@ -99,7 +100,7 @@ pub(crate) async fn pin(call: &Call<'_>) -> Result<Reply, Error> {
 }
 
 /// `POST /v1/jeroboam/ownership/{cluster}/unpin`
-pub(crate) async fn unpin(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn unpin(call: &Call<'_>) -> Result<Reply<Pinned>, Error> {
     call.allow(RULE)?;
     call.no_body()?;
     set(call, 0).await

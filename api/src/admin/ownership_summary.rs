@@ -7,6 +7,7 @@ use model::{
     cluster::{self, Cluster, Health},
     ownership,
 };
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::RULE;
@@ -22,8 +23,9 @@ const LISTED_MAX: usize = 500;
 const BATCH_SIZE: usize = 128;
 
 /// A cluster's status and health in one word. A status that is failed or in progress takes precedence over the health.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
+#[schemars(inline)]
 enum Condition {
     Failed,
     InProgress,
@@ -45,14 +47,16 @@ impl Condition {
     }
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "ConditionCount")]
 struct Count {
     member: Option<u64>,
     condition: Condition,
     clusters: u64,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "ClusterCondition")]
 struct Listed {
     cluster: uuid::Uuid,
     name: String,
@@ -60,11 +64,12 @@ struct Listed {
     condition: Condition,
 }
 
-#[derive(Serialize)]
-struct Summary {
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+pub(crate) struct Summary {
     total: usize,
     counts: Vec<Count>,
-    /// In order of creation; null if there are more than [`LISTED_MAX`].
+    /// In order of creation; null if there are too many to list.
     clusters: Option<Vec<Listed>>,
 }
 
@@ -74,7 +79,7 @@ fn describe(view: &dyn View, cluster: Cluster) -> Result<Listed, Fault> {
 }
 
 /// `GET /v1/jeroboam/ownership/summary`
-pub(crate) async fn show(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<Summary>, Error> {
     call.allow(RULE)?;
     let reading = call.read().await?;
     let (mut total, mut listed) = (0, Vec::new());
@@ -96,5 +101,5 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply, Error> {
     };
     call.scanner().run(step).await?;
     let counts = counts.into_iter().map(|((member, condition), clusters)| Count { member, condition, clusters }).collect();
-    Reply::ok(&Summary { total, counts, clusters: (total <= LISTED_MAX).then_some(listed) })
+    Reply::json(&Summary { total, counts, clusters: (total <= LISTED_MAX).then_some(listed) })
 }

@@ -9,6 +9,7 @@ use model::peer::{
 };
 use prost::Message;
 use raft::Handle;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -19,7 +20,8 @@ use crate::{
 };
 
 /// A placement plan.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Plan")]
 pub struct Planned {
     /// The plan as human-readable text.
     pub text: String,
@@ -36,7 +38,8 @@ pub struct Planned {
 }
 
 /// One move.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Move")]
 pub struct PlannedRow {
     /// The cluster.
     pub cluster: uuid::Uuid,
@@ -55,7 +58,8 @@ pub struct PlannedRow {
 }
 
 /// One member in a plan.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Seat")]
 pub struct PlannedMember {
     /// Its number.
     pub member: u64,
@@ -76,7 +80,7 @@ pub struct PlannedMember {
 }
 
 /// A note about a cluster.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Remark {
     /// The cluster.
     pub cluster: uuid::Uuid,
@@ -165,7 +169,7 @@ async fn ask(handle: &Handle, method: &str, body: Bytes, deadline: Instant) -> R
 }
 
 /// `GET /v1/jeroboam/plan?goal=even&without=<member>&drain=<member>`: shows a plan without executing it.
-pub(crate) async fn show(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<Planned>, Error> {
     call.allow(RULE)?;
     let limit = u32::try_from(super::limit(call)?).unwrap_or(u32::MAX);
     let number = |name: &str| {
@@ -187,12 +191,12 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply, Error> {
     if !known {
         return Err(Error::missing(format!("there is no member {member}")));
     }
-    Reply::ok(&plan(&call.app.handle, PlanRequest { question: question.into(), member, limit }, call.deadline).await?)
+    Reply::json(&plan(&call.app.handle, PlanRequest { question: question.into(), member, limit }, call.deadline).await?)
 }
 
 /// `POST /v1/jeroboam/rebalance`: starts a rebalance and returns its plan.
-pub(crate) async fn even(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn even(call: &Call<'_>) -> Result<Reply<Planned>, Error> {
     call.allow(RULE)?;
     call.no_body()?;
-    Reply::ok(&rebalance(&call.app.handle, call.deadline).await?)
+    Reply::json(&rebalance(&call.app.handle, call.deadline).await?)
 }

@@ -1,15 +1,21 @@
 //! Shows the progress of event sinks, and removes abandoned ones.
 
 use model::{Command, command::SinkClose, event, meta::Meta, sink::query};
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::RULE;
 use crate::{
     error::Error,
-    rest::{call::Call, reply::Reply, time::Timestamp},
+    rest::{
+        call::Call,
+        reply::{NoContent, Reply},
+        time::Timestamp,
+    },
 };
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Sink")]
 struct SinkResponse<'a> {
     name: &'a str,
     /// The log index up to which events were delivered.
@@ -23,8 +29,9 @@ struct SinkResponse<'a> {
     opened_at: Timestamp,
 }
 
-#[derive(Serialize)]
-struct Listing<'a> {
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+pub(crate) struct Sinks<'a> {
     sinks: Vec<SinkResponse<'a>>,
     /// Events currently stored.
     events: u64,
@@ -35,7 +42,7 @@ struct Listing<'a> {
 }
 
 /// `GET /v1/jeroboam/sinks`
-pub(crate) async fn list(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Sinks<'static>>, Error> {
     call.allow(RULE)?;
     let reading = call.read().await?;
     let meta = Meta::read(&*reading.view)?;
@@ -49,11 +56,11 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Reply, Error> {
         lost: sink.lost,
         opened_at: Timestamp(sink.opened_ms),
     });
-    Reply::ok(&Listing { sinks: rows.collect(), events: meta.events, keep, backlog })
+    Reply::json(&Sinks { sinks: rows.collect(), events: meta.events, keep, backlog })
 }
 
 /// `DELETE /v1/jeroboam/sinks/{sink}`: stops retaining events for a sink. One that is still configured reopens as a new sink.
-pub(crate) async fn close(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn close(call: &Call<'_>) -> Result<NoContent, Error> {
     call.allow(RULE)?;
     call.write(Command::SinkClose(SinkClose { name: call.param(0).to_owned() })).await?;
     Ok(Reply::nothing())

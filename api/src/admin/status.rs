@@ -1,8 +1,8 @@
 //! This member's local status, state digest and snapshots.
 
-use http::StatusCode;
 use model::{member, ownership::query::by_member};
 use raft::Consistency;
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::RULE;
@@ -14,8 +14,9 @@ use crate::{
 /// Clusters counted at most.
 const OWNED_MAX: usize = 1_000_000;
 
-#[derive(Serialize)]
-struct StatusResponse {
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Status")]
+pub(crate) struct StatusResponse {
     member: u64,
     name: String,
     cluster: uuid::Uuid,
@@ -47,7 +48,7 @@ struct StatusResponse {
 }
 
 /// `GET /v1/jeroboam/status`: works without a leader.
-pub(crate) async fn show(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<StatusResponse>, Error> {
     call.allow(RULE)?;
     let handle = &call.app.handle;
     let status = handle.status();
@@ -83,33 +84,35 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply, Error> {
         owned,
         pending_writes: status.pending_writes,
     };
-    Reply::ok(&response)
+    Reply::json(&response)
 }
 
-#[derive(Serialize)]
-struct Digest {
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+pub(crate) struct Digest {
     applied: u64,
     digest: String,
 }
 
 /// `GET /v1/jeroboam/digest`: equal on all members at the same index. Reads the whole state.
-pub(crate) async fn digest(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn digest(call: &Call<'_>) -> Result<Reply<Digest>, Error> {
     call.allow(RULE)?;
     let (applied, digest) = call.scanner().whole(|| call.app.handle.digest()).await??;
-    Reply::ok(&Digest { applied, digest })
+    Reply::json(&Digest { applied, digest })
 }
 
 /// `POST /v1/jeroboam/snapshot`
-pub(crate) async fn snapshot(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn snapshot(call: &Call<'_>) -> Result<Reply<Taken>, Error> {
     call.allow(RULE)?;
     call.no_body()?;
     call.app.handle.compact().await?;
     let status = call.app.handle.status();
-    Reply::json(StatusCode::OK, &Taken { snapshot: status.snapshot, purged: status.purged })
+    Reply::json(&Taken { snapshot: status.snapshot, purged: status.purged })
 }
 
-#[derive(Serialize)]
-struct Taken {
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+pub(crate) struct Taken {
     snapshot: u64,
     purged: u64,
 }

@@ -1,12 +1,15 @@
 //! The console's page, scripts and styles, embedded in the binary.
 
 use axum::body::Body;
-use http::{StatusCode, header};
+use http::header;
 
 use super::{require_enabled, session};
 use crate::{
     error::Error,
-    rest::{call::Call, reply::Reply},
+    rest::{
+        call::Call,
+        reply::{MediaType, Raw, Reply},
+    },
 };
 
 /// Allows only this member's own files and API. Trusted Types without a policy make the browser reject every string that is assigned
@@ -40,7 +43,7 @@ const ASSETS: &[(&str, &str)] = embed![
 ];
 
 /// `GET /console`
-pub(crate) async fn page(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn page(call: &Call<'_>) -> Result<Reply<Raw<File>>, Error> {
     require_enabled(call)?;
     let login = if session::keystone(call).is_some() { "keystone" } else { "token" };
     let page = PAGE.replace("{prefix}", path_prefix(&call.base)).replace("{login}", login);
@@ -48,7 +51,7 @@ pub(crate) async fn page(call: &Call<'_>) -> Result<Reply, Error> {
 }
 
 /// `GET /console/assets/{file}`
-pub(crate) async fn asset(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn asset(call: &Call<'_>) -> Result<Reply<Raw<File>>, Error> {
     require_enabled(call)?;
     let (name, text) = ASSETS.iter().find(|(name, _)| *name == call.param(0)).ok_or_else(Error::path)?;
     let content_type = match name.rsplit('.').next() {
@@ -65,9 +68,17 @@ fn path_prefix(base: &str) -> &str {
     host_and_path.find('/').and_then(|start| host_and_path.get(start..)).unwrap_or_default()
 }
 
+/// A file of the console. Each response names the exact type.
+pub(crate) enum File {}
+
+impl MediaType for File {
+    const NAME: &'static str = "application/octet-stream";
+}
+
 /// The files are not cached, because their names stay the same across an upgrade.
-fn reply(content_type: &'static str, body: Body) -> Reply {
-    Reply::of(StatusCode::OK, content_type, body)
+fn reply(content_type: &'static str, body: Body) -> Reply<Raw<File>> {
+    Reply::raw(body)
+        .with(header::CONTENT_TYPE, content_type)
         .with(header::CONTENT_SECURITY_POLICY, CONTENT_SECURITY_POLICY)
         .with(header::X_CONTENT_TYPE_OPTIONS, "nosniff")
         .with(header::REFERRER_POLICY, "no-referrer")

@@ -5,15 +5,20 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use http::{HeaderName, HeaderValue, Method, StatusCode, header};
+use http::{HeaderName, HeaderValue, Method, header};
 use openstack::{Credentials, DomainRef, Scope, Secret, Target, User};
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::require_enabled;
 use crate::{
     auth::{Caller, Identity, Keystone},
     error::Error,
-    rest::{call::Call, decode::Fields, reply::Reply},
+    rest::{
+        call::Call,
+        decode::Fields,
+        reply::{NoContent, Reply},
+    },
 };
 
 const SUBJECT_TOKEN: HeaderName = HeaderName::from_static("x-subject-token");
@@ -69,13 +74,13 @@ async fn ask<T>(keystone: &Keystone, calls: impl Future<Output = Result<T, opens
     Err(Error::busy("the identity service is unavailable; retry later"))
 }
 
-#[derive(Serialize)]
-struct Issued<'a> {
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Issued<'a> {
     token: &'a str,
 }
 
 /// `POST /console/login`: exchanges a password or an application credential for a Keystone token.
-pub(crate) async fn login(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn login(call: &Call<'_>) -> Result<Reply<Issued<'static>, 201>, Error> {
     let keystone = require_keystone(call)?;
     let mut fields = call.fields()?;
     let credentials = read_credentials(&mut fields);
@@ -89,12 +94,12 @@ pub(crate) async fn login(call: &Call<'_>) -> Result<Reply, Error> {
         }
     });
     let granted = granted.await?.ok_or_else(|| Error::unauthenticated("Keystone rejected these credentials."))?;
-    let reply = Reply::json(StatusCode::CREATED, &Issued { token: granted.secret.expose() })?;
+    let reply = Reply::json(&Issued { token: granted.secret.expose() })?;
     Ok(reply.with(header::CACHE_CONTROL, "no-store"))
 }
 
 /// `POST /console/logout`: revokes the caller's token in Keystone, with that token's own authority.
-pub(crate) async fn logout(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn logout(call: &Call<'_>) -> Result<NoContent, Error> {
     let keystone = require_keystone(call)?;
     call.no_body()?;
     let mut subject = HeaderValue::try_from(call.token.expose()).map_err(Error::internal)?;
@@ -112,8 +117,8 @@ pub(crate) async fn logout(call: &Call<'_>) -> Result<Reply, Error> {
     Ok(Reply::nothing())
 }
 
-#[derive(Serialize)]
-struct Session<'a> {
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Session<'a> {
     user_id: &'a str,
     user_name: &'a str,
     project_id: &'a str,
@@ -127,7 +132,7 @@ struct Session<'a> {
 }
 
 /// `GET /console/session`: the caller, and what the policy lets it do.
-pub(crate) async fn show(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<Session<'static>>, Error> {
     require_enabled(call)?;
     let Caller { user_id, user_name, project_id, project_name, .. } = &*call.caller;
     let session = Session {
@@ -139,5 +144,5 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply, Error> {
         operator: call.allow("jeroboam:admin").is_ok(),
         allowed: ACTIONS.into_iter().map(|rule| (rule, call.allow_any(rule).is_ok())).collect(),
     };
-    Ok(Reply::ok(&session)?.with(header::CACHE_CONTROL, "no-store"))
+    Ok(Reply::json(&session)?.with(header::CACHE_CONTROL, "no-store"))
 }

@@ -1,4 +1,4 @@
-//! The documentation of a route that the route table lacks: request body, responses and summary.
+//! The documentation of a route that the route table lacks: request body and summary.
 
 use crate::rest::decode::Fields;
 
@@ -21,25 +21,20 @@ pub(super) struct Line {
     /// Method and path, as in the route table.
     pub(super) route: &'static str,
     pub(super) body: Body,
-    /// `200 Cluster; 202 {uuid: uuid}; 204; 200 *text/plain`.
-    pub(super) answers: &'static str,
     pub(super) summary: &'static str,
 }
 
-/// A schema's name and its fields, in the syntax of `notation`.
-pub(super) type Named = (&'static str, &'static str);
-
 /// Documents a route without a body.
-pub(super) const fn plain(route: &'static str, answers: &'static str, summary: &'static str) -> Line {
-    Line { route, body: Body::None, answers, summary }
+pub(super) const fn plain(route: &'static str, summary: &'static str) -> Line {
+    Line { route, body: Body::None, summary }
 }
 
 /// Documents a route that takes an object.
-pub(super) const fn fields(route: &'static str, read: fn(&mut Fields), answers: &'static str, summary: &'static str) -> Line {
-    Line { route, body: Body::Fields(read), answers, summary }
+pub(super) const fn fields(route: &'static str, read: fn(&mut Fields), summary: &'static str) -> Line {
+    Line { route, body: Body::Fields(read), summary }
 }
 
 /// Documents a route that takes a JSON Patch.
-pub(super) const fn patch(route: &'static str, answers: &'static str, summary: &'static str) -> Line {
-    Line { route, body: Body::Patch, answers, summary }
+pub(super) const fn patch(route: &'static str, summary: &'static str) -> Line {
+    Line { route, body: Body::Patch, summary }
 }

@@ -1,18 +1,17 @@
 //! The OpenAPI 3.1 document (`GET /openapi.json`) and its HTML viewer (`GET /docs`).
 //!
 //! The document is built on first use from three sources: the route table (paths, methods, query parameters, authentication); the body
-//! readers, which report the fields they read ([`crate::rest::decode::Fields::known`]); and the response schemas in [`current`] and
-//! [`classic`]. The tests check every response they receive against those schemas, field by field.
+//! readers, which report the fields they read ([`crate::rest::decode::Fields::known`]); and the handlers' return types, from which the
+//! statuses and response schemas are derived ([`crate::rest::reply`]). [`current`] and [`classic`] add a summary and name the reader of
+//! each route. The tests check every response they receive against the document, field by field.
 //!
-//! A derive macro would not fit: bodies are decoded leniently (numbers and booleans as strings, all errors at once), and most responses
-//! are serialized manually because they vary by microversion.
+//! Request schemas are not derived, because bodies are decoded leniently: numbers and booleans as strings, and all errors at once.
 //!
 //! The viewer is one self-contained file, so it works without internet access.
 
 mod classic;
 mod current;
 mod line;
-mod notation;
 mod operation;
 
 use std::sync::LazyLock;
@@ -20,15 +19,20 @@ use std::sync::LazyLock;
 use axum::body::Body;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
-use http::{HeaderName, StatusCode, header};
+use http::{HeaderName, header};
+use schemars::generate::SchemaSettings;
 use serde_json::{Map, Value, json};
 use sha2::{Digest as _, Sha256};
 
 use crate::{
     error::Error,
-    rest::{call::Call, reply::Reply, router::ROUTES},
+    rest::{
+        call::Call,
+        reply::{MediaType, Raw, Reply},
+        router::ROUTES,
+    },
 };
-use line::{Line, Named};
+use line::Line;
 
 /// The viewer. Its only script is between the tags in [`SCRIPT`].
 const PAGE: &str = include_str!("docs.html");
@@ -47,24 +51,31 @@ static PAGE_POLICY: LazyLock<String> = LazyLock::new(|| {
     )
 });
 
+/// JSON without a schema.
+pub(crate) enum AnyJson {}
+
+impl MediaType for AnyJson {
+    const NAME: &'static str = "application/json";
+}
+
+pub(crate) enum Html {}
+
+impl MediaType for Html {
+    const NAME: &'static str = "text/html; charset=utf-8";
+}
+
 /// `GET /openapi.json`
-pub(crate) async fn document(_: &Call<'_>) -> Result<Reply, Error> {
-    Ok(Reply::of(StatusCode::OK, "application/json", Body::from(DOCUMENT.clone())).with(header::CACHE_CONTROL, "no-cache"))
+pub(crate) async fn document(_: &Call<'_>) -> Result<Reply<Raw<AnyJson>>, Error> {
+    Ok(Reply::raw(Body::from(DOCUMENT.clone())).with(header::CACHE_CONTROL, "no-cache"))
 }
 
 /// `GET /docs`
-pub(crate) async fn page(_: &Call<'_>) -> Result<Reply, Error> {
-    Ok(Reply::of(StatusCode::OK, "text/html; charset=utf-8", Body::from(PAGE))
-        .with(POLICY, &PAGE_POLICY)
-        .with(header::CACHE_CONTROL, "no-cache"))
+pub(crate) async fn page(_: &Call<'_>) -> Result<Reply<Raw<Html>>, Error> {
+    Ok(Reply::raw(Body::from(PAGE)).with(POLICY, &PAGE_POLICY).with(header::CACHE_CONTROL, "no-cache"))
 }
 
 fn lines() -> impl Iterator<Item = &'static Line> {
     current::LINES.iter().chain(classic::LINES)
-}
-
-fn named() -> impl Iterator<Item = &'static Named> {
-    current::SCHEMAS.iter().chain(classic::SCHEMAS)
 }
 
 fn body_links() -> impl Iterator<Item = &'static (&'static str, &'static str, &'static str)> {
@@ -72,16 +83,17 @@ fn body_links() -> impl Iterator<Item = &'static (&'static str, &'static str, &'
 }
 
 fn document_of_all() -> Value {
+    let settings = SchemaSettings::draft2020_12().for_serialize().with(|settings| settings.definitions_path = "/components/schemas".into());
+    let mut generator = settings.into_generator();
     let mut paths: Map<String, Value> = Map::new();
     for route in ROUTES {
-        let described = operation::operation(route);
+        let described = operation::operation(route, &mut generator);
         let path = paths.entry(route.path).or_insert_with(|| json!({}));
         if let Some(path) = path.as_object_mut() {
             path.insert(route.verb.word().to_lowercase(), described);
         }
     }
-    let mut schemas: Map<String, Value> =
-        named().map(|(name, fields)| ((*name).to_owned(), notation::object(fields).unwrap_or_default())).collect();
+    let mut schemas = generator.take_definitions(true);
     schemas.insert("Patch".to_owned(), operation::patch_schema());
     json!({
         "openapi": "3.1.0",
@@ -117,17 +129,16 @@ mod tests {
 
     #[test]
     fn schemas_parse_and_references_resolve() {
-        for (name, fields) in named() {
-            assert!(notation::object(fields).is_some(), "{name}");
-        }
         let document = document_of_all();
         let mut names = BTreeSet::new();
         references(&document, &mut names);
         for name in &names {
             assert!(document.pointer(name.trim_start_matches('#')).is_some(), "{name}");
         }
-        for (name, _) in named() {
+        for name in document["components"]["schemas"].as_object().unwrap().keys() {
             assert!(names.contains(&format!("#/components/schemas/{name}")), "nothing needs {name}");
+            // The generator numbers the second type with a name, and which is second depends on the order of the routes.
+            assert!(!name.ends_with(|last: char| last.is_ascii_digit()), "two types have the schema name of {name}");
         }
     }
 

@@ -1,23 +1,28 @@
 //! Builds the OpenAPI operation of a route: parameters, request body, responses and links.
 
+use schemars::SchemaGenerator;
 use serde_json::{Map, Value, json};
 
 use super::{
     body_links,
     line::{Body, Line},
-    lines, notation,
+    lines,
 };
-use crate::rest::{
-    decode::{
-        Fields,
-        fields::{Kind, Note},
+use crate::{
+    error::ErrorResponse,
+    rest::{
+        decode::{
+            Fields,
+            fields::{Kind, Note},
+        },
+        reply::{Content, Declared},
+        router::{Form, ROUTES, Route, Verb},
+        version,
     },
-    router::{Form, ROUTES, Route, Verb},
-    version,
 };
 
-/// Returns the operation object of a route.
-pub(super) fn operation(route: &Route) -> Value {
+/// Returns the operation object of a route. `generator` collects the schemas that it refers to.
+pub(super) fn operation(route: &Route, generator: &mut SchemaGenerator) -> Value {
     let name = name(route);
     let mut operation = Map::new();
     operation.insert("operationId".to_owned(), json!(id(&name)));
@@ -28,7 +33,7 @@ pub(super) fn operation(route: &Route) -> Value {
     if let Some(body) = body(line) {
         operation.insert("requestBody".to_owned(), body);
     }
-    operation.insert("responses".to_owned(), responses(route, line));
+    operation.insert("responses".to_owned(), responses(route, generator));
     if matches!(route.form, Form::Public | Form::PublicVersioned) {
         operation.insert("security".to_owned(), json!([]));
     }
@@ -168,15 +173,14 @@ fn field(note: &Note) -> Value {
     }
 }
 
-fn responses(route: &Route, line: &Line) -> Value {
+fn responses(route: &Route, generator: &mut SchemaGenerator) -> Value {
+    let mut declared = (route.responses)();
+    declared.sort_by_key(|one| one.status);
     let mut responses = Map::new();
-    for (status, answer) in answers(line.answers) {
-        responses.insert(status.to_owned(), response(answer));
-    }
-    if route.supports_dry_run() && !responses.contains_key("200") {
-        responses.insert("200".to_owned(), response("Planned"));
-    } else if route.supports_dry_run() && route.verb == Verb::Patch {
-        responses.insert("200".to_owned(), response(&format!("{} | Planned", response_for_status(line, "200"))));
+    for same_status in declared.chunk_by(|one, other| one.status == other.status) {
+        if let Some(first) = same_status.first() {
+            responses.insert(first.status.to_string(), response(same_status, generator));
+        }
     }
     let links = links(route);
     for status in ["201", "202"] {
@@ -184,35 +188,31 @@ fn responses(route: &Route, line: &Line) -> Value {
             response.insert("links".to_owned(), Value::Object(links.clone()));
         }
     }
-    responses.insert("default".to_owned(), response("Error"));
+    let content = json!({ "application/json": { "schema": generator.subschema_for::<ErrorResponse<'_>>() } });
+    responses.insert("default".to_owned(), json!({ "description": "The request failed; the body gives the reason.", "content": content }));
     Value::Object(responses)
 }
 
-/// Splits a response list into statuses and their schemas.
-fn answers(text: &str) -> impl Iterator<Item = (&str, &str)> {
-    // A media type may contain `;` itself, so it is always the only response.
-    let parts = if text.contains('*') { vec![text] } else { text.split(';').collect() };
-    parts.into_iter().map(str::trim).filter(|part| !part.is_empty()).map(|part| part.split_once(' ').unwrap_or((part, "")))
-}
-
-fn response_for_status<'l>(line: &'l Line, status: &str) -> &'l str {
-    answers(line.answers).find(|(found, _)| *found == status).map_or("any", |(_, answer)| answer)
-}
-
-fn response(answer: &str) -> Value {
-    let description = match answer {
-        "" => "Success, without a body.",
-        "Error" => "The request failed; the body gives the reason.",
-        _ => "The response body.",
-    };
-    match answer.strip_prefix('*') {
-        _ if answer.is_empty() => json!({ "description": description }),
-        Some(media) => json!({ "description": description, "content": { media: {} } }),
-        None => {
-            let schema = notation::schema(answer).unwrap_or_default();
-            json!({ "description": description, "content": { "application/json": { "schema": schema } } })
+/// Returns the response object of one status, which may have any of these bodies.
+fn response(alternatives: &[Declared], generator: &mut SchemaGenerator) -> Value {
+    let (mut content, mut schemas) = (Map::new(), Vec::new());
+    for alternative in alternatives {
+        match alternative.content {
+            Content::None => {}
+            Content::Json(schema) => schemas.push(schema(generator)),
+            Content::Raw(media_type) => content.extend([(media_type.to_owned(), json!({}))]),
         }
     }
+    let schema = match schemas.as_slice() {
+        [] => None,
+        [only] => Some(json!(only)),
+        several => Some(json!({ "anyOf": several })),
+    };
+    content.extend(schema.map(|schema| ("application/json".to_owned(), json!({ "schema": schema }))));
+    if content.is_empty() {
+        return json!({ "description": "Success, without a body." });
+    }
+    json!({ "description": "The response body.", "content": content })
 }
 
 /// Returns the links from a response's uuid to the routes below its path and to the bodies that take it.
@@ -251,14 +251,15 @@ mod tests {
 
     #[test]
     fn responses_are_selected_by_status() {
-        let all: Vec<_> = answers("201 Thing; 202 {uuid: uuid}; 204").collect();
-        assert_eq!(all, [("201", "Thing"), ("202", "{uuid: uuid}"), ("204", "")]);
-        assert_eq!(answers("200 *a/b; c=d").collect::<Vec<_>>(), [("200", "*a/b; c=d")]);
-        for line in lines() {
-            for (status, answer) in answers(line.answers) {
-                assert!(status.parse::<u16>().is_ok(), "{}", line.route);
-                assert!(answer.is_empty() || answer.starts_with('*') || notation::schema(answer).is_some(), "{}: {answer}", line.route);
-            }
-        }
+        let of = |wanted: &str| responses(ROUTES.iter().find(|route| name(route) == wanted).unwrap(), &mut SchemaGenerator::default());
+        let body = |name: &str| json!({ "$ref": format!("#/$defs/{name}") });
+        let update = of("PATCH /v1/clusters/{cluster}");
+        assert_eq!(update.as_object().unwrap().keys().collect::<Vec<_>>(), ["200", "202", "default"]);
+        assert_eq!(update["200"]["content"]["application/json"]["schema"], body("Planned"));
+        assert_eq!(update["202"]["content"]["application/json"]["schema"], body("Accepted"));
+        let quota = &of("GET /v1/quotas/{project}/{resource}")["200"]["content"]["application/json"]["schema"]["anyOf"];
+        assert_eq!((&quota[0], &quota[1]["type"]), (&body("Quota"), &json!("object")));
+        assert_eq!(of("DELETE /v1/clusters/{cluster}")["204"], json!({ "description": "Success, without a body." }));
+        assert_eq!(of("GET /docs")["200"]["content"], json!({ "text/html; charset=utf-8": {} }));
     }
 }

@@ -3,6 +3,7 @@
 //! An import never overwrites: an object that exists is only compared. A request can therefore be repeated without an idempotency key.
 
 use model::{Actor, Class, Command};
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::{
@@ -33,9 +34,10 @@ impl Timestamps {
 }
 
 /// The result of importing one object.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 #[serde(tag = "result", rename_all = "snake_case")]
-pub(super) enum Imported {
+#[schemars(inline)]
+pub(crate) enum Imported {
     /// It was created, or would be without the dry run.
     Created,
     /// An identical object exists.
@@ -45,8 +47,8 @@ pub(super) enum Imported {
 }
 
 impl Imported {
-    fn reply(&self, call: &Call<'_>) -> Result<Reply, Error> {
-        if call.options.dry_run { dry_run::listed(self) } else { Reply::ok(self) }
+    fn reply(&self, call: &Call<'_>) -> Result<Reply<Imported>, Error> {
+        if call.options.dry_run { dry_run::listed(self) } else { Reply::json(self) }
     }
 }
 
@@ -68,7 +70,10 @@ pub(super) async fn write(call: &Call<'_>, command: Command) -> Result<Imported,
 }
 
 /// Runs `attempt` again if a concurrent import of the same object has won the write; it then finds the object and compares it.
-pub(super) async fn once<F: Future<Output = Result<Imported, Error>>>(call: &Call<'_>, attempt: impl Fn() -> F) -> Result<Reply, Error> {
+pub(super) async fn once<F: Future<Output = Result<Imported, Error>>>(
+    call: &Call<'_>,
+    attempt: impl Fn() -> F,
+) -> Result<Reply<Imported>, Error> {
     match attempt().await {
         Err(error) if error.is(Class::Conflict) => attempt().await?,
         result => result?,

@@ -3,6 +3,7 @@
 //! In each directory, `operations` holds the logic and does not deal with JSON. `current` and `classic` translate between the model and
 //! the JSON of the current API and of the classic API of 2014.
 
+mod accepted;
 pub(crate) mod certificate;
 pub(crate) mod cluster;
 pub(crate) mod container;

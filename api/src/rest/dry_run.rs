@@ -4,10 +4,11 @@
 //! 200 with the resulting cluster and operation, or the refusal that the request would get (quota, status, name, revision). Nothing is
 //! written, so the idempotency key stays unused. Other routes reject the header with 400, so that a real write is never mistaken for one.
 
-use http::{HeaderName, StatusCode};
+use http::HeaderName;
 use model::{Command, Done, DryRun, Entry, Proposal, View, operation::Operation};
 use prost::Message as _;
 use raft::Reading;
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::{
@@ -44,23 +45,30 @@ pub(crate) fn preview<'v>(call: &Call<'_>, view: &'v dyn View, reading: &Reading
     Ok((applied.outcome.into_result()?, state))
 }
 
-#[derive(Serialize)]
-struct Planned<'a, C> {
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Planned<'a> {
     dry_run: bool,
-    cluster: C,
-    /// The operation that would start; `None` if the request only updates the record.
+    /// The cluster that would result, in the format of this API.
+    // Untyped, because released documents declare it so and the two APIs show different fields.
+    cluster: serde_json::Value,
+    /// The operation that would start; null if the request only updates the record.
     operation: Option<OperationResponse<'a>>,
 }
 
 /// Builds the response to a dry run on one cluster.
-pub(crate) async fn answer(call: &Call<'_>, cluster: impl Serialize, planned: Option<&Operation>) -> Result<Reply, Error> {
+pub(crate) async fn answer(
+    call: &Call<'_>,
+    cluster: impl Serialize,
+    planned: Option<&Operation>,
+) -> Result<Reply<Planned<'static>>, Error> {
+    let cluster = serde_json::to_value(cluster).map_err(Error::internal)?;
     let reading = call.app.handle.read(raft::Consistency::Stale, call.deadline).await?;
     let now = Moment::now(&call.app.handle);
     let operation = planned.map(|planned| operation::to_response(&*reading.view, planned, now)).transpose()?;
-    Ok(Reply::json(StatusCode::OK, &Planned { dry_run: true, cluster, operation })?.with(DRY_RUN, "true"))
+    Ok(Reply::json(&Planned { dry_run: true, cluster, operation })?.with(DRY_RUN, "true"))
 }
 
 /// Builds the response to a dry run on several clusters.
-pub(crate) fn listed(body: &impl Serialize) -> Result<Reply, Error> {
-    Ok(Reply::ok(body)?.with(DRY_RUN, "true"))
+pub(crate) fn listed<T: Serialize>(body: &T) -> Result<Reply<T>, Error> {
+    Ok(Reply::json(body)?.with(DRY_RUN, "true"))
 }

@@ -1,20 +1,49 @@
 //! Links in responses. They use the request's host, so that clients behind a load balancer can follow them.
 
-use http::{HeaderMap, Uri, header};
-use serde::Serialize;
+use std::fmt;
 
-use crate::{
-    rest::json::{Writer, Written},
-    settings::Settings,
-};
+use http::{HeaderMap, Uri, header};
+use schemars::JsonSchema;
+use serde::{Serialize, Serializer};
+use uuid::Uuid;
+
+use crate::settings::Settings;
 
 /// The path prefix and relation of each link of an object.
 const RELATIONS: [(&str, &str); 2] = [("/v1/", "self"), ("/", "bookmark")];
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct Link {
-    pub(crate) href: String,
-    pub(crate) rel: &'static str,
+#[derive(Clone, Copy, Debug, Serialize, JsonSchema)]
+pub(crate) struct Link<'a> {
+    #[schemars(with = "String")]
+    href: Href<'a>,
+    rel: &'static str,
+}
+
+/// The `self` and `bookmark` links of an object or a collection.
+pub(crate) type Links<'a> = [Link<'a>; 2];
+
+/// A URL whose parts are joined as it is serialized, so that the links of a page allocate nothing.
+#[derive(Clone, Copy, Debug)]
+struct Href<'a> {
+    base: &'a str,
+    prefix: &'static str,
+    path: &'a str,
+    id: Option<Uuid>,
+}
+
+impl fmt::Display for Href<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        [self.base, self.prefix, self.path].into_iter().try_for_each(|part| f.write_str(part))?;
+        let Some(id) = self.id else { return Ok(()) };
+        f.write_str("/")?;
+        id.fmt(f)
+    }
+}
+
+impl Serialize for Href<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
 }
 
 /// Returns the scheme, host and prefix that the request was sent to, without a trailing slash.
@@ -44,22 +73,18 @@ fn plain_prefix(prefix: &str) -> bool {
 }
 
 /// Returns the URL of an object.
-pub(crate) fn href(base: &str, collection: &str, id: impl std::fmt::Display) -> String {
+pub(crate) fn href(base: &str, collection: &str, id: impl fmt::Display) -> String {
     format!("{base}/v1/{collection}/{id}")
 }
 
-/// Returns the `self` and `bookmark` links of an object.
-pub(crate) fn links(base: &str, collection: &str, id: impl std::fmt::Display) -> [Link; 2] {
-    let id = id.to_string();
-    RELATIONS.map(|(root, rel)| Link { href: [base, root, collection, "/", &id].concat(), rel })
+/// Returns the links of an object.
+pub(crate) fn links<'a>(base: &'a str, collection: &'a str, id: Uuid) -> Links<'a> {
+    RELATIONS.map(|(prefix, rel)| Link { href: Href { base, prefix, path: collection, id: Some(id) }, rel })
 }
 
-/// Writes the result of [`links`] as the field `links`.
-pub(crate) fn write(json: &mut Writer<'_>, base: &str, collection: &str, id: &str) -> Written {
-    json.list("links", &RELATIONS, |json, (root, rel)| {
-        json.joined("href", &[base, root, collection, "/", id])?;
-        json.joined("rel", &[rel])
-    })
+/// Returns the links of a path below the API's root.
+pub(crate) fn of_path<'a>(base: &'a str, path: &'a str) -> Links<'a> {
+    RELATIONS.map(|(prefix, rel)| Link { href: Href { base, prefix, path, id: None }, rel })
 }
 
 #[cfg(test)]

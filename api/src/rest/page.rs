@@ -8,10 +8,8 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use http::StatusCode;
 use model::{Fault, lookup};
 use prost::Message;
-use serde::{Serialize, Serializer, ser::SerializeMap};
 use uuid::Uuid;
 
 use crate::{
@@ -19,7 +17,7 @@ use crate::{
     rest::{
         call::Call,
         decode::scalar,
-        json::{Writer, Written},
+        listing::{self, Listed, Listing},
         memory::{Charge, estimate},
         query::encoded,
         reply::Reply,
@@ -277,30 +275,14 @@ impl Pager {
         Ok(if self.descending { rows.rev().collect() } else { rows.collect() })
     }
 
-    /// Builds the response: the rows, mapped by `render`, under the key `name`.
-    pub(crate) fn reply<'r, R: Row, S: Serialize>(
+    /// Builds the response: the rows, mapped by `render`, and the link to the next page.
+    pub(crate) fn reply<'r, R: Row, T: Listed>(
         &self,
         call: &Call<'_>,
-        name: &'static str,
         rows: &'r [R],
-        render: impl Fn(&'r R) -> S,
-    ) -> Result<Reply, Error> {
-        let next = self.next(call, rows);
-        Reply::ok(&Listing { name, rows: rows.iter().map(render).collect(), next })
-    }
-
-    /// Like [`reply`](Self::reply), for rows that `render` writes field by field.
-    pub(crate) fn written<R: Row>(
-        &self,
-        call: &Call<'_>,
-        name: &'static str,
-        rows: &[R],
-        render: impl Fn(&mut Writer<'_>, &R, &str) -> Written,
-    ) -> Result<Reply, Error> {
-        Reply::written(StatusCode::OK, rows.len(), |page| {
-            page.list(name, rows, |json, row| render(json, row, &call.base))?;
-            self.next(call, rows).map_or(Ok(()), |next| page.field("next", &next))
-        })
+        render: impl Fn(&'r R) -> T,
+    ) -> Result<Reply<Listing<T>>, Error> {
+        listing::reply(rows.iter().map(&render), self.next(call, rows))
     }
 
     /// Returns the link to the next page, if and only if this page is full.
@@ -354,25 +336,6 @@ pub(crate) fn portion<R: Row>(rows: &[R], page: &lookup::Page) -> Vec<R> {
     let passed = |row: &&R| page.after.is_some_and(|after| if page.descending { row.serial() >= after } else { row.serial() <= after });
     let take = |rows: &mut dyn Iterator<Item = &R>| rows.filter(|row| !passed(row)).take(page.limit).cloned().collect();
     if page.descending { take(&mut rows.iter().rev()) } else { take(&mut rows.iter()) }
-}
-
-/// A page as JSON: the rows under the collection's name, and the link to the next.
-#[derive(Debug)]
-pub(crate) struct Listing<T> {
-    pub(crate) name: &'static str,
-    pub(crate) rows: Vec<T>,
-    pub(crate) next: Option<String>,
-}
-
-impl<T: Serialize> Serialize for Listing<T> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut map = serializer.serialize_map(None)?;
-        map.serialize_entry(self.name, &self.rows)?;
-        if let Some(next) = &self.next {
-            map.serialize_entry("next", next)?;
-        }
-        map.end()
-    }
 }
 
 #[cfg(test)]

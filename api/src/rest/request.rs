@@ -29,7 +29,7 @@ use crate::{
         link,
         memory::{Charge, Holder, estimate},
         query,
-        reply::Reply,
+        reply::UntypedReply,
         router::{Form, Matched, TABLE},
         version::{self, Version},
     },
@@ -157,7 +157,7 @@ async fn serve(
     ids: Ids<'_>,
     seen: &ReadStamp,
     stamp: &mut Stamp,
-) -> Result<Reply, Error> {
+) -> Result<UntypedReply, Error> {
     wire::check_framing(parts)?;
     let (caller, admin) = admit(app, parts, &matched).await?;
     let public = matched.as_ref().is_ok_and(|matched| matches!(matched.route.form, Form::Public | Form::PublicVersioned));

@@ -19,20 +19,23 @@ use crate::{
     health, openapi,
     resource::{
         certificate, cluster, container, credential, federation, keypair, mservice, node, nodegroup, operation, quota, stats, template,
-        workload,
+        workload::{
+            self,
+            classic::{KubernetesService, Pod, ReplicationController},
+        },
     },
     rest::{
         call::{Call, Params},
         guard::cors,
         query,
-        reply::Reply,
+        reply::{Declared, Replies, UntypedReply},
         request,
     },
     watch,
 };
 
 /// A request handler.
-pub(crate) type Handler = for<'a> fn(&'a Call<'a>) -> BoxFuture<'a, Result<Reply, Error>>;
+pub(crate) type Handler = for<'a> fn(&'a Call<'a>) -> BoxFuture<'a, Result<UntypedReply, Error>>;
 
 /// A route's authentication and content types.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -92,6 +95,8 @@ pub(crate) struct Route {
     pub(crate) query: &'static [&'static str],
     pub(crate) form: Form,
     pub(crate) handler: Handler,
+    /// Lists the responses that the handler's return type declares.
+    pub(crate) responses: fn() -> Vec<Declared>,
 }
 
 impl std::fmt::Debug for Route {
@@ -114,11 +119,29 @@ impl Route {
     }
 }
 
-/// Defines a route: method, path, query parameters, form, handler, and an optional second argument for the handler.
+/// Defines a route: method, path, query parameters, form and handler.
 macro_rules! line {
-    ($verb:ident $path:literal, $query:expr, $form:ident, $($handler:ident)::+ $(, $argument:expr)?) => {
-        Route { verb: Verb::$verb, path: $path, query: $query, form: Form::$form, handler: |call| Box::pin($($handler)::+(call $(, $argument)?)) }
+    ($verb:ident $path:literal, $query:expr, $form:ident, $handler:path) => {
+        Route {
+            verb: Verb::$verb,
+            path: $path,
+            query: $query,
+            form: Form::$form,
+            handler: |call| boxed($handler(call)),
+            responses: || responses_of($handler),
+        }
     };
+}
+
+fn boxed<'a, R: Replies>(handling: impl Future<Output = Result<R, Error>> + Send + 'a) -> BoxFuture<'a, Result<UntypedReply, Error>> {
+    Box::pin(async { Ok(handling.await?.into_untyped()) })
+}
+
+/// Takes the handler only to infer its return type.
+fn responses_of<R: Replies, F: Future<Output = Result<R, Error>>>(_: impl Fn(&'static Call<'static>) -> F) -> Vec<Declared> {
+    let mut all = Vec::new();
+    R::declare(&mut all);
+    all
 }
 
 const NONE: &[&str] = &[];
@@ -234,35 +257,35 @@ pub(crate) static ROUTES: &[Route] = &[
     line!(Put "/v1/containers/{container}/unpause", NONE, Json, container::classic::unpause),
     line!(Get "/v1/containers/{container}/logs", NONE, Json, container::classic::logs),
     line!(Put "/v1/containers/{container}/execute", &["command"], Mixed, container::classic::execute),
-    line!(Get "/v1/pods", PODS, Json, workload::classic::list, &workload::classic::PODS),
-    line!(Post "/v1/pods", NONE, Json, workload::classic::create, &workload::classic::PODS),
-    line!(Get "/v1/pods/detail", PODS, Json, workload::classic::detail, &workload::classic::PODS),
-    line!(Get "/v1/pods/{pod}", BAY, Json, workload::classic::show, &workload::classic::PODS),
-    line!(Patch "/v1/pods/{pod}", BAY, Json, workload::classic::update, &workload::classic::PODS),
-    line!(Delete "/v1/pods/{pod}", BAY, Json, workload::classic::delete, &workload::classic::PODS),
-    line!(Get "/v1/pods/{pod}/logs", &["bay_ident", "container"], Json, workload::classic::logs, &workload::classic::PODS),
-    line!(Put "/v1/pods/{pod}/execute", &["bay_ident", "command", "container"], Json, workload::classic::execute, &workload::classic::PODS),
-    line!(Get "/v1/pods/{pod}/{bay}", NONE, Json, workload::classic::show, &workload::classic::PODS),
-    line!(Patch "/v1/pods/{pod}/{bay}", NONE, Json, workload::classic::update, &workload::classic::PODS),
-    line!(Delete "/v1/pods/{pod}/{bay}", NONE, Json, workload::classic::delete, &workload::classic::PODS),
-    line!(Get "/v1/services", SERVICES, Json, workload::classic::list, &workload::classic::SERVICES),
-    line!(Post "/v1/services", NONE, Json, workload::classic::create, &workload::classic::SERVICES),
-    line!(Get "/v1/services/detail", SERVICES, Json, workload::classic::detail, &workload::classic::SERVICES),
-    line!(Get "/v1/services/{service}", BAY, Json, workload::classic::show, &workload::classic::SERVICES),
-    line!(Patch "/v1/services/{service}", BAY, Json, workload::classic::update, &workload::classic::SERVICES),
-    line!(Delete "/v1/services/{service}", BAY, Json, workload::classic::delete, &workload::classic::SERVICES),
-    line!(Get "/v1/services/{service}/{bay}", NONE, Json, workload::classic::show, &workload::classic::SERVICES),
-    line!(Patch "/v1/services/{service}/{bay}", NONE, Json, workload::classic::update, &workload::classic::SERVICES),
-    line!(Delete "/v1/services/{service}/{bay}", NONE, Json, workload::classic::delete, &workload::classic::SERVICES),
-    line!(Get "/v1/rcs", RCS, Json, workload::classic::list, &workload::classic::RCS),
-    line!(Post "/v1/rcs", NONE, Json, workload::classic::create, &workload::classic::RCS),
-    line!(Get "/v1/rcs/detail", RCS, Json, workload::classic::detail, &workload::classic::RCS),
-    line!(Get "/v1/rcs/{rc}", BAY, Json, workload::classic::show, &workload::classic::RCS),
-    line!(Patch "/v1/rcs/{rc}", BAY, Json, workload::classic::update, &workload::classic::RCS),
-    line!(Delete "/v1/rcs/{rc}", BAY, Json, workload::classic::delete, &workload::classic::RCS),
-    line!(Get "/v1/rcs/{rc}/{bay}", NONE, Json, workload::classic::show, &workload::classic::RCS),
-    line!(Patch "/v1/rcs/{rc}/{bay}", NONE, Json, workload::classic::update, &workload::classic::RCS),
-    line!(Delete "/v1/rcs/{rc}/{bay}", NONE, Json, workload::classic::delete, &workload::classic::RCS),
+    line!(Get "/v1/pods", PODS, Json, workload::classic::list::<Pod>),
+    line!(Post "/v1/pods", NONE, Json, workload::classic::create::<Pod>),
+    line!(Get "/v1/pods/detail", PODS, Json, workload::classic::detail::<Pod>),
+    line!(Get "/v1/pods/{pod}", BAY, Json, workload::classic::show::<Pod>),
+    line!(Patch "/v1/pods/{pod}", BAY, Json, workload::classic::update::<Pod>),
+    line!(Delete "/v1/pods/{pod}", BAY, Json, workload::classic::delete::<Pod>),
+    line!(Get "/v1/pods/{pod}/logs", &["bay_ident", "container"], Json, workload::classic::logs),
+    line!(Put "/v1/pods/{pod}/execute", &["bay_ident", "command", "container"], Json, workload::classic::execute),
+    line!(Get "/v1/pods/{pod}/{bay}", NONE, Json, workload::classic::show::<Pod>),
+    line!(Patch "/v1/pods/{pod}/{bay}", NONE, Json, workload::classic::update::<Pod>),
+    line!(Delete "/v1/pods/{pod}/{bay}", NONE, Json, workload::classic::delete::<Pod>),
+    line!(Get "/v1/services", SERVICES, Json, workload::classic::list::<KubernetesService>),
+    line!(Post "/v1/services", NONE, Json, workload::classic::create::<KubernetesService>),
+    line!(Get "/v1/services/detail", SERVICES, Json, workload::classic::detail::<KubernetesService>),
+    line!(Get "/v1/services/{service}", BAY, Json, workload::classic::show::<KubernetesService>),
+    line!(Patch "/v1/services/{service}", BAY, Json, workload::classic::update::<KubernetesService>),
+    line!(Delete "/v1/services/{service}", BAY, Json, workload::classic::delete::<KubernetesService>),
+    line!(Get "/v1/services/{service}/{bay}", NONE, Json, workload::classic::show::<KubernetesService>),
+    line!(Patch "/v1/services/{service}/{bay}", NONE, Json, workload::classic::update::<KubernetesService>),
+    line!(Delete "/v1/services/{service}/{bay}", NONE, Json, workload::classic::delete::<KubernetesService>),
+    line!(Get "/v1/rcs", RCS, Json, workload::classic::list::<ReplicationController>),
+    line!(Post "/v1/rcs", NONE, Json, workload::classic::create::<ReplicationController>),
+    line!(Get "/v1/rcs/detail", RCS, Json, workload::classic::detail::<ReplicationController>),
+    line!(Get "/v1/rcs/{rc}", BAY, Json, workload::classic::show::<ReplicationController>),
+    line!(Patch "/v1/rcs/{rc}", BAY, Json, workload::classic::update::<ReplicationController>),
+    line!(Delete "/v1/rcs/{rc}", BAY, Json, workload::classic::delete::<ReplicationController>),
+    line!(Get "/v1/rcs/{rc}/{bay}", NONE, Json, workload::classic::show::<ReplicationController>),
+    line!(Patch "/v1/rcs/{rc}/{bay}", NONE, Json, workload::classic::update::<ReplicationController>),
+    line!(Delete "/v1/rcs/{rc}/{bay}", NONE, Json, workload::classic::delete::<ReplicationController>),
     line!(Get "/v1/nodes", NODES, Json, node::classic::list),
     line!(Post "/v1/nodes", NONE, Json, node::classic::create),
     line!(Get "/v1/nodes/detail", NODES, Json, node::classic::detail),

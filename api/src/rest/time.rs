@@ -1,9 +1,11 @@
 //! Timestamp formats. Clients require RFC 3339 with an explicit offset.
 
+use schemars::JsonSchema;
 use serde::{Serialize, Serializer};
 
 /// Milliseconds since 1970, shown as `2026-11-20T08:52:05.718000+00:00`.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, JsonSchema)]
+#[schemars(inline, with = "String", description = "", extend("format" = "date-time"))]
 pub(crate) struct Timestamp(pub(crate) u64);
 
 impl std::fmt::Display for Timestamp {

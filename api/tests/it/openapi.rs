@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use crate::{clusters::with_template, owner, server::Server};
+use crate::{clusters::with_template, owner, schema, server::Server};
 
 #[tokio::test]
 async fn the_document_has_every_route_and_the_page_may_read_it() {
@@ -22,6 +22,20 @@ async fn the_document_has_every_route_and_the_page_may_read_it() {
     assert_eq!(page.header("content-type"), Some("text/html; charset=utf-8"));
     let policy = page.header("content-security-policy").unwrap();
     assert!(policy.contains("script-src 'sha256-") && policy.contains("default-src 'none'"), "{policy}");
+}
+
+#[tokio::test]
+async fn the_validator_implements_every_keyword_of_the_response_schemas() {
+    let document = Server::start().await.get("/openapi.json").send().await.is(200).json();
+    let mut schemas = 0;
+    for (path, item) in document["paths"].as_object().unwrap() {
+        for response in item.as_object().unwrap().values().flat_map(|operation| operation["responses"].as_object().unwrap().values()) {
+            let Some(schema) = response.pointer("/content/application~1json/schema") else { continue };
+            assert_eq!(schema::unsupported(&document, schema), None, "{path}");
+            schemas += 1;
+        }
+    }
+    assert!(schemas > api::routes().len(), "response schemas: {schemas}");
 }
 
 #[tokio::test]

@@ -1,15 +1,20 @@
 //! Request and response formats of `/v1/certificates`.
 
-use http::StatusCode;
 use model::cluster_secrets::Purpose;
-use serde::{Serialize, Serializer, ser::SerializeMap};
+use schemars::JsonSchema;
+use serde::Serialize;
 use uuid::Uuid;
 
 use super::{classic, operations};
 use crate::{
     error::Error,
-    resource::cluster::actions,
-    rest::{call::Call, decode::Fields, link, reply::Reply},
+    resource::{accepted::Accepted, cluster::actions},
+    rest::{
+        call::Call,
+        decode::Fields,
+        link::{self, Links},
+        reply::Reply,
+    },
 };
 
 const COLLECTION: &str = "certificates";
@@ -20,30 +25,34 @@ const CLUSTER: &str = "cluster_uuid";
 /// The longest signing request, in characters.
 const REQUEST_MAX: usize = 65_536;
 
-struct CertificateResponse<'a> {
-    cluster: Uuid,
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Certificate")]
+pub(crate) struct CertificateResponse<'a> {
+    cluster_uuid: Uuid,
+    #[serde(flatten)]
+    classic: classic::ClusterField,
+    links: Links<'a>,
     /// The CSR, if one was signed.
-    request: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
+    csr: Option<&'a str>,
     pem: &'a str,
-    /// The requested `ca_cert_type`.
-    purpose: Option<&'a str>,
-    base: &'a str,
+    /// As in the signing request.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
+    ca_cert_type: Option<&'a str>,
 }
 
-impl Serialize for CertificateResponse<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut map = serializer.serialize_map(None)?;
-        map.serialize_entry(CLUSTER, &self.cluster)?;
-        map.serialize_entry(classic::CLUSTER, &self.cluster)?;
-        map.serialize_entry("links", &link::links(self.base, COLLECTION, self.cluster))?;
-        if let Some(request) = self.request {
-            map.serialize_entry("csr", request)?;
+impl<'a> CertificateResponse<'a> {
+    fn new(cluster: Uuid, pem: &'a str, base: &'a str) -> Self {
+        Self {
+            cluster_uuid: cluster,
+            classic: classic::ClusterField { cluster },
+            links: link::links(base, COLLECTION, cluster),
+            csr: None,
+            pem,
+            ca_cert_type: None,
         }
-        map.serialize_entry("pem", self.pem)?;
-        if let Some(purpose) = self.purpose {
-            map.serialize_entry("ca_cert_type", purpose)?;
-        }
-        map.end()
     }
 }
 
@@ -57,12 +66,11 @@ fn purpose(word: Option<&str>) -> Purpose {
 }
 
 /// `GET /v1/certificates/{cluster}`
-pub(crate) async fn show(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<CertificateResponse<'static>>, Error> {
     let word = call.query.get("ca_cert_type");
     let found = operations::show(call, call.param(0), purpose(word)).await?;
-    let response =
-        CertificateResponse { cluster: found.cluster.id.uuid(), request: None, pem: &found.certificate, purpose: None, base: &call.base };
-    Ok(Reply::ok(&response)?.revision(found.revision))
+    let response = CertificateResponse::new(found.cluster.id.uuid(), &found.certificate, &call.base);
+    Ok(Reply::json(&response)?.revision(found.revision))
 }
 
 /// The body of a signing request.
@@ -93,24 +101,18 @@ pub(crate) fn declare_fields(fields: &mut Fields) {
 }
 
 /// `POST /v1/certificates`
-pub(crate) async fn sign(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn sign(call: &Call<'_>) -> Result<Reply<CertificateResponse<'static>, 201>, Error> {
     call.allow_any("certificate:create")?;
     let mut fields = call.fields()?;
     let SignRequest { cluster, request, purpose: word } = read(&mut fields);
     fields.finish()?;
     let signed = operations::sign(call, &cluster, &request, purpose(word.as_deref())).await?;
-    let response = CertificateResponse {
-        cluster: signed.cluster.id.uuid(),
-        request: Some(&request),
-        pem: &signed.certificate,
-        purpose: word.as_deref(),
-        base: &call.base,
-    };
-    Reply::json(StatusCode::CREATED, &response)
+    let response = CertificateResponse::new(signed.cluster.id.uuid(), &signed.certificate, &call.base);
+    Reply::json(&CertificateResponse { csr: Some(&request), ca_cert_type: word.as_deref(), ..response })
 }
 
 /// `PATCH /v1/certificates/{cluster}`: rotates the CAs and the credentials that they sign.
-pub(crate) async fn rotate(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn rotate(call: &Call<'_>) -> Result<Accepted, Error> {
     call.allow_any("certificate:rotate_ca")?;
     if !matches!(call.body.trim_ascii(), b"" | b"{}") {
         return Err(Error::invalid("the request body must be empty or an empty object"));

@@ -5,8 +5,9 @@
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use http::header;
+use schemars::JsonSchema;
 use secrets::Secret;
-use serde::{Serialize, Serializer, ser::SerializeMap};
+use serde::Serialize;
 
 use super::operations::{self, Access};
 use crate::{
@@ -17,82 +18,92 @@ use crate::{
 /// The name of the kubeconfig's only user.
 const USER: &str = "admin";
 
-#[derive(Serialize)]
-struct Config<'a> {
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Kubeconfig")]
+pub(crate) struct Config<'a> {
     #[serde(rename = "apiVersion")]
     api_version: &'static str,
     kind: &'static str,
-    clusters: [Named<'a, Cluster<'a>>; 1],
-    users: [Named<'a, User>; 1],
-    contexts: [Named<'a, Context<'a>>; 1],
+    clusters: [NamedCluster<'a>; 1],
+    users: [NamedUser<'a>; 1],
+    contexts: [NamedContext<'a>; 1],
     #[serde(rename = "current-context")]
     current_context: &'a str,
+    #[schemars(with = "serde_json::Value")]
     preferences: Nothing,
 }
 
 #[derive(Serialize)]
 struct Nothing {}
 
-/// A kubeconfig list entry: `name`, and `value` under the key `word`.
-struct Named<'a, T> {
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+struct NamedCluster<'a> {
     name: &'a str,
-    word: &'static str,
-    value: T,
+    cluster: Cluster<'a>,
 }
 
-impl<T: Serialize> Serialize for Named<'_, T> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut map = serializer.serialize_map(Some(2))?;
-        map.serialize_entry("name", self.name)?;
-        map.serialize_entry(self.word, &self.value)?;
-        map.end()
-    }
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+struct NamedUser<'a> {
+    name: &'a str,
+    user: User<'a>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+struct NamedContext<'a> {
+    name: &'a str,
+    context: Context<'a>,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
 struct Cluster<'a> {
     server: &'a str,
     #[serde(rename = "certificate-authority-data", skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
     authority: Option<String>,
 }
 
 /// Empty for a cluster without TLS.
-struct User(Option<(String, Secret)>);
-
-impl Serialize for User {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut map = serializer.serialize_map(None)?;
-        if let Some((certificate, key)) = &self.0 {
-            map.serialize_entry("client-certificate-data", certificate)?;
-            map.serialize_entry("client-key-data", &key.text())?;
-        }
-        map.end()
-    }
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+struct User<'a> {
+    #[serde(rename = "client-certificate-data", skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
+    certificate: Option<String>,
+    #[serde(rename = "client-key-data", skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
+    key: Option<&'a str>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
 struct Context<'a> {
     cluster: &'a str,
     user: &'static str,
 }
 
 /// `GET /v1/clusters/{cluster}/kubeconfig`
-pub(crate) async fn show(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<Config<'static>>, Error> {
     let access = operations::access(call).await?;
-    Ok(Reply::ok(&config(&access))?.with(header::CACHE_CONTROL, "no-store"))
+    let key = access.certified.as_ref().map(|(_, issued)| Secret::from(STANDARD.encode(issued.key.pem())));
+    Ok(Reply::json(&config(&access, key.as_ref()))?.with(header::CACHE_CONTROL, "no-store"))
 }
 
-fn config(access: &Access) -> Config<'_> {
+/// `key` is the client's key in base64.
+fn config<'a>(access: &'a Access, key: Option<&'a Secret>) -> Config<'a> {
     let name = access.cluster.wanted.name.as_str();
     let certified = access.certified.as_ref();
     let authority = certified.map(|(authority, _)| STANDARD.encode(authority));
-    let user = certified.map(|(_, issued)| (STANDARD.encode(&issued.certificate_pem), Secret::from(STANDARD.encode(issued.key.pem()))));
+    let certificate = certified.map(|(_, issued)| STANDARD.encode(&issued.certificate_pem));
     Config {
         api_version: "v1",
         kind: "Config",
-        clusters: [Named { name, word: "cluster", value: Cluster { server: &access.api_address, authority } }],
-        users: [Named { name: USER, word: "user", value: User(user) }],
-        contexts: [Named { name, word: "context", value: Context { cluster: name, user: USER } }],
+        clusters: [NamedCluster { name, cluster: Cluster { server: &access.api_address, authority } }],
+        users: [NamedUser { name: USER, user: User { certificate, key: key.and_then(Secret::text) } }],
+        contexts: [NamedContext { name, context: Context { cluster: name, user: USER } }],
         current_context: name,
         preferences: Nothing {},
     }

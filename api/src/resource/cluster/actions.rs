@@ -5,7 +5,6 @@
 
 use std::collections::BTreeSet;
 
-use http::StatusCode;
 use model::{
     Class, Command, Found, Ident, Scope,
     cluster::{self, Cluster, resolved},
@@ -15,24 +14,25 @@ use model::{
     nodegroup::{self, NodeGroup, ROLE_MASTER},
     template::{self, TemplateSpec},
 };
-use serde::Serialize;
 
 use super::{
-    admission, common, current,
+    admission, common,
+    current::ClusterResponse,
     operations::{self, ClusterDetails},
     versions::{self, ImageVersions},
 };
 use crate::{
     error::Error,
     lookup,
+    resource::accepted::{Accepted, AcceptedResponse},
     rest::{
         call::{Call, ident, require_one},
         decode::{
             Fields, Given, Value,
             fields::{Kind, shortened},
         },
-        dry_run,
-        reply::Reply,
+        dry_run::{self, Planned},
+        reply::{Either, Reply},
         version::{self, Version},
     },
 };
@@ -43,23 +43,21 @@ const NAMED_MAX: usize = 1000;
 /// The longest name of a node.
 const NAME_MAX: usize = 255;
 
-#[derive(Serialize)]
-struct Accepted {
-    uuid: uuid::Uuid,
-}
+/// The response to an asynchronous request that supports dry runs.
+pub(super) type AcceptedOrPlanned = Either<Accepted, Reply<Planned<'static>>>;
 
 /// Builds the 202 response of an asynchronous request, which has only the cluster's id.
-pub(crate) fn accepted(changed: &operations::WriteResult) -> Result<Reply, Error> {
+pub(crate) fn accepted(changed: &operations::WriteResult) -> Result<Accepted, Error> {
     let cluster: &Cluster = &changed.details.cluster;
-    let reply = Reply::json(StatusCode::ACCEPTED, &Accepted { uuid: cluster.id.uuid() })?;
+    let reply = Reply::json(&AcceptedResponse { uuid: cluster.id.uuid() })?;
     Ok(reply.revision(cluster.revision).replayed(changed.replayed))
 }
 
 /// Like [`accepted`], but returns the preview for a dry run.
-pub(super) async fn answer(call: &Call<'_>, changed: &operations::WriteResult) -> Result<Reply, Error> {
+pub(super) async fn answer(call: &Call<'_>, changed: &operations::WriteResult) -> Result<AcceptedOrPlanned, Error> {
     match &changed.previewed {
-        None => accepted(changed),
-        Some(planned) => dry_run::answer(call, current::to_response(call, &changed.details, false), planned.as_ref()).await,
+        None => accepted(changed).map(Either::Left),
+        Some(planned) => dry_run::answer(call, ClusterResponse::new(call, &changed.details), planned.as_ref()).await.map(Either::Right),
     }
 }
 
@@ -123,7 +121,7 @@ pub(crate) fn declare_resize(fields: &mut Fields) {
 }
 
 /// `POST /v1/clusters/{cluster}/actions/resize`
-pub(crate) async fn resize(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn resize(call: &Call<'_>) -> Result<AcceptedOrPlanned, Error> {
     call.allow_any("cluster:resize")?;
     call.require_version(version::RESIZE)?;
     let mut fields = call.fields()?;
@@ -174,7 +172,7 @@ pub(crate) fn declare_upgrade(fields: &mut Fields) {
 }
 
 /// `POST /v1/clusters/{cluster}/actions/upgrade`
-pub(crate) async fn upgrade(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn upgrade(call: &Call<'_>) -> Result<AcceptedOrPlanned, Error> {
     call.allow_any("cluster:upgrade")?;
     let scope = call.admin_scope("cluster:upgrade_all_projects")?;
     call.require_version(version::RESIZE)?;

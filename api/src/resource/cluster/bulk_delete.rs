@@ -4,7 +4,6 @@
 //! `limit` clusters match. All deletions share one log entry, so a retry with the same idempotency key deletes nothing more. Clusters that
 //! the caller may not delete never match, so a filter does not reveal them.
 
-use http::StatusCode;
 use model::{
     Class, Command, Page, View,
     cluster::{Cluster, query},
@@ -13,6 +12,7 @@ use model::{
     operation, template,
 };
 use raft::Reading;
+use schemars::JsonSchema;
 use serde::Serialize;
 use uuid::Uuid;
 
@@ -23,7 +23,7 @@ use crate::{
         call::{Call, ident, require_one},
         decode::scalar,
         dry_run,
-        reply::Reply,
+        reply::{Either, Reply},
     },
 };
 
@@ -53,16 +53,18 @@ impl Filter {
     }
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Deleted")]
 struct Row<'a> {
     uuid: Uuid,
     name: &'a str,
-    /// The delete operation; `None` if the cluster was deleted or changed in the meantime.
+    /// The delete operation; null if the cluster was deleted or changed in the meantime.
     operation: Option<Uuid>,
 }
 
-#[derive(Serialize)]
-struct Deleted<'a> {
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+pub(crate) struct Deleted<'a> {
     dry_run: bool,
     clusters: Vec<Row<'a>>,
 }
@@ -107,12 +109,12 @@ fn to_response<'a>(clusters: &'a [Cluster], operation: impl Fn(usize) -> Option<
 }
 
 /// `DELETE /v1/clusters`
-pub(crate) async fn delete(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn delete(call: &Call<'_>) -> Result<Either<Reply<Deleted<'static>, 202>, Reply<Deleted<'static>>>, Error> {
     call.allow_any("cluster:delete")?;
     let limit = limit(call)?;
     let reading = call.read_newest().await?;
     if call.prior_outcome(&reading)?.is_some() {
-        return Ok(Reply::json(StatusCode::ACCEPTED, &Deleted { dry_run: false, clusters: Vec::new() })?.replayed(true));
+        return Ok(Either::Left(Reply::json(&Deleted { dry_run: false, clusters: Vec::new() })?.replayed(true)));
     }
     let filter = filter(call, &*reading.view)?;
     let matches = |cluster: &Cluster| filter.matches(cluster) && operations::allow(call, "cluster:delete", cluster).is_ok();
@@ -124,11 +126,11 @@ pub(crate) async fn delete(call: &Call<'_>) -> Result<Reply, Error> {
         return Err(Error::class(Class::Conflict, message));
     }
     if call.options.dry_run {
-        return dry_run::listed(&Deleted { dry_run: true, clusters: to_response(&clusters, |_| None) });
+        return dry_run::listed(&Deleted { dry_run: true, clusters: to_response(&clusters, |_| None) }).map(Either::Right);
     }
     // With an idempotency key, an empty result is recorded too, so that a retry does not delete later matches.
     if clusters.is_empty() && call.options.key.is_none() {
-        return Reply::json(StatusCode::ACCEPTED, &Deleted { dry_run: false, clusters: Vec::new() });
+        return Reply::json(&Deleted { dry_run: false, clusters: Vec::new() }).map(Either::Left);
     }
     // Expect the revision that was read: a cluster changed since may no longer match.
     let delete = |cluster: &Cluster| ClusterDelete {
@@ -150,7 +152,7 @@ pub(crate) async fn delete(call: &Call<'_>) -> Result<Reply, Error> {
         begun.push(operation.map(|operation| operation.id.uuid()));
     }
     let rows = to_response(&clusters, |at| begun.get(at).copied().flatten());
-    Ok(Reply::json(StatusCode::ACCEPTED, &Deleted { dry_run: false, clusters: rows })?.replayed(applied.replayed))
+    Ok(Either::Left(Reply::json(&Deleted { dry_run: false, clusters: rows })?.replayed(applied.replayed)))
 }
 
 #[cfg(test)]

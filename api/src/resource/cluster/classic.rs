@@ -5,15 +5,16 @@
 
 use std::collections::BTreeMap;
 
-use http::StatusCode;
 use model::{Class, defaults};
-use serde::{Serialize, Serializer, ser::SerializeMap};
+use schemars::JsonSchema;
+use serde::Serialize;
+use uuid::Uuid;
 
 /// `DELETE /v1/bays/{bay}`
 pub(crate) use super::current::delete;
 use super::{
-    actions::accepted,
-    common, current,
+    actions::{AcceptedOrPlanned, accepted},
+    common, current, driver,
     operations::{self, ClusterDetails, CreateRequest, WriteResult},
 };
 use crate::{
@@ -21,9 +22,11 @@ use crate::{
     rest::{
         call::Call,
         decode::{Fields, Given, Object, Value},
-        dry_run, link,
+        dry_run,
+        link::{self, Links},
+        listing::{Listed, Listing},
         patch::Rules,
-        reply::Reply,
+        reply::{Either, Reply},
         time::Timestamp,
         version,
     },
@@ -64,109 +67,136 @@ const PATCH: Rules = Rules {
     dictionaries: &["labels"],
 };
 
-#[derive(Clone, Copy)]
-struct BayResponse<'a> {
-    details: &'a ClusterDetails,
-    base: &'a str,
-    faults: bool,
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct BayRow<'a> {
+    uuid: Uuid,
+    name: &'a str,
+    baymodel_id: Uuid,
+    node_count: u32,
+    master_count: u32,
+    bay_create_timeout: Option<u32>,
+    links: Links<'a>,
+    stack_id: Option<&'a str>,
+    status: &'static str,
 }
 
-impl BayResponse<'_> {
-    /// Writes the fields shown in lists.
-    fn write_summary<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-        let cluster = &self.details.cluster;
-        let counts = self.details.counts;
-        map.serialize_entry("uuid", &cluster.id.uuid())?;
-        map.serialize_entry("name", &cluster.wanted.name)?;
-        map.serialize_entry("baymodel_id", &cluster.template_id.uuid())?;
-        map.serialize_entry("node_count", &counts.nodes)?;
-        map.serialize_entry("master_count", &counts.masters)?;
-        map.serialize_entry("bay_create_timeout", &cluster.wanted.create_timeout)?;
-        map.serialize_entry("links", &link::links(self.base, COLLECTION, cluster.id))?;
-        map.serialize_entry("stack_id", &cluster.observed.as_ref().and_then(super::driver::backend_id))?;
-        map.serialize_entry("status", cluster.status().word())
-    }
-
-    /// Writes the remaining fields.
-    fn write_rest<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-        let cluster = &self.details.cluster;
-        let wanted = &cluster.wanted;
-        let observed = cluster.observed.clone().unwrap_or_default();
-        map.serialize_entry("status_reason", &cluster.status_reason)?;
-        map.serialize_entry("discovery_url", &wanted.discovery_url)?;
-        map.serialize_entry("api_address", &observed.api_address)?;
-        map.serialize_entry("node_addresses", &observed.node_addresses)?;
-        map.serialize_entry("master_addresses", &observed.master_addresses)?;
-        map.serialize_entry("coe_version", &observed.coe_version)?;
-        map.serialize_entry("container_version", &observed.container_version)?;
-        map.serialize_entry("labels", &wanted.labels)?;
-        map.serialize_entry("docker_volume_size", &wanted.docker_volume_size)?;
-        map.serialize_entry("flavor_id", &wanted.flavor_id)?;
-        map.serialize_entry("master_flavor_id", &wanted.master_flavor_id)?;
-        map.serialize_entry("fixed_network", &wanted.fixed_network)?;
-        map.serialize_entry("fixed_subnet", &wanted.fixed_subnet)?;
-        map.serialize_entry("floating_ip_enabled", &wanted.floating_ip_enabled)?;
-        map.serialize_entry("master_lb_enabled", &wanted.master_lb_enabled)?;
-        map.serialize_entry("created_at", &Timestamp(cluster.created_ms))?;
-        map.serialize_entry("updated_at", &cluster.updated_ms.map(Timestamp))?;
-        if self.faults && cluster.status().failed() {
-            map.serialize_entry("bay_faults", &current::faults(self.details))?;
+impl<'a> BayRow<'a> {
+    fn new(call: &'a Call<'_>, details: &'a ClusterDetails) -> Self {
+        let cluster = &details.cluster;
+        let (wanted, observed) = (&cluster.wanted, common::observed(cluster));
+        Self {
+            uuid: cluster.id.uuid(),
+            name: &wanted.name,
+            baymodel_id: cluster.template_id.uuid(),
+            node_count: details.counts.nodes,
+            master_count: details.counts.masters,
+            bay_create_timeout: wanted.create_timeout,
+            links: link::links(&call.base, COLLECTION, cluster.id.uuid()),
+            stack_id: driver::backend_id(observed),
+            status: cluster.status().word(),
         }
-        Ok(())
     }
 }
 
-impl Serialize for BayResponse<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut map = serializer.serialize_map(None)?;
-        self.write_summary(&mut map)?;
-        self.write_rest(&mut map)?;
-        map.end()
+impl Listed for BayRow<'_> {
+    const KEY: &'static str = COLLECTION;
+    const TYPICAL_BYTES: usize = 512;
+}
+
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Bay")]
+pub(crate) struct BayResponse<'a> {
+    #[serde(flatten)]
+    row: BayRow<'a>,
+    status_reason: Option<&'a str>,
+    discovery_url: Option<&'a str>,
+    api_address: Option<&'a str>,
+    node_addresses: &'a [String],
+    master_addresses: &'a [String],
+    coe_version: Option<&'a str>,
+    container_version: Option<&'a str>,
+    labels: &'a BTreeMap<String, String>,
+    docker_volume_size: Option<u32>,
+    flavor_id: Option<&'a str>,
+    master_flavor_id: Option<&'a str>,
+    fixed_network: Option<&'a str>,
+    fixed_subnet: Option<&'a str>,
+    floating_ip_enabled: bool,
+    master_lb_enabled: bool,
+    created_at: Timestamp,
+    updated_at: Option<Timestamp>,
+    /// The reason of each failed node group. Only in the response to a `GET` of one failed bay.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "BTreeMap<String, String>")]
+    bay_faults: Option<BTreeMap<&'a str, &'a str>>,
+}
+
+impl<'a> BayResponse<'a> {
+    fn new(call: &'a Call<'_>, details: &'a ClusterDetails) -> Self {
+        let cluster = &details.cluster;
+        let (wanted, observed) = (&cluster.wanted, common::observed(cluster));
+        Self {
+            row: BayRow::new(call, details),
+            status_reason: cluster.status_reason.as_deref(),
+            discovery_url: wanted.discovery_url.as_deref(),
+            api_address: observed.api_address.as_deref(),
+            node_addresses: &observed.node_addresses,
+            master_addresses: &observed.master_addresses,
+            coe_version: observed.coe_version.as_deref(),
+            container_version: observed.container_version.as_deref(),
+            labels: &wanted.labels,
+            docker_volume_size: wanted.docker_volume_size,
+            flavor_id: wanted.flavor_id.as_deref(),
+            master_flavor_id: wanted.master_flavor_id.as_deref(),
+            fixed_network: wanted.fixed_network.as_deref(),
+            fixed_subnet: wanted.fixed_subnet.as_deref(),
+            floating_ip_enabled: wanted.floating_ip_enabled,
+            master_lb_enabled: wanted.master_lb_enabled,
+            created_at: Timestamp(cluster.created_ms),
+            updated_at: cluster.updated_ms.map(Timestamp),
+            bay_faults: None,
+        }
     }
 }
 
-struct Summary<'a>(BayResponse<'a>);
-
-impl Serialize for Summary<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut map = serializer.serialize_map(None)?;
-        self.0.write_summary(&mut map)?;
-        map.end()
-    }
+impl Listed for BayResponse<'_> {
+    const KEY: &'static str = COLLECTION;
+    const TYPICAL_BYTES: usize = 1024;
 }
 
-fn to_response<'a>(call: &'a Call<'_>, details: &'a ClusterDetails, faults: bool) -> BayResponse<'a> {
-    BayResponse { details, base: &call.base, faults }
-}
+/// The whole bay, or the response that a cluster would get.
+type Written<const STATUS: u16> = Either<Reply<BayResponse<'static>, STATUS>, AcceptedOrPlanned>;
 
 /// Responds with the whole bay, or from version 1.2 on with its id.
-async fn respond(call: &Call<'_>, status: StatusCode, changed: &WriteResult) -> Result<Reply, Error> {
+async fn respond<const STATUS: u16>(call: &Call<'_>, changed: &WriteResult) -> Result<Written<STATUS>, Error> {
     if let Some(planned) = &changed.previewed {
-        return dry_run::answer(call, to_response(call, &changed.details, false), planned.as_ref()).await;
+        let preview = dry_run::answer(call, BayResponse::new(call, &changed.details), planned.as_ref()).await?;
+        return Ok(Either::Right(Either::Right(preview)));
     }
     if call.version >= version::ASYNCHRONOUS_BAYS {
-        return accepted(changed);
+        return Ok(Either::Right(Either::Left(accepted(changed)?)));
     }
-    let reply = Reply::json(status, &to_response(call, &changed.details, false))?;
-    Ok(reply.revision(changed.details.cluster.revision).replayed(changed.replayed))
+    let reply = Reply::json(&BayResponse::new(call, &changed.details))?;
+    Ok(Either::Left(reply.revision(changed.details.cluster.revision).replayed(changed.replayed)))
 }
 
 /// `GET /v1/bays`
-pub(crate) async fn list(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Listing<BayRow<'static>>>, Error> {
     let (page, pager) = operations::list(call, "cluster:get_all", false).await?;
-    pager.reply(call, COLLECTION, &page, |details| Summary(to_response(call, details, false)))
+    pager.reply(call, &page, |details| BayRow::new(call, details))
 }
 
 /// `GET /v1/bays/detail`
-pub(crate) async fn detail(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn detail(call: &Call<'_>) -> Result<Reply<Listing<BayResponse<'static>>>, Error> {
     let (page, pager) = operations::list(call, "cluster:detail", true).await?;
-    pager.reply(call, COLLECTION, &page, |details| to_response(call, details, false))
+    pager.reply(call, &page, |details| BayResponse::new(call, details))
 }
 
 /// `GET /v1/bays/{bay}`
-pub(crate) async fn show(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<BayResponse<'static>>, Error> {
     let details = operations::show(call, call.param(0)).await?;
-    Ok(Reply::ok(&to_response(call, &details, true))?.revision(details.cluster.revision))
+    Ok(Reply::json(&BayResponse { bay_faults: current::faults(&details), ..BayResponse::new(call, &details) })?
+        .revision(details.cluster.revision))
 }
 
 fn read(fields: &mut Fields) -> CreateRequest {
@@ -202,16 +232,15 @@ pub(crate) fn declare_fields(fields: &mut Fields) {
 }
 
 /// `POST /v1/bays`
-pub(crate) async fn create(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn create(call: &Call<'_>) -> Result<Written<201>, Error> {
     let mut fields = call.fields()?;
     let request = read(&mut fields);
     fields.finish()?;
     let created = operations::create(call, request, Class::Invalid).await?;
-    let reply = respond(call, StatusCode::CREATED, &created).await?;
-    if call.version < version::ASYNCHRONOUS_BAYS && created.previewed.is_none() {
-        return Ok(reply.location(&link::href(&call.base, COLLECTION, created.details.cluster.id)));
-    }
-    Ok(reply)
+    Ok(match respond(call, &created).await? {
+        Either::Left(bay) => Either::Left(bay.location(&link::href(&call.base, COLLECTION, created.details.cluster.id))),
+        other @ Either::Right(_) => other,
+    })
 }
 
 /// Returns the immutable fields, which a patch may only set to their current value.
@@ -232,10 +261,10 @@ fn fixed(details: &ClusterDetails) -> Object {
 }
 
 /// `PATCH /v1/bays/{bay}`
-pub(crate) async fn update(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn update(call: &Call<'_>) -> Result<Written<200>, Error> {
     let read = |details: &ClusterDetails| {
         common::read_patch(call, details, fixed(details), &PATCH, |fields| fields.integer("node_count", 1, common::NODES_MAX))
     };
     let changed = operations::update(call, call.param(0), read).await.map_err(|error| PATCH.prefer_malformed(&call.body, error))?;
-    respond(call, StatusCode::OK, &changed).await
+    respond(call, &changed).await
 }

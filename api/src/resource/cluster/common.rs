@@ -1,12 +1,13 @@
 //! Validation, patch handling and sort keys shared by the current and the classic API.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::LazyLock};
 
 use model::{
     cluster::{Cluster, Health, Observed},
     command::HealthReport,
 };
-use serde::ser::SerializeMap;
+use schemars::JsonSchema;
+use serde::Serialize;
 use uuid::Uuid;
 
 use super::operations::{Change, ClusterDetails};
@@ -67,18 +68,29 @@ pub(super) fn node_count(fields: &mut Fields, version: Version) -> Given<u32> {
     given
 }
 
-/// Writes how the labels `own` differ from the inherited `parent`.
-pub(crate) fn write_differences<M: SerializeMap>(
-    map: &mut M,
-    parent: &BTreeMap<String, String>,
-    own: &BTreeMap<String, String>,
-) -> Result<(), M::Error> {
-    let overridden: BTreeMap<_, _> = parent.iter().filter(|(key, value)| own.get(*key).is_some_and(|own| own != *value)).collect();
-    let added: BTreeMap<_, _> = own.iter().filter(|(key, _)| !parent.contains_key(*key)).collect();
-    let skipped: BTreeMap<_, _> = parent.iter().filter(|(key, _)| !own.contains_key(*key)).collect();
-    map.serialize_entry("labels_overridden", &overridden)?;
-    map.serialize_entry("labels_added", &added)?;
-    map.serialize_entry("labels_skipped", &skipped)
+/// How an object's labels differ from those that it inherits.
+#[derive(Serialize, JsonSchema)]
+#[schemars(description = "")]
+pub(crate) struct LabelDifferences<'a> {
+    labels_overridden: BTreeMap<&'a String, &'a String>,
+    labels_added: BTreeMap<&'a String, &'a String>,
+    labels_skipped: BTreeMap<&'a String, &'a String>,
+}
+
+impl<'a> LabelDifferences<'a> {
+    pub(crate) fn new(parent: &'a BTreeMap<String, String>, own: &'a BTreeMap<String, String>) -> Self {
+        Self {
+            labels_overridden: parent.iter().filter(|(key, value)| own.get(*key).is_some_and(|own| own != *value)).collect(),
+            labels_added: own.iter().filter(|(key, _)| !parent.contains_key(*key)).collect(),
+            labels_skipped: parent.iter().filter(|(key, _)| !own.contains_key(*key)).collect(),
+        }
+    }
+}
+
+/// Returns the last observation of a cluster, or an empty one.
+pub(super) fn observed(cluster: &Cluster) -> &Observed {
+    static EMPTY: LazyLock<Observed> = LazyLock::new(Observed::default);
+    cluster.observed.as_ref().unwrap_or_else(|| &EMPTY)
 }
 
 /// Returns the API's name for a health status.

@@ -3,11 +3,14 @@
 use std::collections::BTreeMap;
 
 use model::{Class, defaults};
-use serde::{Serialize, Serializer, ser::SerializeMap};
+use schemars::JsonSchema;
+use serde::Serialize;
+use uuid::Uuid;
 
 use super::{
-    actions::answer,
-    common,
+    actions::{AcceptedOrPlanned, answer},
+    common::{self, LabelDifferences},
+    driver,
     operations::{self, ClusterDetails, CreateRequest},
 };
 use crate::{
@@ -15,9 +18,10 @@ use crate::{
     rest::{
         call::Call,
         decode::{Fields, Given, Object, Value},
-        link,
+        link::{self, Links},
+        listing::{Listed, Listing},
         patch::Rules,
-        reply::Reply,
+        reply::{NoContent, Reply},
         time::Timestamp,
         version::{self, Version},
     },
@@ -47,115 +51,150 @@ const PATCH: Rules = Rules {
     dictionaries: &["health_status_reason", "labels"],
 };
 
-#[derive(Clone, Copy)]
-pub(super) struct ClusterResponse<'a> {
-    details: &'a ClusterDetails,
-    base: &'a str,
-    version: Version,
-    faults: bool,
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct ClusterRow<'a> {
+    uuid: Uuid,
+    name: &'a str,
+    cluster_template_id: Uuid,
+    keypair: Option<&'a str>,
+    node_count: u32,
+    master_count: u32,
+    docker_volume_size: Option<u32>,
+    labels: &'a BTreeMap<String, String>,
+    master_flavor_id: Option<&'a str>,
+    flavor_id: Option<&'a str>,
+    create_timeout: Option<u32>,
+    links: Links<'a>,
+    /// The id in the backend, before version 1.13.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    stack_id: Option<Option<&'a str>>,
+    /// The id in the backend, from version 1.13 on.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cluster_id: Option<Option<&'a str>>,
+    status: &'static str,
+    health_status: Option<&'static str>,
+    /// Always false, as in Magnum, whatever was requested.
+    merge_labels: bool,
 }
 
-impl ClusterResponse<'_> {
-    /// Writes the fields shown in lists.
-    fn write_summary<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-        let cluster = &self.details.cluster;
-        let (wanted, counts) = (&cluster.wanted, self.details.counts);
-        let observed = cluster.observed.as_ref();
-        map.serialize_entry("uuid", &cluster.id.uuid())?;
-        map.serialize_entry("name", &wanted.name)?;
-        map.serialize_entry("cluster_template_id", &cluster.template_id.uuid())?;
-        map.serialize_entry("keypair", &wanted.keypair)?;
-        map.serialize_entry("node_count", &counts.nodes)?;
-        map.serialize_entry("master_count", &counts.masters)?;
-        map.serialize_entry("docker_volume_size", &wanted.docker_volume_size)?;
-        map.serialize_entry("labels", &wanted.labels)?;
-        map.serialize_entry("master_flavor_id", &wanted.master_flavor_id)?;
-        map.serialize_entry("flavor_id", &wanted.flavor_id)?;
-        map.serialize_entry("create_timeout", &wanted.create_timeout)?;
-        map.serialize_entry("links", &link::links(self.base, COLLECTION, cluster.id))?;
-        let backend = if self.version >= version::BACKEND_AS_CLUSTER_ID { "cluster_id" } else { "stack_id" };
-        map.serialize_entry(backend, &observed.and_then(super::driver::backend_id))?;
-        map.serialize_entry("status", cluster.status().word())?;
-        map.serialize_entry("health_status", &observed.and_then(|observed| observed.health).map(common::health_word))?;
-        // Magnum always returns false, whatever was requested.
-        map.serialize_entry("merge_labels", &false)
-    }
-
-    /// Writes the remaining fields.
-    fn write_rest<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-        let cluster = &self.details.cluster;
-        let wanted = &cluster.wanted;
-        let observed = cluster.observed.clone().unwrap_or_default();
-        map.serialize_entry("status_reason", &cluster.status_reason)?;
-        map.serialize_entry("health_status_reason", &observed.health_reason)?;
-        map.serialize_entry("discovery_url", &wanted.discovery_url)?;
-        map.serialize_entry("api_address", &observed.api_address)?;
-        map.serialize_entry("coe_version", &observed.coe_version)?;
-        map.serialize_entry("container_version", &observed.container_version)?;
-        map.serialize_entry("project_id", &cluster.project_id)?;
-        map.serialize_entry("user_id", &cluster.user_id)?;
-        map.serialize_entry("node_addresses", &observed.node_addresses)?;
-        map.serialize_entry("master_addresses", &observed.master_addresses)?;
-        map.serialize_entry("fixed_network", &wanted.fixed_network)?;
-        map.serialize_entry("fixed_subnet", &wanted.fixed_subnet)?;
-        map.serialize_entry("floating_ip_enabled", &wanted.floating_ip_enabled)?;
-        map.serialize_entry("master_lb_enabled", &wanted.master_lb_enabled)?;
-        common::write_differences(map, &self.details.inherited, &wanted.labels)?;
-        map.serialize_entry("created_at", &Timestamp(cluster.created_ms))?;
-        map.serialize_entry("updated_at", &cluster.updated_ms.map(Timestamp))?;
-        if self.faults && cluster.status().failed() {
-            map.serialize_entry("faults", &faults(self.details))?;
+impl<'a> ClusterRow<'a> {
+    fn new(call: &'a Call<'_>, details: &'a ClusterDetails) -> Self {
+        let cluster = &details.cluster;
+        let (wanted, observed) = (&cluster.wanted, common::observed(cluster));
+        let (backend_id, renamed) = (driver::backend_id(observed), call.version >= version::BACKEND_AS_CLUSTER_ID);
+        Self {
+            uuid: cluster.id.uuid(),
+            name: &wanted.name,
+            cluster_template_id: cluster.template_id.uuid(),
+            keypair: wanted.keypair.as_deref(),
+            node_count: details.counts.nodes,
+            master_count: details.counts.masters,
+            docker_volume_size: wanted.docker_volume_size,
+            labels: &wanted.labels,
+            master_flavor_id: wanted.master_flavor_id.as_deref(),
+            flavor_id: wanted.flavor_id.as_deref(),
+            create_timeout: wanted.create_timeout,
+            links: link::links(&call.base, COLLECTION, cluster.id.uuid()),
+            stack_id: (!renamed).then_some(backend_id),
+            cluster_id: renamed.then_some(backend_id),
+            status: cluster.status().word(),
+            health_status: observed.health.map(common::health_word),
+            merge_labels: false,
         }
-        Ok(())
     }
 }
 
-/// Returns the failure reason of each failed node group.
-pub(super) fn faults(details: &ClusterDetails) -> BTreeMap<&str, &str> {
+impl Listed for ClusterRow<'_> {
+    const KEY: &'static str = COLLECTION;
+    const TYPICAL_BYTES: usize = 704;
+}
+
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Cluster")]
+pub(crate) struct ClusterResponse<'a> {
+    #[serde(flatten)]
+    row: ClusterRow<'a>,
+    status_reason: Option<&'a str>,
+    health_status_reason: &'a BTreeMap<String, String>,
+    discovery_url: Option<&'a str>,
+    api_address: Option<&'a str>,
+    coe_version: Option<&'a str>,
+    container_version: Option<&'a str>,
+    project_id: &'a str,
+    user_id: &'a str,
+    node_addresses: &'a [String],
+    master_addresses: &'a [String],
+    fixed_network: Option<&'a str>,
+    fixed_subnet: Option<&'a str>,
+    floating_ip_enabled: bool,
+    master_lb_enabled: bool,
+    #[serde(flatten)]
+    label_differences: LabelDifferences<'a>,
+    created_at: Timestamp,
+    updated_at: Option<Timestamp>,
+    /// The reason of each failed node group. Only in the response to a `GET` of one failed cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "BTreeMap<String, String>")]
+    faults: Option<BTreeMap<&'a str, &'a str>>,
+}
+
+impl<'a> ClusterResponse<'a> {
+    pub(super) fn new(call: &'a Call<'_>, details: &'a ClusterDetails) -> Self {
+        let cluster = &details.cluster;
+        let (wanted, observed) = (&cluster.wanted, common::observed(cluster));
+        Self {
+            row: ClusterRow::new(call, details),
+            status_reason: cluster.status_reason.as_deref(),
+            health_status_reason: &observed.health_reason,
+            discovery_url: wanted.discovery_url.as_deref(),
+            api_address: observed.api_address.as_deref(),
+            coe_version: observed.coe_version.as_deref(),
+            container_version: observed.container_version.as_deref(),
+            project_id: &cluster.project_id,
+            user_id: &cluster.user_id,
+            node_addresses: &observed.node_addresses,
+            master_addresses: &observed.master_addresses,
+            fixed_network: wanted.fixed_network.as_deref(),
+            fixed_subnet: wanted.fixed_subnet.as_deref(),
+            floating_ip_enabled: wanted.floating_ip_enabled,
+            master_lb_enabled: wanted.master_lb_enabled,
+            label_differences: LabelDifferences::new(&details.inherited, &wanted.labels),
+            created_at: Timestamp(cluster.created_ms),
+            updated_at: cluster.updated_ms.map(Timestamp),
+            faults: None,
+        }
+    }
+}
+
+impl Listed for ClusterResponse<'_> {
+    const KEY: &'static str = COLLECTION;
+    const TYPICAL_BYTES: usize = 1408;
+}
+
+/// Returns the failure reason of each failed node group, if the cluster has failed.
+pub(super) fn faults(details: &ClusterDetails) -> Option<BTreeMap<&str, &str>> {
     let failed = details.groups.iter().filter(|group| group.status().failed());
-    failed.map(|group| (group.name.as_str(), group.status_reason.as_deref().unwrap_or_default())).collect()
-}
-
-impl Serialize for ClusterResponse<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut map = serializer.serialize_map(None)?;
-        self.write_summary(&mut map)?;
-        self.write_rest(&mut map)?;
-        map.end()
-    }
-}
-
-struct Summary<'a>(ClusterResponse<'a>);
-
-impl Serialize for Summary<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut map = serializer.serialize_map(None)?;
-        self.0.write_summary(&mut map)?;
-        map.end()
-    }
-}
-
-/// Renders a cluster for the request's microversion.
-pub(super) fn to_response<'a>(call: &'a Call<'_>, details: &'a ClusterDetails, faults: bool) -> ClusterResponse<'a> {
-    ClusterResponse { details, base: &call.base, version: call.version, faults }
+    let reasons = failed.map(|group| (group.name.as_str(), group.status_reason.as_deref().unwrap_or_default()));
+    details.cluster.status().failed().then(|| reasons.collect())
 }
 
 /// `GET /v1/clusters`
-pub(crate) async fn list(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Listing<ClusterRow<'static>>>, Error> {
     let (page, pager) = operations::list(call, "cluster:get_all", false).await?;
-    pager.reply(call, COLLECTION, &page, |details| Summary(to_response(call, details, false)))
+    pager.reply(call, &page, |details| ClusterRow::new(call, details))
 }
 
 /// `GET /v1/clusters/detail`
-pub(crate) async fn detail(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn detail(call: &Call<'_>) -> Result<Reply<Listing<ClusterResponse<'static>>>, Error> {
     let (page, pager) = operations::list(call, "cluster:detail", true).await?;
-    pager.reply(call, COLLECTION, &page, |details| to_response(call, details, false))
+    pager.reply(call, &page, |details| ClusterResponse::new(call, details))
 }
 
 /// `GET /v1/clusters/{cluster}`
-pub(crate) async fn show(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<ClusterResponse<'static>>, Error> {
     let details = operations::show(call, call.param(0)).await?;
-    Ok(Reply::ok(&to_response(call, &details, true))?.revision(details.cluster.revision))
+    Ok(Reply::json(&ClusterResponse { faults: faults(&details), ..ClusterResponse::new(call, &details) })?
+        .revision(details.cluster.revision))
 }
 
 fn read(fields: &mut Fields, version: Version) -> CreateRequest {
@@ -193,7 +232,7 @@ pub(crate) fn declare_fields(fields: &mut Fields) {
 }
 
 /// `POST /v1/clusters`
-pub(crate) async fn create(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn create(call: &Call<'_>) -> Result<AcceptedOrPlanned, Error> {
     let mut fields = call.fields()?;
     let request = read(&mut fields, call.version);
     fields.finish()?;
@@ -233,7 +272,7 @@ fn fixed(details: &ClusterDetails) -> Object {
 }
 
 /// `PATCH /v1/clusters/{cluster}`
-pub(crate) async fn update(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn update(call: &Call<'_>) -> Result<AcceptedOrPlanned, Error> {
     let read = |details: &ClusterDetails| {
         common::read_patch(call, details, fixed(details), &PATCH, |fields| common::node_count(fields, call.version))
     };
@@ -242,7 +281,7 @@ pub(crate) async fn update(call: &Call<'_>) -> Result<Reply, Error> {
 }
 
 /// `DELETE /v1/clusters/{cluster}`. The response is empty, so the classic API shares this handler.
-pub(crate) async fn delete(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn delete(call: &Call<'_>) -> Result<NoContent, Error> {
     let replayed = operations::delete(call, call.param(0)).await?;
     Ok(Reply::nothing().replayed(replayed))
 }

@@ -9,6 +9,7 @@ use model::{
     },
     id::ClusterId,
 };
+use schemars::JsonSchema;
 use serde::Serialize;
 use uuid::Uuid;
 
@@ -18,7 +19,6 @@ use crate::{
     rest::{
         call::{Call, ident, require_one},
         decode::scalar,
-        page::Listing,
         query::encoded,
         reply::Reply,
         time::{self, Timestamp},
@@ -29,7 +29,8 @@ use crate::{
 const LIMIT: usize = 1000;
 
 /// An event as its cluster's users see it.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "Event")]
 struct EventResponse<'a> {
     id: String,
     serial: u64,
@@ -81,15 +82,25 @@ impl<'a> From<&'a Event> for EventResponse<'a> {
     }
 }
 
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+pub(crate) struct Events<'a> {
+    events: Vec<EventResponse<'a>>,
+    /// The URL of the next page, if there are more events.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
+    next: Option<String>,
+}
+
 /// `GET /v1/clusters/{cluster}/events?after=&limit=&since=&until=&type=`
-pub(crate) async fn list(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Events<'static>>, Error> {
     call.allow_any("cluster:events")?;
     let wanted = read(call)?;
     let reading = call.read().await?;
     let cluster = find(call, &*reading.view, call.param(0))?;
     let EventPage { events, more } = story(&*reading.view, cluster, &wanted)?;
     let next = more.map(|cursor| link(call, cursor));
-    Reply::ok(&Listing { name: "events", rows: events.iter().map(EventResponse::from).collect(), next })
+    Reply::json(&Events { events: events.iter().map(EventResponse::from).collect(), next })
 }
 
 fn read<'a>(call: &'a Call<'_>) -> Result<EventFilter<'a>, Error> {

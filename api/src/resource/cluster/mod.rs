@@ -17,4 +17,4 @@ pub(crate) mod trust;
 pub(crate) mod versions;
 
 pub use common::NODES_MAX;
-pub(crate) use common::{name, write_differences};
+pub(crate) use common::{LabelDifferences, name};

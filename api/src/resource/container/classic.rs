@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use http::StatusCode;
 use model::{
     container::{Container, ContainerSpec},
     operation::Kind,
 };
-use serde::{Serialize, Serializer, ser::SerializeMap};
+use schemars::JsonSchema;
+use serde::Serialize;
+use uuid::Uuid;
 
 use super::{operations, outcome::Ended, volume};
 use crate::{
@@ -15,10 +16,11 @@ use crate::{
     rest::{
         call::Call,
         decode::{Fields, Object, Value},
-        link,
+        link::{self, Links},
+        listing::{Listed, Listing},
         patch::{self, Rules},
         query,
-        reply::Reply,
+        reply::{Either, NoContent, Reply},
         time::Timestamp,
     },
 };
@@ -33,59 +35,85 @@ const MEMORY_MIN: u64 = 4 << 20;
 
 const PATCH: Rules = Rules { internal: &["bay_uuid", "status", "volumes"], fixed: &["image"], dictionaries: &["environment"] };
 
-struct ContainerResponse<'a> {
-    container: &'a Container,
-    base: &'a str,
-    full: bool,
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct ContainerRow<'a> {
+    uuid: Uuid,
+    name: &'a str,
+    bay_uuid: Uuid,
+    image: &'a str,
+    command: Option<&'a str>,
+    status: &'static str,
+    memory: Option<&'a str>,
+    environment: Option<&'a BTreeMap<String, String>>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    volumes: Vec<volume::VolumeResponse<'a>>,
+    links: Links<'a>,
 }
 
-impl Serialize for ContainerResponse<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let container = self.container;
+impl<'a> ContainerRow<'a> {
+    fn new(container: &'a Container, base: &'a str) -> Self {
         let spec = &container.spec;
-        let mut map = serializer.serialize_map(None)?;
-        map.serialize_entry("uuid", &container.id.uuid())?;
-        map.serialize_entry("name", &spec.name)?;
-        map.serialize_entry("bay_uuid", &container.cluster.uuid())?;
-        map.serialize_entry("image", &spec.image)?;
-        map.serialize_entry("command", &spec.command)?;
-        map.serialize_entry("status", container.status().word())?;
-        map.serialize_entry("memory", &spec.memory)?;
-        map.serialize_entry("environment", &(!spec.environment.is_empty()).then_some(&spec.environment))?;
-        if !spec.volumes.is_empty() {
-            map.serialize_entry("volumes", &spec.volumes.iter().map(volume::VolumeResponse::from).collect::<Vec<_>>())?;
+        Self {
+            uuid: container.id.uuid(),
+            name: &spec.name,
+            bay_uuid: container.cluster.uuid(),
+            image: &spec.image,
+            command: spec.command.as_deref(),
+            status: container.status().word(),
+            memory: spec.memory.as_deref(),
+            environment: (!spec.environment.is_empty()).then_some(&spec.environment),
+            volumes: spec.volumes.iter().map(volume::VolumeResponse::from).collect(),
+            links: link::links(base, COLLECTION, container.id.uuid()),
         }
-        map.serialize_entry("links", &link::links(self.base, COLLECTION, container.id))?;
-        if self.full {
-            map.serialize_entry("created_at", &Timestamp(container.created_ms))?;
-            map.serialize_entry("updated_at", &container.updated_ms.map(Timestamp))?;
-        }
-        map.end()
     }
 }
 
-fn reply(call: &Call<'_>, status: StatusCode, container: &Container) -> Result<Reply, Error> {
-    Ok(Reply::json(status, &ContainerResponse { container, base: &call.base, full: true })?.revision(container.revision))
+impl Listed for ContainerRow<'_> {
+    const KEY: &'static str = COLLECTION;
 }
 
-async fn listing(call: &Call<'_>, rule: &str, full: bool) -> Result<Reply, Error> {
-    let (containers, pager) = operations::list(call, rule, call.query.get("bay_ident")).await?;
-    pager.reply(call, COLLECTION, &containers, |container| ContainerResponse { container, base: &call.base, full })
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Container")]
+pub(crate) struct ContainerResponse<'a> {
+    #[serde(flatten)]
+    row: ContainerRow<'a>,
+    created_at: Timestamp,
+    updated_at: Option<Timestamp>,
+}
+
+impl<'a> ContainerResponse<'a> {
+    fn new(container: &'a Container, base: &'a str) -> Self {
+        Self {
+            row: ContainerRow::new(container, base),
+            created_at: Timestamp(container.created_ms),
+            updated_at: container.updated_ms.map(Timestamp),
+        }
+    }
+}
+
+impl Listed for ContainerResponse<'_> {
+    const KEY: &'static str = COLLECTION;
+}
+
+fn reply<const STATUS: u16>(call: &Call<'_>, container: &Container) -> Result<Reply<ContainerResponse<'static>, STATUS>, Error> {
+    Ok(Reply::json(&ContainerResponse::new(container, &call.base))?.revision(container.revision))
 }
 
 /// `GET /v1/containers`
-pub(crate) async fn list(call: &Call<'_>) -> Result<Reply, Error> {
-    listing(call, "container:get_all", false).await
+pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Listing<ContainerRow<'static>>>, Error> {
+    let (containers, pager) = operations::list(call, "container:get_all", call.query.get("bay_ident")).await?;
+    pager.reply(call, &containers, |container| ContainerRow::new(container, &call.base))
 }
 
 /// `GET /v1/containers/detail`
-pub(crate) async fn detail(call: &Call<'_>) -> Result<Reply, Error> {
-    listing(call, "container:detail", true).await
+pub(crate) async fn detail(call: &Call<'_>) -> Result<Reply<Listing<ContainerResponse<'static>>>, Error> {
+    let (containers, pager) = operations::list(call, "container:detail", call.query.get("bay_ident")).await?;
+    pager.reply(call, &containers, |container| ContainerResponse::new(container, &call.base))
 }
 
 /// `GET /v1/containers/{container}`
-pub(crate) async fn show(call: &Call<'_>) -> Result<Reply, Error> {
-    reply(call, StatusCode::OK, &operations::show(call, call.param(0)).await?)
+pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<ContainerResponse<'static>>, Error> {
+    reply(call, &operations::show(call, call.param(0)).await?)
 }
 
 /// Reads the fields common to create and update. `image_id` is the pre-2015 name of `image`.
@@ -140,13 +168,13 @@ pub(crate) fn declare_execute(fields: &mut Fields) {
 }
 
 /// `POST /v1/containers`
-pub(crate) async fn create(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn create(call: &Call<'_>) -> Result<Reply<ContainerResponse<'static>, 201>, Error> {
     let mut fields = call.fields()?;
     let (cluster, spec) = read_new(&mut fields);
     fields.finish()?;
     let created = operations::create(call, &cluster, spec).await?;
     let href = link::href(&call.base, COLLECTION, created.container.id);
-    Ok(reply(call, StatusCode::CREATED, &created.container)?.location(&href).replayed(created.replayed))
+    Ok(reply(call, &created.container)?.location(&href).replayed(created.replayed))
 }
 
 fn document(spec: &ContainerSpec) -> Object {
@@ -162,7 +190,7 @@ fn document(spec: &ContainerSpec) -> Object {
 }
 
 /// `PATCH /v1/containers/{container}`
-pub(crate) async fn update(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn update(call: &Call<'_>) -> Result<Reply<ContainerResponse<'static>>, Error> {
     let changed = operations::update(call, call.param(0), |spec| {
         let mut fields = patch::apply(document(spec), &call.body, &PATCH)?;
         let spec = ContainerSpec { volumes: spec.volumes.clone(), ..read(&mut fields) };
@@ -171,63 +199,67 @@ pub(crate) async fn update(call: &Call<'_>) -> Result<Reply, Error> {
     })
     .await
     .map_err(|error| PATCH.prefer_malformed(&call.body, error))?;
-    Ok(reply(call, StatusCode::OK, &changed.container)?.replayed(changed.replayed))
+    Ok(reply(call, &changed.container)?.replayed(changed.replayed))
 }
 
 /// `DELETE /v1/containers/{container}`: responds when the container is gone, or when the wait times out.
-pub(crate) async fn delete(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn delete(call: &Call<'_>) -> Result<NoContent, Error> {
     let acted = operations::act(call, call.param(0), Kind::ContainerDelete, "container:delete").await?;
     Ok(Reply::nothing().replayed(acted.replayed))
 }
 
-#[derive(Serialize)]
-struct InProgress {
-    operation: Option<uuid::Uuid>,
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+pub(crate) struct InProgress {
+    operation: Option<Uuid>,
 }
 
-async fn act(call: &Call<'_>, kind: Kind, rule: &str) -> Result<Reply, Error> {
+/// Null if the action has finished, or its operation if the wait has timed out.
+type DoneOrInProgress = Either<Reply<()>, Reply<InProgress, 202>>;
+
+async fn act(call: &Call<'_>, kind: Kind, rule: &str) -> Result<DoneOrInProgress, Error> {
     call.no_body()?;
     let acted = operations::act(call, call.param(0), kind, rule).await?;
-    let reply = match acted.ended {
-        Ended::Done => Reply::ok(&())?,
-        Ended::Later => Reply::json(StatusCode::ACCEPTED, &InProgress { operation: acted.operation })?,
-    };
-    Ok(reply.replayed(acted.replayed))
+    Ok(match acted.ended {
+        Ended::Done => Either::Left(Reply::json(&())?.replayed(acted.replayed)),
+        Ended::Later => Either::Right(Reply::json(&InProgress { operation: acted.operation })?.replayed(acted.replayed)),
+    })
 }
 
 /// `PUT /v1/containers/{container}/start`
-pub(crate) async fn start(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn start(call: &Call<'_>) -> Result<DoneOrInProgress, Error> {
     act(call, Kind::ContainerStart, "container:start").await
 }
 
 /// `PUT /v1/containers/{container}/stop`
-pub(crate) async fn stop(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn stop(call: &Call<'_>) -> Result<DoneOrInProgress, Error> {
     act(call, Kind::ContainerStop, "container:stop").await
 }
 
 /// `PUT /v1/containers/{container}/reboot`
-pub(crate) async fn reboot(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn reboot(call: &Call<'_>) -> Result<DoneOrInProgress, Error> {
     act(call, Kind::ContainerReboot, "container:reboot").await
 }
 
 /// `PUT /v1/containers/{container}/pause`
-pub(crate) async fn pause(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn pause(call: &Call<'_>) -> Result<DoneOrInProgress, Error> {
     act(call, Kind::ContainerPause, "container:pause").await
 }
 
 /// `PUT /v1/containers/{container}/unpause`
-pub(crate) async fn unpause(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn unpause(call: &Call<'_>) -> Result<DoneOrInProgress, Error> {
     act(call, Kind::ContainerUnpause, "container:unpause").await
 }
 
-#[derive(Serialize)]
-struct Output {
-    output: String,
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+pub(crate) struct Output {
+    pub(crate) output: String,
 }
 
 /// `GET /v1/containers/{container}/logs`
-pub(crate) async fn logs(call: &Call<'_>) -> Result<Reply, Error> {
-    Reply::ok(&Output { output: operations::logs(call, call.param(0)).await? })
+pub(crate) async fn logs(call: &Call<'_>) -> Result<Reply<Output>, Error> {
+    Reply::json(&Output { output: operations::logs(call, call.param(0)).await? })
 }
 
 /// Reads the command to execute from the query, a form or a JSON body.
@@ -252,9 +284,9 @@ fn command(call: &Call<'_>) -> Result<String, Error> {
 }
 
 /// `PUT /v1/containers/{container}/execute?command=`
-pub(crate) async fn execute(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn execute(call: &Call<'_>) -> Result<Reply<Output>, Error> {
     let command = command(call)?;
-    Reply::ok(&Output { output: operations::execute(call, call.param(0), command).await? })
+    Reply::json(&Output { output: operations::execute(call, call.param(0), command).await? })
 }
 
 #[cfg(test)]

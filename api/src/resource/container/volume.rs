@@ -1,6 +1,7 @@
 //! A container's `volumes` field, which is not part of Magnum's API.
 
 use model::container::{Volume, volume};
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::rest::decode::Fields;
@@ -9,7 +10,8 @@ use crate::rest::decode::Fields;
 const ID_MAX: usize = 64;
 
 /// A volume as it was requested.
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "ContainerVolume")]
 pub(super) struct VolumeResponse<'a> {
     mount_path: &'a str,
     read_only: bool,

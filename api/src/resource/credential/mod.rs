@@ -4,12 +4,15 @@ use model::{Command, command::ClusterCredentials, id::OperationId};
 
 use crate::{
     error::Error,
-    resource::cluster::{actions, driver, operations, trust},
-    rest::{call::Call, reply::Reply, version},
+    resource::{
+        accepted::Accepted,
+        cluster::{actions, driver, operations, trust},
+    },
+    rest::{call::Call, version},
 };
 
 /// `PATCH /v1/credentials/{cluster}`
-pub(crate) async fn rotate(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn rotate(call: &Call<'_>) -> Result<Accepted, Error> {
     call.allow_any("credential:rotate")?;
     call.require_version(version::CREDENTIALS)?;
     call.no_body()?;

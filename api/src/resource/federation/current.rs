@@ -2,21 +2,25 @@
 
 use std::collections::BTreeMap;
 
-use http::StatusCode;
 use model::federation::{Federation, MEMBERS, STATUS_REASON};
-use serde::{Serialize, Serializer, ser::SerializeMap};
+use schemars::JsonSchema;
+use serde::Serialize;
 use uuid::Uuid;
 
 use super::operations::{self, Change, CreateRequest, WriteResult};
 use crate::{
     error::Error,
-    resource::cluster,
+    resource::{
+        accepted::{Accepted, AcceptedResponse},
+        cluster,
+    },
     rest::{
         call::Call,
         decode::{Fields, Given, Object, Value, fields::Kind, json},
-        link,
+        link::{self, Links},
+        listing::{Listed, Listing},
         patch::{self, Rules},
-        reply::Reply,
+        reply::{NoContent, Reply},
         time::Timestamp,
     },
 };
@@ -28,62 +32,82 @@ const ZONE: &str = "dns-zone";
 
 const PATCH: Rules = Rules { internal: &["hostcluster_id", "name", "status", "status_reason"], fixed: &[], dictionaries: &["properties"] };
 
-struct FederationResponse<'a> {
-    federation: &'a Federation,
-    base: &'a str,
-    full: bool,
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct FederationRow<'a> {
+    uuid: Uuid,
+    name: &'a str,
+    hostcluster_id: Uuid,
+    member_ids: Vec<Uuid>,
+    status: &'static str,
+    properties: &'a BTreeMap<String, String>,
+    links: Links<'a>,
 }
 
-impl Serialize for FederationResponse<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let federation = self.federation;
-        let mut map = serializer.serialize_map(None)?;
-        map.serialize_entry("uuid", &federation.id.uuid())?;
-        map.serialize_entry("name", &federation.name)?;
-        map.serialize_entry("hostcluster_id", &federation.host.uuid())?;
-        map.serialize_entry("member_ids", &federation.members.iter().map(|member| member.uuid()).collect::<Vec<Uuid>>())?;
-        map.serialize_entry("status", federation.status().word())?;
-        map.serialize_entry("properties", &federation.properties)?;
-        map.serialize_entry("links", &link::links(self.base, COLLECTION, federation.id))?;
-        if self.full {
-            map.serialize_entry("status_reason", STATUS_REASON)?;
-            map.serialize_entry("created_at", &Timestamp(federation.created_ms))?;
-            map.serialize_entry("updated_at", &federation.updated_ms.map(Timestamp))?;
+impl<'a> FederationRow<'a> {
+    fn new(federation: &'a Federation, base: &'a str) -> Self {
+        Self {
+            uuid: federation.id.uuid(),
+            name: &federation.name,
+            hostcluster_id: federation.host.uuid(),
+            member_ids: federation.members.iter().map(|member| member.uuid()).collect(),
+            status: federation.status().word(),
+            properties: &federation.properties,
+            links: link::links(base, COLLECTION, federation.id.uuid()),
         }
-        map.end()
     }
 }
 
-#[derive(Serialize)]
-struct Accepted {
-    uuid: Uuid,
+impl Listed for FederationRow<'_> {
+    const KEY: &'static str = COLLECTION;
 }
 
-fn accepted(changed: &WriteResult) -> Result<Reply, Error> {
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Federation")]
+pub(crate) struct FederationResponse<'a> {
+    #[serde(flatten)]
+    row: FederationRow<'a>,
+    status_reason: &'static str,
+    created_at: Timestamp,
+    updated_at: Option<Timestamp>,
+}
+
+impl<'a> FederationResponse<'a> {
+    fn new(federation: &'a Federation, base: &'a str) -> Self {
+        Self {
+            row: FederationRow::new(federation, base),
+            status_reason: STATUS_REASON,
+            created_at: Timestamp(federation.created_ms),
+            updated_at: federation.updated_ms.map(Timestamp),
+        }
+    }
+}
+
+impl Listed for FederationResponse<'_> {
+    const KEY: &'static str = COLLECTION;
+}
+
+fn accepted(changed: &WriteResult) -> Result<Accepted, Error> {
     let federation = &changed.federation;
-    let reply = Reply::json(StatusCode::ACCEPTED, &Accepted { uuid: federation.id.uuid() })?;
+    let reply = Reply::json(&AcceptedResponse { uuid: federation.id.uuid() })?;
     Ok(reply.revision(federation.revision).replayed(changed.replayed))
 }
 
-async fn listing(call: &Call<'_>, rule: &str, full: bool) -> Result<Reply, Error> {
-    let (federations, pager) = operations::list(call, rule).await?;
-    pager.reply(call, COLLECTION, &federations, |federation| FederationResponse { federation, base: &call.base, full })
-}
-
 /// `GET /v1/federations`
-pub(crate) async fn list(call: &Call<'_>) -> Result<Reply, Error> {
-    listing(call, "federation:get_all", false).await
+pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Listing<FederationRow<'static>>>, Error> {
+    let (federations, pager) = operations::list(call, "federation:get_all").await?;
+    pager.reply(call, &federations, |federation| FederationRow::new(federation, &call.base))
 }
 
 /// `GET /v1/federations/detail`
-pub(crate) async fn detail(call: &Call<'_>) -> Result<Reply, Error> {
-    listing(call, "federation:detail", true).await
+pub(crate) async fn detail(call: &Call<'_>) -> Result<Reply<Listing<FederationResponse<'static>>>, Error> {
+    let (federations, pager) = operations::list(call, "federation:detail").await?;
+    pager.reply(call, &federations, |federation| FederationResponse::new(federation, &call.base))
 }
 
 /// `GET /v1/federations/{federation}`
-pub(crate) async fn show(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<FederationResponse<'static>>, Error> {
     let federation = operations::show(call).await?;
-    Ok(Reply::ok(&FederationResponse { federation: &federation, base: &call.base, full: true })?.revision(federation.revision))
+    Ok(Reply::json(&FederationResponse::new(&federation, &call.base))?.revision(federation.revision))
 }
 
 /// Reads `member_ids`.
@@ -132,7 +156,7 @@ pub(crate) fn declare_fields(fields: &mut Fields) {
 }
 
 /// `POST /v1/federations`
-pub(crate) async fn create(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn create(call: &Call<'_>) -> Result<Accepted, Error> {
     call.allow("federation:create")?;
     let mut fields = call.fields()?;
     let request = read(&mut fields);
@@ -158,7 +182,7 @@ fn membership(body: &[u8]) -> Result<Option<Change>, Error> {
 }
 
 /// `PATCH /v1/federations/{federation}`
-pub(crate) async fn update(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn update(call: &Call<'_>) -> Result<Accepted, Error> {
     call.allow_any("federation:update")?;
     call.query.flag("rollback")?;
     let joins = membership(&call.body)?;
@@ -177,6 +201,6 @@ pub(crate) async fn update(call: &Call<'_>) -> Result<Reply, Error> {
 }
 
 /// `DELETE /v1/federations/{federation}`
-pub(crate) async fn delete(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn delete(call: &Call<'_>) -> Result<NoContent, Error> {
     Ok(Reply::nothing().replayed(operations::delete(call).await?))
 }

@@ -1,9 +1,11 @@
 //! Request and response formats of `/v1/x509keypairs`.
 
-use http::{StatusCode, header};
+use http::header;
 use model::keypair::KeyPair;
+use schemars::JsonSchema;
 use secrets::Secret;
-use serde::{Serialize, Serializer, ser::SerializeMap};
+use serde::Serialize;
+use uuid::Uuid;
 
 use super::operations::{self, CreateRequest, KeyPairView};
 use crate::{
@@ -11,8 +13,9 @@ use crate::{
     rest::{
         call::Call,
         decode::{Fields, Given},
-        link,
-        reply::Reply,
+        link::{self, Links},
+        listing::{Listed, Listing},
+        reply::{NoContent, Reply},
         time::Timestamp,
     },
 };
@@ -22,57 +25,78 @@ const COLLECTION: &str = "x509keypairs";
 /// The longest certificate or key, in characters.
 const PEM_MAX: usize = 65_536;
 
-struct KeyPairResponse<'a> {
-    pair: &'a KeyPair,
-    private_key: Option<&'a Secret>,
-    base: &'a str,
-    full: bool,
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct KeyPairRow<'a> {
+    uuid: Uuid,
+    name: Option<&'a str>,
+    bay_uuid: Uuid,
+    ca_cert: Option<&'a str>,
+    certificate: Option<&'a str>,
+    /// Always null in lists.
+    private_key: Option<&'a str>,
+    links: Links<'a>,
 }
 
-impl Serialize for KeyPairResponse<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let pair = self.pair;
-        let mut map = serializer.serialize_map(None)?;
-        map.serialize_entry("uuid", &pair.id.uuid())?;
-        map.serialize_entry("name", &pair.spec.name)?;
-        map.serialize_entry("bay_uuid", &pair.cluster.uuid())?;
-        map.serialize_entry("ca_cert", &pair.spec.ca_cert)?;
-        map.serialize_entry("certificate", &pair.spec.certificate)?;
-        map.serialize_entry("private_key", &self.private_key.and_then(Secret::text))?;
-        map.serialize_entry("links", &link::links(self.base, COLLECTION, pair.id))?;
-        if self.full {
-            map.serialize_entry("created_at", &Timestamp(pair.created_ms))?;
-            // Key pairs are immutable.
-            map.serialize_entry("updated_at", &None::<Timestamp>)?;
+impl<'a> KeyPairRow<'a> {
+    fn new(pair: &'a KeyPair, base: &'a str) -> Self {
+        Self {
+            uuid: pair.id.uuid(),
+            name: pair.spec.name.as_deref(),
+            bay_uuid: pair.cluster.uuid(),
+            ca_cert: pair.spec.ca_cert.as_deref(),
+            certificate: pair.spec.certificate.as_deref(),
+            private_key: None,
+            links: link::links(base, COLLECTION, pair.id.uuid()),
         }
-        map.end()
     }
 }
 
-fn reply(call: &Call<'_>, status: StatusCode, with_key: &KeyPairView) -> Result<Reply, Error> {
-    let response = KeyPairResponse { pair: &with_key.pair, private_key: with_key.private_key.as_ref(), base: &call.base, full: true };
-    let reply = Reply::json(status, &response)?.with(header::CACHE_CONTROL, "no-store");
+impl Listed for KeyPairRow<'_> {
+    const KEY: &'static str = COLLECTION;
+}
+
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "KeyPair")]
+pub(crate) struct KeyPairResponse<'a> {
+    #[serde(flatten)]
+    row: KeyPairRow<'a>,
+    created_at: Timestamp,
+    /// Always null: key pairs are immutable.
+    updated_at: Option<Timestamp>,
+}
+
+impl<'a> KeyPairResponse<'a> {
+    fn new(pair: &'a KeyPair, base: &'a str) -> Self {
+        Self { row: KeyPairRow::new(pair, base), created_at: Timestamp(pair.created_ms), updated_at: None }
+    }
+}
+
+impl Listed for KeyPairResponse<'_> {
+    const KEY: &'static str = COLLECTION;
+}
+
+fn reply<const STATUS: u16>(call: &Call<'_>, with_key: &KeyPairView) -> Result<Reply<KeyPairResponse<'static>, STATUS>, Error> {
+    let mut response = KeyPairResponse::new(&with_key.pair, &call.base);
+    response.row.private_key = with_key.private_key.as_ref().and_then(Secret::text);
+    let reply = Reply::json(&response)?.with(header::CACHE_CONTROL, "no-store");
     Ok(reply.revision(with_key.pair.revision).replayed(with_key.replayed))
 }
 
-async fn listing(call: &Call<'_>, rule: &str, full: bool) -> Result<Reply, Error> {
-    let (pairs, pager) = operations::list(call, rule).await?;
-    pager.reply(call, COLLECTION, &pairs, |pair| KeyPairResponse { pair, private_key: None, base: &call.base, full })
-}
-
 /// `GET /v1/x509keypairs`
-pub(crate) async fn list(call: &Call<'_>) -> Result<Reply, Error> {
-    listing(call, "x509keypair:get_all", false).await
+pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Listing<KeyPairRow<'static>>>, Error> {
+    let (pairs, pager) = operations::list(call, "x509keypair:get_all").await?;
+    pager.reply(call, &pairs, |pair| KeyPairRow::new(pair, &call.base))
 }
 
 /// `GET /v1/x509keypairs/detail`
-pub(crate) async fn detail(call: &Call<'_>) -> Result<Reply, Error> {
-    listing(call, "x509keypair:detail", true).await
+pub(crate) async fn detail(call: &Call<'_>) -> Result<Reply<Listing<KeyPairResponse<'static>>>, Error> {
+    let (pairs, pager) = operations::list(call, "x509keypair:detail").await?;
+    pager.reply(call, &pairs, |pair| KeyPairResponse::new(pair, &call.base))
 }
 
 /// `GET /v1/x509keypairs/{keypair}`
-pub(crate) async fn show(call: &Call<'_>) -> Result<Reply, Error> {
-    reply(call, StatusCode::OK, &operations::show(call, call.param(0)).await?)
+pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<KeyPairResponse<'static>>, Error> {
+    reply(call, &operations::show(call, call.param(0)).await?)
 }
 
 fn pem(fields: &mut Fields, key: &str) -> Given<String> {
@@ -98,18 +122,18 @@ pub(crate) fn declare_fields(fields: &mut Fields) {
 }
 
 /// `POST /v1/x509keypairs`
-pub(crate) async fn create(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn create(call: &Call<'_>) -> Result<Reply<KeyPairResponse<'static>, 201>, Error> {
     call.allow("x509keypair:create")?;
     let mut fields = call.fields()?;
     let request = read(&mut fields);
     fields.finish()?;
     let created = operations::create(call, request).await?;
     let href = link::href(&call.base, COLLECTION, created.pair.id);
-    Ok(reply(call, StatusCode::CREATED, &created)?.location(&href))
+    Ok(reply(call, &created)?.location(&href))
 }
 
 /// `DELETE /v1/x509keypairs/{keypair}`
-pub(crate) async fn delete(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn delete(call: &Call<'_>) -> Result<NoContent, Error> {
     let replayed = operations::delete(call, call.param(0)).await?;
     Ok(Reply::nothing().replayed(replayed))
 }

@@ -11,12 +11,13 @@ use model::{
     peer::{StatusRequest, method},
 };
 use prost::Message;
-use serde::{Serialize, Serializer, ser::SerializeMap};
+use schemars::JsonSchema;
+use serde::Serialize;
 use tokio::time::Instant;
 
 use crate::{
     error::Error,
-    rest::{call::Call, page::Listing, reply::Reply, time::Timestamp},
+    rest::{call::Call, reply::Reply, time::Timestamp},
 };
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -24,26 +25,46 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Concurrent probes.
 const CONCURRENCY: usize = 16;
 
-struct ServiceResponse {
+struct Service {
     member: Member,
     up: bool,
 }
 
-impl Serialize for ServiceResponse {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let member = &self.member;
-        let mut map = serializer.serialize_map(None)?;
-        map.serialize_entry("host", &member.name)?;
-        map.serialize_entry("binary", "magnum-conductor")?;
-        map.serialize_entry("state", if self.up { "up" } else { "down" })?;
-        map.serialize_entry("id", &member.number)?;
-        map.serialize_entry("report_count", &member.incarnation)?;
-        map.serialize_entry("disabled", &member.draining)?;
-        map.serialize_entry("disabled_reason", &member.draining.then_some("draining"))?;
-        map.serialize_entry("created_at", &Timestamp(member.joined_ms))?;
-        map.serialize_entry("updated_at", &Timestamp(member.started_ms))?;
-        map.end()
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Service")]
+struct ServiceResponse<'a> {
+    host: &'a str,
+    binary: &'static str,
+    state: &'static str,
+    id: u64,
+    report_count: u64,
+    disabled: bool,
+    disabled_reason: Option<&'static str>,
+    created_at: Timestamp,
+    updated_at: Timestamp,
+}
+
+impl<'a> ServiceResponse<'a> {
+    fn new(service: &'a Service) -> Self {
+        let member = &service.member;
+        Self {
+            host: &member.name,
+            binary: "magnum-conductor",
+            state: if service.up { "up" } else { "down" },
+            id: member.number,
+            report_count: member.incarnation,
+            disabled: member.draining,
+            disabled_reason: member.draining.then_some("draining"),
+            created_at: Timestamp(member.joined_ms),
+            updated_at: Timestamp(member.started_ms),
+        }
     }
+}
+
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+pub(crate) struct Services<'a> {
+    mservices: Vec<ServiceResponse<'a>>,
 }
 
 /// Whether a member responds. A refusal counts as a response.
@@ -71,8 +92,8 @@ pub(crate) async fn members(call: &Call<'_>) -> Result<Vec<(Member, bool)>, Erro
 }
 
 /// Merges all members into one row, which is up if any of them is and sums their start counts.
-fn merge(rows: Vec<ServiceResponse>) -> Option<ServiceResponse> {
-    let one = |merged: ServiceResponse, next: ServiceResponse| ServiceResponse {
+fn merge(rows: Vec<Service>) -> Option<Service> {
+    let one = |merged: Service, next: Service| Service {
         up: merged.up || next.up,
         member: Member {
             incarnation: merged.member.incarnation.saturating_add(next.member.incarnation),
@@ -83,15 +104,15 @@ fn merge(rows: Vec<ServiceResponse>) -> Option<ServiceResponse> {
         },
     };
     let merged = rows.into_iter().reduce(one)?;
-    Some(ServiceResponse { member: Member { number: 1, name: "jeroboam".to_owned(), ..merged.member }, ..merged })
+    Some(Service { member: Member { number: 1, name: "jeroboam".to_owned(), ..merged.member }, ..merged })
 }
 
 /// `GET /v1/mservices`
-pub(crate) async fn list(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Services<'static>>, Error> {
     call.allow("magnum-service:get_all")?;
-    let mut rows: Vec<ServiceResponse> = members(call).await?.into_iter().map(|(member, up)| ServiceResponse { member, up }).collect();
+    let mut rows: Vec<Service> = members(call).await?.into_iter().map(|(member, up)| Service { member, up }).collect();
     if call.app.settings.one_service {
         rows = merge(rows).into_iter().collect();
     }
-    Reply::ok(&Listing { name: "mservices", rows, next: None })
+    Reply::json(&Services { mservices: rows.iter().map(ServiceResponse::new).collect() })
 }

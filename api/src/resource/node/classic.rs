@@ -1,8 +1,9 @@
 //! Request and response formats of `/v1/nodes`.
 
-use http::StatusCode;
 use model::node::Node;
-use serde::{Serialize, Serializer, ser::SerializeMap};
+use schemars::JsonSchema;
+use serde::Serialize;
+use uuid::Uuid;
 
 use super::operations;
 use crate::{
@@ -10,9 +11,10 @@ use crate::{
     rest::{
         call::Call,
         decode::{Fields, Object, Value},
-        link,
+        link::{self, Links},
+        listing::{Listed, Listing},
         patch::{self, Rules},
-        reply::Reply,
+        reply::{NoContent, Reply},
         time::Timestamp,
     },
 };
@@ -21,51 +23,69 @@ const COLLECTION: &str = "nodes";
 
 const PATCH: Rules = Rules { internal: &[], fixed: &[], dictionaries: &[] };
 
-struct NodeResponse<'a> {
-    node: &'a Node,
-    base: &'a str,
-    full: bool,
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct NodeRow<'a> {
+    uuid: Uuid,
+    r#type: Option<&'a str>,
+    image_id: Option<&'a str>,
+    ironic_node_id: Option<&'a str>,
+    links: Links<'a>,
 }
 
-impl Serialize for NodeResponse<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let node = self.node;
-        let mut map = serializer.serialize_map(None)?;
-        map.serialize_entry("uuid", &node.id.uuid())?;
-        map.serialize_entry("type", &node.kind)?;
-        map.serialize_entry("image_id", &node.image_id)?;
-        map.serialize_entry("ironic_node_id", &node.ironic_node_id)?;
-        map.serialize_entry("links", &link::links(self.base, COLLECTION, node.id))?;
-        if self.full {
-            map.serialize_entry("created_at", &Timestamp(node.created_ms))?;
-            map.serialize_entry("updated_at", &node.updated_ms.map(Timestamp))?;
+impl<'a> NodeRow<'a> {
+    fn new(node: &'a Node, base: &'a str) -> Self {
+        Self {
+            uuid: node.id.uuid(),
+            r#type: node.kind.as_deref(),
+            image_id: node.image_id.as_deref(),
+            ironic_node_id: node.ironic_node_id.as_deref(),
+            links: link::links(base, COLLECTION, node.id.uuid()),
         }
-        map.end()
     }
 }
 
-fn reply(call: &Call<'_>, status: StatusCode, node: &Node) -> Result<Reply, Error> {
-    Ok(Reply::json(status, &NodeResponse { node, base: &call.base, full: true })?.revision(node.revision))
+impl Listed for NodeRow<'_> {
+    const KEY: &'static str = COLLECTION;
 }
 
-async fn listing(call: &Call<'_>, rule: &str, full: bool) -> Result<Reply, Error> {
-    let (nodes, pager) = operations::list(call, rule).await?;
-    pager.reply(call, COLLECTION, &nodes, |node| NodeResponse { node, base: &call.base, full })
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Node")]
+pub(crate) struct NodeResponse<'a> {
+    #[serde(flatten)]
+    row: NodeRow<'a>,
+    created_at: Timestamp,
+    updated_at: Option<Timestamp>,
+}
+
+impl<'a> NodeResponse<'a> {
+    fn new(node: &'a Node, base: &'a str) -> Self {
+        Self { row: NodeRow::new(node, base), created_at: Timestamp(node.created_ms), updated_at: node.updated_ms.map(Timestamp) }
+    }
+}
+
+impl Listed for NodeResponse<'_> {
+    const KEY: &'static str = COLLECTION;
+}
+
+fn reply<const STATUS: u16>(call: &Call<'_>, node: &Node) -> Result<Reply<NodeResponse<'static>, STATUS>, Error> {
+    Ok(Reply::json(&NodeResponse::new(node, &call.base))?.revision(node.revision))
 }
 
 /// `GET /v1/nodes`
-pub(crate) async fn list(call: &Call<'_>) -> Result<Reply, Error> {
-    listing(call, "node:get_all", false).await
+pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Listing<NodeRow<'static>>>, Error> {
+    let (nodes, pager) = operations::list(call, "node:get_all").await?;
+    pager.reply(call, &nodes, |node| NodeRow::new(node, &call.base))
 }
 
 /// `GET /v1/nodes/detail`
-pub(crate) async fn detail(call: &Call<'_>) -> Result<Reply, Error> {
-    listing(call, "node:detail", true).await
+pub(crate) async fn detail(call: &Call<'_>) -> Result<Reply<Listing<NodeResponse<'static>>>, Error> {
+    let (nodes, pager) = operations::list(call, "node:detail").await?;
+    pager.reply(call, &nodes, |node| NodeResponse::new(node, &call.base))
 }
 
 /// `GET /v1/nodes/{node}`
-pub(crate) async fn show(call: &Call<'_>) -> Result<Reply, Error> {
-    reply(call, StatusCode::OK, &operations::show(call, call.param(0)).await?)
+pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<NodeResponse<'static>>, Error> {
+    reply(call, &operations::show(call, call.param(0)).await?)
 }
 
 fn read(fields: &mut Fields, node: Node) -> Node {
@@ -91,13 +111,13 @@ pub(crate) fn declare_fields(fields: &mut Fields) {
 }
 
 /// `POST /v1/nodes`
-pub(crate) async fn create(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn create(call: &Call<'_>) -> Result<Reply<NodeResponse<'static>, 201>, Error> {
     let mut fields = call.fields()?;
     let node = read_new(&mut fields);
     fields.finish()?;
     let created = operations::create(call, node).await?;
     let href = link::href(&call.base, COLLECTION, created.node.id);
-    Ok(reply(call, StatusCode::CREATED, &created.node)?.location(&href).replayed(created.replayed))
+    Ok(reply(call, &created.node)?.location(&href).replayed(created.replayed))
 }
 
 fn document(node: &Node) -> Object {
@@ -106,7 +126,7 @@ fn document(node: &Node) -> Object {
 }
 
 /// `PATCH /v1/nodes/{node}`
-pub(crate) async fn update(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn update(call: &Call<'_>) -> Result<Reply<NodeResponse<'static>>, Error> {
     let changed = operations::update(call, call.param(0), |node| {
         let mut fields = patch::apply(document(node), &call.body, &PATCH)?;
         let changed = read(&mut fields, node.clone());
@@ -115,11 +135,11 @@ pub(crate) async fn update(call: &Call<'_>) -> Result<Reply, Error> {
     })
     .await
     .map_err(|error| PATCH.prefer_malformed(&call.body, error))?;
-    Ok(reply(call, StatusCode::OK, &changed.node)?.replayed(changed.replayed))
+    Ok(reply(call, &changed.node)?.replayed(changed.replayed))
 }
 
 /// `DELETE /v1/nodes/{node}`
-pub(crate) async fn delete(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn delete(call: &Call<'_>) -> Result<NoContent, Error> {
     let replayed = operations::delete(call, call.param(0)).await?;
     Ok(Reply::nothing().replayed(replayed))
 }

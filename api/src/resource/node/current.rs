@@ -4,6 +4,7 @@ use model::{
     cluster,
     node::{Node, query},
 };
+use schemars::JsonSchema;
 use serde::Serialize;
 use uuid::Uuid;
 
@@ -12,14 +13,16 @@ use crate::{
     resource::cluster::operations::allow,
     rest::{
         call::{Call, ident, require_one},
+        listing::{Listed, Listing},
         page::{Pager, portion},
         reply::Reply,
         time::Timestamp,
     },
 };
 
-#[derive(Serialize)]
-struct NodeResponse<'a> {
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "ClusterNode")]
+pub(crate) struct NodeResponse<'a> {
     uuid: Uuid,
     name: Option<&'a str>,
     address: Option<&'a str>,
@@ -45,8 +48,12 @@ impl<'a> From<&'a Node> for NodeResponse<'a> {
     }
 }
 
+impl Listed for NodeResponse<'_> {
+    const KEY: &'static str = "nodes";
+}
+
 /// Lists the nodes to those who may see the cluster, which already shows their addresses.
-pub(crate) async fn list(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Listing<NodeResponse<'static>>>, Error> {
     call.allow_any("cluster:get")?;
     let scope = call.admin_scope("cluster:get_one_all_projects")?;
     let mut pager = Pager::of::<Node>(call)?;
@@ -59,5 +66,5 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Reply, Error> {
         |uuid| nodes.iter().find(|node| node.id.uuid() == uuid).ok_or_else(|| Error::missing(format!("node {uuid} could not be found")));
     let marker = pager.marker.map(find).transpose()?;
     let page = pager.select(marker, |page| Ok(portion(&nodes, page))).await?;
-    pager.reply(call, "nodes", &page, NodeResponse::from)
+    pager.reply(call, &page, NodeResponse::from)
 }

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use http::StatusCode;
 use model::nodegroup::{NodeGroup, ROLE_MASTER, ROLE_WORKER, Taint};
-use serde::{Serialize, Serializer, ser::SerializeMap};
+use schemars::JsonSchema;
+use serde::Serialize;
+use uuid::Uuid;
 
 use super::{
     node_metadata,
@@ -12,13 +13,14 @@ use super::{
 };
 use crate::{
     error::Error,
-    resource::cluster::{NODES_MAX, write_differences},
+    resource::cluster::{LabelDifferences, NODES_MAX},
     rest::{
         call::Call,
         decode::{Fields, Object, Value},
-        link,
+        link::{self, Links},
+        listing::{Listed, Listing},
         patch::{self, Rules},
-        reply::Reply,
+        reply::{NoContent, Reply},
         time::Timestamp,
         version,
     },
@@ -33,17 +35,13 @@ const IGNORED: [&str; 10] =
 
 const PATCH: Rules = Rules { internal: &[], fixed: &[], dictionaries: &["node_labels", "node_taints"] };
 
-#[derive(Clone, Copy)]
-struct NodeGroupResponse<'a> {
-    details: &'a NodeGroupDetails,
-    base: &'a str,
-}
-
 /// A taint. A missing value is omitted, not null.
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Taint")]
 struct TaintResponse<'a> {
     key: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
     value: Option<&'a str>,
     effect: &'a str,
 }
@@ -54,80 +52,132 @@ impl<'a> From<&'a Taint> for TaintResponse<'a> {
     }
 }
 
-impl Serialize for NodeGroupResponse<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let NodeGroupDetails { group, inherited, project_id, backend_id, addresses } = self.details;
-        let mut map = serializer.serialize_map(None)?;
-        map.serialize_entry("id", &group.serial)?;
-        map.serialize_entry("uuid", &group.id.uuid())?;
-        map.serialize_entry("name", &group.name)?;
-        map.serialize_entry("cluster_id", &group.cluster.uuid())?;
-        map.serialize_entry("project_id", project_id)?;
-        map.serialize_entry("docker_volume_size", &group.docker_volume_size)?;
-        map.serialize_entry("labels", &group.labels)?;
-        map.serialize_entry("links", &link::links(self.base, &format!("clusters/{}/nodegroups", group.cluster), group.id))?;
-        map.serialize_entry("flavor_id", &group.flavor_id)?;
-        map.serialize_entry("image_id", &group.image_id)?;
-        map.serialize_entry("node_addresses", addresses)?;
-        map.serialize_entry("node_count", &group.node_count)?;
-        map.serialize_entry("role", &group.role)?;
-        map.serialize_entry("min_node_count", &group.min_node_count)?;
-        map.serialize_entry("max_node_count", &group.max_node_count)?;
-        map.serialize_entry("is_default", &group.is_default)?;
-        map.serialize_entry("stack_id", backend_id)?;
-        map.serialize_entry("status", group.status().word())?;
-        map.serialize_entry("status_reason", &group.status_reason)?;
-        map.serialize_entry("version", &None::<&str>)?;
-        map.serialize_entry("merge_labels", &false)?;
-        write_differences(&mut map, inherited, &group.labels)?;
-        map.serialize_entry("node_labels", &group.node_labels)?;
-        map.serialize_entry("node_taints", &group.node_taints.iter().map(TaintResponse::from).collect::<Vec<_>>())?;
-        map.serialize_entry("created_at", &Timestamp(group.created_ms))?;
-        map.serialize_entry("updated_at", &group.updated_ms.map(Timestamp))?;
-        map.end()
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "NodeGroup")]
+pub(crate) struct NodeGroupResponse<'a> {
+    id: u64,
+    uuid: Uuid,
+    name: &'a str,
+    cluster_id: Uuid,
+    project_id: &'a str,
+    docker_volume_size: Option<u32>,
+    labels: &'a BTreeMap<String, String>,
+    links: Links<'a>,
+    flavor_id: Option<&'a str>,
+    image_id: Option<&'a str>,
+    node_addresses: &'a [String],
+    node_count: u32,
+    role: &'a str,
+    min_node_count: u32,
+    max_node_count: Option<u32>,
+    is_default: bool,
+    stack_id: Option<&'a str>,
+    status: &'static str,
+    status_reason: Option<&'a str>,
+    version: Option<&'a str>,
+    merge_labels: bool,
+    #[serde(flatten)]
+    label_differences: LabelDifferences<'a>,
+    node_labels: &'a BTreeMap<String, String>,
+    node_taints: Vec<TaintResponse<'a>>,
+    created_at: Timestamp,
+    updated_at: Option<Timestamp>,
+}
+
+impl<'a> NodeGroupResponse<'a> {
+    fn new(details: &'a NodeGroupDetails, links: Links<'a>) -> Self {
+        let NodeGroupDetails { group, inherited, project_id, backend_id, addresses } = details;
+        Self {
+            id: group.serial,
+            uuid: group.id.uuid(),
+            name: &group.name,
+            cluster_id: group.cluster.uuid(),
+            project_id,
+            docker_volume_size: group.docker_volume_size,
+            labels: &group.labels,
+            links,
+            flavor_id: group.flavor_id.as_deref(),
+            image_id: group.image_id.as_deref(),
+            node_addresses: addresses,
+            node_count: group.node_count,
+            role: &group.role,
+            min_node_count: group.min_node_count,
+            max_node_count: group.max_node_count,
+            is_default: group.is_default,
+            stack_id: backend_id.as_deref(),
+            status: group.status().word(),
+            status_reason: group.status_reason.as_deref(),
+            version: None,
+            merge_labels: false,
+            label_differences: LabelDifferences::new(inherited, &group.labels),
+            node_labels: &group.node_labels,
+            node_taints: group.node_taints.iter().map(TaintResponse::from).collect(),
+            created_at: Timestamp(group.created_ms),
+            updated_at: group.updated_ms.map(Timestamp),
+        }
     }
 }
 
 /// A node group in a list: without links and labels.
-struct Summary<'a>(&'a NodeGroupDetails);
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct NodeGroupRow<'a> {
+    uuid: Uuid,
+    name: &'a str,
+    flavor_id: Option<&'a str>,
+    image_id: Option<&'a str>,
+    node_count: u32,
+    role: &'a str,
+    min_node_count: u32,
+    max_node_count: Option<u32>,
+    is_default: bool,
+    stack_id: Option<&'a str>,
+    status: &'static str,
+    merge_labels: bool,
+}
 
-impl Serialize for Summary<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let NodeGroupDetails { group, backend_id, .. } = self.0;
-        let mut map = serializer.serialize_map(None)?;
-        map.serialize_entry("uuid", &group.id.uuid())?;
-        map.serialize_entry("name", &group.name)?;
-        map.serialize_entry("flavor_id", &group.flavor_id)?;
-        map.serialize_entry("image_id", &group.image_id)?;
-        map.serialize_entry("node_count", &group.node_count)?;
-        map.serialize_entry("role", &group.role)?;
-        map.serialize_entry("min_node_count", &group.min_node_count)?;
-        map.serialize_entry("max_node_count", &group.max_node_count)?;
-        map.serialize_entry("is_default", &group.is_default)?;
-        map.serialize_entry("stack_id", backend_id)?;
-        map.serialize_entry("status", group.status().word())?;
-        map.serialize_entry("merge_labels", &false)?;
-        map.end()
+impl<'a> NodeGroupRow<'a> {
+    fn new(details: &'a NodeGroupDetails) -> Self {
+        let NodeGroupDetails { group, backend_id, .. } = details;
+        Self {
+            uuid: group.id.uuid(),
+            name: &group.name,
+            flavor_id: group.flavor_id.as_deref(),
+            image_id: group.image_id.as_deref(),
+            node_count: group.node_count,
+            role: &group.role,
+            min_node_count: group.min_node_count,
+            max_node_count: group.max_node_count,
+            is_default: group.is_default,
+            stack_id: backend_id.as_deref(),
+            status: group.status().word(),
+            merge_labels: false,
+        }
     }
 }
 
-fn reply(call: &Call<'_>, status: StatusCode, details: &NodeGroupDetails) -> Result<Reply, Error> {
-    Ok(Reply::json(status, &NodeGroupResponse { details, base: &call.base })?.revision(details.group.revision))
+impl Listed for NodeGroupRow<'_> {
+    const KEY: &'static str = "nodegroups";
 }
 
-fn accepted(call: &Call<'_>, changed: &WriteResult) -> Result<Reply, Error> {
-    Ok(reply(call, StatusCode::ACCEPTED, &changed.details)?.replayed(changed.replayed))
+fn reply<const STATUS: u16>(call: &Call<'_>, details: &NodeGroupDetails) -> Result<Reply<NodeGroupResponse<'static>, STATUS>, Error> {
+    let collection = format!("clusters/{}/nodegroups", details.group.cluster);
+    let links = link::links(&call.base, &collection, details.group.id.uuid());
+    Ok(Reply::json(&NodeGroupResponse::new(details, links))?.revision(details.group.revision))
+}
+
+fn accepted(call: &Call<'_>, changed: &WriteResult) -> Result<Reply<NodeGroupResponse<'static>, 202>, Error> {
+    Ok(reply(call, &changed.details)?.replayed(changed.replayed))
 }
 
 /// `GET /v1/clusters/{cluster}/nodegroups`
-pub(crate) async fn list(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Listing<NodeGroupRow<'static>>>, Error> {
     let (page, pager) = operations::list(call).await?;
-    pager.reply(call, "nodegroups", &page, Summary)
+    pager.reply(call, &page, NodeGroupRow::new)
 }
 
 /// `GET /v1/clusters/{cluster}/nodegroups/{nodegroup}`
-pub(crate) async fn show(call: &Call<'_>) -> Result<Reply, Error> {
-    reply(call, StatusCode::OK, &operations::show(call).await?)
+pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<NodeGroupResponse<'static>>, Error> {
+    reply(call, &operations::show(call).await?)
 }
 
 fn bounds(fields: &mut Fields) -> (u32, Option<u32>) {
@@ -170,7 +220,7 @@ pub(crate) fn declare_fields(fields: &mut Fields) {
 }
 
 /// `POST /v1/clusters/{cluster}/nodegroups`
-pub(crate) async fn create(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn create(call: &Call<'_>) -> Result<Reply<NodeGroupResponse<'static>, 202>, Error> {
     call.allow_any("nodegroup:create")?;
     call.require_version(version::NODE_GROUPS)?;
     let mut fields = call.fields()?;
@@ -192,7 +242,7 @@ fn document(group: &NodeGroup) -> Object {
 }
 
 /// `PATCH /v1/clusters/{cluster}/nodegroups/{nodegroup}`
-pub(crate) async fn update(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn update(call: &Call<'_>) -> Result<Reply<NodeGroupResponse<'static>, 202>, Error> {
     call.allow_any("nodegroup:update")?;
     call.require_version(version::NODE_GROUPS)?;
     let changed = operations::update(call, |group| {
@@ -206,6 +256,6 @@ pub(crate) async fn update(call: &Call<'_>) -> Result<Reply, Error> {
 }
 
 /// `DELETE /v1/clusters/{cluster}/nodegroups/{nodegroup}`
-pub(crate) async fn delete(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn delete(call: &Call<'_>) -> Result<NoContent, Error> {
     Ok(Reply::nothing().replayed(operations::delete(call).await?))
 }

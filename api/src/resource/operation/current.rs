@@ -4,11 +4,11 @@
 
 use std::borrow::Cow;
 
-use http::StatusCode;
 use model::{
     View,
     operation::{FailedAttempt, Leftover, Machine, Operation, Rollout, Step, stuck::stuck},
 };
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::{
@@ -18,10 +18,11 @@ use super::{
 use crate::{
     admin,
     error::Error,
-    rest::{call::Call, page::Listing, reply::Reply, time::Timestamp},
+    rest::{call::Call, reply::Reply, time::Timestamp},
 };
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "Operation")]
 pub(crate) struct OperationResponse<'a> {
     operation: uuid::Uuid,
     cluster: uuid::Uuid,
@@ -57,8 +58,15 @@ pub(crate) struct OperationResponse<'a> {
     steps: Vec<StepResponse<'a>>,
 }
 
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+pub(crate) struct Operations<'a> {
+    pub(crate) operations: Vec<OperationResponse<'a>>,
+}
+
 /// The progress of a rollout.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "Roll")]
 struct RolloutResponse<'a> {
     max_batch_size: Option<u32>,
     paused: bool,
@@ -84,14 +92,16 @@ fn names(machines: &[Machine]) -> Vec<&str> {
 }
 
 /// A backend resource that was left behind.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "Left")]
 pub(crate) struct LeftoverResponse<'a> {
     what: &'a str,
     name: &'a str,
     id: &'a str,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "Step")]
 struct StepResponse<'a> {
     name: &'a str,
     target: &'a str,
@@ -110,7 +120,8 @@ struct StepResponse<'a> {
     troubles: Vec<FailedAttemptResponse<'a>>,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "Trouble")]
 struct FailedAttemptResponse<'a> {
     at_ms: u64,
     attempt: u32,
@@ -192,47 +203,47 @@ pub(crate) fn to_response<'a>(view: &(impl View + ?Sized), operation: &'a Operat
 }
 
 /// Responds with one operation.
-async fn reply(call: &Call<'_>, status: StatusCode, operation: &Operation) -> Result<Reply, Error> {
+async fn reply<const STATUS: u16>(call: &Call<'_>, operation: &Operation) -> Result<Reply<OperationResponse<'static>, STATUS>, Error> {
     let reading = call.app.handle.read(raft::Consistency::Stale, call.deadline).await?;
-    Reply::json(status, &to_response(&*reading.view, operation, Moment::now(&call.app.handle))?)
+    Reply::json(&to_response(&*reading.view, operation, Moment::now(&call.app.handle))?)
 }
 
 /// `GET /v1/clusters/{cluster}/operations?state=&limit=`: the newest first.
-pub(crate) async fn list(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Operations<'static>>, Error> {
     let operations = operations::of_cluster(call, call.param(0), admin::limit(call)?).await?;
     let reading = call.app.handle.read(raft::Consistency::Stale, call.deadline).await?;
     let now = Moment::now(&call.app.handle);
     let rows = operations.iter().map(|operation| to_response(&*reading.view, operation, now)).collect::<Result<_, _>>()?;
-    Reply::ok(&Listing { name: "operations", rows, next: None })
+    Reply::json(&Operations { operations: rows })
 }
 
 /// `GET /v1/operations/{operation}`
-pub(crate) async fn show(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<OperationResponse<'static>>, Error> {
     let operation = operations::show(call, call.param(0)).await?;
-    reply(call, StatusCode::OK, &operation).await
+    reply(call, &operation).await
 }
 
 /// `POST /v1/operations/{operation}/cancel`
-pub(crate) async fn cancel(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn cancel(call: &Call<'_>) -> Result<Reply<OperationResponse<'static>>, Error> {
     let changed = operations::cancel(call, call.param(0)).await?;
-    Ok(reply(call, StatusCode::OK, &changed.operation).await?.replayed(changed.replayed))
+    Ok(reply(call, &changed.operation).await?.replayed(changed.replayed))
 }
 
 /// `POST /v1/operations/{operation}/pause`: no further batch of nodes starts.
-pub(crate) async fn pause(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn pause(call: &Call<'_>) -> Result<Reply<OperationResponse<'static>>, Error> {
     let changed = operations::pause(call, call.param(0), true).await?;
-    Ok(reply(call, StatusCode::OK, &changed.operation).await?.replayed(changed.replayed))
+    Ok(reply(call, &changed.operation).await?.replayed(changed.replayed))
 }
 
 /// `POST /v1/operations/{operation}/resume`
-pub(crate) async fn resume(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn resume(call: &Call<'_>) -> Result<Reply<OperationResponse<'static>>, Error> {
     let changed = operations::pause(call, call.param(0), false).await?;
-    Ok(reply(call, StatusCode::OK, &changed.operation).await?.replayed(changed.replayed))
+    Ok(reply(call, &changed.operation).await?.replayed(changed.replayed))
 }
 
 /// `POST /v1/operations/{operation}/retry`: the new operation.
-pub(crate) async fn retry(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn retry(call: &Call<'_>) -> Result<Reply<OperationResponse<'static>, 202>, Error> {
     let changed = operations::retry(call, call.param(0)).await?;
     let href = format!("{}/v1/operations/{}", call.base, changed.operation.id);
-    Ok(reply(call, StatusCode::ACCEPTED, &changed.operation).await?.location(&href).replayed(changed.replayed))
+    Ok(reply(call, &changed.operation).await?.location(&href).replayed(changed.replayed))
 }

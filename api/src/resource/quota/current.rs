@@ -1,8 +1,10 @@
 //! Request and response formats of `/v1/quotas`. As in Magnum, an update is a plain object, not a JSON Patch.
 
-use http::StatusCode;
+use std::convert::Infallible;
+
 use model::quota::{CLUSTER, Quota, Resource};
-use serde::{Serialize, Serializer, ser::SerializeMap};
+use schemars::JsonSchema;
+use serde::Serialize;
 
 use super::{
     defaults,
@@ -10,7 +12,13 @@ use super::{
 };
 use crate::{
     error::Error,
-    rest::{call::Call, decode::Fields, reply::Reply, time::Timestamp},
+    rest::{
+        call::Call,
+        decode::Fields,
+        listing::{Listed, Listing},
+        reply::{Either, NoContent, Reply},
+        time::Timestamp,
+    },
 };
 
 const COLLECTION: &str = "quotas";
@@ -18,55 +26,69 @@ const COLLECTION: &str = "quotas";
 /// The default `hard_limit`.
 const LIMIT: u32 = 1;
 
-struct QuotaResponse<'a>(&'a Quota);
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Quota")]
+pub(crate) struct QuotaResponse<'a> {
+    id: u64,
+    hard_limit: u32,
+    project_id: &'a str,
+    resource: &'a str,
+    created_at: Timestamp,
+    updated_at: Option<Timestamp>,
+}
 
-impl Serialize for QuotaResponse<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let quota = self.0;
-        let mut map = serializer.serialize_map(None)?;
-        map.serialize_entry("id", &quota.serial)?;
-        map.serialize_entry("hard_limit", &quota.hard_limit)?;
-        map.serialize_entry("project_id", &quota.project_id)?;
-        map.serialize_entry("resource", &quota.resource)?;
-        map.serialize_entry("created_at", &Timestamp(quota.created_ms))?;
-        map.serialize_entry("updated_at", &quota.updated_ms.map(Timestamp))?;
-        map.end()
+impl<'a> QuotaResponse<'a> {
+    fn new(quota: &'a Quota) -> Self {
+        Self {
+            id: quota.serial,
+            hard_limit: quota.hard_limit,
+            project_id: &quota.project_id,
+            resource: &quota.resource,
+            created_at: Timestamp(quota.created_ms),
+            updated_at: quota.updated_ms.map(Timestamp),
+        }
     }
 }
 
+impl Listed for QuotaResponse<'_> {
+    const KEY: &'static str = COLLECTION;
+}
+
 /// The limit of a project without its own quota.
-#[derive(Serialize)]
-struct DefaultQuotaResponse<'a> {
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+pub(crate) struct DefaultQuotaResponse<'a> {
     hard_limit: i64,
     project_id: &'a str,
     resource: &'static str,
 }
 
-fn reply(status: StatusCode, found: &Found) -> Result<Reply, Error> {
-    Ok(Reply::json(status, &QuotaResponse(&found.quota))?.revision(found.quota.revision).replayed(found.replayed))
+fn reply<const STATUS: u16>(found: &Found) -> Result<Reply<QuotaResponse<'static>, STATUS>, Error> {
+    Ok(Reply::json(&QuotaResponse::new(&found.quota))?.revision(found.quota.revision).replayed(found.replayed))
 }
 
 /// `GET /v1/quotas`
-pub(crate) async fn list(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Listing<QuotaResponse<'static>>>, Error> {
     let (quotas, pager) = operations::list(call, call.query.flag("all_tenants")?.unwrap_or(false)).await?;
-    pager.reply(call, COLLECTION, &quotas, QuotaResponse)
+    pager.reply(call, &quotas, QuotaResponse::new)
 }
 
 /// `GET /v1/quotas/{project}`
-pub(crate) async fn incomplete(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn incomplete(call: &Call<'_>) -> Result<Infallible, Error> {
     call.allow("quota:get")?;
     Err(Error::invalid(format!("the path must include the resource: /v1/quotas/PROJECT/{CLUSTER}")))
 }
 
 /// `GET /v1/quotas/{project}/{resource}`
-pub(crate) async fn show(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn show(call: &Call<'_>) -> Result<Either<Reply<QuotaResponse<'static>>, Reply<DefaultQuotaResponse<'static>>>, Error> {
     let project_id = call.param(0);
     match operations::show(call, project_id, call.param(1)).await? {
-        Some(quota) => Ok(Reply::ok(&QuotaResponse(&quota))?.revision(quota.revision)),
+        Some(quota) => Ok(Either::Left(Reply::json(&QuotaResponse::new(&quota))?.revision(quota.revision))),
         None => {
             // Magnum returns the default for clusters under any name that it does not know.
             let resource = Resource::named(call.param(1)).unwrap_or(Resource::Cluster);
-            Reply::ok(&DefaultQuotaResponse { hard_limit: defaults::shown(call, resource), project_id, resource: resource.name() })
+            let default = DefaultQuotaResponse { hard_limit: defaults::shown(call, resource), project_id, resource: resource.name() };
+            Reply::json(&default).map(Either::Right)
         }
     }
 }
@@ -101,16 +123,16 @@ pub(crate) fn declare_change(fields: &mut Fields) {
 }
 
 /// `POST /v1/quotas`
-pub(crate) async fn create(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn create(call: &Call<'_>) -> Result<Reply<QuotaResponse<'static>, 201>, Error> {
     call.allow("quota:create")?;
     let mut fields = call.fields()?;
     let (hard_limit, project_id, resource) = read_new(&mut fields);
     fields.finish()?;
-    reply(StatusCode::CREATED, &operations::create(call, project_id, resource, hard_limit).await?)
+    reply(&operations::create(call, project_id, resource, hard_limit).await?)
 }
 
 /// `PATCH /v1/quotas/{project}/{resource}`
-pub(crate) async fn update(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn update(call: &Call<'_>) -> Result<Reply<QuotaResponse<'static>, 202>, Error> {
     call.allow("quota:update")?;
     let mut fields = call.fields()?;
     let (hard_limit, resource) = read_changed(&mut fields);
@@ -118,10 +140,10 @@ pub(crate) async fn update(call: &Call<'_>) -> Result<Reply, Error> {
     if !resource.is_empty() && resource != call.param(1) {
         return Err(Error::invalid(format!("the body names the resource {resource}, but the path names another")));
     }
-    reply(StatusCode::ACCEPTED, &operations::update(call, call.param(0), call.param(1), hard_limit).await?)
+    reply(&operations::update(call, call.param(0), call.param(1), hard_limit).await?)
 }
 
 /// `DELETE /v1/quotas/{project}/{resource}`
-pub(crate) async fn delete(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn delete(call: &Call<'_>) -> Result<NoContent, Error> {
     Ok(Reply::nothing().replayed(operations::delete(call, call.param(0), call.param(1)).await?))
 }

@@ -23,7 +23,7 @@ pub(crate) fn declare_fields(fields: &mut Fields) {
 }
 
 /// Handles the request.
-pub(crate) async fn create(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn create(call: &Call<'_>) -> Result<Reply<Imported>, Error> {
     import::allow(call, "quota:create")?;
     let mut fields = call.fields()?;
     let quota = read(&mut fields);

@@ -1,6 +1,7 @@
 //! `/v1/stats`: counts clusters and nodes.
 
 use model::{Page, Scope, cluster, nodegroup};
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::{
@@ -12,14 +13,15 @@ use crate::{
 const BATCH_SIZE: usize = 256;
 
 /// `nodes` includes the masters.
-#[derive(Debug, Default, Serialize)]
-struct Counted {
+#[derive(Debug, Default, Serialize, JsonSchema)]
+#[schemars(inline)]
+pub(crate) struct Counted {
     clusters: u64,
     nodes: u64,
 }
 
 /// `GET /v1/stats`
-pub(crate) async fn show(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<Counted>, Error> {
     call.allow("stats:get_all")?;
     if call.query.get("type").is_some_and(|kind| !kind.eq_ignore_ascii_case("cluster")) {
         return Err(Error::invalid("type must be cluster"));
@@ -30,7 +32,7 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply, Error> {
         Some(project) if call.admin || project == call.caller.project_id => Scope::Project(project),
         Some(_) => return Err(Error::forbidden("only administrators may read the statistics of other projects")),
     };
-    Reply::ok(&count(call, scope).await?)
+    Reply::json(&count(call, scope).await?)
 }
 
 async fn count(call: &Call<'_>, scope: Scope<'_>) -> Result<Counted, Error> {

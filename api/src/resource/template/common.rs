@@ -1,21 +1,23 @@
 //! Parses, patches and serializes the template fields shared by the current and the classic API.
 
+use std::collections::BTreeMap;
+
 use model::{
     container::volume::{CINDER, REXRAY},
     defaults,
     template::{Template, TemplateSpec},
 };
+use schemars::JsonSchema;
+use serde::Serialize;
 use uuid::Uuid;
 
 use crate::{
     error::Error,
     rest::{
         decode::{self, Fields, Given, Object, Value},
-        json::{Writer, Written},
-        link,
+        link::{self, Links},
         page::{Key, Row},
         patch::{self, Rules},
-        time::Timestamp,
     },
 };
 
@@ -112,7 +114,7 @@ pub(super) fn read(fields: &mut Fields) -> TemplateSpec {
         no_proxy: fields.text("no_proxy").some(),
         volume_driver: volume_driver(fields, &coe),
         registry_enabled: fields.boolean("registry_enabled").or(false),
-        labels: fields.dictionary("labels").or(std::collections::BTreeMap::new()),
+        labels: fields.dictionary("labels").or(BTreeMap::new()),
         tls_disabled: fields.boolean("tls_disabled").or(false),
         public: fields.boolean("public").or(false),
         hidden: fields.boolean("hidden").or(false),
@@ -209,46 +211,76 @@ pub(super) fn document(spec: &TemplateSpec) -> Object {
     fields.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
 }
 
-/// Writes the fields that both APIs show.
-pub(super) fn write(json: &mut Writer<'_>, template: &Template, base: &str, collection: &str) -> Written {
-    let spec = &template.spec;
-    let mut room = Uuid::encode_buffer();
-    let id = template.id.uuid().hyphenated().encode_lower(&mut room);
-    json.joined("uuid", &[id])?;
-    json.text("name", &spec.name)?;
-    json.text("coe", &spec.coe)?;
-    json.text("image_id", &spec.image_id)?;
-    json.text("flavor_id", &spec.flavor_id)?;
-    json.text("master_flavor_id", &spec.master_flavor_id)?;
-    json.text("dns_nameserver", &spec.dns_nameserver)?;
-    json.text("keypair_id", &spec.keypair_id)?;
-    json.text("external_network_id", &spec.external_network_id)?;
-    json.text("fixed_network", &spec.fixed_network)?;
-    json.text("fixed_subnet", &spec.fixed_subnet)?;
-    json.text("network_driver", &spec.network_driver)?;
-    json.field("apiserver_port", &spec.apiserver_port)?;
-    json.field("docker_volume_size", &spec.docker_volume_size)?;
-    json.text("cluster_distro", &spec.cluster_distro)?;
-    link::write(json, base, collection, id)?;
-    json.text("http_proxy", &spec.http_proxy)?;
-    json.text("https_proxy", &spec.https_proxy)?;
-    json.text("no_proxy", &spec.no_proxy)?;
-    json.text("volume_driver", &spec.volume_driver)?;
-    json.field("registry_enabled", &spec.registry_enabled)?;
-    json.field("labels", &spec.labels)?;
-    json.field("tls_disabled", &spec.tls_disabled)?;
-    json.field("public", &spec.public)?;
-    json.text("server_type", &spec.server_type)?;
-    json.text("insecure_registry", &spec.insecure_registry)?;
-    json.text("docker_storage_driver", &spec.docker_storage_driver)?;
-    json.field("master_lb_enabled", &spec.master_lb_enabled)?;
-    json.field("floating_ip_enabled", &spec.floating_ip_enabled)
+/// The fields that both APIs show.
+#[derive(Serialize, JsonSchema)]
+#[schemars(description = "")]
+pub(super) struct SharedFields<'a> {
+    uuid: Uuid,
+    name: &'a str,
+    coe: &'a str,
+    image_id: &'a str,
+    flavor_id: Option<&'a str>,
+    master_flavor_id: Option<&'a str>,
+    dns_nameserver: Option<&'a str>,
+    keypair_id: Option<&'a str>,
+    external_network_id: Option<&'a str>,
+    fixed_network: Option<&'a str>,
+    fixed_subnet: Option<&'a str>,
+    network_driver: Option<&'a str>,
+    apiserver_port: Option<u32>,
+    docker_volume_size: Option<u32>,
+    cluster_distro: Option<&'a str>,
+    links: Links<'a>,
+    http_proxy: Option<&'a str>,
+    https_proxy: Option<&'a str>,
+    no_proxy: Option<&'a str>,
+    volume_driver: Option<&'a str>,
+    registry_enabled: bool,
+    labels: &'a BTreeMap<String, String>,
+    tls_disabled: bool,
+    public: bool,
+    server_type: &'a str,
+    insecure_registry: Option<&'a str>,
+    docker_storage_driver: Option<&'a str>,
+    master_lb_enabled: bool,
+    floating_ip_enabled: bool,
 }
 
-/// Writes `created_at` and `updated_at`.
-pub(super) fn write_times(json: &mut Writer<'_>, template: &Template) -> Written {
-    json.field("created_at", &Timestamp(template.created_ms))?;
-    json.field("updated_at", &template.updated_ms.map(Timestamp))
+impl<'a> SharedFields<'a> {
+    pub(super) fn new(template: &'a Template, base: &'a str, collection: &'static str) -> Self {
+        let spec = &template.spec;
+        Self {
+            uuid: template.id.uuid(),
+            name: &spec.name,
+            coe: &spec.coe,
+            image_id: &spec.image_id,
+            flavor_id: spec.flavor_id.as_deref(),
+            master_flavor_id: spec.master_flavor_id.as_deref(),
+            dns_nameserver: spec.dns_nameserver.as_deref(),
+            keypair_id: spec.keypair_id.as_deref(),
+            external_network_id: spec.external_network_id.as_deref(),
+            fixed_network: spec.fixed_network.as_deref(),
+            fixed_subnet: spec.fixed_subnet.as_deref(),
+            network_driver: spec.network_driver.as_deref(),
+            apiserver_port: spec.apiserver_port,
+            docker_volume_size: spec.docker_volume_size,
+            cluster_distro: spec.cluster_distro.as_deref(),
+            links: link::links(base, collection, template.id.uuid()),
+            http_proxy: spec.http_proxy.as_deref(),
+            https_proxy: spec.https_proxy.as_deref(),
+            no_proxy: spec.no_proxy.as_deref(),
+            volume_driver: spec.volume_driver.as_deref(),
+            registry_enabled: spec.registry_enabled,
+            labels: &spec.labels,
+            tls_disabled: spec.tls_disabled,
+            public: spec.public,
+            server_type: &spec.server_type,
+            insecure_registry: spec.insecure_registry.as_deref(),
+            docker_storage_driver: spec.docker_storage_driver.as_deref(),
+            master_lb_enabled: spec.master_lb_enabled,
+            floating_ip_enabled: spec.floating_ip_enabled,
+        }
+    }
 }
 
 impl Row for Template {

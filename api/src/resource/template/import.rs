@@ -43,7 +43,7 @@ pub(crate) fn declare_fields(fields: &mut Fields) {
 }
 
 /// Handles the request.
-pub(crate) async fn create(call: &Call<'_>) -> Result<Reply, Error> {
+pub(crate) async fn create(call: &Call<'_>) -> Result<Reply<Imported>, Error> {
     import::allow(call, "clustertemplate:create")?;
     let mut fields = call.fields()?;
     let request = read(&mut fields);

@@ -1,9 +1,12 @@
 //! Request and response formats of `/v1/pods`, `/v1/services` and `/v1/rcs`.
 
-use http::StatusCode;
+use std::collections::BTreeMap;
+
 use model::workload::{Workload, WorkloadKind, WorkloadSpec};
-use serde::{Serialize, Serializer, ser::SerializeMap};
+use schemars::JsonSchema;
+use serde::Serialize;
 use serde_json::Value as Json;
+use uuid::Uuid;
 
 use super::{
     Collection, PolicyRules,
@@ -13,18 +16,20 @@ use super::{
 };
 use crate::{
     error::Error,
+    resource::container::classic::Output,
     rest::{
         call::Call,
         decode::{Fields, Object, Value},
-        link,
+        link::{self, Links},
+        listing::{Listed, Listing},
         patch::{self, Rules},
-        reply::Reply,
+        reply::{NoContent, Reply},
         time::Timestamp,
     },
 };
 
 /// `/v1/pods`
-pub(crate) static PODS: Collection = Collection {
+static PODS: Collection = Collection {
     kind: WorkloadKind::Pod,
     noun: "pod",
     name: "pods",
@@ -40,7 +45,7 @@ pub(crate) static PODS: Collection = Collection {
 };
 
 /// `/v1/services`: Kubernetes services. Jeroboam's own services are at `/v1/mservices`.
-pub(crate) static SERVICES: Collection = Collection {
+static SERVICES: Collection = Collection {
     kind: WorkloadKind::Service,
     noun: "service",
     name: "services",
@@ -56,7 +61,7 @@ pub(crate) static SERVICES: Collection = Collection {
 };
 
 /// `/v1/rcs`: replication controllers.
-pub(crate) static RCS: Collection = Collection {
+static RCS: Collection = Collection {
     kind: WorkloadKind::ReplicationController,
     noun: "rc",
     name: "rcs",
@@ -92,62 +97,129 @@ const IGNORED: [&str; 17] = [
     "user_id",
 ];
 
-struct WorkloadResponse<'a> {
-    collection: &'static Collection,
-    workload: &'a Workload,
-    base: &'a str,
-    full: bool,
-}
-
 /// The replica count if the manifest sets none.
 const REPLICAS: u32 = 1;
 
-impl Serialize for WorkloadResponse<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let workload = self.workload;
+/// The response fields that only one kind of workload has. The type also selects a handler's collection, and names its schemas.
+pub(crate) trait KindFields: Serialize {
+    const COLLECTION: &'static Collection;
+
+    fn new(workload: &Workload) -> Self;
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Pod {
+    desc: Option<&'static str>,
+    images: Vec<String>,
+    status: &'static str,
+    host: Option<String>,
+}
+
+impl KindFields for Pod {
+    const COLLECTION: &'static Collection = &PODS;
+
+    fn new(workload: &Workload) -> Self {
         let spec = &workload.spec;
-        let mut map = serializer.serialize_map(None)?;
-        map.serialize_entry("uuid", &workload.id.uuid())?;
-        map.serialize_entry("name", &spec.name)?;
-        map.serialize_entry("bay_uuid", &workload.cluster.uuid())?;
-        map.serialize_entry("labels", &spec.labels)?;
-        match self.collection.kind {
-            WorkloadKind::Pod => {
-                map.serialize_entry("desc", &None::<&str>)?;
-                map.serialize_entry("images", &spec.images)?;
-                map.serialize_entry("status", workload.status().word())?;
-                map.serialize_entry("host", &workload.host)?;
-            }
-            WorkloadKind::Service => {
-                let ports: Vec<Json> = spec.ports.iter().filter_map(|port| serde_json::from_str(port).ok()).collect();
-                map.serialize_entry("selector", &spec.selector)?;
-                map.serialize_entry("ip", &workload.address)?;
-                map.serialize_entry("ports", &ports)?;
-            }
-            WorkloadKind::ReplicationController => {
-                map.serialize_entry("images", &spec.images)?;
-                map.serialize_entry("replicas", &spec.replicas.unwrap_or(REPLICAS))?;
-            }
-        }
-        map.serialize_entry("links", &link::links(self.base, self.collection.name, workload.id))?;
-        if self.full {
-            map.serialize_entry("manifest", &spec.manifest)?;
-            map.serialize_entry("manifest_url", &spec.manifest_url)?;
-            map.serialize_entry("created_at", &Timestamp(workload.created_ms))?;
-            map.serialize_entry("updated_at", &workload.updated_ms.map(Timestamp))?;
-        }
-        map.end()
+        Self { desc: None, images: spec.images.clone(), status: workload.status().word(), host: workload.host.clone() }
     }
 }
 
-fn reply(call: &Call<'_>, collection: &'static Collection, status: StatusCode, workload: &Workload) -> Result<Reply, Error> {
-    let response = WorkloadResponse { collection, workload, base: &call.base, full: true };
-    Ok(Reply::json(status, &response)?.revision(workload.revision))
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct KubernetesService {
+    selector: BTreeMap<String, String>,
+    ip: Option<String>,
+    ports: Vec<Json>,
 }
 
-async fn listing(call: &Call<'_>, collection: &'static Collection, rule: &str, full: bool) -> Result<Reply, Error> {
-    let (workloads, pager) = operations::list(call, collection, rule, call.query.get("bay_ident")).await?;
-    pager.reply(call, collection.name, &workloads, |workload| WorkloadResponse { collection, workload, base: &call.base, full })
+impl KindFields for KubernetesService {
+    const COLLECTION: &'static Collection = &SERVICES;
+
+    fn new(workload: &Workload) -> Self {
+        let spec = &workload.spec;
+        Self {
+            selector: spec.selector.clone(),
+            ip: workload.address.clone(),
+            ports: spec.ports.iter().filter_map(|port| serde_json::from_str(port).ok()).collect(),
+        }
+    }
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct ReplicationController {
+    images: Vec<String>,
+    replicas: u32,
+}
+
+impl KindFields for ReplicationController {
+    const COLLECTION: &'static Collection = &RCS;
+
+    fn new(workload: &Workload) -> Self {
+        let spec = &workload.spec;
+        Self { images: spec.images.clone(), replicas: spec.replicas.unwrap_or(REPLICAS) }
+    }
+}
+
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "{K}Row")]
+pub(crate) struct WorkloadRow<'a, K> {
+    uuid: Uuid,
+    name: &'a str,
+    bay_uuid: Uuid,
+    labels: &'a BTreeMap<String, String>,
+    #[serde(flatten)]
+    kind: K,
+    links: Links<'a>,
+}
+
+impl<'a, K: KindFields> WorkloadRow<'a, K> {
+    fn new(workload: &'a Workload, base: &'a str) -> Self {
+        Self {
+            uuid: workload.id.uuid(),
+            name: &workload.spec.name,
+            bay_uuid: workload.cluster.uuid(),
+            labels: &workload.spec.labels,
+            kind: K::new(workload),
+            links: link::links(base, K::COLLECTION.name, workload.id.uuid()),
+        }
+    }
+}
+
+impl<K: KindFields> Listed for WorkloadRow<'_, K> {
+    const KEY: &'static str = K::COLLECTION.name;
+}
+
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "{K}")]
+pub(crate) struct WorkloadResponse<'a, K> {
+    #[serde(flatten)]
+    row: WorkloadRow<'a, K>,
+    manifest: &'a str,
+    manifest_url: Option<&'a str>,
+    created_at: Timestamp,
+    updated_at: Option<Timestamp>,
+}
+
+impl<'a, K: KindFields> WorkloadResponse<'a, K> {
+    fn new(workload: &'a Workload, base: &'a str) -> Self {
+        Self {
+            row: WorkloadRow::new(workload, base),
+            manifest: &workload.spec.manifest,
+            manifest_url: workload.spec.manifest_url.as_deref(),
+            created_at: Timestamp(workload.created_ms),
+            updated_at: workload.updated_ms.map(Timestamp),
+        }
+    }
+}
+
+impl<K: KindFields> Listed for WorkloadResponse<'_, K> {
+    const KEY: &'static str = K::COLLECTION.name;
+}
+
+fn reply<K: KindFields, const STATUS: u16>(
+    call: &Call<'_>,
+    workload: &Workload,
+) -> Result<Reply<WorkloadResponse<'static, K>, STATUS>, Error> {
+    Ok(Reply::json(&WorkloadResponse::new(workload, &call.base))?.revision(workload.revision))
 }
 
 /// Identifies the workload in a request. Depending on its age, a client omits the bay or sends it in the path or the query.
@@ -157,18 +229,20 @@ fn reference<'c>(call: &'c Call<'_>) -> WorkloadRef<'c> {
 }
 
 /// `GET /v1/<collection>`
-pub(crate) async fn list(call: &Call<'_>, collection: &'static Collection) -> Result<Reply, Error> {
-    listing(call, collection, collection.rules.get_all, false).await
+pub(crate) async fn list<K: KindFields>(call: &Call<'_>) -> Result<Reply<Listing<WorkloadRow<'static, K>>>, Error> {
+    let (workloads, pager) = operations::list(call, K::COLLECTION, K::COLLECTION.rules.get_all, call.query.get("bay_ident")).await?;
+    pager.reply(call, &workloads, |workload| WorkloadRow::new(workload, &call.base))
 }
 
 /// `GET /v1/<collection>/detail`
-pub(crate) async fn detail(call: &Call<'_>, collection: &'static Collection) -> Result<Reply, Error> {
-    listing(call, collection, collection.rules.detail, true).await
+pub(crate) async fn detail<K: KindFields>(call: &Call<'_>) -> Result<Reply<Listing<WorkloadResponse<'static, K>>>, Error> {
+    let (workloads, pager) = operations::list(call, K::COLLECTION, K::COLLECTION.rules.detail, call.query.get("bay_ident")).await?;
+    pager.reply(call, &workloads, |workload| WorkloadResponse::new(workload, &call.base))
 }
 
 /// `GET /v1/<collection>/{id}` and `GET /v1/<collection>/{id}/{bay}`
-pub(crate) async fn show(call: &Call<'_>, collection: &'static Collection) -> Result<Reply, Error> {
-    reply(call, collection, StatusCode::OK, &operations::show(call, collection, &reference(call)).await?)
+pub(crate) async fn show<K: KindFields>(call: &Call<'_>) -> Result<Reply<WorkloadResponse<'static, K>>, Error> {
+    reply(call, &operations::show(call, K::COLLECTION, &reference(call)).await?)
 }
 
 /// Reads the cluster and the manifest of a new workload.
@@ -184,45 +258,40 @@ pub(crate) fn declare_fields(fields: &mut Fields) {
 }
 
 /// `POST /v1/<collection>`
-pub(crate) async fn create(call: &Call<'_>, collection: &'static Collection) -> Result<Reply, Error> {
+pub(crate) async fn create<K: KindFields>(call: &Call<'_>) -> Result<Reply<WorkloadResponse<'static, K>, 201>, Error> {
     let mut fields = call.fields()?;
     let (cluster, source) = read_new(&mut fields);
     fields.finish()?;
     let source = source.ok_or_else(|| Error::invalid("one of manifest and manifest_url is mandatory"))?;
-    let created = operations::create(call, collection, &cluster, source).await?;
-    let href = link::href(&call.base, collection.name, created.workload.id);
-    Ok(reply(call, collection, StatusCode::CREATED, &created.workload)?.location(&href).replayed(created.replayed))
+    let created = operations::create(call, K::COLLECTION, &cluster, source).await?;
+    let href = link::href(&call.base, K::COLLECTION.name, created.workload.id);
+    Ok(reply(call, &created.workload)?.location(&href).replayed(created.replayed))
 }
 
 /// `PATCH /v1/<collection>/{id}`: only the manifest can change.
-pub(crate) async fn update(call: &Call<'_>, collection: &'static Collection) -> Result<Reply, Error> {
-    let changed = operations::update(call, collection, &reference(call), |spec| patched(call, collection, spec)).await;
-    let changed = changed.map_err(|error| rules(collection).prefer_malformed(&call.body, error))?;
-    Ok(reply(call, collection, StatusCode::OK, &changed.workload)?.replayed(changed.replayed))
+pub(crate) async fn update<K: KindFields>(call: &Call<'_>) -> Result<Reply<WorkloadResponse<'static, K>>, Error> {
+    let changed = operations::update(call, K::COLLECTION, &reference(call), |spec| patched(call, K::COLLECTION, spec)).await;
+    let changed = changed.map_err(|error| rules(K::COLLECTION).prefer_malformed(&call.body, error))?;
+    Ok(reply(call, &changed.workload)?.replayed(changed.replayed))
 }
 
 /// `DELETE /v1/<collection>/{id}`: responds when the workload is gone, or when the wait times out.
-pub(crate) async fn delete(call: &Call<'_>, collection: &'static Collection) -> Result<Reply, Error> {
-    let replayed = operations::delete(call, collection, &reference(call)).await?;
+pub(crate) async fn delete<K: KindFields>(call: &Call<'_>) -> Result<NoContent, Error> {
+    let replayed = operations::delete(call, K::COLLECTION, &reference(call)).await?;
     Ok(Reply::nothing().replayed(replayed))
 }
 
-#[derive(Serialize)]
-struct Output {
-    output: String,
-}
-
 /// `GET /v1/pods/{pod}/logs?container=`
-pub(crate) async fn logs(call: &Call<'_>, collection: &'static Collection) -> Result<Reply, Error> {
-    Reply::ok(&Output { output: output::logs(call, collection, &reference(call), call.query.get("container")).await? })
+pub(crate) async fn logs(call: &Call<'_>) -> Result<Reply<Output>, Error> {
+    Reply::json(&Output { output: output::logs(call, &PODS, &reference(call), call.query.get("container")).await? })
 }
 
 /// `PUT /v1/pods/{pod}/execute?command=&container=`
-pub(crate) async fn execute(call: &Call<'_>, collection: &'static Collection) -> Result<Reply, Error> {
+pub(crate) async fn execute(call: &Call<'_>) -> Result<Reply<Output>, Error> {
     call.no_body()?;
     let command = call.query.get("command").filter(|command| !command.trim().is_empty());
     let command = command.ok_or_else(|| Error::invalid("command is mandatory: ?command=<command line>"))?.to_owned();
-    Reply::ok(&Output { output: output::execute(call, collection, &reference(call), (call.query.get("container"), command)).await? })
+    Reply::json(&Output { output: output::execute(call, &PODS, &reference(call), (call.query.get("container"), command)).await? })
 }
 
 fn rules(collection: &Collection) -> Rules {
