@@ -1,7 +1,7 @@
 //! A Raft group of real `jeroboam` processes on this machine.
 //!
-//! Only this module knows how the product is configured, started, joined and administered. The rest of the crate refers to members by
-//! name. Each member has a directory:
+//! The test kit starts the processes. This module decides their configuration and hosts, and changes the membership. The rest of the crate
+//! refers to members by name. Each member has a directory:
 //!
 //! ```text
 //! <run>/tokens.toml   <run>/pki/member-1/   <run>/n1/{config.toml, token, data/}   <run>/n1.log
@@ -19,6 +19,7 @@ use std::{
     collections::{BTreeMap, VecDeque},
     fs,
     net::Ipv4Addr,
+    ops::{Deref, DerefMut},
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -27,14 +28,12 @@ pub use config::Certificate;
 use config::Entry;
 pub use console::{Console, StatusText};
 use serde_json::Value;
-use tokio::{
-    process::Command,
-    time::{Instant, sleep, timeout},
-};
+use testkit::{Cli, group::Token, member::Config};
+use tokio::{process::Command, time::timeout};
 
 use crate::{
-    Error,
-    process::{Program, free_port, run},
+    Error, Wait,
+    process::run,
     rest::{
         Endpoint, Roster,
         admin::{self, Ownership, Status},
@@ -55,8 +54,8 @@ const DOCTOR: Duration = Duration::from_secs(120);
 const START: Duration = Duration::from_secs(60);
 /// Time limit for a member to stop.
 const STOP: Duration = Duration::from_secs(30);
-/// The poll interval.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// The poll interval, in milliseconds.
+const POLL_MS: u64 = 20;
 
 /// The settings of a Raft group.
 #[derive(Clone, Debug)]
@@ -90,22 +89,16 @@ pub struct Placement {
     pub data: PathBuf,
 }
 
-/// One member: its process and how to talk to it.
+/// One of the test kit's members, with its client and its identity.
 #[derive(Debug)]
 pub struct Member {
-    /// The process.
-    pub program: Program,
+    process: testkit::Member,
     /// The member's REST endpoint.
     pub endpoint: Endpoint,
     /// The number the product knows it by; never used again.
     pub number: u64,
     directory: PathBuf,
-    data: PathBuf,
-    /// `peer.tls_dir`
-    tls: PathBuf,
     certificate: Certificate,
-    peer: String,
-    api: String,
 }
 
 /// A way in for one new member.
@@ -151,13 +144,11 @@ impl Cluster {
         fs::create_dir_all(directory).map_err(Error::file("create", directory))?;
         if self.settings.token.is_none() {
             let tokens = self.tokens();
-            let entry = |token: &str, project: &str, role: &str| {
-                format!("[[token]]\ntoken = {token:?}\nproject_id = {project:?}\nuser_id = {project:?}\nroles = [{role:?}]\n")
-            };
+            let entry = |token, project, role| Token::new(token, project, project, role).toml();
             let tenants = TENANT_TOKENS.map(|token| entry(token, token, "member")).concat();
             fs::write(&tokens, entry(TOKEN, "chaos", "admin") + &tenants).map_err(Error::file("write", &tokens))?;
         }
-        self.command(&["pki", "init", "--dir", &text(&self.pki())]).await.map(drop)
+        self.cli().create_ca(&self.pki(), COMMAND).await
     }
 
     /// Returns the clients' view of the members, which follows membership changes.
@@ -202,9 +193,9 @@ impl Cluster {
         let first = ticket.token.is_none();
         let name = format!("n{}", ticket.number);
         let mut member = self.make(&name, ticket.number)?;
-        (member.tls, member.certificate) = self.certify(ticket.number).await?;
+        member.use_certificate(self.certify(ticket.number).await?)?;
         self.configure(&member, &ticket.token.map_or(Entry::Bootstrap, |token| Entry::Token(token, joins)))?;
-        member.program.start()?;
+        member.spawn(&[])?;
         self.members.push(member);
         self.publish();
         self.serving(&name, START).await?;
@@ -222,25 +213,25 @@ impl Cluster {
     fn make(&mut self, name: &str, number: u64) -> Result<Member, Error> {
         let directory = self.settings.directory.join(name);
         fs::create_dir_all(&directory).map_err(Error::file("create", &directory))?;
-        let arguments = ["--config", &text(&directory.join("config.toml")), "server"].map(str::to_owned).to_vec();
-        let log = self.settings.directory.join(format!("{name}.log"));
-        let mut program = Program::new(name, &self.settings.binary, arguments, log);
+        let data = self.settings.data.as_ref().map_or_else(|| directory.join("data"), |disk| disk.join(name));
+        let mut process = testkit::Member::new(name, &self.settings.binary, data, self.settings.directory.join(format!("{name}.log")))?;
+        (process.config, process.tls) = (Config::File(directory.join("config.toml")), Some(self.pki().join(format!("member-{number}"))));
         // The panic's location is enough. Symbolizing a backtrace of the large binary takes a member seconds.
-        program = program.with_environment("RUST_BACKTRACE", "0");
-        for (key, value) in self.settings.tuning.iter().filter(|(_, value)| !is_list(value)) {
-            program = program.with_environment(&variable(key), value);
+        let mut environment = [vec![("RUST_BACKTRACE".to_owned(), "0".to_owned())], self.variables()].concat();
+        if let Some(host) = self.settings.placements.pop_front() {
+            (process.address, process.peer) = (format!("{}:9511", host.address), format!("{}:{PEER_PORT}", host.address));
+            process.data = host.data;
+            process.program.set_launcher(host.launcher);
+            environment.extend(host.environment);
         }
-        let (api, peer, data) = if let Some(host) = self.settings.placements.pop_front() {
-            program = host.environment.iter().fold(program, |program, (name, value)| program.with_environment(name, value));
-            program = program.with_launcher(host.launcher);
-            (format!("{}:9511", host.address), format!("{}:{PEER_PORT}", host.address), host.data)
-        } else {
-            let data = self.settings.data.as_ref().map_or_else(|| directory.join("data"), |disk| disk.join(name));
-            (format!("127.0.0.1:{}", free_port()?), format!("127.0.0.1:{}", free_port()?), data)
-        };
-        let endpoint = Endpoint::new(name, &format!("http://{api}"), self.settings.token.as_deref().unwrap_or(TOKEN))?;
-        let (tls, certificate) = (self.pki().join(format!("member-{number}")), Certificate::default());
-        Ok(Member { program, endpoint, number, directory, data, tls, certificate, peer, api })
+        environment.iter().for_each(|(name, value)| process.program.set_environment(name, Some(value)));
+        let endpoint = Endpoint::new(name, &format!("http://{}", process.address), self.settings.token.as_deref().unwrap_or(TOKEN))?;
+        Ok(Member { process, endpoint, number, directory, certificate: Certificate::default() })
+    }
+
+    /// Returns the tuning as environment variables.
+    fn variables(&self) -> Vec<(String, String)> {
+        self.settings.tuning.iter().filter(|(_, value)| !is_list(value)).map(|(key, value)| (variable(key), value.clone())).collect()
     }
 
     /// Gets the ID and join token for a new member from the CLI.
@@ -258,13 +249,9 @@ impl Cluster {
         }
     }
 
-    /// Issues a member's certificate, and returns it with its directory.
-    async fn certify(&self, number: u64) -> Result<(PathBuf, Certificate), Error> {
-        let (number, pki) = (number.to_string(), text(&self.pki()));
-        let mut arguments = vec!["pki", "member", &number, "--dir", &pki];
-        arguments.extend(self.group.iter().flat_map(|group| ["--cluster", group]));
-        let directory = PathBuf::from(self.command(&arguments).await?.trim());
-        Certificate::read(&directory).map(|certificate| (directory, certificate))
+    /// Issues a member's certificate, and returns its directory.
+    async fn certify(&self, number: u64) -> Result<PathBuf, Error> {
+        self.cli().certify(&self.pki(), number, self.group.as_deref(), COMMAND).await
     }
 
     fn publish(&self) {
@@ -279,18 +266,16 @@ impl Cluster {
         self.settings.directory.join("pki")
     }
 
-    async fn command(&self, arguments: &[&str]) -> Result<String, Error> {
-        run(&self.settings.binary, arguments, COMMAND).await
+    fn cli(&self) -> Cli {
+        Cli::new(&self.settings.binary)
     }
 
     /// Runs a CLI command through the data directory of the first member for which it succeeds.
     async fn admin(&mut self, arguments: &[&str]) -> Result<String, Error> {
         let mut last = Error::Setup("no member is running".to_owned());
-        let running = self.members.iter_mut().filter_map(Member::running);
-        let configurations: Vec<String> = running.map(|one| text(&one.directory.join("config.toml"))).collect();
-        for configuration in configurations {
-            let all: Vec<&str> = ["--config", &configuration].into_iter().chain(arguments.iter().copied()).collect();
-            match self.command(&all).await {
+        let console = self.console();
+        for member in self.members.iter_mut().filter_map(Member::running) {
+            match console.tell(&member.endpoint.name, arguments).await {
                 Ok(out) => return Ok(out),
                 Err(error) => last = error,
             }
@@ -306,12 +291,8 @@ impl Cluster {
 
     /// Waits for a leader and returns the name of the one with the highest term.
     pub async fn leader(&self, limit: Duration) -> Result<String, Error> {
-        self.until("a leader", limit, async |cluster| {
-            let statuses = cluster.statuses().await;
-            let leading = statuses.into_iter().filter(|one| one.role == "leader");
-            leading.max_by_key(|one| one.term).map(|one| one.name)
-        })
-        .await
+        let leader = async || Ok(self.statuses().await.into_iter().filter(|one| one.role == "leader").max_by_key(|one| one.term));
+        Ok(Wait::every_ms(POLL_MS, limit).find("a leader", leader).await?.name)
     }
 
     /// Asks all members to take a snapshot and purge their logs. Returns how many did.
@@ -347,65 +328,41 @@ impl Cluster {
 
     /// Waits until a member responds and knows a leader. Fails at once if its process exits.
     pub async fn serving(&mut self, name: &str, limit: Duration) -> Result<(), Error> {
-        let started = Instant::now();
-        loop {
-            let member = self.member(name)?;
-            if let Some(status) = member.program.unexpected_exit() {
-                let (member, status, last) = (name.to_owned(), status.to_string(), member.program.last_line());
-                return Err(Error::Ended { member, status, last });
-            }
-            if admin::status(&member.endpoint).await.is_ok_and(|status| status.leader.is_some()) {
-                return Ok(());
-            }
-            if started.elapsed() >= limit {
-                return Err(Error::late(format!("{name} to serve requests"), limit));
-            }
-            sleep(POLL_INTERVAL).await;
-        }
+        let Member { process, endpoint, .. } = self.member(name)?;
+        let serves = async || admin::status(endpoint).await.is_ok_and(|status| status.leader.is_some());
+        process.until(&format!("{name} to serve requests"), Wait::every_ms(POLL_MS, limit), serves).await
     }
 
     /// Waits until a member is a voter.
-    pub async fn voting(&self, name: &str, limit: Duration) -> Result<(), Error> {
-        self.until(&format!("{name} to become a voter"), limit, async |cluster| {
-            let statuses = cluster.statuses().await;
-            let number = statuses.iter().find(|one| one.name == name)?.member;
-            statuses.iter().any(|one| one.role == "leader" && one.voters.contains(&number)).then_some(())
-        })
-        .await
+    async fn voting(&self, name: &str, limit: Duration) -> Result<(), Error> {
+        let votes = async || {
+            let statuses = self.statuses().await;
+            let number = statuses.iter().find(|one| one.name == name).map(|one| one.member);
+            Ok(number.is_some_and(|number| statuses.iter().any(|one| one.role == "leader" && one.voters.contains(&number))))
+        };
+        Wait::every_ms(POLL_MS, limit).until(&format!("{name} to become a voter"), votes).await
     }
 
     /// Waits until every member responds and has reached the highest applied index of the first poll.
     pub async fn settled(&self, limit: Duration) -> Result<(), Error> {
         let mut target = 0;
-        let started = Instant::now();
-        while started.elapsed() < limit {
+        let caught_up = async || {
             let statuses = self.statuses().await;
             target = target.max(statuses.iter().map(|one| one.applied).max().unwrap_or(0));
-            let there = |one: &Status| one.applied >= target && one.leader.is_some();
-            if statuses.len() == self.members.len() && statuses.iter().all(there) {
-                return Ok(());
-            }
-            sleep(POLL_INTERVAL).await;
-        }
-        Err(Error::late("all members to catch up", limit))
+            Ok(statuses.len() == self.members.len() && statuses.iter().all(|one| one.applied >= target && one.leader.is_some()))
+        };
+        Wait::every_ms(POLL_MS, limit).until("all members to catch up", caught_up).await
     }
 
-    async fn until<T>(&self, what: &str, limit: Duration, look: impl AsyncFn(&Self) -> Option<T>) -> Result<T, Error> {
-        let started = Instant::now();
-        loop {
-            if let Some(found) = look(self).await {
-                return Ok(found);
-            }
-            if started.elapsed() >= limit {
-                return Err(Error::late(what, limit));
-            }
-            sleep(POLL_INTERVAL).await;
-        }
+    /// Returns whether a member's process exits by itself within the limit.
+    pub async fn exits(&mut self, name: &str, limit: Duration) -> Result<bool, Error> {
+        let member = self.member(name)?;
+        Wait::every_ms(POLL_MS, limit).holds(async || Ok(!member.program.is_running())).await
     }
 
     /// Restarts a stopped or killed member on its data directory.
     pub async fn restart(&mut self, name: &str) -> Result<(), Error> {
-        self.member(name)?.program.start()?;
+        self.member(name)?.spawn(&[])?;
         self.serving(name, START).await
     }
 
@@ -442,15 +399,16 @@ impl Cluster {
     /// Runs `doctor` with the first member's configuration and these overrides, and returns its findings.
     pub async fn doctor(&self, otherwise: &[(&str, &str)]) -> Result<Vec<Value>, Error> {
         let member = self.members.first().ok_or_else(|| Error::Setup("there are no members".to_owned()))?;
-        let mut command = Command::new(&self.settings.binary);
-        command.arg("--config").arg(member.directory.join("config.toml")).args(["doctor", "--json"]).kill_on_drop(true);
-        command.envs(self.settings.tuning.iter().filter(|(_, value)| !is_list(value)).map(|(key, value)| (variable(key), value)));
-        command.envs(otherwise.iter().map(|(key, value)| (variable(key), *value)));
-        let failed = |reason: String| Error::Program { program: "jeroboam doctor".to_owned(), reason };
-        let output = timeout(DOCTOR, command.output()).await.map_err(|_| Error::late("the output of jeroboam doctor", DOCTOR))?;
-        let output = output.map_err(|error| failed(error.to_string()))?;
+        let mut command = self.console().cli(&member.endpoint.name).command(&["doctor", "--json"]);
+        command.envs(self.variables()).envs(otherwise.iter().map(|(key, value)| (variable(key), *value)));
         // Doctor exits non-zero whenever it finds a problem.
-        serde_json::from_slice(&output.stdout).map_err(|error| failed(format!("{error}: {}", String::from_utf8_lossy(&output.stderr))))
+        let output = timeout(DOCTOR, Command::from(command).kill_on_drop(true).output()).await;
+        let output =
+            output.map_err(|_| Error::late("the output of jeroboam doctor", DOCTOR))?.map_err(Error::file("run", &self.settings.binary))?;
+        serde_json::from_slice(&output.stdout).map_err(|error| Error::Program {
+            program: "jeroboam doctor".to_owned(),
+            reason: format!("{error}: {}", String::from_utf8_lossy(&output.stderr)),
+        })
     }
 
     /// Hands the leadership to another member.
@@ -485,8 +443,7 @@ impl Cluster {
     /// Backs up a member's data directory by the documented procedure: while it is stopped.
     pub async fn back_up(&mut self, name: &str, to: &Path) -> Result<(), Error> {
         let member = self.member(name)?;
-        member.program.ask_to_stop()?;
-        member.program.wait(STOP).await?;
+        member.program.stop(STOP).await?;
         let from = text(&member.data);
         run(Path::new("cp"), &["-a", &from, &text(to)], COMMAND).await?;
         self.restart(name).await
@@ -495,9 +452,9 @@ impl Cluster {
     /// Gives all members another key for secrets while they run, and takes the former one away; both, as their files had them.
     pub async fn replace_key(&mut self) -> Result<[String; 2], Error> {
         let next = self.settings.directory.join("next.key");
-        self.command(&["pki", "key", &text(&next)]).await?;
+        self.cli().run(&["pki", "key", &text(&next)], COMMAND).await?;
         let read = |path: &Path| fs::read_to_string(path).map_err(Error::file("read", path));
-        let files: Vec<PathBuf> = self.members.iter().map(|one| one.tls.join("secrets.key")).collect();
+        let files: Vec<PathBuf> = self.members.iter().map(|one| one.tls_dir().join("secrets.key")).collect();
         let new = read(&next)?;
         let old = files.first().map_or_else(|| Ok(String::new()), |file| read(file))?;
         let write = |keys: &str| files.iter().try_for_each(|file| fs::write(file, keys).map_err(Error::file("write", file)));
@@ -511,19 +468,13 @@ impl Cluster {
 
     /// Waits until all members have exactly `count` master keys.
     async fn with_keys(&mut self, count: usize) -> Result<(), Error> {
-        let (started, all) = (Instant::now(), self.members.len());
+        let all = self.members.len();
         let everywhere = |key: &Value| key.get("members").and_then(Value::as_array).is_some_and(|members| members.len() == all);
-        loop {
-            let shown = self.admin(&["secrets", "status", "--json"]).await?;
-            let shown: Value = serde_json::from_str(&shown).unwrap_or_default();
-            if shown.get("keys").and_then(Value::as_array).is_some_and(|keys| keys.len() == count && keys.iter().all(everywhere)) {
-                return Ok(());
-            }
-            if started.elapsed() >= COMMAND {
-                return Err(Error::late(format!("all members to have {count} master keys"), COMMAND));
-            }
-            sleep(POLL_INTERVAL).await;
-        }
+        let loaded = async || {
+            let shown: Value = serde_json::from_str(&self.admin(&["secrets", "status", "--json"]).await?).unwrap_or_default();
+            Ok(shown["keys"].as_array().is_some_and(|keys| keys.len() == count && keys.iter().all(everywhere)))
+        };
+        Wait::every_ms(POLL_MS, COMMAND).until(&format!("all members to have {count} master keys"), loaded).await
     }
 
     /// Records a violation that was found outside any history.
@@ -573,17 +524,29 @@ impl Member {
     /// Returns the REST API's `host:port`.
     #[must_use]
     pub fn address(&self) -> &str {
-        &self.api
+        &self.address
     }
 
-    /// Returns the data directory.
-    #[must_use]
-    pub fn data(&self) -> &Path {
-        &self.data
+    fn tls_dir(&self) -> PathBuf {
+        self.tls.clone().unwrap_or_default()
     }
 
     fn running(&mut self) -> Option<&mut Self> {
         self.program.is_running().then_some(self)
+    }
+}
+
+impl Deref for Member {
+    type Target = testkit::Member;
+
+    fn deref(&self) -> &Self::Target {
+        &self.process
+    }
+}
+
+impl DerefMut for Member {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        &mut self.process
     }
 }
 

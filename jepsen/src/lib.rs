@@ -9,7 +9,7 @@
 //! 1. [`history`]: the record of a run, in Jepsen's EDN and as JSON lines.
 //! 2. [`check`]: one module per invariant; pure functions over a history or a final state.
 //! 3. [`rest`]: clients of the public API, with and without retries.
-//! 4. [`process`] and [`cluster`]: members as operating system processes. Only `cluster` knows how the product is configured and started.
+//! 4. [`process`] and [`cluster`]: members as operating system processes. The test kit starts them, and `cluster` configures them.
 //!    [`testbed`] gives each member a network namespace and a disk.
 //! 5. [`nemesis`]: faults, their targets and their schedule.
 //! 6. [`backend`]: scripted Docker, Heat and other backends that journal every call.
@@ -32,5 +32,5 @@ pub mod testbed;
 pub mod verdict;
 pub mod workload;
 
-pub use testkit::{Clock, Error, RandomSource, backend, clock, process};
+pub use testkit::{Clock, Error, RandomSource, Wait, backend, clock, process};
 pub use verdict::Verdict;

@@ -28,14 +28,14 @@ pub(super) enum Entry {
 #[derive(Clone, Debug, Default)]
 pub struct Certificate([Vec<u8>; 2]);
 
-impl Certificate {
-    pub(super) fn read(directory: &Path) -> Result<Self, Error> {
-        let [pem, key] = CERTIFICATE_FILES.map(|file| directory.join(file));
-        Ok(Self([fs::read(&pem).map_err(Error::file("read", &pem))?, fs::read(&key).map_err(Error::file("read", &key))?]))
-    }
-}
-
 impl Member {
+    /// Uses the certificate in this directory, and remembers its contents.
+    pub(super) fn use_certificate(&mut self, directory: PathBuf) -> Result<(), Error> {
+        let [pem, key] = CERTIFICATE_FILES.map(|file| directory.join(file)).map(|path| fs::read(&path).map_err(Error::file("read", &path)));
+        (self.tls, self.certificate) = (Some(directory), Certificate([pem?, key?]));
+        Ok(())
+    }
+
     /// Returns the certificate that was issued for this member.
     #[must_use]
     pub fn certificate(&self) -> Certificate {
@@ -44,7 +44,7 @@ impl Member {
 
     /// Overwrites the certificate and the key on this member's host.
     pub fn install_certificate(&self, certificate: &Certificate) -> Result<(), Error> {
-        let mut files = CERTIFICATE_FILES.map(|file| self.tls.join(file)).into_iter().zip(&certificate.0);
+        let mut files = CERTIFICATE_FILES.map(|file| self.tls_dir().join(file)).into_iter().zip(&certificate.0);
         files.try_for_each(|(path, content)| fs::write(&path, content).map_err(Error::file("write", &path)))
     }
 
@@ -65,7 +65,11 @@ impl Cluster {
         let mut config = format!(
             "{lists}[member]\nname = {:?}\ndata_dir = {:?}\n\n[api]\nlisten = {:?}\n{tokens}\n\
              [peer]\nlisten = {:?}\ntls_dir = {:?}\n\n[runtime]\nworkers = {workers}\n\n[log]\nformat = \"human\"\n\n[cluster]\n",
-            member.endpoint.name, member.data, member.api, member.peer, member.tls,
+            member.endpoint.name,
+            member.data,
+            member.address,
+            member.peer,
+            member.tls_dir(),
         );
         match entry {
             Entry::Bootstrap => config.push_str("bootstrap = true\n"),
@@ -94,7 +98,7 @@ impl Cluster {
     pub fn use_discovery(&mut self) -> Result<(), Error> {
         let pki = self.pki();
         for member in &mut self.members {
-            member.tls = copy_files(&pki, &member.directory.join("ca"), &["ca.pem", "ca.key", "secrets.key"])?;
+            member.tls = Some(copy_files(&pki, &member.directory.join("ca"), &["ca.pem", "ca.key", "secrets.key"])?);
         }
         self.members.iter().try_for_each(|member| self.configure(member, &Entry::Discovery))
     }
@@ -105,10 +109,10 @@ impl Cluster {
         let (number, file) = (original.number, original.directory.join("token"));
         let token = fs::read_to_string(&file).map_err(Error::file("read", &file))?;
         let name = format!("{name}-clone");
-        let tls = copy_files(&original.tls, &self.pki().join(&name), &[&CERTIFICATE_FILES[..], &SHARED_FILES].concat())?;
+        let tls = copy_files(&original.tls_dir(), &self.pki().join(&name), &[&CERTIFICATE_FILES[..], &SHARED_FILES].concat())?;
         self.place_next(host);
         let mut clone = self.make(&name, number)?;
-        clone.tls = tls;
+        clone.tls = Some(tls);
         self.configure(&clone, &Entry::Token(token, Joins::AsVoter))?;
         Ok(clone)
     }

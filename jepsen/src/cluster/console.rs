@@ -1,11 +1,11 @@
 //! CLI commands against one member, for tasks that run beside the owner of the [`Cluster`](super::Cluster).
 
-use std::{fmt, path::PathBuf, process::Stdio, time::Duration};
+use std::{fmt, path::PathBuf, time::Duration};
 
-use tokio::{process::Command, time::timeout};
+use testkit::Cli;
 
-use super::{COMMAND, text};
-use crate::{Error, process::run};
+use super::COMMAND;
+use crate::Error;
 
 /// Without a quorum, a member first waits for a linearizable read to fail.
 const STATUS: Duration = Duration::from_secs(15);
@@ -44,20 +44,18 @@ impl StatusText {
 }
 
 impl Console {
-    fn configuration(&self, member: &str) -> String {
-        text(&self.directory.join(member).join("config.toml"))
+    pub(super) fn cli(&self, member: &str) -> Cli {
+        Cli::new(&self.binary).with("--config", &self.directory.join(member).join("config.toml"))
     }
 
     /// Runs a command and returns its output. Fails on a non-zero exit status.
     pub async fn tell(&self, member: &str, arguments: &[&str]) -> Result<String, Error> {
-        run(&self.binary, &[&["--config", &self.configuration(member)], arguments].concat(), COMMAND).await
+        self.cli(member).run(arguments, COMMAND).await
     }
 
     /// Runs `jeroboam status`, which prints its report even when it exits with 1.
     pub async fn status(&self, member: &str) -> StatusText {
-        let mut command = Command::new(&self.binary);
-        command.args(["--config", &self.configuration(member), "status"]).stdin(Stdio::null()).kill_on_drop(true);
-        let output = timeout(STATUS, command.output()).await.ok().and_then(Result::ok);
+        let output = self.cli(member).output(&["status"], STATUS).await;
         StatusText(output.map(|output| String::from_utf8_lossy(&output.stdout).into_owned()).unwrap_or_default())
     }
 }

@@ -7,10 +7,7 @@ use std::path::Path;
 use serde::{Deserialize, de::DeserializeOwned};
 
 use super::{COMMAND, Cluster, Placement, config::Entry, text};
-use crate::{
-    Error,
-    process::{run, tool},
-};
+use crate::{Error, process::stdout};
 
 /// The JSON output of `recover`.
 #[derive(Deserialize)]
@@ -63,14 +60,14 @@ impl Cluster {
     /// Restores a backup on a new host, by that host's clock, and starts the member. All old members must be stopped. Returns its name.
     pub async fn restore(&mut self, backup: &Path, host: Placement) -> Result<String, Error> {
         let number = (self.members.iter().map(|member| member.number).max().unwrap_or(0) / 1000 + 1) * 1000 + 1;
-        let mut arguments: Vec<String> = host.environment.iter().map(|(name, value)| format!("{name}={value}")).collect();
+        let environment = host.environment.clone();
         let name = format!("n{number}");
         self.place_next(host);
         let member = self.make(&name, number)?;
         self.configure(&member, &Entry::Nothing)?;
-        arguments.extend([text(&self.settings.binary), "--config".to_owned(), text(&member.directory.join("config.toml"))]);
-        arguments.extend(["backup", "restore", &text(backup), "--member", &number.to_string(), "--json"].map(str::to_owned));
-        let output = run(&tool("env"), &arguments.iter().map(String::as_str).collect::<Vec<_>>(), COMMAND).await?;
+        let mut command = member.cli().command(&["backup", "restore", &text(backup), "--member", &number.to_string(), "--json"]);
+        command.envs(environment);
+        let output = stdout(command, COMMAND).await?;
         self.group = Some(parse::<Restored>("backup restore", &output)?.raft_group);
         self.members = vec![member];
         self.publish();
@@ -79,9 +76,8 @@ impl Cluster {
     }
 
     async fn start_new_group(&mut self, name: &str) -> Result<(), Error> {
-        let (tls, certificate) = self.certify(self.find(name)?.number).await?;
-        let member = self.member(name)?;
-        (member.tls, member.certificate) = (tls, certificate);
+        let directory = self.certify(self.find(name)?.number).await?;
+        self.member(name)?.use_certificate(directory)?;
         self.configure(self.find(name)?, &Entry::Nothing)?;
         self.restart(name).await
     }

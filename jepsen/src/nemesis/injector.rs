@@ -171,7 +171,7 @@ impl Injector {
         if backup.exists() {
             fs::remove_dir_all(&backup).map_err(Error::file("remove", &backup))?;
         }
-        copy(member.data(), &backup).await?;
+        copy(&member.data, &backup).await?;
         member.program.resume_if_running()
     }
 

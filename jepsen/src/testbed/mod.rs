@@ -66,7 +66,7 @@ impl Testbed {
 
     /// The host that a member runs on.
     pub fn host_of(&self, member: &Member) -> Result<&Host, Error> {
-        let host = self.hosts.iter().find(|host| host.data() == member.data());
+        let host = self.hosts.iter().find(|host| host.data() == member.data);
         host.ok_or_else(|| Error::Setup(format!("{} does not run on the testbed", member.endpoint.name)))
     }
 }

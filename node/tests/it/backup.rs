@@ -16,12 +16,12 @@ fn json(member: &Member, arguments: &[&str]) -> Value {
 }
 
 fn create_template(member: &Member, name: &str) {
-    let created = post(&member.listen, "/v1/baymodels", &format!(r#"{{"name":"{name}","coe":"swarm","image_id":"local"}}"#));
+    let created = post(&member.address, "/v1/baymodels", &format!(r#"{{"name":"{name}","coe":"swarm","image_id":"local"}}"#));
     assert!(created.0.contains("201"), "{created:?}");
 }
 
 fn has_template(member: &Member, name: &str) -> bool {
-    send(&member.listen, "GET", &format!("/v1/baymodels/{name}"), "").0.contains("200")
+    send(&member.address, "GET", &format!("/v1/baymodels/{name}"), "").0.contains("200")
 }
 
 /// Checks that damaged copies of `file` are refused before the data directory exists.
@@ -35,7 +35,7 @@ fn refuse_damaged_copies(member: &Member, file: &Path) {
             assert!(complaint(&member.ask(&["backup", command, copy.to_str().unwrap()])).contains(reason), "{command}: {reason}");
         }
     }
-    assert!(!member.directory.exists());
+    assert!(!member.data.exists());
 }
 
 #[test]
@@ -99,7 +99,7 @@ fn schedule_keeps_the_newest_files_and_reports_them() {
         }
     };
     only_file_but(&only_file_but(""));
-    let metrics = get(&member.listen, "/metrics").1;
+    let metrics = get(&member.address, "/metrics").1;
     assert!(metrics.contains("\njeroboam_backup_failures_total 0\n"), "{metrics}");
     assert!(!metrics.contains("\njeroboam_backup_last_success_timestamp_seconds 0\n") && metrics.contains("backup_last_success"));
     assert_eq!(member.stop(), Some(0));

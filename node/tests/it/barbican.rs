@@ -129,8 +129,8 @@ impl Member {
         let directory = tempfile::tempdir().unwrap();
         let process = crate::Member::new(directory.path());
         let settings = vec![
-            format!("member.data_dir={}", process.directory.display()),
-            format!("api.listen={}", process.listen),
+            format!("member.data_dir={}", process.data.display()),
+            format!("api.listen={}", process.address),
             format!("peer.listen={}", process.peer),
             "peer.insecure=true".to_owned(),
             "cluster.bootstrap=true".to_owned(),
@@ -177,7 +177,8 @@ impl Member {
     }
 
     fn start(&mut self) {
-        self.process.child = Some(crate::jeroboam(&["server"]).args(self.flags()).spawn().unwrap());
+        let settings = self.settings.iter().flat_map(|setting| ["--set", setting]);
+        self.process.start(&settings.collect::<Vec<_>>());
     }
 
     fn stop(&mut self) {
@@ -197,7 +198,7 @@ impl Member {
             if found == expected {
                 return;
             }
-            let ended = self.process.child.as_mut().unwrap().try_wait().unwrap();
+            let ended = self.process.program.unexpected_exit();
             assert!(ended.is_none() && began.elapsed() < Duration::from_secs(60), "{ended:?}, {found:?} instead of {expected:?}");
             std::thread::park_timeout(Duration::from_millis(50));
         }

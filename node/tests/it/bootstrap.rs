@@ -20,7 +20,7 @@ pub(crate) fn named_records(refusal: &str) -> Vec<PathBuf> {
 }
 
 fn wipe(member: &Member) {
-    fs::remove_dir_all(&member.directory).unwrap();
+    fs::remove_dir_all(&member.data).unwrap();
 }
 
 fn bootstraps(member: &mut Member) {
@@ -43,7 +43,7 @@ fn no_emptied_member_bootstraps_while_its_peers_are_down() {
             let refusal = refusal(member);
             assert!(refusal.contains(&format!("`jeroboam member remove {number}`")), "{refusal}");
             assert_eq!(named_records(&refusal).len(), if tls { 2 } else { 1 }, "{refusal}");
-            assert!(!member.directory.join("IDENTITY").exists());
+            assert!(!member.data.join("IDENTITY").exists());
             assert_eq!(complaint(&exit_of(member, &[])), refusal, "without the flag, it is not told to add it");
         }
         // The explicit way to a new group.
@@ -70,17 +70,17 @@ fn either_the_certificate_directory_or_the_record_directory_is_enough() {
     let directory = tempfile::tempdir().unwrap();
     let [mut first, mut second] = pair(directory.path(), true);
     first.kill();
-    fs::remove_dir_all(first.directory.parent().unwrap()).unwrap();
+    fs::remove_dir_all(first.data.parent().unwrap()).unwrap();
     assert_eq!(named_records(&refusal(&first)).iter().map(|file| file.parent().unwrap()).collect::<Vec<_>>(), [tls_dir(&first)]);
 
     // A member whose records are missing, as after an upgrade, writes them at its next start.
     second.kill();
-    second.security.push(format!("--set=cluster.record_dir={}", directory.path().join("records").display()));
+    second.set("cluster.record_dir", directory.path().join("records").to_str().unwrap());
     second.start(&[]);
     wait_until("the record is written", || directory.path().join("records").read_dir().is_ok_and(|mut files| files.next().is_some()));
     second.kill();
-    fs::remove_dir_all(second.directory.parent().unwrap()).unwrap();
-    second.security.splice(..2, ["--insecure".to_owned()]);
+    fs::remove_dir_all(second.data.parent().unwrap()).unwrap();
+    second.tls = None;
     assert!(named_records(&refusal(&second)).iter().all(|file| file.starts_with(directory.path().join("records"))));
 }
 
@@ -98,7 +98,7 @@ fn only_the_first_members_certificate_bootstraps_and_fresh_certificates_do() {
     wipe(&first);
     let fresh = directory.path().join("fresh");
     said(&run(&["pki", "init", "--dir", fresh.to_str().unwrap()]));
-    bootstraps(&mut Member::secure(first.directory.parent().unwrap(), &fresh, 1));
+    bootstraps(&mut Member::secure(first.data.parent().unwrap(), &fresh, 1));
 }
 
 #[test]
@@ -141,14 +141,14 @@ fn a_copy_from_before_the_first_invitation_does_not_lead_a_second_group() {
     let copy = directory.path().join("copy");
     bootstraps(&mut first);
     assert_eq!(first.stop(), Some(0));
-    assert!(std::process::Command::new("cp").arg("-a").args([&first.directory, &copy]).status().unwrap().success());
+    assert!(std::process::Command::new("cp").arg("-a").args([&first.data, &copy]).status().unwrap().success());
     bootstraps(&mut first);
     second.start(&["--token", &token(&first)]);
     second.status_with("2 of 2 voters up");
     second.kill();
     first.kill();
     wipe(&first);
-    fs::rename(&copy, &first.directory).unwrap();
+    fs::rename(&copy, &first.data).unwrap();
     assert!(refusal(&first).contains("has gone back to a state from before the other members"));
     said(&first.ask(&["recover", "--yes"]));
     bootstraps(&mut first);

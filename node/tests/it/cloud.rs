@@ -67,7 +67,7 @@ impl Keystone {
         member.status();
         let region = self.make("region", json!({"id": self.word})).await;
         let service = self.make("service", json!({"type": "container-infra"})).await;
-        let url = format!("http://{}/v1", member.listen);
+        let url = format!("http://{}/v1", member.address);
         self.make("endpoint", json!({"service_id": service, "interface": "public", "url": url, "region_id": region})).await;
     }
 
@@ -105,8 +105,8 @@ async fn only_cloud_admins_can_run_remote_commands() {
     keystone.grant(&format!("projects/{}", token.project.as_ref().unwrap().id), &user, "member").await;
     assert!(complaint(&keystone.typed(word, &["status"])).contains("403: the policy does not allow jeroboam:admin"));
     assert!(complaint(&keystone.typed("nobody", &["status"])).contains("Keystone rejected the credentials"));
-    said(&keystone.typed("nobody", &["status", "--data-dir", member.directory.to_str().unwrap()]));
-    said(&jeroboam(&["status"]).envs(keystone.openrc("nobody")).env("JEROBOAM__MEMBER__DATA_DIR", &member.directory).output().unwrap());
+    said(&keystone.typed("nobody", &["status", "--data-dir", member.data.to_str().unwrap()]));
+    said(&jeroboam(&["status"]).envs(keystone.openrc("nobody")).env("JEROBOAM__MEMBER__DATA_DIR", &member.data).output().unwrap());
 }
 
 #[test]

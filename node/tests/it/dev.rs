@@ -1,25 +1,18 @@
 //! `jeroboam server --dev`
 
-use std::{
-    io::{BufRead as _, BufReader},
-    path::Path,
-    process::{Command, Stdio},
-};
+use std::{path::Path, process::Command};
 
 use crate::{Member, complaint, jeroboam, said};
 
 /// Starts a development server with `temporary` as its TMPDIR, and returns it with its banner.
 fn start(temporary: &Path, more: &[&str]) -> (Member, String) {
     let mut member = Member::new(temporary);
-    let mut command = jeroboam(&["server", "--dev", "--log", "error", "--listen", &member.listen, "--peer-listen", &member.peer]);
+
     // An engine that does not exist: the bay is accepted, and nothing is created on this machine.
-    command.args(["--set", &format!("drivers.docker.endpoint=unix://{}/absent.sock", temporary.display())]);
-    let child = member.child.insert(command.args(more).env("TMPDIR", temporary).stdout(Stdio::piped()).spawn().unwrap());
-    let mut banner = String::new();
-    let mut output = BufReader::new(child.stdout.take().unwrap());
-    while !banner.contains("-X DELETE") {
-        assert_ne!(output.read_line(&mut banner).unwrap(), 0, "the server ended after: {banner}");
-    }
+    let engine = format!("drivers.docker.endpoint=unix://{}/absent.sock", temporary.display());
+    member.program.set_environment("TMPDIR", temporary.to_str());
+    member.start_only_with(&[&["server", "--dev", "--log", "error", "--set", &engine], more].concat());
+    let banner = member.stdout_with("-X DELETE");
     (member, banner)
 }
 
@@ -38,7 +31,7 @@ fn the_printed_requests_work_and_nothing_is_left_behind() {
     let (mut server, banner) = start(temporary.path(), &[]);
     let output = try_suggestions(&banner, "");
     assert!(!output.contains("\"errors\"") && output.contains("CREATE_IN_PROGRESS") && output.contains("1 of 1 voters up"), "{output}");
-    assert_eq!(crate::send(&server.listen, "GET", "/v1/bays", "").0, "HTTP/1.1 401 Unauthorized");
+    assert_eq!(crate::send(&server.address, "GET", "/v1/bays", "").0, "HTTP/1.1 401 Unauthorized");
     assert_eq!(server.stop(), Some(0));
     assert_eq!(temporary.path().read_dir().unwrap().count(), 0);
 }

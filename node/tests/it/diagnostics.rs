@@ -9,16 +9,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use nix::{
-    sys::signal::{Signal, kill},
-    unistd::Pid,
-};
+use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
-use crate::{Member, complaint, jeroboam, post, run, said, secrets::canary, send};
+use crate::{Member, complaint, post, run, said, secrets::canary, send};
 
 fn signal(member: &Member, signal: Signal) {
-    kill(Pid::from_raw(i32::try_from(member.child.as_ref().unwrap().id()).unwrap()), signal).unwrap();
+    member.program.signal(signal).unwrap();
 }
 
 /// Waits until `read` returns text that contains `expected`.
@@ -39,7 +36,7 @@ fn token_entry(token: &str, role: &str) -> String {
 }
 
 fn request(member: &Member, token: &str, path: &str) -> TcpStream {
-    let mut stream = TcpStream::connect(&member.listen).unwrap();
+    let mut stream = TcpStream::connect(&member.address).unwrap();
     stream.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
     write!(stream, "GET {path} HTTP/1.1\r\nhost: h\r\nconnection: close\r\nx-auth-token: {token}\r\n\r\n").unwrap();
     stream
@@ -51,7 +48,7 @@ fn status_code(stream: &mut TcpStream) -> String {
     String::from_utf8_lossy(&start[9..]).into_owned()
 }
 
-/// A member whose configuration, tokens, policy and log are files in one directory.
+/// A member whose configuration, tokens and policy are files in one directory.
 struct Reloadable {
     member: Member,
     directory: tempfile::TempDir,
@@ -64,11 +61,10 @@ impl Reloadable {
         this.configure("", "warn");
         this.write("tokens.toml", tokens);
         this.write("policy.yaml", "");
-        let Member { listen, peer, .. } = &this.member;
-        let mut command = jeroboam(&["server", "--config", "j.toml", "-d", "data", "--listen", listen, "--peer-listen", peer]);
-        command.args(["--insecure", "--bootstrap", "--set", "drivers.docker.endpoint=", "--set", "cluster.bootstrap_wait=1ms"]);
-        let log = fs::File::create(this.directory.path().join("log")).unwrap();
-        this.member.child = Some(command.current_dir(this.directory.path()).stderr(log).spawn().unwrap());
+        this.member.launch_through(&["env", "-C", this.directory.path().to_str().unwrap()]);
+        let settings = ["--set", "drivers.docker.endpoint=", "--set", "cluster.bootstrap_wait=1ms"];
+        this.member
+            .start_only_with(&[&["server", "--config", "j.toml", "-d", "data", "--insecure", "--bootstrap"][..], &settings].concat());
         this.member.status();
         this
     }
@@ -82,7 +78,7 @@ impl Reloadable {
     }
 
     fn log(&self) -> String {
-        fs::read_to_string(self.directory.path().join("log")).unwrap()
+        self.member.program.read_log()
     }
 
     fn get(&self, token: &str, path: &str) -> String {
@@ -141,7 +137,7 @@ fn a_reload_ends_the_watches_of_revoked_tokens_only() {
     assert_eq!([status_code(&mut revoked), status_code(&mut kept)], ["200", "200"]);
     server.write("tokens.toml", &admin);
     server.json(&["config", "reload"]);
-    let created = post(&server.member.listen, "/v1/baymodels", r#"{"name":"t","coe":"swarm","image_id":"i"}"#);
+    let created = post(&server.member.address, "/v1/baymodels", r#"{"name":"t","coe":"swarm","image_id":"i"}"#);
     assert!(created.0.contains("201"), "{created:?}");
     let mut rest = String::new();
     revoked.read_to_string(&mut rest).unwrap();
@@ -181,13 +177,13 @@ fn members_with_secrets(root: &Path, engine: &TcpListener) -> ([Member; 2], Vec<
     first.status();
     let invite = || said(&first.ask(&["member", "add", "--quiet"])).trim().to_owned();
     let (used, unused) = (invite(), invite());
-    let mut command = second.command(&[&settings[..], &["--token", &used]].concat());
-    second.child = Some(command.env("OS_PASSWORD", &secrets[6]).stderr(fs::File::create(root.join("log")).unwrap()).spawn().unwrap());
+    second.program.set_environment("OS_PASSWORD", Some(&secrets[6]));
+    second.start(&[&settings[..], &["--token", &used]].concat());
     first.status_with("2 of 2 voters up");
     second.status();
     secrets.extend([used, unused]);
     for file in ["secrets.key", "member.key"] {
-        let key = fs::read_to_string(Path::new(&first.security[1]).join(file)).unwrap();
+        let key = fs::read_to_string(crate::group::tls_dir(&first).join(file)).unwrap();
         secrets.extend(key.lines().filter(|line| line.len() > 20 && !line.starts_with(['-', '#'])).map(str::to_owned));
     }
     ([first, second], secrets)
@@ -200,8 +196,8 @@ fn reports_and_bundles_need_no_quorum_and_hold_no_secret() {
     fs::create_dir(root.join("reports")).unwrap();
     let silent_engine = TcpListener::bind("127.0.0.1:0").unwrap();
     let ([first, second], secrets) = members_with_secrets(root, &silent_engine);
-    assert!(post(&first.listen, "/v1/baymodels", r#"{"name":"t","coe":"swarm","image_id":"local"}"#).0.contains("201"));
-    assert!(post(&first.listen, "/v1/bays", r#"{"name":"web","baymodel_id":"t"}"#).0.contains("201"));
+    assert!(post(&first.address, "/v1/baymodels", r#"{"name":"t","coe":"swarm","image_id":"local"}"#).0.contains("201"));
+    assert!(post(&first.address, "/v1/bays", r#"{"name":"web","baymodel_id":"t"}"#).0.contains("201"));
     let bundle = |name: &str| first.ask(&["debug", "bundle", root.join(name).to_str().unwrap()]);
 
     assert!(said(&bundle("all.tar.gz")).ends_with("with the reports of 2 of 2 members\n"));
@@ -212,10 +208,10 @@ fn reports_and_bundles_need_no_quorum_and_hold_no_secret() {
         assert_eq!((&report["Raft"]["member"], &report["Configuration"]["keystone"]["password"]), (&json!(number), &json!("***")));
         assert!(all[&format!("member-{number}/metrics.txt")].contains("raft_term"));
     }
-    let remote = send(&second.listen, "POST", "/v1/jeroboam/control", r#"{"command":{"request":"diagnostics","member":1}}"#).1;
+    let remote = send(&second.address, "POST", "/v1/jeroboam/control", r#"{"command":{"request":"diagnostics","member":1}}"#).1;
     assert!(remote.contains("Green Threads"), "{remote}");
     signal(&second, Signal::SIGUSR2);
-    let on_stderr = wait_for("owned_omitted", || fs::read_to_string(root.join("log")).unwrap());
+    let on_stderr = wait_for("owned_omitted", || second.program.read_log());
     assert!(on_stderr.contains("Guru Meditation"));
 
     drop(second);

@@ -16,21 +16,21 @@ struct Peer {
 
 impl Peer {
     fn start(&mut self) {
-        fs::write(self.member.log.1.as_ref().unwrap(), "").unwrap();
+        fs::write(self.member.program.log(), "").unwrap();
         self.member.start(&self.flags.iter().map(String::as_str).collect::<Vec<_>>());
     }
 
     fn use_ca(&mut self, directory: &Path) {
-        self.member.security = vec!["--tls-dir".into(), directory.display().to_string()];
+        self.member.tls = Some(directory.to_owned());
     }
 
     /// Waits until the peer logs this reason for waiting, and checks that it has not become a member.
     fn waits_because(&self, reason: &str) {
         let began = Instant::now();
         loop {
-            let log = fs::read_to_string(self.member.log.1.as_ref().unwrap()).unwrap();
+            let log = self.member.program.read_log();
             if log.contains(reason) {
-                return assert!(!self.member.directory.join("IDENTITY").exists(), "{log}");
+                return assert!(!self.member.data.join("IDENTITY").exists(), "{log}");
             }
             assert!(began.elapsed() < Duration::from_secs(30), "no {reason:?} in: {log}");
             std::thread::park_timeout(Duration::from_millis(20));
@@ -48,8 +48,8 @@ fn peers(directory: &Path) -> [Peer; 3] {
     new_ca(&directory.join("pki"));
     let addresses = [0, 1, 2].map(|_| format!("127.0.0.1:{}", free_port()));
     [0, 1, 2].map(|index| {
-        let mut member = Member::new(&directory.join(index.to_string()));
-        member.log.1 = Some(directory.join(format!("{index}.log")));
+        let member = Member::new(&directory.join(index.to_string()));
+
         let flags = vec![
             format!("--peers={}", addresses.join(",")),
             format!("--set=discovery.listen={}", addresses[index]),
@@ -64,7 +64,7 @@ fn peers(directory: &Path) -> [Peer; 3] {
 
 /// The line of a data directory's identity file that starts with `field`.
 fn identity(peer: &Peer, field: &str) -> String {
-    let text = fs::read_to_string(peer.member.directory.join("IDENTITY")).unwrap();
+    let text = fs::read_to_string(peer.member.data.join("IDENTITY")).unwrap();
     text.lines().find(|line| line.starts_with(field)).unwrap().to_owned()
 }
 
@@ -85,11 +85,11 @@ fn peers_form_one_group_and_a_wiped_first_peer_rejoins_under_a_new_id() {
         peer.member.status_with("3 of 3 voters up");
     }
     let group = identity(&first, "cluster");
-    let (status, body) = post(&first.member.listen, "/v1/clustertemplates", r#"{"name": "kept", "coe": "swarm", "image_id": "i"}"#);
+    let (status, body) = post(&first.member.address, "/v1/clustertemplates", r#"{"name": "kept", "coe": "swarm", "image_id": "i"}"#);
     assert!(status.contains("201"), "{status} {body}");
 
     [&mut first, &mut second, &mut third].into_iter().for_each(|peer| peer.member.kill());
-    fs::remove_dir_all(&first.member.directory).unwrap();
+    fs::remove_dir_all(&first.member.data).unwrap();
     first.start();
     first.waits_because("a peer that does not answer may have data");
     second.start();
@@ -99,7 +99,7 @@ fn peers_form_one_group_and_a_wiped_first_peer_rejoins_under_a_new_id() {
     first.member.status_with("3 of 3 voters up");
     assert_eq!(identity(&first, "cluster"), group);
     assert!(identity(&first, "member").ends_with('4'), "{}", identity(&first, "member"));
-    let (status, body) = send(&first.member.listen, "GET", "/v1/clustertemplates/kept", "");
+    let (status, body) = send(&first.member.address, "GET", "/v1/clustertemplates/kept", "");
     assert!(status.contains("200"), "{status} {body}");
     let gone = first.member.ask(&["member", "drain", "1"]);
     assert!(complaint(&gone).contains("there is no member 1"), "{}", complaint(&gone));
@@ -114,9 +114,10 @@ fn peers_whose_clocks_are_a_day_off_form_a_group() {
     let directory = tempfile::tempdir().unwrap();
     let mut peers = peers(directory.path());
     for (peer, offset) in peers.iter_mut().zip(["+0", "+1d", "-1d"]) {
-        let mut command = peer.member.command(&peer.flags.iter().map(String::as_str).collect::<Vec<_>>());
-        command.env("LD_PRELOAD", &library).env("FAKETIME", offset).env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
-        peer.member.child = Some(command.spawn().unwrap());
+        for (name, value) in [("LD_PRELOAD", library.as_str()), ("FAKETIME", offset), ("FAKETIME_DONT_FAKE_MONOTONIC", "1")] {
+            peer.member.program.set_environment(name, Some(value));
+        }
+        peer.start();
     }
     for peer in &mut peers {
         assert!(peer.member.status_with("3 of 3 voters up").contains("leads term"));

@@ -12,8 +12,9 @@ use crate::{Member, complaint, group::*, jeroboam, run, said};
 
 /// Runs doctor for a member with TLS, and returns what the checks of the member and its start found with this verdict.
 fn findings(member: &Member, flags: &[&str], verdict: &str) -> Vec<String> {
-    let mut doctor = jeroboam(&["doctor", "--json", "--set=drivers.docker.endpoint=", "--data-dir", member.directory.to_str().unwrap()]);
-    let settings = [("api.listen", &member.listen), ("peer.listen", &member.peer), ("peer.tls_dir", &member.security[1])];
+    let mut doctor = jeroboam(&["doctor", "--json", "--set=drivers.docker.endpoint=", "--data-dir", member.data.to_str().unwrap()]);
+    let tls = tls_dir(member).display().to_string();
+    let settings = [("api.listen", &member.address), ("peer.listen", &member.peer), ("peer.tls_dir", &tls)];
     doctor.args(settings.map(|(key, value)| format!("--set={key}={value}"))).args(flags);
     let output = doctor.output().unwrap();
     let all: Vec<Value> = serde_json::from_slice(&output.stdout).unwrap();
@@ -36,9 +37,9 @@ fn modified(path: &Path) -> SystemTime {
 /// Checks that doctor changes nothing, and fails with the message with which the server then refuses to start.
 #[track_caller]
 fn both_refuse(member: &Member, flags: &[&str], reason: &str) {
-    let before = tree(&member.directory);
+    let before = tree(&member.data);
     let failures = findings(member, flags, "mend");
-    assert_eq!(tree(&member.directory), before);
+    assert_eq!(tree(&member.data), before);
     let refusal = complaint(&exit_of(member, flags));
     assert!(refusal.contains(reason), "{refusal}");
     assert_eq!(failures, [refusal.trim_start_matches("jeroboam: ")]);
@@ -51,9 +52,9 @@ fn a_lost_quorum_fails_and_a_stopped_member_passes() {
     wait_until("all is well", || findings(&first, &[], "good") == ["member 1 serves requests, and all voters respond"]);
     second.kill();
     wait_until("doctor fails", || findings(&first, &[], "mend").concat().starts_with("member 1 cannot write: "));
-    let before = tree(&second.directory);
+    let before = tree(&second.data);
     assert!(findings(&second, &[], "good").concat().starts_with("the member will restart as member 2 of"));
-    assert_eq!(tree(&second.directory), before);
+    assert_eq!(tree(&second.data), before);
 }
 
 #[test]
@@ -74,13 +75,13 @@ fn every_refusal_to_start_fails() {
     let taken = std::net::TcpListener::bind(&second.peer).unwrap();
     both_refuse(&second, &[], "already in use");
     drop(taken);
-    storage::Store::open_in(&second.directory, storage::Expect::default()).unwrap().directory.fence("a test says so").unwrap();
+    storage::Store::open_in(&second.data, storage::Expect::default()).unwrap().directory.fence("a test says so").unwrap();
     both_refuse(&second, &[], "a test says so");
-    fs::remove_file(second.directory.join("IDENTITY")).unwrap();
+    fs::remove_file(second.data.join("IDENTITY")).unwrap();
     both_refuse(&second, &[], "IDENTITY is missing");
 
-    fs::remove_dir_all(&first.directory).unwrap();
+    fs::remove_dir_all(&first.data).unwrap();
     both_refuse(&first, &["--bootstrap"], "would create a second group");
-    said(&run(&["backup", "restore", backup.to_str().unwrap(), "--data-dir", first.directory.to_str().unwrap()]));
+    said(&run(&["backup", "restore", backup.to_str().unwrap(), "--data-dir", first.data.to_str().unwrap()]));
     both_refuse(&first, &[], "install a certificate for the new ID");
 }

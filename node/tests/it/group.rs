@@ -2,7 +2,7 @@
 
 use std::{
     path::Path,
-    process::{Output, Stdio},
+    process::Output,
     time::{Duration, Instant},
 };
 
@@ -26,9 +26,7 @@ pub(crate) fn pair(directory: &Path, tls: bool) -> [Member; 2] {
     said(&run(&["pki", "init", "--dir", pki.to_str().unwrap()]));
     let [mut first, mut second] = [1, 2].map(|number: u64| {
         let home = directory.join(number.to_string());
-        let mut member = if tls { Member::secure(&home, &pki, number) } else { Member::new(&home) };
-        member.log.1 = Some(directory.join(format!("{number}.log")));
-        member
+        if tls { Member::secure(&home, &pki, number) } else { Member::new(&home) }
     });
     first.start(&BOOTSTRAP);
     first.status();
@@ -42,20 +40,11 @@ pub(crate) fn token(member: &Member) -> String {
 }
 
 pub(crate) fn tls_dir(member: &Member) -> &Path {
-    Path::new(&member.security[1])
+    member.tls.as_ref().unwrap()
 }
 
-pub(crate) fn log_of(member: &Member) -> String {
-    std::fs::read_to_string(member.log.1.as_ref().unwrap()).unwrap()
-}
-
-/// Runs a server that is expected to exit by itself. One that does not is killed, and has no exit status.
+/// Runs a server that is expected to exit by itself. One that does not is killed, and fails the test.
+#[track_caller]
 pub(crate) fn exit_of(member: &Member, flags: &[&str]) -> Output {
-    let mut child = member.command(flags).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
-    let began = Instant::now();
-    while child.try_wait().unwrap().is_none() && began.elapsed() < Duration::from_secs(20) {
-        std::thread::park_timeout(Duration::from_millis(20));
-    }
-    child.kill().unwrap();
-    child.wait_with_output().unwrap()
+    crate::member::block_on(testkit::process::output(member.command(flags), Duration::from_secs(20))).unwrap()
 }

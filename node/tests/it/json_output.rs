@@ -1,9 +1,6 @@
 //! With `--json`, commands print JSON and keep their exit statuses. A unit test in `cli` checks that all of them have the flag.
 
-use std::{
-    io::{BufRead as _, BufReader},
-    process::{Output, Stdio},
-};
+use std::process::Output;
 
 use serde_json::{Value, json};
 
@@ -41,11 +38,11 @@ fn offline_commands_print_json() {
 fn a_server_and_its_commands_print_json() {
     let directory = tempfile::tempdir().unwrap();
     let mut member = Member::new(directory.path());
-    let mut command = jeroboam(&["server", "--dev", "--json", "--log", "error", "--listen", &member.listen, "--peer-listen", &member.peer]);
-    command.args(["--set", "drivers.docker.endpoint=", "--set", "cluster.bootstrap_wait=1ms", "--data-dir"]).arg(&member.directory);
-    let child = member.child.insert(command.stdout(Stdio::piped()).spawn().unwrap());
-    let line = BufReader::new(child.stdout.take().unwrap()).lines().next().unwrap().unwrap();
-    assert_eq!(serde_json::from_str::<Value>(&line).unwrap()["api"], format!("http://{}", member.listen));
+    let data = format!("--data-dir={}", member.data.display());
+    let settings = ["--set", "drivers.docker.endpoint=", "--set", "cluster.bootstrap_wait=1ms"];
+    member.start_only_with(&[&["server", "--dev", "--json", "--log", "error", &data][..], &settings].concat());
+    let line = member.stdout_with("\n").lines().next().unwrap().to_owned();
+    assert_eq!(serde_json::from_str::<Value>(&line).unwrap()["api"], format!("http://{}", member.address));
     member.status();
     let ask = |member: &Member, command: &str| parse(&member.ask(&command.split(' ').chain(["--json"]).collect::<Vec<_>>()));
     for (command, pointer, expected) in [

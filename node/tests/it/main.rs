@@ -3,20 +3,17 @@
 
 use std::{
     io::{Read as _, Write as _},
-    net::{TcpListener, TcpStream},
+    net::TcpStream,
     os::unix::process::ExitStatusExt as _,
-    path::{Path, PathBuf},
-    process::{Child, Command, Output, Stdio},
-    sync::atomic::{AtomicU32, Ordering},
+    path::Path,
+    process::{Command, Output},
     time::{Duration, Instant},
 };
 
-use nix::{
-    sys::{
-        resource::{Resource, getrlimit, setrlimit},
-        signal::{Signal, kill},
-    },
-    unistd::Pid,
+use member::{Member, free_port};
+use nix::sys::{
+    resource::{Resource, getrlimit, setrlimit},
+    signal::Signal,
 };
 
 mod backup;
@@ -32,6 +29,7 @@ mod engine_id;
 mod group;
 mod input_files;
 mod json_output;
+mod member;
 mod monitoring;
 mod packaging;
 mod protection;
@@ -41,12 +39,7 @@ mod secrets;
 mod upgrade;
 
 fn jeroboam(arguments: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_jeroboam"));
-    command.args(arguments).stdin(Stdio::null()).env("NO_COLOR", "1");
-    for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("JEROBOAM") || name.starts_with("OS_")) {
-        command.env_remove(name);
-    }
-    command
+    member::isolated(member::cli().command(arguments))
 }
 
 fn run(arguments: &[&str]) -> Output {
@@ -64,111 +57,6 @@ fn complaint(output: &Output) -> String {
 fn said(output: &Output) -> String {
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout.clone()).unwrap()
-}
-
-/// A port below the range of outgoing connections, which could take it before the member listens. Other test binaries use other ranges.
-fn free_port() -> u16 {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    let next = |_| u16::try_from(10_000 + (std::process::id() % 2_500 * 131 + NEXT.fetch_add(1, Ordering::Relaxed)) % 2_500).unwrap();
-    (0..2_500).map(next).find(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok()).unwrap()
-}
-
-/// A member with its own data directory, by default without TLS.
-struct Member {
-    directory: PathBuf,
-    listen: String,
-    peer: String,
-    child: Option<Child>,
-    security: Vec<String>,
-    /// The log filter and file, if the log does not go to the test's output.
-    log: (&'static str, Option<PathBuf>),
-}
-
-impl Member {
-    fn new(directory: &Path) -> Self {
-        let address = || format!("127.0.0.1:{}", free_port());
-        let security = vec!["--insecure".into()];
-        Self { directory: directory.join("data"), listen: address(), peer: address(), child: None, security, log: ("warn", None) }
-    }
-
-    /// Uses certificates from the CA in `pki`.
-    fn secure(directory: &Path, pki: &Path, number: u64) -> Self {
-        let made = said(&run(&["pki", "member", &number.to_string(), "--dir", pki.to_str().unwrap()]));
-        let mut member = Self::new(directory);
-        member.security = vec!["--tls-dir".into(), made.trim().into()];
-        member
-    }
-
-    fn arguments(&self) -> Vec<String> {
-        let data = self.directory.display().to_string();
-        let all = ["server", "--data-dir", &data, "--listen", &self.listen, "--peer-listen", &self.peer];
-        let quiet = ["--log", self.log.0, "--set", "drivers.docker.endpoint="];
-        all.iter().chain(&quiet).map(|argument| (*argument).to_owned()).chain(self.security.clone()).collect()
-    }
-
-    fn command(&self, more: &[&str]) -> Command {
-        let arguments = self.arguments();
-        let all: Vec<&str> = arguments.iter().map(String::as_str).chain(more.iter().copied()).collect();
-        jeroboam(&all)
-    }
-
-    fn start(&mut self, more: &[&str]) {
-        let mut command = self.command(more);
-        if let Some(path) = &self.log.1 {
-            let file = std::fs::File::options().create(true).append(true).open(path).unwrap();
-            command.stdout(file.try_clone().unwrap()).stderr(file);
-        }
-        self.child = Some(command.spawn().unwrap());
-    }
-
-    /// Sends SIGKILL, and waits until the process has released its ports.
-    fn kill(&mut self) {
-        let mut child = self.child.take().unwrap();
-        child.kill().unwrap();
-        child.wait().unwrap();
-    }
-
-    fn ask(&self, arguments: &[&str]) -> Output {
-        run(&[arguments, &["--data-dir", self.directory.to_str().unwrap()]].concat())
-    }
-
-    /// Waits until the member knows a leader, and returns its status.
-    fn status(&mut self) -> String {
-        self.status_with(" leads term ")
-    }
-
-    /// Waits until the status contains `expected`, and returns it.
-    fn status_with(&mut self, expected: &str) -> String {
-        let began = Instant::now();
-        let mut last = String::new();
-        while began.elapsed() < Duration::from_secs(30) {
-            let output = self.ask(&["status"]);
-            last = String::from_utf8_lossy(&output.stdout).into_owned();
-            if output.status.success() && last.contains(expected) {
-                return last;
-            }
-            if let Some(status) = self.child.as_mut().unwrap().try_wait().unwrap() {
-                panic!("the member ended: {status}");
-            }
-            std::thread::park_timeout(Duration::from_millis(50));
-        }
-        panic!("the member never says {expected:?} but: {last}");
-    }
-
-    fn stop(&mut self) -> Option<i32> {
-        let mut child = self.child.take().unwrap();
-        kill(Pid::from_raw(i32::try_from(child.id()).unwrap()), Signal::SIGTERM).unwrap();
-        child.wait().unwrap().code()
-    }
-}
-
-impl Drop for Member {
-    fn drop(&mut self) {
-        if let Some(mut child) = self.child.take() {
-            let _killed = child.kill();
-            let _ended = child.wait();
-        }
-    }
 }
 
 #[test]
@@ -217,7 +105,7 @@ fn member_serves_stops_and_restarts() {
     let second = member.command(&[]).output().unwrap();
     assert_eq!(second.status.code(), Some(4), "the port is looked at first: {}", complaint(&second));
     let mut same_directory = Member::new(directory.path());
-    same_directory.directory.clone_from(&member.directory);
+    same_directory.data.clone_from(&member.data);
     let second = same_directory.command(&[]).output().unwrap();
     assert_eq!(second.status.code(), Some(3));
     assert!(complaint(&second).contains("in use by another process"), "{}", complaint(&second));
@@ -295,10 +183,10 @@ fn operator_inspects_and_recovers_failed_operations() {
     assert!(nothing.starts_with("no leftovers from forced deletions") && nothing.contains("could not check: member 1: local"), "{nothing}");
     let template = r#"{"name":"t","coe":"swarm","image_id":"local"}"#;
     let began = Instant::now();
-    while !post(&member.listen, "/v1/baymodels", template).0.contains("201") {
+    while !post(&member.address, "/v1/baymodels", template).0.contains("201") {
         assert!(began.elapsed() < Duration::from_secs(30));
     }
-    let made = post(&member.listen, "/v1/bays", r#"{"name":"web","baymodel_id":"t"}"#);
+    let made = post(&member.address, "/v1/bays", r#"{"name":"web","baymodel_id":"t"}"#);
     assert!(made.0.contains("201"), "{made:?}");
 
     let listed = until(&member, &["operation", "list"], "cannot connect to the Docker Engine");
@@ -334,13 +222,13 @@ fn supersede(member: &Member, ended: &str) {
     let instead = |id: &str, by: &str| member.ask(&["operation", "supersede", id, by]);
     let successor = |id: &str, by: &str| said(&instead(id, by)).split_whitespace().last().unwrap().to_owned();
     assert!(complaint(&instead(ended, "--delete")).ends_with("this cluster.create is CANCELLED"));
-    let patched = send(&member.listen, "PATCH", "/v1/clusters/web", r#"[{"op":"replace","path":"/node_count","value":2}]"#);
+    let patched = send(&member.address, "PATCH", "/v1/clusters/web", r#"[{"op":"replace","path":"/node_count","value":2}]"#);
     assert!(patched.0.contains("202"), "{patched:?}");
     let listed = said(&member.ask(&["operation", "list"]));
     let first = listed.lines().nth(1).unwrap().split_whitespace().next().unwrap();
     assert!(complaint(&instead(first, "--node-count=4000000000")).contains("at most"));
     let second = successor(first, "--node-count=5");
-    assert!(send(&member.listen, "GET", "/v1/clusters/web", "").1.contains(r#""node_count":5"#));
+    assert!(send(&member.address, "GET", "/v1/clusters/web", "").1.contains(r#""node_count":5"#));
     assert!(complaint(&instead(first, "--delete")).ends_with("is SUPERSEDED"));
     let deletion = successor(&second, "--delete");
     assert!(complaint(&instead(&deletion, "--node-count=1")).contains("can supersede only a resize"));
@@ -353,17 +241,16 @@ fn a_stop_is_announced_first_and_a_second_signal_ends_it_at_once() {
     let mut member = Member::new(directory.path());
     member.start(&["--bootstrap", "--set", "stop.readiness_delay=60s"]);
     member.status();
-    assert_eq!(get(&member.listen, "/readyz").0, "HTTP/1.1 200 OK");
-    let (status, metrics) = get(&member.listen, "/metrics");
+    assert_eq!(get(&member.address, "/readyz").0, "HTTP/1.1 200 OK");
+    let (status, metrics) = get(&member.address, "/metrics");
     assert_eq!(status, "HTTP/1.1 200 OK");
     assert!(metrics.contains("\nraft_is_leader 1\n") && metrics.contains("\nownership_bays{node=\"1\"} 0\n"), "{metrics}");
-    let id = Pid::from_raw(i32::try_from(member.child.as_ref().unwrap().id()).unwrap());
-    kill(id, Signal::SIGTERM).unwrap();
+    member.program.ask_to_stop().unwrap();
     let began = Instant::now();
-    while get(&member.listen, "/readyz").0 == "HTTP/1.1 200 OK" {
+    while get(&member.address, "/readyz").0 == "HTTP/1.1 200 OK" {
         assert!(began.elapsed() < Duration::from_secs(5), "still ready");
     }
-    assert!(get(&member.listen, "/livez").0.contains("200"));
+    assert!(get(&member.address, "/livez").0.contains("200"));
     assert_eq!(member.stop(), Some(5));
     assert!(began.elapsed() < Duration::from_secs(10));
 }
@@ -434,7 +321,7 @@ fn members_join_by_token_and_change_roles_under_tls() {
 
     // The majority is lost for good.
     assert_eq!(first.stop(), Some(0));
-    let data = first.directory.to_str().unwrap().to_owned();
+    let data = first.data.to_str().unwrap().to_owned();
     let looked = said(&run(&["recover", "--data-dir", &data]));
     assert!(looked.contains("run this again with --yes"), "{looked}");
     let done = said(&run(&["recover", "--data-dir", &data, "--yes"]));
@@ -445,14 +332,14 @@ fn members_join_by_token_and_change_roles_under_tls() {
     let certificate = |instructions: &str| {
         let command = instructions.lines().find_map(|line| line.trim().strip_prefix("jeroboam pki ")).unwrap();
         let arguments = command.split(' ').map(|word| if word == "PKI" { pki.to_str().unwrap() } else { word });
-        vec!["--tls-dir".to_owned(), said(&run(&["pki"].into_iter().chain(arguments).collect::<Vec<_>>())).trim().to_owned()]
+        Some(said(&run(&["pki"].into_iter().chain(arguments).collect::<Vec<_>>())).trim().into())
     };
-    first.security = certificate(&done);
+    first.tls = certificate(&done);
     first.start(&[]);
     first.status_with("1 of 1 voters up");
     let invitation = said(&first.ask(&["member", "add"]));
     let mut fourth = Member::new(&directory.path().join("4"));
-    fourth.security = certificate(&invitation);
+    fourth.tls = certificate(&invitation);
     fourth.start(&["--token", invitation.split_whitespace().find(|word| word.starts_with("jeroboam-join-")).unwrap()]);
     first.status_with("2 of 2 voters up");
     assert_eq!(first.stop(), Some(0));
@@ -512,11 +399,11 @@ fn bay_events_and_audit_records_survive_a_restart() {
     let more = ["--tokens", tokens.to_str().unwrap(), "--set", &file, "--set", &engine];
     member.start(&[&more[..], &["--bootstrap"]].concat());
     member.status();
-    let (status, model) = post(&member.listen, "/v1/baymodels", r#"{"name":"m","coe":"swarm","image_id":"i","keypair_id":"k"}"#);
+    let (status, model) = post(&member.address, "/v1/baymodels", r#"{"name":"m","coe":"swarm","image_id":"i","keypair_id":"k"}"#);
     assert!(status.contains("201"), "{status} {model}");
     let model = serde_json::from_str::<serde_json::Value>(&model).unwrap()["uuid"].as_str().unwrap().to_owned();
     let began = Instant::now();
-    while !post(&member.listen, "/v1/bays", &format!(r#"{{"name":"web","baymodel_id":"{model}"}}"#)).0.contains("201") {
+    while !post(&member.address, "/v1/bays", &format!(r#"{{"name":"web","baymodel_id":"{model}"}}"#)).0.contains("201") {
         assert!(began.elapsed() < Duration::from_secs(20), "the member does not say which drivers it has");
     }
 
@@ -530,13 +417,13 @@ fn bay_events_and_audit_records_survive_a_restart() {
 
     member.start(&more);
     member.status();
-    let (status, _) = post(&member.listen, "/v1/baymodels", r#"{"name":"n","coe":"mesos","image_id":"i","keypair_id":"k"}"#);
+    let (status, _) = post(&member.address, "/v1/baymodels", r#"{"name":"n","coe":"mesos","image_id":"i","keypair_id":"k"}"#);
     assert!(status.contains("201"), "{status}");
     let after = audited(&audit, "magnum.member.start");
     assert!(after.starts_with(&before), "a restart goes on where it was: {before:?} {after:?}");
     let ids: std::collections::BTreeSet<_> = after.iter().map(|(_, id)| id).collect();
     assert_eq!(ids.len(), after.len(), "each id once, because nothing was delivered twice");
-    assert!(get(&member.listen, "/metrics").1.contains("audit_records_total{sink=\"file\"}"));
+    assert!(get(&member.address, "/metrics").1.contains("audit_records_total{sink=\"file\"}"));
     assert_eq!(member.stop(), Some(0));
 }
 
@@ -544,16 +431,17 @@ fn bay_events_and_audit_records_survive_a_restart() {
 fn crash(directory: &Path, more: &[&str]) -> (String, bool) {
     std::fs::create_dir_all(directory).unwrap();
     let mut member = Member::new(directory);
-    let mut command = member.command(&[more, &["--bootstrap"]].concat());
+
     // Where a dump lands, if the system writes files.
-    member.child = Some(command.current_dir(directory).spawn().unwrap());
+    member.launch_through(&["env", "-C", directory.to_str().unwrap()]);
+    member.start(&[more, &["--bootstrap"]].concat());
     member.status();
-    let mut child = member.child.take().unwrap();
-    let limits = std::fs::read_to_string(format!("/proc/{}/limits", child.id())).unwrap();
+
+    let limits = std::fs::read_to_string(format!("/proc/{}/limits", member.program.id().unwrap())).unwrap();
     let limit = limits.lines().find_map(|line| line.strip_prefix("Max core file size")).unwrap();
     let limit = limit.split_whitespace().take(2).collect::<Vec<_>>().join(" ");
-    kill(Pid::from_raw(i32::try_from(child.id()).unwrap()), Signal::SIGABRT).unwrap();
-    let ended = child.wait().unwrap();
+    member.program.signal(Signal::SIGABRT).unwrap();
+    let ended = member.wait();
     assert_eq!(ended.signal(), Some(6), "{ended}");
     (limit, ended.core_dumped())
 }

@@ -71,7 +71,7 @@ fn member_with(directory: &Path, settings: &[(&str, &str)]) -> Member {
 }
 
 fn samples(member: &Member) -> BTreeMap<String, f64> {
-    let text = get(&member.listen, "/metrics").1;
+    let text = get(&member.address, "/metrics").1;
     let samples = text.lines().filter(|line| !line.starts_with('#')).map(|line| line.rsplit_once(' ').unwrap());
     samples.map(|(series, value)| (series.to_owned(), value.parse().unwrap())).collect()
 }
@@ -102,7 +102,7 @@ fn every_alert_links_to_its_own_runbook_entry() {
 fn current_metrics_agree_with_the_released_ones_and_clients_add_no_series() {
     let directory = tempfile::tempdir().unwrap();
     let member = member_with(directory.path(), &[]);
-    let probe = |number| send(&member.listen, &format!("VERB{number}"), &format!("/v1/nothing-{number}"), "{}");
+    let probe = |number| send(&member.address, &format!("VERB{number}"), &format!("/v1/nothing-{number}"), "{}");
     probe(0);
     samples(&member);
     let requests = |samples: &BTreeMap<String, f64>| samples.keys().filter(|series| series.contains("http_request")).count();
@@ -141,10 +141,10 @@ fn a_request_is_traced_to_the_backend_and_queued_spans_are_sent_at_shutdown() {
     ];
     let mut member = member_with(directory.path(), &settings);
     let template = r#"{"name": "t", "coe": "swarm", "image_id": "i", "keypair_id": "k"}"#;
-    wait_for("the driver", || post(&member.listen, "/v1/baymodels", template).0.contains("201").then_some(()));
-    wait_for("the cluster", || post(&member.listen, "/v1/bays", r#"{"name": "c", "baymodel_id": "t"}"#).0.contains(" 20").then_some(()));
+    wait_for("the driver", || post(&member.address, "/v1/baymodels", template).0.contains("201").then_some(()));
+    wait_for("the cluster", || post(&member.address, "/v1/bays", r#"{"name": "c", "baymodel_id": "t"}"#).0.contains(" 20").then_some(()));
 
-    let operations: Value = serde_json::from_str(&send(&member.listen, "GET", "/v1/clusters/c/operations", "").1).unwrap();
+    let operations: Value = serde_json::from_str(&send(&member.address, "GET", "/v1/clusters/c/operations", "").1).unwrap();
     let trace: uuid::Uuid = operations["operations"][0]["request_id"].as_str().unwrap().strip_prefix("req-").unwrap().parse().unwrap();
     let header =
         wait_for("a traced call", || docker.requests.lock().unwrap().iter().find_map(|(headers, _)| headers.get("traceparent").cloned()));
@@ -153,8 +153,8 @@ fn a_request_is_traced_to_the_backend_and_queued_spans_are_sent_at_shutdown() {
     assert!(collector.received(b"POST /v1/bays") && collector.received(trace.as_bytes()));
     assert_eq!(collector.requests.lock().unwrap()[0].0["authorization"], "Bearer bearer");
 
-    get(&member.listen, "/readyz");
-    send(&member.listen, "GET", "/v1/stats", "");
+    get(&member.address, "/readyz");
+    send(&member.address, "GET", "/v1/stats", "");
     assert_eq!(member.stop(), Some(0));
     assert!(collector.received(b"GET /v1/stats") && !collector.received(b"/readyz") && !collector.received(b"secret"));
 }
@@ -164,9 +164,9 @@ fn an_export_is_retried_after_503_and_given_up_after_400() {
     let directory = tempfile::tempdir().unwrap();
     let collector = Mock::start(|position| Some([503, 400].get(position).copied().unwrap_or(200)));
     let member = member_with(directory.path(), &[("tracing.otlp_endpoint", &collector.url)]);
-    send(&member.listen, "GET", "/v1/stats", "");
+    send(&member.address, "GET", "/v1/stats", "");
     wait_for("the failure", || (spans(&member, "export_failed") > 0.0).then_some(()));
-    send(&member.listen, "GET", "/v1/stats", "");
+    send(&member.address, "GET", "/v1/stats", "");
     wait_for("the next export", || (spans(&member, "exported") > 0.0).then_some(()));
     let requests = collector.requests.lock().unwrap();
     assert!(requests[0].1 == requests[1].1 && requests[1].1 != requests[2].1);
@@ -177,10 +177,10 @@ fn a_silent_collector_costs_spans_and_no_request() {
     let directory = tempfile::tempdir().unwrap();
     let collector = Mock::start(|_| None);
     let member = member_with(directory.path(), &[("tracing.otlp_endpoint", &collector.url), ("tracing.queue", "4")]);
-    send(&member.listen, "GET", "/v1/stats", "");
+    send(&member.address, "GET", "/v1/stats", "");
     wait_for("the export", || (!collector.requests.lock().unwrap().is_empty()).then_some(()));
     for _ in 0..10 {
-        assert_eq!(send(&member.listen, "GET", "/v1/stats", "").0, "HTTP/1.1 200 OK");
+        assert_eq!(send(&member.address, "GET", "/v1/stats", "").0, "HTTP/1.1 200 OK");
     }
     assert!(spans(&member, "queue_full") >= 6.0);
 }

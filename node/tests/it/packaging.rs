@@ -35,12 +35,12 @@ fn systemd_is_notified_of_start_liveness_and_stop() {
     });
     let mut member = Member::new(directory.path());
     // systemd names the process that its watchdog is meant for.
-    let mut command = std::process::Command::new("sh");
-    command.args(["-c", "WATCHDOG_PID=$$ exec \"$@\"", "sh", env!("CARGO_BIN_EXE_jeroboam")]).args(member.arguments()).arg("--bootstrap");
-    member.child = Some(command.env_clear().env("NOTIFY_SOCKET", &path).env("WATCHDOG_USEC", "4000000").spawn().unwrap());
+    member.launch_through(&["env", "-i", &format!("NOTIFY_SOCKET={}", path.display()), "WATCHDOG_USEC=4000000"]);
+    member.launch_through(&["/bin/sh", "-c", "WATCHDOG_PID=$$ exec \"$@\"", "sh"]);
+    member.start(&["--bootstrap"]);
 
     assert_eq!(messages.by_ref().take(3).collect::<Vec<_>>(), ["READY=1", "WATCHDOG=1", "WATCHDOG=1"]);
-    assert_eq!(get(&member.listen, "/livez").0, "HTTP/1.1 200 OK");
+    assert_eq!(get(&member.address, "/livez").0, "HTTP/1.1 200 OK");
     assert_eq!(member.stop(), Some(0));
     assert_eq!(messages.find(|message| message != "WATCHDOG=1").unwrap(), "STOPPING=1");
 }

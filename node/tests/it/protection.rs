@@ -39,7 +39,7 @@ impl Member {
         let tokens = directory.path().join("tokens.toml");
         std::fs::write(&tokens, TOKENS).unwrap();
         let mut process = crate::Member::new(directory.path());
-        process.log.0 = "error";
+
         let flags = ["--bootstrap", "--tokens", tokens.to_str().unwrap()].into_iter();
         process.start(&flags.chain(set.iter().flat_map(|set| ["--set", *set])).collect::<Vec<_>>());
         Self { process, _directory: directory }
@@ -56,13 +56,13 @@ impl Member {
     }
 
     fn connect(&self) -> TcpStream {
-        let stream = TcpStream::connect(&self.process.listen).unwrap();
+        let stream = TcpStream::connect(&self.process.address).unwrap();
         stream.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
         stream
     }
 
     fn try_ask(&self, bytes: &str) -> Option<String> {
-        let mut stream = TcpStream::connect(&self.process.listen).ok()?;
+        let mut stream = TcpStream::connect(&self.process.address).ok()?;
         stream.write_all(bytes.as_bytes()).ok()?;
         Some(rest(&mut stream))
     }
@@ -302,7 +302,7 @@ fn pair(directory: &Path) -> (PathBuf, PathBuf, reqwest::Certificate) {
 /// Sends a request over a new connection that trusts only this CA.
 async fn trusted(member: &Member, authority: &reqwest::Certificate) -> Result<String, reqwest::Error> {
     let client = reqwest::Client::builder().tls_certs_only([authority.clone()]).build()?;
-    client.get(format!("https://{}/", member.process.listen)).timeout(Duration::from_secs(5)).send().await?.text().await
+    client.get(format!("https://{}/", member.process.address)).timeout(Duration::from_secs(5)).send().await?.text().await
 }
 
 #[tokio::test]
@@ -319,7 +319,7 @@ async fn new_certificate_is_served_without_a_restart() {
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     };
-    assert!(text.contains(&format!("https://{}/v1/", member.process.listen)), "links follow the port: {text}");
+    assert!(text.contains(&format!("https://{}/v1/", member.process.address)), "links follow the port: {text}");
     assert!(member.try_ask("GET / HTTP/1.1\r\nhost: a\r\n\r\n").is_none_or(|text| !text.starts_with("HTTP")), "nothing in the clear");
 
     let (_, _, second) = pair(directory.path());

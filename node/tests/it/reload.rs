@@ -37,7 +37,9 @@ fn a_certificate_that_peers_would_reject_is_refused_by_the_poll_the_command_and_
         copy(Path::new(source.trim()), &own, &PAIR);
         let refused = complaint(&second.ask(&["config", "reload"]));
         assert!(refused.contains(reason) && refused.ends_with("nothing was reloaded"), "{refused}");
-        wait_until("the poll refuses it", || log_of(&second).lines().any(|line| line.contains(reason) && line.contains("changed files")));
+        wait_until("the poll refuses it", || {
+            second.program.read_log().lines().any(|line| line.contains(reason) && line.contains("changed files"))
+        });
     }
     // New connections still get the right certificate.
     first.kill();
@@ -65,17 +67,17 @@ fn a_key_file_without_the_active_key_and_a_configuration_that_cannot_start_are_r
         said(&run(&["pki", "key", &path(name)]));
     }
     let mut member = Member::new(directory.path());
-    member.log.1 = Some(path("log").into());
+
     let engine = format!("--set=drivers.docker.endpoint=unix://{}", path("engine.sock"));
     member.start(&[&BOOTSTRAP[..], &["--config", &path("config"), &engine]].concat());
     member.status();
-    assert!(post(&member.listen, "/v1/baymodels", r#"{"name":"m","coe":"swarm","image_id":"i"}"#).0.contains("201"));
-    wait_until("a cluster is accepted", || post(&member.listen, "/v1/bays", r#"{"name":"web","baymodel_id":"m"}"#).0.contains("201"));
+    assert!(post(&member.address, "/v1/baymodels", r#"{"name":"m","coe":"swarm","image_id":"i"}"#).0.contains("201"));
+    wait_until("a cluster is accepted", || post(&member.address, "/v1/bays", r#"{"name":"web","baymodel_id":"m"}"#).0.contains("201"));
 
     let (key, status) = (fs::read_to_string(path("key")).unwrap(), said(&member.ask(&["secrets", "status"])));
     fs::copy(path("other"), path("key")).unwrap();
     assert!(complaint(&member.ask(&["config", "reload"])).contains("the stored secrets are encrypted with"));
-    wait_until("the poll refuses it", || log_of(&member).contains("failed to reload changed files"));
+    wait_until("the poll refuses it", || member.program.read_log().contains("failed to reload changed files"));
     assert_eq!(said(&member.ask(&["secrets", "status"])), status);
     fs::write(path("key"), key).unwrap();
     said(&member.ask(&["config", "reload"]));

@@ -1,11 +1,8 @@
 //! Signals, a low limit of open files, damaged and lost disks, changed addresses and greedy tenants, against the real program.
 
-use std::{net::TcpStream, os::unix::fs::FileExt as _, path::Path, process::Command};
+use std::{net::TcpStream, os::unix::fs::FileExt as _, path::Path};
 
-use nix::{
-    sys::signal::{Signal, kill},
-    unistd::Pid,
-};
+use nix::sys::signal::Signal;
 
 use crate::{Member, bootstrap::named_records, complaint, free_port, get, group::wait_until, post, run, said, send};
 
@@ -20,16 +17,16 @@ fn with_tenant(directory: &Path) -> Member {
 }
 
 fn create_template(member: &Member, label: &str) -> (String, String) {
-    post(&member.listen, "/v1/baymodels", &format!(r#"{{"name":"t","coe":"swarm","image_id":"i","labels":{{"l":"{label}"}}}}"#))
+    post(&member.address, "/v1/baymodels", &format!(r#"{{"name":"t","coe":"swarm","image_id":"i","labels":{{"l":"{label}"}}}}"#))
 }
 
 #[test]
 fn stray_signals_do_not_kill_a_member() {
     let directory = tempfile::tempdir().unwrap();
     let mut member = with_tenant(directory.path());
-    let pid = Pid::from_raw(i32::try_from(member.child.as_ref().unwrap().id()).unwrap());
+
     for signal in [Signal::SIGHUP, Signal::SIGUSR1, Signal::SIGUSR2] {
-        kill(pid, signal).unwrap();
+        member.program.signal(signal).unwrap();
         member.status();
     }
     assert_eq!(member.stop(), Some(0));
@@ -39,17 +36,16 @@ fn stray_signals_do_not_kill_a_member() {
 fn idle_connections_do_not_exhaust_a_low_file_limit() {
     let directory = tempfile::tempdir().unwrap();
     let mut member = Member::new(directory.path());
-    let limited = ["-c", "ulimit -n 200 && exec \"$@\"", "sh", env!("CARGO_BIN_EXE_jeroboam")];
-    let patient = ["--bootstrap", "--set", "api.header_timeout=5m", "--set", "api.connections_per_source=1000"];
-    member.child = Some(Command::new("sh").args(limited).args(member.arguments()).args(patient).spawn().unwrap());
+    member.launch_through(&["sh", "-c", "ulimit -n 200 && exec \"$@\"", "sh"]);
+    member.start(&["--bootstrap", "--set", "api.header_timeout=5m", "--set", "api.connections_per_source=1000"]);
     member.status();
     // Those that are not accepted fit into the listeners' backlogs.
     let connect = |address, count| (0..count).map(move |_| TcpStream::connect(address).unwrap());
-    let idle: Vec<TcpStream> = connect(&member.listen, 175).chain(connect(&member.peer, 110)).collect();
+    let idle: Vec<TcpStream> = connect(&member.address, 175).chain(connect(&member.peer, 110)).collect();
     // A snapshot opens files.
     said(&member.ask(&["snapshot"]));
     drop(idle);
-    assert_eq!(get(&member.listen, "/readyz").0, "HTTP/1.1 200 OK");
+    assert_eq!(get(&member.address, "/readyz").0, "HTTP/1.1 200 OK");
     assert_eq!(member.stop(), Some(0));
 }
 
@@ -75,7 +71,7 @@ fn a_checksum_mismatch_stops_a_running_member() {
     assert!(create_template(&member, MARKER).0.contains("201"));
     // The snapshot flushes the state into a table file, of which no block is cached yet.
     said(&member.ask(&["snapshot"]));
-    let files = std::fs::read_dir(member.directory.join("state-000001")).unwrap().map(|entry| entry.unwrap().path());
+    let files = std::fs::read_dir(member.data.join("state-000001")).unwrap().map(|entry| entry.unwrap().path());
     let mut damaged = 0;
     for path in files.filter(|path| path.extension().is_some_and(|extension| extension == "sst")) {
         let (bytes, file) = (std::fs::read(&path).unwrap(), std::fs::File::options().write(true).open(&path).unwrap());
@@ -86,12 +82,10 @@ fn a_checksum_mismatch_stops_a_running_member() {
     }
     assert!(damaged > 0);
     // The member may exit before it responds.
-    let listen = member.listen.clone();
+    let listen = member.address.clone();
     let response = std::thread::spawn(move || send(&listen, "GET", "/v1/baymodels", "")).join();
     assert!(!response.is_ok_and(|(status, _)| status.contains("200")), "the damaged block was served");
-    let child = member.child.as_mut().unwrap();
-    wait_until("the member exits", || child.try_wait().unwrap().is_some());
-    assert_eq!(child.wait().unwrap().code(), Some(5));
+    assert_eq!(member.wait().code(), Some(5));
 }
 
 #[test]
@@ -104,13 +98,13 @@ fn a_changed_peer_address_gives_a_warning_and_can_be_recorded() {
     moved.start(&["--token", said(&first.ask(&["member", "add", "--quiet"])).trim(), "--set", "cluster.promote=false"]);
     moved.status();
     assert_eq!(moved.stop(), Some(0));
-    let log = directory.path().join("log");
-    (moved.peer, moved.log.1) = (format!("127.0.0.1:{}", free_port()), Some(log.clone()));
+    std::fs::write(moved.program.log(), "").unwrap();
+    moved.peer = format!("127.0.0.1:{}", free_port());
     moved.start(&[]);
-    wait_until("the member warns", || std::fs::read_to_string(&log).unwrap().contains("member set-address"));
+    wait_until("the member warns", || moved.program.read_log().contains("member set-address"));
     said(&first.ask(&["member", "set-address", "2", &moved.peer]));
     moved.status();
-    assert_eq!(get(&moved.listen, "/readyz").0, "HTTP/1.1 200 OK");
+    assert_eq!(get(&moved.address, "/readyz").0, "HTTP/1.1 200 OK");
 }
 
 #[test]
@@ -120,7 +114,7 @@ fn a_member_recovered_without_a_config_keeps_its_address() {
     first.start(&["--bootstrap"]);
     first.status();
     assert_eq!(first.stop(), Some(0));
-    said(&run(&["recover", "--data-dir", first.directory.to_str().unwrap(), "--yes"]));
+    said(&run(&["recover", "--data-dir", first.data.to_str().unwrap(), "--yes"]));
     first.start(&[]);
     first.status();
     // The token names the recorded address.
@@ -138,7 +132,7 @@ fn a_first_member_that_lost_its_disk_and_its_records_refuses_to_bootstrap() {
     second.status_with("2 of 2 voters up");
     assert!(complaint(&second.ask(&["member", "set-address", "1", "no-port"])).contains("HOST:PORT"));
     assert_eq!(first.stop(), Some(0));
-    std::fs::remove_dir_all(&first.directory).unwrap();
+    std::fs::remove_dir_all(&first.data).unwrap();
     let recorded = complaint(&first.command(&["--bootstrap"]).output().unwrap());
     named_records(&recorded).iter().for_each(|record| std::fs::remove_file(record).unwrap());
     for _start in 0..2 {
@@ -146,6 +140,6 @@ fn a_first_member_that_lost_its_disk_and_its_records_refuses_to_bootstrap() {
         assert_eq!(refused.status.code(), Some(3));
         assert!(complaint(&refused).contains("member 2 of an existing Raft group"), "{}", complaint(&refused));
     }
-    wait_until("the survivor is not ready", || get(&second.listen, "/readyz").1.contains("no leader with a quorum"));
-    assert!(get(&second.listen, "/metrics").1.contains("\nraft_has_leader 0\n"));
+    wait_until("the survivor is not ready", || get(&second.address, "/readyz").1.contains("no leader with a quorum"));
+    assert!(get(&second.address, "/metrics").1.contains("\nraft_has_leader 0\n"));
 }

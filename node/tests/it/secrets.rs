@@ -43,13 +43,14 @@ pub(crate) fn canary() -> String {
 }
 
 /// Creates two members with certificates from `pki`, each with a data directory and a log in `kept`.
-fn two(kept: &Path, pki: &Path, more: &[&str], log: &'static str) -> Vec<Member> {
+fn two(kept: &Path, pki: &Path, more: &[&str], filter: &str) -> Vec<Member> {
     let mut members: Vec<Member> = Vec::new();
     for number in 1..=2_u64 {
         let own = kept.join(number.to_string());
         std::fs::create_dir_all(&own).unwrap();
         let mut member = Member::secure(&own, pki, number);
-        member.log = (log, Some(own.join("log")));
+        member.set("log.filter", filter);
+        member.program.set_logs(own.join("stdout"), own.join("log"));
         match members.first() {
             None => member.start(&[more, &["--bootstrap"]].concat()),
             Some(first) => {
@@ -79,19 +80,19 @@ fn a_planted_secret_is_found_in_no_file_snapshot_or_log() {
     first.status_with("2 of 2 voters up");
 
     let began = Instant::now();
-    while !post(&first.listen, "/v1/baymodels", r#"{"name":"m","coe":"swarm","image_id":"i"}"#).0.contains("201") {
+    while !post(&first.address, "/v1/baymodels", r#"{"name":"m","coe":"swarm","image_id":"i"}"#).0.contains("201") {
         assert!(began.elapsed() < Duration::from_secs(30));
     }
-    while !post(&first.listen, "/v1/bays", r#"{"name":"web","baymodel_id":"m"}"#).0.contains("201") {
+    while !post(&first.address, "/v1/bays", r#"{"name":"web","baymodel_id":"m"}"#).0.contains("201") {
         assert!(began.elapsed() < Duration::from_secs(30), "the members do not say which drivers they have");
     }
     let (private, public) = (canary(), canary());
     let pair = format!(r#"{{"name":"p","bay_uuid":"web","certificate":"{public}","private_key":"{private}"}}"#);
-    let made = post(&second.listen, "/v1/x509keypairs", &pair);
+    let made = post(&second.address, "/v1/x509keypairs", &pair);
     assert!(made.0.contains("201") && made.1.contains(&private), "{made:?}");
     assert_eq!(said(&first.ask(&["secrets", "reencrypt", "web"])), "clusters with a new data key: 1\n");
     let request = serde_json::json!({"cluster_uuid": "web", "csr": include_str!("../../../api/tests/it/request.pem")}).to_string();
-    let signed = post(&second.listen, "/v1/certificates", &request);
+    let signed = post(&second.address, "/v1/certificates", &request);
     assert!(signed.0.contains("201") && signed.1.contains("BEGIN CERTIFICATE"), "{signed:?}");
     for member in [&*first, &*second] {
         assert!(said(&member.ask(&["snapshot"])).starts_with("snapshot at log index "));
@@ -100,7 +101,7 @@ fn a_planted_secret_is_found_in_no_file_snapshot_or_log() {
     second.kill();
     second.start(&more);
     second.status_with("2 of 2 voters up");
-    let shown = send(&second.listen, "GET", "/v1/x509keypairs/p", "");
+    let shown = send(&second.address, "GET", "/v1/x509keypairs/p", "");
     assert!(shown.1.contains(&private), "{shown:?}");
     assert_eq!((first.stop(), second.stop()), (Some(0), Some(0)));
 
@@ -134,10 +135,10 @@ fn a_member_with_another_key_for_secrets_does_not_start() {
     member.start(&[&more[..], &[ours.as_str(), "--bootstrap"]].concat());
     member.status();
     let began = Instant::now();
-    while !post(&member.listen, "/v1/baymodels", r#"{"name":"m","coe":"swarm","image_id":"i"}"#).0.contains("201") {
+    while !post(&member.address, "/v1/baymodels", r#"{"name":"m","coe":"swarm","image_id":"i"}"#).0.contains("201") {
         assert!(began.elapsed() < Duration::from_secs(30));
     }
-    while !post(&member.listen, "/v1/bays", r#"{"name":"web","baymodel_id":"m"}"#).0.contains("201") {
+    while !post(&member.address, "/v1/bays", r#"{"name":"web","baymodel_id":"m"}"#).0.contains("201") {
         assert!(began.elapsed() < Duration::from_secs(30));
     }
     said(&member.ask(&["snapshot"]));
@@ -182,21 +183,21 @@ fn master_key_rotates_under_load() {
     let [first, second] = members.as_mut_slice() else { panic!("two members") };
     first.status_with("2 of 2 voters up");
     let began = Instant::now();
-    while !post(&first.listen, "/v1/baymodels", r#"{"name":"m","coe":"swarm","image_id":"i"}"#).0.contains("201") {
+    while !post(&first.address, "/v1/baymodels", r#"{"name":"m","coe":"swarm","image_id":"i"}"#).0.contains("201") {
         assert!(began.elapsed() < Duration::from_secs(30));
     }
     let create = |address: &str, name: &str| post(address, "/v1/bays", &format!(r#"{{"name":"{name}","baymodel_id":"m"}}"#));
-    while !create(&first.listen, "web").0.contains("201") {
+    while !create(&first.address, "web").0.contains("201") {
         assert!(began.elapsed() < Duration::from_secs(30), "the members do not say which drivers they have");
     }
     // Enough data keys for more than one log entry.
     for number in 0..120 {
-        let made = create(&first.listen, &format!("before-{number}"));
+        let made = create(&first.address, &format!("before-{number}"));
         assert!(made.0.contains("201"), "{made:?}");
     }
     let private = canary();
     let pair = format!(r#"{{"name":"p","bay_uuid":"web","certificate":"c","private_key":"{private}"}}"#);
-    assert!(post(&second.listen, "/v1/x509keypairs", &pair).0.contains("201"));
+    assert!(post(&second.address, "/v1/x509keypairs", &pair).0.contains("201"));
 
     let own = |number: u64| pki.join(format!("member-{number}")).join("secrets.key");
     let next = directory.path().join("next.key");
@@ -210,7 +211,7 @@ fn master_key_rotates_under_load() {
     keys_are(first, |keys| keys.len() == 2 && keys.iter().all(|key| key["members"] == serde_json::json!([1, 2])));
 
     let over = AtomicBool::new(false);
-    let addresses = [first.listen.clone(), second.listen.clone()];
+    let addresses = [first.address.clone(), second.address.clone()];
     let [rotated, resealed] = std::thread::scope(|scope| {
         let use_it = |address: &str| {
             let mut rounds = 0;

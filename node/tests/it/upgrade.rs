@@ -71,7 +71,7 @@ fn a_new_cluster_starts_at_the_newest_version() {
 async fn data_of_a_newer_cluster_version_is_refused_at_the_start() {
     let directory = tempfile::tempdir().unwrap();
     let member = Member::new(directory.path());
-    let store = storage::Store::create_in(&member.directory, uuid::Uuid::nil(), 1).await.unwrap();
+    let store = storage::Store::create_in(&member.data, uuid::Uuid::nil(), 1).await.unwrap();
     let mut transaction = store.state.begin();
     model::record::put(&mut transaction, &model::meta::Meta { version: VERSION + 1, ..Default::default() }).unwrap();
     store.state.commit(transaction, storage::Mark::new(1, ""), None).unwrap();

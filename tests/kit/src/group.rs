@@ -8,7 +8,6 @@
 //! again on the same directory, with another binary too.
 
 use std::{
-    collections::BTreeMap,
     fs,
     path::{Path, PathBuf},
     time::Duration,
@@ -16,19 +15,12 @@ use std::{
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep};
 
-use crate::{
-    Error,
-    process::{Program, free_port, run},
-};
+pub use crate::member::{Member, Settings};
+use crate::{Cli, Error, Wait, member::Config, process::Program};
 
 /// The limit of every command and wait. It is generous, because none of them measures speed.
 const LIMIT: Duration = Duration::from_secs(120);
-const POLL_INTERVAL: Duration = Duration::from_millis(25);
-
-/// Configuration keys with their values, as `--set` takes them.
-pub type Settings = BTreeMap<String, String>;
 
 /// A static token.
 #[derive(Clone, Debug, Deserialize)]
@@ -47,8 +39,10 @@ impl Token {
         Self { token: token.to_owned(), project: project.to_owned(), user: user.to_owned(), role: role.to_owned() }
     }
 
-    /// A JSON string is a TOML string too.
-    fn toml(&self) -> String {
+    /// Returns the entry for a token file.
+    #[must_use]
+    pub fn toml(&self) -> String {
+        // A JSON string is a TOML string too.
         let [token, project, user, role] = [&self.token, &self.project, &self.user, &self.role].map(|text| json!(text));
         format!("[[token]]\ntoken = {token}\nproject_id = {project}\nuser_id = {user}\nroles = [{role}]\n")
     }
@@ -98,10 +92,11 @@ impl Builder {
     pub async fn build(self) -> Result<Group, Error> {
         fs::create_dir_all(&self.directory).map_err(Error::file("create", &self.directory))?;
         // An empty file keeps the members from reading this machine's own configuration.
-        let config = self.config.as_ref().map_or_else(|| self.write("empty.toml", ""), |config| Ok(config.display().to_string()))?;
+        let config = self.config.clone().map_or_else(|| self.write("empty.toml", ""), Ok)?;
         let mut common = Settings::new();
         if !self.tokens.is_empty() {
-            common.insert("api.tokens".to_owned(), self.write("tokens.toml", &self.tokens.iter().map(Token::toml).collect::<String>())?);
+            let file = self.write("tokens.toml", &self.tokens.iter().map(Token::toml).collect::<String>())?;
+            common.insert("api.tokens".to_owned(), file.display().to_string());
         }
         common.extend(self.settings.clone());
         let client = reqwest::Client::builder().no_proxy().timeout(Duration::from_secs(5)).pool_max_idle_per_host(0).build();
@@ -110,58 +105,39 @@ impl Builder {
         for (number, own) in (1..).zip(&self.members) {
             members.push(self.member(number, &config, common.clone().into_iter().chain(own.clone()).collect()).await?);
         }
-        Ok(Group { binary: self.binary, config, members, client })
+        Ok(Group { members, client })
     }
 
-    fn path(&self, name: &str) -> String {
-        self.directory.join(name).display().to_string()
-    }
-
-    fn write(&self, name: &str, text: &str) -> Result<String, Error> {
-        let path = self.path(name);
+    fn write(&self, name: &str, text: &str) -> Result<PathBuf, Error> {
+        let path = self.directory.join(name);
         fs::write(&path, text).map_err(Error::file("write", &path))?;
         Ok(path)
     }
 
-    async fn member(&self, number: usize, config: &str, mut settings: Settings) -> Result<Member, Error> {
+    async fn member(&self, number: u64, config: &Path, mut settings: Settings) -> Result<Member, Error> {
         let name = format!("member-{number}");
-        if settings.get("peer.insecure").is_none_or(|insecure| insecure != "true") {
-            let (pki, tls) = (self.path("pki"), self.path(&format!("pki/{name}")));
-            if !Path::new(&pki).exists() {
-                run(&self.binary, &["pki", "init", "--dir", &pki, "--config", config], LIMIT).await?;
+        let data = settings.remove("member.data_dir").map_or_else(|| self.directory.join(&name), PathBuf::from);
+        let mut member = Member::new(&name, &self.binary, data, self.directory.join(format!("{name}.log")))?;
+        member.address = settings.remove("api.listen").unwrap_or(member.address);
+        member.peer = settings.remove("peer.listen").unwrap_or(member.peer);
+        if settings.remove("peer.insecure").is_none_or(|insecure| insecure != "true") {
+            let (cli, pki) = (Cli::new(&self.binary).with("--config", config), self.directory.join("pki"));
+            if !pki.exists() {
+                cli.create_ca(&pki, LIMIT).await?;
             }
-            if !Path::new(&tls).exists() {
-                run(&self.binary, &["pki", "member", &number.to_string(), "--dir", &pki, "--config", config], LIMIT).await?;
+            if !member.tls.insert(pki.join(&name)).exists() {
+                cli.certify(&pki, number, None, LIMIT).await?;
             }
-            settings.insert("peer.tls_dir".to_owned(), tls);
         }
-        let mut or = |key: &str, default: String| settings.entry(key.to_owned()).or_insert(default).clone();
-        or("member.name", name.clone());
-        or("log.format", "human".to_owned());
-        or("peer.listen", format!("127.0.0.1:{}", free_port()?));
-        let (address, data) = (or("api.listen", format!("127.0.0.1:{}", free_port()?)), or("member.data_dir", self.path(&name)));
-        let program = Program::new(&name, &self.binary, Vec::new(), self.path(&format!("{name}.log")).into());
-        Ok(Member { program, address, data, settings })
+        settings.entry("member.name".to_owned()).or_insert(name);
+        settings.entry("log.format".to_owned()).or_insert_with(|| "human".to_owned());
+        Ok(Member { settings, config: Config::FlagsOver(config.to_owned()), ..member })
     }
-}
-
-/// One member of a [`Group`].
-#[derive(Debug)]
-pub struct Member {
-    /// The process.
-    pub program: Program,
-    /// The REST API's `host:port`.
-    pub address: String,
-    /// The data directory.
-    pub data: String,
-    settings: Settings,
 }
 
 /// Members with numbers from 1. Dropping the group kills those that it has started.
 #[derive(Debug)]
 pub struct Group {
-    binary: PathBuf,
-    config: String,
     members: Vec<Member>,
     client: reqwest::Client,
 }
@@ -184,18 +160,22 @@ impl Group {
         self.members.get(number.wrapping_sub(1)).ok_or_else(|| unknown(number))
     }
 
+    fn member_mut(&mut self, number: usize) -> Result<&mut Member, Error> {
+        self.members.get_mut(number.wrapping_sub(1)).ok_or_else(|| unknown(number))
+    }
+
     /// Returns a member's process.
     pub fn program(&mut self, number: usize) -> Result<&mut Program, Error> {
-        Ok(&mut self.members.get_mut(number.wrapping_sub(1)).ok_or_else(|| unknown(number))?.program)
+        Ok(&mut self.member_mut(number)?.program)
     }
 
     /// Starts every member that does not run, and waits until all are ready and new ones vote.
     pub async fn start(&mut self) -> Result<(), Error> {
-        let has_data = |number: &usize| self.member(*number).is_ok_and(|member| Path::new(&member.data).join("IDENTITY").exists());
+        let has_data = |number: &usize| self.member(*number).is_ok_and(|member| member.data.join("IDENTITY").exists());
         let (old, new): (Vec<_>, Vec<_>) = (1..=self.members.len()).partition(has_data);
         // All at once, because one alone has no quorum.
         for &number in &old {
-            if !self.responds(number, "/livez").await? {
+            if !responds(&self.client, &self.member(number)?.address, "/livez").await {
                 self.spawn(number, &Settings::new())?;
             }
         }
@@ -220,53 +200,29 @@ impl Group {
 
     /// Starts a member's process, with further settings for this start only. Does not wait.
     pub fn spawn(&mut self, number: usize, further: &Settings) -> Result<(), Error> {
-        let settings: Settings = self.member(number)?.settings.clone().into_iter().chain(further.clone()).collect();
-        let flags = settings.iter().map(|(key, value)| format!("--set={key}={value}"));
-        let arguments = ["server", "--config", &self.config].map(str::to_owned).into_iter().chain(flags).collect();
-        let program = self.program(number)?;
-        program.set_arguments(arguments);
-        program.start()
+        let flags: Vec<_> = further.iter().map(|(key, value)| format!("--set={key}={value}")).collect();
+        self.member_mut(number)?.spawn(&flags.iter().map(String::as_str).collect::<Vec<_>>())
     }
 
     /// Waits until a member is ready. Fails at once if its process exits.
     pub async fn ready(&mut self, number: usize) -> Result<(), Error> {
-        let deadline = Instant::now() + LIMIT;
-        loop {
-            let ready = self.responds(number, "/readyz").await?;
-            let program = self.program(number)?;
-            if let Some(status) = program.unexpected_exit() {
-                return Err(Error::Ended { member: program.name().to_string(), status: status.to_string(), last: program.last_line() });
-            }
-            if ready {
-                return Ok(());
-            }
-            if Instant::now() > deadline {
-                return Err(Error::late(format!("member {number} to be ready; its log is {}", program.log().display()), LIMIT));
-            }
-            sleep(POLL_INTERVAL).await;
-        }
-    }
-
-    async fn responds(&self, number: usize, path: &str) -> Result<bool, Error> {
-        let response = self.client.get(format!("http://{}{path}", self.member(number)?.address)).send().await;
-        Ok(response.is_ok_and(|response| response.status().is_success()))
+        let (client, member) = (self.client.clone(), self.member_mut(number)?);
+        let (address, what) =
+            (member.address.clone(), format!("member {number} to be ready; its log is {}", member.program.log().display()));
+        member.until(&what, Wait::every_ms(25, LIMIT), async || responds(&client, &address, "/readyz").await).await
     }
 
     async fn voting(&self) -> Result<(), Error> {
-        let deadline = Instant::now() + LIMIT;
-        while Instant::now() < deadline {
+        let all_vote = async || {
             let status: Value = serde_json::from_str(&self.command(1, &["status", "--json"]).await.unwrap_or_default()).unwrap_or_default();
-            if status["members"].as_array().into_iter().flatten().filter(|member| member["voter"] == true).count() == self.members.len() {
-                return Ok(());
-            }
-            sleep(4 * POLL_INTERVAL).await;
-        }
-        Err(Error::late("all members to vote", LIMIT))
+            Ok(status["members"].as_array().into_iter().flatten().filter(|member| member["voter"] == true).count() == self.members.len())
+        };
+        Wait::every_ms(100, LIMIT).until("all members to vote", all_vote).await
     }
 
     /// Runs a command of the CLI against a member, and returns its output.
     pub async fn command(&self, number: usize, arguments: &[&str]) -> Result<String, Error> {
-        run(&self.binary, &[arguments, &["--config", &self.config, "--data-dir", &self.member(number)?.data]].concat(), LIMIT).await
+        self.member(number)?.cli().run(arguments, LIMIT).await
     }
 
     /// Stops the running members with SIGTERM. Fails unless each exits with status 0.
@@ -277,11 +233,15 @@ impl Group {
         for program in running {
             let status = program.wait(LIMIT).await?;
             if !status.success() {
-                return Err(Error::Ended { member: program.name().to_string(), status: status.to_string(), last: program.last_line() });
+                return Err(program.ended(status));
             }
         }
         Ok(())
     }
+}
+
+async fn responds(client: &reqwest::Client, address: &str, path: &str) -> bool {
+    client.get(format!("http://{address}{path}")).send().await.is_ok_and(|response| response.status().is_success())
 }
 
 fn unknown(number: usize) -> Error {
@@ -291,6 +251,7 @@ fn unknown(number: usize) -> Error {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::process::free_port;
 
     #[tokio::test]
     async fn a_member_that_exits_is_reported_without_waiting_for_the_limit() {

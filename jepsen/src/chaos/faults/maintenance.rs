@@ -116,7 +116,7 @@ async fn join_with_skew(run: &mut FaultRun, seconds: i64, replaced: &str) -> Res
 async fn reuse_token(run: &mut FaultRun, follower: &str) -> Result<String, Error> {
     let host = run.injector.testbed.add_host().await?;
     let mut clone = run.harness.cluster.duplicate(follower, host)?;
-    clone.program.start()?;
+    clone.spawn(&[])?;
     let started = Instant::now();
     while clone.program.is_running() && started.elapsed() < REFUSED_WITHIN && !admin::is_ready(&clone.endpoint).await {
         sleep(5 * POLL).await;

@@ -13,7 +13,7 @@ pub(super) async fn tell(demo: &mut Demo) -> Result<(), Failure> {
     let (_, epoch) = owner(&rest, &any, &bay).await.ok_or("the bay has no owner")?;
     let members = demo.members()?;
     let told = members.on(3, &["events", &bay]).await?;
-    line(&format!("$ jeroboam events {bay} --data-dir {}", members.get(3)?.data));
+    line(&format!("$ jeroboam events {bay} --data-dir {}", members.get(3)?.data.display()));
     quote(&told);
     for expected in ["requests the cluster", "provision.create: success", "the cluster is CREATE_COMPLETE", &format!("epoch {epoch}")] {
         if !told.contains(expected) {

@@ -90,7 +90,7 @@ async fn members(demo: &mut Demo) -> Result<(), Failure> {
 async fn show_status(demo: &mut Demo) -> Result<(), Failure> {
     let members = demo.members()?;
     let shown = members.on(1, &["status"]).await?;
-    line(&format!("$ jeroboam status --data-dir {}", members.get(1)?.data));
+    line(&format!("$ jeroboam status --data-dir {}", members.get(1)?.data.display()));
     quote(&shown);
     Ok(())
 }

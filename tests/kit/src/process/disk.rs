@@ -9,13 +9,11 @@ use std::{
     time::Duration,
 };
 
-use tokio::time::{Instant, sleep};
+use super::run_tool;
+use crate::{Error, Wait};
 
-use super::{run, tool};
-use crate::Error;
-
-/// Time limit for a command.
-const COMMAND: Duration = Duration::from_secs(60);
+/// Time limit for the release of an unmounted filesystem.
+const RELEASE: Duration = Duration::from_secs(60);
 /// `EXT4_IOC_SHUTDOWN` with `EXT4_GOING_FLAGS_NOLOGFLUSH`, which writes back neither data nor journal. This crate forbids unsafe code, so
 /// Perl, which every Debian has, makes the ioctl.
 const SHUTDOWN: &str =
@@ -70,14 +68,8 @@ impl Disk {
     /// Waits until the filesystem is released. A container that is starting elsewhere on this machine briefly holds all mounts, and
     /// mounting again meanwhile would return the shut-down filesystem.
     async fn let_go(&self) -> Result<(), Error> {
-        let started = Instant::now();
-        while !run(&tool("losetup"), &["-j", &text(&self.image)], COMMAND).await?.trim().is_empty() {
-            if started.elapsed() > COMMAND {
-                return Err(Error::late(format!("all processes to release {}", self.mounted.display()), COMMAND));
-            }
-            sleep(Duration::from_millis(50)).await;
-        }
-        Ok(())
+        let released = async || Ok(run_tool("losetup", &["-j", &text(&self.image)]).await?.trim().is_empty());
+        Wait::every_ms(50, RELEASE).until(&format!("all processes to release {}", self.mounted.display()), released).await
     }
 
     async fn mount(&self) -> Result<(), Error> {
@@ -96,7 +88,7 @@ impl Drop for Disk {
 }
 
 async fn command(name: &str, arguments: &[&str]) -> Result<(), Error> {
-    run(&tool(name), arguments, COMMAND).await.map(drop)
+    run_tool(name, arguments).await.map(drop)
 }
 
 fn text(path: &Path) -> String {

@@ -12,5 +12,5 @@ mod tools;
 pub use balancer::Balancer;
 pub use disk::Disk;
 pub use port::free_port;
-pub use program::{Program, run};
+pub use program::{Program, output, run, stdout};
 pub use tools::{find_tool, run_tool, tool};

@@ -1,10 +1,11 @@
 //! One child process: start, signals, restart and log.
 
 use std::{
+    collections::BTreeMap,
     fs::{File, OpenOptions},
     io::Write,
     path::{Path, PathBuf},
-    process::{ExitStatus, Stdio},
+    process::{ExitStatus, Output, Stdio},
     sync::Arc,
     time::Duration,
 };
@@ -30,8 +31,11 @@ pub struct Program {
     launcher: Vec<String>,
     binary: PathBuf,
     arguments: Vec<String>,
-    environment: Vec<(String, String)>,
+    /// `None` hides an inherited variable.
+    environment: BTreeMap<String, Option<String>>,
     log: PathBuf,
+    /// A separate file for standard output.
+    stdout: Option<PathBuf>,
     child: Option<Child>,
     starts: u32,
 }
@@ -40,27 +44,30 @@ impl Program {
     /// Prepares a process without starting it. Its output is appended to `log`.
     #[must_use]
     pub fn new(name: &str, binary: &Path, arguments: Vec<String>, log: PathBuf) -> Self {
-        let (launcher, environment) = (Vec::new(), Vec::new());
-        Self { name: name.into(), launcher, binary: binary.to_owned(), arguments, environment, log, child: None, starts: 0 }
+        let (launcher, environment) = (Vec::new(), BTreeMap::new());
+        Self { name: name.into(), launcher, binary: binary.to_owned(), arguments, environment, log, stdout: None, child: None, starts: 0 }
     }
 
-    /// Starts the program through a command prefix. The prefix must `exec` the program, so that signals reach it.
-    #[must_use]
-    pub fn with_launcher(self, launcher: Vec<String>) -> Self {
-        Self { launcher, ..self }
+    /// Starts the program through a command prefix from now on. The prefix must `exec` the program, so that signals reach it.
+    pub fn set_launcher(&mut self, launcher: Vec<String>) {
+        self.launcher = launcher;
+    }
+
+    /// Logs to other files from the next start on, with standard output apart from standard error.
+    pub fn set_logs(&mut self, stdout: PathBuf, stderr: PathBuf) {
+        (self.stdout, self.log) = (Some(stdout), stderr);
     }
 
     /// Adds an environment variable for the next start.
     #[must_use]
     pub fn with_environment(mut self, name: &str, value: &str) -> Self {
-        self.environment.push((name.to_owned(), value.to_owned()));
+        self.set_environment(name, Some(value));
         self
     }
 
-    /// Sets an environment variable for the next start, or takes it away.
+    /// Sets an environment variable for the next start, or removes it, even if this process has it.
     pub fn set_environment(&mut self, name: &str, value: Option<&str>) {
-        self.environment.retain(|(other, _)| other != name);
-        self.environment.extend(value.map(|value| (name.to_owned(), value.to_owned())));
+        self.environment.insert(name.to_owned(), value.map(str::to_owned));
     }
 
     /// Runs another binary from the next start on.
@@ -91,6 +98,12 @@ impl Program {
         &self.name
     }
 
+    /// Returns the path of the binary.
+    #[must_use]
+    pub fn binary(&self) -> &Path {
+        &self.binary
+    }
+
     /// Returns the path of the log file.
     #[must_use]
     pub fn log(&self) -> &Path {
@@ -103,16 +116,21 @@ impl Program {
             return Ok(());
         }
         self.starts += 1;
-        let mut out = self.open_log()?;
-        writeln!(out, "--- start {} of {}", self.starts, self.name).map_err(Error::file("write", &self.log))?;
-        let errors = out.try_clone().map_err(Error::file("open", &self.log))?;
+        let mut errors = append(&self.log)?;
+        writeln!(errors, "--- start {} of {}", self.starts, self.name).map_err(Error::file("write", &self.log))?;
+        let out = append(self.stdout.as_ref().unwrap_or(&self.log))?;
         let mut command = Command::new(self.launcher.first().map_or(self.binary.as_path(), Path::new));
         if let Some((_, options)) = self.launcher.split_first() {
             command.args(options).arg(&self.binary);
         }
+        for (name, value) in &self.environment {
+            match value {
+                Some(value) => command.env(name, value),
+                None => command.env_remove(name),
+            };
+        }
         let child = command
             .args(&self.arguments)
-            .envs(self.environment.iter().map(|(name, value)| (name, value)))
             .stdin(Stdio::null())
             .stdout(out)
             .stderr(errors)
@@ -121,10 +139,6 @@ impl Program {
             .map_err(|error| self.failed(error.to_string()))?;
         self.child = Some(child);
         Ok(())
-    }
-
-    fn open_log(&self) -> Result<File, Error> {
-        OpenOptions::new().create(true).append(true).open(&self.log).map_err(Error::file("open", &self.log))
     }
 
     fn failed(&self, reason: String) -> Error {
@@ -139,6 +153,12 @@ impl Program {
     /// Returns the exit status if the process exited without a signal from the harness.
     pub fn unexpected_exit(&mut self) -> Option<ExitStatus> {
         self.child.as_mut().and_then(|child| child.try_wait().ok().flatten())
+    }
+
+    /// Returns the error for an exit that should not have happened.
+    #[must_use]
+    pub fn ended(&self, status: ExitStatus) -> Error {
+        Error::Ended { member: self.name.to_string(), status: status.to_string(), last: self.last_line() }
     }
 
     /// Returns whether the process is stopped by a signal.
@@ -189,11 +209,16 @@ impl Program {
         Ok(PathBuf::from(format!("/proc/{id}/{name}")))
     }
 
+    /// Returns the log, or an empty string.
+    #[must_use]
+    pub fn read_log(&self) -> String {
+        String::from_utf8_lossy(&std::fs::read(&self.log).unwrap_or_default()).into_owned()
+    }
+
     /// Returns the last line of the log, or an empty string.
     #[must_use]
     pub fn last_line(&self) -> String {
-        let log = std::fs::read(&self.log).unwrap_or_default();
-        String::from_utf8_lossy(&log).lines().next_back().unwrap_or_default().to_owned()
+        self.read_log().lines().next_back().unwrap_or_default().to_owned()
     }
 
     /// Sends SIGKILL and reaps the process.
@@ -231,6 +256,12 @@ impl Program {
         }
     }
 
+    /// Sends SIGTERM and waits for the exit.
+    pub async fn stop(&mut self, limit: Duration) -> Result<ExitStatus, Error> {
+        self.ask_to_stop()?;
+        self.wait(limit).await
+    }
+
     /// Sends SIGSTOP.
     pub fn pause(&mut self) -> Result<(), Error> {
         self.signal(Signal::SIGSTOP)
@@ -246,29 +277,49 @@ impl Program {
         if self.is_running() { self.resume() } else { Ok(()) }
     }
 
-    fn signal(&mut self, signal: Signal) -> Result<(), Error> {
+    /// Sends a signal.
+    pub fn signal(&self, signal: Signal) -> Result<(), Error> {
         let id = self.id().and_then(|id| i32::try_from(id).ok());
         let Some(id) = id else { return Err(self.failed(format!("no process for {signal}"))) };
         signal::kill(Pid::from_raw(id), signal).map_err(|error| self.failed(format!("{signal}: {error}")))
     }
 }
 
-/// Runs a command and returns its output. Fails on a non-zero exit status.
+fn append(path: &Path) -> Result<File, Error> {
+    OpenOptions::new().create(true).append(true).open(path).map_err(Error::file("open", path))
+}
+
+/// Runs a program and returns its standard output. Fails on a non-zero exit status.
 pub async fn run(binary: &Path, arguments: &[&str], limit: Duration) -> Result<String, Error> {
-    let program = format!("{} {}", binary.display(), arguments.join(" "));
-    let mut command = Command::new(binary);
-    command.args(arguments).stdin(Stdio::null()).kill_on_drop(true);
-    let output = timeout(limit, command.output())
-        .await
-        .map_err(|_| Error::Program { program: program.clone(), reason: format!("timed out after {} s", limit.as_secs()) })?
-        .map_err(|error| Error::Program { program: program.clone(), reason: error.to_string() })?;
-    let out = String::from_utf8_lossy(&output.stdout).into_owned();
+    let mut command = std::process::Command::new(binary);
+    command.args(arguments);
+    stdout(command, limit).await
+}
+
+/// Like [`run`], for a prepared command.
+pub async fn stdout(command: std::process::Command, limit: Duration) -> Result<String, Error> {
+    let program = describe(&command);
+    let output = output(command, limit).await?;
+    let (out, errors) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     if output.status.success() {
-        return Ok(out);
+        return Ok(out.into_owned());
     }
-    let errors = String::from_utf8_lossy(&output.stderr);
-    let reason = format!("{}: {}{}", output.status, errors.trim(), out.trim());
+    Err(Error::Program { program, reason: format!("{}: {}{}", output.status, errors.trim(), out.trim()) })
+}
+
+/// Runs a command, whatever its exit status. At the time limit, kills it and fails.
+pub async fn output(command: std::process::Command, limit: Duration) -> Result<Output, Error> {
+    let program = describe(&command);
+    let reason = match timeout(limit, Command::from(command).stdin(Stdio::null()).kill_on_drop(true).output()).await {
+        Ok(Ok(output)) => return Ok(output),
+        Ok(Err(error)) => error.to_string(),
+        Err(_) => format!("timed out after {} s", limit.as_secs()),
+    };
     Err(Error::Program { program, reason })
+}
+
+fn describe(command: &std::process::Command) -> String {
+    command.get_args().fold(command.get_program().display().to_string(), |line, word| format!("{line} {}", word.display()))
 }
 
 /// Returns the fields of a `stat` file from the third on. They follow the parenthesized name, which may contain anything.

@@ -53,7 +53,7 @@ pub(super) async fn wal_bit_flip(run: &mut FaultRun) -> Result<(), Error> {
 
 /// Creates templates until the last block of a member's write-ahead log is well filled.
 async fn fill_last_block(run: &mut FaultRun, leader: &str, member: &str) -> Result<(), Error> {
-    let data = run.harness.cluster.member(member)?.data().to_owned();
+    let data = run.harness.cluster.member(member)?.data.clone();
     for round in 0..500 {
         if LAST_BLOCK_FILL.contains(&(wal_length(&data)? % wal::BLOCK as u64)) {
             return Ok(());

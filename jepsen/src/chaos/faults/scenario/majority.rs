@@ -107,7 +107,7 @@ pub(super) async fn truncate(run: &mut FaultRun) -> Result<(), Error> {
     run.create_through(&victims, "kept", 40).await?;
     let mut truncations = Vec::new();
     for victim in &victims {
-        let length = usize::try_from(wal_length(run.harness.cluster.member(victim)?.data())?).unwrap_or(0);
+        let length = usize::try_from(wal_length(&run.harness.cluster.member(victim)?.data)?).unwrap_or(0);
         truncations.push(FaultSpec::Damage(Damage { file: FileKind::LogWal, method: Method::Truncate, position: 8 * length }));
     }
     run.create_through(&victims, "at-risk", 40).await?;
