@@ -157,6 +157,12 @@ impl Cluster {
         self.roster.clone()
     }
 
+    /// Returns an administrator's token.
+    #[must_use]
+    pub fn token(&self) -> &str {
+        self.settings.token.as_deref().unwrap_or(TOKEN)
+    }
+
     /// Uses another binary for commands and for members that are added from now on.
     pub fn use_binary(&mut self, binary: &Path) {
         binary.clone_into(&mut self.settings.binary);
@@ -225,7 +231,7 @@ impl Cluster {
             environment.extend(host.environment);
         }
         environment.iter().for_each(|(name, value)| process.program.set_environment(name, Some(value)));
-        let endpoint = Endpoint::new(name, &format!("http://{}", process.address), self.settings.token.as_deref().unwrap_or(TOKEN))?;
+        let endpoint = Endpoint::new(name, &format!("http://{}", process.address), self.token())?;
         Ok(Member { process, endpoint, number, directory, certificate: Certificate::default() })
     }
 
@@ -289,6 +295,11 @@ impl Cluster {
         futures::future::join_all(asked).await.into_iter().flatten().collect()
     }
 
+    /// Returns the highest applied index of any member.
+    pub async fn applied(&self) -> u64 {
+        self.statuses().await.iter().map(|one| one.applied).max().unwrap_or(0)
+    }
+
     /// Waits for a leader and returns the name of the one with the highest term.
     pub async fn leader(&self, limit: Duration) -> Result<String, Error> {
         let leader = async || Ok(self.statuses().await.into_iter().filter(|one| one.role == "leader").max_by_key(|one| one.term));
@@ -309,6 +320,11 @@ impl Cluster {
             }
         }
         Vec::new()
+    }
+
+    /// Returns the epochs of a member's clusters, by cluster.
+    pub async fn owned_by(&self, number: u64) -> BTreeMap<String, u64> {
+        self.ownership().await.into_iter().filter(|row| row.member == number).map(|row| (row.cluster, row.epoch)).collect()
     }
 
     /// Returns the member that owns the most clusters for which `counts` holds, or `None` if none has an owner.

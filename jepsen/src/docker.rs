@@ -56,22 +56,17 @@ pub async fn succeeds(container: &str, command: &[&str]) -> bool {
 
 /// Runs a Docker command against another engine and returns the output lines.
 pub async fn at(engine: &str, arguments: &[&str]) -> Result<Vec<String>, Error> {
-    let all: Vec<&str> = ["--host", engine].into_iter().chain(arguments.iter().copied()).collect();
-    Ok(docker(&all).await?.lines().map(str::to_owned).collect())
+    lines(&[&["--host", engine], arguments].concat()).await
 }
 
 /// Networks of a cluster.
 pub async fn networks(cluster: &str) -> Result<Vec<String>, Error> {
-    let filter = format!("label=jeroboam.cluster={cluster}");
-    let out = docker(&["network", "ls", "--no-trunc", "--filter", &filter, "--quiet"]).await?;
-    Ok(out.lines().map(str::to_owned).collect())
+    lines(&["network", "ls", "--no-trunc", "--filter", &format!("{OF_ANY}={cluster}"), "--quiet"]).await
 }
 
 /// Volumes of a cluster.
 pub async fn volumes(cluster: &str) -> Result<Vec<String>, Error> {
-    let filter = format!("label=jeroboam.cluster={cluster}");
-    let out = docker(&["volume", "ls", "--filter", &filter, "--quiet"]).await?;
-    Ok(out.lines().map(str::to_owned).collect())
+    lines(&["volume", "ls", "--filter", &format!("{OF_ANY}={cluster}"), "--quiet"]).await
 }
 
 /// Returns whether the engine has this image.
@@ -127,6 +122,10 @@ pub async fn sweep(cluster: &str) -> Result<(), Error> {
         docker(&["network", "rm", &network]).await?;
     }
     Ok(())
+}
+
+async fn lines(arguments: &[&str]) -> Result<Vec<String>, Error> {
+    Ok(docker(arguments).await?.lines().map(str::to_owned).collect())
 }
 
 async fn docker(arguments: &[&str]) -> Result<String, Error> {

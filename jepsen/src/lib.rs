@@ -24,6 +24,7 @@ pub mod chaos;
 pub mod check;
 pub mod cluster;
 pub mod docker;
+mod files;
 pub mod history;
 pub mod nemesis;
 pub mod report;
@@ -34,3 +35,13 @@ pub mod workload;
 
 pub use testkit::{Clock, Error, RandomSource, Wait, backend, clock, process};
 pub use verdict::Verdict;
+
+/// Locks a mutex, even after a panic of another task: that is reported where the task is joined.
+fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+}
+
+/// The name of a value on the command line.
+fn cli_name(value: &impl clap::ValueEnum) -> String {
+    value.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
+}

@@ -33,21 +33,15 @@ impl Verdict {
     pub fn and(self, other: Self) -> Self {
         self.max(other)
     }
-
-    /// Returns the exit status: 0 for true, 1 for false, 2 for unknown.
-    #[must_use]
-    pub fn code(self) -> u8 {
-        match self {
-            Self::True => 0,
-            Self::False => 1,
-            Self::Unknown => 2,
-        }
-    }
 }
 
 impl From<Verdict> for ExitCode {
     fn from(verdict: Verdict) -> Self {
-        Self::from(verdict.code())
+        Self::from(match verdict {
+            Verdict::True => 0,
+            Verdict::False => 1,
+            Verdict::Unknown => 2,
+        })
     }
 }
 

@@ -9,32 +9,35 @@
 
 use std::{
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
 use reqwest::Method;
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use super::{Harness, Options, failover::made, harness::expect_success};
 use crate::{
     Error,
     backend::{Journal, Script},
     check::coverage::Coverage,
+    files, lock,
     nemesis::Fault,
     process::run as run_program,
     report::{Progress, Summary, Table},
-    rest::{Answer, ApiClient, Request, baymodel, cluster},
+    rest::{Answer, ApiClient, Request, cluster},
     workload::{Load, load::Stop},
 };
 
 /// The size of the campaign.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, clap::Args)]
 pub struct Plan {
-    /// The test build.
-    pub binary: PathBuf,
-    /// Rotations for each phase.
+    /// The test build [default: jeroboam-faulty next to this one, or in $CARGO_TARGET_DIR/debug]
+    #[arg(long, value_name = "FILE")]
+    pub faulty: Option<PathBuf>,
+    /// Rotations per phase
+    #[arg(long, default_value_t = 3)]
     pub runs: u64,
 }
 
@@ -96,13 +99,12 @@ struct PhaseResult {
 
 /// Runs the campaign.
 pub async fn run(options: &Options, plan: &Plan) -> Result<Summary, Error> {
-    let options = Options { binary: plan.binary.clone(), ..options.clone() };
+    let options = Options { binary: super::find_binary(plan.faulty.as_deref(), "jeroboam-faulty")?, ..options.clone() };
     let lease = format!("{}ms", LEASE.as_millis());
     let tuning = [("conductor.lease", lease.as_str()), ("conductor.margin", "500ms")];
     let slow = Script { look: Duration::from_millis(300), ..Script::default() };
     let (mut harness, _backend) = Harness::with_backend(&options, "authorities", 3, &tuning, (slow, Journal::default())).await?;
-    let request = baymodel::create("authorities", 0, harness.rng.key());
-    let model = made(&harness, request).await?;
+    let model = harness.create_template("authorities").await?;
     let request = cluster::create(json!({"name": "rotated", "cluster_template_id": model, "node_count": 1}), harness.rng.key());
     let bay = made(&harness, request).await?;
     cluster::wait_until_idle(harness.api_client.roster(), &bay, SETTLE_LIMIT).await?;
@@ -125,9 +127,7 @@ pub async fn run(options: &Options, plan: &Plan) -> Result<Summary, Error> {
     }
     summary.table(table);
     summary.coverage("authorities", coverage);
-    harness.final_checks(&mut summary).await?;
-    harness.cluster.stop().await?;
-    Ok(summary)
+    harness.finish(None, summary).await
 }
 
 /// Rotates the CAs once, killing the owner at a fault point.
@@ -147,11 +147,9 @@ async fn rotate(
 
     let (mut load, served) = (Load::default(), Shared::default());
     load.add(client.clone().run(Arc::clone(&served), load.stop_signal()));
-    if dies(harness, &victim).await? {
+    if harness.cluster.exits(&victim, DIES).await? {
         came.killed += 1;
-        // Restart within the lease, or after the takeover.
-        let (from, to) = if harness.rng.percent(50) { (0, 500) } else { (3000, 3500) };
-        sleep(Duration::from_millis(harness.rng.between(from, to))).await;
+        sleep(harness.downtime(0..500, 3000..3500)).await;
         Fault::Kill.heal(&mut harness.cluster, &victim, &harness.recorder).await?;
     } else {
         harness.cluster.tell(&victim, &["fault", "clear"]).await?;
@@ -163,7 +161,7 @@ async fn rotate(
     sleep(AFTER).await;
     load.stop().await;
     let new = client.field(&client.show, "pem").await.map_err(Error::Setup)?;
-    let all = std::mem::take(&mut *served.lock().unwrap_or_else(PoisonError::into_inner));
+    let all = std::mem::take(&mut *lock(&served));
     for served in all {
         let (signed, words) = match served {
             Ok(served) => judge(&harness.directory, &served, (&old, &new)).await?,
@@ -177,18 +175,6 @@ async fn rotate(
         }
     }
     Ok(())
-}
-
-/// Returns whether the member exits by itself.
-async fn dies(harness: &mut Harness, name: &str) -> Result<bool, Error> {
-    let began = Instant::now();
-    while harness.cluster.member(name)?.program.is_running() {
-        if began.elapsed() > DIES {
-            return Ok(false);
-        }
-        sleep(Duration::from_millis(20)).await;
-    }
-    Ok(true)
 }
 
 impl Client {
@@ -213,7 +199,7 @@ impl Client {
     async fn run(self, served: Shared, stop: Stop) {
         while !stop.is_requested() {
             let round = self.round().await;
-            served.lock().unwrap_or_else(PoisonError::into_inner).push(round);
+            lock(&served).push(round);
             sleep(PAUSE).await;
         }
     }
@@ -249,11 +235,7 @@ async fn judge(directory: &Path, served: &Served, (old, new): (&str, &str)) -> R
 
 /// Verifies the certificate against this CA with OpenSSL.
 async fn has_signed(directory: &Path, authority: &str, certificate: &str) -> Result<bool, Error> {
-    let put = |name: &str, text: &str| -> Result<String, Error> {
-        let path = directory.join(name);
-        std::fs::write(&path, text).map_err(Error::file("write", &path))?;
-        Ok(path.display().to_string())
-    };
+    let put = |name: &str, text: &str| files::write(&directory.join(name), text);
     let (authority, certificate) = (put("authority.pem", authority)?, put("certificate.pem", certificate)?);
     Ok(run_program(Path::new("openssl"), &["verify", "-CAfile", &authority, &certificate], COMMAND).await.is_ok())
 }

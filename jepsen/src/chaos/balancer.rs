@@ -5,36 +5,34 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{
-        Arc, Mutex, PoisonError,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
-use tokio::{
-    task::JoinSet,
-    time::{Instant, sleep},
-};
+use tokio::time::{Instant, sleep};
 
 use super::{Harness, Options};
 use crate::{
     Error,
     check::coverage::Coverage,
-    nemesis::{Fault, Target},
-    process::Balancer,
+    lock,
+    nemesis::Target,
     report::{Progress, Summary, Table},
     rest::{Attempt, Endpoint, Request, baymodel},
+    workload::{Load, load::Stop},
 };
 
 /// The size of the campaign.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, clap::Args)]
 pub struct Plan {
-    /// Members killed.
+    /// Number of kills
+    #[arg(long, default_value_t = 20)]
     pub kills: u64,
-    /// The interval between kills.
+    /// Seconds between kills
+    #[arg(long, default_value = "20", value_parser = super::seconds)]
     pub pause: Duration,
-    /// Clients.
+    /// Number of clients
+    #[arg(long, default_value_t = 8)]
     pub clients: usize,
 }
 
@@ -55,19 +53,16 @@ type Shared = Arc<Mutex<Observations>>;
 /// Runs the campaign.
 pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     let mut harness = Harness::set(options, "balancer", 3, &[]).await?;
-    let members: Vec<String> = harness.cluster.members().iter().map(|member| member.address().to_owned()).collect();
-    let balancer = Balancer::start(&harness.directory, &members)?;
-    let front = Endpoint::new("haproxy", balancer.url(), crate::cluster::TOKEN)?;
-    up(&front).await?;
+    let (balancer, front) = harness.start_balancer().await?;
     let seen = Shared::default();
-    let stop = Arc::new(AtomicBool::new(false));
-    let mut clients = JoinSet::new();
+    let mut load = Load::default();
     for number in 0..plan.clients {
-        clients.spawn(client(front.clone(), number, seen.clone(), stop.clone()));
+        load.add(client(front.clone(), number, seen.clone(), load.stop_signal()));
     }
     let killed = kill(&mut harness, plan).await;
-    stop.store(true, Ordering::Relaxed);
-    clients.join_all().await;
+    if !load.stop().await {
+        return Err(Error::Setup("a client panicked".to_owned()));
+    }
     let kills = killed?;
     let mut summary = Summary::default();
     harness.final_checks(&mut summary).await?;
@@ -77,22 +72,10 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     Ok(summary)
 }
 
-/// Waits until the balancer serves.
-pub(super) async fn up(front: &Endpoint) -> Result<(), Error> {
-    let began = Instant::now();
-    while front.ask(&Request::get("/v1/baymodels?limit=1"), Duration::from_secs(2)).await.is_err() {
-        if began.elapsed() > Duration::from_secs(20) {
-            return Err(Error::Setup("HAProxy was not ready within 20 s; check that it is installed".to_owned()));
-        }
-        sleep(Duration::from_millis(100)).await;
-    }
-    Ok(())
-}
-
 /// Runs one client, which creates objects and reads them back in sequence.
-async fn client(front: Endpoint, number: usize, seen: Shared, stop: Arc<AtomicBool>) {
+async fn client(front: Endpoint, number: usize, seen: Shared, stop: Stop) {
     let mut count = 0_u64;
-    while !stop.load(Ordering::Relaxed) {
+    while !stop.is_requested() {
         count += 1;
         let name = format!("client-{number}-{count}");
         let mut request = baymodel::create(&name, count, String::new());
@@ -115,8 +98,7 @@ async fn once(front: &Endpoint, request: &Request, status: u16, seen: &Shared) -
     seen.longest = seen.longest.max(began.elapsed());
     let told = match attempt {
         Attempt::Answered(reply) if reply.status == status => return Some(reply.body),
-        Attempt::Answered(reply) => format!("{} {}", reply.status, reply.body),
-        Attempt::Unreachable(reason) | Attempt::Lost(reason) => reason,
+        other => other.to_string(),
     };
     seen.failed.push(format!("{} {}: {told}", request.method, request.path));
     None
@@ -129,9 +111,7 @@ async fn kill(harness: &mut Harness, plan: Plan) -> Result<u64, Error> {
         let target = if number % 2 == 0 { Target::Leader } else { Target::Follower };
         progress.at(number, &format!("kill -9 of the {target}"));
         let victim = target.find(&harness.cluster, &mut harness.rng).await?;
-        Fault::Kill.install(&mut harness.cluster, &victim, &harness.recorder)?;
-        sleep(plan.pause / 2).await;
-        Fault::Kill.heal(&mut harness.cluster, &victim, &harness.recorder).await?;
+        harness.kill_for(&victim, plan.pause / 2).await?;
         harness.cluster.settled(Duration::from_secs(60)).await?;
     }
     sleep(plan.pause / 2).await;
@@ -160,14 +140,7 @@ async fn judge(harness: &mut Harness, seen: &Shared, kills: u64, plan: Plan, sum
     summary.coverage("balancer", coverage.with("creates acknowledged", created as u64, plan.kills * 100));
     let title = "Clients without retries or idempotency keys, behind the load balancer, while members are killed";
     let mut table = Table::new(title, &["kills", "created", "read back", "failed", "lost", "duplicated", "longest request ms"]);
-    let cells = [kills, created as u64, seen.reads, seen.failed.len() as u64, lost as u64, twice as u64];
-    let mut row: Vec<String> = cells.iter().map(u64::to_string).collect();
-    row.push(seen.longest.as_millis().to_string());
-    table.row(&row);
+    table.values(&[&kills, &created, &seen.reads, &seen.failed.len(), &lost, &twice, &seen.longest.as_millis()]);
     summary.table(table);
     Ok(())
-}
-
-fn lock(seen: &Shared) -> std::sync::MutexGuard<'_, Observations> {
-    seen.lock().unwrap_or_else(PoisonError::into_inner)
 }

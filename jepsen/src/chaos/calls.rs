@@ -15,23 +15,26 @@ use std::{
 
 use reqwest::Method;
 use serde_json::json;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use super::{Harness, Options, failover::made, hang, outside};
 use crate::{
     Clock, Error, RandomSource,
     backend::{Backend, Call, Journal, Script},
     check::{Finding, coverage::Coverage},
+    files,
     report::{Progress, Summary, Table},
     rest::Request,
 };
 
 /// The size of the campaign.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, clap::Args)]
 pub struct Plan {
-    /// Bays of each kind.
+    /// Bays of each kind
+    #[arg(long, default_value_t = 20)]
     pub bays: usize,
-    /// The length of the counting window.
+    /// Minutes to count for; members reopen their watches every five minutes
+    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(2..=60))]
     pub minutes: u64,
 }
 
@@ -64,10 +67,7 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     let rng = RandomSource::seeded(options.seed).fork("attached");
     let attached = Backend::start(Clock::start(), rng, Script::default(), Journal::default()).await?;
     let directory = options.directory.join("attached");
-    std::fs::create_dir_all(&directory).map_err(Error::file("create", &directory))?;
-    let kubeconfig = directory.join("kubeconfig");
-    std::fs::write(&kubeconfig, described(&attached.kubernetes())).map_err(Error::file("write", &kubeconfig))?;
-    let kubeconfig = format!("lab={}", kubeconfig.display());
+    let kubeconfig = format!("lab={}", files::write(&directory.join("kubeconfig"), &described(&attached.kubernetes()))?);
     let marathon = format!("[\"lab={0},{0}\"]", attached.marathon());
     let tuning = [
         ("api.default_quota", "1000000"),
@@ -79,7 +79,7 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     for kind in &KINDS {
         kinds.push((kind, create(&mut harness, kind, plan.bays).await?));
     }
-    complete(&harness, KINDS.len() * plan.bays).await?;
+    outside::all_reach(&harness, "CREATE_COMPLETE", KINDS.len() * plan.bays, SETTLE_LIMIT).await?;
     let window = window(&[&backend, &attached], plan.minutes).await;
 
     let mut summary = Summary::default();
@@ -109,22 +109,6 @@ async fn create(harness: &mut Harness, kind: &Kind, bays: usize) -> Result<BTree
     let model = made(harness, request).await?;
     let prefix = format!("{}-{}-", kind.driver, kind.coe);
     Ok(hang::create_all(&harness.api_client, &mut harness.rng, &model, &prefix, bays).await?.into_iter().collect())
-}
-
-/// Waits until this many bays are complete.
-async fn complete(harness: &Harness, bays: usize) -> Result<(), Error> {
-    let began = Instant::now();
-    loop {
-        let list = outside::list(harness.api_client.roster()).await.unwrap_or_default();
-        let complete = list.all.iter().filter(|bay| bay.status == "CREATE_COMPLETE").count();
-        if complete == bays {
-            return Ok(());
-        }
-        if began.elapsed() > SETTLE_LIMIT {
-            return Err(Error::late(format!("{bays} bays to reach CREATE_COMPLETE ({complete} did)"), SETTLE_LIMIT));
-        }
-        sleep(Duration::from_millis(200)).await;
-    }
 }
 
 /// The calls counted while all bays were idle.
@@ -236,25 +220,14 @@ mod tests {
     use crate::{
         Verdict,
         backend::{Caller, Outcome},
+        check::synthetic,
     };
 
     /// Calls by these members under these epochs.
     fn calls(by: &[(u64, u64)]) -> Vec<Call> {
-        let call = |(member, epoch): &(u64, u64)| {
-            let (member, epoch) = (*member, *epoch);
-            let caller = Caller { member, incarnation: 1, cluster: "a".into(), epoch, operation: None, step: "look".into() };
-            Call {
-                arrival: 0,
-                at: 0,
-                judged: None,
-                answered: None,
-                caller: Some(caller),
-                verb: "info",
-                changes: false,
-                key: "".into(),
-                fence: epoch,
-                outcome: Outcome::Nothing,
-            }
+        let call = |&(member, epoch): &(u64, u64)| {
+            let call = synthetic::call(0, "", epoch, epoch, Outcome::Nothing);
+            Call { caller: call.caller.clone().map(|caller| Caller { member, ..caller }), verb: "info", changes: false, ..call }
         };
         by.iter().map(call).collect()
     }

@@ -7,7 +7,7 @@
 
 use std::{
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, Mutex,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
@@ -17,32 +17,37 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     Harness, Options,
-    containers::check_acknowledged,
     failover::made,
     outside::{self, Ended},
 };
 use crate::{
-    Error, RandomSource,
+    Error, RandomSource, Wait,
     backend::{Backend, Journal, Script},
-    check::{Finding, Outcome, coverage::Coverage, effects, inventory, operation, statuses::Statuses},
+    check::{Finding, Outcome, coverage::Coverage, effects, operation, statuses::Statuses},
+    lock,
     nemesis::{Fault, Target},
     report::{Progress, Summary, Table},
-    rest::{self, Endpoint, Roster, bay, baymodel, container},
+    rest::{self, Endpoint, Roster, bay, baymodel},
     workload::{Load, bays::Bays, containers::Containers, load::Stop},
 };
 
 /// The size of the campaign.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, clap::Args)]
 pub struct Plan {
-    /// Changes of owner in all; one half of them behind a fence.
+    /// Total number of owner changes; half of them run against a fencing backend
+    #[arg(long, default_value_t = 2000)]
     pub changes: u64,
-    /// Bays that stay, each with a client that works on its containers.
+    /// Long-lived bays, each with a client that works on its containers
+    #[arg(long, default_value_t = 60)]
     pub bays: usize,
-    /// Clients that create and delete further bays.
+    /// Clients that create and delete further bays
+    #[arg(long, default_value_t = 6)]
     pub clients: usize,
     /// Stale calls that must at least have been tried.
+    #[arg(skip = 100_u64)]
     pub stale: u64,
     /// Only without a fence.
+    #[arg(skip)]
     pub short: bool,
 }
 
@@ -132,9 +137,14 @@ impl Counts {
             &format!("{name}: injected faults"),
             &["kill -9", "SIGSTOP beyond the lease", "drain and undrain", "rebalance", "unfinished drains", "longest drain, s"],
         );
-        let mut row = [self.kills, self.pauses, self.drains, self.rebalances, self.late].map(|count| count.to_string()).to_vec();
-        row.push(format!("{:.1}", self.longest.as_secs_f64()));
-        table.row(&row);
+        table.values(&[
+            &self.kills,
+            &self.pauses,
+            &self.drains,
+            &self.rebalances,
+            &self.late,
+            &format!("{:.1}", self.longest.as_secs_f64()),
+        ]);
         table
     }
 }
@@ -154,7 +164,7 @@ impl Sampler {
                 && let Ok(bays) = bay::list(&member).await
             {
                 let list = bays.all.iter().map(|bay| (bay.uuid.as_str(), bay.status.as_str()));
-                self.lock().see(bays.served, list);
+                lock(&self.statuses).see(bays.served, list);
                 self.ask_for_updates(&member).await;
             }
             sleep(Duration::from_millis(150)).await;
@@ -163,21 +173,17 @@ impl Sampler {
 
     /// Fetches the update operations of the bays that are updating.
     async fn ask_for_updates(&self, member: &Endpoint) {
-        let updating = self.lock().updating();
+        let updating = lock(&self.statuses).updating();
         for bay in updating {
             if let Ok(operations) = rest::operation::of_bay(member, &bay).await {
                 let updates = operations.into_iter().filter(rest::operation::Operation::updates).map(|one| one.id);
-                self.lock().see_updates(&bay, updates);
+                lock(&self.statuses).see_updates(&bay, updates);
             }
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Statuses> {
-        self.statuses.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn statuses(&self) -> Statuses {
-        self.lock().clone()
+        lock(&self.statuses).clone()
     }
 }
 
@@ -201,13 +207,7 @@ impl Work {
         for number in 0..plan.bays {
             kept.push(made(harness, bay::create(&format!("kept-{number}"), &model, rng.key())).await?);
         }
-        let started = Instant::now();
-        while backend.look(|world, _| world.networks().len()) < plan.bays {
-            if started.elapsed() > SETTLE_LIMIT {
-                return Err(Error::late("the initial bays to be created", SETTLE_LIMIT));
-            }
-            sleep(Duration::from_millis(100)).await;
-        }
+        outside::networks_exist(backend, plan.bays, SETTLE_LIMIT).await?;
         let api_client = harness.api_client.with_attempt(ATTEMPT).with_retry_limit(RETRY_LIMIT);
         let (mut load, mut watch, seen) = (Load::default(), Load::default(), Sampler::default());
         let bays = Bays::new(api_client.clone(), &model);
@@ -292,14 +292,7 @@ impl Work {
     /// Waits for the state to converge, and returns the findings that remain at the time limit.
     async fn rest(&mut self, harness: &Harness, backend: &Backend) -> Result<Vec<Finding>, Error> {
         harness.cluster.settled(SETTLE_LIMIT).await?;
-        let started = Instant::now();
-        let wrong = loop {
-            let wrong = self.wrong(harness, backend).await?;
-            if wrong.is_empty() || started.elapsed() > SETTLE_LIMIT {
-                break wrong;
-            }
-            sleep(Duration::from_millis(500)).await;
-        };
+        let wrong = Wait::every_ms(500, SETTLE_LIMIT).last(async || self.wrong(harness, backend).await, Vec::is_empty).await?;
         self.refusals = self.bays.refusals();
         self.objects = self.bays.expected_states().len() as u64;
         for (_, clients) in &self.containers {
@@ -311,15 +304,11 @@ impl Work {
 
     async fn wrong(&self, harness: &Harness, backend: &Backend) -> Result<Vec<Finding>, Error> {
         let roster = harness.api_client.roster();
-        let bays = outside::list(roster).await.ok_or_else(|| Error::Setup("failed to list the bays on any member".to_owned()))?;
+        let bays = outside::must_list(roster).await?;
         let mut findings = self.bays.wrong(&bays.all);
         findings.extend(outside::left_of(&bays, backend));
         for (bay, clients) in &self.containers {
-            let member = roster.at(0).ok_or_else(|| Error::Setup("no member is available".to_owned()))?;
-            let wanted = container::list(&member, bay).await?;
-            let seen = backend.look(|world, _| world.inventory(bay));
-            findings.extend(inventory::check_end(&seen, &wanted));
-            findings.extend(check_acknowledged(&clients.expected_states(), &wanted));
+            findings.extend(outside::check_containers(roster, backend, bay, clients).await?);
         }
         Ok(findings)
     }
@@ -338,7 +327,7 @@ async fn one_fault(options: &Options, harness: &mut Harness, counts: &mut Counts
         0..45 => {
             counts.kills += 1;
             let down = away(&mut harness.rng, options.lease());
-            Fault::Kill.run(&mut harness.cluster, &victim, &harness.recorder, down).await?;
+            harness.kill_for(&victim, down).await?;
         }
         45..75 => {
             counts.pauses += 1;

@@ -6,17 +6,17 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc, Mutex,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
 };
 
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
-use super::{Harness, Options, failover::made};
+use super::{Harness, Options};
 use crate::{
-    Error,
+    Error, Wait,
     check::{
         Finding, Outcome, coverage,
         coverage::Coverage,
@@ -25,9 +25,10 @@ use crate::{
     },
     docker,
     history::Verb,
-    nemesis::{Fault, Target},
+    lock,
+    nemesis::Target,
     report::{Progress, Summary, Table},
-    rest::{bay, baymodel, container},
+    rest::{bay, container},
     workload::{
         Load,
         containers::{Containers, ExpectedState},
@@ -36,11 +37,13 @@ use crate::{
 };
 
 /// The size of the campaign.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, clap::Args)]
 pub struct Plan {
-    /// The number of owner kills.
+    /// Number of kills
+    #[arg(long, default_value_t = 50)]
     pub kills: u64,
-    /// Clients, each with one container at a time.
+    /// Clients, each with one container at a time
+    #[arg(long, default_value_t = 4)]
     pub clients: usize,
 }
 
@@ -71,7 +74,7 @@ impl Sampler {
         while !stop.is_requested() {
             if let Ok(seen) = docker::containers(&bay).await {
                 self.samples.fetch_add(1, Ordering::Relaxed);
-                let mut findings = self.findings.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut findings = lock(&self.findings);
                 for finding in inventory::check_sample(&seen) {
                     if !findings.iter().any(|one| one.key == finding.key) {
                         findings.push(finding);
@@ -97,20 +100,14 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
 
 /// Creates a bay on the Docker Engine, waits for it and returns its uuid.
 pub(super) async fn make_bay(harness: &mut Harness) -> Result<String, Error> {
-    let key = harness.rng.key();
-    let model = made(harness, baymodel::create("chaos-bay", 0, key)).await?;
-    let key = harness.rng.key();
-    let bay = made(harness, bay::create("chaos", &model, key)).await?;
-    let started = Instant::now();
-    loop {
-        let member = harness.api_client.roster().at(0).ok_or_else(|| Error::Setup("no member is available".to_owned()))?;
-        match bay::status(&member, &bay).await?.as_str() {
-            "CREATE_COMPLETE" => return Ok(bay),
-            "CREATE_FAILED" => return Err(Error::Setup("failed to create the bay".to_owned())),
-            _ if started.elapsed() > BAY => return Err(Error::late("the bay to be created", BAY)),
-            _ => sleep(Duration::from_millis(100)).await,
-        }
-    }
+    let model = harness.create_template("chaos-bay").await?;
+    let bay = harness.create_bay("chaos", &model).await?;
+    let created = async || match bay::status(&harness.api_client.roster().first()?, &bay).await?.as_str() {
+        "CREATE_FAILED" => Err(Error::Setup("failed to create the bay".to_owned())),
+        status => Ok(status == "CREATE_COMPLETE"),
+    };
+    Wait::every_ms(100, BAY).until("the bay to be created", created).await?;
+    Ok(bay)
 }
 
 async fn kill_owners(options: &Options, harness: &mut Harness, bay: &str, plan: Plan) -> Result<Summary, Error> {
@@ -137,29 +134,23 @@ async fn kill_owners(options: &Options, harness: &mut Harness, bay: &str, plan: 
 /// Kills the owner at a random moment and restarts it, within its lease half of the time and after the takeover otherwise. The next kill
 /// waits for progress; otherwise members that never complete anything would pass.
 async fn kill(harness: &mut Harness, containers: &Containers, aim: Option<Verb>) -> Result<u64, Error> {
-    let (before, started) = (containers.done(), Instant::now());
-    while containers.done() <= before {
-        if started.elapsed() > PROGRESS {
-            return Err(Error::late("an action after the last kill", PROGRESS));
-        }
-        sleep(Duration::from_millis(20)).await;
-    }
+    let before = containers.done();
+    Wait::every_ms(20, PROGRESS).until("an action after the last kill", async || Ok(containers.done() > before)).await?;
     sleep(Duration::from_millis(harness.rng.between(0, 1500))).await;
     let victim = Target::Owner.find(&harness.cluster, &mut harness.rng).await?;
     if let Some(verb) = aim {
         // The coverage check reports a kind that no kill has hit.
         timeout(ATTEMPT, containers.until_in_flight(verb)).await.unwrap_or(());
     }
-    let (from, to) = if harness.rng.percent(50) { (0, 1500) } else { (6000, 7500) };
-    let down = Duration::from_millis(harness.rng.between(from, to));
-    Fault::Kill.run(&mut harness.cluster, &victim, &harness.recorder, down).await
+    let down = harness.downtime(0..1500, 6000..7500);
+    harness.kill_for(&victim, down).await
 }
 
 /// Compares Docker's listing with the API's until they agree or time runs out.
 async fn rest(harness: &Harness, bay: &str, containers: &Containers) -> Result<Vec<Finding>, Error> {
-    let started = Instant::now();
+    let wait = Wait::every_ms(500, SETTLE_LIMIT);
     harness.cluster.settled(SETTLE_LIMIT).await?;
-    loop {
+    let compare = async || {
         let mut findings = Vec::new();
         for member in harness.api_client.roster().all() {
             let wanted = container::list(&member, bay).await?;
@@ -167,11 +158,9 @@ async fn rest(harness: &Harness, bay: &str, containers: &Containers) -> Result<V
             findings.extend(inventory::check_end(&seen, &wanted));
             findings.extend(check_acknowledged(&containers.expected_states(), &wanted));
         }
-        if findings.is_empty() || started.elapsed() > SETTLE_LIMIT {
-            return Ok(findings);
-        }
-        sleep(Duration::from_millis(500)).await;
-    }
+        Ok(findings)
+    };
+    wait.last(compare, Vec::is_empty).await
 }
 
 /// Checks that each container is in the state that its last acknowledged action implies.
@@ -201,7 +190,7 @@ async fn judge(harness: &mut Harness, run: &Run) -> Result<Summary, Error> {
     harness.final_checks(&mut summary).await?;
     let events = harness.recorder.finish()?;
     let operations = operation::pair(&events);
-    let twice = run.sampler.findings.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let twice = lock(&run.sampler.findings).clone();
     let refusals = run.containers.refusals();
     for findings in [&twice, &run.end, &refusals] {
         summary.findings(findings, &events);
@@ -212,21 +201,10 @@ async fn judge(harness: &mut Harness, run: &Run) -> Result<Summary, Error> {
     }
     let done = |verb| operations.iter().filter(|one| one.f == verb && one.outcome == Outcome::Ok).count();
     let kept = run.containers.expected_states().values().filter(|fate| **fate != ExpectedState::Gone).count();
-    let mut table = Table::new(
-        "containers under kill -9 of the bay's owner",
-        &["kills", "created", "started", "stopped", "deleted", "kept", "duplicates", "wrong final state", "unknown"],
-    );
-    table.row(&[
-        run.moments.len().to_string(),
-        done(Verb::Create).to_string(),
-        done(Verb::Start).to_string(),
-        done(Verb::Stop).to_string(),
-        done(Verb::Delete).to_string(),
-        kept.to_string(),
-        twice.len().to_string(),
-        run.end.len().to_string(),
-        unknown.to_string(),
-    ]);
+    let [created, started, stopped, deleted] = [Verb::Create, Verb::Start, Verb::Stop, Verb::Delete].map(done);
+    let columns = ["kills", "created", "started", "stopped", "deleted", "kept", "duplicates", "wrong final state", "unknown"];
+    let mut table = Table::new("containers under kill -9 of the bay's owner", &columns);
+    table.values(&[&run.moments.len(), &created, &started, &stopped, &deleted, &kept, &twice.len(), &run.end.len(), &unknown]);
     summary.table(table);
     let struck = |verb| {
         let of_verb: Vec<_> = operations.iter().filter(|one| one.f == verb).cloned().collect();

@@ -7,25 +7,27 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::{Harness, Options, failover::first_failure};
+use super::{Harness, Options};
 use crate::{
     Error,
-    check::{coverage::Coverage, operation, sets},
+    check::coverage::Coverage,
     clock::millis,
     history::Verb,
     process::Disk,
     report::{Progress, Summary, Table, quantile},
-    workload::{Load, creates::Creates},
 };
 
 /// The size of the campaign.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, clap::Args)]
 pub struct Plan {
-    /// The number of times that all members are killed.
+    /// Number of rounds
+    #[arg(long, default_value_t = 10)]
     pub rounds: u64,
-    /// Writes per second.
+    /// Writes per second through all members
+    #[arg(long, default_value_t = 200)]
     pub rate: u64,
-    /// Whether their disk loses power, too.
+    /// Also simulate a power loss, which discards unflushed writes (needs root and loop devices)
+    #[arg(long)]
     pub power_loss: bool,
 }
 
@@ -54,20 +56,11 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     let disk = if plan.power_loss { Some(Disk::create(&directory, DISK).await?) } else { None };
     let mut harness = Harness::on(options, name, 3, &SHORT_LOG, disk.as_ref()).await?;
     let api_client = harness.api_client.with_retry_limit(Duration::from_secs(90));
-    let creates = Creates::new(api_client, harness.recorder.clone());
-    let mut load = Load::default();
-    creates.run(&mut load, "durable", plan.rate, harness.rng.fork("creates"));
+    let (_, load) = harness.start_creates(&api_client, "durable", plan.rate);
     let progress = Progress::new("durability", plan.rounds);
-    let mut rounds = Vec::new();
+    let (mut rounds, fault) = (Vec::new(), if plan.power_loss { "cutting the power" } else { "kill -9 of all members" });
     for number in 0..plan.rounds {
-        progress.at(
-            number,
-            if plan.power_loss {
-                "waiting for a log purge, then cutting the power"
-            } else {
-                "waiting for a log purge, then kill -9 of all members"
-            },
-        );
+        progress.at(number, &format!("waiting for a log purge, then {fault}"));
         rounds.push(round(&mut harness, disk.as_ref()).await?);
     }
     sleep(Duration::from_secs(1)).await;
@@ -103,9 +96,7 @@ async fn round(harness: &mut Harness, disk: Option<&Disk>) -> Result<Round, Erro
         disk.cut().await?;
     }
     let struck = clock.now();
-    for member in harness.cluster.members() {
-        member.program.kill().await?;
-    }
+    harness.cluster.kill_all().await?;
     if let Some(disk) = disk {
         disk.restore().await?;
     }
@@ -133,21 +124,10 @@ async fn marks(harness: &Harness) -> (u64, u64) {
 async fn judge(harness: &mut Harness, rounds: &[Round], plan: Plan) -> Result<Summary, Error> {
     let mut summary = Summary::default();
     harness.final_checks(&mut summary).await?;
-    let events = harness.recorder.finish()?;
-    let report = sets::check(&operation::pair(&events), &harness.lists().await?);
-    summary.findings(&report.findings, &events);
-    if report.unknown + report.refused > 0 {
-        summary.finding(format!("{} requests failed: {}", report.unknown + report.refused, first_failure(&events)));
-    }
+    let report = harness.check_creates(&mut summary).await?.report;
     let purges = rounds.iter().filter(|one| one.purged > 0).count() as u64;
-    summary.coverage(
-        "durability",
-        Coverage::default().with("full outages right after a purge", purges, plan.rounds).with(
-            "writes acknowledged",
-            report.acknowledged as u64,
-            100 * plan.rounds,
-        ),
-    );
+    let coverage = Coverage::default().with("full outages right after a purge", purges, plan.rounds);
+    summary.coverage("durability", coverage.with("writes acknowledged", report.acknowledged as u64, 100 * plan.rounds));
     let worst = |pick: fn(&Round) -> u64| {
         let mut all: Vec<u64> = rounds.iter().map(pick).collect();
         all.sort_unstable();
@@ -157,16 +137,9 @@ async fn judge(harness: &mut Harness, rounds: &[Round], plan: Plan) -> Result<Su
         if plan.power_loss { "power loss of all members right after a purge" } else { "kill -9 of all members right after a purge" },
         &["rounds", "snapshots seen", "signal spread ms", "worst recovery ms", "acknowledged", "lost", "duplicated", "failed"],
     );
-    table.row(&[
-        rounds.len().to_string(),
-        rounds.iter().filter(|one| one.snapshot).count().to_string(),
-        worst(|one| one.struck_after),
-        worst(|one| one.back_after),
-        report.acknowledged.to_string(),
-        report.lost.to_string(),
-        report.twice.to_string(),
-        (report.unknown + report.refused).to_string(),
-    ]);
+    let (snapshots, spread, recovery) =
+        (rounds.iter().filter(|one| one.snapshot).count(), worst(|one| one.struck_after), worst(|one| one.back_after));
+    table.values(&[&rounds.len(), &snapshots, &spread, &recovery, &report.acknowledged, &report.lost, &report.twice, &report.failed()]);
     summary.table(table);
     Ok(summary)
 }

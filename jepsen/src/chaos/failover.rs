@@ -5,32 +5,34 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use reqwest::Method;
 use tokio::time::{Instant, sleep};
 
-use super::{Harness, Options, outage};
+use super::{Harness, Options, creates::Checked, outage};
 use crate::{
-    Error,
-    check::{Operation, coverage, coverage::Coverage, operation, sets},
+    Error, Wait,
+    check::{Operation, coverage, coverage::Coverage, sets},
     clock::millis,
     docker,
-    history::Event,
     nemesis::{Fault, Target},
     report::{Progress, Summary, Table, quantile},
-    rest::{Answer, Request, bay, baymodel},
-    workload::{Load, creates::Creates},
+    rest::Request,
+    workload::creates::Creates,
 };
 
 /// The size of the campaign.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, clap::Args)]
 pub struct Plan {
-    /// Runs per kind.
+    /// Runs of each fault
+    #[arg(long, default_value_t = 20)]
     pub runs: u64,
-    /// Writes per second.
+    /// Writes per second through all members
+    #[arg(long, default_value_t = 200)]
     pub rate: u64,
-    /// Only these kinds, by name; all when empty.
+    /// Only this fault; may be repeated
+    #[arg(long, value_parser = names())]
     pub only: Vec<String>,
     /// The time of undisturbed load before each fault.
+    #[arg(skip = Duration::from_millis(1500))]
     pub calm: Duration,
 }
 
@@ -102,16 +104,12 @@ pub async fn run(options: &Options, plan: &Plan) -> Result<Summary, Error> {
         docker::nothing_left().await?;
     }
     for kind in &kinds {
-        let result = one_kind(options, plan, *kind, &mut table).await;
+        let result = async { Campaign::start(options, plan, *kind).await?.run(&mut table).await }.await;
         summary.add(kind.name, result);
     }
     summary.note("gap: the longest time without an acknowledged write, counted from the fault; in ms");
     summary.table(table);
     Ok(summary)
-}
-
-async fn one_kind(options: &Options, plan: &Plan, kind: Kind, table: &mut Table) -> Result<Summary, Error> {
-    Campaign::start(options, plan, kind).await?.run(table).await
 }
 
 struct Campaign<'a> {
@@ -145,9 +143,7 @@ impl<'a> Campaign<'a> {
 
     async fn shoot_all(&mut self, table: &mut Table) -> Result<Summary, Error> {
         let progress = Progress::new(self.kind.name, self.plan.runs);
-        let creates = Creates::new(self.harness.api_client.clone(), self.harness.recorder.clone());
-        let mut load = Load::default();
-        creates.run(&mut load, self.kind.name, self.plan.rate, self.harness.rng.fork("creates"));
+        let (creates, load) = self.harness.start_creates(&self.harness.api_client, self.kind.name, self.plan.rate);
         let mut trials = Vec::new();
         for number in 0..self.plan.runs {
             progress.at(number, &format!("{} on the {}", self.kind.fault, self.kind.target));
@@ -167,7 +163,8 @@ impl<'a> Campaign<'a> {
         let harness = &mut self.harness;
         let victim = self.kind.target.find(&harness.cluster, &mut harness.rng).await?;
         let term = highest_term(harness).await;
-        let owned = owned_by(harness, &victim).await;
+        let number = harness.cluster.member(&victim)?.number;
+        let owned = harness.cluster.owned_by(number).await;
         creates.until_busy().await;
         let at = self.kind.fault.install(&mut harness.cluster, &victim, &harness.recorder)?;
         let (owned_again, ()) =
@@ -184,33 +181,16 @@ impl<'a> Campaign<'a> {
     async fn judge(&mut self, trials: &[Trial], table: &mut Table) -> Result<Summary, Error> {
         let mut summary = Summary::default();
         self.harness.final_checks(&mut summary).await?;
-        let events = self.harness.recorder.finish()?;
-        let operations = operation::pair(&events);
-        let mut lists = self.harness.lists().await?;
-        self.without_ours(&mut lists);
-        let report = sets::check(&operations, &lists);
-        summary.findings(&report.findings, &events);
-        let failed = report.unknown + report.refused;
-        if failed > 0 {
-            summary.finding(format!("{}: {failed} requests failed: {}", self.kind.name, first_failure(&events)));
-        }
+        let Checked { operations, report } = self.harness.check_creates(&mut summary).await?;
         let gaps = Gaps::of(trials, &operations);
         self.goals(&gaps, &mut summary);
         summary.coverage(self.kind.name, self.coverage(trials, &operations));
         let cell = |value: u64| format!("{:.0}", millis(value));
-        table.row(&[
-            self.kind.name.to_owned(),
-            trials.len().to_string(),
-            trials.iter().filter(|one| one.new_term).count().to_string(),
-            cell(quantile(&gaps.fault, 50)),
-            cell(quantile(&gaps.fault, 100)),
-            cell(quantile(&gaps.back, 100)),
-            gaps.owner.last().map_or("-".to_owned(), |worst| cell(*worst)),
-            report.acknowledged.to_string(),
-            report.lost.to_string(),
-            report.twice.to_string(),
-            failed.to_string(),
-        ]);
+        let (median, worst, restart) = (cell(quantile(&gaps.fault, 50)), cell(quantile(&gaps.fault, 100)), cell(quantile(&gaps.back, 100)));
+        let (terms, owner) =
+            (trials.iter().filter(|one| one.new_term).count(), gaps.owner.last().map_or("-".to_owned(), |worst| cell(*worst)));
+        let (name, sets::Report { acknowledged, lost, twice, .. }) = (self.kind.name, &report);
+        table.values(&[&name, &trials.len(), &terms, &median, &worst, &restart, &owner, acknowledged, lost, twice, &report.failed()]);
         Ok(summary)
     }
 
@@ -244,47 +224,21 @@ impl<'a> Campaign<'a> {
         coverage
     }
 
-    /// Removes the bays' own baymodel, which the workload did not create.
-    fn without_ours(&self, lists: &mut BTreeMap<String, Vec<sets::Listed>>) {
-        for list in lists.values_mut() {
-            list.retain(|one| one.name != OURS);
-        }
-    }
-
     async fn make_bays(&mut self) -> Result<(), Error> {
         let harness = &mut self.harness;
-        let key = harness.rng.key();
-        let model = made(harness, baymodel::create(OURS, 0, key)).await?;
+        let model = harness.create_template("chaos-bays").await?;
         for number in 0..BAYS {
-            let key = harness.rng.key();
-            let request = bay::create(&format!("bay-{number}"), &model, key);
-            self.bays.push(made(harness, request).await?);
+            self.bays.push(harness.create_bay(&format!("bay-{number}"), &model).await?);
         }
-        let started = Instant::now();
-        while harness.cluster.ownership().await.len() < BAYS {
-            if started.elapsed() > OWNERLESS {
-                return Err(Error::late("every bay to have an owner", OWNERLESS));
-            }
-            sleep(Duration::from_millis(100)).await;
-        }
-        Ok(())
+        Wait::every_ms(100, OWNERLESS)
+            .until("every bay to have an owner", async || Ok(harness.cluster.ownership().await.len() >= BAYS))
+            .await
     }
 }
 
-/// The name of the bays' baymodel.
-const OURS: &str = "chaos-bays";
-
 /// Creates something the campaign needs, and gives its uuid.
 pub(super) async fn made(harness: &Harness, request: Request) -> Result<String, Error> {
-    let what = format!("{} {}", Method::POST, request.path);
-    match harness.api_client.send(&request).await {
-        Answer::Done(reply) => baymodel::uuid(&reply).map(str::to_owned).ok_or_else(|| Error::Answer {
-            member: reply.member.to_string(),
-            request: what,
-            reason: "no uuid".to_owned(),
-        }),
-        other => Err(Error::Setup(format!("{what}: {other:?}"))),
-    }
+    harness.api_client.create(&request).await
 }
 
 /// Gaps in nanoseconds, sorted.
@@ -317,14 +271,6 @@ async fn highest_term(harness: &Harness) -> u64 {
     harness.cluster.statuses().await.iter().map(|one| one.term).max().unwrap_or(0)
 }
 
-/// Returns the epochs of the member's clusters, by cluster.
-async fn owned_by(harness: &Harness, name: &str) -> BTreeMap<String, u64> {
-    let statuses = harness.cluster.statuses().await;
-    let number = statuses.iter().find(|one| one.name == name).map(|one| one.member);
-    let owned = harness.cluster.ownership().await.into_iter();
-    owned.filter(|one| Some(one.member) == number).map(|one| (one.cluster, one.epoch)).collect()
-}
-
 /// Waits until everything the victim owned has a later epoch. `None` when it owned nothing or it took too long.
 async fn owned_again(harness: &Harness, owned: BTreeMap<String, u64>, at: u64) -> Option<u64> {
     let started = Instant::now();
@@ -337,10 +283,4 @@ async fn owned_again(harness: &Harness, owned: BTreeMap<String, u64>, at: u64) -
         sleep(Duration::from_millis(50)).await;
     }
     None
-}
-
-/// Returns the error of the first failed create.
-pub(super) fn first_failure(events: &[Event]) -> String {
-    let failed = events.iter().find_map(|event| event.line.error.as_deref().map(|error| (event.index, error)));
-    failed.map_or_else(String::new, |(line, error)| format!("line {line}: {error}"))
 }

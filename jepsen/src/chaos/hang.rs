@@ -9,30 +9,30 @@
 
 use std::{
     collections::BTreeSet,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
-use tokio::{
-    task::JoinSet,
-    time::{Instant, sleep},
-};
+use tokio::{task::JoinSet, time::Instant};
 
-use super::{Harness, Options, failover::made, outside};
+use super::{Harness, Options, outside};
 use crate::{
-    Error, RandomSource,
+    Error, RandomSource, Wait,
     backend::{Backend, Journal, Script},
     check::coverage::Coverage,
+    lock,
     report::{Progress, Summary, Table},
     rest::{Answer, ApiClient, bay, baymodel},
 };
 
 /// The size of the campaign.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, clap::Args)]
 pub struct Plan {
-    /// Bays of one wave.
+    /// Bays per wave
+    #[arg(long, default_value_t = 1000)]
     pub bays: usize,
-    /// Rounds of four waves at most.
+    /// Maximum number of rounds; each has two waves with hanging calls and two without
+    #[arg(long, default_value_t = 8)]
     pub rounds: u64,
 }
 
@@ -57,8 +57,7 @@ const WAVE: Duration = Duration::from_secs(300);
 pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     let script = (script(0), Journal::of_changes());
     let (mut harness, backend) = Harness::with_backend(options, "hang", 3, &[("api.default_quota", "1000000")], script).await?;
-    let key = harness.rng.key();
-    let model = made(&harness, baymodel::create("hang", 0, key)).await?;
+    let model = harness.create_template("hang").await?;
     let title = format!("{} bays; backend calls for {HANGING} % of them hang for {} s", plan.bays, SILENCE.as_secs());
     let columns = ["round", "baseline bays/s", "hanging bays", "unaffected bays/s", "ratio", "CPU ms per bay: baseline", "hanging"];
     let mut table = Table::new(&title, &columns);
@@ -92,10 +91,7 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     }
     let known = u64::from(!options.targets || shares.decided());
     summary.coverage("hang", Coverage::default().with("bays with hanging calls", hung, 2).with("conclusive ratio", known, 1));
-    harness.final_checks(&mut summary).await?;
-    outside::judge(&backend, &harness.directory, &mut summary)?;
-    harness.cluster.stop().await?;
-    Ok(summary)
+    harness.finish(Some(&backend), summary).await
 }
 
 fn row(round: u64, calm: &Wave, silent: &Wave) -> [String; 7] {
@@ -180,17 +176,8 @@ async fn wave(harness: &mut Harness, backend: &Backend, (model, hanging): (&str,
 
 /// Waits until all these bays are complete.
 pub(super) async fn all_complete(harness: &Harness, backend: &Backend, bays: &BTreeSet<&String>) -> Result<(), Error> {
-    let started = Instant::now();
-    loop {
-        let complete = complete(harness, backend, bays).await;
-        if complete == bays.len() {
-            return Ok(());
-        }
-        if started.elapsed() > WAVE {
-            return Err(Error::late(format!("{} bays to reach CREATE_COMPLETE ({complete} did)", bays.len()), WAVE));
-        }
-        sleep(Duration::from_millis(20)).await;
-    }
+    let done = Wait::every_ms(20, WAVE).last(async || Ok(complete(harness, backend, bays).await), |done| *done == bays.len()).await?;
+    if done == bays.len() { Ok(()) } else { Err(Error::late(format!("{} bays to reach CREATE_COMPLETE ({done} did)", bays.len()), WAVE)) }
 }
 
 /// Counts the complete bays. Checks the backend first, because frequent lists would add load.
@@ -199,8 +186,7 @@ async fn complete(harness: &Harness, backend: &Backend, bays: &BTreeSet<&String>
     if made < bays.len() {
         return made.min(bays.len().saturating_sub(1));
     }
-    let list = outside::list(harness.api_client.roster()).await.unwrap_or_default();
-    list.all.iter().filter(|bay| bay.status == "CREATE_COMPLETE" && bays.contains(&bay.uuid)).count()
+    outside::count(harness, "CREATE_COMPLETE", |uuid| bays.contains(uuid)).await
 }
 
 /// Creates bays by several clients at once; their uuids.
@@ -218,7 +204,7 @@ pub(super) async fn create_all(
         let (api_client, left) = (api_client.with_retry_limit(RETRY_LIMIT), Arc::clone(&left));
         clients.spawn(async move {
             let (mut uuids, mut other) = (Vec::new(), None);
-            let next = || left.lock().unwrap_or_else(PoisonError::into_inner).pop();
+            let next = || lock(&left).pop();
             while let Some(request) = next() {
                 match api_client.send(&request).await {
                     Answer::Done(reply) => uuids.extend(baymodel::uuid(&reply).map(str::to_owned)),

@@ -2,24 +2,25 @@
 
 use std::{
     collections::BTreeMap,
+    ops::Range,
     path::PathBuf,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 
 use serde::{Deserialize, Serialize};
-use tokio::time::{Instant, sleep};
 
 use crate::{
-    Clock, Error, RandomSource,
+    Clock, Error, RandomSource, Wait,
     backend::{Backend, Journal, Script, heat},
-    check::{Finding, replicas, sets},
+    check::{Finding, replicas},
     cluster::{Cluster, Placement, Settings},
+    files,
     history::Recorder,
     nemesis::Fault,
-    process::Disk,
+    process::{Balancer, Disk},
     report::Summary,
-    rest::{Answer, ApiClient, Reply, Request, admin, baymodel},
+    rest::{Answer, ApiClient, Endpoint, Reply, Request, admin, bay, baymodel},
 };
 
 /// The options of a campaign.
@@ -57,6 +58,8 @@ pub struct Harness {
     pub api_client: ApiClient,
     /// The run's directory, for histories, logs and data.
     pub directory: PathBuf,
+    /// The names of the templates that the campaign needs itself.
+    pub(super) templates: Vec<String>,
 }
 
 /// The limit of one attempt of a patient client.
@@ -135,11 +138,8 @@ impl Harness {
         (script, journal): (Script, Journal),
     ) -> Result<(Self, Backend), Error> {
         let (clock, backend) = scripted(options, name, script, journal).await?;
-        let directory = options.directory.join(name);
-        std::fs::create_dir_all(&directory).map_err(Error::file("create", &directory))?;
-        let secret = directory.join("credential");
-        std::fs::write(&secret, heat::SECRET).map_err(Error::file("write", &secret))?;
-        let (endpoint, identity, secret) = (backend.endpoint(), backend.identity(), secret.display().to_string());
+        let secret = files::write(&options.directory.join(name).join("credential"), heat::SECRET)?;
+        let (endpoint, identity) = (backend.endpoint(), backend.identity());
         let mut tuning = tuning.to_vec();
         tuning.extend([
             ("drivers.docker.endpoint", endpoint.as_str()),
@@ -174,7 +174,7 @@ impl Harness {
         hosts: Vec<Placement>,
     ) -> Result<Self, Error> {
         let directory = options.directory.join(name);
-        std::fs::create_dir_all(&directory).map_err(Error::file("create", &directory))?;
+
         let mut keys: BTreeMap<String, String> = tuning.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
         keys.extend(options.tuning.clone());
         let settings = Settings {
@@ -190,19 +190,56 @@ impl Harness {
         let recorder = Arc::new(Recorder::create(&directory, clock)?);
         let rng = RandomSource::seeded(options.seed).fork(name);
         let api_client = ApiClient::new(cluster.roster(), ATTEMPT, RETRY_LIMIT);
-        Ok(Self { cluster, recorder, rng, api_client, directory })
+        Ok(Self { cluster, recorder, rng, api_client, directory, templates: Vec::new() })
+    }
+
+    /// Creates a template for the campaign's own use, and returns its uuid.
+    pub(super) async fn create_template(&mut self, name: &str) -> Result<String, Error> {
+        self.templates.push(name.to_owned());
+        self.api_client.create(&baymodel::create(name, 0, self.rng.key())).await
+    }
+
+    /// Creates a bay and returns its uuid, without waiting for its completion.
+    pub(super) async fn create_bay(&mut self, name: &str, template: &str) -> Result<String, Error> {
+        self.api_client.create(&bay::create(name, template, self.rng.key())).await
+    }
+
+    /// Starts the load balancer in front of the members, and waits until it serves.
+    pub(super) async fn start_balancer(&mut self) -> Result<(Balancer, Endpoint), Error> {
+        let members: Vec<String> = self.cluster.members().iter().map(|member| member.address.clone()).collect();
+        let balancer = Balancer::start(&self.directory, &members)?;
+        let front = Endpoint::new("haproxy", balancer.url(), self.cluster.token())?;
+        let serves = async || Ok(front.ask(&Request::get("/v1/baymodels?limit=1"), ATTEMPT).await.is_ok());
+        if !Wait::every_ms(100, Duration::from_secs(20)).holds(serves).await? {
+            return Err(Error::Setup("HAProxy was not ready within 20 s; check that it is installed".to_owned()));
+        }
+        Ok((balancer, front))
+    }
+
+    /// Chooses a killed member's downtime in milliseconds: within its lease half of the time, otherwise until after the takeover.
+    pub(super) fn downtime(&mut self, within_lease: Range<u64>, after_takeover: Range<u64>) -> Duration {
+        let range = if self.rng.percent(50) { within_lease } else { after_takeover };
+        Duration::from_millis(self.rng.between(range.start, range.end))
+    }
+
+    /// Kills a member, restarts it after `downtime`, and returns the time of the kill.
+    pub(super) async fn kill_for(&mut self, victim: &str, downtime: Duration) -> Result<u64, Error> {
+        Fault::Kill.run(&mut self.cluster, victim, &self.recorder, downtime).await
+    }
+
+    /// Runs the final checks, also on the scripted backend's journal if there is one, and stops the members.
+    pub(super) async fn finish(mut self, backend: Option<&Backend>, mut summary: Summary) -> Result<Summary, Error> {
+        self.final_checks(&mut summary).await?;
+        if let Some(backend) = backend {
+            super::outside::judge(backend, &self.directory, &mut summary)?;
+        }
+        self.cluster.stop().await.map(|()| summary)
     }
 
     /// Waits for the bay's owner and returns its member ID, or `None` if the bay does not exist.
     pub(super) async fn owner(&self, bay: &str) -> Option<u64> {
-        let started = Instant::now();
-        loop {
-            let owned = self.cluster.ownership().await.into_iter().find(|row| row.cluster == bay);
-            if owned.is_some() || started.elapsed() > UNOWNED {
-                return owned.map(|row| row.member);
-            }
-            sleep(Duration::from_millis(50)).await;
-        }
+        let owner = async || Ok(self.cluster.ownership().await.into_iter().find(|row| row.cluster == bay).map(|row| row.member));
+        Wait::every_ms(50, UNOWNED).find("an owner", owner).await.ok()
     }
 
     /// Kills the owner of a bay, and starts it again after its lease is over; whether the bay had another owner then.
@@ -210,17 +247,8 @@ impl Harness {
         let before = self.owner(bay).await;
         let Some(victim) = before.and_then(|number| self.cluster.name_of(number)) else { return Ok(false) };
         let down = Duration::from_millis(self.rng.between(7000, 8000));
-        Fault::Kill.run(&mut self.cluster, &victim, &self.recorder, down).await?;
+        self.kill_for(&victim, down).await?;
         Ok(self.owner(bay).await != before)
-    }
-
-    /// Returns each member's final list of baymodels.
-    pub async fn lists(&self) -> Result<BTreeMap<String, Vec<sets::Listed>>, Error> {
-        let mut lists = BTreeMap::new();
-        for member in self.api_client.roster().all() {
-            lists.insert(member.name.to_string(), baymodel::list(&member, None).await?);
-        }
-        Ok(lists)
     }
 
     /// Checks that all members are alive and have converged on equal states, and that no response was a 5xx other than 503.
@@ -241,38 +269,23 @@ impl Harness {
         if broken > 0 {
             summary.finding(format!("{broken} responses were 5xx other than 503"));
         }
-        summary.note(format!(
-            "attempts {}, no connection {}, response lost {}, 503 {}, 429 {}",
-            tally.attempts.load(Ordering::Relaxed),
-            tally.unreachable.load(Ordering::Relaxed),
-            tally.lost.load(Ordering::Relaxed),
-            tally.unavailable.load(Ordering::Relaxed),
-            tally.throttled.load(Ordering::Relaxed),
-        ));
+        let [attempts, unreachable, lost, unavailable, throttled] =
+            [&tally.attempts, &tally.unreachable, &tally.lost, &tally.unavailable, &tally.throttled]
+                .map(|count| count.load(Ordering::Relaxed));
+        summary.note(format!("attempts {attempts}, no connection {unreachable}, response lost {lost}, 503 {unavailable}, 429 {throttled}"));
         Ok(())
     }
 
     /// Compares the members' digests at one index. If they do not converge, the error has each member's last response.
     pub(super) async fn replicas(&self) -> Result<Vec<Finding>, Error> {
-        let started = Instant::now();
-        let members = self.api_client.roster().all();
-        loop {
+        let (members, mut states) = (self.api_client.roster().all(), Vec::new());
+        let compare = async || {
             let responses = futures::future::join_all(members.iter().map(admin::replica)).await;
-            let replicas: Vec<_> = responses.iter().flatten().cloned().collect();
-            if replicas.len() == members.len()
-                && let Some(findings) = replicas::check(&replicas)
-            {
-                return Ok(findings);
-            }
-            if started.elapsed() >= SETTLE_LIMIT {
-                let states = responses.iter().map(|response| match response {
-                    Ok(replica) => format!("{} is at {}", replica.member, replica.applied),
-                    Err(error) => error.to_string(),
-                });
-                let states = states.collect::<Vec<_>>().join("; ");
-                return Err(Error::late(format!("the members to converge on one log index ({states})"), SETTLE_LIMIT));
-            }
-            sleep(Duration::from_millis(200)).await;
-        }
+            let describe = |replica: &replicas::Replica| format!("{} is at {}", replica.member, replica.applied);
+            states = responses.iter().map(|response| response.as_ref().map_or_else(Error::to_string, describe)).collect();
+            Ok(responses.into_iter().collect::<Result<Vec<_>, _>>().ok().and_then(|all| replicas::check(&all)))
+        };
+        let findings = Wait::every_ms(200, SETTLE_LIMIT).last(compare, Option::is_some).await?;
+        findings.ok_or_else(|| Error::late(format!("the members to converge on one log index ({})", states.join("; ")), SETTLE_LIMIT))
     }
 }

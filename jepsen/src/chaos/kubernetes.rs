@@ -11,28 +11,29 @@ use std::{
 
 use reqwest::Method;
 use serde_json::{Value, json};
-use tokio::{
-    process::Command,
-    time::{Instant, sleep},
-};
+use tokio::time::{Instant, sleep};
 
 use super::{Harness, Options, harness::expect_success};
 use crate::{
-    Error,
+    Error, Wait,
     check::coverage::Coverage,
-    nemesis::{Fault, Target},
+    nemesis::Target,
+    process,
     report::{Summary, Table},
-    rest::{Answer, ApiClient, Endpoint, Request, baymodel},
+    rest::{Answer, ApiClient, Request, cluster},
 };
 
 /// The size of the campaign.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, clap::Args)]
 pub struct Plan {
-    /// Times that the owner is killed in each phase.
+    /// Kills of the bay's owner per phase
+    #[arg(long, default_value_t = 3)]
     pub kills: u64,
-    /// The server's kubeconfig, with its certificates in the same directory.
+    /// The kubeconfig of that Kubernetes
+    #[arg(long, env = "JEROBOAM_TEST_KUBERNETES", value_name = "FILE")]
     pub kubeconfig: PathBuf,
-    /// The task runner, which stops and starts Kubernetes components.
+    /// The task runner, which stops and starts Kubernetes components
+    #[arg(long, env = "XTASK", value_name = "FILE")]
     pub xtask: PathBuf,
 }
 
@@ -54,6 +55,9 @@ const SEEN: Duration = Duration::from_secs(30);
 const DEAD: Duration = Duration::from_secs(5);
 /// Time limit for one request to the API server.
 const ASKED: Duration = Duration::from_secs(10);
+
+/// Time limit for stopping or starting a component.
+const COMPONENT: Duration = Duration::from_secs(600);
 
 /// The server itself, asked without any of the product's code.
 struct Server {
@@ -147,9 +151,7 @@ pub async fn run(options: &Options, plan: &Plan) -> Result<Summary, Error> {
     outcome?;
     summary.table(table);
     summary.coverage("kubernetes", Coverage::default().with("owners killed", kills, 3 * plan.kills));
-    harness.final_checks(&mut summary).await?;
-    harness.cluster.stop().await?;
-    Ok(summary)
+    harness.finish(None, summary).await
 }
 
 /// Builds the manifest of an object.
@@ -183,41 +185,26 @@ impl Run<'_> {
     async fn make_bay(&mut self) -> Result<(), Error> {
         let body = json!({"name": "real", "image_id": "none", "keypair_id": "chaos", "coe": "kubernetes", "driver": "attach"});
         let key = self.harness.rng.key();
-        let model = self.one(Request::change(Method::POST, "/v1/clustertemplates", Some(body), key)).await?;
+        let model = self.api_client.create(&cluster::template(body, key)).await?;
         let body = json!({"name": "real", "cluster_template_id": model, "node_count": 3});
         let key = self.harness.rng.key();
-        self.bay = self.one(Request::change(Method::POST, "/v1/clusters", Some(body), key)).await?;
-        self.until("the bay to be created", SETTLE_LIMIT, async |run| Ok(run.shown("status").await? == "CREATE_COMPLETE")).await.map(|_| ())
+        self.bay = self.api_client.create(&cluster::create(body, key)).await?;
+        self.until("the bay to be created", SETTLE_LIMIT, async |run| Ok(run.shown("status").await? == "CREATE_COMPLETE")).await
     }
 
-    /// Sends a request that must be accepted, and returns the uuid in the response.
-    async fn one(&self, request: Request) -> Result<String, Error> {
-        match self.api_client.send(&request).await {
-            Answer::Done(reply) => Ok(baymodel::uuid(&reply).unwrap_or_default().to_owned()),
-            other => Err(Error::Setup(format!("{}: {other:?}", request.path))),
-        }
+    /// Polls a condition, retrying after errors.
+    async fn until(&self, what: &str, limit: Duration, holds: impl AsyncFn(&Self) -> Result<bool, Error>) -> Result<(), Error> {
+        Wait::every_ms(200, limit).until(what, async || Ok(holds(self).await.unwrap_or(false))).await
     }
 
-    /// Waits until something holds; how long that took.
-    async fn until(&self, what: &str, limit: Duration, holds: impl AsyncFn(&Self) -> Result<bool, Error>) -> Result<Duration, Error> {
-        let began = Instant::now();
-        while !holds(self).await.unwrap_or(false) {
-            if began.elapsed() > limit {
-                return Err(Error::late(what, limit));
-            }
-            sleep(Duration::from_millis(200)).await;
-        }
-        Ok(began.elapsed())
-    }
-
-    fn member(&self) -> Result<Endpoint, Error> {
-        self.api_client.roster().at(0).ok_or_else(|| Error::Setup("no member is available".to_owned()))
+    async fn until_healthy(&self, what: &str) -> Result<(), Error> {
+        self.until(what, SETTLE_LIMIT, async |run| Ok(run.shown("health_status").await? == "HEALTHY")).await
     }
 
     /// Returns a field of the bay from the API.
     async fn shown(&self, field: &str) -> Result<String, Error> {
         let request = Request::get(format!("/v1/clusters/{}", self.bay)).newest();
-        let reply = self.member()?.ask(&request, ASKED).await?;
+        let reply = self.api_client.roster().first()?.ask(&request, ASKED).await?;
         Ok(reply.body.get(field).and_then(Value::as_str).unwrap_or_default().to_owned())
     }
 
@@ -244,9 +231,8 @@ impl Run<'_> {
         for _ in 0..self.plan.kills {
             sleep(Duration::from_millis(self.harness.rng.between(0, 1500))).await;
             let victim = Target::Owner.find(&self.harness.cluster, &mut self.harness.rng).await?;
-            let (from, to) = if self.harness.rng.percent(50) { (0, 1500) } else { (6000, 7500) };
-            let down = Duration::from_millis(self.harness.rng.between(from, to));
-            Fault::Kill.run(&mut self.harness.cluster, &victim, &self.harness.recorder, down).await?;
+            let down = self.harness.downtime(0..1500, 6000..7500);
+            self.harness.kill_for(&victim, down).await?;
             self.kills += 1;
         }
         Ok(())
@@ -285,10 +271,8 @@ impl Run<'_> {
         let told = BTreeMap::from([("rcs", vec!["many".to_owned()])]);
         let sized = self.rests(&told, REPLICAS.1, summary).await?;
         let taken = self.until("the updates of a pod and a service to take effect", SETTLE_LIMIT, async |run| run.is_changed().await).await;
-        if let Err(error) = &taken {
-            summary.finding(error.to_string());
-        }
-        self.row("changed", accepted, sized && taken.is_ok(), began);
+        let taken = summary.check(taken);
+        self.row("changed", accepted, sized && taken, began);
         Ok(())
     }
 
@@ -354,30 +338,19 @@ impl Run<'_> {
 
     /// Ends or starts a part of the server.
     async fn part(&self, verb: &str, part: &str) -> Result<(), Error> {
-        let program = format!("xtask kubernetes {verb} {part}");
-        let output = Command::new(&self.plan.xtask).args(["kubernetes", verb, part]).output().await;
-        let reason = match output {
-            Ok(output) if output.status.success() => return Ok(()),
-            Ok(output) => String::from_utf8_lossy(&output.stderr).into_owned(),
-            Err(error) => error.to_string(),
-        };
-        Err(Error::Program { program, reason })
+        process::run(&self.plan.xtask, &["kubernetes", verb, part], COMPONENT).await.map(drop)
     }
 
     async fn lose_a_node(&mut self, summary: &mut Summary) -> Result<(), Error> {
-        self.until("the bay to be healthy", SETTLE_LIMIT, async |run| Ok(run.shown("health_status").await? == "HEALTHY")).await?;
+        self.until_healthy("the bay to be healthy").await?;
         let began = Instant::now();
         self.part("stop", "node-1").await?;
         let seen =
             self.until("the node failure to be detected", SEEN, async |run| Ok(run.shown("health_status").await? == "UNHEALTHY")).await;
-        if let Err(error) = &seen {
-            summary.finding(error.to_string());
-        }
-        self.row("node failure detected", 1, seen.is_ok(), began);
+        let seen = summary.check(seen);
+        self.row("node failure detected", 1, seen, began);
         self.part("start", "node-1").await?;
-        self.until("the bay to be healthy again", SETTLE_LIMIT, async |run| Ok(run.shown("health_status").await? == "HEALTHY"))
-            .await
-            .map(|_| ())
+        self.until_healthy("the bay to be healthy again").await
     }
 
     /// Resizes the controller while the API server is down, and checks the size after its restart.
@@ -386,16 +359,14 @@ impl Run<'_> {
         self.part("stop", "api").await?;
         let unseen =
             self.until("the API server failure to be detected", SEEN, async |run| Ok(run.shown("health_status").await? != "HEALTHY")).await;
-        if let Err(error) = &unseen {
-            summary.finding(error.to_string());
-        }
+        let unseen = summary.check(unseen);
         let request = self.patch("rcs", "many", REPLICAS.2);
         let (answer, back) = tokio::join!(self.api_client.send(&request), async {
             sleep(DEAD).await;
             self.part("start", "api").await
         });
         back?;
-        self.until("the bay to be healthy again", SETTLE_LIMIT, async |run| Ok(run.shown("health_status").await? == "HEALTHY")).await?;
+        self.until_healthy("the bay to be healthy again").await?;
         // An accepted request must complete by itself, so only an unaccepted one is repeated.
         let mut accepted = matches!(answer, Answer::Done(_));
         if !accepted {
@@ -405,7 +376,7 @@ impl Run<'_> {
         }
         let told = BTreeMap::from([("rcs", vec!["many".to_owned()])]);
         let sized = self.rests(&told, REPLICAS.2, summary).await?;
-        self.row("resize during an API server outage", usize::from(accepted), unseen.is_ok() && sized, began);
+        self.row("resize during an API server outage", usize::from(accepted), unseen && sized, began);
         Ok(())
     }
 
@@ -415,10 +386,8 @@ impl Run<'_> {
         let accepted = self.struck(vec![request], summary).await?;
         let gone =
             self.until("the namespace to be deleted", SETTLE_LIMIT, async |run| Ok(!run.server.has_namespace(&run.bay).await?)).await;
-        if let Err(error) = &gone {
-            summary.finding(error.to_string());
-        }
-        self.row("delete the bay", accepted, gone.is_ok(), began);
+        let gone = summary.check(gone);
+        self.row("delete the bay", accepted, gone, began);
         Ok(())
     }
 

@@ -21,13 +21,16 @@ use crate::{
 };
 
 /// The size of the campaign.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, clap::Args)]
 pub struct Plan {
-    /// Operations at least.
+    /// Minimum number of operations
+    #[arg(long = "ops", value_name = "OPS", default_value_t = 100_000)]
     pub operations: u64,
-    /// Clients, in groups of eight that share registers.
+    /// Clients, in groups of eight that share registers
+    #[arg(long, default_value_t = 24)]
     pub clients: usize,
-    /// Faults at least.
+    /// Minimum number of faults
+    #[arg(long, default_value_t = 12)]
     pub faults: u64,
 }
 

@@ -7,23 +7,24 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::{Harness, Options, durability::SHORT_LOG, failover::first_failure, outage};
+use super::{Harness, Options, creates::Checked, durability::SHORT_LOG, outage};
 use crate::{
-    Error,
-    check::{coverage::Coverage, operation, sets},
+    Error, Wait,
+    check::{coverage::Coverage, sets},
     clock::millis,
     cluster::Joins,
     history::Verb,
     report::{Progress, Summary, Table},
-    workload::{Load, creates::Creates},
 };
 
 /// The size of the campaign.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, clap::Args)]
 pub struct Plan {
-    /// Writes per second meanwhile.
+    /// Writes per second
+    #[arg(long, default_value_t = 100)]
     pub rate: u64,
     /// Only the steps that a short sample has time for.
+    #[arg(skip)]
     pub short: bool,
 }
 
@@ -80,9 +81,7 @@ struct StepResult {
 /// Runs the campaign.
 pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     let mut harness = Harness::set(options, "membership", 3, &SHORT_LOG).await?;
-    let creates = Creates::new(harness.api_client.clone(), harness.recorder.clone());
-    let mut load = Load::default();
-    creates.run(&mut load, "member", plan.rate, harness.rng.fork("creates"));
+    let (_, load) = harness.start_creates(&harness.api_client, "member", plan.rate);
     let steps = if plan.short { SHORT.as_slice() } else { LONG.as_slice() };
     let progress = Progress::new("membership", steps.len() as u64);
     let mut done = Vec::new();
@@ -163,14 +162,9 @@ async fn lag(harness: &mut Harness) -> Result<(String, bool), Error> {
     }
     let before = installs(harness, &name)?;
     harness.cluster.restart(&name).await?;
-    let target = harness.cluster.statuses().await.iter().map(|one| one.applied).max().unwrap_or(0);
-    let started = Instant::now();
-    while applied(&harness.cluster.statuses().await) < target {
-        if started.elapsed() > LAG {
-            return Err(Error::late(format!("{name} to catch up by snapshot"), LAG));
-        }
-        sleep(Duration::from_millis(50)).await;
-    }
+    let target = harness.cluster.applied().await;
+    let caught_up = async || Ok(applied(&harness.cluster.statuses().await) >= target);
+    Wait::every_ms(50, LAG).until(&format!("{name} to catch up by snapshot"), caught_up).await?;
     let came = installed(harness, &name, before).await?;
     Ok((format!("{name} was at index {stood}, behind the purged logs; it caught up{}", how(came)), came))
 }
@@ -181,34 +175,18 @@ fn how(by_snapshot: bool) -> &'static str {
 
 /// Returns whether a member has installed more than `before` snapshots. Its log may show that a moment after it has caught up.
 async fn installed(harness: &mut Harness, name: &str, before: usize) -> Result<bool, Error> {
-    let started = Instant::now();
-    while started.elapsed() < SAID {
-        if installs(harness, name)? > before {
-            return Ok(true);
-        }
-        sleep(Duration::from_millis(100)).await;
-    }
-    Ok(false)
+    Wait::every_ms(100, SAID).holds(async || Ok(installs(harness, name)? > before)).await
 }
 
 /// Counts the snapshot installs in a member's log file.
 fn installs(harness: &mut Harness, name: &str) -> Result<usize, Error> {
-    let path = harness.cluster.member(name)?.program.log();
-    let log = std::fs::read(path).map_err(Error::file("read", path))?;
-    Ok(String::from_utf8_lossy(&log).matches("the snapshot is installed").count())
+    Ok(harness.cluster.member(name)?.program.read_log().matches("the snapshot is installed").count())
 }
 
 async fn judge(harness: &mut Harness, done: &[StepResult], steps: usize) -> Result<Summary, Error> {
     let mut summary = Summary::default();
     harness.final_checks(&mut summary).await?;
-    let events = harness.recorder.finish()?;
-    let operations = operation::pair(&events);
-    let report = sets::check(&operations, &harness.lists().await?);
-    summary.findings(&report.findings, &events);
-    let failed = report.unknown + report.refused;
-    if failed > 0 {
-        summary.finding(format!("{failed} requests failed: {}", first_failure(&events)));
-    }
+    let Checked { operations, report } = harness.check_creates(&mut summary).await?;
     let moments = outage::acknowledged(&operations);
     let mut table = Table::new("membership under load", &["step", "result", "took ms", "longest gap ms"]);
     for one in done {
@@ -216,21 +194,13 @@ async fn judge(harness: &mut Harness, done: &[StepResult], steps: usize) -> Resu
         if gap > crate::clock::nanos(BOUNDED_WAIT) {
             summary.finding(format!("{:?}: no write was acknowledged for {:.0} ms", one.step, millis(gap)));
         }
-        table.row(&[
-            format!("{:?}", one.step),
-            one.words.clone(),
-            format!("{:.0}", millis(one.to.saturating_sub(one.from))),
-            format!("{:.0}", millis(gap)),
-        ]);
+        let [took, gap] = [one.to.saturating_sub(one.from), gap].map(|time| format!("{:.0}", millis(time)));
+        table.values(&[&format!("{:?}", one.step), &one.words, &took, &gap]);
     }
     summary.table(table);
-    summary.note(format!(
-        "acknowledged {}, lost {}, duplicated {}, failed {failed}; digests equal on {} members",
-        report.acknowledged,
-        report.lost,
-        report.twice,
-        harness.cluster.names().len()
-    ));
+    let (sets::Report { acknowledged, lost, twice, .. }, failed, members) = (&report, report.failed(), harness.cluster.names().len());
+    summary
+        .note(format!("acknowledged {acknowledged}, lost {lost}, duplicated {twice}, failed {failed}; digests equal on {members} members"));
     let snapshots = done.iter().filter(|one| one.step.by_snapshot() && one.snapshot).count() as u64;
     let needed = done.iter().filter(|one| one.step.by_snapshot()).count() as u64;
     summary.coverage(

@@ -1,6 +1,7 @@
-//! The campaigns behind the subcommands of `chaos`.
+//! The campaigns behind the subcommands of `chaos`. The `Plan` of each is its command line.
 //!
 //! * [`harness`]: the setup that all campaigns share (directory, seed, recorder, members, client), and their final checks.
+//! * `creates`: a stream of template creates, and its check.
 //! * [`outage`]: measures the time without acknowledgements.
 //! * `outside`: compares the scripted backend's state and journal with the API's lists.
 //! * [`failover`], [`durability`], [`linearizable`], [`membership`], [`containers`], [`race`], [`churn`], [`rolling`], [`hang`], [`storm`],
@@ -17,6 +18,7 @@ pub mod churn;
 pub mod clients;
 pub mod cloud;
 pub mod containers;
+mod creates;
 pub mod durability;
 pub mod failover;
 pub mod faults;
@@ -42,4 +44,24 @@ pub mod swarm;
 pub mod upgrade;
 pub mod volumes;
 
+use std::{
+    num::ParseIntError,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
 pub use harness::{Harness, Options};
+
+use crate::Error;
+
+/// Returns the binary that was `given`, or else the one with this name beside this program or in Cargo's directory.
+pub fn find_binary(given: Option<&Path>, name: &str) -> Result<PathBuf, Error> {
+    let beside = std::env::current_exe().ok().map(|own| own.with_file_name(name));
+    let target = std::env::var_os("CARGO_TARGET_DIR").map(|target| PathBuf::from(target).join("debug").join(name));
+    let found = given.map(Path::to_owned).or_else(|| [beside, target].into_iter().flatten().find(|path| path.is_file()));
+    found.ok_or_else(|| Error::Setup(format!("binary {name} not found; build it, or pass its path (see --help)")))
+}
+
+fn seconds(text: &str) -> Result<Duration, ParseIntError> {
+    text.parse().map(Duration::from_secs)
+}

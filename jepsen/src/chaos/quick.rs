@@ -54,7 +54,7 @@ async fn sample(options: &Options, name: &str) -> Result<Summary, Error> {
         },
         "linearizable" => linearizable::run(options, linearizable::Plan { operations: 5_000, clients: 16, faults: 4 }).await,
         "membership" => membership::run(options, membership::Plan { rate: 100, short: true }).await,
-        "race" => race::run(options, race::Plan { runs: 1, rounds: 1 }).await,
+        "race" => race::run(options, race::Plan { runs: 1 }).await,
         "churn" => churn::run(options, churn::Plan { changes: 80, bays: 60, clients: 3, stale: 1, short: true }).await,
         "balancer" => balancer::run(options, balancer::Plan { kills: 2, pause, clients: 4 }).await,
         "pairs" => pairs::run(options, pairs::Plan { pairs: 2_000, kills: 2, pause, clients: 8 }).await,

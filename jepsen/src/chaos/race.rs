@@ -6,7 +6,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
@@ -16,24 +16,24 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use super::{Harness, Options, failover::made, outside};
+use super::{Harness, Options, outside};
 use crate::{
-    Error, RandomSource,
+    Error, RandomSource, Wait,
     backend::{Backend, Journal, Script},
     check::coverage::Coverage,
     clock::{millis, nanos},
+    lock,
     nemesis::Fault,
     report::{Progress, Summary, Table, quantile},
     rest::{Answer, ApiClient, Roster, bay, bay::Bay, baymodel},
 };
 
 /// The size of the campaign.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, clap::Args)]
 pub struct Plan {
-    /// Runs with each victim.
+    /// Runs per victim; the quota race runs a quarter as often
+    #[arg(long, default_value_t = 20)]
     pub runs: u64,
-    /// Runs against the quota.
-    pub rounds: u64,
 }
 
 /// Bays of one run.
@@ -82,7 +82,7 @@ struct Trial {
 pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     let mut summary = Summary::default();
     summary.add("creates under kills", deaths(options, plan).await);
-    summary.add("creates against a quota", crowds(options, plan).await);
+    summary.add("creates against a quota", crowds(options, plan.runs.div_ceil(4)).await);
     Ok(summary)
 }
 
@@ -94,8 +94,7 @@ fn slow() -> Script {
 async fn deaths(options: &Options, plan: Plan) -> Result<Summary, Error> {
     let tuning = [("api.default_quota", "1000000")];
     let (mut harness, backend) = Harness::with_backend(options, "race", 3, &tuning, (slow(), Journal::default())).await?;
-    let key = harness.rng.key();
-    let model = made(&harness, baymodel::create("race", 0, key)).await?;
+    let model = harness.create_template("race").await?;
     let title = format!("{BAYS} bays from {CLIENTS} clients; kill -9 after {AFTER} accepted creates");
     let columns = ["victim", "runs", "accepted", "complete", "duplicated", "accepted after the kill", "last complete median", "worst"];
     let mut table = Table::new(&title, &columns);
@@ -115,10 +114,7 @@ async fn deaths(options: &Options, plan: Plan) -> Result<Summary, Error> {
     summary.table(table);
     summary.note("last complete: time from the kill until the last bay is complete, in ms");
     outside::gone(harness.api_client.roster(), &backend, SETTLE_LIMIT).await?;
-    harness.final_checks(&mut summary).await?;
-    outside::judge(&backend, &harness.directory, &mut summary)?;
-    harness.cluster.stop().await?;
-    Ok(summary)
+    harness.finish(Some(&backend), summary).await
 }
 
 async fn shoot(
@@ -148,16 +144,9 @@ fn row(table: &mut Table, victim: Victim, trials: &[Trial]) {
     let sum = |of: fn(&Trial) -> usize| trials.iter().map(of).sum::<usize>().to_string();
     let mut took: Vec<u64> = trials.iter().map(|trial| trial.took).collect();
     took.sort_unstable();
-    table.row(&[
-        victim.to_string(),
-        trials.len().to_string(),
-        sum(|trial| trial.accepted),
-        sum(|trial| trial.complete),
-        sum(|trial| trial.twice),
-        sum(|trial| trial.after),
-        format!("{:.0}", millis(quantile(&took, 50))),
-        format!("{:.0}", millis(quantile(&took, 100))),
-    ]);
+    let [median, worst] = [50, 100].map(|percent| format!("{:.0}", millis(quantile(&took, percent))));
+    let [accepted, complete, twice, after] = [sum(|one| one.accepted), sum(|one| one.complete), sum(|one| one.twice), sum(|one| one.after)];
+    table.values(&[&victim, &trials.len(), &accepted, &complete, &twice, &after, &median, &worst]);
 }
 
 /// The acknowledgements of one run.
@@ -173,12 +162,12 @@ impl Acknowledged {
     }
 
     fn accept(&self, uuid: &str) {
-        self.uuids.lock().unwrap_or_else(PoisonError::into_inner).insert(uuid.to_owned());
+        lock(&self.uuids).insert(uuid.to_owned());
         self.count.send_modify(|count| *count += 1);
     }
 
     fn uuids(&self) -> BTreeSet<String> {
-        self.uuids.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        lock(&self.uuids).clone()
     }
 }
 
@@ -216,9 +205,7 @@ async fn one(
     let at = Fault::Kill.install(&mut harness.cluster, &name, &harness.recorder)?;
     let before = *count.borrow();
     let open = backend.look(|_, journal| outside::open_calls(journal, number));
-    // Restart within the lease, or after the takeover.
-    let (from, to) = if harness.rng.percent(50) { (0, 1500) } else { (7000, 8000) };
-    let down = Duration::from_millis(harness.rng.between(from, to));
+    let down = harness.downtime(0..1500, 7000..8000);
     let roster = harness.api_client.roster().clone();
     let healing = async {
         sleep(down).await;
@@ -242,14 +229,8 @@ async fn find(harness: &Harness, victim: Victim, bays: &BTreeSet<String>) -> Res
     if victim == Victim::Leader {
         return harness.cluster.leader(RETRY_LIMIT).await;
     }
-    let started = Instant::now();
-    while started.elapsed() < RETRY_LIMIT {
-        if let Some(most) = harness.cluster.busiest_owner(|bay| bays.contains(bay)).await {
-            return Ok(most);
-        }
-        sleep(Duration::from_millis(5)).await;
-    }
-    Err(Error::late("a bay to have an owner", RETRY_LIMIT))
+    let busiest = async || Ok(harness.cluster.busiest_owner(|bay| bays.contains(bay)).await);
+    Wait::every_ms(5, RETRY_LIMIT).find("a bay to have an owner", busiest).await
 }
 
 /// Returns a run's bays once all accepted ones are complete, or at the time limit.
@@ -292,29 +273,25 @@ async fn remove(harness: &mut Harness, bays: &[Bay]) {
 }
 
 /// Repeatedly races concurrent creates against the quota.
-async fn crowds(options: &Options, plan: Plan) -> Result<Summary, Error> {
+async fn crowds(options: &Options, rounds: u64) -> Result<Summary, Error> {
     let script = (Script::default(), Journal::default());
     let (mut harness, backend) = Harness::with_backend(options, "quota", 3, &[], script).await?;
-    let key = harness.rng.key();
-    let model = made(&harness, baymodel::create("quota", 0, key)).await?;
+    let model = harness.create_template("quota").await?;
     let mut summary = Summary::default();
     let mut table = Table::new(
         &format!("{CROWD} concurrent creates across all members, quota {QUOTA}"),
         &["round", "accepted", "refused", "failed", "complete"],
     );
-    let progress = Progress::new("quota", plan.rounds);
-    for round in 0..plan.rounds {
+    let progress = Progress::new("quota", rounds);
+    for round in 0..rounds {
         progress.at(round, &format!("{CROWD} concurrent creates"));
         let counts = crowd(&mut harness, &backend, &model, round, &mut summary).await?;
         let cells: Vec<String> = std::iter::once(round.to_string()).chain(counts.map(|count| count.to_string())).collect();
         table.row(&cells);
     }
     summary.table(table);
-    summary.coverage("quota", Coverage::default().with("rounds", plan.rounds, 1));
-    harness.final_checks(&mut summary).await?;
-    outside::judge(&backend, &harness.directory, &mut summary)?;
-    harness.cluster.stop().await?;
-    Ok(summary)
+    summary.coverage("quota", Coverage::default().with("rounds", rounds, 1));
+    harness.finish(Some(&backend), summary).await
 }
 
 async fn crowd(harness: &mut Harness, backend: &Backend, model: &str, round: u64, summary: &mut Summary) -> Result<[usize; 4], Error> {

@@ -5,35 +5,40 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
 use tokio::time::{Instant, sleep};
 
-use super::{Harness, Options, containers::check_acknowledged, failover::made, outside};
+use super::{Harness, Options, failover::made, outside};
 use crate::{
-    Error,
+    Error, Wait,
     backend::{Backend, Journal, Script},
-    check::{coverage::Coverage, inventory, undisturbed},
+    check::{coverage::Coverage, undisturbed},
+    lock,
     report::{Progress, Summary, Table, quantile},
     rest::{
-        Roster, bay, baymodel, container,
+        Roster, bay, baymodel,
         operation::{self, Operation},
     },
     workload::{Load, containers::Containers, load::Stop},
 };
 
 /// The size of the campaign.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, clap::Args)]
 pub struct Plan {
-    /// The number of restarts per member.
+    /// Restarts per member
+    #[arg(long, default_value_t = 2)]
     pub rounds: u64,
-    /// Bays.
+    /// Number of bays
+    #[arg(long, default_value_t = 12)]
     pub bays: usize,
-    /// Clients of each bay, each with one container at a time.
+    /// Clients per bay, each with one container at a time
+    #[arg(long, default_value_t = 2)]
     pub clients: usize,
     /// Restart only the first member.
+    #[arg(skip)]
     pub short: bool,
 }
 
@@ -102,9 +107,7 @@ async fn roll(harness: &mut Harness, name: &str) -> Result<Restart, Error> {
     until(harness, name, "to hand over all its bays", |owned| owned == 0).await?;
     let drained = began.elapsed();
     let began = Instant::now();
-    let program = &mut harness.cluster.member(name)?.program;
-    program.ask_to_stop()?;
-    program.wait(STOP).await?;
+    harness.cluster.member(name)?.program.stop(STOP).await?;
     let stopped = began.elapsed();
     let began = Instant::now();
     harness.cluster.restart(name).await?;
@@ -125,14 +128,7 @@ async fn owned(harness: &mut Harness, name: &str) -> Result<u64, Error> {
 }
 
 async fn until(harness: &mut Harness, name: &str, what: &str, done: impl Fn(u64) -> bool) -> Result<(), Error> {
-    let started = Instant::now();
-    while !done(owned(harness, name).await?) {
-        if started.elapsed() > MOVED {
-            return Err(Error::late(format!("{name} {what}"), MOVED));
-        }
-        sleep(Duration::from_millis(50)).await;
-    }
-    Ok(())
+    Wait::every_ms(50, MOVED).until(&format!("{name} {what}"), async || Ok(done(owned(harness, name).await?))).await
 }
 
 /// Every operation that was seen, as it was seen last.
@@ -147,7 +143,7 @@ impl Ledger {
         for bay in bays {
             for member in roster.all() {
                 let Ok(operations) = operation::of_bay(&member, bay).await else { continue };
-                let mut known = self.operations.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut known = lock(&self.operations);
                 known.extend(operations.into_iter().map(|operation| (operation.id.clone(), operation)));
                 break;
             }
@@ -165,7 +161,7 @@ impl Ledger {
     }
 
     fn all(&self) -> Vec<Operation> {
-        self.operations.lock().unwrap_or_else(PoisonError::into_inner).values().cloned().collect()
+        lock(&self.operations).values().cloned().collect()
     }
 }
 
@@ -186,13 +182,7 @@ impl Work {
         for number in 0..plan.bays {
             bays.push(made(harness, bay::create(&format!("rolling-{number}"), &model, rng.key())).await?);
         }
-        let started = Instant::now();
-        while backend.look(|world, _| world.networks().len()) < plan.bays {
-            if started.elapsed() > SETTLE_LIMIT {
-                return Err(Error::late("the bays to be created", SETTLE_LIMIT));
-            }
-            sleep(Duration::from_millis(100)).await;
-        }
+        outside::networks_exist(backend, plan.bays, SETTLE_LIMIT).await?;
         let api_client = harness.api_client.with_attempt(ATTEMPT).with_retry_limit(RETRY_LIMIT);
         let (mut load, mut watch, ledger) = (Load::default(), Load::default(), Ledger::default());
         let mut containers = Vec::new();
@@ -237,11 +227,7 @@ async fn judge(options: &Options, harness: &mut Harness, backend: &Backend, work
     }
     for (bay, clients) in &work.containers {
         summary.findings(&clients.refusals(), &[]);
-        let member = harness.api_client.roster().at(0).ok_or_else(|| Error::Setup("no member is available".to_owned()))?;
-        let wanted = container::list(&member, bay).await?;
-        let seen = backend.look(|world, _| world.inventory(bay));
-        summary.findings(&inventory::check_end(&seen, &wanted), &[]);
-        summary.findings(&check_acknowledged(&clients.expected_states(), &wanted), &[]);
+        summary.findings(&outside::check_containers(harness.api_client.roster(), backend, bay, clients).await?, &[]);
     }
     harness.final_checks(summary).await?;
     let outside = outside::judge(backend, &harness.directory, summary)?;

@@ -18,19 +18,19 @@ use crate::{
     Error,
     backend::{Backend, Journal, Script, heat},
     check::coverage::Coverage,
-    clock::millis,
-    nemesis::Fault,
     report::{Summary, Table},
-    rest::{Answer, ApiClient, Request, baymodel},
+    rest::{Answer, ApiClient, Request, baymodel, cluster},
     workload::Load,
 };
 
 /// The size of the campaign.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, clap::Args)]
 pub struct Plan {
-    /// Clusters.
+    /// Number of clusters
+    #[arg(long, default_value_t = 12)]
     pub clusters: usize,
-    /// Times that the owner of most is killed in each phase.
+    /// Kills of the busiest owner per phase
+    #[arg(long, default_value_t = 3)]
     pub kills: u64,
 }
 
@@ -85,18 +85,9 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     let (kills, statuses) = (run.kills, seen.statuses());
     summary.table(run.table);
     summary.findings(statuses.findings(), &[]);
-    summary.coverage(
-        "stacks",
-        Coverage::default().with("owners killed", kills, 4 * plan.kills).with("status samples", statuses.seen(), 5 * kills).with(
-            "updates seen in progress",
-            statuses.updates(),
-            2 * plan.clusters as u64,
-        ),
-    );
-    harness.final_checks(&mut summary).await?;
-    outside::judge(&backend, &harness.directory, &mut summary)?;
-    harness.cluster.stop().await?;
-    Ok(summary)
+    let coverage = Coverage::default().with("owners killed", kills, 4 * plan.kills).with("status samples", statuses.seen(), 5 * kills);
+    summary.coverage("stacks", coverage.with("updates seen in progress", statuses.updates(), 2 * plan.clusters as u64));
+    harness.finish(Some(&backend), summary).await
 }
 
 impl Run<'_> {
@@ -210,11 +201,7 @@ impl Run<'_> {
     }
 
     async fn delete(&mut self, summary: &mut Summary) -> Result<(), Error> {
-        let requests: Vec<Request> = self
-            .clusters
-            .iter()
-            .map(|cluster| Request::change(Method::DELETE, format!("/v1/clusters/{cluster}"), None, self.harness.rng.key()))
-            .collect();
+        let requests: Vec<Request> = self.clusters.iter().map(|uuid| cluster::delete(uuid, self.harness.rng.key())).collect();
         let (began, _) = self.ask(&requests, summary).await;
         self.kills_during(async |run| run.backend.look(|world, _| world.heat.stacks().is_empty())).await?;
         let left = self.backend.look(|world, _| world.heat.stacks().len());
@@ -228,11 +215,7 @@ impl Run<'_> {
     /// Creates a Heat template and returns its uuid.
     async fn template(&mut self, name: &str, image: &str) -> Result<String, Error> {
         let body = json!({"name": name, "image_id": image, "keypair_id": "chaos", "coe": "swarm", "driver": "heat", "external_network_id": "public"});
-        let request = Request::change(Method::POST, "/v1/clustertemplates", Some(body), self.harness.rng.key());
-        match self.api_client.send(&request).await {
-            Answer::Done(reply) => Ok(baymodel::uuid(&reply).unwrap_or_default().to_owned()),
-            other => Err(Error::Setup(format!("failed to create the template: {other:?}"))),
-        }
+        self.api_client.create(&cluster::template(body, self.harness.rng.key())).await
     }
 
     fn for_each_cluster(&mut self, action: &str, body: impl Fn(&str) -> Value) -> Vec<Request> {
@@ -304,17 +287,14 @@ impl Run<'_> {
         sleep(Duration::from_millis(self.harness.rng.between(200, 2500))).await;
         let most = self.harness.cluster.busiest_owner(|cluster| self.clusters.iter().any(|one| one == cluster)).await;
         let Some(name) = most else { return Ok(()) };
-        Fault::Kill.install(&mut self.harness.cluster, &name, &self.harness.recorder)?;
-        let (from, to) = if self.harness.rng.percent(50) { (0, 1500) } else { (7000, 8000) };
-        sleep(Duration::from_millis(self.harness.rng.between(from, to))).await;
-        Fault::Kill.heal(&mut self.harness.cluster, &name, &self.harness.recorder).await?;
+        let down = self.harness.downtime(0..1500, 7000..8000);
+        self.harness.kill_for(&name, down).await?;
         self.kills += 1;
         Ok(())
     }
 
     async fn complete(&self, status: &str) -> usize {
-        let list = outside::list(self.api_client.roster()).await.unwrap_or_default();
-        list.all.iter().filter(|bay| self.clusters.contains(&bay.uuid) && bay.status == status).count()
+        outside::count(self.harness, status, |uuid| self.clusters.contains(uuid)).await
     }
 
     fn row(&mut self, phase: &str, (complete, right): (usize, usize), began: Instant, summary: &mut Summary) {
@@ -325,9 +305,7 @@ impl Run<'_> {
         if most > BATCH {
             summary.finding(format!("{phase}: {most} nodes of a cluster were unavailable at once; the limit is {BATCH}"));
         }
-        let took = u64::try_from(began.elapsed().as_nanos()).unwrap_or(u64::MAX);
-        let cells = [phase.to_owned(), complete.to_string(), right.to_string(), most.to_string(), format!("{:.0}", millis(took))];
-        self.table.row(&cells);
+        self.table.values(&[&phase, &complete, &right, &most, &began.elapsed().as_millis()]);
     }
 }
 

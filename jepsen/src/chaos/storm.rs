@@ -11,31 +11,30 @@ use std::{collections::BTreeSet, fmt, time::Duration};
 
 use tokio::time::sleep;
 
-use super::{
-    Harness, Options,
-    failover::{first_failure, made},
-    hang, outside,
-};
+use super::{Harness, Options, hang, outside};
 use crate::{
     Error,
     backend::{Backend, Journal, Script},
-    check::{Operation, Outcome, coverage::Coverage, operation, sets},
+    check::{Operation, Outcome, coverage::Coverage},
     clock::millis,
     report::{Progress, Summary, Table, quantile},
-    rest::{admin, baymodel},
-    workload::{Load, creates::Creates},
+    rest::admin,
 };
 
 /// The size of the campaign.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, clap::Args)]
 pub struct Plan {
-    /// Bays.
+    /// Number of bays
+    #[arg(long, default_value_t = 1000)]
     pub bays: usize,
-    /// Writes per second.
+    /// Writes per second through all members
+    #[arg(long, default_value_t = 100)]
     pub rate: u64,
-    /// Rounds of four spells.
+    /// Number of rounds; each has two calm periods and two storm periods
+    #[arg(long, default_value_t = 3)]
     pub rounds: u64,
-    /// The length of one period.
+    /// Length of one period, in seconds
+    #[arg(long, default_value = "20", value_parser = super::seconds)]
     pub spell: Duration,
 }
 
@@ -49,8 +48,6 @@ const SETTLES: Duration = Duration::from_secs(2);
 const GOAL: f64 = 2.0;
 /// The minimum number of writes for a meaningful percentile.
 const WRITES: u64 = 100;
-/// The name of the bays' baymodel, which is not one of the writes.
-const OURS: &str = "chaos-storm";
 
 /// The rate of health changes in a period.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -110,20 +107,18 @@ struct Period {
 pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     let tuning = [("api.default_quota", "1000000"), ("conductor.look_min", INTERVAL), ("conductor.look_max", INTERVAL)];
     let (mut harness, backend) = Harness::with_backend(options, "storm", 3, &tuning, (Script::default(), Journal::of_changes())).await?;
-    let key = harness.rng.key();
-    let model = made(&harness, baymodel::create(OURS, 0, key)).await?;
+    let model = harness.create_template("chaos-storm").await?;
     let bays = hang::create_all(&harness.api_client, &mut harness.rng, &model, "storm-", plan.bays).await?;
     hang::all_complete(&harness, &backend, &bays.iter().collect::<BTreeSet<_>>()).await?;
-    let creates = Creates::new(harness.api_client.clone(), harness.recorder.clone());
-    let mut load = Load::default();
-    creates.run(&mut load, "storm", plan.rate, harness.rng.fork("creates"));
+    let (creates, load) = harness.start_creates(&harness.api_client, "storm", plan.rate);
     let mut periods = all_periods(&harness, &backend, plan).await?;
     let well = load.stop().await;
     // Members that keep writing observations never converge on one index.
     backend.play(Script::default());
     let mut summary = Summary::default();
     harness.final_checks(&mut summary).await?;
-    writes(&harness, &mut periods, &mut summary).await?;
+    let operations = harness.check_creates(&mut summary).await?.operations;
+    periods.iter_mut().for_each(|period| period.took = took(&operations, period.from.at, period.to.at));
     judge(&periods, options.targets, &mut summary);
     let on_time = u64::from(well && creates.skipped() == 0);
     summary.coverage("harness", Coverage::default().with("load generator kept its schedule", on_time, 1));
@@ -163,22 +158,6 @@ async fn counts(harness: &Harness, backend: &Backend) -> Result<Counts, Error> {
         (counts.applied, counts.term) = (counts.applied.max(status.applied), counts.term.max(status.term));
     }
     Ok(counts)
-}
-
-/// Assigns the writes to their periods, and checks that each acknowledged one exists exactly once.
-async fn writes(harness: &Harness, periods: &mut [Period], summary: &mut Summary) -> Result<(), Error> {
-    let events = harness.recorder.finish()?;
-    let operations = operation::pair(&events);
-    periods.iter_mut().for_each(|spell| spell.took = took(&operations, spell.from.at, spell.to.at));
-    let mut lists = harness.lists().await?;
-    lists.values_mut().for_each(|list| list.retain(|one| one.name != OURS));
-    let report = sets::check(&operations, &lists);
-    summary.findings(&report.findings, &events);
-    let failed = report.unknown + report.refused;
-    if failed > 0 {
-        summary.finding(format!("{failed} requests failed: {}", first_failure(&events)));
-    }
-    Ok(())
 }
 
 /// Returns the sorted latencies of the acknowledged writes that started in a window.

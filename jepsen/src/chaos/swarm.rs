@@ -8,11 +8,11 @@ use std::{
 };
 
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::{Harness, Options, harness::expect_success};
 use crate::{
-    Error,
+    Error, Wait,
     check::coverage::Coverage,
     docker,
     report::{Progress, Summary, Table},
@@ -20,9 +20,10 @@ use crate::{
 };
 
 /// The parameters of the campaign.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, clap::Args)]
 pub struct Plan {
-    /// The image of the machines.
+    /// The node image; `cargo xtask node-image swarm` builds it
+    #[arg(long, default_value = "jeroboam/swarm-node:1", value_name = "IMAGE")]
     pub machines: String,
 }
 
@@ -38,8 +39,6 @@ const WORK: Duration = Duration::from_secs(300);
 const AGREED: Duration = Duration::from_secs(90);
 /// Time limit for detecting a dead machine. The swarm itself takes about 15 s.
 const SEEN: Duration = Duration::from_secs(30);
-/// The poll interval.
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 struct Run<'a> {
     harness: &'a mut Harness,
@@ -68,9 +67,7 @@ pub async fn run(options: &Options, plan: &Plan) -> Result<Summary, Error> {
     outcome?;
     summary.table(table);
     summary.coverage("swarm", Coverage::default().with("phases", phases, 6));
-    harness.final_checks(&mut summary).await?;
-    harness.cluster.stop().await?;
-    Ok(summary)
+    harness.finish(None, summary).await
 }
 
 impl Run<'_> {
@@ -93,15 +90,9 @@ impl Run<'_> {
         summary: &mut Summary,
     ) -> Result<(), Error> {
         self.progress.at(self.phases, name);
-        let end = Instant::now() + limit;
-        let last = loop {
-            // Retry after errors.
-            match wrong(self).await.unwrap_or_else(|error| Some(error.to_string())) {
-                None => break None,
-                Some(words) if Instant::now() > end => break Some(words),
-                Some(_) => sleep(POLL_INTERVAL).await,
-            }
-        };
+        // Retry after errors.
+        let problem = async || Ok(wrong(self).await.unwrap_or_else(|error| Some(error.to_string())));
+        let last = Wait::every_ms(500, limit).last(problem, Option::is_none).await?;
         self.phases += 1;
         let count = docker::machines(&self.bay).await?.len().to_string();
         let right = if last.is_none() { "yes" } else { "no" };

@@ -10,20 +10,16 @@ use std::{
     time::Duration,
 };
 
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
-use super::{
-    Harness, Options,
-    failover::{first_failure, made},
-    outside,
-};
+use super::{Harness, Options, outside};
 use crate::{
-    Error,
+    Error, Wait,
     backend::{Backend, Journal, Script},
-    check::{coverage::Coverage, operation, sets},
+    check::coverage::Coverage,
     cluster::{Cluster, Joins},
     report::{Summary, Table},
-    rest::{Request, baymodel},
+    rest::Request,
     workload::{Load, bays::Bays, creates::Creates},
 };
 
@@ -35,8 +31,6 @@ const BAY_CLIENTS: usize = 8;
 const MARGIN: Duration = Duration::from_secs(1);
 /// The limit for a member to stop or catch up, and for the bays to complete.
 const LIMIT: Duration = Duration::from_secs(60);
-/// The template of the bays; it is not one of the counted creates.
-const TEMPLATE: &str = "bays";
 
 struct Run {
     harness: Harness,
@@ -55,8 +49,7 @@ pub async fn run(options: &Options, previous: &Path) -> Result<Summary, Error> {
     let tuning = [("api.default_quota", "1000000"), ("raft.keep_entries", "100"), ("raft.purge_interval", "1s")];
     let script = Script { change: (Duration::from_millis(50), Duration::from_millis(450)), ..Script::default() };
     let (mut harness, backend) = Harness::with_backend(&old, "upgrade", 3, &tuning, (script, Journal::of_changes())).await?;
-    let key = harness.rng.key();
-    let template = made(&harness, baymodel::create(TEMPLATE, 0, key)).await?;
+    let template = harness.create_template("bays").await?;
     let mut run = Run {
         bays: Bays::new(harness.api_client.clone(), &template),
         harness,
@@ -146,47 +139,32 @@ impl Run {
     }
 
     async fn judge(self, backend: &Backend) -> Result<Summary, Error> {
-        let Self { mut harness, bays, table, mut summary, .. } = self;
+        let Self { harness, bays, table, mut summary, .. } = self;
         summary.table(table);
-        let deadline = Instant::now() + LIMIT;
-        let wrong = loop {
-            let listed = outside::list(harness.api_client.roster())
-                .await
-                .ok_or_else(|| Error::Setup("failed to list the bays on any member".to_owned()))?;
-            let wrong = [bays.wrong(&listed.all), outside::left_of(&listed, backend)].concat();
-            if wrong.is_empty() || Instant::now() > deadline {
-                break wrong;
-            }
-            sleep(MARGIN).await;
+        let compare = async || {
+            let listed = outside::must_list(harness.api_client.roster()).await?;
+            Ok([bays.wrong(&listed.all), outside::left_of(&listed, backend)].concat())
         };
+        let wrong = Wait::every_ms(1000, LIMIT).last(compare, Vec::is_empty).await?;
         summary.findings(&[wrong, bays.refusals()].concat(), &[]);
 
-        let events = harness.recorder.finish()?;
-        let mut lists = harness.lists().await?;
-        lists.values_mut().for_each(|list| list.retain(|listed| listed.name != TEMPLATE));
-        let report = sets::check(&operation::pair(&events), &lists);
-        summary.findings(&report.findings, &events);
-        let failed = (report.unknown + report.refused + bays.refusals().len()) as u64 + bays.unknown();
-        if failed > 0 {
-            summary.finding(format!("{failed} writes failed: {}", first_failure(&events)));
+        let report = harness.check_creates(&mut summary).await?.report;
+        if bays.unknown() > 0 {
+            summary.finding(format!("{} requests for bays had no outcome", bays.unknown()));
         }
+        let failed = (report.failed() + bays.refusals().len()) as u64 + bays.unknown();
         let (templates, created) = (report.acknowledged as u64, bays.expected_states().len() as u64);
         let mut writes = Table::new("writes", &["templates", "bays", "failed", "lost", "duplicated"]);
         writes.row(&[templates, created, failed, report.lost as u64, report.twice as u64].map(|count| count.to_string()));
         summary.table(writes);
         summary.coverage("upgrade", Coverage::default().with("templates", templates, 1000).with("bays", created, 100));
 
-        harness.final_checks(&mut summary).await?;
-        outside::judge(backend, &harness.directory, &mut summary)?;
-        harness.cluster.stop().await?;
-        Ok(summary)
+        harness.finish(Some(backend), summary).await
     }
 }
 
 async fn stop(cluster: &mut Cluster, name: &str) -> Result<(), Error> {
-    let program = &mut cluster.member(name)?.program;
-    program.ask_to_stop()?;
-    let status = program.wait(LIMIT).await?;
+    let status = cluster.member(name)?.program.stop(LIMIT).await?;
     if !status.success() {
         cluster.complain(format!("{name} stopped with {status}"));
     }

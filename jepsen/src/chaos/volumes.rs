@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{Harness, Options, containers::make_bay, harness::expect_success, outside};
 use crate::{
-    Error, RandomSource,
+    Error, RandomSource, Wait,
     check::coverage::Coverage,
     docker,
     report::{Progress, Summary, Table},
@@ -20,9 +20,10 @@ use crate::{
 };
 
 /// The size of the campaign.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, clap::Args)]
 pub struct Plan {
-    /// The number of owner kills.
+    /// Number of kills
+    #[arg(long, default_value_t = 10)]
     pub kills: u64,
 }
 
@@ -56,9 +57,7 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     let removed = remove(&mut harness, &bay, &mut summary).await;
     docker::sweep(&bay).await?;
     outcome.and(removed)?;
-    harness.final_checks(&mut summary).await?;
-    harness.cluster.stop().await?;
-    Ok(summary)
+    harness.finish(None, summary).await
 }
 
 async fn rounds(options: &Options, harness: &mut Harness, bay: &str, plan: Plan, summary: &mut Summary) -> Result<(), Error> {
@@ -151,13 +150,8 @@ impl Client<'_> {
 async fn remove(harness: &mut Harness, bay: &str, summary: &mut Summary) -> Result<(), Error> {
     let request = bay::delete(bay, harness.rng.key());
     expect_success(&harness.api_client, &request, summary).await;
-    let began = Instant::now();
-    while outside::list(harness.api_client.roster()).await.is_none_or(|bays| !bays.all.is_empty()) {
-        if began.elapsed() > GONE {
-            return Err(Error::late("the bay to be deleted", GONE));
-        }
-        sleep(Duration::from_millis(200)).await;
-    }
+    let gone = async || Ok(outside::list(harness.api_client.roster()).await.is_some_and(|bays| bays.all.is_empty()));
+    Wait::every_ms(200, GONE).until("the bay to be deleted", gone).await?;
     let (volumes, networks) = (docker::volumes(bay).await?, docker::networks(bay).await?);
     if !(volumes.is_empty() && networks.is_empty()) {
         summary.finding(format!("the deleted bay leaked volumes {volumes:?} and networks {networks:?}"));

@@ -9,7 +9,7 @@ use crate::Verdict;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Counter {
     /// The counter's name.
-    pub name: &'static str,
+    pub name: String,
     /// The observed count.
     pub count: u64,
     /// The required minimum.
@@ -25,8 +25,8 @@ pub struct Coverage {
 impl Coverage {
     /// Adds a counter.
     #[must_use]
-    pub fn with(mut self, name: &'static str, count: u64, least: u64) -> Self {
-        self.counters.push(Counter { name, count, least });
+    pub fn with(mut self, name: impl Into<String>, count: u64, least: u64) -> Self {
+        self.counters.push(Counter { name: name.into(), count, least });
         self
     }
 

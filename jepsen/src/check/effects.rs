@@ -140,23 +140,7 @@ pub fn check_left(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::backend::Caller;
-
-    fn call(place: u64, key: &str, epoch: u64, fence: u64, outcome: Outcome) -> Call {
-        let (cluster, operation) = ("c".into(), Some(format!("o{epoch}").as_str().into()));
-        Call {
-            arrival: place,
-            at: place,
-            judged: Some(place),
-            answered: Some(place),
-            caller: Some(Caller { member: 1, incarnation: 1, cluster, epoch, operation, step: "s".into() }),
-            verb: "container.create",
-            changes: true,
-            key: key.into(),
-            fence,
-            outcome,
-        }
-    }
+    use crate::check::synthetic::call;
 
     fn found(calls: &[Call], fence: bool) -> Vec<&'static str> {
         check(calls, fence).findings.iter().map(|one| one.invariant).collect()

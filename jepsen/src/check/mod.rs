@@ -26,7 +26,7 @@ pub mod search;
 pub mod sets;
 pub mod statuses;
 #[cfg(test)]
-mod synthetic;
+pub(crate) mod synthetic;
 pub mod timeline;
 pub mod undisturbed;
 

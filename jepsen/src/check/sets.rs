@@ -13,7 +13,7 @@ use super::{Finding, Operation, Outcome};
 use crate::history::{Value, Verb};
 
 /// One object of a final list.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Deserialize)]
 pub struct Listed {
     /// The name the client chose.
     pub name: String,
@@ -113,6 +113,12 @@ fn by_name(list: &[Listed]) -> HashMap<&str, Vec<&str>> {
 }
 
 impl Report {
+    /// Returns the number of creates that were not acknowledged.
+    #[must_use]
+    pub fn failed(&self) -> usize {
+        self.unknown + self.refused
+    }
+
     fn found(&mut self, invariant: &'static str, one: &Operation, words: String) {
         let at = if one.complete == u64::MAX { one.invoke } else { one.complete };
         self.findings.push(Finding { invariant, words, key: None, at: Some(at) });

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use crate::{
     RandomSource,
+    backend::{Call, Caller, Outcome},
     history::{Draft, Event, Kind, Process, Value, Verb},
 };
 
@@ -236,4 +237,12 @@ impl World {
             self.write(value, false);
         }
     }
+}
+
+/// A journal entry: a completed change of member 1 in cluster `c`, with one operation per epoch.
+pub(crate) fn call(place: u64, key: &str, epoch: u64, fence: u64, outcome: Outcome) -> Call {
+    let (cluster, operation) = ("c".into(), Some(format!("o{epoch}").as_str().into()));
+    let caller = Some(Caller { member: 1, incarnation: 1, cluster, epoch, operation, step: "s".into() });
+    let (judged, answered, verb) = (Some(place), Some(place), "container.create");
+    Call { arrival: place, at: place, judged, answered, caller, verb, changes: true, key: key.into(), fence, outcome }
 }

@@ -2,9 +2,9 @@
 //!
 //! Values of independent objects are `[key value]` tuples, as Knossos' independent checker expects. There are no floats.
 
-use std::fmt::{Display, Write};
+use std::fmt::{Debug, Display, Write};
 
-use super::{Event, Kind, Process, Value, Verb};
+use super::{Event, Process, Value};
 
 /// Formats an event, without a newline.
 pub(super) fn line(event: &Event) -> String {
@@ -17,12 +17,12 @@ fn write(out: &mut String, event: &Event) {
     let line = &event.line;
     add(out, "{:index ", event.index);
     add(out, " :time ", event.time);
-    add(out, " :type ", kind(line.kind));
+    add(out, " :type ", keyword(line.kind));
     match line.process {
         Process::Client(number) => add(out, " :process ", number),
         Process::Nemesis => out.push_str(" :process :nemesis"),
     }
-    add(out, " :f ", verb(line.f));
+    add(out, " :f ", keyword(line.f));
     out.push_str(" :value ");
     match &line.key {
         None => value(out, &line.value),
@@ -56,27 +56,9 @@ fn add(out: &mut String, before: &str, what: impl Display) {
     write!(out, "{what}").ok();
 }
 
-fn kind(kind: Kind) -> &'static str {
-    match kind {
-        Kind::Invoke => ":invoke",
-        Kind::Ok => ":ok",
-        Kind::Fail => ":fail",
-        Kind::Info => ":info",
-    }
-}
-
-fn verb(verb: Verb) -> &'static str {
-    match verb {
-        Verb::Read => ":read",
-        Verb::Write => ":write",
-        Verb::Cas => ":cas",
-        Verb::Create => ":create",
-        Verb::Start => ":start",
-        Verb::Stop => ":stop",
-        Verb::Delete => ":delete",
-        Verb::Break => ":break",
-        Verb::Heal => ":heal",
-    }
+/// Jepsen's keywords are the names of the variants.
+fn keyword(variant: impl Debug) -> String {
+    format!(":{variant:?}").to_lowercase()
 }
 
 fn value(out: &mut String, value: &Value) {
@@ -108,7 +90,8 @@ fn text(out: &mut String, words: &str) {
 mod tests {
     use std::sync::Arc;
 
-    use super::{super::Draft, *};
+    use super::*;
+    use crate::history::{Draft, Kind, Verb};
 
     #[test]
     fn cas_uses_the_knossos_format() {

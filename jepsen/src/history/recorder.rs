@@ -8,13 +8,13 @@ use std::{
     io::{BufRead, BufReader, Write},
     path::{Path, PathBuf},
     sync::{
-        Mutex, PoisonError,
+        Mutex,
         atomic::{AtomicU64, Ordering},
     },
 };
 
 use super::{Draft, Event, Kind, Process, Value, Verb, edn};
-use crate::{Clock, Error};
+use crate::{Clock, Error, lock};
 
 /// The recorder of one run.
 #[derive(Debug)]
@@ -64,7 +64,7 @@ impl Recorder {
 
     /// Writes an event and returns its index and time. An I/O error is deferred to [`Recorder::finish`].
     pub fn record(&self, line: Draft) -> (u64, u64) {
-        let mut inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut inner = lock(&self.inner);
         let index = inner.events.len() as u64;
         let event = Event { index, time: self.clock.now(), line };
         if let Err(error) = inner.write(&event) {
@@ -84,7 +84,7 @@ impl Recorder {
     /// Returns the events from this index on.
     #[must_use]
     pub fn since(&self, index: u64) -> Vec<Event> {
-        let inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
+        let inner = lock(&self.inner);
         let from = usize::try_from(index).unwrap_or(usize::MAX);
         inner.events.get(from..).unwrap_or_default().to_vec()
     }
@@ -92,7 +92,7 @@ impl Recorder {
     /// Returns the number of events.
     #[must_use]
     pub fn len(&self) -> u64 {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner).events.len() as u64
+        lock(&self.inner).events.len() as u64
     }
 
     /// Returns whether no event has been recorded.
@@ -103,7 +103,7 @@ impl Recorder {
 
     /// Returns the whole history, or the first I/O error, because an incomplete file is not evidence.
     pub fn finish(&self) -> Result<Vec<Event>, Error> {
-        let mut inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut inner = lock(&self.inner);
         match inner.broken.take() {
             Some(source) => Err(Error::File { what: "write a history in", path: inner.directory.clone(), source }),
             None => Ok(inner.events.clone()),

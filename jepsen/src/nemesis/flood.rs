@@ -4,7 +4,7 @@ use std::{
     collections::BTreeMap,
     io,
     net::SocketAddr,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
@@ -16,7 +16,7 @@ use tokio::{
     time::{Instant, sleep_until},
 };
 
-use crate::{Error, cluster::TENANT_TOKENS};
+use crate::{Error, cluster::TENANT_TOKENS, lock};
 
 const BODY_BYTES: usize = 1 << 20;
 /// Keeps what the member does not read out of the kernel, whose memory for sockets all namespaces share.
@@ -72,7 +72,7 @@ impl Flood {
         for number in 0..count {
             let (request, states) = (Arc::clone(&request), Arc::clone(&states));
             runtime.spawn(async move {
-                let set = |state| states.lock().unwrap_or_else(PoisonError::into_inner).insert(number, state);
+                let set = |state| lock(&states).insert(number, state);
                 sleep_until(started + INTERVAL * number).await;
                 set(State::NotConnected);
                 let Ok(mut stream) = connect(address).await else { return };
@@ -89,7 +89,7 @@ impl Flood {
     #[must_use]
     pub fn states(&self) -> BTreeMap<State, u64> {
         let mut counts = BTreeMap::new();
-        for state in self.states.lock().unwrap_or_else(PoisonError::into_inner).values() {
+        for state in lock(&self.states).values() {
             *counts.entry(*state).or_default() += 1;
         }
         counts

@@ -64,33 +64,8 @@ pub enum FaultKind {
 impl FaultKind {
     /// The name on the command line and in reports.
     #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Partition => "partition",
-            Self::OneWay => "one-way",
-            Self::Bridge => "bridge",
-            Self::Flapping => "flapping",
-            Self::Loss => "loss",
-            Self::Delay => "delay",
-            Self::SlowDisk => "slow-disk",
-            Self::HungDisk => "hung-disk",
-            Self::FullDisk => "full-disk",
-            Self::ClockJump => "clock-jump",
-            Self::Kill => "kill",
-            Self::Pause => "pause",
-            Self::Damage => "damage",
-            Self::Rollback => "rollback",
-            Self::Wipe => "wipe",
-            Self::PeerPort => "peer-port",
-            Self::StrayBootstrap => "stray-bootstrap",
-            Self::WrongCertificate => "wrong-certificate",
-            Self::MemoryFlood => "memory-flood",
-            Self::MembershipChange => "membership-change",
-            Self::SkewedJoin => "skewed-join",
-            Self::UsedToken => "used-token",
-            Self::MajorityLoss => "majority-loss",
-            Self::Restore => "restore",
-        }
+    pub fn name(self) -> String {
+        crate::cli_name(&self)
     }
 
     /// Whether the victim may lose data that it has acknowledged. Raft tolerates that on a minority only.
@@ -233,7 +208,7 @@ impl FaultSpec {
 
 impl fmt::Display for FaultSpec {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(self.kind().name())?;
+        formatter.write_str(&self.kind().name())?;
         match self {
             Self::OneWay { inbound } => formatter.write_str(if *inbound { " inbound" } else { " outbound" }),
             Self::Flapping(time) | Self::Delay(time) | Self::SlowDisk(time) => write!(formatter, " {} ms", time.as_millis()),
@@ -270,7 +245,7 @@ mod tests {
     #[test]
     fn reports_use_the_names_of_the_command_line() {
         for kind in FaultKind::value_variants() {
-            assert_eq!(FaultKind::from_str(kind.name(), false), Ok(*kind));
+            assert_eq!(FaultKind::from_str(&kind.name(), false), Ok(*kind));
         }
     }
 }

@@ -7,4 +7,4 @@ mod table;
 
 pub use progress::Progress;
 pub use summary::{Summary, quantile};
-pub use table::Table;
+pub use table::{Cells, Table};

@@ -1,10 +1,7 @@
 //! Shows a campaign's progress on stderr: a bar on a terminal, otherwise a line every few seconds. Results go to stdout.
 
-use std::{
-    io::IsTerminal,
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use crate::lock;
+use std::{io::IsTerminal, sync::Mutex, time::Duration};
 
 use indicatif::{ProgressBar, ProgressStyle};
 use tokio::time::Instant;
@@ -47,7 +44,7 @@ impl Progress {
             bar.set_message(words.to_owned());
             return;
         }
-        let mut printed = self.printed.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut printed = lock(&self.printed);
         if printed.is_none_or(|last| last.elapsed() >= QUIET) {
             *printed = Some(Instant::now());
             let seconds = self.started.elapsed().as_secs();

@@ -51,6 +51,11 @@ impl Summary {
         self.findings.push(words.into());
     }
 
+    /// Adds an error as a finding. Returns whether there was none.
+    pub fn check(&mut self, result: Result<(), Error>) -> bool {
+        result.map_err(|error| self.finding(error.to_string())).is_ok()
+    }
+
     /// Adds the coverage of a part.
     pub fn coverage(&mut self, part: &str, coverage: Coverage) {
         self.coverage.push((part.to_owned(), coverage));

@@ -108,16 +108,13 @@ pub async fn ownership(member: &Endpoint) -> Result<Vec<Ownership>, Error> {
 
 /// Asks a member for counters of its `/metrics`, by their names without labels.
 pub async fn counters<const N: usize>(member: &Endpoint, names: [&str; N]) -> Result<[u64; N], Error> {
-    let reply = member.ask(&Request::get("/metrics"), LIMIT).await?;
+    let request = Request::get("/metrics");
+    let reply = member.ask(&request, LIMIT).await?;
     let text = reply.body.as_str().unwrap_or_default();
     let mut values = [0; N];
     for (name, value) in names.iter().zip(&mut values) {
         let line = text.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok());
-        *value = line.ok_or_else(|| Error::Answer {
-            member: member.name.to_string(),
-            request: "GET /metrics".to_owned(),
-            reason: format!("no counter {name}"),
-        })?;
+        *value = line.ok_or_else(|| member.unexpected(&request, format!("no counter {name}")))?;
     }
     Ok(values)
 }

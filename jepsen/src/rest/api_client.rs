@@ -3,6 +3,7 @@
 //! After no response, a 429 or a 5xx, the *same* request goes to the next member with the *same* idempotency key, until the deadline. A
 //! member failure therefore only delays the client, and the product must deduplicate the retries.
 
+use crate::Error;
 use std::{
     sync::{
         Arc, PoisonError, RwLock,
@@ -13,7 +14,7 @@ use std::{
 
 use tokio::time::{Instant, sleep};
 
-use super::{Attempt, Endpoint, Reply, Request};
+use super::{Attempt, Endpoint, Reply, Request, baymodel};
 
 /// The members a client knows; shared, because membership changes while clients run.
 #[derive(Clone, Debug, Default)]
@@ -39,6 +40,11 @@ impl Roster {
         let members = self.members.read().unwrap_or_else(PoisonError::into_inner);
         let place = place.checked_rem(members.len())?;
         members.get(place).cloned()
+    }
+
+    /// Returns the first member.
+    pub fn first(&self) -> Result<Endpoint, Error> {
+        self.at(0).ok_or_else(|| Error::Setup("no member is available".to_owned()))
     }
 
     fn len(&self) -> usize {
@@ -146,6 +152,13 @@ impl ApiClient {
             }
         }
         Answer::Unknown(why)
+    }
+
+    /// Creates something that a campaign needs, and returns its uuid.
+    pub async fn create(&self, request: &Request) -> Result<String, Error> {
+        let response = self.send(request).await;
+        let uuid = if let Answer::Done(reply) = &response { baymodel::uuid(reply).map(str::to_owned) } else { None };
+        uuid.ok_or_else(|| Error::Setup(format!("{} {}: {response:?}", request.method, request.path)))
     }
 
     /// Returns a final response, or the reason to try the next member.

@@ -8,13 +8,11 @@ use serde_json::{Value, json};
 use super::{Endpoint, Request};
 use crate::Error;
 
-/// The most bays the product puts on one page.
-const PAGE: usize = 1000;
-/// Time limit for one page.
+/// Time limit for a read.
 const LIMIT: Duration = Duration::from_secs(15);
 
 /// A bay in a list.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Deserialize)]
 pub struct Bay {
     /// The bay's uuid.
     pub uuid: String,
@@ -61,30 +59,5 @@ pub async fn status(member: &Endpoint, bay: &str) -> Result<String, Error> {
 
 /// Fetches all pages of one member's bay list.
 pub async fn list(member: &Endpoint) -> Result<Bays, Error> {
-    let mut bays = Bays::default();
-    loop {
-        let mut path = format!("/v1/bays?limit={PAGE}");
-        if let Some(last) = bays.all.last() {
-            path.push_str(&format!("&marker={}", last.uuid));
-        }
-        let reply = member.ask(&Request::get(path), LIMIT).await?;
-        let page = read(&reply.body).ok_or_else(|| Error::Answer {
-            member: member.name.to_string(),
-            request: "GET /v1/bays".to_owned(),
-            reason: reply.body.to_string().chars().take(200).collect(),
-        })?;
-        let served = reply.index.unwrap_or(0);
-        bays.served = if bays.all.is_empty() { served } else { bays.served.min(served) };
-        let full = page.len() >= PAGE;
-        bays.all.extend(page);
-        if !full {
-            return Ok(bays);
-        }
-    }
-}
-
-fn read(body: &Value) -> Option<Vec<Bay>> {
-    let text = |row: &Value, key: &str| row.get(key).and_then(Value::as_str).map(str::to_owned);
-    let rows = body.get("bays")?.as_array()?;
-    rows.iter().map(|row| Some(Bay { uuid: text(row, "uuid")?, name: text(row, "name")?, status: text(row, "status")? })).collect()
+    member.list("bays").await.map(|(all, served)| Bays { served, all })
 }

@@ -3,16 +3,11 @@
 //! One patch writes a register's value twice, as the name (`r-<value>`) and as the label `v`. A read with two different values has seen a
 //! partial patch.
 
-use std::time::Duration;
-
 use reqwest::Method;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{Endpoint, Reply, Request};
 use crate::{Error, check::sets::Listed};
-
-/// The most objects the product puts on one page.
-const PAGE: usize = 1000;
 
 /// Builds `POST /v1/baymodels`.
 #[must_use]
@@ -65,37 +60,7 @@ pub fn values(reply: &Reply) -> Option<(u64, u64)> {
     Some((name, label))
 }
 
-/// Fetches all pages of one member's baymodel list, starting after `marker`.
-pub async fn list(member: &Endpoint, marker: Option<&str>) -> Result<Vec<Listed>, Error> {
-    let mut all: Vec<Listed> = Vec::new();
-    loop {
-        let last = all.last().map(|one| one.uuid.as_str()).or(marker);
-        let mut path = format!("/v1/baymodels?limit={PAGE}");
-        if let Some(last) = last {
-            path.push_str(&format!("&marker={last}"));
-        }
-        let reply = member.ask(&Request::get(path), Duration::from_secs(15)).await?;
-        let page = page(member, &reply)?;
-        let full = page.len() >= PAGE;
-        all.extend(page);
-        if !full {
-            return Ok(all);
-        }
-    }
-}
-
-fn page(member: &Endpoint, reply: &Reply) -> Result<Vec<Listed>, Error> {
-    let unreadable = || Error::Answer {
-        member: member.name.to_string(),
-        request: "GET /v1/baymodels".to_owned(),
-        reason: reply.body.to_string().chars().take(200).collect(),
-    };
-    let rows = reply.body.get("baymodels").and_then(Value::as_array).ok_or_else(unreadable)?;
-    rows.iter()
-        .map(|row| {
-            let text = |key: &str| row.get(key).and_then(Value::as_str).map(str::to_owned);
-            Some(Listed { name: text("name")?, uuid: text("uuid")? })
-        })
-        .collect::<Option<_>>()
-        .ok_or_else(unreadable)
+/// Fetches all pages of one member's baymodel list.
+pub async fn list(member: &Endpoint) -> Result<Vec<Listed>, Error> {
+    Ok(member.list("baymodels").await?.0)
 }

@@ -4,15 +4,12 @@ use std::time::Duration;
 
 use reqwest::Method;
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep};
 
 use super::{Attempt, Request, Roster};
-use crate::Error;
+use crate::{Error, Wait};
 
 /// Time limit for one member to return a cluster.
 const LIMIT: Duration = Duration::from_secs(5);
-/// The poll interval.
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Builds `POST /v1/clustertemplates`.
 #[must_use]
@@ -47,8 +44,7 @@ pub async fn show(roster: &Roster, uuid: &str) -> Result<Option<Value>, Error> {
         last = match member.send(&request, LIMIT).await {
             Attempt::Answered(reply) if reply.status == 200 => return Ok(Some(reply.body)),
             Attempt::Answered(reply) if reply.status == 404 => return Ok(None),
-            Attempt::Answered(reply) => format!("{} {}", reply.status, reply.body),
-            Attempt::Unreachable(reason) | Attempt::Lost(reason) => reason,
+            other => other.to_string(),
         };
     }
     Err(Error::Setup(format!("failed to get cluster {uuid} from any member: {last}")))
@@ -56,19 +52,10 @@ pub async fn show(roster: &Roster, uuid: &str) -> Result<Option<Value>, Error> {
 
 /// Waits until a cluster has no operation in progress. Returns `None` if it is deleted.
 pub async fn wait_until_idle(roster: &Roster, uuid: &str, limit: Duration) -> Result<Option<Value>, Error> {
-    let began = Instant::now();
-    loop {
-        // All members may be away for a moment.
-        if let Ok(shown) = show(roster, uuid).await
-            && shown.as_ref().is_none_or(|shown| !text(shown, "status").ends_with("_IN_PROGRESS"))
-        {
-            return Ok(shown);
-        }
-        if began.elapsed() > limit {
-            return Err(Error::late(format!("cluster {uuid} to reach a final status"), limit));
-        }
-        sleep(POLL_INTERVAL).await;
-    }
+    let is_idle = |shown: &Option<Value>| shown.as_ref().is_none_or(|shown| !text(shown, "status").ends_with("_IN_PROGRESS"));
+    // All members may be away for a moment.
+    let idle = async || Ok(show(roster, uuid).await.ok().filter(is_idle));
+    Wait::every_ms(200, limit).find(&format!("cluster {uuid} to reach a final status"), idle).await
 }
 
 /// Returns a string field, or an empty string if it is missing.

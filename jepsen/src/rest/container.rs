@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use reqwest::Method;
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::{Endpoint, Reply, Request};
+use super::{Endpoint, Request, cluster::text};
 use crate::{Error, check::inventory::Wanted};
 
 /// Runs until it is stopped, then exits at once. The trap is needed because PID 1 ignores a SIGTERM without a handler.
@@ -30,30 +30,10 @@ pub fn delete(uuid: &str, key: String) -> Request {
     Request::change(Method::DELETE, format!("/v1/containers/{uuid}"), None, key)
 }
 
-/// Builds `GET /v1/containers/{uuid}`.
-#[must_use]
-pub fn read(uuid: &str) -> Request {
-    Request::get(format!("/v1/containers/{uuid}"))
-}
-
-/// Returns the status in a response, or an empty string.
-#[must_use]
-pub fn status(reply: &Reply) -> String {
-    text(&reply.body, "status")
-}
-
 /// Fetches one member's list of a bay's containers.
 pub async fn list(member: &Endpoint, bay: &str) -> Result<Vec<Wanted>, Error> {
     let request = Request::get(format!("/v1/containers?bay_ident={bay}"));
     let reply = member.ask(&request, Duration::from_secs(15)).await?;
-    let rows = reply.body.get("containers").and_then(Value::as_array).ok_or_else(|| Error::Answer {
-        member: member.name.to_string(),
-        request: request.path.clone(),
-        reason: reply.body.to_string(),
-    })?;
-    Ok(rows.iter().map(|row| Wanted { uuid: text(row, "uuid"), status: text(row, "status") }).collect())
-}
-
-fn text(row: &Value, key: &str) -> String {
-    row.get(key).and_then(Value::as_str).unwrap_or_default().to_owned()
+    let rows = reply.body["containers"].as_array().ok_or_else(|| member.unexpected(&request, reply.body.to_string()))?;
+    Ok(rows.iter().map(|row| Wanted { uuid: text(row, "uuid").to_owned(), status: text(row, "status").to_owned() }).collect())
 }

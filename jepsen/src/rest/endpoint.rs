@@ -1,11 +1,17 @@
 //! One member's REST address, and one attempt at a request.
 
-use std::{sync::Arc, time::Duration};
+use std::{fmt, sync::Arc, time::Duration};
 
 use reqwest::{Client, Method, Response, header::HeaderMap};
+use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::Value;
 
 use crate::Error;
+
+/// The most objects that the product puts on one page.
+const PAGE: usize = 1000;
+/// Time limit for one page.
+const PAGE_LIMIT: Duration = Duration::from_secs(15);
 
 /// A request that can be sent again as often as needed.
 #[derive(Clone, Debug)]
@@ -55,8 +61,6 @@ pub struct Reply {
     pub revision: Option<u64>,
     /// `Jeroboam-Replayed`: an earlier attempt had done it; the object is shown as it is now, perhaps changed since.
     pub replayed: bool,
-    /// `Retry-After`.
-    pub retry_after: Option<Duration>,
     /// JSON, or a string when it is not.
     pub body: Value,
     /// The member that responded.
@@ -72,6 +76,15 @@ pub enum Attempt {
     Unreachable(String),
     /// The request may have been received and may have had its effect.
     Lost(String),
+}
+
+impl fmt::Display for Attempt {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Answered(reply) => write!(formatter, "{} {}", reply.status, reply.body),
+            Self::Unreachable(reason) | Self::Lost(reason) => formatter.write_str(reason),
+        }
+    }
 }
 
 /// One member as a client sees it.
@@ -129,7 +142,7 @@ impl Endpoint {
                 index: number(&headers, "jeroboam-index"),
                 revision: number(&headers, "etag"),
                 replayed: headers.contains_key("jeroboam-replayed"),
-                retry_after: number(&headers, "retry-after").map(Duration::from_secs),
+
                 body: serde_json::from_slice(&bytes).unwrap_or_else(|_| Value::String(String::from_utf8_lossy(&bytes).into_owned())),
                 member: Arc::clone(&self.name),
             }),
@@ -139,15 +152,32 @@ impl Endpoint {
 
     /// Makes one attempt and fails unless it returns 2xx. For the harness's own queries, not for workloads.
     pub async fn ask(&self, request: &Request, limit: Duration) -> Result<Reply, Error> {
-        let unreadable = |reason: String| Error::Answer {
-            member: self.name.to_string(),
-            request: format!("{} {}", request.method, request.path),
-            reason,
-        };
         match self.send(request, limit).await {
             Attempt::Answered(reply) if (200..300).contains(&reply.status) => Ok(reply),
-            Attempt::Answered(reply) => Err(unreadable(format!("{} {}", reply.status, reply.body))),
-            Attempt::Unreachable(reason) | Attempt::Lost(reason) => Err(unreadable(reason)),
+            other => Err(self.unexpected(request, other.to_string())),
+        }
+    }
+
+    /// Returns the error for a response that the harness cannot use.
+    pub(super) fn unexpected(&self, request: &Request, reason: String) -> Error {
+        Error::Answer { member: self.name.to_string(), request: format!("{} {}", request.method, request.path), reason }
+    }
+
+    /// Fetches all pages of a collection. Returns the rows, and the lowest log index at which a page was served.
+    pub(super) async fn list<T: DeserializeOwned>(&self, collection: &str) -> Result<(Vec<T>, u64), Error> {
+        let (mut rows, mut served, mut marker) = (Vec::new(), u64::MAX, String::new());
+        loop {
+            let request = Request::get(format!("/v1/{collection}?limit={PAGE}{marker}"));
+            let reply = self.ask(&request, PAGE_LIMIT).await?;
+            let page = &reply.body[collection];
+            rows.extend(
+                Vec::<T>::deserialize(page).map_err(|_| self.unexpected(&request, reply.body.to_string().chars().take(200).collect()))?,
+            );
+            served = served.min(reply.index.unwrap_or(0));
+            let Some(last) = page.as_array().filter(|page| page.len() >= PAGE).and_then(|page| page.last()) else {
+                return Ok((rows, served));
+            };
+            marker = format!("&marker={}", super::cluster::text(last, "uuid"));
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use serde_json::Value;
+use serde::Deserialize;
 
 use super::{Endpoint, Request};
 use crate::Error;
@@ -11,11 +11,14 @@ use crate::Error;
 const LIMIT: Duration = Duration::from_secs(5);
 
 /// One accepted change of a bay or a container. Times are the product's log time in milliseconds.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(default)]
 pub struct Operation {
     /// The operation's uuid.
+    #[serde(rename = "operation")]
     pub id: String,
     /// The bay.
+    #[serde(rename = "cluster")]
     pub bay: String,
     /// The container, if it is about one.
     pub container: Option<String>,
@@ -32,7 +35,8 @@ pub struct Operation {
 }
 
 /// A step.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(default)]
 pub struct Step {
     /// The step's name.
     pub name: String,
@@ -52,37 +56,8 @@ impl Operation {
 
 /// Fetches the retained operations of a bay from one member.
 pub async fn of_bay(member: &Endpoint, bay: &str) -> Result<Vec<Operation>, Error> {
-    let reply = member.ask(&Request::get(format!("/v1/jeroboam/operations?cluster={bay}")), LIMIT).await?;
-    let rows = reply.body.get("operations").and_then(Value::as_array);
-    Ok(rows.into_iter().flatten().map(read).collect())
-}
-
-fn read(row: &Value) -> Operation {
-    let steps = row.get("steps").and_then(Value::as_array).into_iter().flatten();
-    Operation {
-        id: text(row, "operation"),
-        bay: text(row, "cluster"),
-        container: row.get("container").and_then(Value::as_str).map(str::to_owned),
-        kind: text(row, "kind"),
-        state: text(row, "state"),
-        accepted_ms: number(row, "accepted_ms").unwrap_or(0),
-        ended_ms: number(row, "ended_ms"),
-        steps: steps
-            .map(|step| Step {
-                name: text(step, "name"),
-                attempts: number(step, "attempts").unwrap_or(0),
-                begun_ms: number(step, "begun_ms").unwrap_or(0),
-            })
-            .collect(),
-    }
-}
-
-fn text(row: &Value, key: &str) -> String {
-    row.get(key).and_then(Value::as_str).unwrap_or_default().to_owned()
-}
-
-fn number(row: &Value, key: &str) -> Option<u64> {
-    row.get(key).and_then(Value::as_u64)
+    let request = Request::get(format!("/v1/jeroboam/operations?cluster={bay}"));
+    Vec::deserialize(&member.ask(&request, LIMIT).await?.body["operations"]).map_err(|error| member.unexpected(&request, error.to_string()))
 }
 
 #[cfg(test)]
@@ -96,7 +71,7 @@ mod tests {
         let steps = json!([{"name": "container.start", "attempts": 2, "begun_ms": 7}]);
         let row = json!({"operation": "o", "cluster": "b", "container": "c", "kind": "container.start", "state": "OPEN",
             "accepted_ms": 5, "ended_ms": null, "steps": steps});
-        let read = read(&row);
+        let read = Operation::deserialize(&row).unwrap();
         assert!(!read.updates());
         assert!(Operation { kind: "cluster.heal".to_owned(), container: None, ..read.clone() }.updates());
         assert_eq!((read.id.as_str(), read.container.as_deref(), read.ended_ms), ("o", Some("c"), None));

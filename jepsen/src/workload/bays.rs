@@ -6,7 +6,7 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc, Mutex,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
@@ -18,6 +18,7 @@ use super::load::{Load, Stop};
 use crate::{
     RandomSource,
     check::Finding,
+    lock,
     rest::{Answer, ApiClient, Request, bay, bay::Bay, baymodel},
 };
 
@@ -64,13 +65,13 @@ impl Bays {
     /// Returns the expected state of each acknowledged bay, by uuid.
     #[must_use]
     pub fn expected_states(&self) -> BTreeMap<String, ExpectedState> {
-        self.expected_states.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        lock(&self.expected_states).clone()
     }
 
     /// Requests that were refused although nothing was wrong with them.
     #[must_use]
     pub fn refusals(&self) -> Vec<Finding> {
-        self.refusals.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        lock(&self.refusals).clone()
     }
 
     /// Requests without an outcome.
@@ -122,7 +123,7 @@ impl Bays {
 
     /// Sends one request and returns the uuid if it was acknowledged.
     async fn ask(&self, uuid: Option<&str>, request: Request, fate: ExpectedState) -> Option<String> {
-        let mark = |uuid: &str, fate| self.expected_states.lock().unwrap_or_else(PoisonError::into_inner).insert(uuid.to_owned(), fate);
+        let mark = |uuid: &str, fate| lock(&self.expected_states).insert(uuid.to_owned(), fate);
         uuid.map(|uuid| mark(uuid, ExpectedState::Open));
         match self.api_client.send(&request).await {
             Answer::Done(reply) => {
@@ -133,7 +134,7 @@ impl Bays {
             Answer::Refused(reply) => {
                 let words = format!("{} {} was refused: {} {}", request.method, request.path, reply.status, reply.body);
                 let finding = Finding { invariant: "valid requests succeed", words, key: uuid.map(Arc::from), at: None };
-                self.refusals.lock().unwrap_or_else(PoisonError::into_inner).push(finding);
+                lock(&self.refusals).push(finding);
                 None
             }
             Answer::Unknown(_) => {

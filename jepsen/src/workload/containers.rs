@@ -6,7 +6,7 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc, Mutex,
         atomic::{AtomicU64, Ordering},
     },
 };
@@ -18,6 +18,7 @@ use crate::{
     RandomSource,
     check::Finding,
     history::{Draft, Kind, Process, Recorder, Value, Verb},
+    lock,
     rest::{Answer, ApiClient, Request, baymodel, container},
 };
 
@@ -88,7 +89,7 @@ impl Containers {
     /// Returns the expected state of each acknowledged container, by uuid.
     #[must_use]
     pub fn expected_states(&self) -> BTreeMap<String, ExpectedState> {
-        self.expected_states.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        lock(&self.expected_states).clone()
     }
 
     /// Actions acknowledged so far.
@@ -106,7 +107,7 @@ impl Containers {
     /// Actions that were refused although nothing was wrong with them.
     #[must_use]
     pub fn refusals(&self) -> Vec<Finding> {
-        self.refusals.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        lock(&self.refusals).clone()
     }
 
     /// Adds clients to a load.
@@ -154,7 +155,7 @@ impl Containers {
     }
 
     fn fate(&self, uuid: &str, fate: ExpectedState) {
-        self.expected_states.lock().unwrap_or_else(PoisonError::into_inner).insert(uuid.to_owned(), fate);
+        lock(&self.expected_states).insert(uuid.to_owned(), fate);
     }
 
     /// Sends one request and returns the uuid if it was acknowledged.
@@ -191,7 +192,7 @@ impl Containers {
                 let words = format!("{verb:?} was refused: {error}");
                 let key = Some(Arc::clone(&client.name));
                 let finding = Finding { invariant: "valid requests succeed", words, key, at: Some(at) };
-                self.refusals.lock().unwrap_or_else(PoisonError::into_inner).push(finding);
+                lock(&self.refusals).push(finding);
             }
             _ => {}
         }

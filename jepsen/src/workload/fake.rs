@@ -19,7 +19,10 @@ use axum::{
 use serde_json::{Value, json};
 use tokio::{net::TcpListener, task::JoinSet, time::sleep};
 
-use crate::rest::{Endpoint, Roster};
+use crate::{
+    lock,
+    rest::{Endpoint, Roster},
+};
 
 /// The bug, if any, that the fake has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,7 +92,7 @@ impl Fake {
 
     /// Returns the name and uuid of all objects.
     pub(super) fn list(&self) -> Vec<crate::check::sets::Listed> {
-        let world = self.world.lock().unwrap_or_else(PoisonError::into_inner);
+        let world = lock(&self.world);
         let listed = |one: &Object| crate::check::sets::Listed { name: one.name.clone(), uuid: one.uuid.clone() };
         world.objects.iter().map(listed).collect()
     }
@@ -100,9 +103,9 @@ async fn create(State(world): State<Shared>, headers: HeaderMap, Json(body): Jso
 }
 
 async fn write(State(world): State<Shared>, Path(uuid): Path<String>, headers: HeaderMap, Json(body): Json<Value>) -> Response {
-    let torn = world.lock().unwrap_or_else(PoisonError::into_inner).behavior == Behavior::TearsPatches;
+    let torn = lock(&world).behavior == Behavior::TearsPatches;
     if torn {
-        world.lock().unwrap_or_else(PoisonError::into_inner).tear(&uuid, &body);
+        lock(&world).tear(&uuid, &body);
         sleep(Duration::from_millis(3)).await;
     }
     let expect = header(&headers, "if-match").and_then(|text| text.trim_matches('"').parse().ok());
@@ -110,7 +113,7 @@ async fn write(State(world): State<Shared>, Path(uuid): Path<String>, headers: H
 }
 
 async fn read(State(world): State<Shared>, Path(uuid): Path<String>) -> Response {
-    let (status, index, revision, body) = world.lock().unwrap_or_else(PoisonError::into_inner).read(&uuid);
+    let (status, index, revision, body) = lock(&world).read(&uuid);
     // A moment in flight, so that operations overlap.
     sleep(Duration::from_millis(1)).await;
     answer(status, index, revision, body)
@@ -119,7 +122,7 @@ async fn read(State(world): State<Shared>, Path(uuid): Path<String>) -> Response
 /// Applies a change under its idempotency key, delaying every 40th response past the client's limit.
 async fn change(world: &Shared, headers: &HeaderMap, act: impl FnOnce(&mut World) -> (StatusCode, u64, u64, Value)) -> Response {
     let (outcome, late) = {
-        let mut world = world.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut world = lock(&world);
         world.requests += 1;
         let key = header(headers, "idempotency-key").unwrap_or_default().to_owned();
         let known = world.answers.get(&key).cloned().filter(|_| world.behavior != Behavior::ForgetsKeys);

@@ -1,7 +1,7 @@
 //! Takes the samples for [`check::health`](crate::check::health): what a member lists when it reports "healthy".
 
 use std::{
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
@@ -12,6 +12,7 @@ use crate::{
     Clock,
     check::health::Sample,
     cluster::Console,
+    lock,
     rest::{Endpoint, Roster, baymodel},
 };
 
@@ -52,17 +53,17 @@ impl HealthSampler {
     pub async fn sample(&self, member: &Endpoint) {
         let began = self.clock.now();
         if self.console.status(&member.name).await.health() == "healthy"
-            && let Ok(list) = baymodel::list(member, None).await
+            && let Ok(list) = baymodel::list(member).await
         {
             let names = list.into_iter().map(|template| template.name).collect();
             let sample = Sample { member: member.name.to_string(), taken: began..self.clock.now(), names };
-            self.samples.lock().unwrap_or_else(PoisonError::into_inner).push(sample);
+            lock(&self.samples).push(sample);
         }
     }
 
     /// Returns the samples so far.
     #[must_use]
     pub fn samples(&self) -> Vec<Sample> {
-        self.samples.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        lock(&self.samples).clone()
     }
 }

@@ -7,7 +7,7 @@
 use std::{
     collections::HashMap,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc, Mutex,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
@@ -19,6 +19,7 @@ use super::load::{Load, Stop};
 use crate::{
     RandomSource,
     history::{Draft, Kind, Process, Recorder, Value, Verb},
+    lock,
     rest::{Answer, ApiClient, Reply, Roster, baymodel},
 };
 
@@ -117,8 +118,8 @@ impl Registers {
 
     /// Returns the register in a slot, replacing it if it has reached its operation limit.
     async fn take(&self, client: &mut Client, slots: &RegisterSlots, place: usize) -> Option<Register> {
-        let lock = |place: usize| slots.get(place).map(|slot| slot.lock().unwrap_or_else(PoisonError::into_inner));
-        let held = lock(place)?.clone();
+        let slot = slots.get(place)?;
+        let held = lock(slot).clone();
         if let Some(register) = held
             && register.used.fetch_add(1, Ordering::Relaxed) < LIFETIME
         {
@@ -126,7 +127,7 @@ impl Registers {
         }
         // Several clients may come here at once; the last one's register stays, each of them is a valid history.
         let register = self.create(client).await?;
-        *lock(place)? = Some(register.clone());
+        *lock(slot) = Some(register.clone());
         Some(register)
     }
 
@@ -142,13 +143,13 @@ impl Registers {
         };
         self.complete(client, begin, answer);
         let register = Register { key, uuid: uuid?, used: Arc::default() };
-        self.all.lock().unwrap_or_else(PoisonError::into_inner).push(register.clone());
+        lock(&self.all).push(register.clone());
         Some(register)
     }
 
     /// Reads every register once more from each member, to expose lost writes. Returns the number of completed reads.
     pub async fn read_all(&self, rng: &RandomSource) -> u64 {
-        let all = self.all.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let all = lock(&self.all).clone();
         let mut answered = 0;
         for member in self.api_client.roster().all() {
             let roster = Roster::default();
@@ -174,7 +175,7 @@ impl Registers {
     /// Returns the number of registers created so far.
     #[must_use]
     pub fn made(&self) -> u64 {
-        self.all.lock().unwrap_or_else(PoisonError::into_inner).len() as u64
+        lock(&self.all).len() as u64
     }
 
     async fn operate(&self, client: &mut Client, register: &Register) {

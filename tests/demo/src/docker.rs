@@ -1,8 +1,8 @@
 //! Queries Docker through its CLI, independently of the members.
 
-use std::{process::Stdio, time::Duration};
+use std::{path::Path, time::Duration};
 
-use tokio::{process::Command, time::timeout};
+use testkit::process::run;
 
 use crate::Failure;
 
@@ -11,13 +11,7 @@ pub(crate) const LABEL: &str = "jeroboam.cluster";
 
 /// Runs `docker …` and returns its output.
 pub(crate) async fn docker(arguments: &[&str]) -> Result<String, Failure> {
-    let failed = |why: &dyn std::fmt::Display| format!("docker {}: {why}", arguments.join(" "));
-    let run = Command::new("docker").args(arguments).stdin(Stdio::null()).kill_on_drop(true).output();
-    let output = timeout(Duration::from_secs(30), run).await.map_err(|_| failed(&"timed out"))?.map_err(|error| failed(&error))?;
-    if output.status.success() {
-        return Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned());
-    }
-    Err(failed(&String::from_utf8_lossy(&output.stderr).trim()))
+    Ok(run(Path::new("docker"), arguments, Duration::from_secs(30)).await.map_err(|error| error.to_string())?.trim().to_owned())
 }
 
 /// Containers of one bay, running or not: one line each.

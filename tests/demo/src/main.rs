@@ -14,25 +14,24 @@ mod members;
 mod rest;
 mod stream;
 
-use std::{path::PathBuf, process::ExitCode, time::Instant};
+use std::{
+    path::{Path, PathBuf},
+    process::ExitCode,
+    time::Instant,
+};
 
 /// An error message that ends the run.
 pub(crate) type Failure = String;
 
-fn main() -> ExitCode {
+#[tokio::main(worker_threads = 2)]
+async fn main() -> ExitCode {
     let Some(directory) = std::env::args_os().nth(1).map(PathBuf::from) else {
         eprintln!("usage: demo DIRECTORY   (a new directory for the members; `make demo` runs this)");
         return ExitCode::from(2);
     };
-    let runtime = match tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build() {
-        Ok(runtime) => runtime,
-        Err(error) => {
-            eprintln!("demo: FAIL cannot start the async runtime: {error}");
-            return ExitCode::FAILURE;
-        }
-    };
+
     let started = Instant::now();
-    match runtime.block_on(tell(directory.clone())) {
+    match tell(&directory).await {
         Ok(summary) => {
             println!("\ndemo: PASS {summary} ({:.0} s)", started.elapsed().as_secs_f64());
             ExitCode::SUCCESS
@@ -45,8 +44,8 @@ fn main() -> ExitCode {
 }
 
 /// Runs all chapters, and removes the demo's members and containers whatever the result.
-async fn tell(directory: PathBuf) -> Result<String, Failure> {
-    let mut demo = chapters::Demo::new(directory);
+async fn tell(directory: &Path) -> Result<String, Failure> {
+    let mut demo = chapters::Demo::new(directory).await?;
     let told = tokio::select! {
         told = chapters::tell(&mut demo) => told,
         _ = tokio::signal::ctrl_c() => Err("interrupted".to_owned()),

@@ -2,12 +2,7 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
-use http_body_util::{BodyExt as _, Full};
-use hyper_util::{
-    client::legacy::{Client, connect::HttpConnector},
-    rt::TokioExecutor,
-};
+use reqwest::{Client, Method};
 use serde_json::Value;
 
 use crate::Failure;
@@ -18,7 +13,7 @@ pub(crate) const TOKEN: &str = "demo-token";
 /// A client of all members.
 #[derive(Clone)]
 pub(crate) struct Rest {
-    client: Client<HttpConnector, Full<Bytes>>,
+    client: Client,
 }
 
 /// A response.
@@ -39,37 +34,25 @@ pub(crate) struct RestRequest<'a> {
 }
 
 impl Rest {
-    pub(crate) fn new() -> Self {
-        let mut connector = HttpConnector::new();
-        connector.set_nodelay(true);
-        connector.set_connect_timeout(Some(Duration::from_secs(1)));
-        Self { client: Client::builder(TokioExecutor::new()).pool_idle_timeout(Duration::from_secs(5)).build(connector) }
+    pub(crate) fn new() -> Result<Self, Failure> {
+        let builder = Client::builder().no_proxy().connect_timeout(Duration::from_secs(1)).pool_idle_timeout(Duration::from_secs(5));
+        Ok(Self { client: builder.build().map_err(|error| format!("failed to build the HTTP client: {error}"))? })
     }
 
     /// Sends a request to one member and waits up to `limit` for the response.
     pub(crate) async fn ask(&self, address: &str, ask: &RestRequest<'_>, limit: Duration) -> Result<Answer, Failure> {
         let failed = |error: &dyn std::fmt::Display| format!("{} {} at {address}: {error}", ask.method, ask.path);
-        let mut request = http::Request::builder()
-            .method(ask.method)
-            .uri(format!("http://{address}{}", ask.path))
-            .header("x-auth-token", TOKEN)
-            .header("accept", "application/json");
+        let method: Method = ask.method.parse().map_err(|error| failed(&error))?;
+        let mut request = self.client.request(method, format!("http://{address}{}", ask.path)).header("x-auth-token", TOKEN).timeout(limit);
         if let Some(key) = ask.key {
             request = request.header("idempotency-key", key);
         }
-        let body = ask.body.map(Value::to_string);
-        if body.is_some() {
-            request = request.header("content-type", "application/json");
+        if let Some(body) = ask.body {
+            request = request.json(body);
         }
-        let request = request.body(Full::from(body.unwrap_or_default())).map_err(|error| failed(&error))?;
-        let exchange = async {
-            let answer = self.client.request(request).await.map_err(|error| failed(&error))?;
-            let status = answer.status().as_u16();
-            let bytes = answer.into_body().collect().await.map_err(|error| failed(&error))?.to_bytes();
-            let text = || Value::String(String::from_utf8_lossy(&bytes).into_owned());
-            Ok(Answer { status, body: serde_json::from_slice(&bytes).unwrap_or_else(|_| text()) })
-        };
-        tokio::time::timeout(limit, exchange).await.map_err(|_| failed(&format!("no response within {limit:?}")))?
+        let response = request.header("accept", "application/json").send().await.map_err(|error| failed(&error))?;
+        let (status, text) = (response.status().as_u16(), response.text().await.map_err(|error| failed(&error))?);
+        Ok(Answer { status, body: serde_json::from_str(&text).unwrap_or(Value::String(text)) })
     }
 
     /// Like [`Self::ask`], but fails unless the status is 2xx.

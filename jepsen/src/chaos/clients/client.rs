@@ -23,62 +23,24 @@ enum Start {
     Ours(&'static str),
 }
 
+/// Describes a client whose commands are in the directory of its name.
+macro_rules! client {
+    ($name:literal, $start:expr) => {
+        Client { name: $name, commands: include_str!(concat!("../../../clients/", $name, "/commands")), old_keystone: false, start: $start }
+    };
+}
+
 /// All clients, oldest first.
 pub(super) const CLIENTS: &[Client] = &[
-    Client {
-        name: "magnum-0.2.1",
-        commands: include_str!("../../../clients/magnum-0.2.1/commands"),
-        old_keystone: false,
-        start: Start::Ours("launch.py"),
-    },
-    Client {
-        name: "magnum-1.1.0",
-        commands: include_str!("../../../clients/magnum-1.1.0/commands"),
-        old_keystone: true,
-        start: Start::Ours("launch.py"),
-    },
-    Client {
-        name: "magnum-2.0.0",
-        commands: include_str!("../../../clients/magnum-2.0.0/commands"),
-        old_keystone: false,
-        start: Start::Ours("launch.py"),
-    },
-    Client {
-        name: "magnum-2.3.1",
-        commands: include_str!("../../../clients/magnum-2.3.1/commands"),
-        old_keystone: false,
-        start: Start::Installed("magnum"),
-    },
-    Client {
-        name: "magnum-2.17.0",
-        commands: include_str!("../../../clients/magnum-2.17.0/commands"),
-        old_keystone: false,
-        start: Start::Installed("magnum"),
-    },
-    Client {
-        name: "openstack-4.9.0",
-        commands: include_str!("../../../clients/openstack-4.9.0/commands"),
-        old_keystone: false,
-        start: Start::Installed("openstack"),
-    },
-    Client {
-        name: "openstack-5.0.0",
-        commands: include_str!("../../../clients/openstack-5.0.0/commands"),
-        old_keystone: false,
-        start: Start::Installed("openstack"),
-    },
-    Client {
-        name: "sdk-4.22.0",
-        commands: include_str!("../../../clients/sdk-4.22.0/commands"),
-        old_keystone: false,
-        start: Start::Ours("sdk.py"),
-    },
-    Client {
-        name: "ansible-12.3.0",
-        commands: include_str!("../../../clients/ansible-12.3.0/commands"),
-        old_keystone: false,
-        start: Start::Installed("ansible"),
-    },
+    client!("magnum-0.2.1", Start::Ours("launch.py")),
+    Client { old_keystone: true, ..client!("magnum-1.1.0", Start::Ours("launch.py")) },
+    client!("magnum-2.0.0", Start::Ours("launch.py")),
+    client!("magnum-2.3.1", Start::Installed("magnum")),
+    client!("magnum-2.17.0", Start::Installed("magnum")),
+    client!("openstack-4.9.0", Start::Installed("openstack")),
+    client!("openstack-5.0.0", Start::Installed("openstack")),
+    client!("sdk-4.22.0", Start::Ours("sdk.py")),
+    client!("ansible-12.3.0", Start::Installed("ansible")),
 ];
 
 impl Client {
@@ -87,7 +49,7 @@ impl Client {
         let programs = self.programs(installed);
         match self.start {
             Start::Installed(name) => (programs.join(name), Vec::new()),
-            Start::Ours(file) => (programs.join("python"), vec![testkit::checkout("jepsen/clients").join(file).display().to_string()]),
+            Start::Ours(file) => (programs.join("python"), vec![ours(file).display().to_string()]),
         }
     }
 

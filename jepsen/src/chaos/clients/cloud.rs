@@ -6,11 +6,10 @@ use std::{collections::BTreeMap, path::Path, time::Duration};
 
 use reqwest::{Client as Http, Method};
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep};
 
 use super::client::ours;
 use crate::{
-    Error, RandomSource,
+    Error, RandomSource, Wait,
     process::{Program, free_port},
 };
 
@@ -137,12 +136,9 @@ impl Cloud {
         let mut program = Program::new("keystone-v2", Path::new("python3"), arguments, directory.join("keystone-v2.log"));
         program.start()?;
         let url = format!("http://127.0.0.1:{port}/v2.0");
-        let began = Instant::now();
-        while self.http.get(&url).send().await.is_err() {
-            if program.unexpected_exit().is_some() || began.elapsed() > START {
-                return Err(Error::Setup(format!("the Keystone proxy does not respond: {}", program.last_line())));
-            }
-            sleep(Duration::from_millis(100)).await;
+        let up = async || Ok(self.http.get(&url).send().await.is_ok() || program.unexpected_exit().is_some());
+        if !Wait::every_ms(100, START).holds(up).await? || program.unexpected_exit().is_some() {
+            return Err(Error::Setup(format!("the Keystone proxy does not respond: {}", program.last_line())));
         }
         Ok((program, url))
     }

@@ -9,7 +9,7 @@ use super::{
     verdict::{self, comparable, last, otherwise, refused},
 };
 use crate::{
-    Error,
+    Error, files,
     report::{Summary, Table},
 };
 
@@ -36,21 +36,16 @@ pub(super) fn judge(all: &[ClientResults], directory: &Path, summary: &mut Summa
     let mut long = Table::new("All commands", &["client", "command", "baseline", "under kills"]);
     for told in all {
         let counts = one(told, &mut long, summary);
-        keep(&directory.join(told.client.name).join("healthy.txt"), &screen(&told.steps, &told.healthy))?;
-        keep(&directory.join(told.client.name).join("dying.txt"), &screen(&told.steps, &told.dying))?;
+        files::write(&directory.join(told.client.name).join("healthy.txt"), &screen(&told.steps, &told.healthy))?;
+        files::write(&directory.join(told.client.name).join("dying.txt"), &screen(&told.steps, &told.dying))?;
         let longest = told.dying.iter().map(|ended| ended.took.as_secs()).max().unwrap_or(0);
         let Counts { all, refused, otherwise } = counts;
-        let cells = [all, all - refused, refused, all - otherwise, otherwise, longest].map(|count| count.to_string());
-        short.row(&[told.client.name.to_owned()].into_iter().chain(cells).collect::<Vec<_>>());
+        short.values(&[&told.client.name, &all, &(all - refused), &refused, &(all - otherwise), &otherwise, &longest]);
     }
-    keep(&directory.join("clients.md"), &long.to_string())?;
+    files::write(&directory.join("clients.md"), &long.to_string())?;
     summary.table(long);
     summary.table(short);
     Ok(())
-}
-
-fn keep(path: &Path, text: &str) -> Result<(), Error> {
-    std::fs::write(path, text).map_err(Error::file("write", path))
 }
 
 /// Formats the transcript of a client's commands.

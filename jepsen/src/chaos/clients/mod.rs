@@ -35,27 +35,30 @@ use self::{
     judge::ClientResults,
     shell::{Ended, Shell},
 };
-use super::{Harness, Options, balancer, outside};
+use super::{Harness, Options, outside};
 use crate::{
     Error,
     backend::{Backend, Journal, Script},
     check::coverage::Coverage,
     docker,
-    nemesis::{Fault, Target},
+    nemesis::Target,
     process::{Balancer, Program},
     report::{Progress, Summary},
     rest::{Endpoint, Request, baymodel},
 };
 
 /// The size of the campaign.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, clap::Args)]
 pub struct Plan {
-    /// Only these clients; empty: all.
+    /// Only this client; may be repeated
+    #[arg(long, value_parser = names())]
     pub only: Vec<String>,
-    /// The interval between kills.
-    pub pause: Duration,
-    /// Clients that type at the same time.
+    /// Clients to run concurrently
+    #[arg(long, default_value_t = 3)]
     pub together: usize,
+    /// The interval between kills.
+    #[arg(skip = Duration::from_secs(20))]
+    pub pause: Duration,
 }
 
 /// The prerequisites: a Keystone, the installed clients and, for clients with pod commands, a Kubernetes.
@@ -146,8 +149,7 @@ async fn on(
     (cloud, prerequisites): (&Cloud, &Prerequisites),
     plan: &Plan,
 ) -> Result<Summary, Error> {
-    let members: Vec<String> = harness.cluster.members().iter().map(|member| member.address().to_owned()).collect();
-    let balancer = Balancer::start(&harness.directory, &members)?;
+    let (balancer, _) = harness.start_balancer().await?;
     cloud.publish(balancer.url()).await?;
     let (shells, _doorway) = open(clients, cloud, prerequisites, &balancer, &harness.directory).await?;
     let mut summary = Summary::default();
@@ -207,7 +209,7 @@ async fn open(
 ) -> Result<(Vec<Arc<Shell>>, Option<Program>), Error> {
     let doorway = if clients.iter().any(|client| client.old_keystone) { Some(cloud.doorway(directory).await?) } else { None };
     let administrator = Endpoint::new("haproxy", balancer.url(), cloud.administrator())?;
-    balancer::up(&administrator).await?;
+
     let mut templates = Vec::new();
     for (name, image) in TEMPLATES {
         templates.push(publish(&administrator, name, image, ("swarm", "heat")).await?);
@@ -326,9 +328,7 @@ async fn kill(harness: &mut Harness, plan: &Plan, busy: &InFlight, over: &Atomic
         };
         kills.busy += u64::from(busy.load(Ordering::Relaxed) > 0);
         kills.all += 1;
-        Fault::Kill.install(&mut harness.cluster, &victim, &harness.recorder)?;
-        sleep(plan.pause / 2).await;
-        Fault::Kill.heal(&mut harness.cluster, &victim, &harness.recorder).await?;
+        harness.kill_for(&victim, plan.pause / 2).await?;
         harness.cluster.settled(SETTLE_LIMIT).await?;
     }
     Ok(kills)

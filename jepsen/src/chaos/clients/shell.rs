@@ -135,8 +135,7 @@ impl Shell {
                 Attempt::Answered(reply) if reply.status == 200 && !gone && rests(&reply.body) => {
                     return Ended { code: Some(0), out: status(&reply.body).to_owned(), ..Ended::default() };
                 }
-                Attempt::Answered(reply) => format!("{} {}", reply.status, reply.body),
-                Attempt::Unreachable(reason) | Attempt::Lost(reason) => reason,
+                other => other.to_string(),
             };
             sleep(POLL_INTERVAL).await;
         }

@@ -15,14 +15,15 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout};
 
 use super::{
-    cli_name,
     run::{FaultRun, RunSettings},
     scenario::Scenario,
-    seeded, write,
+    seeded,
 };
 use crate::{
     Error, Verdict,
     chaos::Options,
+    cli_name,
+    files::write,
     nemesis::spec::FaultKind,
     report::{
         Summary,

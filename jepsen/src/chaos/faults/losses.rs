@@ -70,7 +70,7 @@ async fn sample_all(run: &FaultRun) {
 async fn lists(run: &FaultRun, recovered: bool, other: &[&str]) -> Result<BTreeMap<String, Vec<Listed>>, Error> {
     let members = run.harness.api_client.roster().all();
     let mut lists = BTreeMap::new();
-    for (member, list) in members.iter().zip(join_all(members.iter().map(|member| baymodel::list(member, None))).await) {
+    for (member, list) in members.iter().zip(join_all(members.iter().map(baymodel::list)).await) {
         match list {
             Ok(mut list) => {
                 list.retain(|one| !one.name.starts_with(UNRECORDED) && !other.iter().any(|prefix| one.name.starts_with(prefix)));

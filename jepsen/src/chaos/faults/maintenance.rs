@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use super::{log_time::KeyProbe, recovery::names_a_problem, run::FaultRun};
 use crate::{
-    Error,
+    Error, Wait,
     cluster::Joins,
     nemesis::{
         procedure::{Change, Maintenance},
@@ -24,7 +24,6 @@ const JOINT_ENDS_WITHIN: Duration = Duration::from_secs(15);
 const DOWNTIME: Duration = Duration::from_millis(700);
 /// The limit for a member with a used token to give up.
 pub(super) const REFUSED_WITHIN: Duration = Duration::from_secs(20);
-const POLL: Duration = Duration::from_millis(10);
 
 /// Carries out a maintenance and records it as a fault.
 pub(super) async fn perform(run: &mut FaultRun, maintenance: Maintenance) -> Result<(), Error> {
@@ -91,16 +90,10 @@ async fn interrupt_change(run: &mut FaultRun, change: Change, leader: &str, foll
 
 /// Waits until some member is in a joint configuration, or until none is. Returns whether that happened within the limit.
 async fn await_joint(members: &[Endpoint], wanted: bool, limit: Duration) -> bool {
-    let started = Instant::now();
-    loop {
-        let statuses = join_all(members.iter().map(admin::status)).await;
-        // A member that does not respond proves neither.
-        let joint = statuses.iter().any(|status| status.as_ref().map_or(!wanted, |status| status.changing));
-        if joint == wanted || started.elapsed() >= limit {
-            return joint == wanted;
-        }
-        sleep(POLL).await;
-    }
+    // A member that does not respond proves neither.
+    let joint =
+        async || join_all(members.iter().map(admin::status)).await.iter().any(|one| one.as_ref().map_or(!wanted, |one| one.changing));
+    Wait::every_ms(10, limit).holds(async || Ok(joint().await == wanted)).await.unwrap_or(false)
 }
 
 /// The new member's clock stays wrong until all faults are healed.
@@ -117,10 +110,7 @@ async fn reuse_token(run: &mut FaultRun, follower: &str) -> Result<String, Error
     let host = run.injector.testbed.add_host().await?;
     let mut clone = run.harness.cluster.duplicate(follower, host)?;
     clone.spawn(&[])?;
-    let started = Instant::now();
-    while clone.program.is_running() && started.elapsed() < REFUSED_WITHIN && !admin::is_ready(&clone.endpoint).await {
-        sleep(5 * POLL).await;
-    }
+    Wait::every_ms(50, REFUSED_WITHIN).holds(async || Ok(!clone.program.is_running() || admin::is_ready(&clone.endpoint).await)).await?;
     let (code, message) = (clone.program.unexpected_exit().and_then(|status| status.code()), clone.program.last_line());
     if code.is_none_or(|code| code == 0) || !names_a_problem(&message) {
         run.summary.finding(format!("a second host with the used token of {follower} did not exit with a clear error: {message}"));

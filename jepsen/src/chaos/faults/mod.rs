@@ -14,7 +14,7 @@ mod run;
 mod scenario;
 mod seeded;
 
-use std::{collections::BTreeMap, fs, ops::Range, path::Path, str::FromStr};
+use std::{collections::BTreeMap, ops::Range, str::FromStr};
 
 use clap::{Args, ValueEnum};
 use futures::{StreamExt, stream};
@@ -27,6 +27,7 @@ use super::Options;
 use crate::{
     Error, Verdict,
     check::coverage::Coverage,
+    files,
     nemesis::spec::FaultKind,
     report::{
         Progress, Summary, Table,
@@ -154,7 +155,7 @@ async fn supervise(title: &str, options: &Options, jobs: Vec<Job>, parallel: u8)
         progress.say(&format!("{}: {} after {:.0} s", result.name, result.verdict, result.seconds));
         by_position.insert(position, result);
         results = by_position.values().cloned().collect();
-        write(&index, &html::index_page(title, &results))?;
+        files::write(&index, &html::index_page(title, &results))?;
     }
     let mut summary = Summary::default();
     for result in &results {
@@ -172,15 +173,6 @@ async fn supervise(title: &str, options: &Options, jobs: Vec<Job>, parallel: u8)
     }
     summary.note(format!("reports: {}", index.display()));
     Ok((results, summary))
-}
-
-fn write(path: &Path, content: &str) -> Result<(), Error> {
-    fs::write(path, content).map_err(Error::file("write", path))
-}
-
-/// The name of a value on the command line.
-fn cli_name(value: &impl ValueEnum) -> String {
-    value.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -16,25 +16,27 @@ use std::{
 
 use reqwest::Method;
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep};
 
 use self::report::Report;
 use super::{Harness, Options};
 use crate::{
-    Error,
+    Error, Wait,
     backend::{Journal, Script},
     check::coverage::Coverage,
+    files,
     process::Program,
     report::{Progress, Summary, Table},
     rest::{Endpoint, Reply, Request},
 };
 
 /// The size of the campaign.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, clap::Args)]
 pub struct Plan {
-    /// Requests at least, by all roles together.
+    /// Minimum number of requests
+    #[arg(long, default_value_t = 100_000)]
     pub requests: u64,
-    /// The program.
+    /// The schemathesis executable; `cargo xtask fuzz` installs it
+    #[arg(long, value_name = "FILE")]
     pub schemathesis: PathBuf,
 }
 
@@ -79,11 +81,8 @@ const VICTIM: &str = "fuzz-victim-token";
 /// Runs the campaign.
 pub async fn run(options: &Options, plan: &Plan) -> Result<Summary, Error> {
     let directory = options.directory.join("fuzz");
-    std::fs::create_dir_all(&directory).map_err(Error::file("create", &directory))?;
-    let (tokens, hooks) = (directory.join("fuzz-tokens.toml"), directory.join("fuzz_hooks.py"));
-    std::fs::write(&tokens, tokens_of_all()).map_err(Error::file("write", &tokens))?;
-    std::fs::write(&hooks, HOOKS).map_err(Error::file("write", &hooks))?;
-    let tokens = tokens.display().to_string();
+    let tokens = files::write(&directory.join("fuzz-tokens.toml"), &tokens_of_all())?;
+    let hooks = files::write(&directory.join("fuzz_hooks.py"), HOOKS)?;
     let tuning = [
         ("api.tokens", tokens.as_str()),
         // Generated requests often wait for an index that never comes, so keep that wait short.
@@ -130,9 +129,7 @@ pub async fn run(options: &Options, plan: &Plan) -> Result<Summary, Error> {
 }
 
 fn tokens_of_all() -> String {
-    let line = |token: &str, project: &str, role: &str| {
-        format!("[[token]]\ntoken = {token:?}\nproject_id = {project:?}\nuser_id = {role:?}\nroles = [{role:?}]\n\n")
-    };
+    let line = |token, project, role| testkit::group::Token::new(token, project, role, role).toml();
     let roles = ROLES.iter().map(|role| line(role.token, if role.all { "operators" } else { "fuzz" }, role.name));
     // The final checks use the harness's own token.
     roles.chain([line(VICTIM, "victim", "member"), line(crate::cluster::TOKEN, "chaos", "admin")]).collect()
@@ -148,7 +145,7 @@ struct Fuzz<'a> {
     options: &'a Options,
     plan: &'a Plan,
     directory: &'a Path,
-    hooks: &'a Path,
+    hooks: &'a str,
     bases: &'a [String],
     canary: &'a str,
 }
@@ -182,7 +179,7 @@ impl Fuzz<'_> {
     async fn round(&self, role: Role, (round, base): (u64, &str), report: &Path) -> Result<(), Error> {
         let arguments = arguments(role, base, self.options.seed.wrapping_add(round) % 1_000_000_007);
         let mut program = Program::new("schemathesis", &self.plan.schemathesis, arguments, self.log(role))
-            .with_environment("SCHEMATHESIS_HOOKS", &self.hooks.display().to_string())
+            .with_environment("SCHEMATHESIS_HOOKS", self.hooks)
             .with_environment("FUZZ_REPORT", &report.display().to_string())
             .with_environment("FUZZ_ROLE", role.name)
             .with_environment("FUZZ_SLOW_S", &SLOW.as_secs().to_string())
@@ -198,59 +195,20 @@ impl Fuzz<'_> {
 }
 
 fn arguments(role: Role, base: &str, seed: u64) -> Vec<String> {
-    let document = format!("{base}/openapi.json");
-    let (token, seed, time) = (format!("X-Auth-Token: {}", role.token), seed.to_string(), ROUND.as_secs().to_string());
-    let timeout = (SLOW * 2).as_secs().to_string();
-    let all = [
-        "run",
-        &document,
-        "--url",
-        base,
-        "--header",
-        &token,
-        "--seed",
-        &seed,
-        "--max-time",
-        &time,
-        "--request-timeout",
-        &timeout,
-        "--workers",
-        "1",
-        "--mode",
-        "all",
-        "--phases",
-        "examples,coverage,fuzzing,stateful",
-        "--checks",
-        CHECKS,
-        "--max-redirects",
-        "0",
-        "--exclude-path-regex",
-        LEFT_OUT,
-        // Do not generate tokens, so that requests keep the given role.
-        "--generation-with-security-parameters",
-        "false",
-        "--generation-database",
-        "none",
-        "--suppress-health-check",
-        "all",
-        "--continue-on-failure",
-        "--no-shrink",
-        "--no-color",
-        "--warnings",
-        "off",
-    ];
-    all.iter().map(|argument| (*argument).to_owned()).collect()
+    let (time, timeout) = (ROUND.as_secs(), (SLOW * 2).as_secs());
+    // Without generated security parameters, requests keep the given role.
+    let line = format!(
+        "run {base}/openapi.json --url {base} --seed {seed} --max-time {time} --request-timeout {timeout} --workers 1 --mode all
+         --phases examples,coverage,fuzzing,stateful --checks {CHECKS} --max-redirects 0 --exclude-path-regex {LEFT_OUT}
+         --generation-with-security-parameters false --generation-database none --suppress-health-check all
+         --continue-on-failure --no-shrink --no-color --warnings off --header"
+    );
+    line.split_whitespace().map(str::to_owned).chain([format!("X-Auth-Token: {}", role.token)]).collect()
 }
 
 /// Retries a request with its idempotency key until it gets a 2xx, since members may be briefly busy.
 async fn patiently(endpoint: &Endpoint, request: &Request) -> Result<Reply, Error> {
-    let began = Instant::now();
-    loop {
-        match endpoint.ask(request, ASK).await {
-            Err(_) if began.elapsed() < ASK => sleep(Duration::from_millis(200)).await,
-            answered => return answered,
-        }
-    }
+    Wait::every_ms(200, ASK).last(async || Ok(endpoint.ask(request, ASK).await), Result::is_ok).await?
 }
 
 /// Objects of another tenant that hold the word wherever a word fits; their paths, as they are shown.
@@ -266,13 +224,8 @@ async fn plant(victim: &Endpoint, canary: &str, harness: &mut Harness) -> Result
     let template = make("/v1/baymodels", template).await?;
     let bay = make("/v1/bays", json!({ "name": canary, "baymodel_id": canary, "discovery_url": canary })).await?;
     let node = make("/v1/nodes", json!({ "type": canary, "image_id": canary })).await?;
-    let began = Instant::now();
-    while patiently(victim, &Request::get(bay.as_str())).await?.body["status"] != "CREATE_COMPLETE" {
-        if began.elapsed() > MADE {
-            return Err(Error::late("the other tenant's bay to be created", MADE));
-        }
-        sleep(Duration::from_millis(100)).await;
-    }
+    let created = async || Ok(patiently(victim, &Request::get(bay.as_str())).await?.body["status"] == "CREATE_COMPLETE");
+    Wait::every_ms(100, MADE).until("the other tenant's bay to be created", created).await?;
     let container = json!({ "name": canary, "image": canary, "bay_uuid": canary, "command": canary, "environment": { canary: canary } });
     let container = make("/v1/containers", container).await?;
     let mut planted = Vec::new();

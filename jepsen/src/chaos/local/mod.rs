@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep};
 use self::user::User;
 use super::{Harness, Options, failover::made};
 use crate::{
-    Error,
+    Error, Wait,
     check::coverage::Coverage,
     docker,
     report::{Progress, Summary, Table},
@@ -25,7 +25,7 @@ use crate::{
 const PHASES: u64 = 7;
 /// Time limit for any step. A control plane starts slowly on a busy machine.
 const WORK: Duration = Duration::from_secs(600);
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const POLL_MS: u64 = 500;
 /// The address of the service.
 const SERVICE: &str = "10.254.0.80";
 const PODS: &str = "namespaces/default/pods";
@@ -61,9 +61,7 @@ pub async fn run(options: &Options, image: &str) -> Result<Summary, Error> {
     summary.table(table);
     summary.add("local", outcome.map(|()| Summary::default()));
     summary.coverage("local", Coverage::default().with("phases", phases, PHASES).with("requests served during the rotation", served, 1));
-    harness.final_checks(&mut summary).await?;
-    harness.cluster.stop().await?;
-    Ok(summary)
+    harness.finish(None, summary).await
 }
 
 impl Run<'_> {
@@ -215,7 +213,7 @@ async fn ask_until_new(user: &User, master: &str) -> Vec<bool> {
             return asked;
         }
         asked.push(served);
-        sleep(POLL_INTERVAL).await;
+        sleep(Duration::from_millis(POLL_MS)).await;
     }
 }
 
@@ -226,12 +224,5 @@ async fn is_in_rotation_phase(machine: &str, phase: &str) -> bool {
 
 /// Polls a condition, retrying after errors.
 async fn until(what: &str, holds: impl AsyncFn() -> Result<bool, Error>) -> Result<(), Error> {
-    let end = Instant::now() + WORK;
-    while !holds().await.unwrap_or(false) {
-        if Instant::now() > end {
-            return Err(Error::late(what.to_owned(), WORK));
-        }
-        sleep(POLL_INTERVAL).await;
-    }
-    Ok(())
+    Wait::every_ms(POLL_MS, WORK).until(what, async || Ok(holds().await.unwrap_or(false))).await
 }

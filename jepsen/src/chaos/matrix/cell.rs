@@ -3,11 +3,11 @@
 use std::{
     fmt,
     str::FromStr,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
 };
 
 use super::point::{Point, Trigger};
-use crate::RandomSource;
+use crate::{RandomSource, lock};
 
 /// The fault injected at a point.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -146,7 +146,7 @@ impl Outcomes {
 
     /// Notes something about a cell.
     pub fn note(&self, cell: usize, note: impl FnOnce(&mut Outcome)) {
-        if let Some(outcome) = self.0.lock().unwrap_or_else(PoisonError::into_inner).get_mut(cell) {
+        if let Some(outcome) = lock(&self.0).get_mut(cell) {
             note(outcome);
         }
     }
@@ -161,19 +161,19 @@ impl Outcomes {
     /// Returns whether a cell's point was reached.
     #[must_use]
     pub fn reached(&self, cell: usize) -> bool {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(cell).is_some_and(|outcome| outcome.reached)
+        lock(&self.0).get(cell).is_some_and(|outcome| outcome.reached)
     }
 
     /// Returns a copy of all outcomes.
     #[must_use]
     pub fn all(&self) -> Vec<Outcome> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        lock(&self.0).clone()
     }
 
     /// Returns the number of cells run and of violations.
     #[must_use]
     pub fn count(&self) -> (u64, u64) {
-        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = lock(&self.0);
         let count = |of: fn(&&Outcome) -> bool| all.iter().filter(of).count() as u64;
         (count(|one| one.tried), count(|one| !one.findings.is_empty()))
     }

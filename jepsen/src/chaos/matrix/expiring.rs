@@ -2,7 +2,7 @@
 
 use std::{
     ops::Range,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
@@ -14,6 +14,7 @@ use tokio::{
 use crate::{
     RandomSource,
     backend::Backend,
+    lock,
     rest::{Answer, ApiClient, bay, baymodel},
 };
 
@@ -81,13 +82,13 @@ impl ExpiringBays {
 
     /// Returns a bay that expires in about a second.
     pub(super) fn nearly_over(&self) -> Option<String> {
-        let made = self.made.lock().unwrap_or_else(PoisonError::into_inner);
+        let made = lock(&self.made);
         made.iter().find(|one| NEARLY.contains(&one.accepted.elapsed())).map(|one| one.bay.clone())
     }
 
     /// Returns the bays that must have expired by now.
     pub(super) fn overdue(&self) -> Vec<ExpiringBay> {
-        let made = self.made.lock().unwrap_or_else(PoisonError::into_inner);
+        let made = lock(&self.made);
         made.iter().filter(|one| one.accepted.elapsed() > LEAD).cloned().collect()
     }
 
@@ -105,7 +106,7 @@ impl Creator {
             if let Answer::Done(reply) = self.api_client.send(&request).await {
                 let bay = baymodel::uuid(&reply).unwrap_or_default().to_owned();
                 self.backend.hold(&bay);
-                self.made.lock().unwrap_or_else(PoisonError::into_inner).push(ExpiringBay { bay, accepted: Instant::now() });
+                lock(&self.made).push(ExpiringBay { bay, accepted: Instant::now() });
             }
             sleep(EVERY).await;
         }

@@ -12,7 +12,7 @@ use super::{
     runner::{CellRunner, KEPT},
 };
 use crate::{
-    Error,
+    Error, Wait,
     rest::{Endpoint, admin, baymodel},
 };
 
@@ -30,6 +30,9 @@ const SWEPT: Duration = Duration::from_secs(30);
 const MISSED: usize = 260;
 /// Entries after which a purge is certain, however few there were before.
 const PURGED: usize = KEPT + 20;
+
+/// A lifecycle that pauses while its container runs.
+type Held = Option<(LifecycleHandle, lifecycle::LifecycleState)>;
 
 impl CellRunner {
     /// Runs a cell and records its violations.
@@ -149,8 +152,7 @@ impl CellRunner {
     async fn owner_of_the_next_to_expire(&mut self) -> Result<Option<String>, Error> {
         let Some(bay) = self.expiring.as_ref().and_then(ExpiringBays::nearly_over) else { return Ok(None) };
         let leader = self.harness.cluster.leader(HIT).await?;
-        let rows = self.harness.cluster.ownership().await;
-        let owner = rows.iter().find(|row| row.cluster == bay).and_then(|row| self.harness.cluster.name_of(row.member));
+        let owner = self.harness.cluster.busiest_owner(|cluster| cluster == bay).await;
         Ok(owner.filter(|owner| *owner != leader))
     }
 
@@ -179,14 +181,8 @@ impl CellRunner {
         Ok(None)
     }
 
-    async fn by_drain(
-        &mut self,
-        cell: &Cell,
-        bay: String,
-        handle: Option<(LifecycleHandle, lifecycle::LifecycleState)>,
-    ) -> Result<bool, Error> {
-        let rows = self.harness.cluster.ownership().await;
-        let owner = rows.iter().find(|row| row.cluster == bay).and_then(|row| self.harness.cluster.name_of(row.member));
+    async fn by_drain(&mut self, cell: &Cell, bay: String, handle: Held) -> Result<bool, Error> {
+        let owner = self.harness.cluster.busiest_owner(|cluster| cluster == bay).await;
         let Some(owner) = owner else {
             release(handle);
             return Ok(false);
@@ -201,30 +197,16 @@ impl CellRunner {
         Ok(hit.is_some())
     }
 
-    async fn by_orphan(
-        &mut self,
-        cell: &Cell,
-        bay: String,
-        handle: Option<(LifecycleHandle, lifecycle::LifecycleState)>,
-        outcomes: &Outcomes,
-    ) -> Result<bool, Error> {
+    async fn by_orphan(&mut self, cell: &Cell, bay: String, handle: Held, outcomes: &Outcomes) -> Result<bool, Error> {
         let uuid = orphan(&mut self.rng);
         self.outside.plant_orphan(&bay, &uuid);
         let hit = self.hit_within(cell.point.name, HIT * 2).await;
         if let Some(victim) = &hit {
             self.heal(cell, victim).await?;
         }
-        let started = Instant::now();
-        loop {
-            let known = self.listed(&bay).await;
-            if lifecycle::unknown(&self.outside, &bay, &known).await?.is_empty() {
-                break;
-            }
-            if started.elapsed() > SWEPT {
-                outcomes.found(cell.number, format!("the orphan {uuid} of bay {bay} still exists after {} s", SWEPT.as_secs()));
-                break;
-            }
-            sleep(Duration::from_millis(100)).await;
+        let swept = async || Ok(lifecycle::unknown(&self.outside, &bay, &self.listed(&bay).await).await?.is_empty());
+        if !Wait::every_ms(100, SWEPT).holds(swept).await? {
+            outcomes.found(cell.number, format!("the orphan {uuid} of bay {bay} still exists after {} s", SWEPT.as_secs()));
         }
         release(handle);
         Ok(hit.is_some())
@@ -234,8 +216,7 @@ impl CellRunner {
     async fn at_start(&mut self, cell: &Cell) -> Result<bool, Error> {
         let target = if cell.point.trigger == Trigger::Install { ArmTarget::Follower } else { cell.point.target };
         let Some(victim) = self.select_members(target).await?.into_iter().next() else { return Ok(false) };
-        let statuses = self.harness.cluster.statuses().await;
-        let stood = statuses.iter().map(|one| one.applied).max().unwrap_or(0);
+        let stood = self.harness.cluster.applied().await;
         self.harness.cluster.member(&victim)?.program.kill().await?;
         self.begin(cell.number, false);
         if cell.point.trigger == Trigger::Install {
@@ -256,18 +237,11 @@ impl CellRunner {
     /// Writes and purges enough that a member at index `stood` can only catch up by snapshot.
     async fn write_and_purge(&mut self, victim: &str, stood: u64) -> Result<(), Error> {
         self.writes("missed", MISSED).await;
-        let started = Instant::now();
-        loop {
+        let purged = async || {
             self.harness.cluster.compact().await;
-            let statuses = self.harness.cluster.statuses().await;
-            if statuses.iter().filter(|one| one.name != victim).all(|one| one.purged > stood) {
-                return Ok(());
-            }
-            if started.elapsed() > RUNS {
-                return Err(Error::late(format!("the other members to purge their logs beyond index {stood}"), RUNS));
-            }
-            sleep(Duration::from_millis(100)).await;
-        }
+            Ok(self.harness.cluster.statuses().await.iter().filter(|one| one.name != victim).all(|one| one.purged > stood))
+        };
+        Wait::every_ms(100, RUNS).until(&format!("the other members to purge their logs beyond index {stood}"), purged).await
     }
 
     /// Writes `entries` entries concurrently through any member.
@@ -292,7 +266,7 @@ async fn compact(members: &[Endpoint], limit: Duration) {
     }
 }
 
-fn release(handle: Option<(LifecycleHandle, lifecycle::LifecycleState)>) {
+fn release(handle: Held) {
     if let Some((handle, _)) = handle {
         handle.go.send_replace(true);
     }

@@ -20,7 +20,7 @@ mod runner;
 use std::{
     collections::{BTreeMap, VecDeque},
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
@@ -29,7 +29,7 @@ use tokio::time::Instant;
 
 use super::Options;
 use crate::{
-    Error, RandomSource, docker,
+    Error, RandomSource, docker, lock,
     process::run as run_program,
     report::{Progress, Summary},
 };
@@ -38,23 +38,31 @@ use point::{POINTS, Point, Trigger};
 use runner::CellRunner;
 
 /// The size of the campaign.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, clap::Args)]
 pub struct Plan {
-    /// The test build.
-    pub binary: PathBuf,
-    /// Runs of each cell.
+    /// The test build [default: jeroboam-faulty next to this one, or in $CARGO_TARGET_DIR/debug]
+    #[arg(long, value_name = "FILE")]
+    pub faulty: Option<PathBuf>,
+    /// Runs of each point with each fault
+    #[arg(long, default_value_t = 10)]
     pub runs: u64,
-    /// Clusters side by side.
+    /// Three-member Raft groups to run in parallel
+    #[arg(long, default_value_t = 6)]
     pub parallel: usize,
-    /// Prefixes of the points to run; empty for all.
+    /// Only fault points with this prefix; may be repeated
+    #[arg(long, value_name = "POINT")]
     pub only: Vec<String>,
-    /// Only these faults.
+    /// Only these faults
+    #[arg(long, value_delimiter = ',', default_value = "panic,kill,stop,lost")]
     pub faults: Vec<Fault>,
-    /// Run only this many cells, chosen at random.
+    /// Run only this many cells, chosen by the seed; excludes cells that wait a minute for a deadline
+    #[arg(long, value_name = "CELLS")]
     pub sample: Option<usize>,
-    /// Also with real containers.
-    pub docker: bool,
-    /// The path of the Markdown report.
+    /// Skip the cells that need real containers
+    #[arg(long)]
+    pub without_docker: bool,
+    /// Write the matrix as Markdown [default: matrix.md in the run's directory]
+    #[arg(long, value_name = "FILE")]
     pub markdown: Option<PathBuf>,
 }
 
@@ -62,28 +70,29 @@ pub struct Plan {
 const LOST: u32 = 5;
 
 /// Runs the campaign.
-pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
+pub async fn run(options: &Options, plan: &Plan) -> Result<Summary, Error> {
+    let faulty = super::find_binary(plan.faulty.as_deref(), "jeroboam-faulty")?;
     let started = Instant::now();
     let mut rng = RandomSource::seeded(options.seed).fork("matrix");
-    if plan.docker && !(docker::is_available().await && docker::has_image(&options.image).await) {
+    if !(plan.without_docker || docker::is_available().await && docker::has_image(&options.image).await) {
         return Err(Error::Setup(format!(
             "no Docker Engine with the image {} is reachable; pass --without-docker to skip the cells that need it",
             options.image
         )));
     }
-    if plan.docker {
+    if !plan.without_docker {
         docker::nothing_left().await?;
     }
     no_trace(&options.binary).await?;
-    let points = points(&plan).await?;
-    let mut cells = cell::all(&points, &plan.faults, plan.runs, plan.docker, &mut rng);
+    let points = points(plan, &faulty).await?;
+    let mut cells = cell::all(&points, &plan.faults, plan.runs, !plan.without_docker, &mut rng);
     if let Some(size) = plan.sample {
         cells = sampled(cells, size, &mut rng);
     }
     let outcomes = Outcomes::new(cells.len());
-    let options = Options { binary: plan.binary.clone(), ..options.clone() };
+    let options = Options { binary: faulty, ..options.clone() };
     let mut summary = Summary::default();
-    let failures = all_runners(&options, &plan, &cells, &outcomes).await;
+    let failures = all_runners(&options, plan, &cells, &outcomes).await;
     failures.iter().for_each(|error| summary.error("matrix", error));
     let all = outcomes.all();
     grid::judge(&cells, &all, &mut summary);
@@ -111,8 +120,8 @@ async fn no_trace(binary: &Path) -> Result<(), Error> {
 }
 
 /// Returns the binary's fault points, with their triggers and whether a reply can be lost there.
-async fn points(plan: &Plan) -> Result<Vec<(&'static Point, bool)>, Error> {
-    let out = run_program(&plan.binary, &["fault", "points", "--json"], Duration::from_secs(30)).await?;
+async fn points(plan: &Plan, faulty: &Path) -> Result<Vec<(&'static Point, bool)>, Error> {
+    let out = run_program(faulty, &["fault", "points", "--json"], Duration::from_secs(30)).await?;
     let rows: Vec<Value> = serde_json::from_str(&out).map_err(|error| Error::Setup(format!("failed to list the fault points: {error}")))?;
     let text = |row: &Value| row.get("name").and_then(Value::as_str).unwrap_or_default().to_owned();
     let known: BTreeMap<String, bool> =
@@ -144,12 +153,12 @@ fn sampled(mut cells: Vec<Cell>, size: usize, rng: &mut RandomSource) -> Vec<Cel
 type Queue = Arc<Mutex<VecDeque<Cell>>>;
 
 fn next(queue: &Queue) -> Option<Cell> {
-    queue.lock().unwrap_or_else(PoisonError::into_inner).pop_front()
+    lock(queue).pop_front()
 }
 
 /// Returns the number of remaining cells, and of those that wait for a deadline.
 fn left(queue: &Queue) -> (usize, usize) {
-    let queue = queue.lock().unwrap_or_else(PoisonError::into_inner);
+    let queue = lock(queue);
     (queue.len(), queue.iter().filter(|cell| cell.point.trigger == Trigger::Expiry).count())
 }
 

@@ -23,7 +23,7 @@ use super::{
     point::ArmTarget,
 };
 use crate::{
-    Error, RandomSource,
+    Error, RandomSource, Wait,
     backend::{Backend, Call, Journal, Script},
     chaos::{Harness, Options, churn::Sampler, failover::made, outside},
     check::{Finding, effects},
@@ -204,7 +204,7 @@ impl CellRunner {
             if let Err(error) = answer
                 && self.hit(cell.point.name).is_none()
             {
-                if !self.gone(name, ENDING).await? {
+                if !self.harness.cluster.exits(name, ENDING).await? {
                     return Err(Error::Setup(format!("failed to set fault points on {name}: {error}")));
                 }
                 return Ok(false);
@@ -265,16 +265,7 @@ impl CellRunner {
 
     /// Waits for it.
     pub(super) async fn hit_within(&mut self, point: &str, limit: Duration) -> Option<String> {
-        let started = Instant::now();
-        loop {
-            if let Some(name) = self.hit(point) {
-                return Some(name);
-            }
-            if started.elapsed() > limit {
-                return None;
-            }
-            sleep(Duration::from_millis(25)).await;
-        }
+        Wait::every_ms(25, limit).find(point, async || Ok(self.hit(point))).await.ok()
     }
 
     /// Waits for the point to be reached during a lifecycle or shortly after it.
@@ -291,14 +282,14 @@ impl CellRunner {
     pub(super) async fn heal(&mut self, cell: &Cell, victim: &str) -> Result<(), Error> {
         match cell.fault {
             Fault::Kill => {
-                self.gone(victim, Duration::from_secs(5)).await?;
+                self.harness.cluster.exits(victim, Duration::from_secs(5)).await?;
                 self.harness.cluster.member(victim)?.program.kill().await?;
                 self.disarm(Some(victim)).await;
                 self.away().await;
             }
             Fault::Panic => {
                 self.disarm(Some(victim)).await;
-                if self.gone(victim, ENDING).await? {
+                if self.harness.cluster.exits(victim, ENDING).await? {
                     self.away().await;
                 }
             }
@@ -312,18 +303,6 @@ impl CellRunner {
             Fault::Lost => self.disarm(None).await,
         }
         self.ready(cell.number).await
-    }
-
-    /// Returns whether a process exits by itself within the limit.
-    async fn gone(&mut self, name: &str, limit: Duration) -> Result<bool, Error> {
-        let started = Instant::now();
-        while self.harness.cluster.member(name)?.program.is_running() {
-            if started.elapsed() > limit {
-                return Ok(false);
-            }
-            sleep(Duration::from_millis(20)).await;
-        }
-        Ok(true)
     }
 
     /// Chooses a downtime that ends either within the lease or after the takeover.
@@ -435,14 +414,7 @@ impl CellRunner {
 
     /// Lists all bays, retrying until a member responds, since an election may be in progress.
     async fn listing(&self) -> Option<Bays> {
-        let started = Instant::now();
-        loop {
-            let bays = outside::list(self.harness.api_client.roster()).await;
-            if bays.is_some() || started.elapsed() > SETTLE_LIMIT {
-                return bays;
-            }
-            sleep(Duration::from_millis(200)).await;
-        }
+        Wait::every_ms(200, SETTLE_LIMIT).find("a list", async || Ok(outside::list(self.harness.api_client.roster()).await)).await.ok()
     }
 
     /// Checks for unexpected panics and exits, and for differing states.
@@ -464,17 +436,10 @@ impl CellRunner {
     /// Checks that deleted bays leaked nothing and that complete ones have exactly one network, allowing time for calls in flight.
     async fn check_orphans(&self, last: usize) {
         let Some(backend) = &self.backend else { return };
-        let started = Instant::now();
-        loop {
-            let Some(bays) = self.listing().await else {
-                self.outcomes.found(last, "failed to list the bays on any member, so orphans cannot be checked");
-                return;
-            };
-            let findings = outside::left_of(&bays, backend);
-            if findings.is_empty() || started.elapsed() > SETTLE_LIMIT {
-                return self.attribute_findings(&findings, last);
-            }
-            sleep(Duration::from_millis(200)).await;
+        let leaks = async || Ok(self.listing().await.map(|bays| outside::left_of(&bays, backend)));
+        match Wait::every_ms(200, SETTLE_LIMIT).last(leaks, |leaks| leaks.as_ref().is_none_or(Vec::is_empty)).await {
+            Ok(Some(findings)) => self.attribute_findings(&findings, last),
+            _ => self.outcomes.found(last, "failed to list the bays on any member, so orphans cannot be checked"),
         }
     }
 
@@ -533,29 +498,14 @@ fn by_cell(calls: Vec<Call>, fence: bool, bays: &BTreeMap<String, usize>, last: 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::backend::{Caller, Outcome};
+    use crate::{
+        backend::{Caller, Outcome},
+        check::synthetic,
+    };
 
     fn made(place: u64, bay: Option<&str>) -> Call {
-        let caller = |bay: &str| Caller {
-            member: 1,
-            incarnation: 1,
-            cluster: bay.into(),
-            epoch: 4,
-            operation: Some("o".into()),
-            step: "network.create".into(),
-        };
-        Call {
-            arrival: place,
-            at: place,
-            judged: Some(place),
-            answered: Some(place),
-            caller: bay.map(caller),
-            verb: "network.create",
-            changes: true,
-            key: bay.unwrap_or("nobody's").into(),
-            fence: 4,
-            outcome: Outcome::Made,
-        }
+        let call = synthetic::call(place, bay.unwrap_or("nobody's"), 4, 4, Outcome::Made);
+        Call { caller: bay.zip(call.caller.clone()).map(|(bay, caller)| Caller { cluster: bay.into(), ..caller }), ..call }
     }
 
     #[test]

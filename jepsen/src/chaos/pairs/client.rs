@@ -8,10 +8,10 @@ use tokio::time::{Instant, sleep};
 use super::{
     fixture::Fixture,
     kind::{Kind, Object, Verb, Write},
-    seen::{Pair, Shared, lock},
+    seen::{Pair, Shared},
 };
 use crate::{
-    Clock, RandomSource,
+    Clock, RandomSource, lock,
     rest::{Attempt, Endpoint, Reply, Request, Roster},
     workload::load::Stop,
 };
@@ -120,7 +120,7 @@ impl Client {
         let answer = match attempt {
             Attempt::Answered(reply) if reply.status == write.status => reply,
             other => {
-                lock(&self.seen).fail(kind, format!("{what}: {}", told(&other)));
+                lock(&self.seen).fail(kind, format!("{what}: {other}"));
                 return None;
             }
         };
@@ -180,13 +180,5 @@ impl Client {
             }
         }
         replies
-    }
-}
-
-/// Describes the result of an attempt.
-fn told(attempt: &Attempt) -> String {
-    match attempt {
-        Attempt::Answered(reply) => format!("{} {}", reply.status, reply.body),
-        Attempt::Unreachable(reason) | Attempt::Lost(reason) => reason.clone(),
     }
 }

@@ -18,31 +18,34 @@ use std::{sync::Arc, time::Duration};
 
 use tokio::time::{Instant, sleep};
 
-use super::{Harness, Options, balancer::up, outside};
+use super::{Harness, Options, outside};
 use crate::{
     Error,
     backend::{Journal, Script},
-    nemesis::{Fault, Target},
-    process::Balancer,
+    lock,
+    nemesis::Target,
     report::{Progress, Summary},
-    rest::Endpoint,
     workload::Load,
 };
 use client::Client;
 use kind::Kind;
-use seen::{Observations, Shared, lock};
+use seen::{Observations, Shared};
 
 /// The size of the campaign.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, clap::Args)]
 pub struct Plan {
-    /// Pairs at least.
+    /// Minimum number of write-read pairs
+    #[arg(long, default_value_t = 50_000)]
     pub pairs: u64,
-    /// Leaders killed at least.
+    /// Minimum number of leader kills, one every 8 s
+    #[arg(long, default_value_t = 20)]
     pub kills: u64,
-    /// The interval between kills.
-    pub pause: Duration,
-    /// Clients.
+    /// Number of clients
+    #[arg(long, default_value_t = 16)]
     pub clients: usize,
+    /// The interval between kills.
+    #[arg(skip = Duration::from_secs(8))]
+    pub pause: Duration,
 }
 
 /// Time limit for all pairs.
@@ -54,10 +57,7 @@ const SETTLE_LIMIT: Duration = Duration::from_secs(60);
 pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     let script = (Script::default(), Journal::of_changes());
     let (mut harness, backend) = Harness::with_backend(options, "pairs", 3, &[("api.default_quota", "1000000")], script).await?;
-    let members: Vec<String> = harness.cluster.members().iter().map(|member| member.address().to_owned()).collect();
-    let balancer = Balancer::start(&harness.directory, &members)?;
-    let front = Endpoint::new("haproxy", balancer.url(), crate::cluster::TOKEN)?;
-    up(&front).await?;
+    let (balancer, front) = harness.start_balancer().await?;
     let kinds: Arc<[Kind]> = Kind::ALL.into();
     let fixtures = fixture::create_all(&mut harness, (plan.clients, options.image.as_str())).await?;
     let seen = Shared::default();
@@ -99,9 +99,7 @@ async fn kill(harness: &mut Harness, plan: Plan, seen: &Shared) -> Result<Vec<u6
         progress.at(pairs, &format!("{} leaders killed", kills.len()));
         sleep(plan.pause / 2).await;
         let victim = Target::Leader.find(&harness.cluster, &mut harness.rng).await?;
-        kills.push(Fault::Kill.install(&mut harness.cluster, &victim, &harness.recorder)?);
-        sleep(plan.pause / 2).await;
-        Fault::Kill.heal(&mut harness.cluster, &victim, &harness.recorder).await?;
+        kills.push(harness.kill_for(&victim, plan.pause / 2).await?);
         harness.cluster.settled(SETTLE_LIMIT).await?;
     }
 }

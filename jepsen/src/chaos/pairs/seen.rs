@@ -2,14 +2,18 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex},
 };
 
 use super::{
     Plan,
     kind::{Kind, Verb},
 };
-use crate::{check::coverage::Coverage, clock::millis, report::Table};
+use crate::{
+    check::coverage::Coverage,
+    clock::millis,
+    report::{Cells, Table},
+};
 
 /// Shared by all clients.
 pub(super) type Shared = Arc<Mutex<Observations>>;
@@ -39,10 +43,6 @@ pub(super) struct Observations {
     pub(super) elsewhere: u64,
     /// The number of stale reads and failed writes, by kind.
     pub(super) wrong: BTreeMap<Kind, [u64; 2]>,
-}
-
-pub(super) fn lock(seen: &Shared) -> MutexGuard<'_, Observations> {
-    seen.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Pair {
@@ -86,42 +86,27 @@ impl Observations {
             let hit = self.of(*kind).filter(|pair| kills.iter().any(|kill| pair.hit(*kill))).count() as u64;
             let [stale, failed] = self.wrong(*kind);
             let [made, changed, removed] = verbs;
-            let counts = [made + changed + removed, made, changed, removed, hit, stale, failed];
-            let mut row = vec![kind.to_string()];
-            row.extend(counts.iter().map(u64::to_string));
-            table.row(&row);
+            table.values(&[kind, &(made + changed + removed), &made, &changed, &removed, &hit, &stale, &failed]);
         }
         table
     }
 
     /// Tabulates the totals.
     pub(super) fn in_all(&self, kills: &[u64]) -> Table {
-        let columns = [
-            "pairs",
-            "leaders killed",
-            "kills within pairs",
-            "kills between a write and its reads",
-            "reads without a response",
-            "stale",
-            "failed",
-            "longest write ms",
-            "longest pair ms",
-        ];
         let wrong = self.wrong.values().fold([0, 0], |[stale, failed], one| [stale + one[0], failed + one[1]]);
         let most = |time: fn(&Pair) -> u64| format!("{:.0}", millis(self.pairs.iter().map(time).max().unwrap_or(0)));
-        let mut table = Table::new("Totals", &columns);
-        table.row(&[
-            self.pairs.len().to_string(),
-            kills.len().to_string(),
-            self.kills(kills, Pair::hit).to_string(),
-            self.kills(kills, Pair::parted).to_string(),
-            self.elsewhere.to_string(),
-            wrong[0].to_string(),
-            wrong[1].to_string(),
-            most(|pair| pair.acknowledged.saturating_sub(pair.began)),
-            most(|pair| pair.read.saturating_sub(pair.began)),
-        ]);
-        table
+        let cells: Cells<'_> = &[
+            ("pairs", &self.pairs.len()),
+            ("leaders killed", &kills.len()),
+            ("kills within pairs", &self.kills(kills, Pair::hit)),
+            ("kills between a write and its reads", &self.kills(kills, Pair::parted)),
+            ("reads without a response", &self.elsewhere),
+            ("stale", &wrong[0]),
+            ("failed", &wrong[1]),
+            ("longest write ms", &most(|pair| pair.acknowledged.saturating_sub(pair.began))),
+            ("longest pair ms", &most(|pair| pair.read.saturating_sub(pair.began))),
+        ];
+        Table::of_one_row("Totals", cells)
     }
 
     /// Counts the kills for which `fell` holds for some pair.

@@ -19,23 +19,18 @@ use super::{
     Client, Plan, Shared,
     fixture::Fixture,
     kind::{Kind, Verb},
-    lock,
     seen::{Observations, Pair},
 };
 use crate::{
-    Clock, RandomSource, Verdict,
+    Clock, RandomSource, Verdict, lock,
     rest::{Endpoint, Roster},
 };
 
 /// Every form that each object had; null once it is removed.
 type World = Arc<Mutex<BTreeMap<String, Vec<Value>>>>;
 
-fn look(world: &World) -> MutexGuard<'_, BTreeMap<String, Vec<Value>>> {
-    world.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 async fn make(State(world): State<World>, Json(mut body): Json<Value>) -> (StatusCode, Json<Value>) {
-    let mut world = look(&world);
+    let mut world = lock(&world);
     let uuid = format!("u{}", world.len());
     body["uuid"] = json!(uuid);
     world.insert(uuid, vec![body.clone()]);
@@ -43,7 +38,7 @@ async fn make(State(world): State<World>, Json(mut body): Json<Value>) -> (Statu
 }
 
 async fn change(State(world): State<World>, Path(uuid): Path<String>, Json(patch): Json<Value>) -> StatusCode {
-    let mut world = look(&world);
+    let mut world = lock(&world);
     let forms = world.get_mut(&uuid).unwrap();
     let mut form = forms.last().unwrap().clone();
     for one in patch.as_array().unwrap() {
@@ -54,12 +49,12 @@ async fn change(State(world): State<World>, Path(uuid): Path<String>, Json(patch
 }
 
 async fn remove(State(world): State<World>, Path(uuid): Path<String>) -> StatusCode {
-    look(&world).get_mut(&uuid).unwrap().push(Value::Null);
+    lock(&world).get_mut(&uuid).unwrap().push(Value::Null);
     StatusCode::NO_CONTENT
 }
 
 fn show(world: &World, uuid: &str, behind: usize) -> (StatusCode, Json<Value>) {
-    let forms = look(world).get(uuid).cloned().unwrap_or_default();
+    let forms = lock(world).get(uuid).cloned().unwrap_or_default();
     match forms.iter().rev().nth(behind).filter(|form| !form.is_null()) {
         Some(form) => (StatusCode::OK, Json(form.clone())),
         None => (StatusCode::NOT_FOUND, Json(Value::Null)),

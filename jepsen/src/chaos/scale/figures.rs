@@ -1,10 +1,12 @@
 //! The measurements and their targets.
 
+use clap::ValueEnum;
+
 use super::Shape;
 use crate::report::Table;
 
 /// The measured figures, in display order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum Figure {
     Accepted,
     Completed,
@@ -42,32 +44,6 @@ enum Goal {
 }
 
 impl Figure {
-    const ALL: [Self; 23] = [
-        Self::Accepted,
-        Self::Completed,
-        Self::ConductCpu,
-        Self::CreateCpu,
-        Self::CreateEntries,
-        Self::CreateCalls,
-        Self::Polls,
-        Self::Early,
-        Self::Late,
-        Self::Pollers,
-        Self::Memory,
-        Self::ListMedian,
-        Self::ListP99,
-        Self::ListCpu,
-        Self::Lost,
-        Self::Reowned,
-        Self::Entries,
-        Self::Listings,
-        Self::Twice,
-        Self::Even,
-        Self::Open,
-        Self::GoOn,
-        Self::Complete,
-    ];
-
     fn words(self) -> &'static str {
         match self {
             Self::Accepted => "creates accepted per minute",
@@ -164,7 +140,7 @@ pub(super) fn table(bays: usize, columns: &[(Shape, Figures)]) -> Table {
     header.extend(shapes.iter().map(String::as_str));
     let mut table = Table::new(&format!("{bays} bays"), &header);
     let lease = columns.first().map_or(0.0, |(_, figures)| figures.lease);
-    for figure in Figure::ALL {
+    for &figure in Figure::value_variants() {
         let mut row = vec![figure.words().to_owned(), figure.goal().words(lease)];
         row.extend(columns.iter().map(|(_, figures)| figures.cell(figure)));
         table.row(&row);
@@ -215,10 +191,10 @@ mod tests {
 
     #[test]
     fn every_figure_is_shown() {
-        for figure in Figure::ALL {
+        for &figure in Figure::value_variants() {
             assert!(!figure.words().is_empty());
         }
         let shown = table(10, &[]).to_string();
-        assert!(Figure::ALL.iter().all(|figure| shown.contains(figure.words())), "{shown}");
+        assert!(Figure::value_variants().iter().all(|figure| shown.contains(figure.words())), "{shown}");
     }
 }

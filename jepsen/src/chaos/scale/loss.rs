@@ -7,10 +7,10 @@ use std::{
 
 use tokio::time::{Instant, sleep};
 
-use super::{Figure, Figures, Run, create::applied, figures::number};
+use super::{Figure, Figures, Run, figures::number};
 use crate::{
-    Error,
-    backend::Script,
+    Error, Wait,
+    backend::{Journal, Script},
     chaos::{hang, outside},
     nemesis::{Fault, Target},
 };
@@ -34,23 +34,15 @@ const COMPLETE: Duration = Duration::from_secs(120);
 pub(super) async fn at_rest(run: &mut Run<'_>, figures: &mut Figures) -> Result<u64, Error> {
     let victim = Target::Follower.find(&run.harness.cluster, &mut run.harness.rng).await?;
     let number_of = run.harness.cluster.member(&victim)?.number;
-    let owned: BTreeMap<String, u64> = run
-        .harness
-        .cluster
-        .ownership()
-        .await
-        .into_iter()
-        .filter(|row| row.member == number_of)
-        .map(|row| (row.cluster, row.epoch))
-        .collect();
-    let before = applied(&run.harness.cluster).await;
+    let owned = run.harness.cluster.owned_by(number_of).await;
+    let before = run.harness.cluster.applied().await;
     run.backend.begin_window();
     let started = Instant::now();
     Fault::Kill.install(&mut run.harness.cluster, &victim, &run.harness.recorder)?;
     reowned(run, &owned, started).await?;
     figures.put(Figure::Lost, number(owned.len()), 0);
     figures.put(Figure::Reowned, started.elapsed().as_secs_f64(), 2);
-    let entries = applied(&run.harness.cluster).await.saturating_sub(before);
+    let entries = run.harness.cluster.applied().await.saturating_sub(before);
     figures.put(Figure::Entries, number(usize::try_from(entries).unwrap_or(usize::MAX)), 0);
     sleep(WATCHED).await;
     let (listings, twice) = run.backend.look(|_, journal| {
@@ -83,22 +75,18 @@ async fn reowned(run: &Run<'_>, owned: &BTreeMap<String, u64>, started: Instant)
 
 /// Asks for an even share for all, as an operator does after a repair, and waits until it is there.
 async fn even_again(run: &mut Run<'_>, figures: &mut Figures) -> Result<(), Error> {
-    let started = Instant::now();
+    let (started, wait) = (Instant::now(), Wait::every_ms(1000, EVEN));
     run.harness.cluster.rebalance().await?;
-    loop {
+    let is_even = async || {
         let mut counts: BTreeMap<u64, usize> = BTreeMap::new();
         run.harness.cluster.ownership().await.iter().for_each(|row| *counts.entry(row.member).or_default() += 1);
         let most = counts.values().max().copied().unwrap_or(0);
         let mean = number(counts.values().sum()) / number(run.shape.members());
-        if counts.len() == run.shape.members() && number(most) <= mean * UNEVEN + 1.0 {
-            figures.put(Figure::Even, started.elapsed().as_secs_f64(), 1);
-            return Ok(());
-        }
-        if started.elapsed() > EVEN {
-            return Err(Error::late("the restarted member to get an even share", EVEN));
-        }
-        sleep(Duration::from_secs(1)).await;
-    }
+        Ok(counts.len() == run.shape.members() && number(most) <= mean * UNEVEN + 1.0)
+    };
+    wait.until("the restarted member to get an even share", is_even).await?;
+    figures.put(Figure::Even, started.elapsed().as_secs_f64(), 1);
+    Ok(())
 }
 
 /// Kills a member that does not lead while the backend is busy with creations of its; how many of them were open.
@@ -108,27 +96,16 @@ pub(super) async fn at_work(run: &mut Run<'_>, figures: &mut Figures) -> Result<
     let victim = Target::Follower.find(&run.harness.cluster, &mut run.harness.rng).await?;
     let uuids = hang::create_all(&run.harness.api_client, &mut run.harness.rng, &run.model, "open-", more).await?;
     let open = under_way(run, &victim, &uuids).await?;
-    let started = Instant::now();
+    let (started, wait) = (Instant::now(), Wait::every_ms(250, COMPLETE));
     Fault::Kill.install(&mut run.harness.cluster, &victim, &run.harness.recorder)?;
-    while !gone_on(run, &open) {
-        if started.elapsed() > OWNERLESS {
-            return Err(Error::late("the new owners to resume the killed member's creates", OWNERLESS));
-        }
-        sleep(Duration::from_millis(20)).await;
-    }
+    Wait::every_ms(20, OWNERLESS).until("the new owners to resume the killed member's creates", async || Ok(gone_on(run, &open))).await?;
     figures.put(Figure::Open, number(open.len()), 0);
     figures.put(Figure::GoOn, started.elapsed().as_secs_f64(), 2);
     let wanted: BTreeSet<&String> = uuids.iter().collect();
-    loop {
-        let list = outside::list(run.harness.api_client.roster()).await.unwrap_or_default();
-        let complete = list.all.iter().filter(|bay| bay.status == "CREATE_COMPLETE" && wanted.contains(&bay.uuid)).count();
-        if complete == uuids.len() {
-            break;
-        }
-        if started.elapsed() > COMPLETE {
-            return Err(Error::late(format!("{} bays to reach CREATE_COMPLETE ({complete} did)", uuids.len()), COMPLETE));
-        }
-        sleep(Duration::from_millis(250)).await;
+    let count = async || Ok(outside::count(&run.harness, "CREATE_COMPLETE", |uuid| wanted.contains(uuid)).await);
+    let complete = wait.last(count, |complete| *complete == uuids.len()).await?;
+    if complete != uuids.len() {
+        return Err(Error::late(format!("{} bays to reach CREATE_COMPLETE ({complete} did)", uuids.len()), COMPLETE));
     }
     figures.put(Figure::Complete, started.elapsed().as_secs_f64(), 1);
     run.backend.play(Script::default());
@@ -140,26 +117,19 @@ pub(super) async fn at_work(run: &mut Run<'_>, figures: &mut Figures) -> Result<
 async fn under_way(run: &mut Run<'_>, victim: &str, uuids: &[String]) -> Result<BTreeMap<String, u64>, Error> {
     let number = run.harness.cluster.member(victim)?.number;
     let ours: BTreeSet<&str> = uuids.iter().map(String::as_str).collect();
-    let started = Instant::now();
-    loop {
-        let open: BTreeMap<String, u64> = run.backend.look(|_, journal| {
-            let pending = journal.calls().iter().filter(|call| call.judged.is_none());
-            let callers = pending.filter_map(|call| call.caller.as_ref()).filter(|caller| caller.member == number);
-            let callers = callers.filter(|caller| ours.contains(&*caller.cluster));
-            callers.map(|caller| (caller.cluster.to_string(), caller.epoch)).collect()
-        });
-        if !open.is_empty() {
-            return Ok(open);
-        }
-        if started.elapsed() > SLOW.1 * 2 {
-            return Err(Error::Setup("the member to be killed had no create in flight".to_owned()));
-        }
-        sleep(Duration::from_millis(20)).await;
-    }
+    let open = |journal: &Journal| -> BTreeMap<String, u64> {
+        let pending = journal.calls().iter().filter(|call| call.judged.is_none());
+        let callers = pending.filter_map(|call| call.caller.as_ref()).filter(|caller| caller.member == number);
+        let callers = callers.filter(|caller| ours.contains(&*caller.cluster));
+        callers.map(|caller| (caller.cluster.to_string(), caller.epoch)).collect()
+    };
+    let open =
+        Wait::every_ms(20, SLOW.1 * 2).last(async || Ok(run.backend.look(|_, journal| open(journal))), |open| !open.is_empty()).await?;
+    if open.is_empty() { Err(Error::Setup("the member to be killed had no create in flight".to_owned())) } else { Ok(open) }
 }
 
 /// Returns whether each of these bays has had a call in a later epoch.
 fn gone_on(run: &Run<'_>, open: &BTreeMap<String, u64>) -> bool {
-    let later = |journal: &crate::backend::Journal, (bay, epoch): (&String, &u64)| journal.fence(bay) > *epoch;
+    let later = |journal: &Journal, (bay, epoch): (&String, &u64)| journal.fence(bay) > *epoch;
     run.backend.look(|_, journal| open.iter().all(|one| later(journal, one)))
 }

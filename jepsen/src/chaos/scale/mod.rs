@@ -12,7 +12,7 @@ mod polls;
 
 use std::{fmt, str::FromStr};
 
-use super::{Harness, Options, outside};
+use super::{Harness, Options};
 use crate::{
     Error,
     backend::{Backend, Journal, Script},
@@ -23,12 +23,14 @@ use crate::{
 use figures::{Figure, Figures};
 
 /// The size of the campaign.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, clap::Args)]
 pub struct Plan {
-    /// Bays.
+    /// Number of bays
+    #[arg(long, default_value_t = 10_000)]
     pub bays: usize,
-    /// The clusters that are tried.
-    pub shapes: Vec<Shape>,
+    /// Only this group size: voters, or voters+learners such as 3+2; may be repeated
+    #[arg(long, value_name = "MEMBERS")]
+    pub only: Vec<Shape>,
 }
 
 /// The size of a Raft group: voters and learners.
@@ -41,7 +43,7 @@ pub struct Shape {
 }
 
 /// The shapes that are tried unless others are asked for.
-pub const SHAPES: [Shape; 4] = [
+const SHAPES: [Shape; 4] = [
     Shape { voters: 1, learners: 0 },
     Shape { voters: 3, learners: 0 },
     Shape { voters: 5, learners: 0 },
@@ -84,7 +86,7 @@ impl FromStr for Shape {
 pub async fn run(options: &Options, plan: &Plan) -> Result<Summary, Error> {
     let mut summary = Summary::default();
     let mut columns = Vec::new();
-    for shape in &plan.shapes {
+    for shape in if plan.only.is_empty() { &SHAPES[..] } else { &plan.only } {
         let mut figures = Figures::default();
         // If one group size fails, report the error and keep its figures so far.
         summary.add(&format!("scale {shape}"), one(options, *shape, plan.bays, &mut figures).await);
@@ -115,7 +117,7 @@ async fn one(options: &Options, shape: Shape, bays: usize, figures: &mut Figures
     for _ in 0..shape.learners {
         harness.cluster.add(Joins::AsLearner).await?;
     }
-    let model = create::model(&mut harness).await?;
+    let model = harness.create_template("scale").await?;
     let mut run = Run { options, shape, bays, harness, backend, model };
     let progress = Progress::new(&format!("scale {shape}"), 6);
     progress.at(0, &format!("creating {bays} bays"));
@@ -136,11 +138,8 @@ async fn one(options: &Options, shape: Shape, bays: usize, figures: &mut Figures
     progress.at(5, "final checks");
     let mut summary = Summary::default();
     summary.coverage(&format!("scale {shape}"), coverage);
-    let Run { mut harness, backend, .. } = run;
-    harness.final_checks(&mut summary).await?;
-    outside::judge(&backend, &harness.directory, &mut summary)?;
-    harness.cluster.stop().await?;
-    Ok(summary)
+    let Run { harness, backend, .. } = run;
+    harness.finish(Some(&backend), summary).await
 }
 
 #[cfg(test)]

@@ -10,14 +10,14 @@ pub(super) mod needles;
 
 use std::{
     path::Path,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
 use futures::future::join_all;
 use reqwest::Method;
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use self::needles::{Needles, canary, files};
 use super::{Harness, Options, failover::made, hang, harness::expect_success, outside};
@@ -26,6 +26,7 @@ use crate::{
     backend::{Backend, Journal, Script, heat},
     check::{Finding, coverage::Coverage},
     cluster::TOKEN,
+    lock,
     nemesis::Target,
     report::{Progress, Summary, Table},
     rest::{Answer, Attempt, Endpoint, Request, bay, baymodel, cluster},
@@ -33,9 +34,10 @@ use crate::{
 };
 
 /// The size of the campaign.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, clap::Args)]
 pub struct Plan {
-    /// Bays.
+    /// Number of bays
+    #[arg(long, default_value_t = 100)]
     pub bays: usize,
 }
 
@@ -168,18 +170,7 @@ impl Run<'_> {
 
     /// Waits until all bays have this status.
     async fn complete(&self, status: &str) -> Result<(), Error> {
-        let began = Instant::now();
-        loop {
-            let list = outside::list(self.harness.api_client.roster()).await.unwrap_or_default();
-            let complete = list.all.iter().filter(|bay| bay.status == status).count();
-            if complete == self.bays.len() {
-                return Ok(());
-            }
-            if began.elapsed() > SETTLE_LIMIT {
-                return Err(Error::late(format!("{} bays to reach {status} ({complete} did)", self.bays.len()), SETTLE_LIMIT));
-            }
-            sleep(Duration::from_millis(200)).await;
-        }
+        outside::all_reach(self.harness, status, self.bays.len(), SETTLE_LIMIT).await
     }
 
     /// Gives each bay a key pair; the certificate is no secret.
@@ -239,7 +230,7 @@ impl Run<'_> {
         for key in keys? {
             self.secret.add("the master key", key.trim().rsplit(':').next().unwrap_or_default());
         }
-        let mut reads = reads.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut reads = lock(&reads);
         Ok(std::mem::take(&mut *reads))
     }
 }
@@ -252,10 +243,9 @@ async fn read(member: Endpoint, pairs: Arc<Vec<Pair>>, reads: Arc<Mutex<Reads>>,
         }
         let wrong = match member.send(&Request::get(format!("/v1/x509keypairs/{}", pair.uuid)), READ).await {
             Attempt::Answered(reply) if reply.body.get("private_key").and_then(Value::as_str) == Some(pair.private.as_str()) => None,
-            Attempt::Answered(reply) => Some(format!("{} {}", reply.status, reply.body)),
-            Attempt::Unreachable(reason) | Attempt::Lost(reason) => Some(reason),
+            other => Some(other.to_string()),
         };
-        let mut reads = reads.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut reads = lock(&reads);
         reads.all += 1;
         reads.failed.extend(wrong.map(|wrong| format!("{}: {wrong}", member.name)));
     }

@@ -5,6 +5,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use base64::{Engine as _, prelude::BASE64_STANDARD};
+
 use crate::{Error, RandomSource};
 
 /// The length of the prefix by which a string is found. Shorter prefixes would match by chance.
@@ -81,16 +83,7 @@ impl Needles {
 
 /// Decodes base64.
 fn decoded(text: &str) -> Vec<u8> {
-    let (mut bytes, mut bits, mut count) = (Vec::new(), 0_usize, 0_u32);
-    for value in text.bytes().filter_map(|byte| LETTERS.iter().position(|letter| *letter == byte)) {
-        bits = ((bits << 6) | value) & 0xffff;
-        count += 6;
-        if count >= 8 {
-            count -= 8;
-            bytes.extend(u8::try_from((bits >> count) & 0xff));
-        }
-    }
-    bytes
+    BASE64_STANDARD.decode(text).unwrap_or_default()
 }
 
 /// Lists all files under a path.

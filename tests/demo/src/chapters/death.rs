@@ -27,17 +27,17 @@ pub(super) async fn kill_the_leader(demo: &mut Demo) -> Result<Duration, Failure
     let (rest, bay) = (demo.rest.clone(), demo.bay()?);
     let container = docker::containers(&bay).await?.first().cloned().ok_or("Docker lists no container of the bay")?;
     let before = docker::process_info(&container).await?;
-    let survivors = demo.members()?.addresses_without(victim);
+    let survivors = demo.members.addresses_without(victim);
     let survivor = (1..=3).find(|number| *number != victim).unwrap_or(1);
     super::show_map(demo, survivor).await?;
-    let stream = Stream::start(&rest, demo.members()?.addresses());
+    let stream = Stream::start(&rest, demo.members.addresses());
     sleep(BEFORE).await;
     line(&format!(
         "{} creates acknowledged so far, 200 per second through all members; kill -9 of member {victim} now",
         stream.made().len()
     ));
     let killed = Instant::now();
-    demo.members()?.kill(victim).await?;
+    demo.members.kill(victim).await?;
     moment(Duration::ZERO, &format!("member {victim} is dead"));
     let after = Failover { rest: &rest, survivors: &survivors, victim, killed };
     let path = format!("/v1/containers/{}", demo.container);
@@ -67,10 +67,10 @@ pub(super) async fn kill_the_leader(demo: &mut Demo) -> Result<Duration, Failure
 
 async fn bring_back(demo: &mut Demo, victim: u64) -> Result<(), Failure> {
     let rest = demo.rest.clone();
-    let again = demo.members()?.start_again(victim).await?;
+    let again = demo.members.start_again(victim).await?;
     line(&format!("member {victim} restarted on its data directory and was ready after {}", span(again)));
     let back = Instant::now();
-    let (addresses, own) = (demo.members()?.addresses(), demo.members()?.get(victim)?.address.clone());
+    let (addresses, own) = (demo.members.addresses(), demo.members.get(victim)?.address.clone());
     let goal = super::furthest(&rest, &addresses).await;
     let caught_up = async || (super::applied(&rest, &own).await? >= goal).then_some(());
     until(Duration::from_secs(30), "the restarted member to catch up", caught_up).await?;
@@ -82,11 +82,10 @@ async fn bring_back(demo: &mut Demo, victim: u64) -> Result<(), Failure> {
 async fn line_up(demo: &mut Demo) -> Result<u64, Failure> {
     let (rest, bay, any) = (demo.rest.clone(), demo.bay()?, demo.any()?);
     let (victim, _) = owner(&rest, &any, &bay).await.ok_or("the bay has no owner")?;
-    let members = demo.members()?;
-    let addresses = members.addresses();
+    let addresses = demo.members.addresses();
     let leading = until(Duration::from_secs(10), "a leader", async || leader(&rest, &addresses).await).await?;
     if leading != victim {
-        members.on(leading, &["member", "transfer-leader", &victim.to_string()]).await?;
+        demo.members.on(leading, &["member", "transfer-leader", &victim.to_string()]).await?;
         until(Duration::from_secs(10), "the leadership transfer", async || (leader(&rest, &addresses).await == Some(victim)).then_some(()))
             .await?;
         line(&format!("member {leading} transfers leadership to member {victim}, the bay's owner, so that one kill hits both roles"));

@@ -37,7 +37,7 @@ pub(super) async fn clean_up(demo: &mut Demo) -> Result<(), Failure> {
     demo.bay = None;
     demo.others.clear();
     line("Docker lists no container or network of the bays");
-    let stopped = demo.members()?.stop().await?;
+    let stopped = demo.members.stop().await?;
     took("all members stopped", stopped);
-    demo.members()?.remove_directory()
+    demo.members.remove_directory()
 }

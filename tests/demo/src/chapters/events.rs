@@ -11,9 +11,8 @@ pub(super) async fn tell(demo: &mut Demo) -> Result<(), Failure> {
     chapter("5. The bay's event log");
     let (rest, bay, any) = (demo.rest.clone(), demo.bay()?, demo.any()?);
     let (_, epoch) = owner(&rest, &any, &bay).await.ok_or("the bay has no owner")?;
-    let members = demo.members()?;
-    let told = members.on(3, &["events", &bay]).await?;
-    line(&format!("$ jeroboam events {bay} --data-dir {}", members.get(3)?.data.display()));
+    let told = demo.members.on(3, &["events", &bay]).await?;
+    line(&format!("$ jeroboam events {bay} --data-dir {}", demo.members.get(3)?.data.display()));
     quote(&told);
     for expected in ["requests the cluster", "provision.create: success", "the cluster is CREATE_COMPLETE", &format!("epoch {epoch}")] {
         if !told.contains(expected) {

@@ -6,10 +6,10 @@ mod end;
 mod events;
 mod proof;
 
-use std::{path::PathBuf, time::Duration};
+use std::{path::Path, time::Duration};
 
 use serde_json::Value;
-use tokio::time::{Instant, sleep};
+use testkit::Wait;
 
 use crate::{
     Failure,
@@ -21,9 +21,8 @@ use crate::{
 
 /// The state that the chapters share.
 pub(crate) struct Demo {
-    directory: PathBuf,
     rest: Rest,
-    members: Option<Members>,
+    members: Members,
     /// The bay, as long as it is there.
     pub(crate) bay: Option<String>,
     /// More bays, so that there is something to share out.
@@ -33,21 +32,18 @@ pub(crate) struct Demo {
 }
 
 impl Demo {
-    /// Creates the initial state.
-    pub(crate) fn new(directory: PathBuf) -> Self {
-        Self { directory, rest: Rest::new(), members: None, bay: None, others: Vec::new(), container: String::new(), made: Vec::new() }
-    }
-
-    fn members(&mut self) -> Result<&mut Members, Failure> {
-        self.members.as_mut().ok_or_else(|| "there are no members yet".to_owned())
+    /// Prepares the members without starting them.
+    pub(crate) async fn new(directory: &Path) -> Result<Self, Failure> {
+        let (rest, members) = (Rest::new()?, Members::prepare(directory).await?);
+        Ok(Self { rest, members, bay: None, others: Vec::new(), container: String::new(), made: Vec::new() })
     }
 
     fn bay(&self) -> Result<String, Failure> {
         self.bay.clone().ok_or_else(|| "there is no bay yet".to_owned())
     }
 
-    fn any(&mut self) -> Result<String, Failure> {
-        self.members()?.addresses().first().cloned().ok_or_else(|| "there are no members".to_owned())
+    fn any(&self) -> Result<String, Failure> {
+        Ok(self.members.get(1)?.address.clone())
     }
 }
 
@@ -69,17 +65,16 @@ pub(crate) async fn tell(demo: &mut Demo) -> Result<String, Failure> {
 
 async fn members(demo: &mut Demo) -> Result<(), Failure> {
     chapter("1. Three members");
-    let mut members = Members::prepare(&demo.directory).await?;
+
     line("created a peer CA and three certificates: members communicate over mutual TLS");
     for number in 1..=3 {
-        let time = members.add(number).await?;
+        let time = demo.members.add(number).await?;
         let how = if number == 1 { "bootstraps the Raft group" } else { "joins with a token, copies the state and becomes a voter" };
         took(&format!("member {number} {how}"), time);
     }
-    demo.members = Some(members);
+
     until(Duration::from_secs(20), "three voters", async || {
-        let members = demo.members.as_ref()?;
-        let voters = status(&demo.rest, &members.get(1).ok()?.address).await.ok()?;
+        let voters = status(&demo.rest, &demo.any().ok()?).await.ok()?;
         (voters.get("voters")?.as_array()?.len() == 3).then_some(())
     })
     .await?;
@@ -88,17 +83,15 @@ async fn members(demo: &mut Demo) -> Result<(), Failure> {
 
 /// Prints `jeroboam status`.
 async fn show_status(demo: &mut Demo) -> Result<(), Failure> {
-    let members = demo.members()?;
-    let shown = members.on(1, &["status"]).await?;
-    line(&format!("$ jeroboam status --data-dir {}", members.get(1)?.data.display()));
+    let shown = demo.members.on(1, &["status"]).await?;
+    line(&format!("$ jeroboam status --data-dir {}", demo.members.get(1)?.data.display()));
     quote(&shown);
     Ok(())
 }
 
 /// Prints this member's ownership map.
 async fn show_map(demo: &mut Demo, through: u64) -> Result<(), Failure> {
-    let members = demo.members()?;
-    let shown = members.on(through, &["ownership", "map"]).await?;
+    let shown = demo.members.on(through, &["ownership", "map"]).await?;
     line("$ jeroboam ownership map");
     quote(&shown);
     Ok(())
@@ -145,14 +138,5 @@ async fn owner(rest: &Rest, address: &str, bay: &str) -> Option<(u64, u64)> {
 
 /// Polls until `look` returns a value.
 async fn until<T>(limit: Duration, what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> Result<T, Failure> {
-    let started = Instant::now();
-    loop {
-        if let Some(found) = look().await {
-            return Ok(found);
-        }
-        if started.elapsed() > limit {
-            return Err(format!("timed out after {limit:?} waiting for {what}"));
-        }
-        sleep(Duration::from_millis(10)).await;
-    }
+    Wait::every_ms(10, limit).find(what, async || Ok(look().await)).await.map_err(|error| error.to_string())
 }

@@ -21,7 +21,7 @@ const PAGE: usize = 500;
 pub(super) async fn prove(demo: &mut Demo) -> Result<(), Failure> {
     chapter("6. Verification");
     let rest = demo.rest.clone();
-    let addresses = demo.members()?.addresses();
+    let addresses = demo.members.addresses();
     for (position, address) in addresses.iter().enumerate() {
         let listed = list(&rest, address).await?;
         check(demo, &listed).map_err(|why| format!("according to member {}: {why}", position + 1))?;

@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 
 use super::requests::REQUEST;
 use crate::{
-    Error,
+    Error, Wait,
     backend::Script,
     chaos::{
         failover::made,
@@ -30,7 +30,6 @@ const TOLERANCE_SECONDS: i64 = 5;
 const DAY_SECONDS: i64 = 86_400;
 const WRONG_CLOCK: Duration = Duration::from_secs(3);
 const JOINED_WITHIN: Duration = Duration::from_secs(25);
-const POLL: Duration = Duration::from_millis(100);
 
 /// All clocks are right. A new operation and a new idempotency key must survive the change of leader.
 pub(super) async fn old_backup(run: &mut FaultRun) -> Result<(), Error> {
@@ -95,12 +94,9 @@ pub(super) async fn discovery(run: &mut FaultRun, stop: FaultSpec) -> Result<(),
     sleep(WRONG_CLOCK).await;
     run.end(clock).await?;
     let (endpoint, corrected) = (run.endpoint(&victim)?, Instant::now());
-    while !admin::is_ready(&endpoint).await {
-        if corrected.elapsed() > JOINED_WITHIN {
-            run.summary.finding(format!("{victim} is not ready {} s after its clock was corrected", JOINED_WITHIN.as_secs()));
-            return Ok(());
-        }
-        sleep(POLL).await;
+    if !Wait::every_ms(100, JOINED_WITHIN).holds(async || Ok(admin::is_ready(&endpoint).await)).await? {
+        run.summary.finding(format!("{victim} is not ready {} s after its clock was corrected", JOINED_WITHIN.as_secs()));
+        return Ok(());
     }
     run.summary.note(format!("{victim} was ready {:.1} s after its clock was corrected", corrected.elapsed().as_secs_f64()));
     Ok(())

@@ -6,7 +6,7 @@ use tokio::time::{Instant, sleep};
 
 use super::requests::{WATCH, WATCH_CREATES, watch};
 use crate::{
-    Error,
+    Error, Wait,
     chaos::faults::run::FaultRun,
     nemesis::{
         damage::{self, Damage, FileKind, Method},
@@ -16,7 +16,6 @@ use crate::{
     rest::admin,
 };
 
-const POLL: Duration = Duration::from_millis(10);
 /// Enough for the other members to elect a leader.
 const ELECTION: Duration = Duration::from_millis(1500);
 /// The bytes in the log's last block at which the bit is flipped: dozens of entries, and room for a few more.
@@ -38,13 +37,9 @@ pub(super) async fn wal_bit_flip(run: &mut FaultRun) -> Result<(), Error> {
     let flip = run.begin_on(FaultSpec::Damage(flip), &damaged).await?;
     run.end(partition).await?;
     run.end(flip).await?;
-    let (endpoint, started) = (run.endpoint(&damaged)?, Instant::now());
-    while started.elapsed() < WATCH {
-        if admin::is_ready(&endpoint).await {
-            run.summary.finding(format!("{damaged} is ready, although the only intact copy of its lost entries is down"));
-            break;
-        }
-        sleep(POLL).await;
+    let endpoint = run.endpoint(&damaged)?;
+    if Wait::every_ms(10, WATCH).holds(async || Ok(admin::is_ready(&endpoint).await)).await? {
+        run.summary.finding(format!("{damaged} is ready, although the only intact copy of its lost entries is down"));
     }
     // If the two have elected a leader, its entries now take the place of the lost ones.
     watch(run, &lagging, "after").await?;

@@ -2,7 +2,7 @@
 //!
 //! The failover time runs from the SIGKILL of the leader to the first acknowledgement of a create that was sent after it.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
@@ -14,7 +14,6 @@ use crate::{
     history::Recorder,
     nemesis::spec::FaultSpec,
     report::{Table, quantile},
-    workload::{Load, creates::Creates},
 };
 
 const LOCAL_MEDIAN_TARGET_MS: f64 = 550.0;
@@ -34,9 +33,7 @@ const POLL: Duration = Duration::from_millis(50);
 
 /// Kills the leader repeatedly while `condition` applies to all members.
 pub(super) async fn measure(run: &mut FaultRun, condition: Option<FaultSpec>) -> Result<(), Error> {
-    let mut load = Load::default();
-    let creates = Creates::new(run.harness.api_client.with_attempt(ATTEMPT), Arc::clone(&run.harness.recorder));
-    creates.run(&mut load, "create", CREATES_PER_SECOND, run.harness.rng.fork("creates"));
+    let (_, load) = run.harness.start_creates(&run.harness.api_client.with_attempt(ATTEMPT), "create", CREATES_PER_SECOND);
     sleep(LOCAL_CALM).await;
     let (kills, calm) = if condition.is_some() { (IMPAIRED_KILLS, ADAPTATION) } else { (LOCAL_KILLS, LOCAL_CALM) };
     if let Some(condition) = condition {

@@ -11,11 +11,9 @@ use tokio::{
 use super::requests::{create_once, describe, status, succeeded};
 use crate::{
     Error,
-    chaos::{balancer::up, faults::run::FaultRun},
+    chaos::faults::run::FaultRun,
     check::coverage::Coverage,
-    cluster::TOKEN,
     nemesis::spec::FaultSpec,
-    process::Balancer,
     report::Table,
     rest::{Endpoint, Request, admin},
 };
@@ -117,10 +115,7 @@ async fn expect_unavailable(run: &mut FaultRun, member: &str, role: &str) -> Res
 
 /// Clients without retries use HAProxy while a follower, then the leader, is cut off from the other members but not from HAProxy.
 pub(super) async fn balancer(run: &mut FaultRun) -> Result<(), Error> {
-    let members: Vec<String> = run.harness.cluster.members().iter().map(|member| member.address().to_owned()).collect();
-    let balancer = Balancer::start(&run.harness.directory, &members)?;
-    let front = Endpoint::new("haproxy", balancer.url(), TOKEN)?;
-    up(&front).await?;
+    let (balancer, front) = run.harness.start_balancer().await?;
     let mut table = Table::new("creates through HAProxy", &["isolated", "sent", "failed", "slowest, ms", "slowest after rerouting, ms"]);
     for role in ["follower", "leader"] {
         let [leader, follower, _] = run.roles().await?;

@@ -36,7 +36,7 @@ async fn write_past_copy(run: &mut FaultRun, [leader, follower, witness]: &[Stri
     let kill = run.begin_on(FaultSpec::Kill, follower).await?;
     run.create_through(&[leader], prefix, WRITES_AT_RISK).await?;
     // A linearizable read makes the witness learn that they are committed.
-    baymodel::list(&run.endpoint(witness)?, None).await?;
+    baymodel::list(&run.endpoint(witness)?).await?;
     Ok(kill)
 }
 

@@ -1,6 +1,6 @@
 //! Scenarios in which a host has credentials that are not, or no longer, its own.
 
-use std::{fs, time::Duration};
+use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
@@ -15,19 +15,16 @@ use crate::{
 
 /// Several polls of the certificate's files.
 const RELOAD: Duration = Duration::from_secs(1);
-const POLL: Duration = Duration::from_millis(100);
 
 /// The follower must reject the certificate by name, and keep its own: the next leader needs its vote.
 pub(super) async fn wrong_certificate(run: &mut FaultRun) -> Result<(), Error> {
     let [leader, follower, third] = run.roles().await?;
     run.create_through(&[&follower], "before", 10).await?;
-    let log = run.harness.cluster.member(&follower)?.program.log().to_owned();
-    let read_log = || fs::read_to_string(&log).map_err(Error::file("read", &log));
-    let old = read_log()?.lines().count();
+    let old = run.harness.cluster.member(&follower)?.program.read_log().lines().count();
     run.begin_on(FaultSpec::WrongCertificate, &follower).await?;
     let refusal = run.harness.cluster.tell(&follower, &["config", "reload"]).await.err().map(|error| error.to_string());
     sleep(RELOAD).await;
-    let logged = read_log()?;
+    let logged = run.harness.cluster.member(&follower)?.program.read_log();
     let mut complaints = logged.lines().skip(old).filter(|line| line.contains("failed to reload")).chain(refusal.as_deref());
     match complaints.find(|line| line.contains("member.pem") || line.contains("certificate")) {
         Some(line) => run.summary.note(format!("{follower} rejected the certificate: {line}")),
@@ -48,12 +45,9 @@ pub(super) async fn token_of_lost_member(run: &mut FaultRun) -> Result<(), Error
     let wipe = run.begin_on(FaultSpec::Wipe, "n2").await?;
     run.end(wipe).await?;
     let started = Instant::now();
-    while run.harness.cluster.member("n2")?.program.is_running() {
-        if started.elapsed() > REFUSED_WITHIN {
-            run.summary.finding(format!("the wiped n2 still tries its used token after {} s", REFUSED_WITHIN.as_secs()));
-            return Ok(());
-        }
-        sleep(POLL).await;
+    if !run.harness.cluster.exits("n2", REFUSED_WITHIN).await? {
+        run.summary.finding(format!("the wiped n2 still tries its used token after {} s", REFUSED_WITHIN.as_secs()));
+        return Ok(());
     }
     run.summary.note(format!("the wiped n2 exited after {:.1} s", started.elapsed().as_secs_f64()));
     Ok(())
