@@ -9,7 +9,7 @@
 //! 1. [`history`]: the record of a run, in Jepsen's EDN and as JSON lines.
 //! 2. [`check`]: one module per invariant; pure functions over a history or a final state.
 //! 3. [`rest`]: clients of the public API, with and without retries.
-//! 4. [`process`] and [`cluster`]: members as operating system processes. Only `cluster` knows how the product is configured and started.
+//! 4. [`process`] and [`cluster`]: members as operating system processes. The test kit starts them, and `cluster` configures them.
 //!    [`testbed`] gives each member a network namespace and a disk.
 //! 5. [`nemesis`]: faults, their targets and their schedule.
 //! 6. [`backend`]: scripted Docker, Heat and other backends that journal every call.
@@ -24,6 +24,7 @@ pub mod chaos;
 pub mod check;
 pub mod cluster;
 pub mod docker;
+mod files;
 pub mod history;
 pub mod nemesis;
 pub mod report;
@@ -32,5 +33,15 @@ pub mod testbed;
 pub mod verdict;
 pub mod workload;
 
-pub use testkit::{Clock, Error, RandomSource, backend, clock, process};
+pub use testkit::{Clock, Error, RandomSource, Wait, backend, clock, process};
 pub use verdict::Verdict;
+
+/// Locks a mutex, even after a panic of another task: that is reported where the task is joined.
+fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+}
+
+/// The name of a value on the command line.
+fn cli_name(value: &impl clap::ValueEnum) -> String {
+    value.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
+}

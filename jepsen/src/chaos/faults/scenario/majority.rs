@@ -36,7 +36,7 @@ async fn write_past_copy(run: &mut FaultRun, [leader, follower, witness]: &[Stri
     let kill = run.begin_on(FaultSpec::Kill, follower).await?;
     run.create_through(&[leader], prefix, WRITES_AT_RISK).await?;
     // A linearizable read makes the witness learn that they are committed.
-    baymodel::list(&run.endpoint(witness)?, None).await?;
+    baymodel::list(&run.endpoint(witness)?).await?;
     Ok(kill)
 }
 
@@ -107,7 +107,7 @@ pub(super) async fn truncate(run: &mut FaultRun) -> Result<(), Error> {
     run.create_through(&victims, "kept", 40).await?;
     let mut truncations = Vec::new();
     for victim in &victims {
-        let length = usize::try_from(wal_length(run.harness.cluster.member(victim)?.data())?).unwrap_or(0);
+        let length = usize::try_from(wal_length(&run.harness.cluster.member(victim)?.data)?).unwrap_or(0);
         truncations.push(FaultSpec::Damage(Damage { file: FileKind::LogWal, method: Method::Truncate, position: 8 * length }));
     }
     run.create_through(&victims, "at-risk", 40).await?;
