@@ -5,7 +5,7 @@ use std::sync::Arc;
 use api::{Identity, Keystone, KeystoneSettings};
 use openstack::{Credentials, HttpTransport, Limits, Scope, Secret, Session, User};
 use raft::platform::OsWallClock;
-use testkit::backend::{Backend, heat as cloud};
+use testkit::backend::{Backend, cloud};
 
 /// The roles of an ordinary user.
 pub(crate) const MEMBER: &[&str] = &["member", "reader"];

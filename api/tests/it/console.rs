@@ -5,7 +5,7 @@ use std::path::Path;
 use api::KeystoneSettings;
 use axum::Router;
 use serde_json::{Value, json};
-use testkit::backend::heat::{Fault, Service};
+use testkit::backend::cloud::{Fault, Service};
 
 use crate::{
     cloud,

@@ -8,7 +8,7 @@ use raft::platform::OsWallClock;
 use serde_json::{Value, json};
 use testkit::backend::{
     Backend,
-    heat::{self as fake, Endpoint, Fault, Heat, Service},
+    cloud::{self as fake, Cloud as FakeCloud, Endpoint, Fault, Service},
 };
 
 use crate::{
@@ -48,7 +48,7 @@ async fn bed_with(settings: LookupSettings, takes: Duration, change: impl FnOnce
 }
 
 /// Adds the callers, and of each kind one resource, two with the same name, and one that is incomplete.
-fn populate(cloud: &mut Heat) {
+fn populate(cloud: &mut FakeCloud) {
     for user in ["alice", "bob", "member", "impersonated", "app-restricted", "app-unrestricted"] {
         let mut token = fake::describe_token(user, fake::Scope::Project(&format!("p-{user}")), cloud::MEMBER);
         token["application_credential"] =
@@ -95,7 +95,7 @@ impl Fixture {
     }
 
     /// Returns the lookups since the last call.
-    fn lookups(&self) -> Vec<fake::HeatRequest> {
+    fn lookups(&self) -> Vec<fake::CloudRequest> {
         self.cloud.cloud(|cloud| cloud.faults.take_requests()).into_iter().filter(|request| request.service != Service::Keystone).collect()
     }
 
@@ -375,7 +375,7 @@ async fn lookups_on_a_real_cloud() {
 #[tokio::test]
 async fn lookups_on_the_fake_of_that_cloud() {
     let backend = cloud::start(&[]).await;
-    backend.cloud(Heat::add_test_resources);
+    backend.cloud(FakeCloud::add_test_resources);
     look_up_test_resources(&backend.identity(), fake::PASSWORD).await;
 }
 

@@ -136,7 +136,7 @@ mod tests {
     use bytes::Bytes;
     use http::{HeaderMap, StatusCode};
     use openstack::{Credentials, Interface, Secret};
-    use testkit::backend::{Backend, heat as fake};
+    use testkit::backend::{Backend, cloud as fake};
 
     use super::*;
     use crate::error::Class;

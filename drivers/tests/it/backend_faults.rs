@@ -13,7 +13,7 @@ use model::template::TemplateSpec;
 use openstack::{Credentials, Secret};
 use testkit::{
     Clock, RandomSource,
-    backend::{Backend, Journal, Script, heat::SECRET},
+    backend::{Backend, Journal, Script, cloud::SECRET},
 };
 use uuid::Uuid;
 

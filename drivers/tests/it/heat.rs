@@ -18,7 +18,7 @@ use testkit::{
     Clock, RandomSource,
     backend::{
         Backend, Journal, Script,
-        heat::{PASSWORD, SECRET},
+        cloud::{PASSWORD, SECRET},
     },
 };
 use uuid::Uuid;
@@ -72,7 +72,7 @@ impl Cloud {
     /// Stacks that were ever made for a cluster, and those that are there.
     fn stacks(&self, desired: &DesiredCluster) -> (usize, usize) {
         let cluster = desired.id.to_string();
-        self.backend.look(|world, _| (world.heat.ever(&cluster), world.heat.stacks().get(&cluster).map_or(0, Vec::len)))
+        self.backend.look(|world, _| (world.cloud.ever(&cluster), world.cloud.stacks().get(&cluster).map_or(0, Vec::len)))
     }
 }
 
@@ -195,7 +195,7 @@ async fn new_trust_reaches_existing_nodes() {
     let stack = |desired: &DesiredCluster| {
         let cluster = desired.id.to_string();
         cloud.backend.look(|world, _| {
-            let stack = world.heat.stacks()[&cluster][0].clone();
+            let stack = world.cloud.stacks()[&cluster][0].clone();
             (stack.parameters.get("trust_id").cloned(), stack.made())
         })
     };
@@ -230,7 +230,7 @@ async fn ca_rotation_advances_by_phase_across_owners() {
     made(&*cloud.provisioner(), &desired, 1).await.unwrap();
     desired.authorities = during;
     let told = |name: &str| {
-        let stack = cloud.backend.look(|world, _| world.heat.stacks()[&desired.id.to_string()][0].clone());
+        let stack = cloud.backend.look(|world, _| world.cloud.stacks()[&desired.id.to_string()][0].clone());
         (stack.parameters.get(name).and_then(|text| text.as_str()).unwrap_or_default().to_owned(), stack.made())
     };
     // Each owner dies in the middle of its call, if it does not end before that.
@@ -268,7 +268,7 @@ async fn stalled_rotation_reports_why_and_restarts() {
     assert!(error.class() == Class::Refused && error.to_string().starts_with("Resource UPDATE failed: "), "{error}");
     cloud.backend.play(Script::default());
     settled(|| provisioner.rotate(&again, &desired, 1)).await.unwrap();
-    let stack = cloud.backend.look(|world, _| world.heat.stacks()[&desired.id.to_string()][0].clone());
+    let stack = cloud.backend.look(|world, _| world.cloud.stacks()[&desired.id.to_string()][0].clone());
     assert_eq!(stack.parameters["rotation"], "new");
     assert_eq!(stack.parameters["ca_certificate"], new);
 }
@@ -324,14 +324,14 @@ async fn expired_token_is_renewed_once_for_all_calls() {
     let (provisioner, desired) = (cloud.member(application).provisioner(&desired(1)).unwrap(), desired(1));
     let observation = || futures::future::join_all((0..10).map(|_| provisioner.look(&desired)));
     assert!(observation().await.into_iter().all(|look| look == Ok(None)));
-    let issued = || cloud.backend.look(|world, _| world.heat.identity.issued());
+    let issued = || cloud.backend.look(|world, _| world.cloud.identity.issued());
     assert_eq!(issued(), 1);
-    cloud.backend.meddle(|world| world.heat.identity.revoke());
+    cloud.backend.meddle(|world| world.cloud.identity.revoke());
     assert!(observation().await.into_iter().all(|look| look == Ok(None)));
     assert_eq!(issued(), 2);
     cloud.backend.meddle(|world| {
-        world.heat.identity.revoke();
-        world.heat.identity.lifetime_s = 0;
+        world.cloud.identity.revoke();
+        world.cloud.identity.lifetime_s = 0;
     });
     let error = provisioner.look(&desired).await.unwrap_err();
     assert_eq!(error.class(), Class::Refused, "a new token is asked for once");
@@ -352,13 +352,13 @@ async fn a_foreign_stack_of_our_name_is_left_alone() {
     let cloud = Cloud::new().await;
     let (provisioner, desired) = (cloud.provisioner(), desired(1));
     made(&*provisioner, &desired, 1).await.unwrap();
-    cloud.backend.meddle(|world| world.heat.retag("jeroboam.cluster=somebody"));
+    cloud.backend.meddle(|world| world.cloud.retag("jeroboam.cluster=somebody"));
     assert_eq!(provisioner.look(&desired).await.unwrap(), None);
     let error = provisioner.create(&mark(&desired, 1, 2), &desired).await.unwrap_err();
     assert!(error.class() == Class::Refused && error.to_string().contains("left alone"), "{error}");
     let mark = mark(&desired, 1, 2);
     settled(|| provisioner.delete(&mark, &desired)).await.unwrap();
-    assert_eq!(cloud.backend.look(|world, _| world.heat.stacks().len()), 1);
+    assert_eq!(cloud.backend.look(|world, _| world.cloud.stacks().len()), 1);
 }
 
 #[tokio::test]
@@ -377,7 +377,7 @@ async fn every_stack_with_a_tag_is_listed_however_many_there_are() {
     let tagged = provisioner.tagged().await.unwrap();
     assert!(tagged.iter().all(|one| one.what == "stack" && one.name == format!("jeroboam-{}", one.cluster)), "{tagged:?}");
     assert_eq!(tagged.into_iter().map(|one| (one.cluster, one.id)).collect::<Vec<_>>(), made);
-    cloud.backend.meddle(|world| world.heat.retag("somebody=else"));
+    cloud.backend.meddle(|world| world.cloud.retag("somebody=else"));
     assert_eq!(provisioner.tagged().await.unwrap(), Vec::new(), "what is not ours is not named");
 }
 
@@ -388,7 +388,7 @@ async fn broken_node_and_busy_stack_are_reported() {
     made(&*provisioner, &desired, 1).await.unwrap();
     let nodes = provisioner.nodes(&desired).await.unwrap().unwrap();
     let broken = nodes.iter().find(|node| !node.master).unwrap().clone();
-    cloud.backend.meddle(|world| world.heat.fail(&broken.external_id));
+    cloud.backend.meddle(|world| world.cloud.fail(&broken.external_id));
     let seen = provisioner.nodes(&desired).await.unwrap().unwrap();
     let down: Vec<_> = seen.iter().filter(|node| !node.ready).map(|node| node.name.as_str()).collect();
     assert_eq!(down, [broken.name.as_str()]);
@@ -401,7 +401,7 @@ async fn broken_node_and_busy_stack_are_reported() {
     }
     assert_eq!(provisioner.nodes(&desired).await.unwrap_err().class(), Class::Busy);
     cloud.backend.play(Script::default());
-    cloud.backend.meddle(|world| world.heat.finish_actions());
+    cloud.backend.meddle(|world| world.cloud.finish_actions());
     settled(|| provisioner.replace_node(&heal, &desired, &broken.external_id)).await.unwrap();
     assert!(provisioner.nodes(&desired).await.unwrap().unwrap().iter().all(|node| node.ready));
     let master = nodes.iter().find(|node| node.master).unwrap();
@@ -422,7 +422,7 @@ async fn next_upgrade_drops_images_of_removed_nodes() {
         settled(|| provisioner.upgrade(&mark, &desired, &to, std::slice::from_ref(&node))).await.unwrap();
         node
     };
-    let own = || cloud.backend.look(|world, _| world.heat.stacks()[&desired.id.to_string()][0].parameters["minion_images"].clone());
+    let own = || cloud.backend.look(|world, _| world.cloud.stacks()[&desired.id.to_string()][0].parameters["minion_images"].clone());
     let first = upgraded().await;
     assert_eq!(own(), serde_json::json!({"0": "next"}));
     settled(|| provisioner.replace_node(&mark, &desired, &first)).await.unwrap();
@@ -461,7 +461,7 @@ async fn a_stack_whose_last_update_failed_is_healed_all_the_same() {
     cloud.backend.play(Script::default());
     let nodes = provisioner.nodes(&desired).await.unwrap().unwrap();
     let broken = nodes.iter().find(|node| !node.master).unwrap().external_id.clone();
-    cloud.backend.meddle(|world| world.heat.fail(&broken));
+    cloud.backend.meddle(|world| world.cloud.fail(&broken));
     let seen = provisioner.nodes(&desired).await.unwrap().unwrap();
     assert_eq!(seen.iter().filter(|node| !node.ready).map(|node| &node.external_id).collect::<Vec<_>>(), [&broken]);
     let heal = mark(&desired, 1, 3);
@@ -526,7 +526,7 @@ async fn servers_are_deleted_in_nova_before_heat_removes_them() {
     made(&*provisioner, &desired, 1).await.unwrap();
     let worker = provisioner.nodes(&desired).await.unwrap().unwrap().pop().unwrap().external_id;
     let state =
-        || cloud.backend.look(|world, _| (world.heat.deleted_servers.len(), world.heat.stacks()[&desired.id.to_string()][0].status()));
+        || cloud.backend.look(|world, _| (world.cloud.deleted_servers.len(), world.cloud.stacks()[&desired.id.to_string()][0].status()));
     let (replace, delete) = (mark(&desired, 1, 2), mark(&desired, 1, 3));
     provisioner.replace_node(&replace, &desired, &worker).await.unwrap();
     assert_eq!(state(), (1, "CREATE_COMPLETE".to_owned()));
@@ -546,7 +546,7 @@ async fn a_retired_flavor_is_an_obstacle_until_its_group_is_emptied() {
     desired.groups.push(NodeGroup { serial: 7, name: "gpu".to_owned(), node_count: 1, flavor_id, ..NodeGroup::default() });
     made(&*provisioner, &desired, 1).await.unwrap();
     assert_eq!(provisioner.obstacles(&desired).await.unwrap(), []);
-    cloud.backend.meddle(|world| world.heat.retired_flavors.insert("gpu.large".to_owned()));
+    cloud.backend.meddle(|world| world.cloud.retired_flavors.insert("gpu.large".to_owned()));
     let found = provisioner.obstacles(&desired).await.unwrap();
     assert!(found.len() == 1 && found[0].group.as_deref() == Some("gpu") && found[0].reason.contains("nodegroup delete"), "{found:?}");
     (desired.groups[2].node_count, desired.groups[2].status) = (0, Status::DeleteInProgress.into());
@@ -566,6 +566,6 @@ async fn a_deletion_that_interrupts_an_update_deletes_the_servers_too() {
     provisioner.update(&mark(&desired, 1, 2), &desired).await.unwrap();
     for deleted in [0, 3] {
         provisioner.delete(&mark(&desired, 1, 3), &desired).await.unwrap();
-        assert_eq!(cloud.backend.look(|world, _| world.heat.deleted_servers.len()), deleted);
+        assert_eq!(cloud.backend.look(|world, _| world.cloud.deleted_servers.len()), deleted);
     }
 }

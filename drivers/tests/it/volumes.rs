@@ -14,7 +14,7 @@ use testkit::{
     Clock, RandomSource,
     backend::{
         Backend, Journal, Script,
-        heat::{PROJECT, SECRET},
+        cloud::{PROJECT, SECRET},
     },
 };
 use uuid::Uuid;
@@ -115,11 +115,11 @@ impl Cloud {
             let (status, server) = (volume["status"].as_str().unwrap(), volume["attachments"][0]["server_id"].as_str());
             (volume["id"].as_str().unwrap().to_owned(), &*status.to_owned().leak(), server.map(str::to_owned))
         };
-        self.backend.look(|world, _| world.heat.resources.list("volumes").iter().map(row).collect())
+        self.backend.look(|world, _| world.cloud.resources.list("volumes").iter().map(row).collect())
     }
 
     fn plant(&self, project: &str) -> String {
-        self.backend.meddle(|world| world.heat.add_volume(project))
+        self.backend.meddle(|world| world.cloud.add_volume(project))
     }
 }
 

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     Clock, Error, RandomSource, Wait,
-    backend::{Backend, Journal, Script, heat},
+    backend::{Backend, Journal, Script, cloud},
     check::{Finding, replicas},
     cluster::{Cluster, Placement, Settings},
     files,
@@ -138,7 +138,7 @@ impl Harness {
         (script, journal): (Script, Journal),
     ) -> Result<(Self, Backend), Error> {
         let (clock, backend) = scripted(options, name, script, journal).await?;
-        let secret = files::write(&options.directory.join(name).join("credential"), heat::SECRET)?;
+        let secret = files::write(&options.directory.join(name).join("credential"), cloud::SECRET)?;
         let (endpoint, identity) = (backend.endpoint(), backend.identity());
         let mut tuning = tuning.to_vec();
         tuning.extend([

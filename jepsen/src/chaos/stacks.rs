@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep};
 use super::{Harness, Options, churn::Sampler, outside};
 use crate::{
     Error,
-    backend::{Backend, Journal, Script, heat},
+    backend::{Backend, Journal, Script, cloud},
     check::coverage::Coverage,
     report::{Summary, Table},
     rest::{Answer, ApiClient, Request, baymodel, cluster},
@@ -105,7 +105,7 @@ impl Run<'_> {
         self.clusters = accepted;
         let complete = self.kill_until("CREATE_COMPLETE").await?;
         let right = self.right(summary, "created exactly once", |cluster, _| {
-            self.backend.look(|world, _| world.heat.ever(cluster) == 1 && workers(&world.heat, cluster).len() == WORKERS)
+            self.backend.look(|world, _| world.cloud.ever(cluster) == 1 && workers(&world.cloud, cluster).len() == WORKERS)
         });
         self.row("create", (complete, right), began, summary);
         Ok(())
@@ -138,7 +138,7 @@ impl Run<'_> {
         let complete = self.kill_until("UPDATE_COMPLETE").await?;
         let right =
             self.right(summary, "the nodes are unchanged, and all machines, including masters, have the new image", |cluster, now| {
-                let images = self.backend.look(|world, _| images(&world.heat, cluster));
+                let images = self.backend.look(|world, _| images(&world.cloud, cluster));
                 before.get(cluster) == Some(now) && images == BTreeSet::from(["second".to_owned()])
             });
         self.row("upgrade", (complete, right), began, summary);
@@ -151,7 +151,7 @@ impl Run<'_> {
         let failing: BTreeMap<String, String> =
             before.iter().filter_map(|(cluster, all)| Some((cluster.clone(), all.last()?.clone()))).collect();
         let made = self.made();
-        self.backend.meddle(|world| failing.values().for_each(|server| world.heat.fail(server)));
+        self.backend.meddle(|world| failing.values().for_each(|server| world.cloud.fail(server)));
         let began = Instant::now();
         self.kills_during(async |run| {
             let now = run.before();
@@ -203,8 +203,8 @@ impl Run<'_> {
     async fn delete(&mut self, summary: &mut Summary) -> Result<(), Error> {
         let requests: Vec<Request> = self.clusters.iter().map(|uuid| cluster::delete(uuid, self.harness.rng.key())).collect();
         let (began, _) = self.ask(&requests, summary).await;
-        self.kills_during(async |run| run.backend.look(|world, _| world.heat.stacks().is_empty())).await?;
-        let left = self.backend.look(|world, _| world.heat.stacks().len());
+        self.kills_during(async |run| run.backend.look(|world, _| world.cloud.stacks().is_empty())).await?;
+        let left = self.backend.look(|world, _| world.cloud.stacks().len());
         if left > 0 {
             summary.finding(format!("{left} clusters leaked a stack"));
         }
@@ -242,14 +242,14 @@ impl Run<'_> {
 
     /// Workers of all clusters now.
     fn before(&self) -> Before {
-        self.backend.look(|world, _| self.clusters.iter().map(|cluster| (cluster.clone(), workers(&world.heat, cluster))).collect())
+        self.backend.look(|world, _| self.clusters.iter().map(|cluster| (cluster.clone(), workers(&world.cloud, cluster))).collect())
     }
 
     /// Returns the number of machines ever created, by cluster.
     fn made(&self) -> BTreeMap<String, u64> {
         let made =
-            |heat: &heat::Heat, cluster: &str| heat.stacks().get(cluster).into_iter().flatten().map(|stack| stack.made()).sum::<u64>();
-        self.backend.look(|world, _| self.clusters.iter().map(|cluster| (cluster.clone(), made(&world.heat, cluster))).collect())
+            |fake: &cloud::Cloud, cluster: &str| fake.stacks().get(cluster).into_iter().flatten().map(|stack| stack.made()).sum::<u64>();
+        self.backend.look(|world, _| self.clusters.iter().map(|cluster| (cluster.clone(), made(&world.cloud, cluster))).collect())
     }
 
     /// Counts the clusters that satisfy `right`.
@@ -298,7 +298,7 @@ impl Run<'_> {
     }
 
     fn row(&mut self, phase: &str, (complete, right): (usize, usize), began: Instant, summary: &mut Summary) {
-        let most = self.backend.look(|world, _| world.heat.stacks().values().flatten().map(|stack| stack.most_out).max().unwrap_or(0));
+        let most = self.backend.look(|world, _| world.cloud.stacks().values().flatten().map(|stack| stack.most_out).max().unwrap_or(0));
         if complete != self.clusters.len() {
             summary.finding(format!("{phase}: {complete} of {} clusters are complete", self.clusters.len()));
         }
@@ -310,13 +310,13 @@ impl Run<'_> {
 }
 
 /// Ids of a cluster's workers.
-fn workers(heat: &heat::Heat, cluster: &str) -> BTreeSet<String> {
-    heat.stacks().get(cluster).into_iter().flatten().flat_map(|stack| stack.minions()).map(|server| server.id.clone()).collect()
+fn workers(fake: &cloud::Cloud, cluster: &str) -> BTreeSet<String> {
+    fake.stacks().get(cluster).into_iter().flatten().flat_map(|stack| stack.minions()).map(|server| server.id.clone()).collect()
 }
 
 /// Images of all of a cluster's machines.
-fn images(heat: &heat::Heat, cluster: &str) -> BTreeSet<String> {
-    heat.stacks()
+fn images(fake: &cloud::Cloud, cluster: &str) -> BTreeSet<String> {
+    fake.stacks()
         .get(cluster)
         .into_iter()
         .flatten()

@@ -5,7 +5,7 @@ use std::path::Path;
 use serde_json::json;
 use testkit::backend::{
     Backend,
-    heat::{Endpoint, Fault, Heat, PASSWORD, PROJECT, SECRET, Service},
+    cloud::{Cloud as FakeCloud, Endpoint, Fault, PASSWORD, PROJECT, SECRET, Service},
 };
 
 use super::{Verdict, examine};
@@ -34,7 +34,7 @@ const FIT: Cloud = Cloud {
 };
 
 impl Cloud {
-    fn apply(self, fake: &mut Heat) {
+    fn apply(self, fake: &mut FakeCloud) {
         fake.add_user("jeroboam", PROJECT, &[self.role]);
         fake.catalog = [Service::Nova, Service::Glance, Service::Neutron].map(Endpoint::public).to_vec();
         fake.catalog.extend(self.heat_interface.map(|interface| Endpoint { interface, ..Endpoint::public(Service::Heat) }));

@@ -2,20 +2,16 @@
 
 use std::{
     process::Output,
-    sync::{Arc, Mutex},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
-use axum::{
-    Router,
-    body::{Body, Bytes},
-    extract::State,
-    response::Response,
-};
-use http::{Method, Uri};
 use openstack::{Credentials, DomainRef, HttpTransport, Limits, Scope, Secret, Session, User, barbican};
 use serde_json::{Value, json};
-use tokio::net::TcpListener;
+use testkit::backend::{
+    Backend,
+    cloud::{Fault, PASSWORD, Service},
+};
 
 /// A cloud's URL, our user (in a project of the same name), and the name of our keys.
 struct Cloud {
@@ -35,85 +31,9 @@ impl Cloud {
     }
 }
 
-/// The mock cloud's state and injected faults.
-#[derive(Default)]
-struct World {
-    /// The name and payload of each secret that was not deleted.
-    secrets: Vec<Option<(String, String)>>,
-    /// The number of initial requests that get 503.
-    busy: u32,
-    /// The status of all later responses; 0 for normal behaviour.
-    refuses: u16,
-}
-
-impl World {
-    fn answer(&mut self, method: &str, path: &[&str], body: &Bytes) -> (u16, String) {
-        if self.busy > 0 {
-            self.busy -= 1;
-            return (503, String::new());
-        }
-        if self.refuses > 0 {
-            return (self.refuses, json!({ "description": "no" }).to_string());
-        }
-        match (method, path.first().map(|id| id.parse::<usize>().unwrap())) {
-            ("GET", None) => {
-                let rows = self.secrets.iter().enumerate().filter_map(|(place, secret)| Some(row(place, &secret.as_ref()?.0)));
-                (200, json!({ "secrets": rows.collect::<Vec<Value>>() }).to_string())
-            }
-            ("POST", None) => {
-                let told: Value = serde_json::from_slice(body).unwrap();
-                let word = |key: &str| told[key].as_str().unwrap().to_owned();
-                self.secrets.push(Some((word("name"), word("payload"))));
-                (201, row(self.secrets.len() - 1, "").to_string())
-            }
-            // A test may remove a secret between a member's list and its read.
-            ("GET", Some(place)) => match self.secrets.get(place).and_then(Option::as_ref) {
-                Some((_, text)) => (200, text.clone()),
-                None => (404, String::new()),
-            },
-            ("DELETE", Some(place)) => {
-                self.secrets[place] = None;
-                (204, String::new())
-            }
-            _ => panic!("nobody answers {method} {path:?}"),
-        }
-    }
-}
-
-/// A secret as it appears in lists; a later position means a newer secret.
-fn row(place: usize, name: &str) -> Value {
-    let created = format!("2026-01-01T00:00:{place:02}");
-    json!({ "name": name, "created": created, "secret_ref": format!("http://192.0.2.1/v1/secrets/{place}") })
-}
-
-async fn answer(State((world, url)): State<(Arc<Mutex<World>>, String)>, method: Method, uri: Uri, body: Bytes) -> Response {
-    let path: Vec<&str> = uri.path().split('/').skip(1).collect();
-    let (status, text) = match path.as_slice() {
-        ["v3", "auth", "tokens"] => (201, token(&url).to_string()),
-        ["keys", "v1", "secrets", rest @ ..] => world.lock().unwrap().answer(method.as_str(), rest, &body),
-        _ => (404, String::new()),
-    };
-    Response::builder().status(status).header("x-subject-token", "t").body(Body::from(text)).unwrap()
-}
-
-/// A token whose catalog has Barbican.
-fn token(url: &str) -> Value {
-    let endpoint = json!({ "interface": "public", "region_id": "here", "url": format!("{url}/keys") });
-    json!({ "token": {
-        "user": { "id": "u", "name": "jeroboam" }, "project": { "id": "p", "name": "jeroboam" }, "roles": [{ "id": "r", "name": "admin" }],
-        "issued_at": "2026-01-01T00:00:00.000000Z", "expires_at": "2026-01-01T01:00:00.000000Z",
-        "catalog": [{ "type": "key-manager", "endpoints": [endpoint] }],
-    } })
-}
-
-/// Starts a mock cloud and returns it with its state. It stops with the test's runtime.
-async fn small() -> (Cloud, Arc<Mutex<World>>) {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let url = format!("http://{}", listener.local_addr().unwrap());
-    let world = Arc::new(Mutex::new(World::default()));
-    let router = Router::new().fallback(answer).with_state((Arc::clone(&world), url.clone()));
-    tokio::spawn(async move { axum::serve(listener, router).await.unwrap() });
-    (Cloud { url, user: "jeroboam".to_owned(), password: "pw".to_owned(), keys: "members".to_owned() }, world)
+async fn fake() -> (Cloud, Backend) {
+    let backend = Backend::start_cloud().await.unwrap();
+    (Cloud { url: backend.identity(), user: "admin".to_owned(), password: PASSWORD.to_owned(), keys: "members".to_owned() }, backend)
 }
 
 /// A single member with its master keys in Barbican.
@@ -246,7 +166,7 @@ async fn used(cloud: &Cloud) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn keys_are_taken_from_barbican_and_change_while_the_member_runs() {
-    let (cloud, _) = small().await;
+    let (cloud, _backend) = fake().await;
     used(&cloud).await;
 }
 
@@ -267,32 +187,33 @@ async fn real_cloud_serves_keys_like_the_mock() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn start_waits_for_busy_barbican_and_reports_permanent_errors() {
-    let (cloud, world) = small().await;
+    let (cloud, backend) = fake().await;
+    let inject = |fault| backend.cloud(|fake| fake.faults.inject(Service::Barbican, fault));
     let mut member = Member::new(&cloud);
     let key = member.store(&[]);
-    world.lock().unwrap().busy = 1;
+    inject(Fault::ErrorOnce(503, "busy"));
     member.start();
     member.until(&[&key], "");
 
     for (status, cure) in [(403, "the member role"), (406, "is not text")] {
-        world.lock().unwrap().refuses = status;
+        inject(Fault::Error(status, "no"));
         let told = member.refused();
         assert!(told.contains("secrets.barbican: Barbican answered") && told.contains(cure), "{told}");
         let [verdict, _, mended] = member.examined();
         assert!(verdict == "mend" && mended.contains(cure), "{verdict} {mended}");
     }
-    world.lock().unwrap().refuses = 0;
-    world.lock().unwrap().secrets.push(Some((cloud.keys.clone(), "geheim".to_owned())));
+    backend.cloud(|fake| fake.faults.clear());
+    backend.cloud(|fake| fake.resources.add("secrets", json!({"name": cloud.keys, "payload": "geheim"})));
     let told = member.refused();
     assert!(told.contains("invalid encryption key") && !told.contains("geheim"), "{told}");
     member.until(&[&key], "");
 
     // Uploading the same key file twice stores it once.
-    world.lock().unwrap().secrets.truncate(1);
+    backend.cloud(|fake| fake.resources.all("secrets").truncate(1));
     let file = member.directory.path().join("key").display().to_string();
     member.said(&["pki", "key", &file]);
     let brought = member.store(&[&file]);
     assert_eq!(member.store(&[&file]), brought);
-    assert_eq!(world.lock().unwrap().secrets.len(), 2);
+    assert_eq!(backend.cloud(|fake| fake.resources.list("secrets").len()), 2);
     member.until(&[&key, &brought], "");
 }

@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use testkit::{
     Clock, Error, Group, RandomSource,
-    backend::{Backend, Journal, Masters, Script, Tls, heat::Service, kubernetes::FakeKubernetes},
+    backend::{Backend, Journal, Masters, Script, Tls, cloud::Service, kubernetes::FakeKubernetes},
     group::{Builder, Member},
     process::Program,
 };

@@ -19,7 +19,7 @@ use http::Request;
 use openstack::{HttpTransport, Limits, Transport};
 use testkit::backend::{
     Backend,
-    heat::{Fault, Scope, Service, describe_token},
+    cloud::{Fault, Scope, Service, describe_token},
 };
 use tokio::{net::TcpListener, task::JoinSet, time::Instant};
 

@@ -9,7 +9,7 @@ use raft::platform::{OsWallClock, WallClock};
 use serde_json::json;
 use testkit::backend::{
     Backend,
-    heat::{Scope as TokenScope, describe_token},
+    cloud::{Scope as TokenScope, describe_token},
 };
 
 use crate::{

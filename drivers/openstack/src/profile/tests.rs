@@ -145,7 +145,7 @@ fn certificates_are_verified_unless_the_cloud_turns_that_off() {
 
 #[tokio::test]
 async fn endpoints_of_the_profile_replace_the_catalog() {
-    use testkit::backend::{Backend, heat as cloud};
+    use testkit::backend::{Backend, cloud};
     let backend = Backend::start_cloud().await.unwrap();
     backend.cloud(|fake| fake.identity.add_token("fixed", cloud::describe_token("u", cloud::Scope::System, &[])));
     let (identity, password) = (backend.identity(), cloud::PASSWORD);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use openstack::{Credentials, HttpTransport, Limits, Scope, Secret, Session, User};
 use testkit::backend::{
     Backend,
-    heat::{Heat, PASSWORD, Resources},
+    cloud::{Cloud as FakeCloud, PASSWORD, Resources},
 };
 
 /// The user of the tests, and its project.
@@ -32,7 +32,7 @@ impl Cloud {
         Session::new(&self.url, credentials, Self::wire())
     }
 
-    pub(crate) fn state<T>(&self, access: impl FnOnce(&mut Heat) -> T) -> T {
+    pub(crate) fn state<T>(&self, access: impl FnOnce(&mut FakeCloud) -> T) -> T {
         self.backend.cloud(access)
     }
 

@@ -9,7 +9,7 @@ use openstack::{
     glance, keystone, neutron, nova, octavia, trust,
 };
 use serde_json::{Value, json};
-use testkit::backend::heat::{Heat, PASSWORD};
+use testkit::backend::cloud::{Cloud as FakeCloud, PASSWORD};
 
 /// Runs each function as `fake::NAME` and as `real_cloud::NAME`.
 macro_rules! on_both {
@@ -18,7 +18,7 @@ macro_rules! on_both {
             $(#[tokio::test]
             async fn $name() {
                 let fake = crate::cloud::Cloud::start().await;
-                fake.state(super::Heat::add_test_resources);
+                fake.state(super::FakeCloud::add_test_resources);
                 super::$name(super::Cloud::at(fake.url.clone(), super::PASSWORD.to_owned())).await;
             })+
         }

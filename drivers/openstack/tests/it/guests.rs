@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use openstack::{Error, Secret, Session, nova};
 use serde_json::json;
-use testkit::backend::heat::{Scope, describe_token};
+use testkit::backend::cloud::{Scope, describe_token};
 
 use crate::cloud::{Cloud, DEMO};
 

@@ -1,6 +1,6 @@
 use openstack::{Credentials, Removal, Secret, Session, trust};
 use serde_json::json;
-use testkit::backend::heat::SECRET;
+use testkit::backend::cloud::SECRET;
 
 use crate::cloud::{Cloud, DEMO};
 

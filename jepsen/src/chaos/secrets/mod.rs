@@ -23,7 +23,7 @@ use self::needles::{Needles, canary, files};
 use super::{Harness, Options, failover::made, hang, harness::expect_success, outside};
 use crate::{
     Error,
-    backend::{Backend, Journal, Script, heat},
+    backend::{Backend, Journal, Script, cloud},
     check::{Finding, coverage::Coverage},
     cluster::TOKEN,
     lock,
@@ -84,7 +84,7 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     outside::judge(&backend, &harness.directory, &mut summary)?;
 
     let planted = secret.count() as u64;
-    secret.add("the secret of the service user", heat::SECRET);
+    secret.add("the secret of the service user", cloud::SECRET);
     secret.add("a user's token", TOKEN);
     secret.add("a private key in PEM", "PRIVATE KEY-----");
     let mut places = places(&harness.cluster.names());
@@ -152,7 +152,7 @@ impl Run<'_> {
         self.fail_over().await?;
         self.complete("CREATE_COMPLETE").await?;
         self.backend.look(|world, _| {
-            for stack in world.heat.stacks().into_values().flatten() {
+            for stack in world.cloud.stacks().into_values().flatten() {
                 if let Some(key) = stack.parameters.get("ca_key").and_then(Value::as_str) {
                     self.secret.add_key("a bay's CA key", key);
                 }

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::{heat::HeatRequest, kubernetes::KubernetesRequest, marathon::MarathonRequest, swarm::SwarmRequest};
+use super::{cloud::CloudRequest, kubernetes::KubernetesRequest, marathon::MarathonRequest, swarm::SwarmRequest};
 
 /// A request of the Docker API, as far as it is spoken here.
 #[derive(Clone, Debug, PartialEq)]
@@ -38,7 +38,7 @@ pub enum BackendRequest {
     /// `GET /events`, with the filters.
     Events(Value),
     /// Something of the cloud.
-    Heat(HeatRequest),
+    Cloud(CloudRequest),
     /// Something of Marathon, or of a master of Mesos.
     Marathon(MarathonRequest),
     /// Something of a swarm.
@@ -119,7 +119,7 @@ impl BackendRequest {
             Self::RemoveVolume(_) => "volume.remove",
             Self::Image(_) => "image.show",
             Self::Events(_) => "events",
-            Self::Heat(ask) => ask.verb(),
+            Self::Cloud(ask) => ask.verb(),
             Self::Marathon(ask) => ask.verb(),
             Self::Swarm(ask) => ask.verb(),
             Self::Kubernetes(ask) => ask.verb(),
@@ -131,7 +131,7 @@ impl BackendRequest {
     #[must_use]
     pub fn changes(&self) -> bool {
         match self {
-            Self::Heat(ask) => ask.changes(),
+            Self::Cloud(ask) => ask.changes(),
             Self::Marathon(ask) => ask.changes(),
             Self::Swarm(ask) => ask.changes(),
             Self::Kubernetes(ask) => ask.changes(),
@@ -156,7 +156,7 @@ impl BackendRequest {
             | Self::Volume(key)
             | Self::RemoveVolume(key)
             | Self::Image(key) => key,
-            Self::Heat(ask) => ask.key(),
+            Self::Cloud(ask) => ask.key(),
             Self::Marathon(ask) => ask.key(),
             Self::Swarm(ask) => ask.key(),
             Self::Kubernetes(ask) => ask.key(),

@@ -7,7 +7,7 @@ use std::{
 
 use super::{
     Tls,
-    heat::{Heat, Server, Stack},
+    cloud::{Cloud, Server, Stack},
     kubernetes::{FakeKubernetes, Node},
 };
 use crate::Error;
@@ -20,7 +20,7 @@ pub struct Masters {
 
 impl Masters {
     /// Starts, updates and stops APIs to match the stacks.
-    pub fn reconcile(&mut self, cloud: &mut Heat) -> Result<(), Error> {
+    pub fn reconcile(&mut self, cloud: &mut Cloud) -> Result<(), Error> {
         self.apis.retain(|id, _| cloud.stacks_mut().any(|stack| stack.id == *id));
         for stack in cloud.stacks_mut() {
             let [Some(certificate), Some(key)] = ["ca_certificate", "ca_key"].map(|name| stack.parameters.get(name)?.as_str()) else {

@@ -11,10 +11,10 @@
 //! * The **fence** is the highest epoch that any call has carried for a cluster. When it is on, changes from a lower epoch are rejected.
 //!   When it is off, as with real Docker, they take effect and are counted.
 //!
-//! The same server, journal and script also provide Heat ([`heat`]), Marathon ([`marathon`]), a Swarm manager ([`swarm`]) and a
+//! The same server, journal and script also provide Heat ([`cloud`]), Marathon ([`marathon`]), a Swarm manager ([`swarm`]) and a
 //! Kubernetes API ([`kubernetes`]).
 //!
-//! In reading order: [`caller`], [`journal`], [`ask`], [`events`], [`world`], [`heat`], [`marathon`], [`swarm`], [`kubernetes`],
+//! In reading order: [`caller`], [`journal`], [`ask`], [`events`], [`world`], [`cloud`], [`marathon`], [`swarm`], [`kubernetes`],
 //! [`script`], [`listener`], [`server`].
 //!
 //! Not implemented: images (every image exists), events other than those of containers, and exec. No type is shared with the product or its
@@ -22,8 +22,8 @@
 
 pub mod ask;
 pub mod caller;
+pub mod cloud;
 pub mod events;
-pub mod heat;
 pub mod journal;
 pub mod kubernetes;
 pub mod listener;

@@ -95,7 +95,7 @@ impl Script {
         let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
         let before = Duration::from_micros(rng.between(micros(from), micros(to)));
         let (fails, loses) = (rng.percent(self.failed), rng.percent(self.lost));
-        if !matches!(ask, BackendRequest::Heat(_) | BackendRequest::Marathon(_) | BackendRequest::Swarm(_)) {
+        if !matches!(ask, BackendRequest::Cloud(_) | BackendRequest::Marathon(_) | BackendRequest::Swarm(_)) {
             return CallOutcome { before, fails, loses, hangs, takes: Duration::ZERO, breaks: false };
         }
         let takes = Duration::from_micros(rng.between(micros(self.stack.0), micros(self.stack.1)));

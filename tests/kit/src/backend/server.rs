@@ -21,8 +21,9 @@ use tokio::{
 };
 
 use super::{
-    BackendRequest, Caller, Event, Journal, Outcome, Script, World, events,
-    heat::{Heat, HeatRequest, Pace},
+    BackendRequest, Caller, Event, Journal, Outcome, Script, World,
+    cloud::{Cloud, CloudRequest, Pace},
+    events,
     journal::Line,
     kubernetes::{self, KubernetesRequest},
     listener::{self, Body, Listener, Lost},
@@ -116,19 +117,19 @@ impl Backend {
         Ok(backend)
     }
 
-    /// Starts a backend without scripted faults, whose cloud has [all services](Heat::with_all_services).
+    /// Starts a backend without scripted faults, whose cloud has [all services](Cloud::with_all_services).
     pub async fn start_cloud() -> Result<Self, Error> {
         let script = Script { change: Default::default(), stack: Default::default(), ..Script::default() };
         let backend = Self::start(Clock::start(), RandomSource::seeded(1), script, Journal::of_changes()).await?;
-        backend.cloud(|cloud| *cloud = Heat::with_all_services());
+        backend.cloud(|cloud| *cloud = Cloud::with_all_services());
         Ok(backend)
     }
 
     /// Reads or changes the cloud, after the actions that are due have ended.
-    pub fn cloud<T>(&self, access: impl FnOnce(&mut Heat) -> T) -> T {
+    pub fn cloud<T>(&self, access: impl FnOnce(&mut Cloud) -> T) -> T {
         self.meddle(|world| {
             world.pass(Pace { now: self.now(), ..Pace::default() });
-            access(&mut world.heat)
+            access(&mut world.cloud)
         })
     }
 
@@ -242,11 +243,11 @@ impl Inner {
 
     async fn serve(self: Arc<Self>, head: Parts, body: Bytes) -> Result<Response<Body>, Lost> {
         let ask = asked(&head, &body);
-        if let BackendRequest::Heat(request) = &ask {
-            let delay = self.state().world.heat.faults.arrive(request);
+        if let BackendRequest::Cloud(request) = &ask {
+            let delay = self.state().world.cloud.faults.arrive(request);
             if let Some(delay) = delay {
                 sleep(delay).await;
-                self.state().world.heat.faults.resume();
+                self.state().world.cloud.faults.resume();
             }
         }
         if let Some(lines) = self.heard(&ask) {
@@ -355,8 +356,8 @@ impl Inner {
 fn asked(head: &Parts, body: &[u8]) -> BackendRequest {
     let header = |name: &str| head.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let (method, path, query) = (head.method.as_str(), head.uri.path(), head.uri.query().unwrap_or_default());
-    if let Some(ask) = HeatRequest::read(head, body) {
-        return BackendRequest::Heat(ask);
+    if let Some(ask) = CloudRequest::read(head, body) {
+        return BackendRequest::Cloud(ask);
     }
     if let Some(ask) = KubernetesRequest::read(kubernetes::PATH, head, body) {
         return BackendRequest::Kubernetes(ask);

@@ -4,7 +4,7 @@ use std::{fs, path::Path};
 
 use serde_json::json;
 
-use super::{Backend, heat};
+use super::{Backend, cloud};
 use crate::{Error, group::Settings};
 
 impl Backend {
@@ -24,7 +24,7 @@ impl Backend {
             ("drivers.heat.auth_url", self.identity()),
             ("drivers.heat.region", "RegionOne".to_owned()),
             ("drivers.heat.application_credential", "conductor-credential".to_owned()),
-            ("drivers.heat.application_credential_secret_file", write("credential", heat::SECRET)?),
+            ("drivers.heat.application_credential_secret_file", write("credential", cloud::SECRET)?),
             ("drivers.heat.api_cidr", "127.0.0.0/8".to_owned()),
             ("drivers.heat.poll", "200ms".to_owned()),
             ("drivers.attach.kubeconfigs", json!([format!("lab={}", write("kubeconfig", &kubeconfig.to_string())?)]).to_string()),

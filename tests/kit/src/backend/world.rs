@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 use super::{
     BackendRequest, Event, Outcome,
     ask::Action,
-    heat::{Heat, Pace},
+    cloud::{Cloud, Pace},
     kubernetes::Kubernetes,
     marathon::Marathon,
     swarm::Swarm,
@@ -109,7 +109,7 @@ pub struct World {
     /// The ids of labelled resources, by cluster.
     tagged: BTreeMap<String, BTreeSet<String>>,
     /// The stacks of the cloud beside it.
-    pub heat: Heat,
+    pub cloud: Cloud,
     /// The apps of the Marathon beside it.
     pub marathon: Marathon,
     /// The services of the swarm beside it.
@@ -127,7 +127,7 @@ impl World {
     pub fn pass(&mut self, pace: Pace) {
         self.marathon.pass(pace);
         self.swarm.pass(pace);
-        for cluster in self.heat.pass(pace) {
+        for cluster in self.cloud.pass(pace) {
             for id in self.tagged.remove(&cluster).unwrap_or_default() {
                 self.networks.remove(&id);
                 self.volumes.remove(&id);
@@ -164,7 +164,7 @@ impl World {
             },
             BackendRequest::RemoveVolume(name) => self.remove_volume(name),
             BackendRequest::Image(name) => looked(json!({"Id": "sha256:0", "RepoTags": [name]})),
-            BackendRequest::Heat(ask) => self.heat.execute(ask, &self.api_address),
+            BackendRequest::Cloud(ask) => self.cloud.execute(ask, &self.api_address),
             BackendRequest::Marathon(ask) => self.marathon.execute(ask),
             BackendRequest::Swarm(ask) => self.swarm.execute(ask),
             BackendRequest::Kubernetes(ask) => self.kubernetes.execute(ask),

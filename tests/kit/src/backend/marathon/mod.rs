@@ -29,7 +29,7 @@ pub use ask::{MarathonAction, MarathonRequest};
 
 use super::{
     Outcome,
-    heat::Pace,
+    cloud::Pace,
     world::{Answer, Effect, done, looked},
 };
 

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use super::{
     Outcome,
     ask::{decoded, parameter},
-    heat::Pace,
+    cloud::Pace,
     program::{Program, SHORT},
     world::{Answer, Effect, done, looked},
 };

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{Endpoint, Faults, Heat, Identity, Pace, Resources, Service};
+use super::{Cloud, Endpoint, Faults, Identity, Pace, Resources, Service};
 
 /// The ID of the project `service`.
 pub const PROJECT: &str = "5f6c0ffee0000000000000000000000a";
@@ -12,7 +12,7 @@ pub const PASSWORD: &str = "geheim";
 pub const SECRET: &str = "noch geheimer";
 
 /// The cloud of the driver `heat`: Keystone, Heat, Cinder and Nova, and the user `conductor` of the project `service`.
-impl Default for Heat {
+impl Default for Cloud {
     fn default() -> Self {
         // The first two catch clients that take any endpoint.
         let endpoints = |service| {
@@ -41,7 +41,7 @@ impl Default for Heat {
     }
 }
 
-impl Heat {
+impl Cloud {
     /// A cloud with all services in one region, which logs its requests. It has the accounts of the real test cloud
     /// (`scripts/openstack/seed.py`).
     pub fn with_all_services() -> Self {

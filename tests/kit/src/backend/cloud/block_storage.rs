@@ -6,7 +6,7 @@
 use serde_json::{Value, json};
 
 use super::{
-    Heat, HeatRequest,
+    Cloud, CloudRequest,
     Service::{Cinder, Nova},
     response::Reply,
     text,
@@ -33,7 +33,7 @@ pub(super) struct Action {
     result: &'static str,
 }
 
-impl Heat {
+impl Cloud {
     /// Creates an available volume in a project, and returns its ID.
     pub fn add_volume(&mut self, project: &str) -> String {
         let volume = json!({"name": "planted", "size": 1, "status": "available", "metadata": {}, "attachments": [], PROJECT_KEY: project});
@@ -60,7 +60,7 @@ impl Heat {
         *self.resources.all("volumes") = volumes;
     }
 
-    pub(super) fn block_storage(&mut self, request: &HeatRequest) -> Option<Reply> {
+    pub(super) fn block_storage(&mut self, request: &CloudRequest) -> Option<Reply> {
         let used: u64 = self.resources.list("volumes").iter().filter_map(|volume| volume["size"].as_u64()).sum();
         Some(match (request.method(), &request.path()[..]) {
             ("POST", ["volumes"]) => self.create_volume(request, used),
@@ -80,7 +80,7 @@ impl Heat {
         })
     }
 
-    fn create_volume(&mut self, request: &HeatRequest, used: u64) -> Reply {
+    fn create_volume(&mut self, request: &CloudRequest, used: u64) -> Reply {
         let spec = &request.body["volume"];
         let (kind, size) = (spec["volume_type"].as_str().unwrap_or(TYPE), spec["size"].as_u64().unwrap_or(0));
         if kind != TYPE {

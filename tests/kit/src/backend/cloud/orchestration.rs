@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::{
-    Heat, HeatRequest, Service, Stack,
+    Cloud, CloudRequest, Service, Stack,
     response::Reply,
     stack::{self, Action},
     text,
@@ -27,7 +27,7 @@ use crate::backend::{
 /// The maximum number of stacks per page, regardless of the requested limit.
 const PAGE: usize = 20;
 
-impl Heat {
+impl Cloud {
     /// Returns the existing stacks, by cluster.
     pub fn stacks(&self) -> BTreeMap<String, Vec<&Stack>> {
         let mut stacks: BTreeMap<String, Vec<&Stack>> = BTreeMap::new();
@@ -61,7 +61,7 @@ impl Heat {
         self.stacks.values_mut().for_each(|stack| stack.tags = tags.split(',').map(str::to_owned).collect());
     }
 
-    pub(super) fn orchestration(&mut self, request: &HeatRequest, docker: &str) -> Option<Reply> {
+    pub(super) fn orchestration(&mut self, request: &CloudRequest, docker: &str) -> Option<Reply> {
         let (path, pace) = (request.path(), self.pace);
         let (name, id, rest) = match (request.method(), &path[..]) {
             ("GET", ["stacks"]) => return Some(self.list_stacks(request)),
@@ -103,7 +103,7 @@ impl Heat {
     }
 
     /// Returns a page of the matching stacks, in the order of their IDs.
-    fn list_stacks(&self, request: &HeatRequest) -> Reply {
+    fn list_stacks(&self, request: &CloudRequest) -> Reply {
         let tags = request.parameter("tags").unwrap_or_default().split(',').filter(|tag| !tag.is_empty());
         let has_tags = |stack: &Stack| tags.clone().all(|tag| stack.tags.iter().any(|own| own == tag));
         let fits = |stack: &&Stack| !stack.gone() && has_tags(stack) && request.parameter("name").is_none_or(|name| stack.name == name);

@@ -8,7 +8,7 @@ use crate::backend::ask::decoded;
 
 /// A request to the cloud.
 #[derive(Clone, Debug, PartialEq)]
-pub struct HeatRequest {
+pub struct CloudRequest {
     /// The service that it is for.
     pub service: Service,
     /// The method, path and query, as in `GET /image/v2/images?name=a`.
@@ -22,7 +22,7 @@ pub struct HeatRequest {
     pub(super) body: Value,
 }
 
-impl HeatRequest {
+impl CloudRequest {
     /// Returns `None` unless the path starts with a service and its version.
     pub fn read(head: &Parts, body: &[u8]) -> Option<Self> {
         let mut segments = head.uri.path().split('/').filter(|segment| !segment.is_empty()).map(decoded);

@@ -4,7 +4,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Heat, HeatRequest, Server, Service::Nova, Stack, response::Reply, text};
+use super::{Cloud, CloudRequest, Server, Service::Nova, Stack, response::Reply, text};
 use crate::backend::{
     Outcome,
     world::{done, looked},
@@ -14,7 +14,7 @@ fn render((stack, server): (&Stack, &Server)) -> Value {
     json!({"id": server.id, "status": "ACTIVE", "image": {"id": server.image}, "metadata": {"jeroboam.cluster": stack.cluster()}})
 }
 
-impl Heat {
+impl Cloud {
     fn servers_of_stacks(&self) -> impl Iterator<Item = (&Stack, &Server)> {
         let all = self.stacks.values().flat_map(|stack| stack.masters().chain(stack.minions()).map(move |server| (stack, server)));
         all.filter(|(_, server)| !self.deleted_servers.contains(&server.id))
@@ -24,7 +24,7 @@ impl Heat {
         self.servers_of_stacks().find(|(_, server)| server.id == id).map(render).or_else(|| self.resources.find("servers", id).cloned())
     }
 
-    pub(super) fn compute(&mut self, request: &HeatRequest, caller: &Value) -> Option<Reply> {
+    pub(super) fn compute(&mut self, request: &CloudRequest, caller: &Value) -> Option<Reply> {
         Some(match (request.method(), &request.path()[..]) {
             ("GET", ["servers", "detail"]) => {
                 let prefix = request.parameter("name").unwrap_or_default().trim_start_matches('^');

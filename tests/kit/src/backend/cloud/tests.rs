@@ -6,15 +6,15 @@ use super::*;
 
 const TEMPLATE: &str = "heat_template_version: 2018-08-31\nparameters:\n  number_of_masters:\n    type: number\n  number_of_minions:\n    type: number\n  minions_to_remove:\n    type: comma_delimited_list\n    default: []\nresources: {}\n";
 
-struct Cloud {
-    heat: Heat,
+struct Client {
+    fake: Cloud,
     now: u64,
     token: String,
 }
 
-impl Cloud {
+impl Client {
     fn new() -> Self {
-        let mut cloud = Self { heat: Heat::default(), now: 0, token: String::new() };
+        let mut cloud = Self { fake: Cloud::default(), now: 0, token: String::new() };
         let body = json!({"auth": {"identity": {"methods": ["application_credential"],
             "application_credential": {"id": "conductor-credential", "secret": SECRET}}}});
         assert_eq!(cloud.ask_at("POST", "/identity/v3/auth/tokens", &body).0, 201);
@@ -27,10 +27,10 @@ impl Cloud {
 
     fn ask_at(&mut self, method: &str, path: &str, body: &Value) -> (u16, Value) {
         self.now += 1;
-        self.heat.pass(Pace { now: self.now, takes: 10, fails: false });
+        self.cloud.pass(Pace { now: self.now, takes: 10, fails: false });
         let request = hyper::Request::builder().method(method).uri(path).header("x-auth-token", &self.token);
-        let ask = HeatRequest::read(&request.body(()).unwrap().into_parts().0, body.to_string().as_bytes()).unwrap();
-        let (answer, _) = self.heat.execute(&ask, "tcp://docker");
+        let ask = CloudRequest::read(&request.body(()).unwrap().into_parts().0, body.to_string().as_bytes()).unwrap();
+        let (answer, _) = self.cloud.execute(&ask, "tcp://docker");
         self.token = answer.token.unwrap_or_else(|| self.token.clone());
         (answer.status, answer.body)
     }
@@ -48,7 +48,7 @@ impl Cloud {
 
 #[test]
 fn stack_names_are_unique_and_creation_takes_time() {
-    let mut cloud = Cloud::new();
+    let mut cloud = Client::new();
     let (status, made) = cloud.create("a", "1");
     assert_eq!(status, 201);
     assert_eq!(cloud.create("a", "2").0, 409);
@@ -70,12 +70,12 @@ fn stack_names_are_unique_and_creation_takes_time() {
     cloud.wait();
     assert_eq!(cloud.ask("GET", &full, &Value::Null).1["stack"]["stack_status"], "DELETE_COMPLETE");
     assert_eq!(cloud.create("a", "1").0, 201);
-    assert_eq!(cloud.heat.ever("1"), 2);
+    assert_eq!(cloud.fake.ever("1"), 2);
 }
 
 #[test]
 fn nodes_are_removed_by_id_and_indexes_are_not_reused() {
-    let mut cloud = Cloud::new();
+    let mut cloud = Client::new();
     let (_, made) = cloud.create("a", "1");
     let full = format!("/a/{}", made["stack"]["id"].as_str().unwrap());
     cloud.wait();
@@ -96,7 +96,7 @@ fn nodes_are_removed_by_id_and_indexes_are_not_reused() {
 
 #[test]
 fn groups_come_and_go_with_the_template() {
-    let mut cloud = Cloud::new();
+    let mut cloud = Client::new();
     let (_, made) = cloud.create("a", "1");
     let full = format!("/a/{}", made["stack"]["id"].as_str().unwrap());
     cloud.wait();
@@ -120,16 +120,16 @@ fn groups_come_and_go_with_the_template() {
     assert_eq!((&ids["output_key"], ids["output_value"].as_object().unwrap().len(), secret), (&json!("minion_ids_7"), 2, &json!("******")));
     assert_eq!(cloud.ask("PATCH", &full, &json!({"template": TEMPLATE})).0, 202);
     cloud.wait();
-    assert_eq!((shown(&mut cloud)["outputs"].clone(), cloud.heat.stacks()["1"][0].minions().count()), (same["outputs"].clone(), 3));
+    assert_eq!((shown(&mut cloud)["outputs"].clone(), cloud.fake.stacks()["1"][0].minions().count()), (same["outputs"].clone(), 3));
 }
 
 #[test]
 fn volume_attaches_to_one_node_and_is_deleted_only_when_free() {
-    let mut cloud = Cloud::new();
+    let mut cloud = Client::new();
     let (_, made) = cloud.create("a", "1");
     cloud.wait();
     cloud.ask("GET", "", &Value::Null);
-    let server = cloud.heat.stacks()["1"][0].masters().next().unwrap().id.clone();
+    let server = cloud.fake.stacks()["1"][0].masters().next().unwrap().id.clone();
     let (volumes, attachments) =
         (format!("/block-storage/v3/{PROJECT}/volumes"), format!("/compute/v2.1/servers/{server}/os-volume_attachments"));
     let wish = |size: u64, kind: Option<&str>| json!({"volume": {"name": "v", "size": size, "volume_type": kind, "metadata": {"k": "v"}}});
@@ -154,8 +154,8 @@ fn volume_attaches_to_one_node_and_is_deleted_only_when_free() {
 
 #[test]
 fn unauthenticated_requests_are_refused() {
-    let mut cloud = Cloud::new();
-    cloud.heat.identity.revoke();
+    let mut cloud = Client::new();
+    cloud.fake.identity.revoke();
     assert_eq!(cloud.ask("GET", "", &Value::Null).0, 401);
     let wrong = json!({"auth": {"identity": {"methods": ["password"]}}});
     assert_eq!(cloud.ask_at("POST", "/identity/v3/auth/tokens", &wrong).0, 401);

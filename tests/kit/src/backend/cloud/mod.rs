@@ -25,7 +25,7 @@ use serde_json::Value;
 pub use catalog::{Endpoint, REGION, Service};
 pub use faults::{Fault, Faults};
 pub use identity::{Identity, Scope, describe_token};
-pub use request::HeatRequest;
+pub use request::CloudRequest;
 pub use resources::Resources;
 pub use seed::{PASSWORD, PROJECT, SECRET};
 pub use stack::{Server, Stack};
@@ -45,7 +45,7 @@ pub struct Pace {
 
 /// The state of the fake cloud.
 #[derive(Clone, Debug)]
-pub struct Heat {
+pub struct Cloud {
     /// The tokens.
     pub identity: Identity,
     /// The service catalog.
@@ -65,7 +65,7 @@ pub struct Heat {
     pace: Pace,
 }
 
-impl Heat {
+impl Cloud {
     /// Advances time and returns the clusters whose stacks were deleted.
     pub fn pass(&mut self, pace: Pace) -> Vec<String> {
         self.pace = pace;
@@ -80,7 +80,7 @@ impl Heat {
     }
 
     /// Executes a request. `docker` is the engine address that every stack reports.
-    pub fn execute(&mut self, request: &HeatRequest, docker: &str) -> Reply {
+    pub fn execute(&mut self, request: &CloudRequest, docker: &str) -> Reply {
         if let Some(reply) = self.faults.reply(request) {
             return reply;
         }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::{Heat, HeatRequest, PROJECT, Service::Keystone, catalog, response::Reply, text};
+use super::{Cloud, CloudRequest, PROJECT, Service::Keystone, catalog, response::Reply, text};
 use crate::backend::world::looked;
 
 pub(super) const UNAUTHORIZED: &str = "The request you have made requires authentication.";
@@ -84,8 +84,8 @@ impl Identity {
     }
 }
 
-impl Heat {
-    pub(super) fn log_in(&mut self, request: &HeatRequest) -> Reply {
+impl Cloud {
+    pub(super) fn log_in(&mut self, request: &CloudRequest) -> Reply {
         let Some(mut token) = self.authenticate(&request.body["auth"]) else { return Keystone.error(401, UNAUTHORIZED) };
         let life = self.identity.lifetime_s;
         token["expires_at"] = format!("2100-01-01T{:02}:{:02}:{:02}.000000Z", life / 3600, life / 60 % 60, life % 60).into();
@@ -156,7 +156,7 @@ impl Heat {
         Some(token)
     }
 
-    fn show_token(&self, mut token: Value, request: &HeatRequest) -> Reply {
+    fn show_token(&self, mut token: Value, request: &CloudRequest) -> Reply {
         let is_scoped = ["project", "domain", "system"].iter().any(|scope| token.get(scope).is_some());
         if is_scoped && request.parameter("nocatalog").is_none() {
             token["catalog"] = catalog::render(&self.catalog, request.header("host"), text(&token["project"], "id"));
@@ -164,7 +164,7 @@ impl Heat {
         looked(json!({"token": token}))
     }
 
-    pub(super) fn keystone(&mut self, request: &HeatRequest, caller: &Value) -> Option<Reply> {
+    pub(super) fn keystone(&mut self, request: &CloudRequest, caller: &Value) -> Option<Reply> {
         let forbidden = |action| Keystone.error(403, &format!("You are not authorized to perform the requested action: {action}."));
         let credential = &caller["application_credential"];
         Some(match (request.method(), &request.path()[..]) {

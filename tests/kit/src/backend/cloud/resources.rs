@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value, json};
 
 use super::{
-    HeatRequest,
+    CloudRequest,
     Service::{self, Barbican, Cinder, Glance, Keystone, Neutron, Nova, Octavia},
     response::Reply,
     text,
@@ -71,7 +71,7 @@ impl Resources {
         resource
     }
 
-    pub(super) fn execute(&mut self, request: &HeatRequest) -> Option<Reply> {
+    pub(super) fn execute(&mut self, request: &CloudRequest) -> Option<Reply> {
         let (service, path) = (request.service, request.path());
         let path = path.strip_prefix(&["OS-TRUST"]).or(path.strip_prefix(&["lbaas"])).unwrap_or(&path);
         let (_, kinds) = COLLECTIONS.iter().find(|(owner, _)| *owner == service)?;
@@ -105,7 +105,7 @@ impl Resources {
         })
     }
 
-    fn page(&self, kind: &str, request: &HeatRequest) -> Reply {
+    fn page(&self, kind: &str, request: &CloudRequest) -> Reply {
         let is_visible = |resource: &Value| {
             resource.get(super::block_storage::PROJECT_KEY).is_none_or(|project| project.as_str() == request.project.as_deref())
         };

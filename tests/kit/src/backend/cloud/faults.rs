@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{
-    HeatRequest, Service,
+    CloudRequest, Service,
     response::{Reply, unchanged},
 };
 
@@ -33,7 +33,7 @@ impl Fault {
 pub struct Faults {
     injected: Vec<(Service, Fault)>,
     /// Off in the chaos campaigns, which have the journal.
-    pub(super) log: Option<Vec<HeatRequest>>,
+    pub(super) log: Option<Vec<CloudRequest>>,
     delayed: usize,
     /// The highest number of requests that were delayed at the same time.
     pub most_delayed: usize,
@@ -52,12 +52,12 @@ impl Faults {
     }
 
     /// Returns the requests since the last call.
-    pub fn take_requests(&mut self) -> Vec<HeatRequest> {
+    pub fn take_requests(&mut self) -> Vec<CloudRequest> {
         self.log.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
     /// Logs a request, and returns its delay. [`Self::resume`] must follow a delay.
-    pub(crate) fn arrive(&mut self, request: &HeatRequest) -> Option<Duration> {
+    pub(crate) fn arrive(&mut self, request: &CloudRequest) -> Option<Duration> {
         if let Some(log) = self.log.as_mut().filter(|log| log.len() < MAX_LOGGED) {
             log.push(request.clone());
         }
@@ -76,7 +76,7 @@ impl Faults {
     }
 
     /// Returns the response that a fault puts in the place of the right one.
-    pub(super) fn reply(&mut self, request: &HeatRequest) -> Option<Reply> {
+    pub(super) fn reply(&mut self, request: &CloudRequest) -> Option<Reply> {
         match self.of(request.service)? {
             Fault::Slow(_) => None,
             Fault::Error(status, message) => Some(request.service.error(status, message)),
