@@ -14,8 +14,6 @@ pub struct Done {
     pub fault: Fault,
     /// The role it was aimed at.
     pub target: Target,
-    /// The member.
-    pub member: String,
     /// The time on the history's clock.
     pub at: u64,
     /// Whether the others shortened their logs meanwhile.
@@ -63,7 +61,7 @@ pub async fn until(
         // Half of the members that were down come back to find their log purged, and need a snapshot.
         let compacted = !matches!(fault, Fault::Pause(_)) && rng.percent(50) && cluster.compact().await > 0;
         fault.heal(cluster, &member, recorder).await?;
-        done.push(Done { fault, target, member, at, compacted });
+        done.push(Done { fault, target, at, compacted });
     }
     Ok(done)
 }

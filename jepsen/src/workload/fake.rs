@@ -5,7 +5,7 @@
 
 use std::{
     collections::HashMap,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
@@ -122,7 +122,7 @@ async fn read(State(world): State<Shared>, Path(uuid): Path<String>) -> Response
 /// Applies a change under its idempotency key, delaying every 40th response past the client's limit.
 async fn change(world: &Shared, headers: &HeaderMap, act: impl FnOnce(&mut World) -> (StatusCode, u64, u64, Value)) -> Response {
     let (outcome, late) = {
-        let mut world = lock(&world);
+        let mut world = lock(world);
         world.requests += 1;
         let key = header(headers, "idempotency-key").unwrap_or_default().to_owned();
         let known = world.answers.get(&key).cloned().filter(|_| world.behavior != Behavior::ForgetsKeys);
