@@ -152,13 +152,11 @@ impl Cluster {
     }
 
     /// Returns the clients' view of the members, which follows membership changes.
-    #[must_use]
     pub fn roster(&self) -> Roster {
         self.roster.clone()
     }
 
     /// Returns an administrator's token.
-    #[must_use]
     pub fn token(&self) -> &str {
         self.settings.token.as_deref().unwrap_or(TOKEN)
     }
@@ -169,7 +167,6 @@ impl Cluster {
     }
 
     /// Names of all members, running or not.
-    #[must_use]
     pub fn names(&self) -> Vec<String> {
         self.members.iter().map(|one| one.endpoint.name.to_string()).collect()
     }
@@ -337,7 +334,6 @@ impl Cluster {
     }
 
     /// Returns the name of the member with this ID.
-    #[must_use]
     pub fn name_of(&self, number: u64) -> Option<String> {
         self.members.iter().find(|one| one.number == number).map(|one| one.endpoint.name.to_string())
     }
@@ -407,7 +403,6 @@ impl Cluster {
     }
 
     /// Returns a way to run CLI commands without borrowing the cluster.
-    #[must_use]
     pub fn console(&self) -> Console {
         Console { binary: self.settings.binary.clone(), directory: self.settings.directory.clone() }
     }
@@ -538,7 +533,6 @@ impl Cluster {
 
 impl Member {
     /// Returns the REST API's `host:port`.
-    #[must_use]
     pub fn address(&self) -> &str {
         &self.address
     }

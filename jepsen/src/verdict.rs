@@ -17,13 +17,11 @@ pub enum Verdict {
 
 impl Verdict {
     /// Maps a condition to true or false.
-    #[must_use]
     pub fn of(holds: bool) -> Self {
         if holds { Self::True } else { Self::False }
     }
 
     /// Maps a coverage condition to true or unknown.
-    #[must_use]
     pub fn enough(reached: bool) -> Self {
         if reached { Self::True } else { Self::Unknown }
     }

@@ -13,7 +13,7 @@ use model::{
 };
 use testkit::{
     Clock, RandomSource,
-    backend::{Backend, BackendRequest, Journal, Script},
+    backend::{Backend, Journal, Script},
 };
 use uuid::Uuid;
 
@@ -85,9 +85,9 @@ async fn a_removal_that_was_cut_short_is_completed_with_the_volumes() {
     engine.create(&rig.mark(3), &desired).await.unwrap();
     rig.backend.play(silent());
     assert!(matches!(engine.remove(&rig.mark(3), desired.id).await, Err(Error::Timeout(_))));
-    let volume = BackendRequest::Volume(format!("jeroboam-{}-0", desired.id));
-    assert_eq!((rig.there(), rig.backend.happen(&volume)), ((0, 1), 200), "the owner died in between");
+    let volume = format!("GET /volumes/jeroboam-{}-0", desired.id);
+    assert_eq!((rig.there(), rig.backend.happen(&volume, &serde_json::Value::Null)), ((0, 1), 200), "the owner died in between");
     rig.backend.play(Script::default());
     rig.engine(4).await.remove(&rig.mark(4), desired.id).await.unwrap();
-    assert_eq!(rig.backend.happen(&volume), 404);
+    assert_eq!(rig.backend.happen(&volume, &serde_json::Value::Null), 404);
 }

@@ -229,13 +229,8 @@ async fn settle() {
 
 /// Changes an app as another client would.
 async fn put(rig: &Harness, id: &str, body: &Value) {
-    use testkit::backend::{
-        BackendRequest,
-        marathon::{MarathonAction, MarathonRequest},
-    };
     settle().await;
-    let what = MarathonAction::Change { id: id.to_owned(), body: body.clone(), whole: false, force: true };
-    assert_eq!(rig.backend.happen(&BackendRequest::Marathon(MarathonRequest { what, authorization: String::new() })), 200);
+    assert_eq!(rig.backend.happen(&format!("PUT /v2/apps{id}?force=true"), body), 200);
 }
 
 #[tokio::test]

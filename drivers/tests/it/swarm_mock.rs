@@ -14,7 +14,7 @@ use model::{
 use serde_json::json;
 use testkit::{
     Clock, RandomSource,
-    backend::{Backend, BackendRequest, Journal, Outcome, Script},
+    backend::{Backend, Journal, Outcome, Script},
 };
 use uuid::Uuid;
 
@@ -122,10 +122,10 @@ async fn volumes_are_removed_from_nodes_and_named_ones_refused() {
     // What the engine of a machine does with a task that comes there, and goes.
     let labels = json!({"jeroboam.cluster": rig.desired.id.to_string(), "jeroboam.container": desired.id.to_string()});
     let mount = json!({"Type": "volume", "Source": "v", "VolumeOptions": {"Labels": labels}});
-    assert_eq!(rig.backend.happen(&BackendRequest::MakeContainer("task".to_owned(), json!({"HostConfig": {"Mounts": [mount]}}))), 201);
-    assert_eq!(rig.backend.happen(&BackendRequest::RemoveContainer("task".to_owned())), 204);
+    assert_eq!(rig.backend.happen("POST /containers/create?name=task", &json!({"HostConfig": {"Mounts": [mount]}})), 201);
+    assert_eq!(rig.backend.happen("DELETE /containers/task", &json!(null)), 204);
     engine.remove(&rig.mark(3, 2), desired.id).await.unwrap();
-    assert_eq!(rig.backend.happen(&BackendRequest::Volume("v".to_owned())), 404);
+    assert_eq!(rig.backend.happen("GET /volumes/v", &json!(null)), 404);
     for volume in &mut desired.spec.volumes {
         volume.name = Some("conf".to_owned());
     }

@@ -10,7 +10,7 @@ use futures::{StreamExt, stream::BoxStream};
 use serde_json::json;
 use testkit::{
     Clock, RandomSource,
-    backend::{Backend, BackendRequest, Journal, Script, ask::Action},
+    backend::{Backend, Journal, Script},
 };
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -42,8 +42,8 @@ fn container(hint: Hint) -> String {
 /// Creates a container as another client would.
 fn make(backend: &Backend, hint: Hint) {
     let labels = json!({"jeroboam.cluster": hint.cluster.to_string(), "jeroboam.container": container(hint)});
-    let made = BackendRequest::MakeContainer(format!("jeroboam-{}", container(hint)), json!({"Image": "i", "Labels": labels}));
-    assert_eq!(backend.happen(&made), 201);
+    let create = format!("POST /containers/create?name=jeroboam-{}", container(hint));
+    assert_eq!(backend.happen(&create, &json!({"Image": "i", "Labels": labels})), 201);
 }
 
 #[tokio::test]
@@ -58,9 +58,9 @@ async fn one_stream_carries_only_container_events_of_all_clusters() {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
         make(&backend, one);
-        backend.happen(&BackendRequest::MakeContainer("foreign".to_owned(), json!({"Image": "i", "Labels": {}})));
+        backend.happen("POST /containers/create?name=foreign", &json!({"Image": "i", "Labels": {}}));
         make(&backend, other);
-        backend.happen(&BackendRequest::Act(format!("jeroboam-{}", container(one)), Action::Start));
+        backend.happen(&format!("POST /containers/jeroboam-{}/start", container(one)), &json!(null));
     };
     let (first, ()) = tokio::join!(next(&mut hints), happens);
     assert_eq!(first, Some(Ok(one)));

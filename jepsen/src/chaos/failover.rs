@@ -74,7 +74,6 @@ fn kinds(lease: Duration) -> [Kind; 5] {
 }
 
 /// Names of the kinds, for the command line.
-#[must_use]
 pub fn names() -> Vec<&'static str> {
     kinds(Duration::ZERO).iter().map(|kind| kind.name).collect()
 }

@@ -84,7 +84,6 @@ pub(super) async fn expect_success(api_client: &ApiClient, request: &Request, su
 
 impl Options {
     /// Returns the lease duration configured for this campaign. The default is 5 s.
-    #[must_use]
     pub fn lease(&self) -> Duration {
         let text = self.tuning.get("conductor.lease").map_or("5s", String::as_str);
         let number = |suffix| text.strip_suffix(suffix).and_then(|number| number.parse().ok());

@@ -9,7 +9,6 @@ use crate::{
 };
 
 /// Returns the sorted times of all acknowledged creates.
-#[must_use]
 pub fn acknowledged(operations: &[Operation]) -> Vec<u64> {
     let mut moments: Vec<u64> =
         operations.iter().filter(|one| one.f == Verb::Create && one.outcome == Outcome::Ok).map(|one| one.ended).collect();
@@ -18,7 +17,6 @@ pub fn acknowledged(operations: &[Operation]) -> Vec<u64> {
 }
 
 /// Returns the longest gap between the sorted `moments` within `from..=to`, counting both bounds as moments.
-#[must_use]
 pub fn longest(moments: &[u64], from: u64, to: u64) -> u64 {
     let first = moments.partition_point(|moment| *moment < from);
     let mut last = from;
@@ -31,7 +29,6 @@ pub fn longest(moments: &[u64], from: u64, to: u64) -> u64 {
 }
 
 /// Counts the moments between `from` and `to`.
-#[must_use]
 pub fn count(moments: &[u64], from: u64, to: u64) -> u64 {
     let first = moments.partition_point(|moment| *moment < from);
     let end = moments.partition_point(|moment| *moment < to);

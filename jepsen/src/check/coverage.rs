@@ -31,20 +31,17 @@ impl Coverage {
     }
 
     /// Returns the counters in the order in which they were added.
-    #[must_use]
     pub fn counters(&self) -> &[Counter] {
         &self.counters
     }
 
     /// Returns true if every counter has reached its minimum, otherwise unknown.
-    #[must_use]
     pub fn verdict(&self) -> Verdict {
         Verdict::enough(self.counters.iter().all(|one| one.count >= one.least))
     }
 }
 
 /// Counts the operations in flight at a time. A fault that hits none tests nothing.
-#[must_use]
 pub fn in_flight(operations: &[Operation], time: u64) -> u64 {
     operations.iter().filter(|one| one.in_flight(time)).count() as u64
 }

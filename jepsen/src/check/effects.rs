@@ -48,7 +48,6 @@ struct ResourceHistory {
 }
 
 /// Checks the calls. `fence` is whether the backend rejected stale ones.
-#[must_use]
 pub fn check(calls: &[Call], fence: bool) -> Report {
     let mut changes: Vec<&Call> = calls.iter().filter(|call| call.changes && call.judged.is_some()).collect();
     changes.sort_by_key(|call| call.judged);
@@ -118,7 +117,6 @@ impl Report {
 
 /// Compares the backend's resources with the API's list. `networks` counts networks by cluster, and `clusters` are those with any resource.
 /// `live` are the complete bays, and `known` all listed bays.
-#[must_use]
 pub fn check_left(
     networks: &BTreeMap<String, usize>,
     clusters: &BTreeSet<String>,

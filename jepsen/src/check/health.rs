@@ -47,7 +47,6 @@ pub struct PermittedLoss {
 
 impl PermittedLoss {
     /// Returns whether this acknowledged create may be missing.
-    #[must_use]
     pub fn covers(&self, create: &Operation) -> bool {
         self.acknowledged.contains(&create.ended) && create.served.is_some_and(|index| index > self.kept_index)
     }
@@ -62,7 +61,6 @@ pub fn acknowledged(operations: &[Operation]) -> impl Iterator<Item = (&str, &Op
 }
 
 /// Returns one finding for each member that reported "healthy" without an acknowledged create.
-#[must_use]
 pub fn check(operations: &[Operation], samples: &[Sample], permitted: &[PermittedLoss]) -> Vec<Finding> {
     let (mut findings, mut reported) = (Vec::new(), BTreeSet::new());
     for sample in samples {

@@ -41,7 +41,6 @@ pub struct Report {
 }
 
 /// Checks a register history.
-#[must_use]
 pub fn check(events: &[Event]) -> Report {
     let operations: Vec<_> = operation::pair(events).into_iter().filter(|one| is_register(one.f)).collect();
     let mut report = Report { operations: operations.len(), ..Report::default() };

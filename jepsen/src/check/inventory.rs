@@ -19,7 +19,6 @@ pub struct Wanted {
 }
 
 /// Checks one sample: no object may have two Docker containers.
-#[must_use]
 pub fn check_sample(seen: &[Seen]) -> Vec<Finding> {
     let mut by_container: BTreeMap<&str, Vec<&Seen>> = BTreeMap::new();
     for one in seen {
@@ -36,7 +35,6 @@ pub fn check_sample(seen: &[Seen]) -> Vec<Finding> {
 }
 
 /// Checks that the final listings of Docker and the API agree.
-#[must_use]
 pub fn check_end(seen: &[Seen], wanted: &[Wanted]) -> Vec<Finding> {
     let mut findings = check_sample(seen);
     let known: BTreeSet<&str> = wanted.iter().map(|one| one.uuid.as_str()).collect();

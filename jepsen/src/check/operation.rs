@@ -89,14 +89,12 @@ impl Operation {
     }
 
     /// Returns whether the operation was in flight at this time.
-    #[must_use]
     pub fn in_flight(&self, time: u64) -> bool {
         self.began <= time && time < self.ended
     }
 }
 
 /// Returns the operations of a history in order of invocation.
-#[must_use]
 pub fn pair(events: &[Event]) -> Vec<Operation> {
     let mut operations: Vec<Operation> = Vec::with_capacity(events.len() / 2);
     let mut open: HashMap<Process, usize> = HashMap::new();
@@ -114,7 +112,6 @@ pub fn pair(events: &[Event]) -> Vec<Operation> {
 }
 
 /// Groups operations by object, in order of first use. Operations without an object are dropped.
-#[must_use]
 pub fn by_key(operations: Vec<Operation>) -> Vec<(Arc<str>, Vec<Operation>)> {
     let mut places: HashMap<Arc<str>, usize> = HashMap::new();
     let mut keys: Vec<(Arc<str>, Vec<Operation>)> = Vec::new();

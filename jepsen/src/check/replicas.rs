@@ -17,7 +17,6 @@ pub struct Replica {
 }
 
 /// Compares the digests. Returns `None` if the members are at different indexes.
-#[must_use]
 pub fn check(replicas: &[Replica]) -> Option<Vec<Finding>> {
     let first = replicas.first()?;
     if replicas.iter().any(|one| one.applied != first.applied || one.digest.is_empty()) {

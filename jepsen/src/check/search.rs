@@ -48,7 +48,6 @@ pub struct Report {
 }
 
 /// Checks a register history, one object at a time.
-#[must_use]
 pub fn check(events: &[Event]) -> Report {
     let mut report = Report::default();
     for (key, operations) in operation::by_key(operation::pair(events)) {

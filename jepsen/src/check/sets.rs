@@ -41,7 +41,6 @@ pub struct Report {
 }
 
 /// Compares the creates of a history with the final list of each member (by member name).
-#[must_use]
 pub fn check(operations: &[Operation], lists: &BTreeMap<String, Vec<Listed>>) -> Report {
     let asked = asked(operations);
     let mut report = Report { asked: asked.len(), ..Report::default() };
@@ -114,7 +113,6 @@ fn by_name(list: &[Listed]) -> HashMap<&str, Vec<&str>> {
 
 impl Report {
     /// Returns the number of creates that were not acknowledged.
-    #[must_use]
     pub fn failed(&self) -> usize {
         self.unknown + self.refused
     }

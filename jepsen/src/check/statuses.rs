@@ -64,7 +64,6 @@ impl Statuses {
     }
 
     /// Returns the bays that were updating in the last list. Call [`Self::see_updates`] for each before fetching the next list.
-    #[must_use]
     pub fn updating(&self) -> Vec<String> {
         self.last.iter().filter(|(_, status)| *status == UPDATING).map(|(uuid, _)| uuid.clone()).collect()
     }
@@ -82,19 +81,16 @@ impl Statuses {
     }
 
     /// Returns the number of recorded updates.
-    #[must_use]
     pub fn updates(&self) -> u64 {
         self.updates.values().map(|updates| updates.len() as u64).sum()
     }
 
     /// Returns the number of recorded lists.
-    #[must_use]
     pub fn seen(&self) -> u64 {
         self.seen
     }
 
     /// Violations so far.
-    #[must_use]
     pub fn findings(&self) -> &[Finding] {
         &self.findings
     }

@@ -7,7 +7,6 @@ use crate::history::{Event, Process};
 const LINES: usize = 24;
 
 /// Formats the last events that concern the finding, oldest first.
-#[must_use]
 pub fn around(finding: &Finding, events: &[Event]) -> String {
     let at = finding.at.unwrap_or(u64::MAX);
     let mut rows: Vec<String> = events

@@ -26,7 +26,6 @@ pub struct Report {
 }
 
 /// Checks operations, given in any order.
-#[must_use]
 pub fn check(operations: &[Operation]) -> Report {
     let mut sorted: Vec<&Operation> = operations.iter().collect();
     sorted.sort_by_key(|operation| (operation.accepted_ms, operation.ended_ms));

@@ -37,7 +37,6 @@ impl Member {
     }
 
     /// Returns the certificate that was issued for this member.
-    #[must_use]
     pub fn certificate(&self) -> Certificate {
         self.certificate.clone()
     }

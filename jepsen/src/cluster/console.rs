@@ -31,13 +31,11 @@ impl fmt::Display for StatusText {
 
 impl StatusText {
     /// Returns the end of the first line: `healthy`, `alarm`, `cannot write`, … Empty if the member gave no report.
-    #[must_use]
     pub fn health(&self) -> &str {
         self.0.lines().next().and_then(|line| line.split_once(": ")).map_or("", |(_, health)| health)
     }
 
     /// Returns the alarm that tells the operator to run `jeroboam recover`, if there is one.
-    #[must_use]
     pub fn recovery_alarm(&self) -> Option<&str> {
         self.0.lines().filter_map(|line| line.strip_prefix("alarm: ")).find(|alarm| alarm.contains("`jeroboam recover`"))
     }

@@ -41,7 +41,6 @@ impl Cluster {
     }
 
     /// Returns whether a member has found that the leader lacks entries which it has committed.
-    #[must_use]
     pub fn has_conflict(&self, name: &str) -> bool {
         self.find(name).is_ok_and(|member| member.data.join("CONFLICT").exists())
     }

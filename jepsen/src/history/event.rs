@@ -101,7 +101,6 @@ pub struct Draft {
 
 impl Draft {
     /// Creates an event with only the required fields.
-    #[must_use]
     pub fn new(kind: Kind, process: Process, f: Verb, value: Value) -> Self {
         Self { kind, process, f, key: None, value, member: None, revision: None, expect: None, served: None, error: None }
     }

@@ -51,13 +51,11 @@ impl Recorder {
     }
 
     /// Returns the history's clock.
-    #[must_use]
     pub fn clock(&self) -> Clock {
         self.clock
     }
 
     /// Allocates an unused process number.
-    #[must_use]
     pub fn process(&self) -> Process {
         Process::Client(self.processes.fetch_add(1, Ordering::Relaxed))
     }
@@ -82,7 +80,6 @@ impl Recorder {
     }
 
     /// Returns the events from this index on.
-    #[must_use]
     pub fn since(&self, index: u64) -> Vec<Event> {
         let inner = lock(&self.inner);
         let from = usize::try_from(index).unwrap_or(usize::MAX);
@@ -90,13 +87,11 @@ impl Recorder {
     }
 
     /// Returns the number of events.
-    #[must_use]
     pub fn len(&self) -> u64 {
         lock(&self.inner).events.len() as u64
     }
 
     /// Returns whether no event has been recorded.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }

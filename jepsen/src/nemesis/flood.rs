@@ -86,7 +86,6 @@ impl Flood {
     }
 
     /// Counts the requests in each state.
-    #[must_use]
     pub fn states(&self) -> BTreeMap<State, u64> {
         let mut counts = BTreeMap::new();
         for state in lock(&self.states).values() {
@@ -96,7 +95,6 @@ impl Flood {
     }
 
     /// Counts the requests that reached the member.
-    #[must_use]
     pub fn connected(&self) -> u64 {
         self.states().iter().filter(|(state, _)| **state != State::NotConnected).map(|(_, count)| count).sum()
     }

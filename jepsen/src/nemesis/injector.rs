@@ -46,13 +46,11 @@ pub struct FaultRecord {
 
 impl FaultRecord {
     /// A fault that has just begun.
-    #[must_use]
     pub fn new(spec: FaultSpec, victims: &[String], began: u64) -> Self {
         Self { spec, victims: victims.to_vec(), began, ended: None, evidence: None, rules_enabled: spec.impairment().is_some() }
     }
 
     /// The fault and its victims.
-    #[must_use]
     pub fn label(&self) -> String {
         format!("{} on {}", self.spec, self.victims.join(" "))
     }
@@ -92,25 +90,21 @@ pub struct Injector {
 
 impl Injector {
     /// An injector that has done nothing yet.
-    #[must_use]
     pub fn new(testbed: Testbed, recorder: Arc<Recorder>) -> Self {
         Self { testbed, recorder, faults: Vec::new(), exits: Vec::new(), floods: BTreeMap::new() }
     }
 
     /// All faults so far.
-    #[must_use]
     pub fn faults(&self) -> &[FaultRecord] {
         &self.faults
     }
 
     /// The record of one fault.
-    #[must_use]
     pub fn fault(&self, FaultId(id): FaultId) -> Option<&FaultRecord> {
         self.faults.get(usize::from(id))
     }
 
     /// The requests of a memory flood that is in force.
-    #[must_use]
     pub fn flood(&self, FaultId(id): FaultId) -> Option<&Flood> {
         self.floods.get(&id)
     }
@@ -122,13 +116,11 @@ impl Injector {
     }
 
     /// All exits that [`Self::collect_exits`] has noticed.
-    #[must_use]
     pub fn exits(&self) -> &[MemberExit] {
         &self.exits
     }
 
     /// Whether a member was damaged, rolled back or wiped.
-    #[must_use]
     pub fn has_lost_data(&self, member: &str) -> bool {
         self.faults.iter().any(|fault| fault.spec.kind().loses_data() && fault.evidence.is_some() && fault.hits(member))
     }

@@ -110,7 +110,6 @@ impl Disaster {
     }
 
     /// The procedure without its parameters.
-    #[must_use]
     pub fn kind(&self) -> FaultKind {
         match self {
             Self::MajorityLoss(_) => FaultKind::MajorityLoss,
@@ -124,7 +123,6 @@ impl MajorityLoss {
     ///
     /// The survivors must have seen none of the lost writes. Then either they form a quorum with the victims that have no trace of
     /// their rollback, or all victims were rolled back: a majority of copied directories looks like a group that was moved.
-    #[must_use]
     pub fn is_undetectable(&self, members: usize) -> bool {
         let unaware = members - self.faults.iter().filter(|fault| **fault != FaultSpec::Revert).count();
         let all_rolled_back = self.faults.iter().all(|fault| fault.kind() == FaultKind::Rollback);
@@ -132,7 +130,6 @@ impl MajorityLoss {
     }
 
     /// Whether the victims can elect a leader and acknowledge writes before a survivor can object.
-    #[must_use]
     pub fn can_diverge(&self) -> bool {
         self.survivors == Survivors::CutOff && self.faults.iter().all(|fault| *fault == FaultSpec::Revert)
     }

@@ -73,7 +73,6 @@ pub struct Schedule {
 
 impl Schedule {
     /// Generates the schedule of a seed from the permitted kinds.
-    #[must_use]
     pub fn generate(seed: u64, members: usize, kinds: &[FaultKind]) -> Self {
         let mut rng = RandomSource::seeded(seed).fork("schedule");
         let of = |class: &[FaultKind]| -> Vec<FaultKind> { class.iter().copied().filter(|kind| kinds.contains(kind)).collect() };
@@ -125,7 +124,6 @@ impl Schedule {
     ///
     /// It has two transient faults, preferably missing ones, and one that loses data if none of those was installed. It starts with a
     /// pause, in which writes get through even if the faults have blocked them all so far.
-    #[must_use]
     pub fn extra_burst(&self, is_installed: impl Fn(usize) -> bool) -> (Self, Vec<usize>) {
         let (lossy, mut indexes): (Vec<_>, Vec<_>) = (0..self.faults.len()).partition(|index| self.faults[*index].spec.kind().loses_data());
         indexes.sort_by_key(|index| is_installed(*index));
@@ -148,13 +146,11 @@ impl Schedule {
     }
 
     /// Whether a fault of this kind is planned.
-    #[must_use]
     pub fn contains(&self, kind: FaultKind) -> bool {
         self.faults.iter().any(|fault| fault.spec.kind() == kind)
     }
 
     /// All actions in order of time, each with the index of its fault.
-    #[must_use]
     pub fn actions(&self) -> Vec<(Duration, usize, Action)> {
         let mut actions = Vec::new();
         for (index, fault) in self.faults.iter().enumerate() {

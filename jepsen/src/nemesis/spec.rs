@@ -189,7 +189,6 @@ impl FaultSpec {
     }
 
     /// The directed links that a network fault impairs.
-    #[must_use]
     pub fn links<T: Copy + PartialEq>(self, victims: &[T], others: &[T]) -> Vec<(T, T)> {
         let between = |sources: &[T], destinations: &[T]| -> Vec<(T, T)> {
             sources.iter().flat_map(|from| destinations.iter().map(|to| (*from, *to))).filter(|(from, to)| from != to).collect()

@@ -21,7 +21,6 @@ pub struct Progress {
 
 impl Progress {
     /// Starts reporting progress over `total` steps.
-    #[must_use]
     pub fn new(title: &str, total: u64) -> Self {
         let bar = std::io::stderr().is_terminal().then(|| {
             let bar = ProgressBar::new(total);

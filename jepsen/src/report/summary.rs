@@ -100,7 +100,6 @@ impl Summary {
     }
 
     /// Returns one line per reason why the verdict is not true, violations first.
-    #[must_use]
     pub fn problems(&self) -> Vec<String> {
         let reported = self.findings.iter().chain(&self.missed).chain(&self.harness);
         let reported = reported.map(|words| words.lines().next().unwrap_or_default().to_owned());
@@ -109,19 +108,16 @@ impl Summary {
     }
 
     /// Returns whether an invariant was violated.
-    #[must_use]
     pub fn has_findings(&self) -> bool {
         !self.findings.is_empty()
     }
 
     /// Returns whether insufficient coverage is the only reason why the verdict is not true.
-    #[must_use]
     pub fn lacks_only_coverage(&self) -> bool {
         self.verdict() == Verdict::Unknown && self.harness.is_empty()
     }
 
     /// Returns false after a violation or a missed target, and unknown if coverage was insufficient.
-    #[must_use]
     pub fn verdict(&self) -> Verdict {
         let safe = Verdict::of(self.findings.is_empty() && self.missed.is_empty());
         let covered: Verdict = self.coverage.iter().map(|(_, one)| one.verdict()).collect();
@@ -162,7 +158,6 @@ impl fmt::Display for Summary {
 }
 
 /// Returns a nearest-rank quantile of sorted durations, or 0 if there are none.
-#[must_use]
 pub fn quantile(sorted: &[u64], percent: usize) -> u64 {
     let rank = (sorted.len() * percent).div_ceil(100).saturating_sub(1);
     sorted.get(rank).copied().unwrap_or(0)

@@ -16,7 +16,6 @@ pub struct Table {
 
 impl Table {
     /// Creates an empty table.
-    #[must_use]
     pub fn new(title: &str, columns: &[&str]) -> Self {
         let mut grid = Grid::new();
         grid.load_style(presets::ASCII_MARKDOWN).set_header(columns.to_vec());
@@ -24,7 +23,6 @@ impl Table {
     }
 
     /// Creates a table with a single row.
-    #[must_use]
     pub fn of_one_row(title: &str, cells: Cells<'_>) -> Self {
         let (columns, values): (Vec<_>, Vec<_>) = cells.iter().copied().unzip();
         let mut table = Self::new(title, &columns);

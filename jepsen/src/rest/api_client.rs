@@ -29,13 +29,11 @@ impl Roster {
     }
 
     /// Returns all members.
-    #[must_use]
     pub fn all(&self) -> Vec<Endpoint> {
         self.members.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Returns the member at this index, wrapping around.
-    #[must_use]
     pub fn at(&self, place: usize) -> Option<Endpoint> {
         let members = self.members.read().unwrap_or_else(PoisonError::into_inner);
         let place = place.checked_rem(members.len())?;
@@ -99,31 +97,26 @@ const LONGEST_PAUSE: Duration = Duration::from_millis(200);
 
 impl ApiClient {
     /// Creates a client. Requests start at each member in turn.
-    #[must_use]
     pub fn new(roster: Roster, attempt: Duration, retry_limit: Duration) -> Self {
         Self { roster, attempt, retry_limit, tally: Arc::default(), turn: Arc::default() }
     }
 
     /// Returns a copy with another time limit per attempt.
-    #[must_use]
     pub fn with_attempt(&self, attempt: Duration) -> Self {
         Self { attempt, ..self.clone() }
     }
 
     /// Returns a copy with another time limit per request.
-    #[must_use]
     pub fn with_retry_limit(&self, retry_limit: Duration) -> Self {
         Self { retry_limit, ..self.clone() }
     }
 
     /// Returns the attempt counters.
-    #[must_use]
     pub fn tally(&self) -> &Tally {
         &self.tally
     }
 
     /// Returns the members that the client knows.
-    #[must_use]
     pub fn roster(&self) -> &Roster {
         &self.roster
     }

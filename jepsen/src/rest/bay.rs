@@ -32,21 +32,18 @@ pub struct Bays {
 }
 
 /// Builds `POST /v1/bays`.
-#[must_use]
 pub fn create(name: &str, baymodel: &str, key: String) -> Request {
     let body = json!({"name": name, "baymodel_id": baymodel, "node_count": 1});
     Request::change(Method::POST, "/v1/bays", Some(body), key)
 }
 
 /// Builds `POST /v1/bays` with a creation timeout in minutes.
-#[must_use]
 pub fn create_within(name: &str, baymodel: &str, minutes: u64, key: String) -> Request {
     let body = json!({"name": name, "baymodel_id": baymodel, "node_count": 1, "bay_create_timeout": minutes});
     Request::change(Method::POST, "/v1/bays", Some(body), key)
 }
 
 /// Builds `DELETE /v1/bays/{uuid}`.
-#[must_use]
 pub fn delete(uuid: &str, key: String) -> Request {
     Request::change(Method::DELETE, format!("/v1/bays/{uuid}"), None, key)
 }

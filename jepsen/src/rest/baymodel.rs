@@ -10,7 +10,6 @@ use super::{Endpoint, Reply, Request};
 use crate::{Error, check::sets::Listed};
 
 /// Builds `POST /v1/baymodels`.
-#[must_use]
 pub fn create(name: &str, value: u64, key: String) -> Request {
     let body = json!({
         "name": name,
@@ -23,13 +22,11 @@ pub fn create(name: &str, value: u64, key: String) -> Request {
 }
 
 /// Builds `GET /v1/baymodels/{uuid}`.
-#[must_use]
 pub fn read(uuid: &str) -> Request {
     Request::get(format!("/v1/baymodels/{uuid}"))
 }
 
 /// Builds a patch that sets both fields of the register, conditional on `expect` if given.
-#[must_use]
 pub fn write(uuid: &str, value: u64, expect: Option<u64>, key: String) -> Request {
     let body = json!([
         {"op": "replace", "path": "/name", "value": register_name(value)},
@@ -41,19 +38,16 @@ pub fn write(uuid: &str, value: u64, expect: Option<u64>, key: String) -> Reques
 }
 
 /// Returns the name of a register with this value.
-#[must_use]
 pub fn register_name(value: u64) -> String {
     format!("r-{value}")
 }
 
 /// Returns the uuid in a response.
-#[must_use]
 pub fn uuid(reply: &Reply) -> Option<&str> {
     reply.body.get("uuid")?.as_str()
 }
 
 /// Returns the register's value from the name and from the label.
-#[must_use]
 pub fn values(reply: &Reply) -> Option<(u64, u64)> {
     let name = reply.body.get("name")?.as_str()?.strip_prefix("r-")?.parse().ok()?;
     let label = reply.body.get("labels")?.get("v")?.as_str()?.parse().ok()?;

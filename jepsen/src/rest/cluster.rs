@@ -12,26 +12,22 @@ use crate::{Error, Wait};
 const LIMIT: Duration = Duration::from_secs(5);
 
 /// Builds `POST /v1/clustertemplates`.
-#[must_use]
 pub fn template(fields: Value, key: String) -> Request {
     Request::change(Method::POST, "/v1/clustertemplates", Some(fields), key)
 }
 
 /// Builds `POST /v1/clusters`.
-#[must_use]
 pub fn create(fields: Value, key: String) -> Request {
     Request::change(Method::POST, "/v1/clusters", Some(fields), key)
 }
 
 /// Builds a resize to `nodes` that removes the nodes in `gone`.
-#[must_use]
 pub fn resize(uuid: &str, nodes: usize, gone: &[String], key: String) -> Request {
     let body = if gone.is_empty() { json!({"node_count": nodes}) } else { json!({"node_count": nodes, "nodes_to_remove": gone}) };
     Request::change(Method::POST, format!("/v1/clusters/{uuid}/actions/resize"), Some(body), key).newest()
 }
 
 /// Builds `DELETE /v1/clusters/{uuid}`.
-#[must_use]
 pub fn delete(uuid: &str, key: String) -> Request {
     Request::change(Method::DELETE, format!("/v1/clusters/{uuid}"), None, key)
 }
@@ -59,7 +55,6 @@ pub async fn wait_until_idle(roster: &Roster, uuid: &str, limit: Duration) -> Re
 }
 
 /// Returns a string field, or an empty string if it is missing.
-#[must_use]
 pub fn text<'c>(shown: &'c Value, field: &str) -> &'c str {
     shown.get(field).and_then(Value::as_str).unwrap_or_default()
 }

@@ -12,20 +12,17 @@ use crate::{Error, check::inventory::Wanted};
 const COMMAND: &str = "sh -c 'trap \"exit 0\" TERM; while :; do sleep 0.2; done'";
 
 /// Builds `POST /v1/containers` for a container that runs until it is stopped.
-#[must_use]
 pub fn create(name: &str, bay: &str, image: &str, key: String) -> Request {
     let body = json!({"name": name, "image": image, "bay_uuid": bay, "command": COMMAND});
     Request::change(Method::POST, "/v1/containers", Some(body), key)
 }
 
 /// Builds `PUT /v1/containers/{uuid}/{action}`.
-#[must_use]
 pub fn act(uuid: &str, action: &str, key: String) -> Request {
     Request::change(Method::PUT, format!("/v1/containers/{uuid}/{action}"), None, key)
 }
 
 /// Builds `DELETE /v1/containers/{uuid}`.
-#[must_use]
 pub fn delete(uuid: &str, key: String) -> Request {
     Request::change(Method::DELETE, format!("/v1/containers/{uuid}"), None, key)
 }

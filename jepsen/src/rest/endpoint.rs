@@ -32,13 +32,11 @@ pub struct Request {
 
 impl Request {
     /// Builds a GET request.
-    #[must_use]
     pub fn get(path: impl Into<String>) -> Self {
         Self { method: Method::GET, path: path.into(), body: None, if_match: None, key: None, newest: false }
     }
 
     /// Builds a mutating request with an idempotency key.
-    #[must_use]
     pub fn change(method: Method, path: impl Into<String>, body: Option<Value>, key: String) -> Self {
         Self { method, path: path.into(), body, if_match: None, key: Some(key), newest: false }
     }

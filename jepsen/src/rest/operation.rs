@@ -48,7 +48,6 @@ pub struct Step {
 
 impl Operation {
     /// Returns whether the bay's status is updating while this operation is open.
-    #[must_use]
     pub fn updates(&self) -> bool {
         self.container.is_none() && !["cluster.create", "cluster.delete"].contains(&self.kind.as_str())
     }

@@ -81,13 +81,11 @@ impl Host {
     }
 
     /// The member's data directory.
-    #[must_use]
     pub fn data(&self) -> PathBuf {
         self.disk.as_ref().map_or(self.directory.as_path(), Disk::path).join("data")
     }
 
     /// The place for an older copy of the data directory.
-    #[must_use]
     pub fn backup(&self) -> PathBuf {
         self.directory.join("backup")
     }

@@ -62,7 +62,6 @@ async fn probe_socket_destruction() -> Result<(), Box<dyn std::error::Error>> {
 }
 
 /// A command that runs `program` in a new sandbox.
-#[must_use]
 pub fn command(program: &Path) -> Command {
     let mut command = Command::new(tool("setpriv"));
     command.args(["--pdeathsig", "KILL"]).arg(tool("unshare")).args(UNSHARE_OPTIONS).arg(program).kill_on_drop(true);

@@ -57,31 +57,26 @@ pub struct Bays {
 
 impl Bays {
     /// Creates the workload without starting it. Bays use this baymodel.
-    #[must_use]
     pub fn new(api_client: ApiClient, model: &str) -> Self {
         Self { api_client, model: model.into(), expected_states: Arc::default(), refusals: Arc::default(), unknown: Arc::default() }
     }
 
     /// Returns the expected state of each acknowledged bay, by uuid.
-    #[must_use]
     pub fn expected_states(&self) -> BTreeMap<String, ExpectedState> {
         lock(&self.expected_states).clone()
     }
 
     /// Requests that were refused although nothing was wrong with them.
-    #[must_use]
     pub fn refusals(&self) -> Vec<Finding> {
         lock(&self.refusals).clone()
     }
 
     /// Requests without an outcome.
-    #[must_use]
     pub fn unknown(&self) -> u64 {
         self.unknown.load(Ordering::Relaxed)
     }
 
     /// Returns the bays that are not in their expected state.
-    #[must_use]
     pub fn wrong(&self, listed: &[Bay]) -> Vec<Finding> {
         let statuses: BTreeMap<&str, &str> = listed.iter().map(|bay| (bay.uuid.as_str(), bay.status.as_str())).collect();
         let broken = self.expected_states().into_iter().filter(|(uuid, fate)| !fate.allows(statuses.get(uuid.as_str()).copied()));

@@ -72,7 +72,6 @@ struct Client {
 
 impl Containers {
     /// Creates the workload without starting it.
-    #[must_use]
     pub fn new(api_client: ApiClient, recorder: Arc<Recorder>, bay: &str, image: &str) -> Self {
         Self {
             api_client,
@@ -87,13 +86,11 @@ impl Containers {
     }
 
     /// Returns the expected state of each acknowledged container, by uuid.
-    #[must_use]
     pub fn expected_states(&self) -> BTreeMap<String, ExpectedState> {
         lock(&self.expected_states).clone()
     }
 
     /// Actions acknowledged so far.
-    #[must_use]
     pub fn done(&self) -> u64 {
         self.done.load(Ordering::Relaxed)
     }
@@ -105,7 +102,6 @@ impl Containers {
     }
 
     /// Actions that were refused although nothing was wrong with them.
-    #[must_use]
     pub fn refusals(&self) -> Vec<Finding> {
         lock(&self.refusals).clone()
     }

@@ -37,7 +37,6 @@ pub struct Creates {
 
 impl Creates {
     /// Creates the workload without starting it.
-    #[must_use]
     pub fn new(api_client: ApiClient, recorder: Arc<Recorder>) -> Self {
         Self { api_client, recorder, skipped: Arc::default(), in_flight: Arc::default() }
     }
@@ -53,13 +52,11 @@ impl Creates {
     }
 
     /// Returns the attempt counters.
-    #[must_use]
     pub fn tally(&self) -> &crate::rest::Tally {
         self.api_client.tally()
     }
 
     /// Arrivals that were left out because too many were in flight: a harness fault.
-    #[must_use]
     pub fn skipped(&self) -> u64 {
         self.skipped.load(Ordering::Relaxed)
     }
@@ -105,7 +102,6 @@ impl Creates {
 }
 
 /// Builds the completion event of a create: acknowledged with a uuid, refused, or unknown.
-#[must_use]
 pub fn completed(begin: Draft, answer: Answer) -> Draft {
     match answer {
         Answer::Done(reply) => {

@@ -31,7 +31,6 @@ pub struct HealthSampler {
 
 impl HealthSampler {
     /// Creates a sampler without starting it.
-    #[must_use]
     pub fn new(console: Console, clock: Clock) -> Self {
         Self { console, clock, samples: Arc::default() }
     }
@@ -62,7 +61,6 @@ impl HealthSampler {
     }
 
     /// Returns the samples so far.
-    #[must_use]
     pub fn samples(&self) -> Vec<Sample> {
         lock(&self.samples).clone()
     }

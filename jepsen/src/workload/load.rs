@@ -19,7 +19,6 @@ pub struct Stop {
 
 impl Stop {
     /// Returns whether the task should stop.
-    #[must_use]
     pub fn is_requested(&self) -> bool {
         *self.told.borrow()
     }
@@ -39,7 +38,6 @@ impl Default for Load {
 
 impl Load {
     /// Returns the stop flag for a task.
-    #[must_use]
     pub fn stop_signal(&self) -> Stop {
         Stop { told: self.stop.subscribe() }
     }

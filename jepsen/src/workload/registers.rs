@@ -73,13 +73,11 @@ struct Client {
 
 impl Registers {
     /// Creates the workload without starting it.
-    #[must_use]
     pub fn new(api_client: ApiClient, recorder: Arc<Recorder>, shape: Shape) -> Self {
         Self { api_client, recorder, shape, begun: Arc::default(), values: Arc::default(), keys: Arc::default(), all: Arc::default() }
     }
 
     /// Operations begun so far.
-    #[must_use]
     pub fn begun(&self) -> u64 {
         self.begun.load(Ordering::Relaxed).min(self.shape.operations)
     }
@@ -173,7 +171,6 @@ impl Registers {
     }
 
     /// Returns the number of registers created so far.
-    #[must_use]
     pub fn made(&self) -> u64 {
         lock(&self.all).len() as u64
     }

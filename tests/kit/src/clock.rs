@@ -14,32 +14,27 @@ pub struct Clock {
 
 impl Clock {
     /// Starts at zero, now.
-    #[must_use]
     pub fn start() -> Self {
         Self { start: Instant::now() }
     }
 
     /// Nanoseconds since [`Clock::start`]; saturates after 584 years.
-    #[must_use]
     pub fn now(&self) -> u64 {
         nanos(self.start.elapsed())
     }
 
     /// Returns the time since the start.
-    #[must_use]
     pub fn elapsed(&self) -> Duration {
         self.start.elapsed()
     }
 }
 
 /// Converts a duration to nanoseconds, saturating.
-#[must_use]
 pub fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
 /// Milliseconds with a fraction, for people.
-#[must_use]
 pub fn millis(nanos: u64) -> f64 {
     Duration::from_nanos(nanos).as_secs_f64() * 1e3
 }

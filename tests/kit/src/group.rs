@@ -34,13 +34,11 @@ pub struct Token {
 
 impl Token {
     /// Creates the token of a user with one role.
-    #[must_use]
     pub fn new(token: &str, project: &str, user: &str, role: &str) -> Self {
         Self { token: token.to_owned(), project: project.to_owned(), user: user.to_owned(), role: role.to_owned() }
     }
 
     /// Returns the entry for a token file.
-    #[must_use]
     pub fn toml(&self) -> String {
         // A JSON string is a TOML string too.
         let [token, project, user, role] = [&self.token, &self.project, &self.user, &self.role].map(|text| json!(text));
@@ -144,13 +142,11 @@ pub struct Group {
 
 impl Group {
     /// Begins the description of a group without members.
-    #[must_use]
     pub fn builder(binary: &Path, directory: &Path) -> Builder {
         Builder { binary: binary.to_owned(), directory: directory.to_owned(), ..Builder::default() }
     }
 
     /// Returns all members, running or not.
-    #[must_use]
     pub fn members(&self) -> &[Member] {
         &self.members
     }

@@ -54,7 +54,6 @@ impl Member {
     }
 
     /// Returns the CLI, directed at this member.
-    #[must_use]
     pub fn cli(&self) -> Cli {
         let cli = Cli::new(self.program.binary());
         match &self.config {
@@ -65,7 +64,6 @@ impl Member {
     }
 
     /// Returns the server's arguments, followed by `flags`.
-    #[must_use]
     pub fn arguments(&self, flags: &[&str]) -> Vec<String> {
         let mut arguments = [self.cli().options, vec!["server".to_owned()]].concat();
         if !matches!(self.config, Config::File(_)) {
@@ -102,7 +100,6 @@ pub struct Cli {
 
 impl Cli {
     /// Creates a CLI without options.
-    #[must_use]
     pub fn new(binary: &Path) -> Self {
         Self { binary: binary.to_owned(), options: Vec::new() }
     }
@@ -115,7 +112,6 @@ impl Cli {
     }
 
     /// Prepares a command, for callers that change its environment.
-    #[must_use]
     pub fn command(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(&self.binary);
         command.args(&self.options).args(arguments).stdin(Stdio::null());

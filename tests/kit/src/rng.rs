@@ -18,20 +18,17 @@ pub struct RandomSource {
 
 impl RandomSource {
     /// Creates the root source of a run.
-    #[must_use]
     pub fn seeded(seed: u64) -> Self {
         Self { seed, stream: ChaCha8Rng::seed_from_u64(seed) }
     }
 
     /// Returns a random seed.
-    #[must_use]
     pub fn fresh_seed() -> u64 {
         // 48 bits: short enough to be typed again.
         rand::rng().next_u64() >> 16
     }
 
     /// Returns an independent source that depends only on the seed and the label, not on earlier draws.
-    #[must_use]
     pub fn fork(&self, label: &str) -> Self {
         // FNV-1a; only has to be stable.
         let hash = label

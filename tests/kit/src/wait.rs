@@ -18,7 +18,6 @@ pub struct Wait {
 
 impl Wait {
     /// Polls every `interval` milliseconds until `limit` has passed.
-    #[must_use]
     pub fn every_ms(interval: u64, limit: Duration) -> Self {
         Self { interval: Duration::from_millis(interval), limit, started: Instant::now() }
     }

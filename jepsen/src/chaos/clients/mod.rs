@@ -99,7 +99,6 @@ impl Prerequisites {
 }
 
 /// Names of all clients.
-#[must_use]
 pub fn names() -> Vec<&'static str> {
     client::CLIENTS.iter().map(|client| client.name).collect()
 }

@@ -99,7 +99,6 @@ impl Prerequisites {
 }
 
 /// Names of all parts.
-#[must_use]
 pub fn names() -> Vec<&'static str> {
     PARTS.to_vec()
 }

@@ -82,7 +82,6 @@ pub struct Cell {
 
 impl Cell {
     /// Returns the command that arms the fault point.
-    #[must_use]
     pub fn order(&self) -> String {
         format!("{}={}@{}", self.point.name, self.fault, self.time)
     }
@@ -139,7 +138,6 @@ pub struct Outcomes(Arc<Mutex<Vec<Outcome>>>);
 
 impl Outcomes {
     /// Creates the outcomes of `cells` cells that have not run.
-    #[must_use]
     pub fn new(cells: usize) -> Self {
         Self(Arc::new(Mutex::new(vec![Outcome::default(); cells])))
     }
@@ -159,19 +157,16 @@ impl Outcomes {
     }
 
     /// Returns whether a cell's point was reached.
-    #[must_use]
     pub fn reached(&self, cell: usize) -> bool {
         lock(&self.0).get(cell).is_some_and(|outcome| outcome.reached)
     }
 
     /// Returns a copy of all outcomes.
-    #[must_use]
     pub fn all(&self) -> Vec<Outcome> {
         lock(&self.0).clone()
     }
 
     /// Returns the number of cells run and of violations.
-    #[must_use]
     pub fn count(&self) -> (u64, u64) {
         let all = lock(&self.0);
         let count = |of: fn(&&Outcome) -> bool| all.iter().filter(of).count() as u64;

@@ -14,7 +14,7 @@ use tokio::{
 use super::cell::Outcomes;
 use crate::{
     Error, RandomSource,
-    backend::{Backend, BackendRequest, ask::Action},
+    backend::Backend,
     check::inventory::{self, Seen},
     docker,
     rest::{Answer, ApiClient, Reply, Request, bay, baymodel, container},
@@ -59,7 +59,7 @@ impl BackendProbe {
     /// Stops a container, bypassing the members.
     pub(super) fn stop(&self, container: &str) {
         if let Self::Scripted(backend) = self {
-            backend.happen(&BackendRequest::Act(format!("jeroboam-{container}"), Action::Stop));
+            backend.happen(&format!("POST /containers/jeroboam-{container}/stop"), &json!(null));
         }
     }
 
@@ -67,7 +67,7 @@ impl BackendProbe {
     pub(super) fn plant_orphan(&self, bay: &str, uuid: &str) {
         if let Self::Scripted(backend) = self {
             let labels = json!({"jeroboam.cluster": bay, "jeroboam.container": uuid, "jeroboam.epoch": "1", "jeroboam.operation": uuid});
-            backend.happen(&BackendRequest::MakeContainer(format!("jeroboam-{uuid}"), json!({"Image": "i", "Labels": labels})));
+            backend.happen(&format!("POST /containers/create?name=jeroboam-{uuid}"), &json!({"Image": "i", "Labels": labels}));
         }
     }
 }

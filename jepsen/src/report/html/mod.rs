@@ -64,7 +64,6 @@ pub struct Timeline {
 }
 
 /// The page of one run.
-#[must_use]
 pub fn run_page(result: &RunResult, timeline: &Timeline) -> String {
     let content = html! {
         p { "Verdict: " (verdict(result.verdict)) ". Repeat with " code { "chaos " (result.command) } ". " a href="index.html" { "All runs" } }
@@ -103,7 +102,6 @@ pub fn run_page(result: &RunResult, timeline: &Timeline) -> String {
 }
 
 /// The page that lists all runs of a campaign.
-#[must_use]
 pub fn index_page(title: &str, results: &[RunResult]) -> String {
     let count = |wanted| results.iter().filter(|result| result.verdict == wanted).count();
     let content = html! {

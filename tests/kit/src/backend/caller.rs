@@ -29,7 +29,6 @@ pub struct Caller {
 
 impl Caller {
     /// Reads the headers; `None` when one that must be there is not.
-    #[must_use]
     pub fn read(headers: &HeaderMap) -> Option<Self> {
         let text = |name: &str| headers.get(name)?.to_str().ok().map(Arc::<str>::from);
         let number = |name: &str| text(name)?.parse().ok();

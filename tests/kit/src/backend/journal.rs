@@ -72,7 +72,6 @@ pub struct Call {
 
 impl Call {
     /// Returns whether the caller had already been replaced as owner.
-    #[must_use]
     pub fn stale(&self) -> bool {
         self.caller.as_ref().is_some_and(|caller| caller.epoch < self.fence)
     }
@@ -115,7 +114,6 @@ pub type Line = Option<usize>;
 
 impl Journal {
     /// Creates a journal that records changes and only counts reads.
-    #[must_use]
     pub fn of_changes() -> Self {
         Self { only_changes: true, ..Self::default() }
     }
@@ -170,13 +168,11 @@ impl Journal {
     }
 
     /// Returns each cluster's polls since [`Self::begin_window`].
-    #[must_use]
     pub fn window(&self) -> &BTreeMap<Arc<str>, Polls> {
         &self.window
     }
 
     /// Returns the highest epoch of any call for this cluster.
-    #[must_use]
     pub fn fence(&self, cluster: &str) -> u64 {
         self.epochs.get(cluster).and_then(|epochs| epochs.last()).copied().unwrap_or(0)
     }
@@ -203,49 +199,41 @@ impl Journal {
     }
 
     /// Returns all calls in order of arrival.
-    #[must_use]
     pub fn calls(&self) -> &[Call] {
         &self.calls
     }
 
     /// Returns the number of reads by verb.
-    #[must_use]
     pub fn polls(&self) -> &BTreeMap<&'static str, u64> {
         &self.polls
     }
 
     /// Returns the epochs in which calls were made, by cluster.
-    #[must_use]
     pub fn epochs(&self) -> &BTreeMap<Arc<str>, BTreeSet<u64>> {
         &self.epochs
     }
 
     /// Changes of owner that the backend has seen: epochs beyond each cluster's first.
-    #[must_use]
     pub fn changes_of_owner(&self) -> u64 {
         self.epochs.values().map(|epochs| epochs.len().saturating_sub(1) as u64).sum()
     }
 
     /// Calls that would have changed something and came from an owner that had a successor by then.
-    #[must_use]
     pub fn stale_changes(&self) -> u64 {
         self.calls.iter().filter(|call| call.changes && call.judged.is_some() && call.stale()).count() as u64
     }
 
     /// Returns the number of calls that belong to an operation, including reads.
-    #[must_use]
     pub fn of_operations(&self) -> u64 {
         self.of_operations
     }
 
     /// Returns the number of requests without a cluster, by verb: opened streams and [`Self::nameless`] calls.
-    #[must_use]
     pub fn without_cluster(&self) -> &BTreeMap<&'static str, u64> {
         &self.without_cluster
     }
 
     /// Returns the number of calls without caller headers.
-    #[must_use]
     pub fn nameless(&self) -> u64 {
         self.nameless
     }

@@ -94,13 +94,11 @@ impl Listener {
     }
 
     /// Returns the address, with the port that was chosen.
-    #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
     /// Returns `http://host:port`, or `https://host:port` once TLS is on.
-    #[must_use]
     pub fn url(&self) -> String {
         let scheme = if self.tls.read().unwrap_or_else(PoisonError::into_inner).is_some() { "https" } else { "http" };
         format!("{scheme}://{}", self.address)

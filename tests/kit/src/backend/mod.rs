@@ -11,16 +11,15 @@
 //! * The **fence** is the highest epoch that any call has carried for a cluster. When it is on, changes from a lower epoch are rejected.
 //!   When it is off, as with real Docker, they take effect and are counted.
 //!
-//! The same server, journal and script also provide Heat ([`cloud`]), Marathon ([`marathon`]), a Swarm manager ([`swarm`]) and a
+//! The same server, journal and script also provide OpenStack ([`cloud`]), Marathon ([`marathon`]), a Swarm manager ([`swarm`]) and a
 //! Kubernetes API ([`kubernetes`]).
 //!
-//! In reading order: [`caller`], [`journal`], [`ask`], [`events`], [`world`], [`cloud`], [`marathon`], [`swarm`], [`kubernetes`],
+//! In reading order: [`caller`], [`journal`], `request`, [`events`], [`world`], [`cloud`], [`marathon`], [`swarm`], [`kubernetes`],
 //! [`script`], [`listener`], [`server`].
 //!
 //! Not implemented: images (every image exists), events other than those of containers, and exec. No type is shared with the product or its
 //! client library: paths and payloads are written from Docker's API description.
 
-pub mod ask;
 pub mod caller;
 pub mod cloud;
 pub mod events;
@@ -30,6 +29,7 @@ pub mod listener;
 pub mod marathon;
 mod masters;
 mod program;
+mod request;
 pub mod script;
 pub mod server;
 mod settings;
@@ -39,11 +39,11 @@ mod tests;
 mod tls;
 pub mod world;
 
-pub use ask::BackendRequest;
 pub use caller::Caller;
 pub use events::Event;
 pub use journal::{Call, Journal, Outcome};
 pub use masters::Masters;
+pub use request::BackendRequest;
 pub use script::Script;
 pub use server::Backend;
 pub use tls::Tls;

@@ -68,7 +68,6 @@ impl Default for Script {
 
 impl Script {
     /// Returns a script that is slow and sometimes applies calls late, fails them or loses the response.
-    #[must_use]
     pub fn troubled(fence: bool) -> Self {
         Self {
             fence,
@@ -103,7 +102,6 @@ impl Script {
     }
 
     /// Returns whether calls for this cluster hang. The choice is stable across calls.
-    #[must_use]
     pub fn hangs(&self, cluster: &str) -> bool {
         RandomSource::seeded(0).fork(cluster).percent(self.hang.0)
     }
@@ -125,9 +123,9 @@ mod tests {
     fn polls_never_fail_and_changes_follow_the_script() {
         let mut rng = RandomSource::seeded(1);
         let script = Script { failed: 100, lost: 100, ..Script::default() };
-        let look = script.fate(&BackendRequest::Engine("info"), None, &mut rng);
+        let look = script.fate(&BackendRequest::new("GET /info", &().into()), None, &mut rng);
         assert!(!look.fails && !look.loses);
-        let change = script.fate(&BackendRequest::RemoveNetwork("x".into()), None, &mut rng);
+        let change = script.fate(&BackendRequest::new("DELETE /networks/x", &().into()), None, &mut rng);
         assert!(change.fails && change.loses && change.before <= script.change.1);
     }
 }

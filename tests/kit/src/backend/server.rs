@@ -13,7 +13,7 @@ use std::{
 
 use futures::{StreamExt, stream::BoxStream};
 use hyper::{Response, body::Bytes, http::request::Parts};
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::{
     sync::{broadcast, oneshot},
     task::JoinSet,
@@ -22,14 +22,12 @@ use tokio::{
 
 use super::{
     BackendRequest, Caller, Event, Journal, Outcome, Script, World,
-    cloud::{Cloud, CloudRequest, Pace},
+    cloud::{Cloud, Pace},
     events,
     journal::Line,
-    kubernetes::{self, KubernetesRequest},
+    kubernetes,
     listener::{self, Body, Listener, Lost},
-    marathon::MarathonRequest,
     script::CallOutcome,
-    swarm::SwarmRequest,
     world::{Answer, Effect},
 };
 use crate::{Clock, Error, RandomSource};
@@ -79,7 +77,7 @@ impl State {
 
     /// Returns whether this polls an unhealthy cluster. One poll in `flap` flips the health.
     fn reports_unhealthy(&mut self, ask: &BackendRequest, caller: &Caller, flap: u64) -> bool {
-        if *ask != BackendRequest::Engine("info") || caller.operation.is_some() {
+        if ask.verb() != "info" || caller.operation.is_some() {
             return false;
         }
         self.polls.0 += 1;
@@ -134,31 +132,26 @@ impl Backend {
     }
 
     /// Returns the listener, which can turn on TLS or refuse connections.
-    #[must_use]
     pub fn listener(&self) -> &Listener {
         &self.listener
     }
 
     /// Returns the Docker address for members: `tcp://host:port`.
-    #[must_use]
     pub fn endpoint(&self) -> String {
         format!("tcp://{}", self.listener.address())
     }
 
     /// Returns the Keystone URL: `http://host:port/identity/v3`.
-    #[must_use]
     pub fn identity(&self) -> String {
         format!("http://{}/identity/v3", self.listener.address())
     }
 
     /// Returns the URL of Marathon and the Mesos master: `http://host:port`.
-    #[must_use]
     pub fn marathon(&self) -> String {
         format!("http://{}", self.listener.address())
     }
 
     /// Returns the URL of the Kubernetes API: `http://host:port/kubernetes`.
-    #[must_use]
     pub fn kubernetes(&self) -> String {
         format!("http://{}{}", self.listener.address(), kubernetes::PATH)
     }
@@ -177,7 +170,6 @@ impl Backend {
     }
 
     /// Returns the current script.
-    #[must_use]
     pub fn script(&self) -> Script {
         self.inner.script()
     }
@@ -189,7 +181,6 @@ impl Backend {
     }
 
     /// Returns the time on the run's clock, in nanoseconds.
-    #[must_use]
     pub fn now(&self) -> u64 {
         self.inner.clock.now()
     }
@@ -210,20 +201,18 @@ impl Backend {
     }
 
     /// Returns the number of polls that found a health change.
-    #[must_use]
     pub fn health_changes(&self) -> u64 {
         self.inner.state().polls.1
     }
 
     /// Returns the number of event subscribers.
-    #[must_use]
     pub fn listeners(&self) -> usize {
         self.inner.events.receiver_count()
     }
 
-    /// Applies a request that no member sent, and returns its HTTP status.
-    pub fn happen(&self, ask: &BackendRequest) -> u16 {
-        self.meddle(|world| world.execute(ask).0.status)
+    /// Applies a request that no member sent, such as `POST /containers/web/stop`, and returns its HTTP status.
+    pub fn happen(&self, line: &str, body: &Value) -> u16 {
+        self.meddle(|world| world.execute(&BackendRequest::new(line, body)).0.status)
     }
 
     /// Writes the journal into a directory.
@@ -242,7 +231,7 @@ impl Inner {
     }
 
     async fn serve(self: Arc<Self>, head: Parts, body: Bytes) -> Result<Response<Body>, Lost> {
-        let ask = asked(&head, &body);
+        let ask = BackendRequest::read(&head, &body);
         if let BackendRequest::Cloud(request) = &ask {
             let delay = self.state().world.cloud.faults.arrive(request);
             if let Some(delay) = delay {
@@ -256,12 +245,12 @@ impl Inner {
         }
         let (caller, line) = match Caller::read(&head.headers) {
             // A member asks for the engine's ID on behalf of no bay, so this is no poll of one.
-            Some(caller) if &*caller.step == "engine-id" && ask == BackendRequest::Engine("info") => {
+            Some(caller) if &*caller.step == "engine-id" && ask.verb() == "info" => {
                 self.state().journal.listen(ask.verb());
                 (None, None)
             }
             caller => {
-                let line = self.state().journal.arrive(self.clock.now(), caller.as_ref(), ask.verb(), ask.changes(), ask.key());
+                let line = self.state().journal.arrive(self.clock.now(), caller.as_ref(), ask.verb(), ask.changes(), ask.summary().2);
                 (caller, line)
             }
         };
@@ -292,7 +281,9 @@ impl Inner {
     /// Returns the stream for a watch or event request, or `None` for any other request.
     fn heard(&self, ask: &BackendRequest) -> Option<BoxStream<'static, Bytes>> {
         match ask {
-            BackendRequest::Events(filters) => Some(events::lines(self.events.subscribe(), filters.clone()).boxed()),
+            BackendRequest::Docker(request) if request.verb == "events" => {
+                Some(events::lines(self.events.subscribe(), request.filters()).boxed())
+            }
             BackendRequest::Kubernetes(request) => self.state().world.kubernetes.watch(request),
             _ => None,
         }
@@ -352,27 +343,11 @@ impl Inner {
     }
 }
 
-/// Parses a request to the cloud, Kubernetes, Marathon, Swarm or the engine.
-fn asked(head: &Parts, body: &[u8]) -> BackendRequest {
-    let header = |name: &str| head.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
-    let (method, path, query) = (head.method.as_str(), head.uri.path(), head.uri.query().unwrap_or_default());
-    if let Some(ask) = CloudRequest::read(head, body) {
-        return BackendRequest::Cloud(ask);
-    }
-    if let Some(ask) = KubernetesRequest::read(kubernetes::PATH, head, body) {
-        return BackendRequest::Kubernetes(ask);
-    }
-    if let Some(ask) = MarathonRequest::read((method, path, query), header("authorization"), body) {
-        return BackendRequest::Marathon(ask);
-    }
-    SwarmRequest::read((method, path, query), body).map_or_else(|| BackendRequest::read(method, path, query, body), BackendRequest::Swarm)
-}
-
 fn response(answer: Answer, ask: &BackendRequest) -> Response<Body> {
-    match ask {
-        BackendRequest::Logs(_) if answer.status == 200 => listener::whole("application/vnd.docker.raw-stream", framed(b"scripted\n")),
-        _ => listener::response(answer),
+    if ask.verb() == "container.logs" && answer.status == 200 {
+        return listener::whole("application/vnd.docker.raw-stream", framed(b"scripted\n"));
     }
+    listener::response(answer)
 }
 
 /// Frames a chunk of stdout as in Docker's multiplexed streams.

@@ -6,10 +6,10 @@ use serde_json::{Map, Value, json};
 
 use super::{
     BackendRequest, Event, Outcome,
-    ask::Action,
     cloud::{Cloud, Pace},
     kubernetes::Kubernetes,
     marathon::Marathon,
+    request::Routed,
     swarm::Swarm,
 };
 
@@ -44,7 +44,6 @@ pub struct Answer {
 
 impl Answer {
     /// Creates a response with only a status and a body.
-    #[must_use]
     pub fn plain(status: u16, body: Value) -> Self {
         Self { status, body, token: None }
     }
@@ -67,25 +66,6 @@ struct Network {
     made: u64,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum State {
-    Created,
-    Running,
-    Paused,
-    Exited,
-}
-
-impl State {
-    fn word(self) -> &'static str {
-        match self {
-            Self::Created => "created",
-            Self::Running => "running",
-            Self::Paused => "paused",
-            Self::Exited => "exited",
-        }
-    }
-}
-
 #[derive(Clone, Debug)]
 struct Container {
     name: String,
@@ -93,7 +73,8 @@ struct Container {
     labels: Map<String, Value>,
     network: Option<String>,
     volumes: Vec<String>,
-    state: State,
+    /// `created`, `running`, `paused` or `exited`.
+    state: &'static str,
 }
 
 /// The state of all scripted backends.
@@ -139,36 +120,36 @@ impl World {
     }
 
     /// Carries out a request.
-    pub fn execute(&mut self, ask: &BackendRequest) -> (Answer, Effect) {
-        match ask {
-            BackendRequest::Engine(word) => looked(engine(word)),
-            BackendRequest::Networks(label) => looked(self.list_networks(label.as_deref())),
-            BackendRequest::MakeNetwork(body) => self.make_network(body),
-            BackendRequest::RemoveNetwork(id) => self.remove_network(id),
-            BackendRequest::Containers(label) => looked(self.list_containers(label.as_deref())),
-            BackendRequest::Container(key) => match self.find(key) {
-                Some((id, one)) => looked(shown(id, one)),
-                None => nothing(404, "No such container"),
+    pub fn execute(&mut self, request: &BackendRequest) -> (Answer, Effect) {
+        match request {
+            BackendRequest::Docker(request) => self.docker(request),
+            BackendRequest::Cloud(request) => self.cloud.execute(request, &self.api_address),
+            BackendRequest::Marathon(request) => self.marathon.execute(request),
+            BackendRequest::Swarm(request) => self.swarm.execute(request),
+            BackendRequest::Kubernetes(request) => self.kubernetes.execute(request),
+        }
+    }
+
+    fn docker(&mut self, request @ Routed { verb, key, body, .. }: &Routed) -> (Answer, Effect) {
+        let (label, no_container) = (|| request.filter("label").into_iter().next(), || nothing(404, "No such container"));
+        match *verb {
+            "ping" | "version" | "info" => looked(engine(verb)),
+            "network.list" => looked(self.list_networks(label().as_deref())),
+            "network.create" => self.make_network(body),
+            "network.remove" => self.remove_network(key),
+            "container.list" => looked(self.list_containers(label().as_deref())),
+            "container.show" => self.find(key).map_or_else(no_container, |(id, one)| looked(shown(id, one))),
+            "container.create" => self.make_container(key, body),
+            "container.remove" => self.remove_container(key),
+            "container.logs" => self.find(key).map_or_else(no_container, |_| looked(Value::Null)),
+            "volume.list" => looked(self.list_volumes(label().as_deref())),
+            "volume.show" => self.volumes.get(key).map_or_else(|| nothing(404, "no such volume"), |labels| looked(volume(key, labels))),
+            "volume.remove" => self.remove_volume(key),
+            "image.show" => looked(json!({"Id": "sha256:0", "RepoTags": [key]})),
+            other => match other.strip_prefix("container.") {
+                Some(action) => self.act(key, action),
+                None => nothing(501, "the scripted backend does not implement this part of the API"),
             },
-            BackendRequest::MakeContainer(name, body) => self.make_container(name, body),
-            BackendRequest::Act(key, action) => self.act(key, *action),
-            BackendRequest::RemoveContainer(key) => self.remove_container(key),
-            BackendRequest::Logs(key) => match self.find(key) {
-                Some(_) => looked(Value::Null),
-                None => nothing(404, "No such container"),
-            },
-            BackendRequest::Volumes(label) => looked(self.list_volumes(label.as_deref())),
-            BackendRequest::Volume(name) => match self.volumes.get(name) {
-                Some(labels) => looked(volume(name, labels)),
-                None => nothing(404, "no such volume"),
-            },
-            BackendRequest::RemoveVolume(name) => self.remove_volume(name),
-            BackendRequest::Image(name) => looked(json!({"Id": "sha256:0", "RepoTags": [name]})),
-            BackendRequest::Cloud(ask) => self.cloud.execute(ask, &self.api_address),
-            BackendRequest::Marathon(ask) => self.marathon.execute(ask),
-            BackendRequest::Swarm(ask) => self.swarm.execute(ask),
-            BackendRequest::Kubernetes(ask) => self.kubernetes.execute(ask),
-            BackendRequest::Events(_) | BackendRequest::Unknown => nothing(501, "the scripted backend does not speak this part of the API"),
         }
     }
 
@@ -182,7 +163,6 @@ impl World {
     }
 
     /// Returns the inventory of a cluster's containers.
-    #[must_use]
     pub fn inventory(&self, cluster: &str) -> Vec<Seen> {
         let ids = self.tagged.get(cluster).into_iter().flatten();
         ids.filter_map(|id| Some((id, self.containers.get(id)?)))
@@ -190,13 +170,12 @@ impl World {
                 id: id.clone(),
                 container: label_of(&one.labels, "jeroboam.container").to_owned(),
                 epoch: label_of(&one.labels, "jeroboam.epoch").parse().unwrap_or(0),
-                state: one.state.word().to_owned(),
+                state: one.state.to_owned(),
             })
             .collect()
     }
 
     /// Returns the number of networks per cluster.
-    #[must_use]
     pub fn networks(&self) -> BTreeMap<String, usize> {
         let mut count = BTreeMap::new();
         for network in self.networks.values() {
@@ -206,7 +185,6 @@ impl World {
     }
 
     /// Returns every cluster that still has a resource.
-    #[must_use]
     pub fn clusters(&self) -> BTreeSet<String> {
         self.tagged.iter().filter(|(_, ids)| !ids.is_empty()).map(|(cluster, _)| cluster.clone()).collect()
     }
@@ -261,7 +239,7 @@ impl World {
     }
 
     fn remove_network(&mut self, id: &str) -> (Answer, Effect) {
-        let uses = |one: &Container| one.network.as_deref() == Some(id) && matches!(one.state, State::Running | State::Paused);
+        let uses = |one: &Container| one.network.as_deref() == Some(id) && matches!(one.state, "running" | "paused");
         if self.containers.values().any(uses) {
             return nothing(403, "network has active endpoints");
         }
@@ -282,7 +260,7 @@ impl World {
         let row = |id: &String| {
             let one = self.containers.get(id)?;
             Some(json!({
-                "Id": id, "Names": [format!("/{}", one.name)], "Image": one.image, "State": one.state.word(), "Labels": one.labels,
+                "Id": id, "Names": [format!("/{}", one.name)], "Image": one.image, "State": one.state, "Labels": one.labels,
                 "NetworkSettings": {"Networks": {}},
             }))
         };
@@ -299,7 +277,7 @@ impl World {
         self.tell("create", &id, &labels);
         let network = body.get("HostConfig").and_then(|host| host.get("NetworkMode")).and_then(Value::as_str).map(str::to_owned);
         let volumes = self.make_volumes(body);
-        let one = Container { name: name.to_owned(), image: text(body, "Image"), labels, network, volumes, state: State::Created };
+        let one = Container { name: name.to_owned(), image: text(body, "Image"), labels, network, volumes, state: "created" };
         self.containers.insert(id.clone(), one);
         self.names.insert(name.to_owned(), id.clone());
         done(201, json!({"Id": id, "Warnings": []}), Outcome::Made, name.to_owned())
@@ -335,24 +313,27 @@ impl World {
         done(204, Value::Null, Outcome::Removed, name.to_owned())
     }
 
-    fn act(&mut self, key: &str, action: Action) -> (Answer, Effect) {
+    fn act(&mut self, key: &str, action: &'static str) -> (Answer, Effect) {
         let id = self.names.get(key).map_or(key, String::as_str).to_owned();
         let Some(one) = self.containers.get_mut(&id) else { return nothing(404, "No such container") };
-        if matches!(action, Action::Start | Action::Restart)
-            && one.network.as_ref().is_some_and(|network| !self.networks.contains_key(network))
-        {
+        if matches!(action, "start" | "restart") && one.network.as_ref().is_some_and(|network| !self.networks.contains_key(network)) {
             return nothing(404, "network not found");
         }
         let next = match (action, one.state) {
-            (Action::Start, State::Created | State::Exited) | (Action::Restart, _) | (Action::Unpause, State::Paused) => State::Running,
-            (Action::Stop, State::Running | State::Paused) => State::Exited,
-            (Action::Pause, State::Running) => State::Paused,
-            (Action::Start, State::Running) | (Action::Stop, State::Created | State::Exited) => return nothing(304, ""),
-            (Action::Start | Action::Pause | Action::Unpause, _) => return nothing(409, "not possible in this state"),
+            ("start", "created" | "exited") | ("restart", _) | ("unpause", "paused") => "running",
+            ("stop", "running" | "paused") => "exited",
+            ("pause", "running") => "paused",
+            ("start", "running") | ("stop", "created" | "exited") => return nothing(304, ""),
+            _ => return nothing(409, "not possible in this state"),
         };
         one.state = next;
         let (name, labels) = (one.name.clone(), one.labels.clone());
-        self.tell(action.told(), &id, &labels);
+        let event = match action {
+            "restart" => "start",
+            "stop" => "die",
+            same => same,
+        };
+        self.tell(event, &id, &labels);
         done(204, Value::Null, Outcome::Changed, name)
     }
 
@@ -380,7 +361,7 @@ fn engine(word: &str) -> Value {
 fn shown(id: &str, one: &Container) -> Value {
     json!({
         "Id": id, "Name": format!("/{}", one.name), "Config": {"Labels": one.labels, "Image": one.image},
-        "State": {"Status": one.state.word(), "Error": "", "ExitCode": 0, "OOMKilled": false},
+        "State": {"Status": one.state, "Error": "", "ExitCode": 0, "OOMKilled": false},
         "NetworkSettings": {"Networks": {}},
     })
 }
@@ -389,13 +370,18 @@ fn volume(name: &str, labels: &Map<String, Value>) -> Value {
     json!({"Name": name, "Driver": "local", "Mountpoint": "/scripted", "Scope": "local", "Labels": labels, "Options": null})
 }
 
-pub(super) fn looked(body: Value) -> (Answer, Effect) {
-    (Answer::plain(200, body), Effect { outcome: Outcome::Nothing, name: None })
+/// A response to a request that has changed nothing.
+pub(super) fn unchanged(status: u16, body: Value) -> (Answer, Effect) {
+    (Answer::plain(status, body), Effect { outcome: Outcome::Nothing, name: None })
 }
 
-fn nothing(status: u16, words: &str) -> (Answer, Effect) {
-    let body = if words.is_empty() { Value::Null } else { json!({"message": words}) };
-    (Answer::plain(status, body), Effect { outcome: Outcome::Nothing, name: None })
+pub(super) fn looked(body: Value) -> (Answer, Effect) {
+    unchanged(200, body)
+}
+
+/// An error in the format of Docker and Marathon.
+pub(super) fn nothing(status: u16, message: &str) -> (Answer, Effect) {
+    unchanged(status, if message.is_empty() { Value::Null } else { json!({"message": message}) })
 }
 
 pub(super) fn done(status: u16, body: Value, outcome: Outcome, name: String) -> (Answer, Effect) {
@@ -419,13 +405,21 @@ mod tests {
     use super::*;
 
     fn network(cluster: &str) -> BackendRequest {
-        BackendRequest::MakeNetwork(
-            json!({"Name": format!("jeroboam-{cluster}"), "Labels": {CLUSTER: cluster}, "Options": {INTERFACE: cluster}}),
-        )
+        let body = json!({"Name": format!("jeroboam-{cluster}"), "Labels": {CLUSTER: cluster}, "Options": {INTERFACE: cluster}});
+        BackendRequest::new("POST /networks/create", &body)
     }
 
     fn container(name: &str, cluster: &str) -> BackendRequest {
-        BackendRequest::MakeContainer(name.to_owned(), json!({"Image": "i", "Labels": {CLUSTER: cluster, "jeroboam.container": name}}))
+        let body = json!({"Image": "i", "Labels": {CLUSTER: cluster, "jeroboam.container": name}});
+        BackendRequest::new(&format!("POST /containers/create?name={name}"), &body)
+    }
+
+    fn send(world: &mut World, line: &str) -> (Answer, Effect) {
+        world.execute(&BackendRequest::new(line, &Value::Null))
+    }
+
+    fn list(world: &mut World, path: &str, label: &str) -> Value {
+        send(world, &format!("GET {path}?filters=%7B%22label%22:[%22{label}%22]%7D")).0.body
     }
 
     #[test]
@@ -436,7 +430,7 @@ mod tests {
         assert_eq!((answer.status, effect.outcome), (403, Outcome::Nothing));
         let first = world.execute(&container("x", "a")).0.body;
         assert_eq!(world.execute(&container("x", "b")).0.status, 409);
-        assert_eq!(world.execute(&BackendRequest::RemoveContainer("x".into())).1.outcome, Outcome::Removed);
+        assert_eq!(send(&mut world, "DELETE /containers/x").1.outcome, Outcome::Removed);
         assert_ne!(world.execute(&container("x", "a")).0.body, first);
         assert_eq!(world.networks(), [("a".to_owned(), 1)].into());
     }
@@ -445,10 +439,10 @@ mod tests {
     fn a_container_goes_through_dockers_states() {
         let mut world = World::default();
         world.execute(&container("x", "a"));
-        let mut act = |action| world.execute(&BackendRequest::Act("x".into(), action)).0.status;
-        assert_eq!([act(Action::Pause), act(Action::Start), act(Action::Start)], [409, 204, 304]);
-        assert_eq!([act(Action::Pause), act(Action::Start), act(Action::Unpause)], [204, 409, 204]);
-        assert_eq!([act(Action::Stop), act(Action::Stop), act(Action::Restart)], [204, 304, 204]);
+        let mut act = |action| send(&mut world, &format!("POST /containers/x/{action}")).0.status;
+        assert_eq!([act("pause"), act("start"), act("start")], [409, 204, 304]);
+        assert_eq!([act("pause"), act("start"), act("unpause")], [204, 409, 204]);
+        assert_eq!([act("stop"), act("stop"), act("restart")], [204, 304, 204]);
         assert_eq!(world.inventory("a").len(), 1);
         assert!(world.inventory("b").is_empty());
     }
@@ -459,19 +453,12 @@ mod tests {
         let mount = json!({"Type": "volume", "Source": "v", "VolumeOptions": {"Labels": {CLUSTER: "a"}}});
         let body = json!({"Image": "i", "Labels": {CLUSTER: "b"}, "HostConfig": {"Mounts": [mount]}});
         for name in ["x", "y"] {
-            assert_eq!(world.execute(&BackendRequest::MakeContainer(name.to_owned(), body.clone())).0.status, 201);
+            assert_eq!(world.execute(&BackendRequest::new(&format!("POST /containers/create?name={name}"), &body)).0.status, 201);
         }
-        let list =
-            |world: &mut World, label: &str| world.execute(&BackendRequest::Volumes(Some(label.to_owned()))).0.body["Volumes"].clone();
-        assert_eq!((list(&mut world, "jeroboam.cluster=a")[0]["Name"].clone(), list(&mut world, "k=v")), (json!("v"), json!([])));
-        let status = |world: &mut World, ask: BackendRequest| world.execute(&ask).0.status;
-        assert_eq!(status(&mut world, BackendRequest::RemoveContainer("x".into())), 204);
-        assert_eq!(status(&mut world, BackendRequest::RemoveVolume("v".into())), 409);
-        assert_eq!(status(&mut world, BackendRequest::RemoveContainer("y".into())), 204);
-        assert_eq!(
-            (status(&mut world, BackendRequest::RemoveVolume("v".into())), status(&mut world, BackendRequest::Volume("v".into()))),
-            (204, 404)
-        );
+        assert_eq!(list(&mut world, "/volumes", "jeroboam.cluster=a")["Volumes"][0]["Name"], "v");
+        assert_eq!(list(&mut world, "/volumes", "k=v")["Volumes"], json!([]));
+        let lines = ["DELETE /containers/x", "DELETE /volumes/v", "DELETE /containers/y", "DELETE /volumes/v", "GET /volumes/v"];
+        assert_eq!(lines.map(|line| send(&mut world, line).0.status), [204, 409, 204, 204, 404]);
         assert!(world.clusters().is_empty());
     }
 
@@ -479,10 +466,10 @@ mod tests {
     fn only_real_changes_emit_one_event() {
         let mut world = World::default();
         world.execute(&container("x", "a"));
-        for action in [Action::Start, Action::Start, Action::Stop] {
-            world.execute(&BackendRequest::Act("x".into(), action));
+        for action in ["start", "start", "stop"] {
+            send(&mut world, &format!("POST /containers/x/{action}"));
         }
-        world.execute(&BackendRequest::RemoveContainer("x".into()));
+        send(&mut world, "DELETE /containers/x");
         let told: Vec<_> = world.told().into_iter().map(|event| event.action).collect();
         assert_eq!(told, ["create", "start", "die", "destroy"]);
         assert!(world.told().is_empty());
@@ -494,10 +481,8 @@ mod tests {
         world.execute(&network("a"));
         world.execute(&container("x", "a"));
         world.execute(&container("y", "b"));
-        let list = |world: &mut World, ask| world.execute(&ask).0.body.as_array().map_or(0, Vec::len);
-        assert_eq!(list(&mut world, BackendRequest::Containers(Some("jeroboam.cluster=b".into()))), 1);
-        assert_eq!(list(&mut world, BackendRequest::Networks(Some("jeroboam.cluster=b".into()))), 0);
-        assert_eq!(list(&mut world, BackendRequest::Containers(None)), 2);
+        let lengths = ["/containers/json", "/networks"].map(|path| list(&mut world, path, "jeroboam.cluster=b").as_array().unwrap().len());
+        assert_eq!((lengths, send(&mut world, "GET /containers/json").0.body.as_array().unwrap().len()), ([1, 0], 2));
         assert_eq!(world.clusters(), ["a".to_owned(), "b".to_owned()].into());
     }
 }

@@ -28,7 +28,6 @@ impl Balancer {
     }
 
     /// Returns the frontend's scheme, host and port.
-    #[must_use]
     pub fn url(&self) -> &str {
         &self.url
     }

@@ -48,7 +48,6 @@ impl Disk {
     }
 
     /// Returns the mount point.
-    #[must_use]
     pub fn path(&self) -> &Path {
         &self.mounted
     }

@@ -42,7 +42,6 @@ pub struct Program {
 
 impl Program {
     /// Prepares a process without starting it. Its output is appended to `log`.
-    #[must_use]
     pub fn new(name: &str, binary: &Path, arguments: Vec<String>, log: PathBuf) -> Self {
         let (launcher, environment) = (Vec::new(), BTreeMap::new());
         Self { name: name.into(), launcher, binary: binary.to_owned(), arguments, environment, log, stdout: None, child: None, starts: 0 }
@@ -81,7 +80,6 @@ impl Program {
     }
 
     /// Returns the process ID, unless the process has been reaped.
-    #[must_use]
     pub fn id(&self) -> Option<u32> {
         self.child.as_ref().and_then(Child::id)
     }
@@ -93,19 +91,16 @@ impl Program {
     }
 
     /// Returns the name used in messages.
-    #[must_use]
     pub fn name(&self) -> &Arc<str> {
         &self.name
     }
 
     /// Returns the path of the binary.
-    #[must_use]
     pub fn binary(&self) -> &Path {
         &self.binary
     }
 
     /// Returns the path of the log file.
-    #[must_use]
     pub fn log(&self) -> &Path {
         &self.log
     }
@@ -156,13 +151,11 @@ impl Program {
     }
 
     /// Returns the error for an exit that should not have happened.
-    #[must_use]
     pub fn ended(&self, status: ExitStatus) -> Error {
         Error::Ended { member: self.name.to_string(), status: status.to_string(), last: self.last_line() }
     }
 
     /// Returns whether the process is stopped by a signal.
-    #[must_use]
     pub fn is_paused(&self) -> bool {
         self.proc("stat").is_ok_and(|stat| fields(&stat).next() == Some("T"))
     }
@@ -210,13 +203,11 @@ impl Program {
     }
 
     /// Returns the log, or an empty string.
-    #[must_use]
     pub fn read_log(&self) -> String {
         String::from_utf8_lossy(&std::fs::read(&self.log).unwrap_or_default()).into_owned()
     }
 
     /// Returns the last line of the log, or an empty string.
-    #[must_use]
     pub fn last_line(&self) -> String {
         self.read_log().lines().next_back().unwrap_or_default().to_owned()
     }

@@ -13,7 +13,6 @@ use crate::Error;
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// The path of an installed tool. Debian keeps some tools outside the `PATH` of ordinary users.
-#[must_use]
 pub fn find_tool(name: &str) -> Option<PathBuf> {
     let path = env::var_os("PATH").unwrap_or_default();
     let system = ["/usr/sbin", "/sbin", "/usr/bin", "/bin"].map(PathBuf::from);
@@ -21,7 +20,6 @@ pub fn find_tool(name: &str) -> Option<PathBuf> {
 }
 
 /// The path of a tool, or its bare name, so that starting a missing tool fails with that name.
-#[must_use]
 pub fn tool(name: &str) -> PathBuf {
     find_tool(name).unwrap_or_else(|| Path::new(name).to_owned())
 }

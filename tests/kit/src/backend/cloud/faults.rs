@@ -2,10 +2,8 @@
 
 use std::time::Duration;
 
-use super::{
-    CloudRequest, Service,
-    response::{Reply, unchanged},
-};
+use super::{CloudRequest, Service, response::Reply};
+use crate::backend::world::unchanged;
 
 /// The most requests that the log holds; it ignores further ones.
 const MAX_LOGGED: usize = 100_000;

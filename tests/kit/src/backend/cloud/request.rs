@@ -4,7 +4,7 @@ use hyper::{HeaderMap, http::request::Parts};
 use serde_json::Value;
 
 use super::{Service, text};
-use crate::backend::ask::decoded;
+use crate::backend::request::decoded;
 
 /// A request to the cloud.
 #[derive(Clone, Debug, PartialEq)]
@@ -58,11 +58,6 @@ impl CloudRequest {
     /// Returns a header, or an empty string.
     pub fn header(&self, name: &str) -> &str {
         self.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
-    }
-
-    /// Returns the name under which the journal records the request.
-    pub fn verb(&self) -> &'static str {
-        self.service.kind()
     }
 
     /// Returns whether the request changes a resource. Neither a login does, nor an action on a server that only probes its host.

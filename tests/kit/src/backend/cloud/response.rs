@@ -1,20 +1,12 @@
 //! The format of each service's errors.
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::Service;
-use crate::backend::{
-    Outcome,
-    world::{Answer, Effect},
-};
+use crate::backend::world::{Answer, Effect, unchanged};
 
 /// The response, and the effect for the journal.
 pub(super) type Reply = (Answer, Effect);
-
-/// A response to a request that has changed nothing.
-pub(super) fn unchanged(status: u16, body: Value) -> Reply {
-    (Answer::plain(status, body), Effect { outcome: Outcome::Nothing, name: None })
-}
 
 impl Service {
     pub(super) fn error(self, status: u16, message: &str) -> Reply {

@@ -162,7 +162,6 @@ impl Stack {
     }
 
     /// Returns the cluster named in the stack's tags.
-    #[must_use]
     pub fn cluster(&self) -> &str {
         self.tags.iter().find_map(|tag| tag.strip_prefix("jeroboam.cluster=")).unwrap_or_default()
     }
@@ -198,13 +197,11 @@ impl Stack {
     }
 
     /// Returns the number of machines ever created for the stack.
-    #[must_use]
     pub fn made(&self) -> u64 {
         self.groups.values().map(|group| group.next).sum()
     }
 
     /// Returns the status, such as `CREATE_COMPLETE`.
-    #[must_use]
     pub fn status(&self) -> String {
         let state = match self.state {
             State::Progress => "IN_PROGRESS",

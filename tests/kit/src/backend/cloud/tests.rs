@@ -27,10 +27,10 @@ impl Client {
 
     fn ask_at(&mut self, method: &str, path: &str, body: &Value) -> (u16, Value) {
         self.now += 1;
-        self.cloud.pass(Pace { now: self.now, takes: 10, fails: false });
+        self.fake.pass(Pace { now: self.now, takes: 10, fails: false });
         let request = hyper::Request::builder().method(method).uri(path).header("x-auth-token", &self.token);
         let ask = CloudRequest::read(&request.body(()).unwrap().into_parts().0, body.to_string().as_bytes()).unwrap();
-        let (answer, _) = self.cloud.execute(&ask, "tcp://docker");
+        let (answer, _) = self.fake.execute(&ask, "tcp://docker");
         self.token = answer.token.unwrap_or_else(|| self.token.clone());
         (answer.status, answer.body)
     }
@@ -79,7 +79,7 @@ fn nodes_are_removed_by_id_and_indexes_are_not_reused() {
     let (_, made) = cloud.create("a", "1");
     let full = format!("/a/{}", made["stack"]["id"].as_str().unwrap());
     cloud.wait();
-    let ids = |cloud: &mut Cloud| cloud.ask("GET", &full, &Value::Null).1["stack"]["outputs"][2]["output_value"].clone();
+    let ids = |cloud: &mut Client| cloud.ask("GET", &full, &Value::Null).1["stack"]["outputs"][2]["output_value"].clone();
     let before = ids(&mut cloud);
     let body = json!({"parameters": {"number_of_minions": 3, "minions_to_remove": [before["1"]]}});
     assert_eq!(cloud.ask("PATCH", &full, &body).0, 202);
@@ -100,7 +100,7 @@ fn groups_come_and_go_with_the_template() {
     let (_, made) = cloud.create("a", "1");
     let full = format!("/a/{}", made["stack"]["id"].as_str().unwrap());
     cloud.wait();
-    let shown = |cloud: &mut Cloud| cloud.ask("GET", &full, &Value::Null).1["stack"].clone();
+    let shown = |cloud: &mut Client| cloud.ask("GET", &full, &Value::Null).1["stack"].clone();
     let more = json!({"number_of_minions_7": 2, "password": "x"});
     assert_eq!(cloud.ask("PATCH", &full, &json!({"parameters": more})).0, 202);
     cloud.wait();

@@ -21,7 +21,6 @@ pub struct Node {
 
 impl Node {
     /// Returns a node without an address, whose UID is its name.
-    #[must_use]
     pub fn new(name: &str) -> Self {
         Self { name: name.to_owned(), uid: name.to_owned(), address: None, boot: String::new() }
     }

@@ -3,7 +3,7 @@
 use hyper::{Method, header::CONTENT_TYPE, http::request::Parts};
 use serde_json::Value;
 
-use crate::backend::ask::{decoded, parameter};
+use crate::backend::request::{decoded, parameter};
 
 /// A type of object.
 #[derive(Debug)]
@@ -74,7 +74,6 @@ pub struct KubernetesRequest {
 
 impl KubernetesRequest {
     /// Parses a request to an API under this path prefix. Returns `None` if the path lacks the prefix.
-    #[must_use]
     pub fn read(prefix: &str, head: &Parts, body: &[u8]) -> Option<Self> {
         Some(Self {
             method: head.method.clone(),
@@ -86,7 +85,6 @@ impl KubernetesRequest {
     }
 
     /// Returns the verb recorded in the journal.
-    #[must_use]
     pub fn verb(&self) -> &'static str {
         match (self.method.as_str(), self.path.as_str()) {
             ("GET", "/version") => "api.version",
@@ -102,13 +100,11 @@ impl KubernetesRequest {
     }
 
     /// Returns whether the request is mutating.
-    #[must_use]
     pub fn changes(&self) -> bool {
         [Method::POST, Method::PATCH, Method::DELETE].contains(&self.method)
     }
 
     /// Returns the request's path.
-    #[must_use]
     pub fn key(&self) -> &str {
         &self.path
     }

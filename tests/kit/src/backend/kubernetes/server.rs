@@ -85,7 +85,6 @@ impl FakeKubernetes {
     }
 
     /// Returns the latest requests, in order.
-    #[must_use]
     pub fn received(&self) -> Vec<Received> {
         lock(&self.state).received.iter().cloned().collect()
     }

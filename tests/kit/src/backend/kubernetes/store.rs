@@ -75,13 +75,11 @@ impl Default for Kubernetes {
 
 impl Kubernetes {
     /// Returns the object at a path, or null.
-    #[must_use]
     pub fn get(&self, path: &str) -> Value {
         Target::parse(path).and_then(|target| self.find(&target)).cloned().unwrap_or_default()
     }
 
     /// Returns the objects of the collection at a path.
-    #[must_use]
     pub fn list(&self, path: &str) -> Vec<Value> {
         Target::parse(path).iter().flat_map(|target| self.collection(target)).map(|(_, object)| object.clone()).collect()
     }

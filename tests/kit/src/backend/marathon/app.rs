@@ -39,13 +39,11 @@ impl App {
     }
 
     /// Returns the value of a label.
-    #[must_use]
     pub fn label(&self, key: &str) -> &str {
         self.definition.get("labels").and_then(|labels| labels.get(key)).and_then(Value::as_str).unwrap_or_default()
     }
 
     /// Returns the desired number of tasks.
-    #[must_use]
     pub fn instances(&self) -> usize {
         self.definition.get("instances").and_then(Value::as_u64).and_then(|count| usize::try_from(count).ok()).unwrap_or(1)
     }

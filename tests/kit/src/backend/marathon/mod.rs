@@ -15,7 +15,6 @@
 //! Not implemented: groups, pods, queues, events, health checks, volumes, and agents with insufficient resources.
 
 mod app;
-mod ask;
 mod schema;
 #[cfg(test)]
 mod tests;
@@ -25,12 +24,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Map, Value, json};
 
 pub use app::App;
-pub use ask::{MarathonAction, MarathonRequest};
 
 use super::{
     Outcome,
     cloud::Pace,
-    world::{Answer, Effect, done, looked},
+    request::{Routed, decoded},
+    world::{Answer, Effect, done, looked, nothing, unchanged},
 };
 
 #[derive(Clone, Debug)]
@@ -99,62 +98,53 @@ impl Marathon {
     }
 
     /// Carries out a request.
-    pub fn execute(&mut self, ask: &MarathonRequest) -> (Answer, Effect) {
-        if self.authorization.as_ref().is_some_and(|wanted| *wanted != ask.authorization) {
-            return refusal(401, &json!({"message": "Invalid username or password."}));
+    pub(super) fn execute(&mut self, request: &Routed) -> (Answer, Effect) {
+        if self.authorization.as_ref().is_some_and(|wanted| *wanted != request.authorization) {
+            return nothing(401, "Invalid username or password.");
         }
-        match &ask.what {
-            MarathonAction::Info => {
-                looked(json!({"name": "marathon", "version": "1.11.24", "elected": true, "marathon_config": {}, "http_config": {}}))
-            }
-            MarathonAction::State => looked(self.state()),
-            MarathonAction::Apps { label, embed } => {
-                let fits = |app: &&App| match label {
-                    None => true,
-                    Some((key, None)) => !app.label(key).is_empty(),
-                    Some((key, Some(value))) => app.label(key) == value,
+        let is = |name: &str, value: &str| request.parameter(name).as_deref() == Some(value);
+        let embedded = request.query.split('&').filter_map(|pair| pair.strip_prefix("embed=")?.split_once('.'));
+        let (id, embed, force) = (&request.key, embedded.map(|(_, part)| decoded(part)).collect::<Vec<_>>(), is("force", "true"));
+        match request.verb {
+            "mesos.state" => looked(self.state()),
+            "app.list" => {
+                let has = |app: &App, label: &str| {
+                    label.split_once("==").map_or(!app.label(label).is_empty(), |(key, value)| app.label(key) == value)
                 };
-                let apps: Vec<Value> = self.apps.values().filter(fits).map(|app| self.shown(app, embed)).collect();
-                looked(json!({ "apps": apps }))
+                let label = request.parameter("label");
+                let apps = self.apps.values().filter(|app| label.as_ref().is_none_or(|label| has(app, label)));
+                looked(json!({"apps": apps.map(|app| self.shown(app, &embed)).collect::<Value>()}))
             }
-            MarathonAction::App { id, embed } => match self.apps.get(id) {
-                Some(app) => looked(json!({"app": self.shown(app, embed)})),
-                None => missing(id),
-            },
-            MarathonAction::Create { body, force } => self.create(body, *force),
-            MarathonAction::Change { id, body, whole, force } => self.change(id, body, (*whole, *force)),
-            MarathonAction::Remove { id, force } => self.remove(id, *force),
-            MarathonAction::Deployments => looked(self.deployments.iter().map(Deployment::shown).collect()),
-            MarathonAction::Unknown => refusal(404, &json!({"message": "this is no path that is spoken here"})),
+            "app.show" => self.apps.get(id).map_or_else(|| missing(id), |app| looked(json!({"app": self.shown(app, &embed)}))),
+            "app.create" => self.create(&request.body, force),
+            "app.change" => self.change(id, &request.body, (is("partialUpdate", "false"), force)),
+            "app.remove" => self.remove(id, force),
+            "deployment.list" => looked(self.deployments.iter().map(Deployment::shown).collect()),
+            _ => looked(json!({"name": "marathon", "version": "1.11.24", "elected": true, "marathon_config": {}, "http_config": {}})),
         }
     }
 
     /// Returns all apps by id.
-    #[must_use]
     pub fn apps(&self) -> &BTreeMap<String, App> {
         &self.apps
     }
 
     /// Returns how often each app id was created.
-    #[must_use]
     pub fn ever(&self) -> &BTreeMap<String, usize> {
         &self.ever
     }
 
     /// Returns the number of cancelled deployments.
-    #[must_use]
     pub fn forced(&self) -> usize {
         self.forced
     }
 
     /// Deployments that go on.
-    #[must_use]
     pub fn at_work(&self) -> usize {
         self.deployments.len()
     }
 
     /// Returns the ids of an app's running tasks.
-    #[must_use]
     pub fn tasks(&self, id: &str) -> Vec<String> {
         self.apps.get(id).map(App::tasks).unwrap_or_default()
     }
@@ -201,13 +191,13 @@ impl Marathon {
 
     fn create(&mut self, body: &Value, force: bool) -> (Answer, Effect) {
         let wrong = schema::of_new(body);
-        let Some(definition) = body.as_object().filter(|_| wrong.is_empty()) else { return refusal(422, &schema::refusal(&wrong)) };
+        let Some(definition) = body.as_object().filter(|_| wrong.is_empty()) else { return unchanged(422, schema::refusal(&wrong)) };
         let id = definition.get("id").and_then(Value::as_str).unwrap_or_default().to_owned();
         if self.apps.contains_key(&id) {
-            return refusal(409, &json!({"message": format!("An app with id [{id}] already exists.")}));
+            return nothing(409, &format!("An app with id [{id}] already exists."));
         }
         if let Err(locked) = self.free(&id, force) {
-            return refusal(409, &locked);
+            return unchanged(409, locked);
         }
         let version = self.tick();
         let app = App::new(definition.clone(), &version);
@@ -224,7 +214,7 @@ impl Marathon {
         if body.get("id").is_some_and(|own| own != id) {
             wrong.push(("/id".to_owned(), "is another one than that of the path".to_owned()));
         }
-        let Some(change) = body.as_object().filter(|_| wrong.is_empty()) else { return refusal(422, &schema::refusal(&wrong)) };
+        let Some(change) = body.as_object().filter(|_| wrong.is_empty()) else { return unchanged(422, schema::refusal(&wrong)) };
         let Some(app) = self.apps.get(id) else {
             // Real Marathon creates the app if the definition is complete.
             let mut whole = change.clone();
@@ -237,10 +227,10 @@ impl Marathon {
         let whole = Value::Object(whole);
         let wrong = schema::validate(&whole);
         if !wrong.is_empty() {
-            return refusal(422, &schema::refusal(&wrong));
+            return unchanged(422, schema::refusal(&wrong));
         }
         if let Err(locked) = self.free(id, force) {
-            return refusal(409, &locked);
+            return unchanged(409, locked);
         }
         let version = self.tick();
         if let Some(app) = self.apps.get_mut(id) {
@@ -255,7 +245,7 @@ impl Marathon {
             return missing(id);
         }
         if let Err(locked) = self.free(id, force) {
-            return refusal(409, &locked);
+            return unchanged(409, locked);
         }
         self.apps.remove(id);
         let version = self.tick();
@@ -275,7 +265,6 @@ impl Marathon {
     }
 
     /// Clusters that something is left of.
-    #[must_use]
     pub fn clusters(&self) -> BTreeSet<String> {
         self.apps.values().map(|app| app.label("jeroboam.cluster").to_owned()).collect()
     }
@@ -291,9 +280,5 @@ impl Deployment {
 }
 
 fn missing(id: &str) -> (Answer, Effect) {
-    refusal(404, &json!({"message": format!("App '{id}' does not exist")}))
-}
-
-fn refusal(status: u16, body: &Value) -> (Answer, Effect) {
-    (Answer::plain(status, body.clone()), Effect { outcome: Outcome::Nothing, name: None })
+    nothing(404, &format!("App '{id}' does not exist"))
 }

@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::*;
+use crate::backend::BackendRequest;
 
 #[derive(Default)]
 struct Rig {
@@ -14,9 +15,8 @@ impl Rig {
     fn ask(&mut self, method: &str, path: &str, body: &Value) -> (u16, Value) {
         self.now += 1;
         self.marathon.pass(Pace { now: self.now, takes: 10, fails: false });
-        let (path, query) = path.split_once('?').unwrap_or((path, ""));
-        let ask = MarathonRequest::read((method, path, query), "", body.to_string().as_bytes()).unwrap();
-        let (answer, _) = self.marathon.execute(&ask);
+        let BackendRequest::Marathon(request) = BackendRequest::new(&format!("{method} {path}"), body) else { panic!("{path}") };
+        let (answer, _) = self.marathon.execute(&request);
         (answer.status, answer.body)
     }
 

@@ -15,89 +15,11 @@ use serde_json::{Value, json};
 
 use super::{
     Outcome,
-    ask::{decoded, parameter},
     cloud::Pace,
     program::{Program, SHORT},
-    world::{Answer, Effect, done, looked},
+    request::Routed,
+    world::{Answer, Effect, done, looked, nothing},
 };
-
-/// A request about a swarm, as far as they are spoken here.
-#[derive(Clone, Debug, PartialEq)]
-pub enum SwarmRequest {
-    /// `GET /nodes`.
-    Nodes,
-    /// `GET /services`, with the label that is asked for.
-    Services(Option<String>),
-    /// `POST /services/create`.
-    Create(Value),
-    /// `GET /services/{id or name}`.
-    Service(String),
-    /// `POST /services/{id or name}/update`, with the version that was read.
-    Update(String, u64, Value),
-    /// `DELETE /services/{id or name}`.
-    Remove(String),
-    /// `GET /tasks`, of these services, or all.
-    Tasks(Vec<String>),
-}
-
-impl SwarmRequest {
-    /// Reads a request; `None`: it is about something else.
-    #[must_use]
-    pub fn read((method, path, query): (&str, &str, &str), body: &[u8]) -> Option<Self> {
-        let mut parts: Vec<String> = path.split('/').filter(|part| !part.is_empty()).map(decoded).collect();
-        if parts.first().is_some_and(|first| first.starts_with("v1.")) {
-            parts.remove(0);
-        }
-        let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
-        let filters: Value = parameter(query, "filters").and_then(|filters| serde_json::from_str(&filters).ok()).unwrap_or_default();
-        let filter =
-            |key: &str| filters[key].as_array().into_iter().flatten().filter_map(Value::as_str).map(str::to_owned).collect::<Vec<_>>();
-        let json = || serde_json::from_slice(body).unwrap_or(Value::Null);
-        Some(match (method, parts.as_slice()) {
-            ("GET", ["nodes"]) => Self::Nodes,
-            ("GET", ["services"]) => Self::Services(filter("label").pop()),
-            ("POST", ["services", "create"]) => Self::Create(json()),
-            ("GET", ["services", key]) => Self::Service((*key).to_owned()),
-            ("POST", ["services", key, "update"]) => {
-                let version = parameter(query, "version").and_then(|version| version.parse().ok()).unwrap_or(0);
-                Self::Update((*key).to_owned(), version, json())
-            }
-            ("DELETE", ["services", key]) => Self::Remove((*key).to_owned()),
-            ("GET", ["tasks"]) => Self::Tasks(filter("service")),
-            _ => return None,
-        })
-    }
-
-    /// Returns the verb recorded in the journal.
-    #[must_use]
-    pub fn verb(&self) -> &'static str {
-        match self {
-            Self::Nodes => "node.list",
-            Self::Services(_) => "service.list",
-            Self::Create(_) => "service.create",
-            Self::Service(_) => "service.show",
-            Self::Update(..) => "service.update",
-            Self::Remove(_) => "service.remove",
-            Self::Tasks(_) => "task.list",
-        }
-    }
-
-    /// Returns whether the request is mutating.
-    #[must_use]
-    pub fn changes(&self) -> bool {
-        matches!(self, Self::Create(_) | Self::Update(..) | Self::Remove(_))
-    }
-
-    /// Returns the name or id that the request refers to.
-    #[must_use]
-    pub fn key(&self) -> &str {
-        match self {
-            Self::Create(body) => body["Name"].as_str().unwrap_or_default(),
-            Self::Service(key) | Self::Update(key, ..) | Self::Remove(key) => key,
-            Self::Nodes | Self::Services(_) | Self::Tasks(_) => "",
-        }
-    }
-}
 
 #[derive(Clone, Debug)]
 struct Task {
@@ -149,20 +71,21 @@ impl Swarm {
     }
 
     /// Names of the services that are there.
-    #[must_use]
     pub fn services(&self) -> Vec<String> {
         self.services.values().map(|service| text(&service.spec, "/Name").to_owned()).collect()
     }
 
     /// Carries out a request.
-    pub fn execute(&mut self, ask: &SwarmRequest) -> (Answer, Effect) {
-        match ask {
-            SwarmRequest::Nodes => looked(self.shown_nodes()),
-            SwarmRequest::Services(label) => {
+    pub(super) fn execute(&mut self, request: &Routed) -> (Answer, Effect) {
+        let key = &request.key;
+        match request.verb {
+            "service.list" => {
+                let label = request.filter("label").pop();
                 let fits = |service: &Service| label.as_deref().is_none_or(|label| service.carries(label));
                 looked(self.services.iter().filter(|(_, service)| fits(service)).map(|(id, service)| service.shown(id)).collect())
             }
-            SwarmRequest::Tasks(of) => {
+            "task.list" => {
+                let of = request.filter("service");
                 if let Some(unknown) = of.iter().find(|id| !self.services.contains_key(id.as_str())) {
                     return missing(unknown);
                 }
@@ -170,16 +93,19 @@ impl Swarm {
                 let tasks = self.services.iter().filter(|(id, _)| asked(id)).flat_map(|(id, service)| service.shown_tasks(id));
                 looked(tasks.collect())
             }
-            SwarmRequest::Service(key) => match self.find(key).and_then(|id| Some(self.services.get(&id)?.shown(&id))) {
+            "service.show" => match self.find(key).and_then(|id| Some(self.services.get(&id)?.shown(&id))) {
                 Some(shown) => looked(shown),
                 None => missing(key),
             },
-            SwarmRequest::Create(spec) => self.create(spec),
-            SwarmRequest::Update(key, version, spec) => self.update(key, *version, spec),
-            SwarmRequest::Remove(key) => match self.find(key).and_then(|id| self.services.remove(&id)) {
+            "service.create" => self.create(&request.body),
+            "service.update" => {
+                self.update(key, request.parameter("version").and_then(|text| text.parse().ok()).unwrap_or(0), &request.body)
+            }
+            "service.remove" => match self.find(key).and_then(|id| self.services.remove(&id)) {
                 Some(gone) => done(200, Value::Null, Outcome::Removed, text(&gone.spec, "/Name").to_owned()),
                 None => missing(key),
             },
+            _ => looked(self.shown_nodes()),
         }
     }
 
@@ -296,8 +222,4 @@ fn text<'a>(value: &'a Value, pointer: &str) -> &'a str {
 
 fn missing(key: &str) -> (Answer, Effect) {
     nothing(404, &format!("service {key} not found"))
-}
-
-fn nothing(status: u16, words: &str) -> (Answer, Effect) {
-    (Answer::plain(status, json!({"message": words})), Effect { outcome: Outcome::Nothing, name: None })
 }

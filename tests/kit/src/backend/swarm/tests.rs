@@ -1,12 +1,12 @@
 //! Tests of Swarm-specific behaviour.
 
 use super::*;
+use crate::backend::BackendRequest;
 
 fn ask(swarm: &mut Swarm, now: u64, method: &str, path: &str, body: &Value) -> (u16, Value) {
     swarm.pass(Pace { now, takes: 10, fails: false });
-    let (path, query) = path.split_once('?').unwrap_or((path, ""));
-    let ask = SwarmRequest::read((method, path, query), body.to_string().as_bytes()).unwrap();
-    let (answer, _) = swarm.execute(&ask);
+    let BackendRequest::Swarm(request) = BackendRequest::new(&format!("{method} {path}"), body) else { panic!("{path}") };
+    let (answer, _) = swarm.execute(&request);
     (answer.status, answer.body)
 }
 
