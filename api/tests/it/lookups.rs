@@ -231,7 +231,7 @@ async fn patch_looks_up_only_changed_fields() {
     bed.patch(path, &json!([{ "op": "add", "path": "/dns_nameserver", "value": "9.9.9.9" }])).await.is(200);
     assert_eq!(bed.asked(), Vec::<String>::new());
     refused(bed.patch(path, &json!([{ "op": "replace", "path": "/flavor_id", "value": "huge" }])).await, 400, "flavor huge");
-    assert_eq!(bed.asked(), ["GET /compute/v2.1/flavors/detail"]);
+    assert_eq!(bed.asked(), ["GET /compute/v2.1/flavors/detail?"]);
     refused(bed.patch(path, &json!([{ "op": "replace", "path": "/image_id", "value": "plain" }])).await, 400, "image plain");
     // A flavor without a disk requires the root volume label, so the label cannot be removed either.
     let both = json!([

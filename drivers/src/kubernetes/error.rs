@@ -170,7 +170,7 @@ mod tests {
     fn error_keeps_the_server_message() {
         let reported = ErrorResponse::read(404, br#"{"kind":"Status","message":"pods \"web\" not found"}"#, None);
         assert_eq!(reported.message, "pods \"web\" not found");
-        assert_eq!(ErrorResponse::read(500, b" [+]ping ok\n", None).message, "HTTP 500: [+]ping ok");
+        assert_eq!(ErrorResponse::read(500, b" [+]ping ok\n[-]etcd failed\n", None).message, "HTTP 500: [-]etcd failed");
         let busy = Error::from(CallError::Response(ErrorResponse::read(429, b"{}", Some("7"))));
         assert_eq!(busy.retry_after(), Some(Duration::from_secs(7)));
         assert_eq!(ErrorResponse::read(429, b"{}", Some("86400")).retry_after, Some(MAX_RETRY_AFTER));

@@ -12,10 +12,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     Clock, Error, RandomSource, Wait,
-    backend::{Backend, Journal, Script, cloud},
+    backend::{Backend, Journal, Script},
     check::{Finding, replicas},
     cluster::{Cluster, Placement, Settings},
-    files,
     history::Recorder,
     nemesis::Fault,
     process::{Balancer, Disk},
@@ -137,18 +136,11 @@ impl Harness {
         (script, journal): (Script, Journal),
     ) -> Result<(Self, Backend), Error> {
         let (clock, backend) = scripted(options, name, script, journal).await?;
-        let secret = files::write(&options.directory.join(name).join("credential"), cloud::SECRET)?;
-        let (endpoint, identity) = (backend.endpoint(), backend.identity());
-        let mut tuning = tuning.to_vec();
-        tuning.extend([
-            ("drivers.docker.endpoint", endpoint.as_str()),
-            ("drivers.heat.auth_url", identity.as_str()),
-            ("drivers.heat.region", "RegionOne"),
-            ("drivers.heat.application_credential", "conductor-credential"),
-            ("drivers.heat.application_credential_secret_file", secret.as_str()),
-            ("drivers.heat.api_cidr", "127.0.0.0/8"),
-            ("drivers.heat.poll", "200ms"),
-        ]);
+        let directory = options.directory.join(name);
+        std::fs::create_dir_all(&directory).map_err(Error::file("create", &directory))?;
+        let settings = backend.member_settings(&directory)?;
+        let used = settings.iter().filter(|(key, _)| key.starts_with("drivers.docker.") || key.starts_with("drivers.heat."));
+        let tuning: Vec<_> = tuning.iter().copied().chain(used.map(|(key, value)| (key.as_str(), value.as_str()))).collect();
         Ok((Self::set_at(clock, options, name, size, &tuning, None, Vec::new()).await?, backend))
     }
 

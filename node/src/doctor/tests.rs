@@ -5,7 +5,7 @@ use std::path::Path;
 use serde_json::json;
 use testkit::backend::{
     Backend,
-    cloud::{Cloud as FakeCloud, Endpoint, Fault, PASSWORD, PROJECT, SECRET, Service},
+    cloud::{Cloud as FakeCloud, Endpoint, Fault, PASSWORD, PROJECT, SECRET, Scope, Service, describe_token},
 };
 
 use super::{Verdict, examine};
@@ -17,6 +17,8 @@ struct Cloud {
     role: &'static str,
     distro: Option<&'static str>,
     heat_fault: Option<Fault>,
+    /// The number of stacks in the project.
+    stack_count: u64,
     /// The interface at which the catalog has Heat, if at any.
     heat_interface: Option<&'static str>,
     /// If the driver has an application credential, whether that is restricted.
@@ -28,6 +30,7 @@ const FIT: Cloud = Cloud {
     role: "admin",
     distro: Some("fedora-coreos"),
     heat_fault: None,
+    stack_count: 3,
     heat_interface: Some("public"),
     restricted: None,
     forbids_trusts: false,
@@ -52,6 +55,12 @@ async fn examined(cloud: Cloud, directory: &Path) -> Vec<(String, String)> {
 
 async fn examined_with(cloud: Cloud, directory: &Path, more: &[(&str, &str)]) -> Vec<(String, String)> {
     let backend = Backend::start_cloud().await.unwrap();
+    // `happen` sends no token.
+    backend.cloud(|fake| fake.identity.add_token("", describe_token("earlier", Scope::Project(PROJECT), &[])));
+    for number in 0..cloud.stack_count {
+        let stack = json!({"stack_name": format!("s{number}"), "template": "heat_template_version: 2018-08-31"});
+        assert_eq!(backend.happen(&format!("POST /orchestration/v1/{PROJECT}/stacks"), &stack), 201);
+    }
     backend.cloud(|fake| cloud.apply(fake));
     let secret = directory.join("secret").display().to_string();
     std::fs::write(&secret, if cloud.restricted.is_some() { SECRET } else { PASSWORD }).unwrap();
@@ -159,11 +168,8 @@ async fn an_application_credential_that_still_works_gets_a_note() {
 
 #[tokio::test]
 async fn a_project_near_heats_stack_limit_gets_a_note() {
-    let (few, many) = (
-        Cloud { role: "service", ..FIT },
-        Cloud { role: "service", heat_fault: Some(Fault::Body(r#"{"stacks": [], "count": 500}"#)), ..FIT },
-    );
-    assert!(about_heat(few, &[]).await.contains("heat ok: the project has 0 stacks"));
+    let (few, many) = (Cloud { role: "service", ..FIT }, Cloud { role: "service", stack_count: 500, ..FIT });
+    assert!(about_heat(few, &[]).await.contains("heat ok: the project has 3 stacks"));
     let found = about_heat(many, &[]).await;
     assert!(found.contains("heat note: the project has 500 stacks") && found.contains("max_stacks_per_tenant"), "{found}");
     assert!(!about_heat(Cloud { role: "admin", ..many }, &[]).await.contains("500"));

@@ -15,10 +15,19 @@ use crate::{
 
 const CLIENTS: &[&str] = &["magnum-2.17.0", "openstack-5.0.0"];
 
+/// Together, these take over half of the tests' time. `make check` leaves them to `make test`.
+const LONG: &str = "golden::apply_is_unchanged random::replicas_stay_equal key_pairs_per_cluster_are_limited cluster_queue_is_bounded
+    oldest_events_are_pruned healing::random_failures overlap::overlapping_requests draining::rolling_restart draining::drain_under_load
+    polling::change_storm polling::only_the_owner keystone_outage_serves released_commands_and_flags released_config_keys";
+
 pub(crate) fn check() -> Result<()> {
     let steps = Steps::new();
     side_by_side(|| lint::rust(&steps).and_then(|()| build_tests(&steps)), || lint::scripts(&steps))?;
-    steps.run("tests", || rust_tests(&vec![("JEROBOAM_TEST_DOCKER", "none".to_owned())], &[]))?;
+    steps.run("tests", || {
+        LONG.split_whitespace().for_each(|name| say!("SKIPPED: {name} takes long; `make test` runs it"));
+        let skips: Vec<_> = LONG.split_whitespace().flat_map(|name| ["--skip", name]).collect();
+        rust_tests(&vec![("JEROBOAM_TEST_DOCKER", "none".to_owned())], &skips)
+    })?;
     steps.summarize("check")
 }
 

@@ -5,7 +5,9 @@ use crate::backend::BackendRequest;
 
 fn ask(swarm: &mut Swarm, now: u64, method: &str, path: &str, body: &Value) -> (u16, Value) {
     swarm.pass(Pace { now, takes: 10, fails: false });
-    let BackendRequest::Swarm(request) = BackendRequest::new(&format!("{method} {path}"), body) else { panic!("{path}") };
+    let BackendRequest::Swarm(request) = BackendRequest::new(&format!("{method} {}", path.replace('"', "%22")), body) else {
+        panic!("{path}")
+    };
     let (answer, _) = swarm.execute(&request);
     (answer.status, answer.body)
 }
