@@ -236,10 +236,9 @@ mod tests {
         let creates = Creates::new(api_client(&fake), recorder.clone());
         let mut load = Load::default();
         creates.run(&mut load, "x", 200, RandomSource::seeded(1));
-        // Counted, not timed: a busy machine sends fewer in a second. Each lost response causes one further attempt.
-        let (attempts, lost) = (&creates.tally().attempts, &creates.tally().lost);
+        // A create has two events at most. Counting responses would keep up the load on a machine that is too busy to give any in time.
         let sent = async {
-            while attempts.load(Relaxed) < 200 + lost.load(Relaxed) {
+            while recorder.len() < 400 {
                 sleep(Duration::from_millis(10)).await;
             }
         };
@@ -247,7 +246,7 @@ mod tests {
         assert!(load.stop().await);
         let lists = BTreeMap::from([("n1".to_owned(), fake.list())]);
         let report = sets::check(&operation::pair(&recorder.finish().unwrap()), &lists);
-        (report, lost.load(Relaxed))
+        (report, creates.tally().lost.load(Relaxed))
     }
 
     /// Runs a few thousand register operations against a fake, and reads the history back from its file.

@@ -199,11 +199,14 @@ mod tests {
     #[test]
     fn parse_time_is_linear_in_entries() {
         let many = |entry: fn(u32) -> String| (0..100_000).map(entry).collect::<Vec<_>>().join(",");
-        let began = std::time::Instant::now();
+        // This thread's time on a CPU, which other tests do not lengthen.
+        let nanoseconds =
+            || std::fs::read_to_string("/proc/thread-self/schedstat").unwrap().split(' ').next().unwrap().parse::<u64>().unwrap();
+        let began = nanoseconds();
         for read in [parse(&format!("{{{}}}", many(|number| format!("'{number}':1")))), pairs(&many(|number| format!("{number}=1")))] {
             assert!(matches!(read, Some(Value::Map(object)) if object.len() == 100_000));
         }
-        assert!(began.elapsed() < std::time::Duration::from_secs(5), "{:?}", began.elapsed());
+        assert!((1..5_000_000_000).contains(&(nanoseconds() - began)), "{} ns", nanoseconds() - began);
     }
 
     #[test]
