@@ -241,7 +241,9 @@ parameters:
 
     assert_eq!(send(Method::DELETE, &path, None).await.0, 204);
     until(async || show().await["stack_status"] == "DELETE_COMPLETE").await;
-    assert_eq!((send(Method::GET, &format!("/{name}"), None).await.0, listed().await), (404, json!(0)));
+    // Heat hides the stack a moment after it has set that status.
+    until(async || listed().await == 0).await;
+    assert_eq!((send(Method::GET, &format!("/{name}"), None).await.0, &show().await["stack_status"]), (404, &json!("DELETE_COMPLETE")));
     assert_eq!(send(Method::DELETE, &path, None).await.0, 404);
 }
 
