@@ -398,7 +398,7 @@ async fn look_up_test_resources(url: &str, password: &str) {
     });
     let server = server.await;
     let token = async |name: &str| session(name).granted().await.unwrap().secret.expose().to_owned();
-    let (demo, other) = (token("demo").await, token("other").await);
+    let (demo, other) = (token("demo").await, token("admin").await);
     let post = async |path: &str, changes: Value, token: &str| {
         let mut body = json!({ "name": "web", "coe": "swarm", "image_id": "atomic", "external_network_id": "public", "flavor_id": "m1.small",
             "keypair_id": "testkey" });

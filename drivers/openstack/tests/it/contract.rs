@@ -128,7 +128,7 @@ async fn images_and_flavors_are_found(cloud: Cloud) {
         assert_eq!(nova::flavor(&session, &flavor.id).await.unwrap(), Some(flavor));
         assert_eq!(nova::flavor(&session, "nowhere").await.unwrap(), None);
         assert!(nova::has_keypair(&session, "testkey").await.unwrap());
-        assert!(!nova::has_keypair(&cloud.user("other"), "testkey").await.unwrap(), "it is another user's");
+        assert!(!nova::has_keypair(&cloud.user("admin"), "testkey").await.unwrap(), "it is another user's");
     }
 }
 
