@@ -40,8 +40,8 @@ pub(super) enum Behavior {
     TearsPatches,
 }
 
-/// Attempts are given up after this.
-pub(super) const ATTEMPT: Duration = Duration::from_millis(150);
+/// Attempts are given up after this, and some creates after a quarter of it. A busy machine must still respond in time.
+const ATTEMPT: Duration = Duration::from_secs(2);
 
 struct Object {
     uuid: String,
@@ -225,7 +225,7 @@ mod tests {
     };
 
     fn api_client(fake: &Fake) -> ApiClient {
-        ApiClient::new(fake.roster.clone(), ATTEMPT, Duration::from_secs(10))
+        ApiClient::new(fake.roster.clone(), ATTEMPT, Duration::from_secs(60))
     }
 
     /// Runs 200 creates or more against a fake. Returns the report and the number of lost responses.

@@ -18,7 +18,7 @@ const CLIENTS: &[&str] = &["magnum-2.17.0", "openstack-5.0.0"];
 /// Together, these take over half of the tests' time. `make check` leaves them to `make test`.
 const LONG: &str = "golden::apply_is_unchanged random::replicas_stay_equal key_pairs_per_cluster_are_limited cluster_queue_is_bounded
     oldest_events_are_pruned healing::random_failures overlap::overlapping_requests draining::rolling_restart draining::drain_under_load
-    polling::change_storm polling::only_the_owner keystone_outage_serves released_commands_and_flags released_config_keys";
+    polling::change_storm polling::only_the_owner keystone_outage_serves compatibility::released_";
 
 pub(crate) fn check() -> Result<()> {
     let steps = Steps::new();
@@ -154,8 +154,9 @@ fn chaos(member: &str, variables: &Variables, arguments: &[&str]) -> Result<()> 
 /// Runs several test binaries at a time. `cargo test` runs one, which leaves the cores idle while tests wait for timeouts.
 fn rust_tests(variables: &Variables, options: &[&str]) -> Result<()> {
     let mut binaries = cargo::test_binaries(cargo::dev(&["test", "--workspace", "--locked"])?)?;
-    // The integration tests take longest, so they start first.
-    binaries.sort_by_key(|binary| (!binary.target.ends_with("-it"), format!("{}/Cargo.toml", binary.package)));
+    // The integration tests take longest, so they start first; among them those that mostly wait.
+    let waits = |binary: &cargo::TestBinary| ["node-it", "raft-it"].contains(&binary.target.as_str());
+    binaries.sort_by_key(|binary| (!binary.target.ends_with("-it"), !waits(binary), format!("{}/Cargo.toml", binary.package)));
     let ((_directory, logs), threads) = (files::temporary()?, variable("RUST_TEST_THREADS").unwrap_or_else(|| "4".to_owned()));
     let log = |binary: &cargo::TestBinary| format!("{logs}/{}", files::base_name(&binary.executable));
     let results = in_parallel(
