@@ -1,7 +1,5 @@
 //! The errors that end the program, and their exit statuses.
 
-use std::process::ExitCode;
-
 /// An error that ends a command or the server.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -63,13 +61,13 @@ impl Error {
     }
 
     /// Returns the exit status: 1 general failure, 2 configuration or usage, 3 data directory, 4 listen address, 5 fatal error.
-    pub fn exit_code(&self) -> ExitCode {
-        ExitCode::from(match self {
+    pub fn exit_code(&self) -> u8 {
+        match self {
             Self::Config(_) | Self::Cloud(openstack::Error::Settings(_)) => 2,
             Self::Directory(_) => 3,
             Self::Address { .. } => 4,
             Self::Fatal(_) => 5,
             _ => 1,
-        })
+        }
     }
 }

@@ -1,13 +1,11 @@
 //! The `jeroboam` binary.
 
-use std::process::ExitCode;
-
 use mimalloc::MiMalloc;
 
 /// The system allocator took an eighth of a member's CPU time under load; mimalloc halves that.
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 
-fn main() -> ExitCode {
+fn main() {
     node::cli::main(std::env::args_os())
 }

@@ -4,7 +4,6 @@ use std::{
     collections::BTreeMap,
     io::Write as _,
     path::{Path, PathBuf},
-    process::ExitCode,
     time::Duration,
 };
 
@@ -72,16 +71,16 @@ impl Import {
         matches!(self, Self::Magnum(_))
     }
 
-    pub(super) fn run(&self, common: &Common, output: Output) -> Result<ExitCode, Error> {
+    pub(super) fn run(&self, common: &Common, output: Output) -> Result<u8, Error> {
         match self {
             Self::Magnum(objects) => objects.run(common, output),
-            Self::MagnumConf(conf) => conf.run(common, output).map(|()| ExitCode::SUCCESS),
+            Self::MagnumConf(conf) => conf.run(common, output).map(|()| 0),
         }
     }
 }
 
 impl Objects {
-    fn run(&self, common: &Common, output: Output) -> Result<ExitCode, Error> {
+    fn run(&self, common: &Common, output: Output) -> Result<u8, Error> {
         let usage = |message: &str| config::Error(message.to_owned());
         if common.data_dir.is_some() || !common.set.is_empty() {
             return Err(usage("the import reaches Jeroboam through its REST API; remove --data-dir and --set, and use --to").into());
@@ -104,8 +103,8 @@ impl Objects {
         output.print(&report, &report.text())?;
         match &report.error {
             Some(error) => Err(Error::Unreachable(format!("the import stopped early, and can be repeated: {error}"))),
-            None if report.is_complete() => Ok(ExitCode::SUCCESS),
-            None => Ok(ExitCode::from(INCOMPLETE)),
+            None if report.is_complete() => Ok(0),
+            None => Ok(INCOMPLETE),
         }
     }
 }

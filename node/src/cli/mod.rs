@@ -32,7 +32,7 @@ mod status;
 mod table;
 mod upgrade;
 
-use std::{ffi::OsString, path::PathBuf, process::ExitCode};
+use std::{ffi::OsString, io::Write as _, path::PathBuf};
 
 use clap::{Args, Parser, Subcommand};
 use openstack::Profile;
@@ -144,14 +144,22 @@ impl Command {
     }
 }
 
-/// Parses the arguments, runs the command and returns the exit status.
-pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
+/// Runs a command line, and ends the process without running C++'s static destructors. They destroy RocksDB's global locks, and a storage
+/// thread that is still closing a database would then abort the process.
+pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ! {
+    let status = exit_status(arguments);
+    // As at a normal exit, a closed output is no error.
+    let _closed = std::io::stdout().flush();
+    signal_hook::low_level::exit(status.into())
+}
+
+fn exit_status(arguments: impl IntoIterator<Item = OsString>) -> u8 {
     let cli = match Cli::try_parse_from(arguments) {
         Ok(cli) => cli,
         Err(error) => {
             // If the output is closed, there is nowhere to report that.
             let _closed = error.print();
-            return ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(2));
+            return u8::try_from(error.exit_code()).unwrap_or(2);
         }
     };
     match run(&cli) {
@@ -163,7 +171,7 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
     }
 }
 
-fn run(cli: &Cli) -> Result<ExitCode, Error> {
+fn run(cli: &Cli) -> Result<u8, Error> {
     let common = &cli.common;
     if common.os_cloud.is_some() && !cli.command.needs_running_member() {
         return Err(crate::config::Error("this command runs only locally; remove --os-cloud".to_owned()).into());
@@ -191,7 +199,7 @@ fn run(cli: &Cli) -> Result<ExitCode, Error> {
         #[cfg(feature = "faults")]
         Command::Fault(Group { command, output }) => command.run(common, *output),
     }
-    .map(|()| ExitCode::SUCCESS)
+    .map(|()| 0)
 }
 
 impl Common {

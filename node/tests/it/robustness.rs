@@ -143,3 +143,12 @@ fn a_first_member_that_lost_its_disk_and_its_records_refuses_to_bootstrap() {
     wait_until("the survivor is not ready", || get(&second.address, "/readyz").1.contains("no leader with a quorum"));
     assert!(get(&second.address, "/metrics").1.contains("\nraft_has_leader 0\n"));
 }
+
+/// glibc's loader reports each library whose destructors it runs.
+#[test]
+fn the_program_exits_without_destroying_rocksdbs_locks() {
+    let output = crate::jeroboam(&["config", "defaults"]).env("LD_DEBUG", "files").output().unwrap();
+    let trace = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success() && output.stdout.ends_with(b"\n") && trace.contains("calling init"), "{trace}");
+    assert!(!trace.contains("calling fini"), "{trace}");
+}
