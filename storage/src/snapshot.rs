@@ -138,14 +138,15 @@ impl Snapshots {
             let Some(mark) = live.applied() else {
                 return Err(Error::Refused("cannot build a snapshot of an empty state".into()));
             };
-            state::flush(live.clone()).await?;
             let (name, serial) = {
                 let mut registry = lock(&this.0.registry);
                 registry.last_serial += 1;
                 (format!("{:020}-{}-{}", mark.index, this.0.incarnation, registry.last_serial), registry.last_serial)
             };
             let files = live.engine.checkpoint(&directory_path(&name)).await?;
-            drop(live);
+            // After the checkpoint, so that the flushed mark covers the entries that were applied meanwhile. Otherwise the log would keep
+            // them until the next snapshot.
+            state::flush(live).await?;
             model::fault_point!("storage::snapshot::linked");
             let disk = this.0.disk.clone();
             on_disk(&disk.clone(), move || {

@@ -32,6 +32,23 @@ fn digest(store: &Store) -> [u8; 32] {
     store.state.view().unwrap().digest(&[]).unwrap()
 }
 
+#[tokio::test(start_paused = true)]
+async fn the_flushed_mark_covers_entries_applied_during_a_snapshot() {
+    let disk = SimDisk::new(1);
+    let store = create(disk.attach()).await;
+    let slow = std::time::Duration::from_millis(50);
+    disk.set_faults(storage::Faults { delay: slow..slow * 2, ..Default::default() });
+    apply(&store.state, 1);
+    let build = tokio::spawn(store.snapshots.build());
+    for index in 2..100 {
+        tokio::time::sleep(slow / 5).await;
+        apply(&store.state, index);
+    }
+    let included = build.await.unwrap().unwrap().applied().index;
+    assert!(included > 1, "no entry was applied during the build");
+    assert!(store.state.flushed_applied().unwrap().index >= included);
+}
+
 #[tokio::test]
 async fn a_snapshot_makes_another_member_equal() {
     on_pairs(async |live, other| {
