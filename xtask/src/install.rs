@@ -93,6 +93,15 @@ pub(crate) fn download(directory: &str, source: &str, arguments: &[&str]) -> Res
     apt().args(arguments).quietly()
 }
 
+/// Unpacks into `root` the packages that apt downloads from a Debian release with these arguments.
+pub(crate) fn unpack(root: &str, release: &str, arguments: &[&str]) -> Result<()> {
+    let (_directory, packages) = files::temporary()?;
+    let archives = format!("-oDir::Cache::Archives={packages}");
+    download(&packages, &format!("deb {} {release} main", debian_mirror()?), &[arguments, &[&archives]].concat())?;
+    files::create_directory(root)?;
+    files::list(&packages).iter().filter(|path| path.ends_with(".deb")).try_for_each(|path| cmd!("dpkg-deb -x {path} {root}").quietly())
+}
+
 /// Fills a directory, unless it was filled completely from the same `recipe`. Returns the directory.
 pub(crate) fn once(directory: &str, recipe: &str, fill: impl FnOnce() -> Result<()>) -> Result<String> {
     let marker = format!("{directory}/complete");

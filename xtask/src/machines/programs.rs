@@ -19,16 +19,7 @@ pub(crate) fn tools() -> Result<String> {
 /// Debian 12 has etcd 3.4, which lacks the health endpoints that kubeadm probes. The program of Debian 14 runs on 12.
 pub(crate) fn etcd() -> Result<String> {
     let directory = cache("machines/programs/etcd");
-    install::once(&directory, "forky", || {
-        let (_directory, packages) = files::temporary()?;
-        install::download(
-            &packages,
-            &format!("deb {} forky main", install::debian_mirror()?),
-            &["download", "etcd-server", "etcd-client"],
-        )?;
-        files::create_directory(&directory)?;
-        files::list(&packages).iter().try_for_each(|package| cmd!("dpkg-deb -x {package} {directory}").quietly())
-    })
+    install::once(&directory, "forky", || install::unpack(&directory, "forky", &["download", "etcd-server", "etcd-client"]))
 }
 
 /// A directory in the layout that deploy/node-image/install.sh takes.

@@ -48,13 +48,6 @@ pub(crate) fn full() -> Result<()> {
     let steps = Steps::new();
     let (_keystone, mut variables) = lint_and_build(&steps)?;
     steps.keep_going();
-    // The chaos steps run the release build. It is copied, because `cargo install` moves its own out of the target directory.
-    let (release, dist) = (cache("jeroboam-release"), files::checkout("dist"));
-    files::remove(&release)?;
-    steps.run("packages", || package::build(&dist).and_then(|()| files::copy(&target("release/jeroboam"), &release)))?;
-    for method in ["deb", "image", "git"] {
-        steps.run(&format!("installation from {method}"), || installation::test(method, &dist))?;
-    }
     steps.run("planted bugs", || planted(&[]))?;
     steps.run("a member with fault points", cargo::build_faulty)?;
     steps.run("the developers' manual", docs::rustdoc)?;
@@ -64,6 +57,13 @@ pub(crate) fn full() -> Result<()> {
     steps.run("the web console in Chromium", || integrations::console(&["pages", "keystone"]))?;
     steps.run("metrics, alerts and traces", integrations::monitoring)?;
     simulations(&steps, 200)?;
+    // The chaos steps run the release build. It is copied, because `cargo install` moves its own out of the target directory.
+    let (release, dist) = (cache("jeroboam-release"), files::checkout("dist"));
+    files::remove(&release)?;
+    steps.run("packages", || package::build(&dist).and_then(|()| files::copy(&target("release/jeroboam"), &release)))?;
+    for method in ["deb", "image", "git"] {
+        steps.run(&format!("installation from {method}"), || installation::test(method, &dist))?;
+    }
     for commit in ["a3c8d5e", "bbea2ef"] {
         let upgrade = || chaos(&release, &variables, &["upgrade", "--previous", &cargo::previous(commit)?]);
         steps.run(&format!("upgrade from {commit}, rollback, upgrade"), upgrade)?;

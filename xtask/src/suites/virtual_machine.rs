@@ -64,19 +64,8 @@ pub(crate) fn run() -> Result<()> {
 /// Returns the arguments for `env`. QEMU is unpacked into the cache, because Debian's package would downgrade a backported `qemu-utils`.
 fn install_qemu() -> Result<Vec<String>> {
     let root = cache("qemu");
-    install::once(&root, "qemu-system-x86", || {
-        let (_directory, packages) = files::temporary()?;
-        let source = format!("deb {} bookworm main", install::debian_mirror()?);
-        let archives = format!("-oDir::Cache::Archives={packages}");
-        install::download(
-            &packages,
-            &source,
-            &["install", "--download-only", "--reinstall", "--no-install-recommends", &archives, "qemu-system-x86"],
-        )?;
-        files::create_directory(&root)?;
-        let mut archives = files::list(&packages).into_iter().filter(|path| path.ends_with(".deb"));
-        archives.try_for_each(|package| cmd!("dpkg-deb -x {package} {root}").quietly())
-    })?;
+    let arguments = ["install", "--download-only", "--reinstall", "--no-install-recommends", "qemu-system-x86"];
+    install::once(&root, "qemu-system-x86", || install::unpack(&root, "bookworm", &arguments))?;
     let libraries = format!("LD_LIBRARY_PATH={root}/usr/lib/x86_64-linux-gnu:{root}/lib/x86_64-linux-gnu");
     let modules = format!("QEMU_MODULE_DIR={root}/usr/lib/x86_64-linux-gnu/qemu");
     let firmware = ["seabios", "qemu"].into_iter().flat_map(|name| ["-L".to_owned(), format!("{root}/usr/share/{name}")]);

@@ -12,10 +12,10 @@ use super::{
 };
 use crate::Error;
 
-/// The running APIs with their nodes, by the ID of their stack.
+/// The running APIs with their nodes, and CA, by the ID of their stack.
 #[derive(Debug, Default)]
 pub struct Masters {
-    apis: BTreeMap<String, (FakeKubernetes, Option<Vec<Node>>)>,
+    apis: BTreeMap<String, (FakeKubernetes, Option<Vec<Node>>, String)>,
 }
 
 impl Masters {
@@ -26,12 +26,14 @@ impl Masters {
             let [Some(certificate), Some(key)] = ["ca_certificate", "ca_key"].map(|name| stack.parameters.get(name)?.as_str()) else {
                 continue;
             };
-            let (api, registered) = match self.apis.entry(stack.id.clone()) {
+            let (api, registered, authority) = match self.apis.entry(stack.id.clone()) {
                 Entry::Occupied(entry) => entry.into_mut(),
-                Entry::Vacant(entry) => entry.insert((FakeKubernetes::start()?, None)),
+                Entry::Vacant(entry) => entry.insert((FakeKubernetes::start()?, None, String::new())),
             };
-            // Every time, because a rotation changes the CA.
-            api.listener.set_tls(&Tls::issue(certificate, key, Ipv4Addr::LOCALHOST.into())?)?;
+            if authority != certificate {
+                api.listener.set_tls(&Tls::issue(certificate, key, Ipv4Addr::LOCALHOST.into())?)?;
+                certificate.clone_into(authority);
+            }
             stack.api_address = Some(api.listener.url());
             let nodes = nodes(stack);
             if registered.as_ref() != Some(&nodes) {

@@ -2,7 +2,7 @@
 
 use std::{
     collections::VecDeque,
-    net::{Ipv4Addr, SocketAddr},
+    net::Ipv4Addr,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -62,14 +62,9 @@ pub struct FakeKubernetes {
 }
 
 impl FakeKubernetes {
-    /// Listens on a free port of 127.0.0.1.
+    /// Listens on a free port of 127.0.0.1. It needs a Tokio runtime.
     pub fn start() -> Result<Self, Error> {
-        Self::start_on((Ipv4Addr::LOCALHOST, 0).into())
-    }
-
-    /// Listens on this address. It needs a Tokio runtime.
-    pub fn start_on(address: SocketAddr) -> Result<Self, Error> {
-        let state = Arc::new(Mutex::default());
+        let (address, state) = ((Ipv4Addr::LOCALHOST, 0).into(), Arc::new(Mutex::default()));
         let served = Arc::clone(&state);
         Ok(Self { listener: Listener::start(address, move |head, body| serve(Arc::clone(&served), head, body))?, state })
     }
