@@ -155,10 +155,6 @@ pub(crate) fn conda(name: &str, packages: &[&str]) -> Result<String> {
 /// Installs the pinned npm packages that check the web console, and links them to `tests/console/node_modules`.
 pub(crate) fn npm() -> Result<()> {
     debian(&["nodejs", "npm"])?;
-    let found = cmd!("node --version").read()?;
-    if version(&found) < vec![20, 19] {
-        skip!("the console's checks need Node.js 20.19, not {found}; to get it: micromamba create -n node -c conda-forge nodejs");
-    }
     let directory = cache(&format!("npm-{:.12}", sha256("tests/console/package-lock.json")?));
     once(&directory, "", || {
         ["package.json", "package-lock.json"]
@@ -169,16 +165,21 @@ pub(crate) fn npm() -> Result<()> {
     files::link(&format!("{directory}/node_modules"), "tests/console/node_modules")
 }
 
+/// The machine's Node.js if it has this major version or a later one, otherwise conda-forge's.
+pub(crate) fn node(major: u32) -> Result<String> {
+    let found = cmd!("node --version").read()?;
+    if found.trim_start_matches('v').split('.').next().and_then(|number| number.parse().ok()) >= Some(major) {
+        return Ok("node".to_owned());
+    }
+    Ok(conda("nodejs", &[&format!("nodejs>={major}")])? + "/bin/node")
+}
+
 pub(crate) fn sha256(path: &str) -> Result<String> {
     Ok(format!("{:.64}", cmd!("sha256sum -- {path}").read()?.trim_start_matches('\\')))
 }
 
 pub(crate) fn architecture() -> Result<String> {
     cmd!("dpkg --print-architecture").read()
-}
-
-fn version(text: &str) -> Vec<u32> {
-    text.trim_start_matches('v').split('.').map_while(|number| number.parse().ok()).collect()
 }
 
 /// A disk that fills up in the middle of a build or a test causes misleading errors.

@@ -27,6 +27,8 @@ fn programs(name: &str) -> Result<String> {
 pub(crate) fn console(arguments: &[&str]) -> Result<()> {
     let suites = selection(arguments, &["pages", "keystone", "scale"])?;
     install::npm()?;
+    // For Playwright. The linters also run on Debian 12's Node.js 18.
+    let node = install::node(20)?;
     install::debian(if variable("CHROMIUM").is_some() { &["openssl"] } else { &["openssl", "chromium"] })?;
     let browser = variable("CHROMIUM").or_else(|| which("chromium")).context("chromium is missing")?;
     let mut variables = vec![("CHROMIUM", browser), ("JEROBOAM_BIN_DIR", programs("JEROBOAM_BIN_DIR")?)];
@@ -36,19 +38,13 @@ pub(crate) fn console(arguments: &[&str]) -> Result<()> {
         variables.extend(Keystone::shared()?.variables());
     }
     let files = suites.iter().map(|suite| format!("tests/console/{suite}.test.js"));
-    cmd!("node --test --test-concurrency=1 --test-reporter=spec {files...}").envs(&variables).run()
+    cmd!("{node} --test --test-concurrency=1 --test-reporter=spec {files...}").envs(&variables).run()
 }
 
 pub(crate) fn monitoring() -> Result<()> {
     // Unpacked and not installed, because the package brings a system service.
-    let prometheus = cache("prometheus");
-    install::once(&prometheus, "", || {
-        let (_directory, work) = files::temporary()?;
-        install::debian_mirror()?;
-        install::apt_get().args(["download", "prometheus"]).directory(&work).quietly()?;
-        files::list(&work).iter().try_for_each(|package| cmd!("dpkg-deb -x {package} {work}").quietly())?;
-        cmd!("cp -r {work}/usr/bin {prometheus}").quietly()
-    })?;
+    let root = cache("prometheus-bookworm");
+    let prometheus = install::once(&root, "bookworm", || install::unpack(&root, "bookworm", &["download", "prometheus"]))? + "/usr/bin";
     let (venv, programs) = (install::python("otlp-1.46.2", &["opentelemetry-proto==1.46.2"])?, programs("JEROBOAM_PROGRAMS")?);
     cmd!("{prometheus}/promtool check config deploy/monitoring/prometheus.yml").run()?;
     cmd!("{prometheus}/promtool test rules deploy/monitoring/alerts_test.yml").run()?;
