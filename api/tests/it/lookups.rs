@@ -70,9 +70,9 @@ fn populate(cloud: &mut FakeCloud) {
     resources.add("keypairs", json!({"name": "ops", "user_id": "alice"}));
 }
 
-/// A member without a lookup cache and with a short timeout.
+/// A member without a lookup cache.
 async fn forgetful() -> Fixture {
-    bed(LookupSettings { cache_ttl: Duration::ZERO, wait: Duration::from_secs(1), ..LookupSettings::default() }, Duration::ZERO).await
+    bed(LookupSettings { cache_ttl: Duration::ZERO, ..LookupSettings::default() }, Duration::ZERO).await
 }
 
 /// A template whose references all exist, with some fields overridden.
@@ -261,14 +261,20 @@ async fn cloud_failure_is_not_success_rejection_or_internal_error() {
         let errors = [(500, "database is locked"), (503, "later"), (401, "who is that?")].map(|(status, text)| Fault::Error(status, text));
         for fault in errors.into_iter().chain([Fault::HANG, Fault::Body("<html>")]).map(Some).chain([None]) {
             disturb(fault);
-            for (path, body) in [("/v1/clustertemplates", template(json!({}))), ("/v1/clusters", cluster(json!({})))] {
+            let unavailable = async |path, body: String| {
                 let answer = bed.post(path, &body).await;
                 assert_eq!(answer.status.as_u16(), 503, "{service:?} {fault:?} {path}: {}", answer.text);
                 assert!(answer.header("retry-after").is_some(), "{service:?} {fault:?}");
-            }
+            };
             // A definite error is still reported.
             let wrong = if service == Service::Glance { json!({ "flavor_id": "huge" }) } else { json!({ "image_id": "nowhere" }) };
-            bed.post("/v1/clustertemplates", &template(wrong)).await.is(400);
+            let refused = async { bed.post("/v1/clustertemplates", &template(wrong)).await.is(400) };
+            // Together, so that they wait only once for a service that hangs.
+            tokio::join!(
+                unavailable("/v1/clustertemplates", template(json!({}))),
+                unavailable("/v1/clusters", cluster(json!({}))),
+                refused
+            );
         }
         disturb(Some(Fault::Error(403, "not for you")));
         refused(bed.post("/v1/clustertemplates", &template(json!({}))).await, 403, "not for you");
@@ -315,8 +321,7 @@ async fn concurrent_requests_share_one_lookup() {
 async fn cached_catalog_survives_a_keystone_outage() {
     let broken = Fault::Error(500, "database is locked");
     for (trouble, grace) in [(broken, 300), (Fault::HANG, 300), (broken, 0)] {
-        let wait = Duration::from_secs(2);
-        let settings = LookupSettings { cache_ttl: Duration::ZERO, grace: Duration::from_secs(grace), wait, ..LookupSettings::default() };
+        let settings = LookupSettings { cache_ttl: Duration::ZERO, grace: Duration::from_secs(grace), ..LookupSettings::default() };
         let bed = bed(settings, Duration::ZERO).await;
         bed.post("/v1/clustertemplates", &template(json!({}))).await.is(201);
         bed.cloud.cloud(|cloud| cloud.faults.inject(Service::Keystone, trouble));

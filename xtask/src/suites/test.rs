@@ -14,6 +14,10 @@ use crate::{
 };
 
 const CLIENTS: &[&str] = &["magnum-2.17.0", "openstack-5.0.0"];
+/// The only test binary that uses a real Kubernetes or Swarm.
+const ON_CLUSTERS: &str = "drivers-it";
+/// These tests get a step of their own.
+const NO_CLOUD: &[&str] = &["--skip", "real_cloud"];
 
 /// Together, these take over half of the tests' time. `make check` leaves them to `make test`.
 const LONG: &str = "golden::apply_is_unchanged random::replicas_stay_equal key_pairs_per_cluster_are_limited cluster_queue_is_bounded
@@ -26,7 +30,7 @@ pub(crate) fn check() -> Result<()> {
     steps.run("tests", || {
         LONG.split_whitespace().for_each(|name| say!("SKIPPED: {name} takes long; `make test` runs it"));
         let skips: Vec<_> = LONG.split_whitespace().flat_map(|name| ["--skip", name]).collect();
-        rust_tests(&vec![("JEROBOAM_TEST_DOCKER", "none".to_owned())], &skips)
+        rust_tests(|_| true, &vec![("JEROBOAM_TEST_DOCKER", "none".to_owned())], &skips)
     })?;
     steps.summarize("check")
 }
@@ -34,7 +38,7 @@ pub(crate) fn check() -> Result<()> {
 pub(crate) fn test() -> Result<()> {
     let steps = Steps::new();
     let (_keystone, variables) = lint_and_build(&steps)?;
-    steps.run("tests", || rust_tests(&variables, &[]))?;
+    steps.run("tests", || rust_tests(|_| true, &variables, &[]))?;
     examples_and_manual(&steps)?;
     simulations(&steps, 20)?;
     let campaigns = ["kill-leader", "durability", "linearizable", "containers"].map(|name| ["--only", name]).concat();
@@ -52,6 +56,7 @@ pub(crate) fn full() -> Result<()> {
     steps.run("a member with fault points", cargo::build_faulty)?;
     steps.run("the developers' manual", docs::rustdoc)?;
     steps.run("two clients as published", || clients::install(CLIENTS).map(|()| variables.extend(clients::variables())))?;
+    steps.run("tests", || rust_tests(|target| target != ON_CLUSTERS, &variables, NO_CLOUD))?;
     tests_on_clusters(&steps, variables.clone())?;
     examples_and_manual(&steps)?;
     steps.run("the web console in Chromium", || integrations::console(&["pages", "keystone"]))?;
@@ -109,7 +114,7 @@ fn lint_and_build(steps: &Steps) -> Result<(Cleanup<'static>, Variables)> {
     Ok((cleanup, keystone.variables()))
 }
 
-/// Kubernetes runs only during the tests, because it is never idle.
+/// Kubernetes runs only during the tests that use it, because it is never idle, and its load makes others time out.
 fn tests_on_clusters(steps: &Steps, mut variables: Variables) -> Result<()> {
     let mut _kubernetes = Cleanup::default();
     steps.run("a Kubernetes for the tests", || {
@@ -124,7 +129,7 @@ fn tests_on_clusters(steps: &Steps, mut variables: Variables) -> Result<()> {
     })?;
     steps.run("an image for Swarm nodes", || node_image::swarm(false))?;
     variables.push(("JEROBOAM_TEST_SWARM", "1".to_owned()));
-    steps.run("tests", || rust_tests(&variables, &["--skip", "real_cloud"]))
+    steps.run("the drivers on Kubernetes and Swarm", || rust_tests(|target| target == ON_CLUSTERS, &variables, NO_CLOUD))
 }
 
 fn examples_and_manual(steps: &Steps) -> Result<()> {
@@ -152,8 +157,10 @@ fn chaos(member: &str, variables: &Variables, arguments: &[&str]) -> Result<()> 
 }
 
 /// Runs several test binaries at a time. `cargo test` runs one, which leaves the cores idle while tests wait for timeouts.
-fn rust_tests(variables: &Variables, options: &[&str]) -> Result<()> {
+fn rust_tests(selects: fn(&str) -> bool, variables: &Variables, options: &[&str]) -> Result<()> {
     let mut binaries = cargo::test_binaries(cargo::dev(&["test", "--workspace", "--locked"])?)?;
+    binaries.retain(|binary| selects(&binary.target));
+    ensure!(!binaries.is_empty(), "no test binary is selected");
     // The integration tests take longest, so they start first; among them those that mostly wait.
     let waits = |binary: &cargo::TestBinary| ["node-it", "raft-it"].contains(&binary.target.as_str());
     binaries.sort_by_key(|binary| (!binary.target.ends_with("-it"), !waits(binary), format!("{}/Cargo.toml", binary.package)));
