@@ -2,18 +2,18 @@
 
 use std::{
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
+    process::{Command, Stdio},
     time::{Duration, Instant},
 };
 
-use crate::{Peer, Result};
+use crate::{Peer, Process, Result};
 
 const CLIENT_PORTS: [u16; 3] = [23791, 23792, 23793];
 const PEER_PORTS: [u16; 3] = [23801, 23802, 23803];
 
 pub(crate) struct Cluster {
     scripts: PathBuf,
-    members: Vec<Child>,
+    members: Vec<Process>,
 }
 
 impl Cluster {
@@ -25,7 +25,7 @@ impl Cluster {
         let mut members = Vec::new();
         for (index, (client, peer)) in CLIENT_PORTS.iter().zip(PEER_PORTS).enumerate() {
             let log = std::fs::File::create(directory.join(format!("e{index}.log")))?;
-            members.push(
+            members.push(Process(
                 Command::new("etcd")
                     .args(["--name", &format!("e{index}"), "--data-dir"])
                     .arg(directory.join(format!("e{index}")))
@@ -41,7 +41,7 @@ impl Cluster {
                     .stdout(Stdio::null())
                     .stderr(log)
                     .spawn()?,
-            );
+            ));
         }
         let cluster = Self { scripts: root.join("bench"), members };
         cluster.wait_until_healthy()?;
@@ -50,20 +50,12 @@ impl Cluster {
 
     fn wait_until_healthy(&self) -> Result<()> {
         let end = Instant::now() + Duration::from_secs(30);
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         for endpoint in self.endpoints() {
-            loop {
-                let healthy = runtime.block_on(async {
-                    let answer = reqwest::get(format!("http://{endpoint}/health")).await.ok()?;
-                    Some(answer.text().await.ok()?.contains("true"))
-                });
-                if healthy == Some(true) {
-                    break;
-                }
+            while !crate::jeroboam::get(&format!("http://{endpoint}/health")).is_ok_and(|text| text.contains("true")) {
                 if Instant::now() > end {
                     return Err("etcd did not become healthy within 30 s".into());
                 }
-                runtime.block_on(async { tokio::time::sleep(Duration::from_millis(100)).await });
+                crate::pause(Duration::from_millis(100));
             }
         }
         Ok(())
@@ -105,7 +97,7 @@ impl Peer for Cluster {
     }
 
     fn pids(&self) -> Vec<u32> {
-        self.members.iter().map(Child::id).collect()
+        self.members.iter().map(|member| member.0.id()).collect()
     }
 
     fn create(&self, run: u32, member: usize, _keyed: bool) -> (PathBuf, Vec<String>) {
@@ -135,16 +127,6 @@ impl Peer for Cluster {
     }
 
     fn kill(&mut self, member: usize) -> Result<()> {
-        Ok(self.members.get_mut(member).ok_or("there is no such member")?.kill()?)
-    }
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        for member in &mut self.members {
-            if let Err(error) = member.kill().and_then(|()| member.wait().map(|_| ())) {
-                eprintln!("bench: failed to stop an etcd member: {error}");
-            }
-        }
+        Ok(self.members.get_mut(member).ok_or("there is no such member")?.0.kill()?)
     }
 }

@@ -3,14 +3,14 @@
 use std::{
     io::Write,
     path::{Path, PathBuf},
-    process::{Child, Command, Output, Stdio},
+    process::{Command, Output, Stdio},
     time::{Duration, Instant},
 };
 
 use certificates::{CertificateAuthority, Request};
 use raft::platform::{OsRandom, RandomSource as _};
 
-use crate::{Peer, Result};
+use crate::{Peer, Process, Result};
 
 /// The token of the project that is measured.
 pub(crate) const TOKEN: &str = "bench-token";
@@ -50,7 +50,7 @@ pub(crate) struct Cluster {
     scripts: PathBuf,
     directory: PathBuf,
     settings: Settings,
-    members: Vec<Child>,
+    members: Vec<Process>,
     program: PathBuf,
     /// The report of `jeroboam backup restore`.
     pub restored: Option<serde_json::Value>,
@@ -142,7 +142,7 @@ impl Cluster {
             .stdout(log.try_clone()?)
             .stderr(log)
             .spawn()?;
-        self.members.push(member);
+        self.members.push(Process(member));
         self.wait_until_ready(number, port)
     }
 
@@ -152,7 +152,7 @@ impl Cluster {
             if get(&format!("http://127.0.0.1:{port}/readyz")).is_ok() {
                 return Ok(());
             }
-            let ended = self.members.last_mut().map(Child::try_wait).transpose()?.flatten();
+            let ended = self.members.last_mut().map(|member| member.0.try_wait()).transpose()?.flatten();
             if ended.is_some() || Instant::now() > end {
                 let log = std::fs::read_to_string(self.directory.join(format!("member-{number}.log"))).unwrap_or_default();
                 return Err(format!("member {number} is not ready; its log ends with:\n{}", tail(&log)).into());
@@ -239,7 +239,7 @@ impl Peer for Cluster {
     }
 
     fn pids(&self) -> Vec<u32> {
-        self.members.iter().map(Child::id).collect()
+        self.members.iter().map(|member| member.0.id()).collect()
     }
 
     fn create(&self, run: u32, member: usize, keyed: bool) -> (PathBuf, Vec<String>) {
@@ -276,16 +276,6 @@ impl Peer for Cluster {
     }
 
     fn kill(&mut self, member: usize) -> Result<()> {
-        Ok(self.members.get_mut(member).ok_or("there is no such member")?.kill()?)
-    }
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        for member in &mut self.members {
-            if let Err(error) = member.kill().and_then(|()| member.wait().map(|_| ())) {
-                eprintln!("bench: failed to stop a member: {error}");
-            }
-        }
+        Ok(self.members.get_mut(member).ok_or("there is no such member")?.0.kill()?)
     }
 }

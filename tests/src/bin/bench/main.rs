@@ -59,6 +59,17 @@ trait Peer {
     }
 }
 
+/// A server, which is killed when it is dropped.
+struct Process(std::process::Child);
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        if let Err(error) = self.0.kill().and_then(|()| self.0.wait()) {
+            eprintln!("bench: failed to stop process {}: {error}", self.0.id());
+        }
+    }
+}
+
 /// Blocks this thread, which belongs to no runtime.
 fn pause(length: Duration) {
     #[expect(clippy::disallowed_methods, reason = "there is no runtime to block")]

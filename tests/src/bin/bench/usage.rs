@@ -34,14 +34,5 @@ pub(crate) fn forget_peak(pid: u32) -> Result<()> {
 
 /// Returns the resident memory of these processes, in MiB.
 pub(crate) fn resident_mib(pids: &[u32]) -> Result<u64> {
-    let mut kib = 0;
-    for pid in pids {
-        let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
-        kib += status
-            .lines()
-            .find_map(|line| line.strip_prefix("VmRSS:"))
-            .and_then(|rest| rest.split_whitespace().next()?.parse::<u64>().ok())
-            .unwrap_or(0);
-    }
-    Ok(kib / 1024)
+    Ok(pids.iter().map(|pid| Ok(resident(*pid)?.0)).sum::<Result<u64>>()? >> 20)
 }
