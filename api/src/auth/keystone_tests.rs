@@ -1,22 +1,21 @@
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use http::{HeaderMap, Request, StatusCode};
 use openstack::{Credentials, Error, HttpResponse, Scope, Secret, Transport, User};
+use testkit::backend::cloud::{self, Cloud, CloudRequest};
 
 use super::*;
 
-/// A scripted Keystone. Its successful responses match the real one's.
+/// Calls the test kit's Keystone without a socket, so that the clock can be paused.
 #[derive(Debug, Default)]
 struct Scripted {
+    cloud: Mutex<Cloud>,
     fails: Mutex<Option<Failure>>,
     asked: AtomicUsize,
-    logins: AtomicUsize,
-    /// Refuses our own token that many times.
+    /// Revokes our own token that many times.
     forgets_us: AtomicUsize,
-    /// Alice's token was revoked.
-    revoked: AtomicBool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -25,14 +24,6 @@ enum Failure {
     TimedOut,
     InvalidResponse,
     Broken,
-}
-
-fn token(user: &str) -> String {
-    format!(
-        r#"{{"token": {{"user": {{"id": "{user}", "name": "{user}", "domain": {{"id": "default"}}}}, "project": {{"id": "p", "name": "alpha",
-        "domain": {{"id": "default"}}}}, "roles": [{{"id": "1", "name": "member"}}], "issued_at": "1970-01-01T00:00:00.000000Z",
-        "expires_at": "1970-01-01T01:00:00.000000Z"}}}}"#
-    )
 }
 
 fn answer(status: u16, body: &str) -> HttpResponse {
@@ -56,22 +47,19 @@ impl Transport for Scripted {
             Some(Failure::Broken) => return Ok(answer(500, "{}")),
             None => {}
         }
-        if request.method() == http::Method::POST {
-            let number = self.logins.fetch_add(1, Ordering::Relaxed);
-            let mut login = answer(201, &token("jeroboam"));
-            login.headers.insert("x-subject-token", format!("ours-{number}").parse().unwrap());
-            return Ok(login);
+        let (head, body) = request.into_parts();
+        let request = CloudRequest::read(&head, &body).unwrap();
+        if head.method == http::Method::GET {
+            self.asked.fetch_add(1, Ordering::Relaxed);
+            tokio::time::sleep(Duration::from_millis(20)).await;
+            if self.forgets_us.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |times| times.checked_sub(1)).is_ok() {
+                self.cloud.lock().unwrap().identity.revoke_token(request.header("x-auth-token"));
+            }
         }
-        self.asked.fetch_add(1, Ordering::Relaxed);
-        tokio::time::sleep(Duration::from_millis(20)).await;
-        if self.forgets_us.load(Ordering::Relaxed) > 0 {
-            self.forgets_us.fetch_sub(1, Ordering::Relaxed);
-            return Ok(answer(401, r#"{"error": {"message": "no"}}"#));
-        }
-        match request.headers()["x-subject-token"].to_str().unwrap() {
-            "alice" if !self.revoked.load(Ordering::Relaxed) => Ok(answer(200, &token("alice"))),
-            _ => Ok(answer(404, r#"{"error": {"message": "no such token"}}"#)),
-        }
+        let (reply, _) = self.cloud.lock().unwrap().execute(&request, "");
+        let mut response = answer(reply.status, &reply.body.to_string());
+        response.headers.extend(reply.token.map(|token| (http::HeaderName::from_static("x-subject-token"), token.parse().unwrap())));
+        Ok(response)
     }
 }
 
@@ -96,10 +84,14 @@ fn bed() -> Bed {
 }
 
 fn bed_with(settings: Settings) -> Bed {
-    let scripted = Arc::new(Scripted::default());
-    let user = User::Id("jeroboam".to_owned());
-    let credentials = Credentials::Password { user, password: Secret::new("pw"), scope: Scope::Project("service".to_owned()) };
-    let session = Session::new("http://keystone:5000", credentials, scripted.clone());
+    let (mut cloud, mut alice) = (Cloud::default(), cloud::describe_token("alice", cloud::Scope::Project("p"), &["member"]));
+    (alice["issued_at"], alice["expires_at"]) = ("1970-01-01T00:00:00.000000Z".into(), "1970-01-01T01:00:00.000000Z".into());
+    cloud.identity.add_token("alice", alice);
+    cloud.add_user("jeroboam", cloud::PROJECT, &["service"]);
+    let scripted = Arc::new(Scripted { cloud: cloud.into(), ..Scripted::default() });
+    let (user, scope) = (User::Id("jeroboam".to_owned()), Scope::Project(cloud::PROJECT.to_owned()));
+    let credentials = Credentials::Password { user, password: Secret::new(cloud::PASSWORD), scope };
+    let session = Session::new("http://keystone:5000/identity/v3", credentials, scripted.clone());
     let clock = Arc::new(Clock::default());
     Bed { keystone: Keystone::new(session, settings, clock.clone()), scripted, clock }
 }
@@ -107,6 +99,9 @@ fn bed_with(settings: Settings) -> Bed {
 impl Bed {
     fn asked(&self) -> usize {
         self.scripted.asked.swap(0, Ordering::Relaxed)
+    }
+    fn logins(&self) -> u64 {
+        self.scripted.cloud.lock().unwrap().identity.issued()
     }
     fn fail(&self, failure: impl Into<Option<Failure>>) {
         *self.scripted.fails.lock().unwrap() = failure.into();
@@ -127,7 +122,7 @@ async fn tokens_are_cached_and_revalidated_after_ttl() {
     tokio::time::advance(Duration::from_secs(61)).await;
     assert_eq!(bed.user("alice").await.unwrap(), "alice");
     assert_eq!(bed.asked(), 1);
-    assert_eq!(bed.scripted.logins.load(Ordering::Relaxed), 1);
+    assert_eq!(bed.logins(), 1);
     let caller = bed.keystone.caller("alice").await.unwrap().unwrap();
     assert_eq!((caller.project_id.as_str(), caller.roles.as_slice()), ("p", ["member".to_owned()].as_slice()));
 }
@@ -225,7 +220,7 @@ async fn cached_token_waits_briefly_for_revalidation() {
 async fn revoked_token_fails_all_concurrent_requests() {
     let bed = bed();
     assert_eq!(bed.user("alice").await.unwrap(), "alice");
-    bed.scripted.revoked.store(true, Ordering::Relaxed);
+    bed.scripted.cloud.lock().unwrap().identity.revoke_token("alice");
     tokio::time::advance(Duration::from_secs(61)).await;
     let users = futures::future::join_all((0..100).map(|_| bed.user("alice"))).await;
     assert!(users.iter().all(|user| user.as_deref() == Ok("")));
@@ -278,11 +273,11 @@ async fn rejected_service_token_is_refetched_once() {
     let bed = bed();
     bed.scripted.forgets_us.store(1, Ordering::Relaxed);
     assert_eq!(bed.user("alice").await.unwrap(), "alice");
-    assert_eq!(bed.scripted.logins.load(Ordering::Relaxed), 2);
+    assert_eq!(bed.logins(), 2);
     bed.scripted.forgets_us.store(10, Ordering::Relaxed);
     let told = bed.user("bob").await.unwrap_err().to_string();
     assert!(told.contains("rejected the credentials"), "{told}");
-    assert_eq!(bed.scripted.logins.load(Ordering::Relaxed), 3);
+    assert_eq!(bed.logins(), 3);
 }
 
 #[tokio::test(start_paused = true)]
@@ -291,10 +286,10 @@ async fn service_token_is_renewed_before_expiry() {
     bed.user("alice").await.unwrap();
     tokio::time::advance(Duration::from_secs(3600 - 61)).await;
     bed.user("alice").await.unwrap();
-    assert_eq!(bed.scripted.logins.load(Ordering::Relaxed), 1);
+    assert_eq!(bed.logins(), 1);
     tokio::time::advance(Duration::from_secs(62)).await;
     bed.user("bob").await.unwrap();
-    assert_eq!(bed.scripted.logins.load(Ordering::Relaxed), 2);
+    assert_eq!(bed.logins(), 2);
 }
 
 #[tokio::test(start_paused = true)]

@@ -15,15 +15,11 @@ use model::{
     id::{ContainerId, OperationId},
     workload::{WorkloadKind, WorkloadStatus},
 };
-use rustls::{ServerConfig, crypto::aws_lc_rs};
-use rustls_pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
 use serde_json::{Value, json};
 use testkit::{
     Clock, RandomSource,
-    backend::{Backend, Journal, Script},
+    backend::{Backend, Journal, Script, Tls},
 };
-use tokio::net::{TcpListener, TcpStream};
-use tokio_rustls::TlsAcceptor;
 use uuid::Uuid;
 
 struct Harness {
@@ -261,36 +257,25 @@ fn now_ms() -> u64 {
     u64::try_from(now.as_millis()).unwrap()
 }
 
-/// Starts a TLS proxy for a plain address, with a certificate from this CA, and returns its address.
-async fn behind_tls(plain: &str, authority: &CertificateAuthority) -> String {
+/// Turns on TLS with a certificate from this CA, and returns the backend's address.
+fn with_tls(backend: &Backend, authority: &CertificateAuthority) -> String {
     let (names, valid) = (vec!["127.0.0.1".to_owned()], Duration::from_secs(3600));
     let issued = authority.issue(&Request { name: "marathon".to_owned(), names, now_ms: now_ms(), valid }).unwrap();
-    let chain = vec![CertificateDer::from_pem_slice(issued.certificate_pem.as_bytes()).unwrap()];
-    let key = PrivateKeyDer::from_pem_slice(issued.key.pem().as_bytes()).unwrap();
-    let config =
-        ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider())).with_safe_default_protocol_versions().unwrap();
-    let acceptor = TlsAcceptor::from(Arc::new(config.with_no_client_auth().with_single_cert(chain, key).unwrap()));
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let (address, plain) = (format!("https://{}", listener.local_addr().unwrap()), plain.trim_start_matches("http://").to_owned());
-    tokio::spawn(async move {
-        while let Ok((socket, _)) = listener.accept().await {
-            let (handshake, inside) = (acceptor.accept(socket), TcpStream::connect(plain.clone()));
-            tokio::spawn(async move { tokio::io::copy_bidirectional(&mut handshake.await?, &mut inside.await?).await });
-        }
-    });
-    address
+    let tls = Tls { certificate: issued.certificate_pem, key: issued.key.pem().to_owned(), client_cas: String::new() };
+    backend.listener().set_tls(&tls).unwrap();
+    backend.listener().url()
 }
 
 #[tokio::test]
 async fn marathon_over_tls_needs_a_trusted_ca() {
-    let mut rig = Harness::new().await;
+    let (mut rig, stranger) = (Harness::new().await, Harness::new().await);
     let [own, strange] = ["own", "strange"].map(|name| CertificateAuthority::new(name, now_ms()).unwrap());
     rig.desired.access = Some(Access { authority: Some(own.certificate_pem().to_owned()), identity: Identity::Anonymous });
-    let (ours, theirs) = (behind_tls(&rig.backend.marathon(), &own).await, behind_tls(&rig.backend.marathon(), &strange).await);
+    let (ours, theirs) = (with_tls(&rig.backend, &own), with_tls(&stranger.backend, &strange));
 
     let error = rig.at(&theirs, &theirs).create(&rig.mark(1, 1), &container()).await.unwrap_err();
     assert!(error.class() == Class::Broken && error.to_string().contains("certificate"), "{error}");
-    assert_eq!(rig.there().1, 0, "a stranger was told something");
+    assert_eq!(stranger.there().1, 0, "a stranger was told something");
     assert_eq!(rig.at(&ours, &theirs).look().await.unwrap_err().class(), Class::Broken, "nor is a strange master believed");
 
     let engine = rig.at(&ours, &ours);

@@ -2,17 +2,17 @@
 
 use std::time::{Duration, Instant};
 
-use axum::{Json, Router};
-use serde_json::json;
+use testkit::backend::Backend;
 
-use crate::Member;
+use crate::{Member, member::block_on};
 
 #[test]
 fn the_id_of_an_engine_that_starts_late_is_announced() {
     let directory = tempfile::tempdir().unwrap();
-    let socket = directory.path().join("engine.sock");
+    let engine = block_on(Backend::start_cloud()).unwrap();
+    engine.listener().set_open(false);
     let mut member = Member::new(directory.path());
-    member.start(&["--bootstrap", "--set", &format!("drivers.docker.endpoint=unix://{}", socket.display())]);
+    member.start(&["--bootstrap", "--set", &format!("drivers.docker.endpoint={}", engine.endpoint())]);
     member.status();
     let wait_for = |drivers: &str| {
         let began = Instant::now();
@@ -23,11 +23,7 @@ fn the_id_of_an_engine_that_starts_late_is_announced() {
     };
     wait_for("local");
 
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
-    runtime.spawn(async move {
-        let engine = Router::new().fallback(async || Json(json!({"ID": "late"})));
-        axum::serve(tokio::net::UnixListener::bind(socket).unwrap(), engine).await
-    });
-    wait_for("local,local@late");
+    engine.listener().set_open(true);
+    wait_for("local,local@scripted");
     assert_eq!(member.stop(), Some(0));
 }

@@ -158,7 +158,12 @@ fn wildcard<'a>(pattern: &str, path: &'a str) -> Option<&'a str> {
 }
 
 pub(super) fn parameter(query: &str, name: &str) -> Option<String> {
-    query.split('&').filter_map(|pair| pair.split_once('=')).find(|(key, _)| *key == name).map(|(_, value)| decoded(value))
+    parameters(query).find(|(key, _)| key == name).map(|(_, value)| value)
+}
+
+pub(super) fn parameters(query: &str) -> impl Iterator<Item = (String, String)> {
+    let pairs = query.split('&').filter(|pair| !pair.is_empty()).map(|pair| pair.split_once('=').unwrap_or((pair, "")));
+    pairs.map(|(key, value)| (decoded(key), decoded(value)))
 }
 
 /// Decodes percent escapes and plus signs.

@@ -1,4 +1,4 @@
-//! The TLS settings of a mock that, like a cluster's master, accepts only clients with a certificate.
+//! The TLS settings of a mock server.
 
 use std::{net::IpAddr, sync::Arc};
 
@@ -20,7 +20,7 @@ pub struct Tls {
     pub certificate: String,
     /// Its private key.
     pub key: String,
-    /// The certificates of the CAs whose clients are accepted.
+    /// The certificates of the CAs whose clients are accepted. Without any, clients need no certificate.
     pub client_cas: String,
 }
 
@@ -39,7 +39,11 @@ impl Tls {
         let certificates = |pem: &str| CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<Vec<_>, _>>();
         let (mut roots, provider) = (RootCertStore::empty(), Arc::new(aws_lc_rs::default_provider()));
         certificates(&self.client_cas)?.into_iter().try_for_each(|ca| roots.add(ca))?;
-        let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&provider)).build()?;
+        let verifier = if self.client_cas.is_empty() {
+            WebPkiClientVerifier::no_client_auth()
+        } else {
+            WebPkiClientVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&provider)).build()?
+        };
         let config =
             ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?.with_client_cert_verifier(verifier);
         Ok(config.with_single_cert(certificates(&self.certificate)?, PrivateKeyDer::from_pem_slice(self.key.as_bytes())?)?)

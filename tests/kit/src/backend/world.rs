@@ -1,6 +1,6 @@
 //! A pure model of Docker's networks, containers and volumes: maps a request to a response and an effect.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use serde_json::{Map, Value, json};
 
@@ -101,6 +101,8 @@ pub struct World {
     untold: Vec<Event>,
     /// The API address that every stack reports: the Docker Engine's, unless a test sets another.
     pub api_address: String,
+    /// The engine's IDs in its next responses. The last one stays.
+    pub engine_ids: VecDeque<String>,
 }
 
 impl World {
@@ -133,7 +135,11 @@ impl World {
     fn docker(&mut self, request @ Routed { verb, key, body, .. }: &Routed) -> (Answer, Effect) {
         let (label, no_container) = (|| request.filter("label").into_iter().next(), || nothing(404, "No such container"));
         match *verb {
-            "ping" | "version" | "info" => looked(engine(verb)),
+            "ping" => looked(json!("OK")),
+            "version" => {
+                looked(json!({"Version": "scripted", "ApiVersion": "1.44", "MinAPIVersion": "1.24", "Os": "linux", "Arch": "amd64"}))
+            }
+            "info" => looked(self.info()),
             "network.list" => looked(self.list_networks(label().as_deref())),
             "network.create" => self.make_network(body),
             "network.remove" => self.remove_network(key),
@@ -151,6 +157,14 @@ impl World {
                 None => nothing(501, "the scripted backend does not implement this part of the API"),
             },
         }
+    }
+
+    fn info(&mut self) -> Value {
+        let id = if self.engine_ids.len() > 1 { self.engine_ids.pop_front() } else { self.engine_ids.front().cloned() };
+        json!({
+            "ID": id.as_deref().unwrap_or("scripted"), "Name": "scripted", "ServerVersion": "scripted", "OperatingSystem": "scripted",
+            "NCPU": 2, "MemTotal": 1_u64 << 33,
+        })
     }
 
     /// Takes the pending container events.
@@ -344,17 +358,6 @@ impl World {
         self.untag(&gone.labels, &id);
         self.tell("destroy", &id, &gone.labels);
         done(204, Value::Null, Outcome::Removed, gone.name)
-    }
-}
-
-fn engine(word: &str) -> Value {
-    match word {
-        "ping" => json!("OK"),
-        "version" => json!({"Version": "scripted", "ApiVersion": "1.44", "MinAPIVersion": "1.24", "Os": "linux", "Arch": "amd64"}),
-        _ => json!({
-            "ID": "scripted", "Name": "scripted", "ServerVersion": "scripted", "OperatingSystem": "scripted", "NCPU": 2,
-            "MemTotal": 1_u64 << 33,
-        }),
     }
 }
 

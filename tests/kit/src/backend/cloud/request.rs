@@ -4,7 +4,7 @@ use hyper::{HeaderMap, http::request::Parts};
 use serde_json::Value;
 
 use super::{Service, text};
-use crate::backend::request::decoded;
+use crate::backend::request::{decoded, parameters};
 
 /// A request to the cloud.
 #[derive(Clone, Debug, PartialEq)]
@@ -28,16 +28,12 @@ impl CloudRequest {
         let mut segments = head.uri.path().split('/').filter(|segment| !segment.is_empty()).map(decoded);
         let (kind, version) = (segments.next()?, segments.next()?);
         let service = Service::ALL.into_iter().find(|service| service.kind() == kind && service.version() == version)?;
-        let pairs = head.uri.query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty());
         Some(Self {
             service,
             line: format!("{} {}", head.method, head.uri),
             project: matches!(service, Service::Heat | Service::Cinder).then(|| segments.next().unwrap_or_default()),
             path: segments.collect(),
-            query: pairs
-                .map(|pair| pair.split_once('=').unwrap_or((pair, "")))
-                .map(|(key, value)| (decoded(key), decoded(value)))
-                .collect(),
+            query: parameters(head.uri.query().unwrap_or_default()).collect(),
             headers: head.headers.clone(),
             body: serde_json::from_slice(body).unwrap_or_default(),
         })
