@@ -36,7 +36,11 @@ pub(crate) fn build(output: &str) -> Result<()> {
     cargo::release(&["build", "--release", "--locked", "--package", "jeroboam"])?
         .env("JEROBOAM_COMMIT", &commit.unwrap_or_default())
         .run()?;
-    let ((_directory, work), binary) = (files::temporary()?, target("release/jeroboam"));
+    pack(&target("release/jeroboam"), output)
+}
+
+pub(crate) fn pack(binary: &str, output: &str) -> Result<()> {
+    let (_directory, work) = files::temporary()?;
     // Symbols stay, so that backtraces and profiles name functions.
     cmd!("strip --strip-debug -o {work}/jeroboam {binary}").run()?;
     let build = Build::of(&format!("{work}/jeroboam"))?;

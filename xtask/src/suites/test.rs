@@ -62,13 +62,7 @@ pub(crate) fn full() -> Result<()> {
     steps.run("the web console in Chromium", || integrations::console(&["pages", "keystone"]))?;
     steps.run("metrics, alerts and traces", integrations::monitoring)?;
     simulations(&steps, 200)?;
-    // The chaos steps run the release build. It is copied, because `cargo install` moves its own out of the target directory.
-    let (release, dist) = (cache("jeroboam-release"), files::checkout("dist"));
-    files::remove(&release)?;
-    steps.run("packages", || package::build(&dist).and_then(|()| files::copy(&target("release/jeroboam"), &release)))?;
-    for method in ["deb", "image", "git"] {
-        steps.run(&format!("installation from {method}"), || installation::test(method, &dist))?;
-    }
+    let release = installations(&steps)?;
     for commit in ["a3c8d5e", "bbea2ef"] {
         let upgrade = || chaos(&release, &variables, &["upgrade", "--previous", &cargo::previous(commit)?]);
         steps.run(&format!("upgrade from {commit}, rollback, upgrade"), upgrade)?;
@@ -92,6 +86,22 @@ pub(crate) fn full() -> Result<()> {
     steps.run("tempest, OpenTofu and Horizon", || conformance::run(&[]))?;
     steps.run("import from Magnum", integrations::import_magnum)?;
     steps.summarize("test-full")
+}
+
+/// Returns the release build, which the chaos steps run.
+fn installations(steps: &Steps) -> Result<String> {
+    let (release, dist) = (cache(installation::RELEASE), files::checkout("dist"));
+    let install = |method| steps.run(&format!("installation from {method}"), || installation::test(method, &dist));
+    files::remove(&release)?;
+    install("git")?;
+    steps.run("packages", || {
+        // Without uncommitted changes, a second build would take a quarter of an hour to give the same program.
+        if files::exists(&release) && cmd!("git status --porcelain").read()?.is_empty() {
+            return package::pack(&release, &dist);
+        }
+        package::build(&dist).and_then(|()| files::copy(&target("release/jeroboam"), &release))
+    })?;
+    ["deb", "image"].into_iter().try_for_each(install).map(|()| release)
 }
 
 fn build_tests(steps: &Steps) -> Result<()> {

@@ -13,7 +13,10 @@ impl Method for Git {
     fn install(&self, _: &str) -> Result<()> {
         let (url, head, root) =
             (format!("file://{}", files::checkout("")), cmd!("git rev-parse HEAD").read()?, format!("{}/root", self.work));
-        cargo::release(&["install", "--locked", "--git", &url, "--rev", &head, "--root", &root, "jeroboam"])?.directory(&self.work).run()
+        cargo::release(&["install", "--locked", "--git", &url, "--rev", &head, "--root", &root, "jeroboam"])?
+            .directory(&self.work)
+            .run()?;
+        files::copy(&format!("{root}/bin/jeroboam"), &files::cache(super::RELEASE))
     }
 
     fn paths(&self, member: u64) -> (String, &'static str) {

@@ -18,6 +18,9 @@ use crate::{
     wait::{Cleanup, until},
 };
 
+/// The file in the cache in which the method `git` leaves its binary.
+pub(crate) const RELEASE: &str = "jeroboam-release";
+
 /// A way to install and to run members.
 trait Method: Sync {
     fn install(&self, dist: &str) -> Result<()>;
