@@ -76,10 +76,11 @@ impl Listener {
                     Ok(()) = async { is_open.wait_for(|open| !open).await.map(drop) } => {
                         drop(listener);
                         // A socket that is bound but does not listen refuses connections, and keeps the port.
-                        let socket = bind(address);
+                        let socket = rebind(address).await;
                         connections.shutdown().await;
                         is_open.wait_for(|open| *open).await.ok();
-                        let Ok(reopened) = socket.and_then(|socket| socket.listen(BACKLOG)) else { return };
+                        let reopened = socket.and_then(|socket| socket.listen(BACKLOG));
+                        let Ok(reopened) = reopened.inspect_err(|error| eprintln!("failed to reopen {address}: {error}")) else { return };
                         listener = reopened;
                     }
                 }
@@ -110,6 +111,17 @@ impl Listener {
         *self.tls.write().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(config));
         Ok(())
     }
+}
+
+/// A child that another thread has just forked keeps the closed socket listening until it executes its program.
+async fn rebind(address: SocketAddr) -> io::Result<TcpSocket> {
+    for _ in 0..1000 {
+        match bind(address) {
+            Err(error) if error.kind() == io::ErrorKind::AddrInUse => tokio::time::sleep(std::time::Duration::from_millis(10)).await,
+            result => return result,
+        }
+    }
+    bind(address)
 }
 
 fn bind(address: SocketAddr) -> io::Result<TcpSocket> {
