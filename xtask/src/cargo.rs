@@ -115,15 +115,19 @@ pub(crate) fn test_binaries(cargo: Command) -> Result<Vec<TestBinary>> {
     Ok(binaries)
 }
 
+/// Gives a commit's crates build products of their own: Cargo hashes the wrapper's path into their file names. Otherwise they would
+/// replace this checkout's, and `cargo install --git` would take any earlier ones for current.
+pub(crate) fn apart(cargo: Command, commit: &str) -> Result<Command> {
+    let wrapper = cache(&format!("releases/{commit}/rustc-{commit}"));
+    files::write_program(&wrapper, "#!/bin/sh\nexec \"$@\"\n")?;
+    Ok(cargo.env("RUSTC_WORKSPACE_WRAPPER", &wrapper))
+}
+
 /// Cargo in the sources of an earlier commit, with today's compiled dependencies.
 pub(crate) fn in_previous(commit: &str) -> Result<Command> {
     let directory = cache(&format!("releases/{commit}"));
-    // Cargo hashes the wrapper's path into the workspace's file names. Without one, a commit with today's version would replace today's build.
-    let wrapper = format!("{directory}/rustc-{commit}");
-    files::write_program(&wrapper, "#!/bin/sh\nexec \"$@\"\n")?;
-    let variables =
-        [("RUSTC_WORKSPACE_WRAPPER", wrapper), ("CARGO_BUILD_BUILD_DIR", target("")), ("CARGO_TARGET_DIR", format!("{directory}/target"))];
-    Ok(with_rocksdb()?.envs(&variables).directory(&format!("{directory}/source")))
+    let variables = [("CARGO_BUILD_BUILD_DIR", target("")), ("CARGO_TARGET_DIR", format!("{directory}/target"))];
+    Ok(apart(with_rocksdb()?, commit)?.envs(&variables).directory(&format!("{directory}/source")))
 }
 
 /// Builds `jeroboam` as it was at a commit, once, and returns its path.

@@ -1,6 +1,6 @@
 //! `cargo install` from a git URL; members are plain processes.
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 
 use super::{Method, expect};
 use crate::{cargo, command::Command, daemon::Daemon, files, services::docker::SOCKET};
@@ -13,9 +13,10 @@ impl Method for Git {
     fn install(&self, _: &str) -> Result<()> {
         let (url, head, root) =
             (format!("file://{}", files::checkout("")), cmd!("git rev-parse HEAD").read()?, format!("{}/root", self.work));
-        cargo::release(&["install", "--locked", "--git", &url, "--rev", &head, "--root", &root, "jeroboam"])?
-            .directory(&self.work)
-            .run()?;
+        let install = cargo::release(&["install", "--locked", "--git", &url, "--rev", &head, "--root", &root, "jeroboam"])?;
+        cargo::apart(install, &head)?.directory(&self.work).run()?;
+        let version = cmd!("{root}/bin/jeroboam --version").read()?;
+        ensure!(version.contains(&format!("({head:.7}")), "{version} was not built from {head}");
         files::copy(&format!("{root}/bin/jeroboam"), &files::cache(super::RELEASE))
     }
 
