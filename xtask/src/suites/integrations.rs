@@ -106,6 +106,7 @@ pub(crate) fn openstack(arguments: &[&str]) -> Result<()> {
         .run()?;
     drop(cloud);
 
+    require_test_cloud()?;
     let (previous, mut _cloud) = (cargo::previous("a3c8d5e")?, Cleanup::default());
     steps.run("a cloud whose servers boot", || test_cloud_up().map(|started| _cloud = started))?;
     steps.run("the test cloud's own checks", || on_test_cloud(&["in", "python", "scripts/machines/check.py"]))?;
@@ -125,11 +126,14 @@ fn on_test_cloud(arguments: &[&str]) -> Result<()> {
     cmd!("{xtask} machines {arguments...}").directory(&checkout("")).privileged().limit(6 * 3600).run()
 }
 
+/// Skips the task if the nodes' programs cannot be installed.
+fn require_test_cloud() -> Result<()> {
+    if install::conda_installer().is_none() { machines::programs::tools().map(drop) } else { Ok(()) }
+}
+
 /// Starts an empty test cloud with three members.
 fn test_cloud_up() -> Result<Cleanup<'static>> {
-    if install::conda_installer().is_none() {
-        machines::programs::tools()?;
-    }
+    require_test_cloud()?;
     on_test_cloud(&["down"])?;
     let cleanup = Cleanup::new(|| on_test_cloud(&["down"]));
     on_test_cloud(&["up"])?;
