@@ -21,6 +21,8 @@ struct Tally {
     skips: BTreeMap<String, usize>,
     failed: Vec<String>,
     keep_going: bool,
+    /// Parts of step names, each with whether a step has matched it. Empty means all steps.
+    selection: BTreeMap<String, bool>,
 }
 
 impl Steps {
@@ -37,12 +39,20 @@ impl Steps {
         self.tally().keep_going = true;
     }
 
+    /// From now on only the steps whose names contain one of these texts run. Without any, all do.
+    pub(crate) fn select(&self, texts: &[&str]) {
+        self.tally().selection = texts.iter().map(|text| ((*text).to_owned(), false)).collect();
+    }
+
     /// Runs a step for which a skip is a failure.
     pub(crate) fn require(&self, name: &str, work: impl FnOnce() -> Result<()>) -> Result<()> {
         self.run(name, || work().map_err(|error| anyhow!("{error:#}")))
     }
 
     pub(crate) fn run(&self, name: &str, work: impl FnOnce() -> Result<()>) -> Result<()> {
+        if !self.tally().selects(name) {
+            return Ok(());
+        }
         let (path, began) = (format!("{}/{}.log", self.logs, name.replace(' ', "-")), Instant::now());
         files::write(&path, "")?;
         let verbose = files::variable("VERBOSE").is_some();
@@ -84,6 +94,9 @@ impl Steps {
         if !tally.failed.is_empty() {
             bail!("FAILED: {}", tally.failed.join("; "));
         }
+        if let Some((text, _)) = tally.selection.iter().find(|(_, matched)| !**matched) {
+            bail!("no step's name contains {text:?}");
+        }
         println!("{} passed, 0 failed, {} skipped", tally.passed, tally.skips.values().sum::<usize>());
         println!("{suite}: PASS ({} s)", self.began.elapsed().as_secs());
         Ok(())
@@ -91,6 +104,16 @@ impl Steps {
 }
 
 impl Tally {
+    /// A step that is left out counts as skipped.
+    fn selects(&mut self, name: &str) -> bool {
+        let matches = self.selection.iter_mut().filter(|(text, _)| name.contains(*text)).map(|(_, matched)| *matched = true).count();
+        if matches == 0 && !self.selection.is_empty() {
+            self.count("SKIPPED: the step was not selected");
+            return false;
+        }
+        true
+    }
+
     /// Adds a step's tests and skips, and returns the number of its skips.
     fn count(&mut self, log: &str) -> usize {
         let passed: usize =
@@ -173,6 +196,17 @@ mod tests {
         steps.keep_going();
         steps.run("broken", || cmd!("false").run()).unwrap();
         assert_eq!(steps.summarize("suite").unwrap_err().to_string(), "FAILED: broken");
+    }
+
+    #[test]
+    fn other_steps_than_the_selected_are_skipped_and_a_selection_must_match() {
+        let (_directory, steps) = steps();
+        steps.select(&["upgrade", "pakages"]);
+        assert!(steps.run("upgrade from a3c8d5e", || bail!("it ran")).is_err());
+        steps.run("packages", || bail!("it ran")).unwrap();
+        assert_eq!(steps.tally().skips.len(), 1);
+        steps.tally().failed.clear();
+        assert_eq!(steps.summarize("suite").unwrap_err().to_string(), "no step's name contains \"pakages\"");
     }
 
     #[test]

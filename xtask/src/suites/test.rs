@@ -48,10 +48,11 @@ pub(crate) fn test() -> Result<()> {
     steps.summarize("test")
 }
 
-pub(crate) fn full() -> Result<()> {
+pub(crate) fn full(selection: &[&str]) -> Result<()> {
     let steps = Steps::new();
     let (_keystone, mut variables) = lint_and_build(&steps)?;
     steps.keep_going();
+    steps.select(selection);
     steps.run("planted bugs", || planted(&[]))?;
     steps.run("a member with fault points", cargo::build_faulty)?;
     steps.run("the developers' manual", docs::rustdoc)?;
@@ -85,18 +86,19 @@ pub(crate) fn full() -> Result<()> {
     })?;
     steps.run("tempest, OpenTofu and Horizon", || conformance::run(&[]))?;
     steps.run("import from Magnum", integrations::import_magnum)?;
-    steps.summarize("test-full")
+    steps.summarize(if selection.is_empty() { "test-full" } else { "a part of test-full" })
 }
 
 /// Returns the release build, which the chaos steps run.
 fn installations(steps: &Steps) -> Result<String> {
     let (release, dist) = (cache(installation::RELEASE), files::checkout("dist"));
     let install = |method| steps.run(&format!("installation from {method}"), || installation::test(method, &dist));
-    files::remove(&release)?;
-    install("git")?;
+    // A selection of later steps uses the last run's binary.
+    steps.run("installation from git", || files::remove(&release).and_then(|()| installation::test("git", &dist)))?;
     steps.run("packages", || {
         // Without uncommitted changes, a second build would take a quarter of an hour to give the same program.
-        if files::exists(&release) && cmd!("git status --porcelain").read()?.is_empty() {
+        let head = format!("({:.7}", cmd!("git rev-parse HEAD").read()?);
+        if cmd!("{release} --version").read().is_ok_and(|line| line.contains(&head)) && cmd!("git status --porcelain").read()?.is_empty() {
             return package::pack(&release, &dist);
         }
         package::build(&dist).and_then(|()| files::copy(&target("release/jeroboam"), &release))
