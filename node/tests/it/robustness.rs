@@ -68,9 +68,13 @@ fn a_checksum_mismatch_stops_a_running_member() {
     const MARKER: &str = "this-label-will-be-damaged";
     let directory = tempfile::tempdir().unwrap();
     let mut member = with_tenant(directory.path());
-    assert!(create_template(&member, MARKER).0.contains("201"));
-    // The snapshot flushes the state into a table file, of which no block is cached yet.
+    // The templates fill blocks of their own. A block that they share with other rows may be cached, intact, by any read.
+    for _ in 0..100 {
+        assert!(create_template(&member, &MARKER.repeat(8)).0.contains("201"));
+    }
+    // The snapshot flushes the state into a table file.
     said(&member.ask(&["snapshot"]));
+    assert!(send(&member.address, "GET", "/v1/bays", "").0.contains("200"));
     let files = std::fs::read_dir(member.data.join("state-000001")).unwrap().map(|entry| entry.unwrap().path());
     let mut damaged = 0;
     for path in files.filter(|path| path.extension().is_some_and(|extension| extension == "sst")) {
