@@ -4,13 +4,11 @@
 //! of creates. It uses only processes, REST, the `jeroboam` commands and the Docker CLI. The last line is `demo: PASS …` (exit status 0),
 //! or `demo: FAIL …` with the failure and the location of the members' logs.
 //!
-//! Start reading at `chapters`, which uses `console` (output), `members` (processes), `rest` (requests), `stream` (the creates) and
-//! `docker`.
+//! Start reading at `chapters`, which uses `console` (output), `rest` (requests), `stream` (the creates) and `docker`.
 
 mod chapters;
 mod console;
 mod docker;
-mod members;
 mod rest;
 mod stream;
 
@@ -20,8 +18,7 @@ use std::{
     time::Instant,
 };
 
-/// An error message that ends the run.
-pub(crate) type Failure = String;
+use anyhow::{Result, anyhow};
 
 #[tokio::main(worker_threads = 2)]
 async fn main() -> ExitCode {
@@ -44,11 +41,11 @@ async fn main() -> ExitCode {
 }
 
 /// Runs all chapters, and removes the demo's members and containers whatever the result.
-async fn tell(directory: &Path) -> Result<String, Failure> {
+async fn tell(directory: &Path) -> Result<String> {
     let mut demo = chapters::Demo::new(directory).await?;
     let told = tokio::select! {
         told = chapters::tell(&mut demo) => told,
-        _ = tokio::signal::ctrl_c() => Err("interrupted".to_owned()),
+        _ = tokio::signal::ctrl_c() => Err(anyhow!("interrupted")),
     };
     if told.is_err() {
         let bays: Vec<String> = demo.bay.take().into_iter().chain(std::mem::take(&mut demo.others)).collect();

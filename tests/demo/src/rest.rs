@@ -2,13 +2,15 @@
 
 use std::time::Duration;
 
+use anyhow::{Result, anyhow, ensure};
 use reqwest::{Client, Method};
 use serde_json::Value;
 
-use crate::Failure;
-
-/// The demo's token, see the token file in `members`.
+/// The demo's static token.
 pub(crate) const TOKEN: &str = "demo-token";
+
+/// Time limit for a request that changes something.
+pub(crate) const ACT: Duration = Duration::from_secs(60);
 
 /// A client of all members.
 #[derive(Clone)]
@@ -34,14 +36,14 @@ pub(crate) struct RestRequest<'a> {
 }
 
 impl Rest {
-    pub(crate) fn new() -> Result<Self, Failure> {
+    pub(crate) fn new() -> Result<Self> {
         let builder = Client::builder().no_proxy().connect_timeout(Duration::from_secs(1)).pool_idle_timeout(Duration::from_secs(5));
-        Ok(Self { client: builder.build().map_err(|error| format!("failed to build the HTTP client: {error}"))? })
+        Ok(Self { client: builder.build().map_err(|error| anyhow!("failed to build the HTTP client: {error}"))? })
     }
 
     /// Sends a request to one member and waits up to `limit` for the response.
-    pub(crate) async fn ask(&self, address: &str, ask: &RestRequest<'_>, limit: Duration) -> Result<Answer, Failure> {
-        let failed = |error: &dyn std::fmt::Display| format!("{} {} at {address}: {error}", ask.method, ask.path);
+    pub(crate) async fn ask(&self, address: &str, ask: &RestRequest<'_>, limit: Duration) -> Result<Answer> {
+        let failed = |error: &dyn std::fmt::Display| anyhow!("{} {} at {address}: {error}", ask.method, ask.path);
         let method: Method = ask.method.parse().map_err(|error| failed(&error))?;
         let mut request = self.client.request(method, format!("http://{address}{}", ask.path)).header("x-auth-token", TOKEN).timeout(limit);
         if let Some(key) = ask.key {
@@ -56,21 +58,24 @@ impl Rest {
     }
 
     /// Like [`Self::ask`], but fails unless the status is 2xx.
-    pub(crate) async fn expect(&self, address: &str, ask: &RestRequest<'_>, limit: Duration) -> Result<Value, Failure> {
-        let answer = self.ask(address, ask, limit).await?;
-        if (200..300).contains(&answer.status) {
-            return Ok(answer.body);
-        }
-        Err(format!("{} {} at {address} returned {}: {}", ask.method, ask.path, answer.status, answer.body))
+    pub(crate) async fn expect(&self, address: &str, ask: &RestRequest<'_>, limit: Duration) -> Result<Value> {
+        let Answer { status, body } = self.ask(address, ask, limit).await?;
+        ensure!((200..300).contains(&status), "{} {} at {address} returned {status}: {body}", ask.method, ask.path);
+        Ok(body)
     }
 
     /// Sends a GET request.
-    pub(crate) async fn get(&self, address: &str, path: &str) -> Result<Value, Failure> {
+    pub(crate) async fn get(&self, address: &str, path: &str) -> Result<Value> {
         self.expect(address, &RestRequest { method: "GET", path, ..RestRequest::default() }, Duration::from_secs(10)).await
+    }
+
+    /// Sends a change without a body.
+    pub(crate) async fn call(&self, address: &str, method: &str, path: &str) -> Result<Value> {
+        self.expect(address, &RestRequest { method, path, ..RestRequest::default() }, ACT).await
     }
 }
 
 /// Returns a string field of a response.
-pub(crate) fn text<'a>(body: &'a Value, field: &str) -> Result<&'a str, Failure> {
-    body.get(field).and_then(Value::as_str).ok_or_else(|| format!("no {field} in {body}"))
+pub(crate) fn text<'a>(body: &'a Value, field: &str) -> Result<&'a str> {
+    body.get(field).and_then(Value::as_str).ok_or_else(|| anyhow!("no {field} in {body}"))
 }

@@ -8,16 +8,14 @@ use std::{
     time::{Duration, Instant},
 };
 
+use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::json;
 use tokio::{
     task::JoinSet,
     time::{MissedTickBehavior, interval, sleep},
 };
 
-use crate::{
-    Failure,
-    rest::{Rest, RestRequest, text},
-};
+use crate::rest::{Rest, RestRequest, text};
 
 /// Clients at once, and how often each begins a create: 200 per second in all.
 const CLIENTS: u64 = 8;
@@ -43,7 +41,7 @@ pub(crate) struct Created {
 /// Clients at work.
 pub(crate) struct Stream {
     shared: Arc<Shared>,
-    clients: JoinSet<Result<(), Failure>>,
+    clients: JoinSet<Result<()>>,
 }
 
 struct Shared {
@@ -72,16 +70,16 @@ impl Stream {
     }
 
     /// Lets every client end its wish and returns all that was acknowledged. A wish that failed is a failure.
-    pub(crate) async fn stop(mut self) -> Result<Vec<Created>, Failure> {
+    pub(crate) async fn stop(mut self) -> Result<Vec<Created>> {
         self.shared.stop.store(true, Ordering::Relaxed);
         while let Some(ended) = self.clients.join_next().await {
-            ended.map_err(|error| error.to_string())??;
+            ended??;
         }
         Ok(self.made())
     }
 }
 
-async fn run(shared: Arc<Shared>, client: u64) -> Result<(), Failure> {
+async fn run(shared: Arc<Shared>, client: u64) -> Result<()> {
     let mut pace = interval(PACE);
     pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
     while !shared.stop.load(Ordering::Relaxed) {
@@ -95,7 +93,7 @@ async fn run(shared: Arc<Shared>, client: u64) -> Result<(), Failure> {
     Ok(())
 }
 
-async fn spec(shared: &Shared, client: u64, number: u64) -> Result<Created, Failure> {
+async fn spec(shared: &Shared, client: u64, number: u64) -> Result<Created> {
     let name = format!("stream-{number}");
     let key = format!("demo-{}-{number}", std::process::id());
     let body = json!({"name": name, "coe": "swarm", "image_id": "jeroboam/busybox:1", "keypair_id": "demo", "labels": {"number": number.to_string()}});
@@ -104,7 +102,7 @@ async fn spec(shared: &Shared, client: u64, number: u64) -> Result<Created, Fail
     let mut member = usize::try_from((client + number) % 3).unwrap_or(0);
     loop {
         attempts += 1;
-        let address = shared.members.get(member % shared.members.len()).ok_or("no members")?;
+        let address = shared.members.get(member % shared.members.len()).context("no members")?;
         let ask = RestRequest { method: "POST", path: "/v1/baymodels", body: Some(&body), key: Some(&key) };
         let why = match shared.rest.ask(address, &ask, ATTEMPT).await {
             Ok(answer) if answer.status == 201 => {
@@ -112,14 +110,12 @@ async fn spec(shared: &Shared, client: u64, number: u64) -> Result<Created, Fail
                 return Ok(Created { name, uuid, asked, acknowledged: Instant::now(), attempts });
             }
             Ok(answer) if answer.status < 500 && answer.status != 429 => {
-                return Err(format!("a create returned {}: {}", answer.status, answer.body));
+                bail!("a create returned {}: {}", answer.status, answer.body);
             }
             Ok(answer) => answer.body.to_string(),
-            Err(error) => error,
+            Err(error) => error.to_string(),
         };
-        if asked.elapsed() > DEADLINE {
-            return Err(format!("no member accepted a create within {DEADLINE:?}; last response: {why}"));
-        }
+        ensure!(asked.elapsed() <= DEADLINE, "no member accepted a create within {DEADLINE:?}; last response: {why}");
         member += 1;
         sleep(Duration::from_millis(10)).await;
     }

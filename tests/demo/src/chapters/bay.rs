@@ -2,14 +2,14 @@
 
 use std::time::{Duration, Instant};
 
+use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::{Value, json};
 
 use super::{Demo, owner, until};
 use crate::{
-    Failure,
     console::{chapter, line, quote, took},
     docker,
-    rest::{RestRequest, text},
+    rest::{ACT, RestRequest, text},
 };
 
 /// Time limit for creating a bay. That is quick on an existing engine, unless the engine is under load.
@@ -18,20 +18,17 @@ const BAY: Duration = Duration::from_secs(60);
 /// The number of additional bays.
 const OTHERS: usize = 5;
 
-/// A call that acts on a container.
-const ACT: Duration = Duration::from_secs(60);
-
 /// The container's command, which prints a line every second.
 const COMMAND: &str = "sh -c 'n=0; while true; do n=$((n+1)); echo \"line $n from $(hostname)\"; sleep 1; done'";
 
 /// Sends a POST request.
-async fn post(demo: &mut Demo, path: &str, body: Value) -> Result<Value, Failure> {
+async fn post(demo: &mut Demo, path: &str, body: Value) -> Result<Value> {
     let address = demo.any()?;
     line(&format!("POST {path} {body}"));
     demo.rest.expect(&address, &RestRequest { method: "POST", path, body: Some(&body), ..RestRequest::default() }, ACT).await
 }
 
-pub(super) async fn make(demo: &mut Demo) -> Result<(), Failure> {
+pub(super) async fn make(demo: &mut Demo) -> Result<()> {
     chapter("2. A bay on the local Docker Engine");
     let started = Instant::now();
     let model =
@@ -52,10 +49,8 @@ pub(super) async fn make(demo: &mut Demo) -> Result<(), Failure> {
         (!seen.ends_with("IN_PROGRESS")).then_some(answer)
     })
     .await?;
-    if seen != "CREATE_COMPLETE" {
-        return Err(format!("the bay is {seen}: {}", done.get("status_reason").unwrap_or(&Value::Null)));
-    }
-    let (member, epoch) = owner(&rest, &address, &bay).await.ok_or("the bay has no owner")?;
+    ensure!(seen == "CREATE_COMPLETE", "the bay is {seen}: {}", done.get("status_reason").unwrap_or(&Value::Null));
+    let (member, epoch) = owner(&rest, &address, &bay).await.context("the bay has no owner")?;
     line(&format!("member {member} owns it in epoch {epoch}; its engine listens at {}", done.get("api_address").unwrap_or(&Value::Null)));
     for network in docker::networks(&bay).await? {
         line(&format!("docker network ls: {network}"));
@@ -64,7 +59,7 @@ pub(super) async fn make(demo: &mut Demo) -> Result<(), Failure> {
 }
 
 /// Creates more bays, which the leader distributes over the members.
-async fn share_out(demo: &mut Demo, model: &str) -> Result<(), Failure> {
+async fn share_out(demo: &mut Demo, model: &str) -> Result<()> {
     let started = Instant::now();
     for number in 1..=OTHERS {
         let spec = json!({"name": format!("crew-{number}"), "baymodel_id": model, "node_count": 1});
@@ -84,7 +79,7 @@ async fn share_out(demo: &mut Demo, model: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-pub(super) async fn run_container(demo: &mut Demo) -> Result<(), Failure> {
+pub(super) async fn run_container(demo: &mut Demo) -> Result<()> {
     chapter("3. A container in the bay");
     let started = Instant::now();
     let bay = demo.bay()?;
@@ -93,7 +88,7 @@ pub(super) async fn run_container(demo: &mut Demo) -> Result<(), Failure> {
     demo.container = text(&container, "uuid")?.to_owned();
     took("created, not started", started.elapsed());
     let (rest, address, path) = (demo.rest.clone(), demo.any()?, format!("/v1/containers/{}", demo.container));
-    rest.expect(&address, &RestRequest { method: "PUT", path: &format!("{path}/start"), ..RestRequest::default() }, ACT).await?;
+    rest.call(&address, "PUT", &format!("{path}/start")).await?;
     took("started", started.elapsed());
     let logs = until(Duration::from_secs(20), "two lines in the container's log", async || {
         let answer = rest.get(&address, &format!("{path}/logs")).await.ok()?;
@@ -106,13 +101,12 @@ pub(super) async fn run_container(demo: &mut Demo) -> Result<(), Failure> {
     line(&format!("PUT {path}/execute?command=uname+-a"));
     quote(&execute(&rest, &address, &path, "uname+-a").await?);
     let all = docker::containers(&bay).await?;
-    let [one] = all.as_slice() else { return Err(format!("Docker lists {} containers of the bay, expected 1", all.len())) };
+    let [one] = all.as_slice() else { bail!("Docker lists {} containers of the bay, expected 1", all.len()) };
     line(&format!("docker ps -a: {} ({})", one.chars().take(12).collect::<String>(), docker::process_info(one).await?));
     Ok(())
 }
 
 /// Runs a command in the container through a member.
-pub(super) async fn execute(rest: &crate::rest::Rest, address: &str, path: &str, command: &str) -> Result<String, Failure> {
-    let ask = RestRequest { method: "PUT", path: &format!("{path}/execute?command={command}"), ..RestRequest::default() };
-    Ok(text(&rest.expect(address, &ask, ACT).await?, "output")?.to_owned())
+pub(super) async fn execute(rest: &crate::rest::Rest, address: &str, path: &str, command: &str) -> Result<String> {
+    Ok(text(&rest.call(address, "PUT", &format!("{path}/execute?command={command}")).await?, "output")?.to_owned())
 }

@@ -2,14 +2,15 @@
 
 use std::time::{Duration, Instant};
 
+use anyhow::{Context as _, Result, ensure};
+use testkit::group::Settings;
 use tokio::time::{sleep, timeout};
 
 use super::{Demo, bay, leader, owner, until};
 use crate::{
-    Failure,
     console::{chapter, line, moment, span},
     docker,
-    rest::{Rest, RestRequest},
+    rest::Rest,
     stream::Stream,
 };
 
@@ -21,23 +22,24 @@ const AFTER: Duration = Duration::from_secs(1);
 const MOVE: Duration = Duration::from_secs(20);
 
 /// Returns how long it took from the kill to the first acknowledged write that was asked for after it.
-pub(super) async fn kill_the_leader(demo: &mut Demo) -> Result<Duration, Failure> {
+pub(super) async fn kill_the_leader(demo: &mut Demo) -> Result<Duration> {
     chapter("4. The leader is killed in the middle of a stream of creates");
     let victim = line_up(demo).await?;
     let (rest, bay) = (demo.rest.clone(), demo.bay()?);
-    let container = docker::containers(&bay).await?.first().cloned().ok_or("Docker lists no container of the bay")?;
+    let container = docker::containers(&bay).await?.first().cloned().context("Docker lists no container of the bay")?;
     let before = docker::process_info(&container).await?;
-    let survivors = demo.members.addresses_without(victim);
+    let mut survivors = demo.addresses();
+    survivors.remove(victim - 1);
     let survivor = (1..=3).find(|number| *number != victim).unwrap_or(1);
     super::show_map(demo, survivor).await?;
-    let stream = Stream::start(&rest, demo.members.addresses());
+    let stream = Stream::start(&rest, demo.addresses());
     sleep(BEFORE).await;
     line(&format!(
         "{} creates acknowledged so far, 200 per second through all members; kill -9 of member {victim} now",
         stream.made().len()
     ));
     let killed = Instant::now();
-    demo.members.kill(victim).await?;
+    demo.members.program(victim)?.kill().await?;
     moment(Duration::ZERO, &format!("member {victim} is dead"));
     let after = Failover { rest: &rest, survivors: &survivors, victim, killed };
     let path = format!("/v1/containers/{}", demo.container);
@@ -54,9 +56,7 @@ pub(super) async fn kill_the_leader(demo: &mut Demo) -> Result<Duration, Failure
         made.len()
     ));
     let process_info = docker::process_info(&container).await?;
-    if before != process_info {
-        return Err(format!("the container was disturbed: before the kill {before}, now {process_info}"));
-    }
+    ensure!(before == process_info, "the container was disturbed: before the kill {before}, now {process_info}");
     line(&format!("the container kept running: {process_info}"));
     demo.made = made;
     line(&format!("ownership now, according to member {survivor}:"));
@@ -65,12 +65,13 @@ pub(super) async fn kill_the_leader(demo: &mut Demo) -> Result<Duration, Failure
     Ok(first)
 }
 
-async fn bring_back(demo: &mut Demo, victim: u64) -> Result<(), Failure> {
-    let rest = demo.rest.clone();
-    let again = demo.members.start_again(victim).await?;
-    line(&format!("member {victim} restarted on its data directory and was ready after {}", span(again)));
+async fn bring_back(demo: &mut Demo, victim: usize) -> Result<()> {
+    let (rest, started) = (demo.rest.clone(), Instant::now());
+    demo.members.spawn(victim, &Settings::new())?;
+    demo.members.ready(victim).await?;
+    line(&format!("member {victim} restarted on its data directory and was ready after {}", span(started.elapsed())));
     let back = Instant::now();
-    let (addresses, own) = (demo.members.addresses(), demo.members.get(victim)?.address.clone());
+    let (addresses, own) = (demo.addresses(), demo.members.member(victim)?.address.clone());
     let goal = super::furthest(&rest, &addresses).await;
     let caught_up = async || (super::applied(&rest, &own).await? >= goal).then_some(());
     until(Duration::from_secs(30), "the restarted member to catch up", caught_up).await?;
@@ -79,13 +80,13 @@ async fn bring_back(demo: &mut Demo, victim: u64) -> Result<(), Failure> {
 }
 
 /// Transfers leadership to the bay's owner, so that one kill hits both roles.
-async fn line_up(demo: &mut Demo) -> Result<u64, Failure> {
+async fn line_up(demo: &mut Demo) -> Result<usize> {
     let (rest, bay, any) = (demo.rest.clone(), demo.bay()?, demo.any()?);
-    let (victim, _) = owner(&rest, &any, &bay).await.ok_or("the bay has no owner")?;
-    let addresses = demo.members.addresses();
+    let (victim, _) = owner(&rest, &any, &bay).await.context("the bay has no owner")?;
+    let addresses = demo.addresses();
     let leading = until(Duration::from_secs(10), "a leader", async || leader(&rest, &addresses).await).await?;
     if leading != victim {
-        demo.members.on(leading, &["member", "transfer-leader", &victim.to_string()]).await?;
+        demo.members.command(leading, &["member", "transfer-leader", &victim.to_string()]).await?;
         until(Duration::from_secs(10), "the leadership transfer", async || (leader(&rest, &addresses).await == Some(victim)).then_some(()))
             .await?;
         line(&format!("member {leading} transfers leadership to member {victim}, the bay's owner, so that one kill hits both roles"));
@@ -99,19 +100,19 @@ async fn line_up(demo: &mut Demo) -> Result<u64, Failure> {
 struct Failover<'a> {
     rest: &'a Rest,
     survivors: &'a [String],
-    victim: u64,
+    victim: usize,
     killed: Instant,
 }
 
 impl Failover<'_> {
-    async fn leader(&self) -> Result<(), Failure> {
+    async fn leader(&self) -> Result<()> {
         let look = async || leader(self.rest, self.survivors).await.filter(|leader| *leader != self.victim);
         let leader = until(MOVE, "a new leader", look).await?;
         moment(self.killed.elapsed(), &format!("member {leader} is the leader"));
         Ok(())
     }
 
-    async fn write(&self, stream: &Stream) -> Result<Duration, Failure> {
+    async fn write(&self, stream: &Stream) -> Result<Duration> {
         let look = async || {
             let made = stream.made();
             made.iter().filter(|one| one.asked >= self.killed).map(|one| one.acknowledged).min()
@@ -121,7 +122,7 @@ impl Failover<'_> {
         Ok(first)
     }
 
-    async fn owner(&self, bay: &str) -> Result<(), Failure> {
+    async fn owner(&self, bay: &str) -> Result<()> {
         let look = async || {
             for address in self.survivors {
                 if let Some(found) = owner(self.rest, address, bay).await.filter(|(member, _)| *member != self.victim) {
@@ -136,7 +137,7 @@ impl Failover<'_> {
         Ok(())
     }
 
-    async fn execute(&self, path: &str) -> Result<(), Failure> {
+    async fn execute(&self, path: &str) -> Result<()> {
         let answered = async {
             loop {
                 for address in self.survivors {
@@ -147,13 +148,8 @@ impl Failover<'_> {
                 sleep(Duration::from_millis(20)).await;
             }
         };
-        timeout(MOVE, answered).await.map_err(|_| "execute in the container failed through all surviving members")?;
+        timeout(MOVE, answered).await.context("execute in the container failed through all surviving members")?;
         moment(self.killed.elapsed(), "execute in the container succeeds through its new owner");
         Ok(())
     }
-}
-
-/// Sends a request and discards the response body.
-pub(super) async fn call(rest: &Rest, address: &str, method: &str, path: &str) -> Result<(), Failure> {
-    rest.expect(address, &RestRequest { method, path, ..RestRequest::default() }, Duration::from_secs(60)).await.map(drop)
 }

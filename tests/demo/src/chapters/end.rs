@@ -2,23 +2,24 @@
 
 use std::time::{Duration, Instant};
 
-use super::{Demo, death::call, until};
+use anyhow::{Result, anyhow, ensure};
+
+use super::{Demo, until};
 use crate::{
-    Failure,
     console::{chapter, line, took},
     docker,
     rest::RestRequest,
 };
 
-pub(super) async fn clean_up(demo: &mut Demo) -> Result<(), Failure> {
+pub(super) async fn clean_up(demo: &mut Demo) -> Result<()> {
     chapter("7. Cleaning up");
     let (rest, address, bay) = (demo.rest.clone(), demo.any()?, demo.bay()?);
     let started = Instant::now();
-    call(&rest, &address, "DELETE", &format!("/v1/containers/{}", demo.container)).await?;
+    rest.call(&address, "DELETE", &format!("/v1/containers/{}", demo.container)).await?;
     took("container deleted", started.elapsed());
     let bays: Vec<String> = demo.others.iter().cloned().chain([bay]).collect();
     for bay in &bays {
-        call(&rest, &address, "DELETE", &format!("/v1/bays/{bay}")).await?;
+        rest.call(&address, "DELETE", &format!("/v1/bays/{bay}")).await?;
     }
     for bay in &bays {
         let path = format!("/v1/bays/{bay}");
@@ -28,16 +29,15 @@ pub(super) async fn clean_up(demo: &mut Demo) -> Result<(), Failure> {
             (answer.status == 404).then_some(())
         })
         .await?;
-        let (containers, networks) = (docker::containers(bay).await?, docker::networks(bay).await?);
-        if !containers.is_empty() || !networks.is_empty() {
-            return Err(format!("Docker still lists {} containers and {} networks of bay {bay}", containers.len(), networks.len()));
-        }
+        let (containers, networks) = (docker::containers(bay).await?.len(), docker::networks(bay).await?.len());
+        ensure!(containers + networks == 0, "Docker still lists {containers} containers and {networks} networks of bay {bay}");
     }
     took("all bays deleted", started.elapsed());
     demo.bay = None;
     demo.others.clear();
     line("Docker lists no container or network of the bays");
-    let stopped = demo.members.stop().await?;
-    took("all members stopped", stopped);
-    demo.members.remove_directory()
+    let started = Instant::now();
+    demo.members.stop().await?;
+    took("all members stopped", started.elapsed());
+    std::fs::remove_dir_all(&demo.directory).map_err(|error| anyhow!("{}: {error}", demo.directory.display()))
 }

@@ -6,23 +6,29 @@ mod end;
 mod events;
 mod proof;
 
-use std::{path::Path, time::Duration};
+use std::{
+    path::{Path, PathBuf},
+    time::{Duration, Instant},
+};
 
+use anyhow::{Context as _, Result};
 use serde_json::Value;
-use testkit::Wait;
+use testkit::{Group, Wait, group::Token};
 
 use crate::{
-    Failure,
     console::{chapter, line, quote, took},
-    members::Members,
-    rest::{Rest, text},
+    rest::{Rest, TOKEN},
     stream::Created,
 };
 
-/// The state that the chapters share.
+/// REST ports; the peer ports are one higher. Not those of `make up`, so that both can run.
+const PORTS: [u16; 3] = [9551, 9561, 9571];
+
+/// The state that the chapters share. Dropping it kills the members.
 pub(crate) struct Demo {
     rest: Rest,
-    members: Members,
+    members: Group,
+    directory: PathBuf,
     /// The bay, as long as it is there.
     pub(crate) bay: Option<String>,
     /// More bays, so that there is something to share out.
@@ -33,22 +39,30 @@ pub(crate) struct Demo {
 
 impl Demo {
     /// Prepares the members without starting them.
-    pub(crate) async fn new(directory: &Path) -> Result<Self, Failure> {
-        let (rest, members) = (Rest::new()?, Members::prepare(directory).await?);
-        Ok(Self { rest, members, bay: None, others: Vec::new(), container: String::new(), made: Vec::new() })
+    pub(crate) async fn new(directory: &Path) -> Result<Self> {
+        let binary = std::env::current_exe()?.with_file_name("jeroboam");
+        let builder = Group::builder(&binary, directory).token(Token::new(TOKEN, "demo", "alice", "admin"));
+        let members = PORTS.into_iter().fold(builder, |builder, port| builder.member_at("127.0.0.1", port)).build().await?;
+        let (rest, directory) = (Rest::new()?, directory.to_owned());
+        Ok(Self { rest, members, directory, bay: None, others: Vec::new(), container: String::new(), made: Vec::new() })
     }
 
-    fn bay(&self) -> Result<String, Failure> {
-        self.bay.clone().ok_or_else(|| "there is no bay yet".to_owned())
+    fn bay(&self) -> Result<String> {
+        self.bay.clone().context("there is no bay yet")
     }
 
-    fn any(&self) -> Result<String, Failure> {
-        Ok(self.members.get(1)?.address.clone())
+    fn any(&self) -> Result<String> {
+        Ok(self.members.member(1)?.address.clone())
+    }
+
+    /// Returns the REST addresses of all members.
+    fn addresses(&self) -> Vec<String> {
+        self.members.members().iter().map(|member| member.address.clone()).collect()
     }
 }
 
 /// Runs all chapters and returns the summary for the last line.
-pub(crate) async fn tell(demo: &mut Demo) -> Result<String, Failure> {
+pub(crate) async fn tell(demo: &mut Demo) -> Result<String> {
     members(demo).await?;
     bay::make(demo).await?;
     bay::run_container(demo).await?;
@@ -63,14 +77,15 @@ pub(crate) async fn tell(demo: &mut Demo) -> Result<String, Failure> {
     ))
 }
 
-async fn members(demo: &mut Demo) -> Result<(), Failure> {
+async fn members(demo: &mut Demo) -> Result<()> {
     chapter("1. Three members");
 
     line("created a peer CA and three certificates: members communicate over mutual TLS");
     for number in 1..=3 {
-        let time = demo.members.add(number).await?;
+        let started = Instant::now();
+        demo.members.add(number).await?;
         let how = if number == 1 { "bootstraps the Raft group" } else { "joins with a token, copies the state and becomes a voter" };
-        took(&format!("member {number} {how}"), time);
+        took(&format!("member {number} {how}"), started.elapsed());
     }
 
     until(Duration::from_secs(20), "three voters", async || {
@@ -82,23 +97,23 @@ async fn members(demo: &mut Demo) -> Result<(), Failure> {
 }
 
 /// Prints `jeroboam status`.
-async fn show_status(demo: &mut Demo) -> Result<(), Failure> {
-    let shown = demo.members.on(1, &["status"]).await?;
-    line(&format!("$ jeroboam status --data-dir {}", demo.members.get(1)?.data.display()));
+async fn show_status(demo: &mut Demo) -> Result<()> {
+    let shown = demo.members.command(1, &["status"]).await?;
+    line(&format!("$ jeroboam status --data-dir {}", demo.members.member(1)?.data.display()));
     quote(&shown);
     Ok(())
 }
 
 /// Prints this member's ownership map.
-async fn show_map(demo: &mut Demo, through: u64) -> Result<(), Failure> {
-    let shown = demo.members.on(through, &["ownership", "map"]).await?;
+async fn show_map(demo: &mut Demo, through: usize) -> Result<()> {
+    let shown = demo.members.command(through, &["ownership", "map"]).await?;
     line("$ jeroboam ownership map");
     quote(&shown);
     Ok(())
 }
 
 /// Fetches a member's status.
-async fn status(rest: &Rest, address: &str) -> Result<Value, Failure> {
+async fn status(rest: &Rest, address: &str) -> Result<Value> {
     rest.get(address, "/v1/jeroboam/status").await
 }
 
@@ -117,26 +132,25 @@ async fn furthest(rest: &Rest, addresses: &[String]) -> u64 {
 }
 
 /// Returns the leader's ID according to these members.
-async fn leader(rest: &Rest, addresses: &[String]) -> Option<u64> {
+async fn leader(rest: &Rest, addresses: &[String]) -> Option<usize> {
     for address in addresses {
         if let Ok(view) = status(rest, address).await
             && view.get("role").and_then(Value::as_str) == Some("leader")
         {
-            return view.get("member").and_then(Value::as_u64);
+            return view["member"].as_u64()?.try_into().ok();
         }
     }
     None
 }
 
 /// Returns the ID and epoch of the bay's owner according to this member.
-async fn owner(rest: &Rest, address: &str, bay: &str) -> Option<(u64, u64)> {
+async fn owner(rest: &Rest, address: &str, bay: &str) -> Option<(usize, u64)> {
     let answer = rest.get(address, "/v1/jeroboam/ownership").await.ok()?;
-    let rows = answer.as_array().or_else(|| answer.get("ownership")?.as_array())?;
-    let row = rows.iter().find(|row| text(row, "cluster").is_ok_and(|cluster| cluster == bay))?;
-    Some((row.get("member")?.as_u64().filter(|member| *member != 0)?, row.get("epoch")?.as_u64()?))
+    let row = answer["ownership"].as_array()?.iter().find(|row| row["cluster"] == bay)?;
+    Some((row.get("member")?.as_u64().filter(|member| *member != 0)?.try_into().ok()?, row.get("epoch")?.as_u64()?))
 }
 
 /// Polls until `look` returns a value.
-async fn until<T>(limit: Duration, what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> Result<T, Failure> {
-    Wait::every_ms(10, limit).find(what, async || Ok(look().await)).await.map_err(|error| error.to_string())
+async fn until<T>(limit: Duration, what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> Result<T> {
+    Ok(Wait::every_ms(10, limit).find(what, async || Ok(look().await)).await?)
 }

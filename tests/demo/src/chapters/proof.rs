@@ -5,11 +5,11 @@ use std::{
     time::Duration,
 };
 
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use serde_json::Value;
 
 use super::{Demo, until};
 use crate::{
-    Failure,
     console::{chapter, line},
     docker,
     rest::{Rest, text},
@@ -18,13 +18,13 @@ use crate::{
 /// Objects per page.
 const PAGE: usize = 500;
 
-pub(super) async fn prove(demo: &mut Demo) -> Result<(), Failure> {
+pub(super) async fn prove(demo: &mut Demo) -> Result<()> {
     chapter("6. Verification");
     let rest = demo.rest.clone();
-    let addresses = demo.members.addresses();
+    let addresses = demo.addresses();
     for (position, address) in addresses.iter().enumerate() {
         let listed = list(&rest, address).await?;
-        check(demo, &listed).map_err(|why| format!("according to member {}: {why}", position + 1))?;
+        check(demo, &listed).map_err(|why| anyhow!("according to member {}: {why}", position + 1))?;
         line(&format!(
             "member {} lists each of the {} acknowledged creates once, under the acknowledged id, and nothing else",
             position + 1,
@@ -35,20 +35,18 @@ pub(super) async fn prove(demo: &mut Demo) -> Result<(), Failure> {
     line(&format!("the state has the same digest on all three members: {digest}"));
     let bay = demo.bay()?;
     let containers = docker::containers(&bay).await?;
-    if containers.len() != 1 {
-        return Err(format!("Docker lists {} containers of the bay, expected 1", containers.len()));
-    }
+    ensure!(containers.len() == 1, "Docker lists {} containers of the bay, expected 1", containers.len());
     line("Docker lists exactly one container of the bay");
     Ok(())
 }
 
 /// Returns the ids of the stream's baymodels by name, from one member.
-async fn list(rest: &Rest, address: &str) -> Result<BTreeMap<String, Vec<String>>, Failure> {
+async fn list(rest: &Rest, address: &str) -> Result<BTreeMap<String, Vec<String>>> {
     let mut found: BTreeMap<String, Vec<String>> = BTreeMap::new();
     let mut marker = String::new();
     loop {
         let page = rest.get(address, &format!("/v1/baymodels?limit={PAGE}{marker}")).await?;
-        let rows = page.get("baymodels").and_then(Value::as_array).ok_or("the list response has no baymodels")?;
+        let rows = page.get("baymodels").and_then(Value::as_array).context("the list response has no baymodels")?;
         for row in rows {
             let name = text(row, "name")?;
             if name.starts_with("stream-") {
@@ -60,18 +58,18 @@ async fn list(rest: &Rest, address: &str) -> Result<BTreeMap<String, Vec<String>
     }
 }
 
-fn check(demo: &Demo, listed: &BTreeMap<String, Vec<String>>) -> Result<(), Failure> {
+fn check(demo: &Demo, listed: &BTreeMap<String, Vec<String>>) -> Result<()> {
     for made in &demo.made {
         match listed.get(&made.name).map(Vec::as_slice) {
-            None => return Err(format!("{} was acknowledged but is missing", made.name)),
+            None => bail!("{} was acknowledged but is missing", made.name),
             Some([uuid]) if *uuid == made.uuid => {}
-            Some([uuid]) => return Err(format!("{} has the id {uuid}, but {} was acknowledged", made.name, made.uuid)),
-            Some(many) => return Err(format!("{} was created {} times", made.name, many.len())),
+            Some([uuid]) => bail!("{} has the id {uuid}, but {} was acknowledged", made.name, made.uuid),
+            Some(many) => bail!("{} was created {} times", made.name, many.len()),
         }
     }
     let acknowledged: BTreeSet<&str> = demo.made.iter().map(|made| made.name.as_str()).collect();
     match listed.keys().find(|name| !acknowledged.contains(name.as_str())) {
-        Some(name) => Err(format!("{name} exists but was never acknowledged")),
+        Some(name) => bail!("{name} exists but was never acknowledged"),
         None => Ok(()),
     }
 }
