@@ -53,7 +53,7 @@ struct Round {
 pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     let name = if plan.power_loss { "power-loss" } else { "durability" };
     let directory = options.directory.join(format!("{name}-disk"));
-    let disk = if plan.power_loss { Some(Disk::create(&directory, DISK).await?) } else { None };
+    let disk = if plan.power_loss { Some(Disk::create(&directory, DISK, &[]).await?) } else { None };
     let mut harness = Harness::on(options, name, 3, &SHORT_LOG, disk.as_ref()).await?;
     let api_client = harness.api_client.with_retry_limit(Duration::from_secs(90));
     let (_, load) = harness.start_creates(&api_client, "durable", plan.rate);

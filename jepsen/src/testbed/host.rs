@@ -49,7 +49,7 @@ impl Host {
         let address = network.attach(&directory.join("netns")).await?;
         let disk = match storage {
             Storage::Shared => None,
-            Storage::PrivateDisk => Some(Disk::create_with(directory, DISK_MEGABYTES, &MKFS_OPTIONS).await?),
+            Storage::PrivateDisk => Some(Disk::create(directory, DISK_MEGABYTES, &MKFS_OPTIONS).await?),
         };
         Ok(Self { address, shim: ShimControl::create(directory.join("shim-control"))?, directory: directory.to_owned(), disk })
     }

@@ -22,11 +22,6 @@ impl Clock {
     pub fn now(&self) -> u64 {
         nanos(self.start.elapsed())
     }
-
-    /// Returns the time since the start.
-    pub fn elapsed(&self) -> Duration {
-        self.start.elapsed()
-    }
 }
 
 /// Converts a duration to nanoseconds, saturating.

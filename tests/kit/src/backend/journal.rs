@@ -83,7 +83,6 @@ pub struct Journal {
     calls: Vec<Call>,
     places: u64,
     only_changes: bool,
-    polls: BTreeMap<&'static str, u64>,
     epochs: BTreeMap<Arc<str>, BTreeSet<u64>>,
     window: BTreeMap<Arc<str>, Polls>,
     nameless: u64,
@@ -132,11 +131,15 @@ impl Journal {
             self.nameless += 1;
             self.listen(verb);
         }
-        if !changes {
-            self.record_poll(at, caller, verb);
-            if self.only_changes {
-                return None;
+        if !changes && let Some(caller) = caller {
+            let polls = self.window.entry(Arc::clone(&caller.cluster)).or_default();
+            if verb == "info" && caller.operation.is_none() {
+                polls.polls.push(Poll { at, epoch: caller.epoch });
             }
+            polls.members.insert(caller.member);
+        }
+        if !changes && self.only_changes {
+            return None;
         }
         let arrival = self.place();
         let fence = caller.map_or(0, |caller| self.fence(&caller.cluster));
@@ -149,17 +152,6 @@ impl Journal {
     /// Counts a watch or a related request, which has no cluster and no caller.
     pub fn listen(&mut self, verb: &'static str) {
         *self.without_cluster.entry(verb).or_default() += 1;
-    }
-
-    fn record_poll(&mut self, at: u64, caller: Option<&Caller>, verb: &'static str) {
-        *self.polls.entry(verb).or_default() += 1;
-        if let Some(caller) = caller {
-            let polls = self.window.entry(Arc::clone(&caller.cluster)).or_default();
-            if verb == "info" && caller.operation.is_none() {
-                polls.polls.push(Poll { at, epoch: caller.epoch });
-            }
-            polls.members.insert(caller.member);
-        }
     }
 
     /// Discards the recorded polls and starts a new window.
@@ -201,16 +193,6 @@ impl Journal {
     /// Returns all calls in order of arrival.
     pub fn calls(&self) -> &[Call] {
         &self.calls
-    }
-
-    /// Returns the number of reads by verb.
-    pub fn polls(&self) -> &BTreeMap<&'static str, u64> {
-        &self.polls
-    }
-
-    /// Returns the epochs in which calls were made, by cluster.
-    pub fn epochs(&self) -> &BTreeMap<Arc<str>, BTreeSet<u64>> {
-        &self.epochs
     }
 
     /// Changes of owner that the backend has seen: epochs beyond each cluster's first.

@@ -5,6 +5,7 @@ use std::{
     io,
     net::SocketAddr,
     sync::{Arc, PoisonError, RwLock},
+    time::Duration,
 };
 
 use futures::{Stream, StreamExt};
@@ -28,7 +29,7 @@ use tokio::{
 use tokio_rustls::TlsAcceptor;
 
 use super::{Tls, world::Answer};
-use crate::Error;
+use crate::{Error, Wait};
 
 /// The longest body of a request that is read, in bytes.
 const BODY: usize = 1 << 20;
@@ -115,13 +116,8 @@ impl Listener {
 
 /// A child that another thread has just forked keeps the closed socket listening until it executes its program.
 async fn rebind(address: SocketAddr) -> io::Result<TcpSocket> {
-    for _ in 0..1000 {
-        match bind(address) {
-            Err(error) if error.kind() == io::ErrorKind::AddrInUse => tokio::time::sleep(std::time::Duration::from_millis(10)).await,
-            result => return result,
-        }
-    }
-    bind(address)
+    let is_free = |bound: &io::Result<TcpSocket>| !matches!(bound, Err(error) if error.kind() == io::ErrorKind::AddrInUse);
+    Wait::every_ms(10, Duration::from_secs(10)).last(async move || Ok(bind(address)), is_free).await.map_err(io::Error::other)?
 }
 
 fn bind(address: SocketAddr) -> io::Result<TcpSocket> {

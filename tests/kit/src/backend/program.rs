@@ -1,5 +1,7 @@
 //! Derives a fake program's behaviour from its image (`invalid`), path (`/no/such`) and command line (`exit 3`).
 
+use serde_json::Value;
+
 /// The run time of a program that exits by itself, in nanoseconds.
 pub(super) const SHORT: u64 = 50_000_000;
 
@@ -17,9 +19,10 @@ pub(super) enum Program {
 }
 
 impl Program {
-    /// Derives the behaviour from an image and its arguments.
-    pub(super) fn of(image: &str, args: &[&str]) -> Self {
-        match args {
+    /// Derives the behaviour from an image and the list of its arguments.
+    pub(super) fn of(image: &str, args: Option<&Value>) -> Self {
+        let args: Vec<&str> = args.and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str).collect();
+        match args.as_slice() {
             _ if image.contains("invalid") => Self::NotPulled,
             [program, ..] if program.starts_with("/no/such") => Self::NotFound,
             [.., script] => script.strip_prefix("exit ").and_then(|code| code.parse().ok()).map_or(Self::Runs, Self::Ends),

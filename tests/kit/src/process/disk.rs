@@ -27,16 +27,11 @@ pub struct Disk {
 }
 
 impl Disk {
-    /// Creates and mounts an image of `megabytes` in `directory`.
+    /// Creates and mounts an image of `megabytes` in `directory`, with additional options for `mkfs.ext4`.
     ///
     /// # Errors
     /// [`Error::Setup`] if this machine does not allow it.
-    pub async fn create(directory: &Path, megabytes: u64) -> Result<Self, Error> {
-        Self::create_with(directory, megabytes, &[]).await
-    }
-
-    /// Like [`Self::create`], with additional options for `mkfs.ext4`.
-    pub async fn create_with(directory: &Path, megabytes: u64, options: &[&str]) -> Result<Self, Error> {
+    pub async fn create(directory: &Path, megabytes: u64, options: &[&str]) -> Result<Self, Error> {
         let disk = Self { image: directory.join("disk.img"), mounted: directory.join("disk") };
         fs::create_dir_all(&disk.mounted).map_err(Error::file("create", &disk.mounted))?;
         let file = fs::File::create(&disk.image).map_err(Error::file("create", &disk.image))?;

@@ -330,13 +330,7 @@ mod tests {
 
     /// A signal takes its time.
     async fn comes(program: &Program, still: bool) -> bool {
-        for _ in 0..1000 {
-            if program.is_paused() == still {
-                return true;
-            }
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-        false
+        crate::Wait::every_ms(5, Duration::from_secs(5)).holds(async || Ok(program.is_paused() == still)).await.unwrap()
     }
 
     #[tokio::test]

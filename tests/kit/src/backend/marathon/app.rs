@@ -69,12 +69,6 @@ impl App {
         self.definition.get("container").and_then(|one| one.pointer("/docker/image")).and_then(Value::as_str).unwrap_or_default()
     }
 
-    fn program(&self) -> Program {
-        let args = self.definition.get("args").and_then(Value::as_array);
-        let args: Vec<&str> = args.into_iter().flatten().filter_map(Value::as_str).collect();
-        Program::of(self.image(), &args)
-    }
-
     /// Ends the tasks that are due to exit.
     pub(super) fn pass(&mut self, now: u64) {
         let (ended, running) = self.tasks.drain(..).partition::<Vec<_>, _>(|task| task.ends.is_some_and(|(end, _)| end <= now));
@@ -105,7 +99,8 @@ impl App {
         }
         while self.tasks.len() < self.instances() {
             let version = self.version.clone();
-            let never = match self.program() {
+            let program = Program::of(self.image(), self.definition.get("args"));
+            let never = match program {
                 _ if fails => Some("the agent has no room for it after all".to_owned()),
                 Program::NotPulled => Some(format!("Failed to launch container: Failed to run 'docker pull {}'", self.image())),
                 Program::NotFound => Some("Container exited with status 127".to_owned()),
@@ -115,7 +110,7 @@ impl App {
                 self.fail(&reason, &version);
                 return false;
             }
-            let ends = if let Program::Ends(code) = self.program() { Some((now.saturating_add(SHORT), code)) } else { None };
+            let ends = if let Program::Ends(code) = program { Some((now.saturating_add(SHORT), code)) } else { None };
             let Some(agent) = agents.get(self.tasks.len() % agents.len().max(1)) else { return false };
             *next += 1;
             self.tasks.push(Task { id: *next, version, ends, agent: agent.clone() });

@@ -19,7 +19,7 @@ mod schema;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
@@ -262,11 +262,6 @@ impl Marathon {
         };
         let agents: Vec<Value> = self.agents.iter().enumerate().map(agent).collect();
         json!({"version": "1.11.0", "pid": "master@10.1.0.100:5050", "leader": "master@10.1.0.100:5050", "slaves": agents})
-    }
-
-    /// Clusters that something is left of.
-    pub fn clusters(&self) -> BTreeSet<String> {
-        self.apps.values().map(|app| app.label("jeroboam.cluster").to_owned()).collect()
     }
 }
 

@@ -185,19 +185,14 @@ impl Service {
             return;
         }
         *next += 1;
-        let (state, error, exit, ends) = match self.program() {
+        let container = &self.spec["TaskTemplate"]["ContainerSpec"];
+        let (state, error, exit, ends) = match Program::of(text(container, "/Image"), container.get("Args")) {
             Program::NotPulled => ("rejected", "No such image: registry.invalid/nowhere:1", None, None),
             Program::NotFound => ("failed", "starting container failed: no such file or directory", Some(127), None),
             Program::Ends(code) => ("running", "", None, Some((pace.now.saturating_add(SHORT), code))),
             Program::Runs => ("running", "", None, None),
         };
         self.tasks.push(Task { id: format!("t{next}"), round, made: *next, state, error, exit, ends });
-    }
-
-    fn program(&self) -> Program {
-        let args = self.spec.pointer("/TaskTemplate/ContainerSpec/Args").and_then(Value::as_array);
-        let args: Vec<&str> = args.into_iter().flatten().filter_map(Value::as_str).collect();
-        Program::of(text(&self.spec, "/TaskTemplate/ContainerSpec/Image"), &args)
     }
 
     fn shown(&self, id: &str) -> Value {
