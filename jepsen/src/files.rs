@@ -1,4 +1,4 @@
-//! Writes the files that members and tools are given.
+//! Reads and writes the text files of members and tools.
 
 use std::{fs, path::Path};
 
@@ -8,4 +8,9 @@ use crate::Error;
 pub(crate) fn write(path: &Path, content: &str) -> Result<String, Error> {
     path.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| fs::write(path, content)).map_err(Error::file("write", path))?;
     Ok(path.display().to_string())
+}
+
+/// Reads a file.
+pub(crate) fn read(path: &Path) -> Result<String, Error> {
+    fs::read_to_string(path).map_err(Error::file("read", path))
 }

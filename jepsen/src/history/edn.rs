@@ -2,58 +2,26 @@
 //!
 //! Values of independent objects are `[key value]` tuples, as Knossos' independent checker expects. There are no floats.
 
-use std::fmt::{Debug, Display, Write};
+use std::fmt::Debug;
 
 use super::{Event, Process, Value};
 
 /// Formats an event, without a newline.
-pub(super) fn line(event: &Event) -> String {
-    let mut out = String::with_capacity(160);
-    write(&mut out, event);
-    out
-}
-
-fn write(out: &mut String, event: &Event) {
-    let line = &event.line;
-    add(out, "{:index ", event.index);
-    add(out, " :time ", event.time);
-    add(out, " :type ", keyword(line.kind));
-    match line.process {
-        Process::Client(number) => add(out, " :process ", number),
-        Process::Nemesis => out.push_str(" :process :nemesis"),
-    }
-    add(out, " :f ", keyword(line.f));
-    out.push_str(" :value ");
-    match &line.key {
-        None => value(out, &line.value),
-        Some(key) => {
-            out.push('[');
-            text(out, key);
-            out.push(' ');
-            value(out, &line.value);
-            out.push(']');
-        }
-    }
-    if let Some(member) = &line.member {
-        out.push_str(" :node ");
-        text(out, member);
-    }
-    for (name, number) in [(" :revision ", line.revision), (" :expect ", line.expect), (" :served ", line.served)] {
-        if let Some(number) = number {
-            add(out, name, number);
-        }
-    }
-    if let Some(error) = &line.error {
-        out.push_str(" :error ");
-        text(out, error);
-    }
-    out.push('}');
-}
-
-fn add(out: &mut String, before: &str, what: impl Display) {
-    out.push_str(before);
-    // Writing to a String cannot fail.
-    write!(out, "{what}").ok();
+pub(super) fn line(Event { index, time, line }: &Event) -> String {
+    let process = if let Process::Client(number) = line.process { number.to_string() } else { keyword(line.process) };
+    let value = match &line.value {
+        Value::Nil => "nil".to_owned(),
+        Value::Number(number) => number.to_string(),
+        Value::Swap(from, to) => format!("[{from} {to}]"),
+        Value::Text(words) => text(words),
+    };
+    let value = if let Some(key) = &line.key { format!("[{} {value}]", text(key)) } else { value };
+    let [node, error] = [&line.member, &line.error].map(|words| words.as_deref().map(text));
+    let [revision, expect, served] = [line.revision, line.expect, line.served].map(|number| number.map(|number| number.to_string()));
+    let optional = [("node", node), ("revision", revision), ("expect", expect), ("served", served), ("error", error)];
+    let optional: String = optional.into_iter().filter_map(|(name, value)| Some(format!(" :{name} {}", value?))).collect();
+    let (kind, f) = (keyword(line.kind), keyword(line.f));
+    format!("{{:index {index} :time {time} :type {kind} :process {process} :f {f} :value {value}{optional}}}")
 }
 
 /// Jepsen's keywords are the names of the variants.
@@ -61,29 +29,9 @@ fn keyword(variant: impl Debug) -> String {
     format!(":{variant:?}").to_lowercase()
 }
 
-fn value(out: &mut String, value: &Value) {
-    match value {
-        Value::Nil => out.push_str("nil"),
-        Value::Number(number) => add(out, "", number),
-        Value::Swap(from, to) => add(out, "", format_args!("[{from} {to}]")),
-        Value::Text(words) => text(out, words),
-    }
-}
-
-fn text(out: &mut String, words: &str) {
-    out.push('"');
-    for letter in words.chars() {
-        match letter {
-            '"' => out.push_str("\\\""),
-            '\\' => out.push_str("\\\\"),
-            '\n' => out.push_str("\\n"),
-            '\r' => out.push_str("\\r"),
-            '\t' => out.push_str("\\t"),
-            other if other.is_control() => add(out, "\\u", format_args!("{:04x}", other as u32)),
-            other => out.push(other),
-        }
-    }
-    out.push('"');
+/// Clojure reads JSON's escapes.
+fn text(words: &str) -> String {
+    serde_json::Value::from(words).to_string()
 }
 
 #[cfg(test)]

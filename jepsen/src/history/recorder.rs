@@ -5,7 +5,7 @@
 
 use std::{
     fs::File,
-    io::{BufRead, BufReader, Write},
+    io::Write,
     path::{Path, PathBuf},
     sync::{
         Mutex,
@@ -14,7 +14,7 @@ use std::{
 };
 
 use super::{Draft, Event, Kind, Process, Value, Verb, edn};
-use crate::{Clock, Error, lock};
+use crate::{Clock, Error, files, lock};
 
 /// The recorder of one run.
 #[derive(Debug)]
@@ -108,31 +108,19 @@ impl Recorder {
 
 impl Inner {
     fn write(&mut self, event: &Event) -> std::io::Result<()> {
-        let mut edn = edn::line(event);
-        edn.push('\n');
-        self.edn.write_all(edn.as_bytes())?;
-        let mut json = serde_json::to_vec(event)?;
-        json.push(b'\n');
-        self.jsonl.write_all(&json)
+        self.edn.write_all((edn::line(event) + "\n").as_bytes())?;
+        self.jsonl.write_all((serde_json::to_string(event)? + "\n").as_bytes())
     }
 }
 
 /// Reads a `history.jsonl` back. A torn last line (the harness was killed) is left out.
 pub fn load(path: &Path) -> Result<Vec<Event>, Error> {
-    let file = File::open(path).map_err(Error::file("open", path))?;
-    let mut events = Vec::new();
-    let mut torn: Option<(usize, serde_json::Error)> = None;
-    for (number, line) in BufReader::new(file).lines().enumerate() {
-        let line = line.map_err(Error::file("read", path))?;
-        if let Some((line, error)) = torn {
-            return Err(Error::History { path: path.to_owned(), line, reason: error.to_string() });
-        }
-        match serde_json::from_str(&line) {
-            Ok(event) => {
-                events.push(event);
-                torn = None;
-            }
-            Err(error) => torn = Some((number + 1, error)),
+    let (text, mut events) = (files::read(path)?, Vec::new());
+    for (line, json) in (1..).zip(text.lines()) {
+        match serde_json::from_str(json) {
+            Ok(event) => events.push(event),
+            Err(_) if line == text.lines().count() => {}
+            Err(error) => return Err(Error::History { path: path.to_owned(), line, reason: error.to_string() }),
         }
     }
     Ok(events)
