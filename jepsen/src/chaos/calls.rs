@@ -187,10 +187,7 @@ fn judge(kinds: &[(&Kind, BTreeSet<String>)], window: &Window, minutes: u64, sum
             }
             match changes(calls) {
                 Ok(changes) => moved += changes,
-                Err(words) => {
-                    let finding = Finding { invariant: "single caller per bay", words, key: Some(bay.as_str().into()), at: None };
-                    summary.findings(&[finding], &[]);
-                }
+                Err(words) => summary.findings(&[Finding::about("single caller per bay", bay, words)], &[]),
             }
         }
         let rate = |count: u64| format!("{:.2}", number(count) / number(minutes) / number(bays.len() as u64));

@@ -167,14 +167,8 @@ async fn rest(harness: &Harness, bay: &str, containers: &Containers) -> Result<V
 pub(super) fn check_acknowledged(expected_states: &BTreeMap<String, ExpectedState>, wanted: &[Wanted]) -> Vec<Finding> {
     let status = |uuid: &str| wanted.iter().find(|one| one.uuid == uuid).map(|one| one.status.as_str());
     let broken = expected_states.iter().filter(|(uuid, fate)| !fate.allows(status(uuid)));
-    broken
-        .map(|(uuid, fate)| Finding {
-            invariant: "as acknowledged",
-            words: format!("the client's last acknowledgement implies {fate:?}, but the API reports {:?}", status(uuid)),
-            key: Some(uuid.as_str().into()),
-            at: None,
-        })
-        .collect()
+    let words = |uuid, fate| format!("the client's last acknowledgement implies {fate:?}, but the API reports {:?}", status(uuid));
+    broken.map(|(uuid, fate)| Finding::about("as acknowledged", uuid, words(uuid.as_str(), fate))).collect()
 }
 
 struct Run {

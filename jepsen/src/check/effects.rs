@@ -123,15 +123,12 @@ pub fn check_left(
     live: &BTreeSet<String>,
     known: &BTreeSet<String>,
 ) -> Vec<Finding> {
-    let finding = |invariant, cluster: &str, words: String| Finding { invariant, words, key: Some(cluster.into()), at: None };
+    let count = |cluster: &String| networks.get(cluster).copied().unwrap_or(0);
     let orphans = clusters.difference(known).map(|cluster| {
-        let count = networks.get(cluster).copied().unwrap_or(0);
-        finding("no orphan", cluster, format!("{count} networks, and possibly containers, of a bay unknown to the API"))
+        Finding::about("no orphan", cluster, format!("{} networks, and possibly containers, of a bay unknown to the API", count(cluster)))
     });
-    let wrong = live.iter().filter(|cluster| networks.get(*cluster) != Some(&1)).map(|cluster| {
-        let count = networks.get(cluster).copied().unwrap_or(0);
-        finding("exactly one", cluster, format!("a complete bay has {count} networks"))
-    });
+    let wrong = live.iter().filter(|cluster| count(cluster) != 1);
+    let wrong = wrong.map(|cluster| Finding::about("exactly one", cluster, format!("a complete bay has {} networks", count(cluster))));
     orphans.chain(wrong).collect()
 }
 

@@ -10,7 +10,6 @@ use std::{
 };
 
 use super::{Finding, Operation, Outcome};
-use crate::history::{Value, Verb};
 
 /// The templates that a member listed after it reported "healthy".
 #[derive(Clone, Debug)]
@@ -52,20 +51,13 @@ impl PermittedLoss {
     }
 }
 
-/// Returns the acknowledged creates of a history with their names.
-pub fn acknowledged(operations: &[Operation]) -> impl Iterator<Item = (&str, &Operation)> {
-    operations.iter().filter_map(|one| match &one.input {
-        Value::Text(name) if one.f == Verb::Create && one.outcome == Outcome::Ok => Some((&**name, one)),
-        _ => None,
-    })
-}
-
 /// Returns one finding for each member that reported "healthy" without an acknowledged create.
 pub fn check(operations: &[Operation], samples: &[Sample], permitted: &[PermittedLoss]) -> Vec<Finding> {
     let (mut findings, mut reported) = (Vec::new(), BTreeSet::new());
     for sample in samples {
         let excused = |create: &Operation| permitted.iter().any(|loss| loss.from <= sample.taken.end && loss.covers(create));
-        let missing: Vec<_> = acknowledged(operations)
+        let acknowledged = operations.iter().filter(|one| one.outcome == Outcome::Ok).filter_map(|one| Some((one.created()?, one)));
+        let missing: Vec<_> = acknowledged
             .filter(|(name, create)| create.ended < sample.taken.start && !sample.names.contains(*name) && !excused(create))
             .collect();
         if let Some((name, create)) = missing.first()
@@ -83,7 +75,7 @@ mod tests {
     use super::*;
     use crate::{
         check::operation,
-        history::{Draft, Event, Kind, Process},
+        history::{Draft, Event, Kind, Process, Value, Verb},
     };
 
     /// The number of findings for a list, after `a` was acknowledged at time 10 with index 1, and `b` at time 20 with index 2.

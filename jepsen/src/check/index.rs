@@ -20,6 +20,8 @@ use std::{
     sync::Arc,
 };
 
+use itertools::Itertools;
+
 use super::{Finding, Operation, Outcome, operation};
 use crate::history::{Event, Value, Verb};
 
@@ -198,18 +200,9 @@ impl<'a> Object<'a> {
         }
     }
 
-    /// Checks real-time order by sweeping over the start and end of every operation.
+    /// Checks invariant 3.
     fn real_time(&mut self) {
-        let mut begins: Vec<&Operation> = self.operations.iter().collect();
-        begins.sort_by_key(|one| one.invoke);
-        let mut ends: Vec<&Operation> = begins.iter().copied().filter(|one| one.complete != u64::MAX).collect();
-        ends.sort_by_key(|one| one.complete);
-        let mut ended = ends.into_iter().peekable();
-        let mut floor = (0, 0);
-        for one in begins {
-            while let Some(before) = ended.next_if(|before| before.complete < one.invoke) {
-                floor = floor.max((self.witnessed(before).unwrap_or(0), before.complete));
-            }
+        for (one, floor) in with_floors(self.operations, |one| self.witnessed(one)) {
             let Some(revision) = self.witnessed(one) else { continue };
             let behind = if written(one).is_some() { revision <= floor.0 } else { revision < floor.0 };
             if behind {
@@ -287,16 +280,21 @@ fn shown(one: &Operation) -> Option<(u64, u64)> {
     }
 }
 
+/// Pairs each operation with the highest `mark` of those that ended before it began, and the line of that end.
+fn with_floors(operations: &[Operation], mark: impl Fn(&Operation) -> Option<u64>) -> Vec<(&Operation, (u64, u64))> {
+    let (mut ended, mut floor) = (operations.iter().sorted_by_key(|one| one.complete).peekable(), (0, 0));
+    let floors = operations.iter().map(|one| {
+        while let Some(before) = ended.next_if(|before| before.complete < one.invoke) {
+            floor = floor.max((mark(before).unwrap_or(0), before.complete));
+        }
+        (one, floor)
+    });
+    floors.collect()
+}
+
 /// Checks invariant 7 across all objects.
 fn served_never_falls(operations: &[Operation], report: &mut Report) {
-    let mut ends: Vec<&Operation> = operations.iter().filter(|one| one.complete != u64::MAX).collect();
-    ends.sort_by_key(|one| one.complete);
-    let mut ended = ends.into_iter().peekable();
-    let mut floor = (0, 0);
-    for one in operations {
-        while let Some(before) = ended.next_if(|before| before.complete < one.invoke) {
-            floor = floor.max((before.served.unwrap_or(0), before.complete));
-        }
+    for (one, floor) in with_floors(operations, |one| one.served) {
         if let Some(served) = one.served
             && served < floor.0
         {

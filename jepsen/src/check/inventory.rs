@@ -3,8 +3,9 @@
 //! No sample may show two Docker containers for one object. In the final state, no container may be unknown to the API (an orphan), missing
 //! from Docker, or stuck (in a transitional status, or in a status that differs from Docker's).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use itertools::Itertools;
 pub use testkit::backend::world::Seen;
 
 use super::Finding;
@@ -20,18 +21,11 @@ pub struct Wanted {
 
 /// Checks one sample: no object may have two Docker containers.
 pub fn check_sample(seen: &[Seen]) -> Vec<Finding> {
-    let mut by_container: BTreeMap<&str, Vec<&Seen>> = BTreeMap::new();
-    for one in seen {
-        by_container.entry(&one.container).or_default().push(one);
-    }
-    by_container
-        .into_iter()
-        .filter(|(_, list)| list.len() > 1)
-        .map(|(container, list)| {
-            let ids: Vec<_> = list.iter().map(|one| (one.id.as_str(), one.epoch)).collect();
-            finding("no duplicate container", container, format!("Docker lists it as (id, epoch) {ids:?}"))
-        })
-        .collect()
+    let duplicate = |container: &String| {
+        let ids = seen.iter().filter(|one| one.container == *container).map(|one| (one.id.as_str(), one.epoch)).collect_vec();
+        Finding::about("no duplicate container", container, format!("Docker lists it as (id, epoch) {ids:?}"))
+    };
+    seen.iter().map(|one| &one.container).duplicates().sorted().map(duplicate).collect()
 }
 
 /// Checks that the final listings of Docker and the API agree.
@@ -40,13 +34,13 @@ pub fn check_end(seen: &[Seen], wanted: &[Wanted]) -> Vec<Finding> {
     let known: BTreeSet<&str> = wanted.iter().map(|one| one.uuid.as_str()).collect();
     for one in seen.iter().filter(|one| !known.contains(one.container.as_str())) {
         let words = format!("Docker container {} ({}) is unknown to the API", one.id, one.state);
-        findings.push(finding("no orphan container", &one.container, words));
+        findings.push(Finding::about("no orphan container", &one.container, words));
     }
     for one in wanted {
         let state = seen.iter().find(|seen| seen.container == one.uuid).map(|seen| seen.state.as_str());
         if !agree(&one.status, state) {
             let words = format!("the API reports {}, Docker reports {state:?}", one.status);
-            findings.push(finding("no stuck container", &one.uuid, words));
+            findings.push(Finding::about("no stuck container", &one.uuid, words));
         }
     }
     findings
@@ -55,10 +49,6 @@ pub fn check_end(seen: &[Seen], wanted: &[Wanted]) -> Vec<Finding> {
 /// Returns whether a final API status matches Docker's state.
 fn agree(status: &str, state: Option<&str>) -> bool {
     matches!((status, state), ("Running", Some("running")) | ("Stopped", Some("created" | "exited")) | ("Paused", Some("paused")))
-}
-
-fn finding(invariant: &'static str, container: &str, words: String) -> Finding {
-    Finding { invariant, words, key: Some(container.into()), at: None }
 }
 
 #[cfg(test)]

@@ -45,6 +45,13 @@ pub struct Finding {
     pub at: Option<u64>,
 }
 
+impl Finding {
+    /// Creates a finding about one object, without a line of the history.
+    pub fn about(invariant: &'static str, key: &str, words: String) -> Self {
+        Self { invariant, words, key: Some(key.into()), at: None }
+    }
+}
+
 impl std::fmt::Display for Finding {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(formatter, "{}: {}", self.invariant, self.words)?;

@@ -5,6 +5,8 @@
 
 use std::{collections::HashMap, sync::Arc};
 
+use itertools::Itertools;
+
 use crate::history::{Event, Kind, Process, Value, Verb};
 
 /// The outcome of an operation.
@@ -45,8 +47,6 @@ pub struct Operation {
     pub expect: Option<u64>,
     /// The log index of the response.
     pub served: Option<u64>,
-    /// The member that sent the last response.
-    pub member: Option<Arc<str>>,
     /// The error, if the failure was unexpected.
     pub error: Option<Arc<str>>,
 }
@@ -67,7 +67,6 @@ impl Operation {
             revision: None,
             expect: line.expect,
             served: None,
-            member: line.member.clone(),
             error: None,
         }
     }
@@ -77,7 +76,6 @@ impl Operation {
         self.output = line.value.clone();
         self.revision = line.revision;
         self.served = line.served;
-        self.member.clone_from(&line.member);
         self.error.clone_from(&line.error);
         self.outcome = match line.kind {
             Kind::Ok => Outcome::Ok,
@@ -91,6 +89,11 @@ impl Operation {
     /// Returns whether the operation was in flight at this time.
     pub fn in_flight(&self, time: u64) -> bool {
         self.began <= time && time < self.ended
+    }
+
+    /// Returns the name in the request, if this is a create.
+    pub fn created(&self) -> Option<&str> {
+        if let (Verb::Create, Value::Text(name)) = (self.f, &self.input) { Some(name) } else { None }
     }
 }
 
@@ -113,17 +116,7 @@ pub fn pair(events: &[Event]) -> Vec<Operation> {
 
 /// Groups operations by object, in order of first use. Operations without an object are dropped.
 pub fn by_key(operations: Vec<Operation>) -> Vec<(Arc<str>, Vec<Operation>)> {
-    let mut places: HashMap<Arc<str>, usize> = HashMap::new();
-    let mut keys: Vec<(Arc<str>, Vec<Operation>)> = Vec::new();
-    for operation in operations {
-        let Some(key) = operation.key.clone() else { continue };
-        let place = *places.entry(Arc::clone(&key)).or_insert_with(|| {
-            keys.push((key, Vec::new()));
-            keys.len() - 1
-        });
-        if let Some((_, list)) = keys.get_mut(place) {
-            list.push(operation);
-        }
-    }
-    keys
+    let keys = operations.iter().filter_map(|one| one.key.clone()).unique().collect_vec();
+    let mut groups = operations.into_iter().filter_map(|one| Some((one.key.clone()?, one))).into_group_map();
+    keys.iter().filter_map(|key| groups.remove_entry(key)).collect()
 }

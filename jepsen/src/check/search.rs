@@ -12,11 +12,10 @@
 //!
 //! The cost is exponential in the concurrent operations on one object, which workloads limit to 12.
 
-use std::{
-    collections::{HashMap, HashSet},
-    hash::{BuildHasherDefault, Hasher},
-    sync::Arc,
-};
+use std::{collections::HashMap, sync::Arc};
+
+use itertools::Itertools;
+use rustc_hash::FxHashSet;
 
 use super::{Finding, Operation, Outcome, index::written, operation};
 use crate::history::{Event, Value, Verb};
@@ -114,17 +113,16 @@ fn steps(operations: &[Operation], report: &mut Report) -> Vec<Step> {
     let mut unseen_since = u64::MAX;
     let mut steps = Vec::with_capacity(operations.len());
     for one in operations {
-        match step(one, &sightings) {
-            Patched::Certain(step) => steps.push(step),
-            Patched::Seen(step) => {
-                report.unknown_seen += 1;
-                steps.push(step);
-            }
-            Patched::Unseen => {
-                report.unknown_unseen += 1;
-                unseen_since = unseen_since.min(one.invoke * 2 + 1);
-            }
-            Patched::Nothing => {}
+        let Some(action) = action(one) else { continue };
+        let begin = one.invoke * 2 + 1;
+        if one.outcome != Outcome::Unknown {
+            steps.push(Step { action, begin, end: one.complete * 2 + 1 });
+        } else if let Some(line) = written(one).and_then(|value| sightings.get(&value)) {
+            report.unknown_seen += 1;
+            steps.push(Step { action, begin, end: (line * 2).max(begin + 1) });
+        } else {
+            report.unknown_unseen += 1;
+            unseen_since = unseen_since.min(begin);
         }
     }
     let before = steps.len();
@@ -147,31 +145,14 @@ fn sightings(operations: &[Operation]) -> HashMap<u64, u64> {
     first
 }
 
-enum Patched {
-    Certain(Step),
-    Seen(Step),
-    Unseen,
-    Nothing,
-}
-
-fn step(one: &Operation, sightings: &HashMap<u64, u64>) -> Patched {
-    let action = match (one.f, &one.input, one.outcome) {
-        (Verb::Read, _, Outcome::Ok) => match one.output {
-            Value::Number(value) => Action::Read(value),
-            _ => return Patched::Nothing,
-        },
-        (Verb::Write, Value::Number(value), Outcome::Ok | Outcome::Unknown) => Action::Write(*value),
-        (Verb::Cas, Value::Swap(old, new), Outcome::Ok | Outcome::Unknown) => Action::Swap(*old, *new),
-        (Verb::Cas, Value::Swap(old, _), Outcome::Fail) => Action::Refused(*old),
-        _ => return Patched::Nothing,
-    };
-    let begin = one.invoke * 2 + 1;
-    if one.outcome != Outcome::Unknown {
-        return Patched::Certain(Step { action, begin, end: one.complete * 2 + 1 });
-    }
-    match written(one).and_then(|value| sightings.get(&value)) {
-        Some(line) => Patched::Seen(Step { action, begin, end: (line * 2).max(begin + 1) }),
-        None => Patched::Unseen,
+/// Returns `None` for an operation that says nothing about the register.
+fn action(one: &Operation) -> Option<Action> {
+    match (one.f, &one.input, &one.output, one.outcome) {
+        (Verb::Read, _, Value::Number(value), Outcome::Ok) => Some(Action::Read(*value)),
+        (Verb::Write, Value::Number(value), _, Outcome::Ok | Outcome::Unknown) => Some(Action::Write(*value)),
+        (Verb::Cas, Value::Swap(old, new), _, Outcome::Ok | Outcome::Unknown) => Some(Action::Swap(*old, *new)),
+        (Verb::Cas, Value::Swap(old, _), _, Outcome::Fail) => Some(Action::Refused(*old)),
+        _ => None,
     }
 }
 
@@ -188,7 +169,8 @@ struct Configuration {
     done: u64,
 }
 
-type Set = HashSet<Configuration, BuildHasherDefault<Mix>>;
+/// With a cheap hash: the sets hold two small numbers and are the hot spot.
+type Set = FxHashSet<Configuration>;
 
 /// The operations in flight, by slot.
 struct Pending {
@@ -198,12 +180,7 @@ struct Pending {
 }
 
 fn walk(steps: &[Step]) -> Walked {
-    let mut edges: Vec<(u64, usize, bool)> = Vec::with_capacity(steps.len() * 2);
-    for (place, step) in steps.iter().enumerate() {
-        edges.push((step.begin, place, true));
-        edges.push((step.end, place, false));
-    }
-    edges.sort_unstable();
+    let edges = steps.iter().enumerate().flat_map(|(place, step)| [(step.begin, place, true), (step.end, place, false)]).sorted_unstable();
     let mut pending = Pending { slots: [None; SLOTS], used: 0, places: HashMap::new() };
     let mut current = Set::default();
     current.insert(Configuration { value: 0, done: 0 });
@@ -217,26 +194,17 @@ fn walk(steps: &[Step]) -> Walked {
             continue;
         }
         let Some(slot) = pending.places.remove(&place) else { continue };
-        let possible = current.clone();
-        current = pending.end(slot, &current);
-        pending.free(slot);
-        most = most.max(current.len());
-        if current.is_empty() {
-            return Walked::Impossible { at: line / 2, possible: values(&possible) };
+        let after = pending.end(slot, &current);
+        if after.is_empty() {
+            let possible = current.iter().map(|one| one.value).sorted_unstable().dedup().take(8).collect();
+            return Walked::Impossible { at: line / 2, possible };
         }
+        (most, current) = (most.max(after.len()), after);
         if most > MOST_CONFIGURATIONS {
             return Walked::GivenUp;
         }
     }
     Walked::Explained { configurations: most }
-}
-
-fn values(set: &Set) -> Vec<u64> {
-    let mut values: Vec<u64> = set.iter().map(|one| one.value).collect();
-    values.sort_unstable();
-    values.dedup();
-    values.truncate(8);
-    values
 }
 
 impl Pending {
@@ -259,36 +227,18 @@ impl Pending {
         true
     }
 
-    fn free(&mut self, slot: usize) {
-        if let Some(entry) = self.slots.get_mut(slot) {
-            *entry = None;
-        }
-        self.used &= !(1 << slot);
-    }
-
-    /// Returns every configuration in which this slot's operation is linearized, with its bit cleared.
-    fn end(&self, slot: usize, current: &Set) -> Set {
-        let bit = 1 << slot;
-        let mut after = Set::default();
-        let mut seen = Set::default();
-        let mut open: Vec<Configuration> = Vec::new();
-        for one in current {
-            if one.done & bit == 0 {
-                seen.insert(*one);
-                open.push(*one);
-            } else {
-                after.insert(Configuration { done: one.done & !bit, ..*one });
-            }
-        }
+    /// Frees a slot. Returns every configuration in which its operation is linearized, with its bit cleared.
+    fn end(&mut self, slot: usize, current: &Set) -> Set {
+        let (bit, mut after, mut seen) = (1 << slot, Set::default(), Set::default());
+        let mut open: Vec<Configuration> = current.iter().copied().collect();
         while let Some(one) = open.pop() {
-            for next in self.changes(one) {
-                if next.done & bit != 0 {
-                    after.insert(Configuration { done: next.done & !bit, ..next });
-                } else if seen.insert(next) {
-                    open.push(next);
-                }
+            if one.done & bit != 0 {
+                after.insert(Configuration { done: one.done & !bit, ..one });
+            } else if seen.insert(one) {
+                open.extend(self.changes(one));
             }
         }
+        self.used &= !bit;
         after
     }
 
@@ -318,26 +268,6 @@ impl Pending {
             }
         }
         Configuration { value, done }
-    }
-}
-
-/// A cheap hash: the sets hold two small numbers and are the hot spot.
-#[derive(Default)]
-struct Mix(u64);
-
-impl Hasher for Mix {
-    fn finish(&self) -> u64 {
-        self.0 ^ (self.0 >> 32)
-    }
-
-    fn write(&mut self, bytes: &[u8]) {
-        for byte in bytes {
-            self.write_u64(u64::from(*byte));
-        }
-    }
-
-    fn write_u64(&mut self, number: u64) {
-        self.0 = (self.0.rotate_left(26) ^ number).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     }
 }
 

@@ -4,13 +4,12 @@
 //! acknowledged name must appear in each list exactly once, with the acknowledged uuid. Refused and never requested names must not appear.
 //! A name with an unknown outcome may appear at most once, and all members must agree.
 
-use std::{
-    collections::{BTreeMap, HashMap},
-    sync::Arc,
-};
+use std::collections::{BTreeMap, BTreeSet};
+
+use itertools::Itertools;
 
 use super::{Finding, Operation, Outcome};
-use crate::history::{Value, Verb};
+use crate::history::Value;
 
 /// One object of a final list.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Deserialize)]
@@ -42,7 +41,7 @@ pub struct Report {
 
 /// Compares the creates of a history with the final list of each member (by member name).
 pub fn check(operations: &[Operation], lists: &BTreeMap<String, Vec<Listed>>) -> Report {
-    let asked = asked(operations);
+    let asked: BTreeMap<&str, &Operation> = operations.iter().filter_map(|one| Some((one.created()?, one))).collect();
     let mut report = Report { asked: asked.len(), ..Report::default() };
     for one in asked.values() {
         match one.outcome {
@@ -51,18 +50,17 @@ pub fn check(operations: &[Operation], lists: &BTreeMap<String, Vec<Listed>>) ->
             Outcome::Unknown => report.unknown += 1,
         }
     }
-    let mut lost: BTreeMap<&str, u64> = BTreeMap::new();
-    let mut twice: BTreeMap<&str, u64> = BTreeMap::new();
+    let (mut lost, mut twice) = (BTreeSet::new(), BTreeSet::new());
     for (member, list) in lists {
-        let listed = by_name(list);
+        let listed = list.iter().map(|one| (one.name.as_str(), one.uuid.as_str())).into_group_map();
         for (name, one) in &asked {
-            match (one.outcome, listed.get(&**name)) {
+            match (one.outcome, listed.get(name)) {
                 (Outcome::Ok, None) => {
-                    lost.insert(name, one.complete);
+                    lost.insert(name);
                     report.found("lost", one, format!("{name} is missing from the list of {member}"));
                 }
                 (Outcome::Ok, Some(uuids)) if !uuids.contains(&acknowledged_uuid(one)) => {
-                    lost.insert(name, one.complete);
+                    lost.insert(name);
                     let words = format!("{name} has the uuids {uuids:?} on {member}, not the acknowledged one");
                     report.found("lost", one, words);
                 }
@@ -71,12 +69,15 @@ pub fn check(operations: &[Operation], lists: &BTreeMap<String, Vec<Listed>>) ->
                 }
                 _ => {}
             }
-            if listed.get(&**name).is_some_and(|uuids| uuids.len() > 1) {
-                twice.insert(name, one.invoke);
+            if listed.get(name).is_some_and(|uuids| uuids.len() > 1) {
+                twice.insert(name);
                 report.found("duplicated", one, format!("{name} exists twice on {member}"));
             }
         }
-        report.never_asked_for(member, &asked, &listed);
+        for name in listed.keys().filter(|name| !asked.contains_key(*name)) {
+            let words = format!("{name} on {member} was never requested");
+            report.findings.push(Finding { invariant: "phantom", words, key: None, at: None });
+        }
     }
     report.lost = lost.len();
     report.twice = twice.len();
@@ -84,31 +85,11 @@ pub fn check(operations: &[Operation], lists: &BTreeMap<String, Vec<Listed>>) ->
     report
 }
 
-/// Returns the creates of a history by name.
-fn asked(operations: &[Operation]) -> BTreeMap<Arc<str>, &Operation> {
-    operations
-        .iter()
-        .filter(|one| one.f == Verb::Create)
-        .filter_map(|one| match &one.input {
-            Value::Text(name) => Some((Arc::clone(name), one)),
-            _ => None,
-        })
-        .collect()
-}
-
 fn acknowledged_uuid(one: &Operation) -> &str {
     match &one.output {
         Value::Text(uuid) => uuid,
         _ => "",
     }
-}
-
-fn by_name(list: &[Listed]) -> HashMap<&str, Vec<&str>> {
-    let mut names: HashMap<&str, Vec<&str>> = HashMap::with_capacity(list.len());
-    for one in list {
-        names.entry(&one.name).or_default().push(&one.uuid);
-    }
-    names
 }
 
 impl Report {
@@ -122,20 +103,10 @@ impl Report {
         self.findings.push(Finding { invariant, words, key: None, at: Some(at) });
     }
 
-    fn never_asked_for(&mut self, member: &str, asked: &BTreeMap<Arc<str>, &Operation>, listed: &HashMap<&str, Vec<&str>>) {
-        for name in listed.keys().filter(|name| !asked.contains_key(**name)) {
-            let words = format!("{name} on {member} was never requested");
-            self.findings.push(Finding { invariant: "phantom", words, key: None, at: None });
-        }
-    }
-
     fn members_agree(&mut self, lists: &BTreeMap<String, Vec<Listed>>) {
-        let Some((first, list)) = lists.first_key_value() else { return };
-        let mut reference: Vec<&str> = list.iter().map(|one| one.uuid.as_str()).collect();
-        reference.sort_unstable();
-        for (member, list) in lists.iter().skip(1) {
-            let mut other: Vec<&str> = list.iter().map(|one| one.uuid.as_str()).collect();
-            other.sort_unstable();
+        let mut uuids = lists.iter().map(|(member, list)| (member, list.iter().map(|one| &one.uuid).sorted_unstable().collect_vec()));
+        let Some((first, reference)) = uuids.next() else { return };
+        for (member, other) in uuids {
             if other != reference {
                 let words = format!("the lists differ: {first} has {} objects and {member} has {}", reference.len(), other.len());
                 self.findings.push(Finding { invariant: "members agree", words, key: None, at: None });
@@ -149,7 +120,7 @@ mod tests {
     use super::*;
     use crate::{
         check::operation,
-        history::{Draft, Event, Kind, Process},
+        history::{Draft, Event, Kind, Process, Verb},
     };
 
     /// Three creates: `a` acknowledged as uuid `A`, `b` refused, `c` unknown.

@@ -6,10 +6,7 @@
 //! A bay list does not identify the running update, so the sampler also fetches the update operations of updating bays. A bay that goes
 //! from a final status to updating must have an update operation that it did not have before.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Finding;
 
@@ -59,7 +56,7 @@ impl Statuses {
         }
         if let Some(before) = before.filter(|before| before != status && !follows(before, status)) {
             let words = format!("{before}, then {status}, at index {}", self.served);
-            self.findings.push(Finding { invariant: "monotonic statuses", words, key: Some(Arc::from(uuid)), at: None });
+            self.findings.push(Finding::about("monotonic statuses", uuid, words));
         }
     }
 
@@ -75,7 +72,7 @@ impl Statuses {
         known.extend(updates);
         if known.len() == before && self.again.contains(uuid) {
             let words = format!("{UPDATING} again without a new operation, at index {}", self.served);
-            self.findings.push(Finding { invariant: "monotonic statuses", words, key: Some(Arc::from(uuid)), at: None });
+            self.findings.push(Finding::about("monotonic statuses", uuid, words));
         }
         self.again.remove(uuid);
     }

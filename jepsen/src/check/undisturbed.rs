@@ -67,7 +67,7 @@ impl Report {
 
     fn found(&mut self, invariant: &'static str, operation: &Operation, words: String) {
         let words = format!("{} {}: {words}", operation.kind, operation.id);
-        self.findings.push(Finding { invariant, words, key: Some(operation.bay.as_str().into()), at: None });
+        self.findings.push(Finding::about(invariant, &operation.bay, words));
     }
 }
 

@@ -80,17 +80,12 @@ impl Bays {
     pub fn wrong(&self, listed: &[Bay]) -> Vec<Finding> {
         let statuses: BTreeMap<&str, &str> = listed.iter().map(|bay| (bay.uuid.as_str(), bay.status.as_str())).collect();
         let broken = self.expected_states().into_iter().filter(|(uuid, fate)| !fate.allows(statuses.get(uuid.as_str()).copied()));
-        broken
-            .map(|(uuid, fate)| Finding {
-                invariant: "as acknowledged",
-                words: format!(
-                    "the client's last acknowledgement for a bay implies {fate:?}, but the API reports {:?}",
-                    statuses.get(uuid.as_str())
-                ),
-                key: Some(uuid.as_str().into()),
-                at: None,
-            })
-            .collect()
+        let finding = |(uuid, fate): (String, ExpectedState)| {
+            let status = statuses.get(uuid.as_str());
+            let words = format!("the client's last acknowledgement for a bay implies {fate:?}, but the API reports {status:?}");
+            Finding::about("as acknowledged", &uuid, words)
+        };
+        broken.map(finding).collect()
     }
 
     /// Adds clients to a load.
