@@ -2,12 +2,27 @@
 //!
 //! Each value is replaced by a placeholder, column padding by one space, and the lines are sorted. The results must then be identical.
 
-use std::net::Ipv4Addr;
+use std::sync::LazyLock;
 
-/// A placeholder, and a matcher that returns the length of the prefix to replace.
-type Kind = (&'static str, fn(&str) -> Option<usize>);
+use regex::Regex;
 
-const KINDS: [Kind; 5] = [("<uuid>", uuid), ("<id>", id), ("<time>", time), ("<address>", address), ("---", ruler)];
+/// Each placeholder with a pattern for the start of a text. It replaces the first group.
+#[expect(clippy::expect_used, reason = "the tests compile the patterns")]
+static KINDS: LazyLock<[(&str, Regex); 5]> = LazyLock::new(|| {
+    let octet = "(?:25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])";
+    let kinds = [
+        ("<uuid>", "^([[:xdigit:]]{8}(?:-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12})(?:[^[:alnum:]]|$)"),
+        // 32 digits for Keystone, 64 for Docker, which tables may truncate.
+        ("<id>", "^([[:xdigit:]]{32,64})(?:[^[:alnum:]]|$)"),
+        // With an optional fraction and zone.
+        ("<time>", "^([0-9]{4}-[0-9]{2}-[0-9]{2}[T ][0-9]{2}:[0-9]{2}:[0-9]{2}[0-9.:+Z]*)"),
+        // With its port, but without the punctuation after it.
+        ("<address>", &format!(r"^((?:{octet}\.){{3}}{octet}(?::[0-9.:]*[0-9])?)[.:]*(?:[^0-9.:]|$)")),
+        // A table rule, whose length depends on the table's contents.
+        ("---", "^([-+=]{3,})"),
+    ];
+    kinds.map(|(word, pattern)| (word, Regex::new(pattern).expect("a valid pattern")))
+});
 
 /// Fields that depend on earlier runs or on which member is being killed.
 const FLEETING: [&str; 3] = ["id", "report_count", "state"];
@@ -51,69 +66,12 @@ fn kinds(text: &str) -> String {
     let mut rest = text;
     while let Some(first) = rest.chars().next() {
         let begins = !out.chars().next_back().is_some_and(|last| last.is_ascii_alphanumeric());
-        let found = begins.then(|| KINDS.iter().find_map(|(word, reads)| Some((*word, reads(rest)?)))).flatten();
-        let length = match found {
-            Some((word, length)) => {
-                out.push_str(word);
-                length
-            }
-            None => {
-                out.push(first);
-                first.len_utf8()
-            }
-        };
+        let found = KINDS.iter().filter(|_| begins).find_map(|(word, pattern)| Some((*word, pattern.captures(rest)?.get(1)?.end())));
+        let (word, length) = found.unwrap_or((&rest[..first.len_utf8()], first.len_utf8()));
+        out.push_str(word);
         rest = rest.get(length..).unwrap_or_default();
     }
     out
-}
-
-/// Strips a prefix that matches `shape`, where `h` is a hexadecimal digit, `9` a decimal digit and anything else a literal.
-fn after<'t>(text: &'t str, shape: &str) -> Option<&'t str> {
-    let mut rest = text.chars();
-    let fits = shape.chars().all(|wanted| {
-        rest.next().is_some_and(|found| match wanted {
-            'h' => found.is_ascii_hexdigit(),
-            '9' => found.is_ascii_digit(),
-            _ => found == wanted,
-        })
-    });
-    fits.then_some(rest.as_str())
-}
-
-fn whole(text: &str, shape: &str) -> Option<usize> {
-    let rest = after(text, shape)?;
-    (!rest.starts_with(|next: char| next.is_ascii_alphanumeric())).then_some(shape.len())
-}
-
-fn uuid(text: &str) -> Option<usize> {
-    whole(text, "hhhhhhhh-hhhh-hhhh-hhhh-hhhhhhhhhhhh")
-}
-
-/// Matches an id: 32 digits for Keystone, 64 for Docker, which tables may truncate.
-fn id(text: &str) -> Option<usize> {
-    let digits = text.bytes().take_while(u8::is_ascii_hexdigit).count();
-    let ends = !text.get(digits..)?.starts_with(|next: char| next.is_ascii_alphanumeric());
-    (ends && (32..=64).contains(&digits)).then_some(digits)
-}
-
-/// Matches a timestamp with `T` or a space as separator, and an optional fraction and zone.
-fn time(text: &str) -> Option<usize> {
-    let rest = after(text, "9999-99-99T99:99:99").or_else(|| after(text, "9999-99-99 99:99:99"))?;
-    let zone = rest.bytes().take_while(|byte| byte.is_ascii_digit() || b".:+Z".contains(byte)).count();
-    Some(text.len() - rest.len() + zone)
-}
-
-/// Matches an address with its port.
-fn address(text: &str) -> Option<usize> {
-    let length = text.bytes().take_while(|byte| byte.is_ascii_digit() || b".:".contains(byte)).count();
-    let found = text.get(..length)?.trim_end_matches(['.', ':']);
-    found.split(':').next()?.parse::<Ipv4Addr>().ok().map(|_| found.len())
-}
-
-/// Matches a table rule, whose length depends on the table's contents.
-fn ruler(text: &str) -> Option<usize> {
-    let length = text.bytes().take_while(|byte| b"+-=".contains(byte)).count();
-    (length >= 3).then_some(length)
 }
 
 #[cfg(test)]

@@ -1,16 +1,17 @@
 //! Searches arbitrary file contents for many strings at once.
 
 use std::{
-    collections::{BTreeSet, HashMap},
+    collections::BTreeSet,
     path::{Path, PathBuf},
 };
 
+use aho_corasick::AhoCorasick;
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 
 use crate::{Error, RandomSource};
 
-/// The length of the prefix by which a string is found. Shorter prefixes would match by chance.
-const HEAD: usize = 8;
+/// Shorter strings would match by chance, and are left out.
+const SHORTEST: usize = 8;
 /// The base64 alphabet. Random strings of it have no repetitions, so compression leaves them intact.
 const LETTERS: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 /// The prefix of every P-256 key in PKCS #8.
@@ -21,24 +22,19 @@ pub(super) fn canary(rng: &mut RandomSource) -> String {
     (0..48).filter_map(|_| rng.pick(LETTERS).copied()).map(char::from).collect()
 }
 
-/// A description and the bytes to search for.
-type Text = (String, Vec<u8>);
-
 /// A set of strings to search for.
 #[derive(Debug, Default)]
 pub(in crate::chaos) struct Needles {
-    by_head: HashMap<[u8; HEAD], Vec<Text>>,
-    /// The first bytes of all strings, which rule out most offsets quickly.
-    first: BTreeSet<u8>,
+    /// Descriptions with the bytes to search for.
+    all: Vec<(String, Vec<u8>)>,
 }
 
 impl Needles {
     /// Adds a string with its description.
     pub(in crate::chaos) fn add(&mut self, what: &str, text: impl AsRef<[u8]>) {
-        let text = text.as_ref();
-        let Some(head) = text.first_chunk::<HEAD>() else { return };
-        self.first.extend(text.first());
-        self.by_head.entry(*head).or_default().push((what.to_owned(), text.to_vec()));
+        if text.as_ref().len() >= SHORTEST {
+            self.all.push((what.to_owned(), text.as_ref().to_vec()));
+        }
     }
 
     /// Adds the secret of a PEM private key: the raw scalar, and the parts of the text that encode it.
@@ -61,23 +57,14 @@ impl Needles {
 
     /// Returns the number of strings.
     pub(in crate::chaos) fn count(&self) -> usize {
-        self.by_head.values().map(Vec::len).sum()
+        self.all.len()
     }
 
     /// Returns the descriptions of the strings that occur in `bytes`.
+    #[expect(clippy::expect_used, reason = "only gigabytes of patterns exceed the automaton's limits")]
     pub(super) fn found(&self, bytes: &[u8]) -> BTreeSet<&str> {
-        let begins: Vec<bool> = (0..=u8::MAX).map(|byte| self.first.contains(&byte)).collect();
-        let mut found = BTreeSet::new();
-        for (place, window) in bytes.windows(HEAD).enumerate() {
-            let Some(head) = window.first_chunk::<HEAD>() else { continue };
-            if !begins.get(usize::from(head[0])).copied().unwrap_or(false) {
-                continue;
-            }
-            let rest = bytes.get(place..).unwrap_or_default();
-            let here = self.by_head.get(head).into_iter().flatten().filter(|(_, text)| rest.starts_with(text));
-            found.extend(here.map(|(what, _)| what.as_str()));
-        }
-        found
+        let search = AhoCorasick::new(self.all.iter().map(|(_, text)| text)).expect("few patterns");
+        search.find_overlapping_iter(bytes).map(|found| self.all[found.pattern().as_usize()].0.as_str()).collect()
     }
 }
 
