@@ -197,7 +197,7 @@ impl Client {
     }
 
     async fn run(self, served: Shared, stop: Stop) {
-        while !stop.is_requested() {
+        while !stop.is_cancelled() {
             let round = self.round().await;
             lock(&served).push(round);
             sleep(PAUSE).await;

@@ -75,7 +75,7 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
 /// Runs one client, which creates objects and reads them back in sequence.
 async fn client(front: Endpoint, number: usize, seen: Shared, stop: Stop) {
     let mut count = 0_u64;
-    while !stop.is_requested() {
+    while !stop.is_cancelled() {
         count += 1;
         let name = format!("client-{number}-{count}");
         let mut request = baymodel::create(&name, count, String::new());

@@ -158,7 +158,7 @@ pub(super) struct Sampler {
 
 impl Sampler {
     pub(super) async fn run(self, roster: Roster, stop: Stop) {
-        while !stop.is_requested() {
+        while !stop.is_cancelled() {
             let turn = usize::try_from(self.turn.fetch_add(1, Ordering::Relaxed)).unwrap_or(0);
             if let Some(member) = roster.at(turn)
                 && let Ok(bays) = bay::list(&member).await

@@ -71,7 +71,7 @@ struct Sampler {
 
 impl Sampler {
     async fn run(self, bay: String, stop: Stop) {
-        while !stop.is_requested() {
+        while !stop.is_cancelled() {
             if let Ok(seen) = docker::containers(&bay).await {
                 self.samples.fetch_add(1, Ordering::Relaxed);
                 let mut findings = lock(&self.findings);

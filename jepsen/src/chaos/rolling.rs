@@ -151,12 +151,9 @@ impl Ledger {
     }
 
     async fn keep(self, roster: Roster, bays: Vec<String>, stop: Stop) {
-        while !stop.is_requested() {
+        while !stop.is_cancelled() {
             self.read(&roster, &bays).await;
-            let pause = Instant::now() + READ;
-            while !stop.is_requested() && Instant::now() < pause {
-                sleep(Duration::from_millis(100)).await;
-            }
+            stop.run_until_cancelled(sleep(READ)).await;
         }
     }
 

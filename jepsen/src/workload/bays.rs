@@ -98,7 +98,7 @@ impl Bays {
 
     async fn live(self, number: usize, mut rng: RandomSource, stop: Stop) {
         let mut life = 0_u64;
-        while !stop.is_requested() {
+        while !stop.is_cancelled() {
             life += 1;
             let request = bay::create(&format!("b{number}-{life}"), &self.model, rng.key());
             if let Some(uuid) = self.ask(None, request, ExpectedState::There).await {

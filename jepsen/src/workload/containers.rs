@@ -117,7 +117,7 @@ impl Containers {
     async fn live(self, number: usize, rng: RandomSource, stop: Stop) {
         let mut client = Client { process: self.recorder.process(), rng, name: "".into() };
         let mut life = 0_u64;
-        while !stop.is_requested() {
+        while !stop.is_cancelled() {
             life += 1;
             client.name = format!("c{number}-{life}").into();
             self.one_life(&mut client).await;

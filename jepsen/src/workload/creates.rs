@@ -66,14 +66,14 @@ impl Creates {
         load.add(self.clone().arrive(prefix.to_owned(), rate, rng, load.stop_signal()));
     }
 
-    async fn arrive(self, prefix: String, rate: u64, mut rng: RandomSource, mut stop: Stop) {
+    async fn arrive(self, prefix: String, rate: u64, mut rng: RandomSource, stop: Stop) {
         let mut tick = interval(Duration::from_nanos(1_000_000_000 / rate.max(1)));
         tick.set_missed_tick_behavior(MissedTickBehavior::Burst);
         let mut running = JoinSet::new();
         let mut number = 0_u64;
         loop {
             tokio::select! {
-                () = stop.told() => break,
+                () = stop.cancelled() => break,
                 _ = tick.tick() => {}
                 Some(_) = running.join_next(), if !running.is_empty() => continue,
             }

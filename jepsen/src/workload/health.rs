@@ -39,7 +39,7 @@ impl HealthSampler {
     pub fn run(&self, load: &mut Load, roster: Roster) {
         let (sampler, stop) = (self.clone(), load.stop_signal());
         load.add(async move {
-            for turn in (0..).take_while(|_| !stop.is_requested()) {
+            for turn in (0..).take_while(|_| !stop.is_cancelled()) {
                 if let Some(member) = roster.at(turn) {
                     timeout(TURN, sampler.sample(&member)).await.unwrap_or(());
                 }

@@ -102,7 +102,7 @@ impl Registers {
     }
 
     async fn live(self, mut client: Client, slots: RegisterSlots, stop: Stop) {
-        while !stop.is_requested() && self.begun.fetch_add(1, Ordering::Relaxed) < self.shape.operations {
+        while !stop.is_cancelled() && self.begun.fetch_add(1, Ordering::Relaxed) < self.shape.operations {
             let place = usize::try_from(client.rng.between(0, SHARED as u64)).unwrap_or(0);
             if let Some(register) = self.take(&mut client, &slots, place).await {
                 self.operate(&mut client, &register).await;

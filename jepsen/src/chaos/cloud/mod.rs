@@ -351,7 +351,7 @@ fn client(harness: &mut Harness, session: &Session) -> Result<ApiClient, Error> 
 /// Sends the boot signal for each new machine of these bays, because nothing boots in this cloud.
 async fn boot(session: Session, bays: Vec<String>, stop: Stop) {
     let mut told = BTreeSet::new();
-    while !stop.is_requested() {
+    while !stop.is_cancelled() {
         for bay in &bays {
             // Failures are retried in the next round.
             speak(&session, bay, &mut told).await.unwrap_or(());

@@ -53,7 +53,7 @@ impl Client {
 
     /// Runs until it is asked to stop.
     pub(super) async fn run(mut self, stop: Stop) {
-        while !stop.is_requested() {
+        while !stop.is_cancelled() {
             self.step().await;
         }
     }

@@ -238,7 +238,7 @@ impl Run<'_> {
 /// Reads one private key after the other through one member.
 async fn read(member: Endpoint, pairs: Arc<Vec<Pair>>, reads: Arc<Mutex<Reads>>, stop: Stop) {
     for pair in pairs.iter().cycle() {
-        if stop.is_requested() {
+        if stop.is_cancelled() {
             return;
         }
         let wrong = match member.send(&Request::get(format!("/v1/x509keypairs/{}", pair.uuid)), READ).await {
