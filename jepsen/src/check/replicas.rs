@@ -6,9 +6,10 @@
 use super::Finding;
 
 /// A member's applied index and state digest.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Deserialize)]
 pub struct Replica {
     /// The member.
+    #[serde(skip)]
     pub member: String,
     /// The last applied log index.
     pub applied: u64,

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use reqwest::Method;
-use serde_json::Value;
+use serde::{Deserialize, de::DeserializeOwned};
 
 use super::{Attempt, Endpoint, Request};
 use crate::{Error, check::replicas::Replica};
@@ -14,7 +14,8 @@ use crate::{Error, check::replicas::Replica};
 const LIMIT: Duration = Duration::from_secs(2);
 
 /// One member's view.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(default)]
 pub struct Status {
     /// The member's name in the harness.
     pub name: String,
@@ -41,7 +42,7 @@ pub struct Status {
 }
 
 /// The owner of a cluster.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct Ownership {
     /// The cluster's uuid.
     pub cluster: String,
@@ -53,21 +54,7 @@ pub struct Ownership {
 
 /// Asks a member how it is.
 pub async fn status(member: &Endpoint) -> Result<Status, Error> {
-    let reply = member.ask(&Request::get("/v1/jeroboam/status"), LIMIT).await?;
-    let number = |key: &str| reply.body.get(key).and_then(loose_number);
-    Ok(Status {
-        name: member.name.to_string(),
-        member: number("member").unwrap_or(0),
-        role: reply.body.get("role").and_then(Value::as_str).unwrap_or_default().to_lowercase(),
-        leader: number("leader"),
-        term: number("term").unwrap_or(0),
-        applied: number("applied").unwrap_or(0),
-        snapshot: number("snapshot").unwrap_or(0),
-        purged: number("purged").unwrap_or(0),
-        voters: numbers(reply.body.get("voters")),
-        learners: numbers(reply.body.get("learners")),
-        changing: reply.body.get("changing") == Some(&Value::Bool(true)),
-    })
+    Ok(Status { name: member.name.to_string(), ..fetch(member, "/v1/jeroboam/status", LIMIT).await? })
 }
 
 /// Returns whether a member responds to `/readyz` with 200.
@@ -77,33 +64,20 @@ pub async fn is_ready(member: &Endpoint) -> bool {
 
 /// Asks a member for the digest of its whole state, and the index it was taken at.
 pub async fn replica(member: &Endpoint) -> Result<Replica, Error> {
-    let reply = member.ask(&Request::get("/v1/jeroboam/digest"), Duration::from_secs(30)).await?;
-    Ok(Replica {
-        member: member.name.to_string(),
-        applied: reply.body.get("applied").and_then(loose_number).unwrap_or(0),
-        digest: reply.body.get("digest").and_then(Value::as_str).unwrap_or_default().to_owned(),
-    })
+    Ok(Replica { member: member.name.to_string(), ..fetch(member, "/v1/jeroboam/digest", Duration::from_secs(30)).await? })
 }
 
 /// Asks a member to take a snapshot and purge the log entries that it covers.
 pub async fn compact(member: &Endpoint) -> Result<(), Error> {
-    let mut request = Request::get("/v1/jeroboam/snapshot");
-    request.method = Method::POST;
+    let request = Request { method: Method::POST, ..Request::get("/v1/jeroboam/snapshot") };
     member.ask(&request, Duration::from_secs(15)).await.map(drop)
 }
 
 /// Fetches a member's ownership map.
 pub async fn ownership(member: &Endpoint) -> Result<Vec<Ownership>, Error> {
     let reply = member.ask(&Request::get("/v1/jeroboam/ownership"), LIMIT).await?;
-    let rows = reply.body.as_array().or_else(|| reply.body.get("ownership")?.as_array());
-    let row = |row: &Value| {
-        Some(Ownership {
-            cluster: row.get("cluster")?.as_str()?.to_owned(),
-            member: row.get("member").and_then(loose_number)?,
-            epoch: row.get("epoch").and_then(loose_number)?,
-        })
-    };
-    Ok(rows.into_iter().flatten().filter_map(row).collect())
+    // The row of a cluster without an owner does not parse, and is left out.
+    Ok(reply.body["ownership"].as_array().into_iter().flatten().filter_map(|row| Ownership::deserialize(row).ok()).collect())
 }
 
 /// Asks a member for counters of its `/metrics`, by their names without labels.
@@ -119,11 +93,7 @@ pub async fn counters<const N: usize>(member: &Endpoint, names: [&str; N]) -> Re
     Ok(values)
 }
 
-/// Reads a number or a numeric string.
-fn loose_number(value: &Value) -> Option<u64> {
-    value.as_u64().or_else(|| value.as_str()?.parse().ok())
-}
-
-fn numbers(value: Option<&Value>) -> Vec<u64> {
-    value.and_then(Value::as_array).into_iter().flatten().filter_map(loose_number).collect()
+async fn fetch<T: DeserializeOwned>(member: &Endpoint, path: &str, limit: Duration) -> Result<T, Error> {
+    let request = Request::get(path);
+    T::deserialize(member.ask(&request, limit).await?.body).map_err(|error| member.unexpected(&request, error.to_string()))
 }
