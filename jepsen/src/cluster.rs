@@ -311,12 +311,7 @@ impl Cluster {
 
     /// Returns the ownership map of the first member that responds.
     pub async fn ownership(&self) -> Vec<Ownership> {
-        for member in &self.members {
-            if let Ok(owned) = admin::ownership(&member.endpoint).await {
-                return owned;
-            }
-        }
-        Vec::new()
+        self.roster.ask_any(|member| async move { admin::ownership(&member).await }).await.unwrap_or_default()
     }
 
     /// Returns the epochs of a member's clusters, by cluster.

@@ -17,7 +17,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use super::{Harness, Options, failover::made, harness::expect_success};
+use super::{Harness, Options};
 use crate::{
     Error,
     backend::{Journal, Script},
@@ -106,7 +106,7 @@ pub async fn run(options: &Options, plan: &Plan) -> Result<Summary, Error> {
     let (mut harness, _backend) = Harness::with_backend(&options, "authorities", 3, &tuning, (slow, Journal::default())).await?;
     let model = harness.create_template("authorities").await?;
     let request = cluster::create(json!({"name": "rotated", "cluster_template_id": model, "node_count": 1}), harness.rng.key());
-    let bay = made(&harness, request).await?;
+    let bay = harness.api_client.create(&request).await?;
     cluster::wait_until_idle(harness.api_client.roster(), &bay, SETTLE_LIMIT).await?;
     let client = Client::new(&harness, &bay).await?;
 
@@ -143,7 +143,7 @@ async fn rotate(
     let victim = owner.ok_or_else(|| Error::Setup(format!("bay {bay} has no owner")))?;
     harness.cluster.tell(&victim, &["fault", "arm", &format!("{point}=kill")]).await?;
     let request = Request::change(Method::PATCH, format!("/v1/certificates/{bay}"), None, harness.rng.key());
-    expect_success(&harness.api_client.with_retry_limit(RETRY_LIMIT), &request, summary).await;
+    harness.api_client.with_retry_limit(RETRY_LIMIT).expect_success(&request, summary).await;
 
     let (mut load, served) = (Load::default(), Shared::default());
     load.add(client.clone().run(Arc::clone(&served), load.stop_signal()));

@@ -17,7 +17,7 @@ use reqwest::Method;
 use serde_json::json;
 use tokio::time::sleep;
 
-use super::{Harness, Options, failover::made, hang, outside};
+use super::{Harness, Options, hang, outside};
 use crate::{
     Clock, Error, RandomSource,
     backend::{Backend, Call, Journal, Script},
@@ -106,7 +106,7 @@ async fn create(harness: &mut Harness, kind: &Kind, bays: usize) -> Result<BTree
         "external_network_id": "public", "labels": labels,
     });
     let request = Request::change(Method::POST, "/v1/clustertemplates", Some(body), harness.rng.key());
-    let model = made(harness, request).await?;
+    let model = harness.api_client.create(&request).await?;
     let prefix = format!("{}-{}-", kind.driver, kind.coe);
     Ok(hang::create_all(&harness.api_client, &mut harness.rng, &model, &prefix, bays).await?.into_iter().collect())
 }

@@ -17,7 +17,6 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     Harness, Options,
-    failover::made,
     outside::{self, Ended},
 };
 use crate::{
@@ -202,10 +201,10 @@ pub(super) struct Work {
 impl Work {
     pub(super) async fn begin(harness: &Harness, backend: &Backend, plan: &Plan) -> Result<Self, Error> {
         let mut rng = harness.rng.fork("work");
-        let model = made(harness, baymodel::create("churn", 0, rng.key())).await?;
+        let model = harness.api_client.create(&baymodel::create("churn", 0, rng.key())).await?;
         let mut kept = Vec::new();
         for number in 0..plan.bays {
-            kept.push(made(harness, bay::create(&format!("kept-{number}"), &model, rng.key())).await?);
+            kept.push(harness.api_client.create(&bay::create(&format!("kept-{number}"), &model, rng.key())).await?);
         }
         outside::networks_exist(backend, plan.bays, SETTLE_LIMIT).await?;
         let api_client = harness.api_client.with_attempt(ATTEMPT).with_retry_limit(RETRY_LIMIT);

@@ -10,12 +10,15 @@ use tokio::time::{Instant, sleep};
 use super::{Harness, Options, creates::Checked, outage};
 use crate::{
     Error, Wait,
-    check::{Operation, coverage, coverage::Coverage, sets},
+    check::{
+        Operation,
+        coverage::{self, Coverage},
+        sets,
+    },
     clock::millis,
     docker,
     nemesis::{Fault, Target},
     report::{Progress, Summary, Table, quantile},
-    rest::Request,
     workload::creates::Creates,
 };
 
@@ -233,11 +236,6 @@ impl<'a> Campaign<'a> {
             .until("every bay to have an owner", async || Ok(harness.cluster.ownership().await.len() >= BAYS))
             .await
     }
-}
-
-/// Creates something the campaign needs, and gives its uuid.
-pub(super) async fn made(harness: &Harness, request: Request) -> Result<String, Error> {
-    harness.api_client.create(&request).await
 }
 
 /// Gaps in nanoseconds, sorted.

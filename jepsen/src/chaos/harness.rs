@@ -70,15 +70,22 @@ const SETTLE_LIMIT: Duration = Duration::from_secs(60);
 /// Time limit for a bay to get an owner.
 const UNOWNED: Duration = Duration::from_secs(10);
 
-/// Sends a valid request and returns the response. A refusal or a timeout is recorded as a violation.
-pub(super) async fn expect_success(api_client: &ApiClient, request: &Request, summary: &mut Summary) -> Option<Reply> {
-    let wrong = match api_client.send(request).await {
-        Answer::Done(reply) => return Some(reply),
-        Answer::Refused(reply) => format!("was refused: {} {}", reply.status, reply.body),
-        Answer::Unknown(why) => format!("got no response within {} s: {why}", api_client.retry_limit.as_secs()),
-    };
-    summary.finding(format!("{} {} {wrong}", request.method, request.path));
-    None
+impl ApiClient {
+    /// Sends a valid request and returns the response. A refusal or a timeout is recorded as a violation.
+    pub(super) async fn expect_success(&self, request: &Request, summary: &mut Summary) -> Option<Reply> {
+        let wrong = match self.send(request).await {
+            Answer::Done(reply) => return Some(reply),
+            Answer::Refused(reply) => format!("was refused: {} {}", reply.status, reply.body),
+            Answer::Unknown(why) => format!("got no response within {} s: {why}", self.retry_limit.as_secs()),
+        };
+        summary.finding(format!("{} {} {wrong}", request.method, request.path));
+        None
+    }
+
+    /// Like [`Self::expect_success`], for a create. Returns the uuid.
+    pub(super) async fn expect_created(&self, request: &Request, summary: &mut Summary) -> Option<String> {
+        baymodel::uuid(&self.expect_success(request, summary).await?).map(str::to_owned)
+    }
 }
 
 impl Options {

@@ -13,7 +13,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::{Harness, Options, harness::expect_success};
+use super::{Harness, Options};
 use crate::{
     Error, Wait,
     check::coverage::Coverage,
@@ -372,7 +372,7 @@ impl Run<'_> {
         if !accepted {
             summary.note(format!("a request during the API server outage resulted in {answer:?}; retrying"));
             let again = self.patch("rcs", "many", REPLICAS.2);
-            accepted = expect_success(&self.api_client, &again, summary).await.is_some();
+            accepted = self.api_client.expect_success(&again, summary).await.is_some();
         }
         let told = BTreeMap::from([("rcs", vec!["many".to_owned()])]);
         let sized = self.rests(&told, REPLICAS.2, summary).await?;

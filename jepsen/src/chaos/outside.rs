@@ -14,12 +14,7 @@ use crate::{
 
 /// Lists the bays on the first member that responds.
 pub(super) async fn list(roster: &Roster) -> Option<Bays> {
-    for member in roster.all() {
-        if let Ok(bays) = bay::list(&member).await {
-            return Some(bays);
-        }
-    }
-    None
+    roster.ask_any(|member| async move { bay::list(&member).await }).await
 }
 
 /// Like [`list`], but fails if no member responds.

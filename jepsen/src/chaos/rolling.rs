@@ -11,7 +11,7 @@ use std::{
 
 use tokio::time::{Instant, sleep};
 
-use super::{Harness, Options, failover::made, outside};
+use super::{Harness, Options, outside};
 use crate::{
     Error, Wait,
     backend::{Backend, Journal, Script},
@@ -141,12 +141,8 @@ impl Ledger {
     /// Reads the operations of these bays, each from the first member that responds.
     async fn read(&self, roster: &Roster, bays: &[String]) {
         for bay in bays {
-            for member in roster.all() {
-                let Ok(operations) = operation::of_bay(&member, bay).await else { continue };
-                let mut known = lock(&self.operations);
-                known.extend(operations.into_iter().map(|operation| (operation.id.clone(), operation)));
-                break;
-            }
+            let operations = roster.ask_any(|member| async move { operation::of_bay(&member, bay).await }).await;
+            lock(&self.operations).extend(operations.into_iter().flatten().map(|operation| (operation.id.clone(), operation)));
         }
     }
 
@@ -174,10 +170,10 @@ struct Work {
 impl Work {
     async fn begin(harness: &Harness, backend: &Backend, plan: &Plan) -> Result<Self, Error> {
         let mut rng = harness.rng.fork("work");
-        let model = made(harness, baymodel::create("rolling", 0, rng.key())).await?;
+        let model = harness.api_client.create(&baymodel::create("rolling", 0, rng.key())).await?;
         let mut bays = Vec::new();
         for number in 0..plan.bays {
-            bays.push(made(harness, bay::create(&format!("rolling-{number}"), &model, rng.key())).await?);
+            bays.push(harness.api_client.create(&bay::create(&format!("rolling-{number}"), &model, rng.key())).await?);
         }
         outside::networks_exist(backend, plan.bays, SETTLE_LIMIT).await?;
         let api_client = harness.api_client.with_attempt(ATTEMPT).with_retry_limit(RETRY_LIMIT);

@@ -10,13 +10,13 @@ use std::{
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::{Harness, Options, harness::expect_success};
+use super::{Harness, Options};
 use crate::{
     Error, Wait,
     check::coverage::Coverage,
     docker,
     report::{Progress, Summary, Table},
-    rest::{ApiClient, Request, baymodel, cluster, container},
+    rest::{ApiClient, cluster, container},
 };
 
 /// The parameters of the campaign.
@@ -107,18 +107,14 @@ impl Run<'_> {
     async fn make(&mut self, machines: &str, summary: &mut Summary) -> Result<bool, Error> {
         let fields = json!({"name": "machines", "image_id": machines, "keypair_id": "chaos", "coe": "swarm-mode", "driver": "local"});
         let request = cluster::template(fields, self.harness.rng.key());
-        let Some(model) = self.uuid(request, summary).await else { return Ok(false) };
+        let Some(model) = self.api_client.expect_created(&request, summary).await else { return Ok(false) };
         let fields = json!({"name": "swarm", "cluster_template_id": model, "node_count": 1, "master_count": 1});
         let (began, request) = (Instant::now(), cluster::create(fields, self.harness.rng.key()));
-        let Some(bay) = self.uuid(request, summary).await else { return Ok(false) };
+        let Some(bay) = self.api_client.expect_created(&request, summary).await else { return Ok(false) };
         self.bay = bay;
         self.wait_until_idle("CREATE_COMPLETE", summary).await?;
         self.phase("create two nodes", (began, AGREED), async |run| run.unlike(2).await, summary).await?;
         Ok(true)
-    }
-
-    async fn uuid(&self, request: Request, summary: &mut Summary) -> Option<String> {
-        baymodel::uuid(&expect_success(&self.api_client, &request, summary).await?).map(str::to_owned)
     }
 
     /// Waits until the operation has succeeded.
@@ -134,7 +130,7 @@ impl Run<'_> {
     async fn grow(&mut self, summary: &mut Summary) -> Result<(), Error> {
         let began = Instant::now();
         let request = cluster::resize(&self.bay, 2, &[], self.harness.rng.key());
-        expect_success(&self.api_client, &request, summary).await;
+        self.api_client.expect_success(&request, summary).await;
         if !self.harness.fail_over(&self.bay).await? {
             summary.note("the killed owner restarted before another member took over");
         }
@@ -146,8 +142,8 @@ impl Run<'_> {
         let began = Instant::now();
         for number in 0..CONTAINERS {
             let request = container::create(&format!("c{number}"), &self.bay, image, self.harness.rng.key());
-            if let Some(uuid) = self.uuid(request, summary).await {
-                expect_success(&self.api_client, &container::act(&uuid, "start", self.harness.rng.key()), summary).await;
+            if let Some(uuid) = self.api_client.expect_created(&request, summary).await {
+                self.api_client.expect_success(&container::act(&uuid, "start", self.harness.rng.key()), summary).await;
             }
         }
         self.phase("run containers on each node", (began, AGREED), async |run| run.crowded().await, summary).await
@@ -173,7 +169,7 @@ impl Run<'_> {
 
         let began = Instant::now();
         let request = cluster::resize(&self.bay, 1, &[], self.harness.rng.key());
-        expect_success(&self.api_client, &request, summary).await;
+        self.api_client.expect_success(&request, summary).await;
         self.wait_until_idle("UPDATE_COMPLETE", summary).await?;
         self.phase("scale down, removing the failed node", (began, AGREED), async |run| run.reduced(&kept).await, summary).await
     }
@@ -199,7 +195,7 @@ impl Run<'_> {
     async fn remove(&mut self, summary: &mut Summary) -> Result<(), Error> {
         let began = Instant::now();
         let request = cluster::delete(&self.bay, self.harness.rng.key());
-        expect_success(&self.api_client, &request, summary).await;
+        self.api_client.expect_success(&request, summary).await;
         if let Some(shown) = cluster::wait_until_idle(self.api_client.roster(), &self.bay, WORK).await? {
             summary.finding(format!("the bay should be deleted: {shown}"));
         }

@@ -10,13 +10,13 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::{Harness, Options, containers::make_bay, harness::expect_success, outside};
+use super::{Harness, Options, containers::make_bay, outside};
 use crate::{
     Error, RandomSource, Wait,
     check::coverage::Coverage,
     docker,
     report::{Progress, Summary, Table},
-    rest::{ApiClient, Request, bay, baymodel, container},
+    rest::{ApiClient, Request, bay, container},
 };
 
 /// The size of the campaign.
@@ -100,7 +100,7 @@ async fn round(harness: &mut Harness, client: &Client<'_>, number: u64, found: &
     client.says(&writer, "written", summary).await;
     found.moved += u64::from(harness.fail_over(client.bay).await?);
     for action in ["stop", "start"] {
-        expect_success(&client.api_client, &container::act(&writer, action, harness.rng.key()), summary).await;
+        client.api_client.expect_success(&container::act(&writer, action, harness.rng.key()), summary).await;
     }
     found.own += u64::from(client.says(&writer, &format!("own:{word} shared:{word}"), summary).await);
     let wish = (format!("sh -c 'echo \"read:$(cat /shared/{number})\"'"), json!([shared]));
@@ -109,7 +109,7 @@ async fn round(harness: &mut Harness, client: &Client<'_>, number: u64, found: &
         found.shared += u64::from(client.says(reader, &format!("read:{word}"), summary).await);
     }
     for uuid in [Some(writer), reader].into_iter().flatten() {
-        expect_success(&client.api_client, &container::delete(&uuid, harness.rng.key()), summary).await;
+        client.api_client.expect_success(&container::delete(&uuid, harness.rng.key()), summary).await;
     }
     let left = docker::volumes(client.bay).await?;
     if left.len() != 1 {
@@ -124,8 +124,8 @@ impl Client<'_> {
         let (command, volumes) = wish;
         let body = json!({"name": name, "image": self.image, "bay_uuid": self.bay, "command": command, "volumes": volumes});
         let create = Request::change(Method::POST, "/v1/containers", Some(body), rng.key());
-        let uuid = baymodel::uuid(&expect_success(&self.api_client, &create, summary).await?)?.to_owned();
-        expect_success(&self.api_client, &container::act(&uuid, "start", rng.key()), summary).await?;
+        let uuid = self.api_client.expect_created(&create, summary).await?;
+        self.api_client.expect_success(&container::act(&uuid, "start", rng.key()), summary).await?;
         Some(uuid)
     }
 
@@ -134,7 +134,7 @@ impl Client<'_> {
         let request = Request::get(format!("/v1/containers/{uuid}/logs"));
         let (began, mut last) = (Instant::now(), String::new());
         while began.elapsed() < SAID {
-            let Some(reply) = expect_success(&self.api_client, &request, summary).await else { return false };
+            let Some(reply) = self.api_client.expect_success(&request, summary).await else { return false };
             last = reply.body.get("output").and_then(Value::as_str).unwrap_or_default().to_owned();
             if last.contains(words) {
                 return true;
@@ -149,7 +149,7 @@ impl Client<'_> {
 /// Removes the bay; nothing of it may be left.
 async fn remove(harness: &mut Harness, bay: &str, summary: &mut Summary) -> Result<(), Error> {
     let request = bay::delete(bay, harness.rng.key());
-    expect_success(&harness.api_client, &request, summary).await;
+    harness.api_client.expect_success(&request, summary).await;
     let gone = async || Ok(outside::list(harness.api_client.roster()).await.is_some_and(|bays| bays.all.is_empty()));
     Wait::every_ms(200, GONE).until("the bay to be deleted", gone).await?;
     let (volumes, networks) = (docker::volumes(bay).await?, docker::networks(bay).await?);

@@ -3,7 +3,6 @@
 //! After no response, a 429 or a 5xx, the *same* request goes to the next member with the *same* idempotency key, until the deadline. A
 //! member failure therefore only delays the client, and the product must deduplicate the retries.
 
-use crate::Error;
 use std::{
     sync::{
         Arc, PoisonError, RwLock,
@@ -12,9 +11,11 @@ use std::{
     time::Duration,
 };
 
+use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
-use super::{Attempt, Endpoint, Reply, Request, baymodel};
+use super::{Attempt, Endpoint, Reply, Request};
+use crate::Error;
 
 /// The members a client knows; shared, because membership changes while clients run.
 #[derive(Clone, Debug, Default)]
@@ -23,6 +24,11 @@ pub struct Roster {
 }
 
 impl Roster {
+    /// Creates a roster of these members.
+    pub fn of(members: Vec<Endpoint>) -> Self {
+        Self { members: Arc::new(RwLock::new(members)) }
+    }
+
     /// Replaces the list.
     pub fn set(&self, members: Vec<Endpoint>) {
         *self.members.write().unwrap_or_else(PoisonError::into_inner) = members;
@@ -45,8 +51,14 @@ impl Roster {
         self.at(0).ok_or_else(|| Error::Setup("no member is available".to_owned()))
     }
 
-    fn len(&self) -> usize {
-        self.members.read().unwrap_or_else(PoisonError::into_inner).len()
+    /// Returns the result of the first member for which `ask` succeeds.
+    pub async fn ask_any<T, F: Future<Output = Result<T, Error>>>(&self, ask: impl Fn(Endpoint) -> F) -> Option<T> {
+        for member in self.all() {
+            if let Ok(result) = ask(member).await {
+                return Some(result);
+            }
+        }
+        None
     }
 }
 
@@ -139,7 +151,7 @@ impl ApiClient {
                     Err(reason) => why = format!("{}: {reason}", member.name),
                 }
             }
-            if (attempt + 1).checked_rem(self.roster.len()).unwrap_or(0) == 0 {
+            if (attempt + 1).checked_rem(self.roster.all().len()).unwrap_or(0) == 0 {
                 sleep(pause.min(deadline.saturating_duration_since(Instant::now()))).await;
                 pause = (pause * 2).min(LONGEST_PAUSE);
             }
@@ -147,11 +159,21 @@ impl ApiClient {
         Answer::Unknown(why)
     }
 
+    /// Sends a request that a campaign needs to succeed, and returns the body of the response.
+    pub async fn must(&self, request: &Request) -> Result<Value, Error> {
+        match self.send(request).await {
+            Answer::Done(reply) => Ok(reply.body),
+            other => Err(Error::Setup(format!("{} {} failed: {other:?}", request.method, request.path))),
+        }
+    }
+
     /// Creates something that a campaign needs, and returns its uuid.
     pub async fn create(&self, request: &Request) -> Result<String, Error> {
-        let response = self.send(request).await;
-        let uuid = if let Answer::Done(reply) = &response { baymodel::uuid(reply).map(str::to_owned) } else { None };
-        uuid.ok_or_else(|| Error::Setup(format!("{} {}: {response:?}", request.method, request.path)))
+        let body = self.must(request).await?;
+        body["uuid"]
+            .as_str()
+            .map(str::to_owned)
+            .ok_or_else(|| Error::Setup(format!("{} {}: no uuid in {body}", request.method, request.path)))
     }
 
     /// Returns a final response, or the reason to try the next member.

@@ -150,12 +150,10 @@ impl Registers {
         let all = lock(&self.all).clone();
         let mut answered = 0;
         for member in self.api_client.roster().all() {
-            let roster = Roster::default();
-            roster.set(vec![member.clone()]);
             let mut client = Client {
                 process: self.recorder.process(),
                 rng: rng.fork(&member.name),
-                api_client: ApiClient::new(roster, self.api_client.attempt, self.api_client.retry_limit),
+                api_client: ApiClient::new(Roster::of(vec![member]), self.api_client.attempt, self.api_client.retry_limit),
                 seen: HashMap::new(),
             };
             for register in &all {

@@ -9,10 +9,10 @@ use tokio::time::{Instant, sleep};
 use super::{ATTEMPT, Cloud, HEAT, LEFT, NETWORK, WORK, client, have_keypair, id, text};
 use crate::{
     Error,
-    chaos::{Harness, Options, harness::expect_success},
+    chaos::{Harness, Options},
     check::coverage::Coverage,
     report::{Progress, Summary, Table},
-    rest::{ApiClient, Request, baymodel, cluster},
+    rest::{ApiClient, Request, cluster},
 };
 
 /// Time limit for a bay to report its stack's failure.
@@ -106,10 +106,10 @@ impl Run<'_> {
     async fn one(&mut self, failure_case: FailureCase, before: &BTreeSet<String>, summary: &mut Summary) -> Result<bool, Error> {
         let fields = over(self.cloud.template("doomed"), &failure_case.template);
         let request = cluster::template(fields, self.harness.rng.key());
-        let Some(model) = self.uuid(&request, summary).await else { return Ok(false) };
+        let Some(model) = self.client.expect_created(&request, summary).await else { return Ok(false) };
         let usual = json!({"name": "doomed", "cluster_template_id": model, "node_count": 1, "master_count": 1});
         let request = cluster::create(over(usual, &failure_case.bay), self.harness.rng.key());
-        let Some(bay) = self.uuid(&request, summary).await else { return Ok(false) };
+        let Some(bay) = self.client.expect_created(&request, summary).await else { return Ok(false) };
 
         let Some((shown, late)) = self.failed(&bay, &failure_case, summary).await? else { return Ok(false) };
         self.slowest = self.slowest.max(late.unwrap_or_default());
@@ -129,16 +129,12 @@ impl Run<'_> {
         self.table.row(&[failure_case.words.to_owned(), late, helps.to_owned(), short]);
 
         let request = cluster::delete(&bay, self.harness.rng.key());
-        expect_success(&self.client, &request, summary).await;
+        self.client.expect_success(&request, summary).await;
         if let Some(shown) = cluster::wait_until_idle(self.client.roster(), &bay, WORK).await? {
             summary.finding(format!("{}: the bay should be deleted: {shown}", failure_case.words));
         }
         self.nothing_left(&failure_case, before, summary).await?;
         Ok(true)
-    }
-
-    async fn uuid(&self, request: &Request, summary: &mut Summary) -> Option<String> {
-        baymodel::uuid(&expect_success(&self.client, request, summary).await?).map(str::to_owned)
     }
 
     /// Waits for the bay to fail. Returns it with the delay after its stack's failure, if Heat created one.
@@ -176,7 +172,7 @@ impl Run<'_> {
 
     /// Returns the bay's events.
     async fn events_of(&self, bay: &str) -> Result<String, Error> {
-        let member = self.client.roster().at(0).ok_or_else(|| Error::Setup("no member is available".to_owned()))?;
+        let member = self.client.roster().first()?;
         let request = Request::get(format!("/v1/clusters/{bay}/events")).newest();
         Ok(member.ask(&request, ATTEMPT).await?.body.to_string())
     }

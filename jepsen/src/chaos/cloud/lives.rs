@@ -16,7 +16,6 @@ use crate::{
     Error,
     chaos::{
         Harness, Options,
-        harness::expect_success,
         secrets::{self, needles::Needles},
     },
     check::coverage::Coverage,
@@ -90,7 +89,8 @@ pub(super) async fn run(options: &Options, cloud: &Cloud, lives: u64) -> Result<
 impl Run<'_> {
     /// Runs `lives` lifecycles, and up to as many again while kills are missing and nothing has failed. Returns how many completed.
     async fn all(&mut self, engine: &mut Engine, lives: u64, summary: &mut Summary) -> Result<u64, Error> {
-        let Some(model) = self.model(summary).await else { return Ok(0) };
+        let request = cluster::template(self.cloud.template("lives"), self.harness.rng.key());
+        let Some(model) = self.client.expect_created(&request, summary).await else { return Ok(0) };
         let wanted = PHASES * lives;
         let progress = Progress::new("lives", wanted);
         let mut whole = 0;
@@ -104,11 +104,6 @@ impl Run<'_> {
         Ok(whole)
     }
 
-    async fn model(&mut self, summary: &mut Summary) -> Option<String> {
-        let request = cluster::template(self.cloud.template("lives"), self.harness.rng.key());
-        baymodel::uuid(&expect_success(&self.client, &request, summary).await?).map(str::to_owned)
-    }
-
     /// Runs one lifecycle and returns whether it completed.
     async fn lifecycle(&mut self, engine: &mut Engine, (number, model): (u64, &str), summary: &mut Summary) -> Result<bool, Error> {
         let before = self.cloud.things().await?;
@@ -116,7 +111,7 @@ impl Run<'_> {
         let fields =
             json!({"name": format!("life-{number}"), "cluster_template_id": model, "node_count": 2, "master_lb_enabled": balanced});
         let (began, request) = (Instant::now(), cluster::create(fields, self.harness.rng.key()));
-        let Some(reply) = expect_success(&self.client, &request, summary).await else { return Ok(false) };
+        let Some(reply) = self.client.expect_success(&request, summary).await else { return Ok(false) };
         self.bay = baymodel::uuid(&reply).unwrap_or_default().to_owned();
         self.open.add("a bay uuid", &self.bay);
         engine.stand_in(&self.client, &self.bay).await?;
@@ -139,14 +134,14 @@ impl Run<'_> {
         };
 
         let (began, request) = (Instant::now(), cluster::resize(&self.bay, 3, &[], self.harness.rng.key()));
-        expect_success(&self.client, &request, summary).await;
+        self.client.expect_success(&request, summary).await;
         let three = self.kill_during((number, GROW, began), "UPDATE_COMPLETE", (&two, &none, 3), summary).await?;
         let Some(three) = three else { return Ok(false) };
 
         let all: Vec<String> = three.iter().cloned().collect();
         let named: Vec<String> = self.harness.rng.pick(&all).cloned().into_iter().collect();
         let (began, request) = (Instant::now(), cluster::resize(&self.bay, 2, &named, self.harness.rng.key()));
-        expect_success(&self.client, &request, summary).await;
+        self.client.expect_success(&request, summary).await;
         let gone: BTreeSet<String> = named.into_iter().collect();
         let kept: BTreeSet<String> = three.difference(&gone).cloned().collect();
         let left = self.kill_during((number, SHRINK, began), "UPDATE_COMPLETE", (&kept, &gone, 2), summary).await?;
@@ -155,7 +150,7 @@ impl Run<'_> {
         }
 
         let (began, request) = (Instant::now(), cluster::delete(&self.bay, self.harness.rng.key()));
-        expect_success(&self.client, &request, summary).await;
+        self.client.expect_success(&request, summary).await;
         Ok(self.kill_during((number, REMOVE, began), "", (&none, &none, 0), summary).await?.is_some())
     }
 

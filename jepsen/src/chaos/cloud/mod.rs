@@ -343,9 +343,7 @@ fn client(harness: &mut Harness, session: &Session) -> Result<ApiClient, Error> 
     for member in harness.cluster.members() {
         members.push(Endpoint::new(&member.endpoint.name, &format!("http://{}", member.address()), session.token())?);
     }
-    let roster = Roster::default();
-    roster.set(members);
-    Ok(ApiClient::new(roster, ATTEMPT, RETRY_LIMIT))
+    Ok(ApiClient::new(Roster::of(members), ATTEMPT, RETRY_LIMIT))
 }
 
 /// Sends the boot signal for each new machine of these bays, because nothing boots in this cloud.

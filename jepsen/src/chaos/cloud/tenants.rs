@@ -11,10 +11,10 @@ use serde_json::{Value, json};
 use super::{ATTEMPT, Cloud, Engine, KEYS, KINDS, NETWORK, Service, Session, VOLUME, WORK, boot, client, engine::KUBERNETES, have_keypair};
 use crate::{
     Error,
-    chaos::{Harness, Options, harness::expect_success},
+    chaos::{Harness, Options},
     check::coverage::Coverage,
     report::{Summary, Table},
-    rest::{ApiClient, Attempt, Request, baymodel, cluster},
+    rest::{ApiClient, Attempt, Request, cluster},
     workload::Load,
 };
 
@@ -93,10 +93,10 @@ async fn create_tenant(
     have_keypair(&session).await?;
     let client = client(harness, &session)?;
     let request = cluster::template(cloud.template(name), harness.rng.key());
-    let Some(model) = uuid(&client, &request, summary).await else { return Ok(None) };
+    let Some(model) = client.expect_created(&request, summary).await else { return Ok(None) };
     let fields = json!({"name": name, "cluster_template_id": model, "node_count": 1, "master_count": 1});
     let request = cluster::create(fields, harness.rng.key());
-    let Some(bay) = uuid(&client, &request, summary).await else { return Ok(None) };
+    let Some(bay) = client.expect_created(&request, summary).await else { return Ok(None) };
     engine.stand_in(&client, &bay).await?;
     let mut load = Load::default();
     load.add(boot(home.stacks.clone(), vec![bay.clone()], load.stop_signal()));
@@ -109,13 +109,9 @@ async fn create_tenant(
     let secret = harness.rng.key();
     let body = json!({"name": "pair", "bay_uuid": bay, "certificate": "none", "private_key": secret});
     let request = Request::change(Method::POST, "/v1/x509keypairs", Some(body), harness.rng.key());
-    let Some(pair) = uuid(&client, &request, summary).await else { return Ok(None) };
+    let Some(pair) = client.expect_created(&request, summary).await else { return Ok(None) };
     let there = home.things().await?.difference(&before).cloned().collect();
     Ok(Some(Tenant { name, session, home, before, there, client, model, bay, pair, secret }))
-}
-
-async fn uuid(client: &ApiClient, request: &Request, summary: &mut Summary) -> Option<String> {
-    baymodel::uuid(&expect_success(client, request, summary).await?).map(str::to_owned)
 }
 
 /// Returns all requests that concern a bay and its objects.
@@ -152,7 +148,7 @@ fn questions(whose: &Tenant) -> Vec<Request> {
 /// Requests all of another project's objects from Jeroboam, and checks that the project's own lists contain none of them.
 async fn of_members(who: &Tenant, whose: &Tenant, summary: &mut Summary) -> Result<Attempts, Error> {
     let mut tried = Attempts::default();
-    let member = who.client.roster().at(0).ok_or_else(|| Error::Setup("no member is available".to_owned()))?;
+    let member = who.client.roster().first()?;
     let lists = ["clusters", "bays", "clustertemplates", "baymodels", "x509keypairs", "nodes", "containers", "pods", "services", "rcs"];
     let lists = lists.map(|list| Request::get(format!("/v1/{list}")).newest());
     for (request, listed) in questions(whose).into_iter().map(|request| (request, false)).chain(lists.map(|request| (request, true))) {
@@ -265,7 +261,7 @@ async fn leave(harness: &mut Harness, tenant: &Tenant, summary: &mut Summary) ->
         summary.finding(format!("resources missing after the attempts: {:?}", tenant.there.difference(&now).collect::<Vec<_>>()));
     }
     let request = cluster::delete(&tenant.bay, harness.rng.key());
-    expect_success(&tenant.client, &request, summary).await;
+    tenant.client.expect_success(&request, summary).await;
     if let Some(shown) = cluster::wait_until_idle(tenant.client.roster(), &tenant.bay, WORK).await? {
         summary.finding(format!("the bay of {} should be deleted: {shown}", tenant.name));
     }

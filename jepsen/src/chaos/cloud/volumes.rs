@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     Error,
-    chaos::{Harness, Options, harness::expect_success},
+    chaos::{Harness, Options},
     check::coverage::Coverage,
     report::{Summary, Table},
     rest::{ApiClient, Request, baymodel, cluster, container},
@@ -59,7 +59,7 @@ pub(super) async fn run(options: &Options, cloud: &Cloud) -> Result<Summary, Err
         run.container(moments, &mut summary).await?;
     }
     let Run { client, bay, kills, table, .. } = run;
-    expect_success(&client, &cluster::delete(&bay, harness.rng.key()), &mut summary).await;
+    client.expect_success(&cluster::delete(&bay, harness.rng.key()), &mut summary).await;
     cluster::wait_until_idle(client.roster(), &bay, WORK).await?;
     cloud.gone(&bay, &before, &mut summary).await?;
     summary.table(table);
@@ -73,9 +73,9 @@ async fn ask_for_bay(harness: &mut Harness, cloud: &Cloud, client: &ApiClient, s
     let mut template = cloud.template("volumes");
     let own = [("coe", json!("swarm")), ("volume_driver", json!("cinder")), ("apiserver_port", json!(PORT))];
     template.as_object_mut()?.extend(own.map(|(name, value)| (name.to_owned(), value)));
-    let model = expect_success(client, &cluster::template(template, harness.rng.key()), summary).await?;
-    let fields = json!({"name": "volumes", "cluster_template_id": baymodel::uuid(&model)?, "node_count": 1});
-    baymodel::uuid(&expect_success(client, &cluster::create(fields, harness.rng.key()), summary).await?).map(str::to_owned)
+    let model = client.expect_created(&cluster::template(template, harness.rng.key()), summary).await?;
+    let fields = json!({"name": "volumes", "cluster_template_id": model, "node_count": 1});
+    client.expect_created(&cluster::create(fields, harness.rng.key()), summary).await
 }
 
 impl Run<'_> {
@@ -98,7 +98,7 @@ impl Run<'_> {
         summary: &mut Summary,
     ) -> Result<Option<String>, Error> {
         let client = self.client.clone();
-        let asked = async { (expect_success(&client, request, summary).await, Instant::now()) };
+        let asked = async { (client.expect_success(request, summary).await, Instant::now()) };
         let ((reply, answered), killed) = tokio::join!(asked, self.kill_at(moment));
         let (at, killed) = killed?;
         self.kills += u64::from(killed < answered);

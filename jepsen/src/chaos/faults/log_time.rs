@@ -3,7 +3,6 @@
 use super::run::{FaultRun, UNRECORDED};
 use crate::{
     Error,
-    chaos::failover::made,
     rest::{Request, baymodel},
 };
 
@@ -17,13 +16,13 @@ impl KeyProbe {
     pub(super) async fn create(run: &mut FaultRun) -> Result<Self, Error> {
         let key = run.harness.rng.key();
         let request = baymodel::create(&format!("{UNRECORDED}{key}"), 0, key);
-        Ok(Self { uuid: made(&run.harness, request.clone()).await?, request })
+        Ok(Self { uuid: run.harness.api_client.create(&request).await?, request })
     }
 
     /// Repeats the create through every member. `event` is what happened since.
     pub(super) async fn check(&self, run: &mut FaultRun, event: &str) -> Result<(), Error> {
         for _ in run.harness.cluster.names() {
-            if made(&run.harness, self.request.clone()).await? != self.uuid {
+            if run.harness.api_client.create(&self.request).await? != self.uuid {
                 run.summary.finding(format!("duplicated: a retry with the same idempotency key created a second object after {event}"));
                 break;
             }

@@ -184,8 +184,7 @@ impl FaultRun {
 
     /// Makes recorded creates one after the other, with retries, through these members only. All must be acknowledged.
     pub(super) async fn create_through(&mut self, members: &[impl AsRef<str>], prefix: &str, count: u64) -> Result<(), Error> {
-        let roster = Roster::default();
-        roster.set(members.iter().map(|member| self.endpoint(member.as_ref())).collect::<Result<_, _>>()?);
+        let roster = Roster::of(members.iter().map(|member| self.endpoint(member.as_ref())).collect::<Result<_, _>>()?);
         let client = ApiClient::new(roster, self.harness.api_client.attempt, self.harness.api_client.retry_limit);
         for name in (0..count).map(|number| format!("{prefix}-{number}")) {
             let begin = Draft::new(Kind::Invoke, self.creates.process(), Verb::Create, Value::Text(name.as_str().into()));

@@ -13,13 +13,13 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use self::user::User;
-use super::{Harness, Options, failover::made};
+use super::{Harness, Options};
 use crate::{
     Error, Wait,
     check::coverage::Coverage,
     docker,
     report::{Progress, Summary, Table},
-    rest::{Answer, Request, cluster},
+    rest::{Request, cluster},
 };
 
 const PHASES: u64 = 7;
@@ -50,9 +50,9 @@ pub async fn run(options: &Options, image: &str) -> Result<Summary, Error> {
     let mut harness = Harness::set(options, "local", 3, &[("conductor.look_min", "2s"), ("conductor.look_max", "5s")]).await?;
     let fields = json!({"name": "machines", "image_id": image, "keypair_id": "chaos", "coe": "kubernetes", "driver": "local"});
     let request = cluster::template(fields, harness.rng.key());
-    let fields = json!({"name": "local", "cluster_template_id": made(&harness, request).await?, "node_count": 1});
+    let fields = json!({"name": "local", "cluster_template_id": harness.api_client.create(&request).await?, "node_count": 1});
     let request = cluster::create(fields, harness.rng.key());
-    let (bay, progress) = (made(&harness, request).await?, Progress::new("local", PHASES));
+    let (bay, progress) = (harness.api_client.create(&request).await?, Progress::new("local", PHASES));
     let table = Table::new("Kubernetes on this host", &["phase", "correct", "took, s"]);
     let mut run = Run { harness: &mut harness, bay, progress, phases: (0, Instant::now()), served: 0, table, summary: Summary::default() };
     let outcome = Box::pin(run.life()).await;
@@ -186,11 +186,7 @@ impl Run<'_> {
     }
 
     async fn send(&self, request: Request) -> Result<Value, Error> {
-        let request = request.newest();
-        match self.harness.api_client.with_attempt(WORK / 10).with_retry_limit(WORK).send(&request).await {
-            Answer::Done(reply) => Ok(reply.body),
-            other => Err(Error::Setup(format!("{} {} failed: {other:?}", request.method, request.path))),
-        }
+        self.harness.api_client.with_attempt(WORK / 10).with_retry_limit(WORK).must(&request.newest()).await
     }
 
     fn row(&mut self, phase: &str, right: bool) {

@@ -25,9 +25,9 @@ use super::{
 use crate::{
     Error, RandomSource, Wait,
     backend::{Backend, Call, Journal, Script},
-    chaos::{Harness, Options, churn::Sampler, failover::made, outside},
+    chaos::{Harness, Options, churn::Sampler, outside},
     check::{Finding, effects},
-    rest::{bay::Bays, baymodel},
+    rest::{bay::Bays, baymodel, container},
     workload::Load,
 };
 
@@ -112,7 +112,7 @@ impl CellRunner {
             (harness, Some(Arc::new(backend)))
         };
         let mut rng = harness.rng.fork("cells");
-        let model = made(&harness, baymodel::create("matrix", 0, rng.key())).await?;
+        let model = harness.api_client.create(&baymodel::create("matrix", 0, rng.key())).await?;
         let (mut watch, statuses) = (Load::default(), Sampler::default());
         watch.add(statuses.clone().run(harness.api_client.roster().clone(), watch.stop_signal()));
         let outside = backend.clone().map_or(BackendProbe::Docker, BackendProbe::Scripted);
@@ -472,12 +472,8 @@ impl CellRunner {
 
     /// Containers the API lists for a bay.
     pub(super) async fn listed(&self, bay: &str) -> BTreeSet<String> {
-        for member in self.harness.api_client.roster().all() {
-            if let Ok(list) = crate::rest::container::list(&member, bay).await {
-                return list.into_iter().map(|one| one.uuid).collect();
-            }
-        }
-        BTreeSet::new()
+        let list = self.harness.api_client.roster().ask_any(|member| async move { container::list(&member, bay).await }).await;
+        list.into_iter().flatten().map(|one| one.uuid).collect()
     }
 }
 

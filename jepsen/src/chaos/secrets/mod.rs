@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use self::needles::{Needles, canary, files};
-use super::{Harness, Options, failover::made, hang, harness::expect_success, outside};
+use super::{Harness, Options, hang, outside};
 use crate::{
     Error,
     backend::{Backend, Journal, Script, cloud},
@@ -147,7 +147,7 @@ impl Run<'_> {
             "name": "secrets", "image_id": "first", "keypair_id": "chaos", "coe": "swarm", "driver": "heat", "external_network_id": "public",
         });
         let request = cluster::template(fields, self.harness.rng.key());
-        let model = made(self.harness, request).await?;
+        let model = self.harness.api_client.create(&request).await?;
         self.bays = hang::create_all(&self.harness.api_client, &mut self.harness.rng, &model, "secret-", bays).await?;
         self.fail_over().await?;
         self.complete("CREATE_COMPLETE").await?;
@@ -180,7 +180,7 @@ impl Run<'_> {
             let (private, public) = (canary(&mut self.harness.rng), canary(&mut self.harness.rng));
             let body = json!({"name": "pair", "bay_uuid": bay, "certificate": public, "private_key": private});
             let request = Request::change(Method::POST, "/v1/x509keypairs", Some(body), self.harness.rng.key());
-            let Some(reply) = expect_success(&self.harness.api_client, &request, summary).await else { continue };
+            let Some(reply) = self.harness.api_client.expect_success(&request, summary).await else { continue };
             self.secret.add("the private key of a key pair", &private);
             self.open.add("a certificate", &public);
             pairs.extend(baymodel::uuid(&reply).map(|uuid| Pair { uuid: uuid.to_owned(), private }));

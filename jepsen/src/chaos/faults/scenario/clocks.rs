@@ -10,13 +10,10 @@ use super::requests::REQUEST;
 use crate::{
     Error, Wait,
     backend::Script,
-    chaos::{
-        failover::made,
-        faults::{
-            disaster,
-            log_time::KeyProbe,
-            run::{FaultRun, UNRECORDED},
-        },
+    chaos::faults::{
+        disaster,
+        log_time::KeyProbe,
+        run::{FaultRun, UNRECORDED},
     },
     nemesis::{procedure::TWO_DAYS, spec::FaultSpec},
     rest::{Request, admin, bay, baymodel, cluster::text},
@@ -73,8 +70,8 @@ fn second_of_day(timestamp: &str) -> Option<i64> {
 }
 
 async fn create_cluster(run: &FaultRun) -> Result<String, Error> {
-    let template = made(&run.harness, baymodel::create(&format!("{UNRECORDED}template"), 0, "template".to_owned())).await?;
-    made(&run.harness, bay::create_within("timed", &template, 60, "cluster".to_owned())).await
+    let template = run.harness.api_client.create(&baymodel::create(&format!("{UNRECORDED}template"), 0, "template".to_owned())).await?;
+    run.harness.api_client.create(&bay::create_within("timed", &template, 60, "cluster".to_owned())).await
 }
 
 /// A member that signs its own certificate starts a day ahead, after `stop`. It must get in without another restart.
