@@ -2,6 +2,7 @@
 //!
 //! * [`harness`]: the setup that all campaigns share (directory, seed, recorder, members, client), and their final checks.
 //! * `creates`: a stream of template creates, and its check.
+//! * `openstack`: a client of Keystone and the services in its catalog.
 //! * [`outage`]: measures the time without acknowledgements.
 //! * `outside`: compares the scripted backend's state and journal with the API's lists.
 //! * [`failover`], [`durability`], [`linearizable`], [`membership`], [`containers`], [`race`], [`churn`], [`rolling`], [`hang`], [`storm`],
@@ -30,6 +31,7 @@ pub mod linearizable;
 pub mod local;
 pub mod matrix;
 pub mod membership;
+mod openstack;
 pub mod outage;
 pub(crate) mod outside;
 pub mod pairs;

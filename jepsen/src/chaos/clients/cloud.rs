@@ -4,19 +4,19 @@
 
 use std::{collections::BTreeMap, path::Path, time::Duration};
 
-use reqwest::{Client as Http, Method};
+use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::client::ours;
 use crate::{
     Error, RandomSource, Wait,
+    chaos::openstack::{IDENTITY, Session},
     process::{Program, free_port},
+    rest::cluster::text,
 };
 
 /// The password of all users created here.
 const PASSWORD: &str = "only-for-tests";
-/// Time limit for one request to Keystone, which serves one at a time.
-const LIMIT: Duration = Duration::from_secs(60);
 /// Time limit for the Keystone v2.0 proxy to start.
 const START: Duration = Duration::from_secs(20);
 /// The service's catalog types: that of 2015, that used since 2016, and the official one.
@@ -27,9 +27,8 @@ const TYPES: [&str; 3] = ["container", "container-infra", "container-infrastruct
 pub(super) struct Cloud {
     url: String,
     password: String,
-    http: Http,
-    token: String,
-    roles: BTreeMap<String, String>,
+    pub(super) admin: Session,
+    roles: Vec<Value>,
     /// The unique name of this run.
     word: String,
 }
@@ -47,25 +46,9 @@ pub(super) struct Project {
 impl Cloud {
     /// Enters.
     pub(super) async fn enter(url: &str, password: &str) -> Result<Self, Error> {
-        let http = Http::builder()
-            .no_proxy()
-            .timeout(LIMIT)
-            .build()
-            .map_err(|error| Error::Setup(format!("failed to build the HTTP client: {error}")))?;
-        let word = format!("clients-{:x}", RandomSource::fresh_seed());
-        let (url, password) = (url.trim_end_matches('/').to_owned(), password.to_owned());
-        let mut cloud = Self { url, password, http, token: String::new(), roles: BTreeMap::new(), word };
-        cloud.token = cloud.token("admin", &cloud.password, "admin").await?;
-        let roles = cloud.ask(Method::GET, "/roles", None).await?;
-        for role in roles.get("roles").and_then(Value::as_array).into_iter().flatten() {
-            cloud.roles.insert(text(role, "name"), text(role, "id"));
-        }
-        Ok(cloud)
-    }
-
-    /// Returns the administrator's token.
-    pub(super) fn administrator(&self) -> &str {
-        &self.token
+        let (url, word) = (url.trim_end_matches('/').to_owned(), format!("clients-{:x}", RandomSource::fresh_seed()));
+        let admin = Session::open(&url, password, ("admin", "admin")).await?;
+        Ok(Self { roles: admin.list(IDENTITY, "/roles", "roles").await?, url, password: password.to_owned(), admin, word })
     }
 
     /// Returns the members' Keystone configuration.
@@ -77,19 +60,14 @@ impl Cloud {
 
     /// Registers the service in the catalog under every type that clients look up.
     pub(super) async fn publish(&self, front: &str) -> Result<(), Error> {
-        self.ask(Method::POST, "/regions", Some(json!({"region": {"id": self.word}}))).await?;
+        self.admin.create(IDENTITY, "region", json!({"id": self.word})).await?;
         for kind in TYPES {
-            let known = self.ask(Method::GET, &format!("/services?type={kind}"), None).await?;
-            let known = known.get("services").and_then(Value::as_array).and_then(|services| services.first()).map(|one| text(one, "id"));
-            let service = match known {
-                Some(service) => service,
-                None => {
-                    let made = self.ask(Method::POST, "/services", Some(json!({"service": {"type": kind, "name": kind}}))).await?;
-                    inner(&made, "service")
-                }
+            let service = match self.admin.list(IDENTITY, &format!("/services?type={kind}"), "services").await?.first() {
+                Some(known) => text(known, "id").to_owned(),
+                None => self.admin.create(IDENTITY, "service", json!({"type": kind, "name": kind})).await?,
             };
             let endpoint = json!({"service_id": service, "interface": "public", "url": format!("{front}/v1"), "region_id": self.word});
-            self.ask(Method::POST, "/endpoints", Some(json!({"endpoint": endpoint}))).await?;
+            self.admin.create(IDENTITY, "endpoint", endpoint).await?;
         }
         Ok(())
     }
@@ -97,15 +75,15 @@ impl Cloud {
     /// Creates a project for a client, with a member and an administrator.
     pub(super) async fn project(&self, client: &str) -> Result<Project, Error> {
         let name = format!("{}-{client}", self.word);
-        let made = self.ask(Method::POST, "/projects", Some(json!({"project": {"name": name, "domain_id": "default"}}))).await?;
-        let id = inner(&made, "project");
+        let id = self.admin.create(IDENTITY, "project", json!({"name": name, "domain_id": "default"})).await?;
         for role in ["member", "admin"] {
             let user = json!({"name": user(&name, role), "password": PASSWORD, "domain_id": "default"});
-            let user = inner(&self.ask(Method::POST, "/users", Some(json!({"user": user}))).await?, "user");
-            let held = self.roles.get(role).ok_or_else(|| Error::Setup(format!("Keystone has no role {role}")))?;
-            self.ask(Method::PUT, &format!("/projects/{id}/users/{user}/roles/{held}"), None).await?;
+            let user = self.admin.create(IDENTITY, "user", user).await?;
+            let held = self.roles.iter().find(|held| held["name"] == role);
+            let held = text(held.ok_or_else(|| Error::Setup(format!("Keystone has no role {role}")))?, "id");
+            self.admin.must(Method::PUT, IDENTITY, &format!("/projects/{id}/users/{user}/roles/{held}"), None).await?;
         }
-        let token = self.token(&user(&name, "member"), PASSWORD, &name).await?;
+        let token = Session::open(&self.url, PASSWORD, (&user(&name, "member"), &name)).await?.token;
         Ok(Project { id, name, token })
     }
 
@@ -136,53 +114,15 @@ impl Cloud {
         let mut program = Program::new("keystone-v2", Path::new("python3"), arguments, directory.join("keystone-v2.log"));
         program.start()?;
         let url = format!("http://127.0.0.1:{port}/v2.0");
-        let up = async || Ok(self.http.get(&url).send().await.is_ok() || program.unexpected_exit().is_some());
+        let up = async || Ok(self.admin.http.get(&url).send().await.is_ok() || program.unexpected_exit().is_some());
         if !Wait::every_ms(100, START).holds(up).await? || program.unexpected_exit().is_some() {
             return Err(Error::Setup(format!("the Keystone proxy does not respond: {}", program.last_line())));
         }
         Ok((program, url))
-    }
-
-    async fn token(&self, name: &str, password: &str, project: &str) -> Result<String, Error> {
-        let domain = json!({"id": "default"});
-        let user = json!({"name": name, "password": password, "domain": domain});
-        let identity = json!({"methods": ["password"], "password": {"user": user}});
-        let body = json!({"auth": {"identity": identity, "scope": {"project": {"name": project, "domain": domain}}}});
-        let answer = self.http.post(format!("{}/auth/tokens", self.url)).json(&body).send().await.map_err(|error| silent(&error))?;
-        let token = answer.headers().get("x-subject-token").and_then(|token| token.to_str().ok()).map(str::to_owned);
-        token.ok_or_else(|| Error::Setup(format!("Keystone issued no token for {name}: {}", answer.status())))
-    }
-
-    async fn ask(&self, method: Method, path: &str, body: Option<Value>) -> Result<Value, Error> {
-        let mut request = self.http.request(method.clone(), format!("{}{path}", self.url)).header("X-Auth-Token", &self.token);
-        if let Some(body) = &body {
-            request = request.json(body);
-        }
-        let answer = request.send().await.map_err(|error| silent(&error))?;
-        let status = answer.status();
-        let bytes = answer.bytes().await.map_err(|error| silent(&error))?;
-        if !status.is_success() {
-            let words = String::from_utf8_lossy(&bytes).into_owned();
-            return Err(Error::Setup(format!("Keystone responded to {method} {path} with {status}: {words}")));
-        }
-        Ok(serde_json::from_slice(&bytes).unwrap_or(Value::Null))
     }
 }
 
 /// Returns the name of the user with a role in a project.
 fn user(project: &str, role: &str) -> String {
     format!("{project}-{role}")
-}
-
-fn silent(error: &reqwest::Error) -> Error {
-    Error::Setup(format!("Keystone request failed: {error}"))
-}
-
-fn text(row: &Value, key: &str) -> String {
-    row.get(key).and_then(Value::as_str).unwrap_or_default().to_owned()
-}
-
-/// Returns the id in a create response.
-fn inner(made: &Value, kind: &str) -> String {
-    made.get(kind).map(|one| text(one, "id")).unwrap_or_default()
 }

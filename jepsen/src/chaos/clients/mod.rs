@@ -190,7 +190,7 @@ fn know_pods(clients: &[&Client]) -> bool {
 
 /// Members that take the tokens of this cloud, and a real Docker Engine where it is needed.
 fn behind(options: &Options, cloud: &Cloud, containers: bool) -> Options {
-    let mut options = Options { token: Some(cloud.administrator().to_owned()), ..options.clone() };
+    let mut options = Options { token: Some(cloud.admin.token.clone()), ..options.clone() };
     options.tuning.extend(cloud.tuning());
     if containers {
         options.tuning.insert("drivers.docker.endpoint".to_owned(), "unix:///var/run/docker.sock".to_owned());
@@ -207,7 +207,7 @@ async fn open(
     directory: &Path,
 ) -> Result<(Vec<Arc<Shell>>, Option<Program>), Error> {
     let doorway = if clients.iter().any(|client| client.old_keystone) { Some(cloud.doorway(directory).await?) } else { None };
-    let administrator = Endpoint::new("haproxy", balancer.url(), cloud.administrator())?;
+    let administrator = Endpoint::new("haproxy", balancer.url(), &cloud.admin.token)?;
 
     let mut templates = Vec::new();
     for (name, image) in TEMPLATES {

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     Error,
-    rest::{Attempt, Endpoint, Request},
+    rest::{Attempt, Endpoint, Request, cluster::text},
 };
 
 /// Time limit for a command. Container calls wait up to two minutes for their owner.
@@ -133,7 +133,7 @@ impl Shell {
                     return Ended { code: Some(i32::from(!gone)), out: "gone".to_owned(), ..Ended::default() };
                 }
                 Attempt::Answered(reply) if reply.status == 200 && !gone && rests(&reply.body) => {
-                    return Ended { code: Some(0), out: status(&reply.body).to_owned(), ..Ended::default() };
+                    return Ended { code: Some(0), out: text(&reply.body, "status").to_owned(), ..Ended::default() };
                 }
                 other => other.to_string(),
             };
@@ -154,12 +154,8 @@ impl Shell {
     }
 }
 
-fn status(body: &Value) -> &str {
-    body.get("status").and_then(Value::as_str).unwrap_or_default()
-}
-
 /// Returns whether the object is idle and its health, if it has one, is known.
 fn rests(body: &Value) -> bool {
-    let busy = status(body).ends_with("_IN_PROGRESS") || status(body) == "Pending";
+    let busy = text(body, "status").ends_with("_IN_PROGRESS") || text(body, "status") == "Pending";
     !busy && body.get("health_status").is_none_or(|health| !health.is_null())
 }

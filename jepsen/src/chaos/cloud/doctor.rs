@@ -4,10 +4,7 @@
 
 use serde_json::Value;
 
-use super::{
-    Cloud,
-    services::{KEYS, text},
-};
+use super::{Cloud, KEYS, text};
 use crate::{
     Error,
     chaos::Options,

@@ -6,7 +6,7 @@ use reqwest::Method;
 use serde_json::{Map, Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::{ATTEMPT, Cloud, HEAT, LEFT, NETWORK, WORK, client, have_keypair, id, text};
+use super::{ATTEMPT, Cloud, HEAT, LEFT, NETWORK, WORK, client, have_keypair, text};
 use crate::{
     Error,
     chaos::{Harness, Options},
@@ -87,10 +87,8 @@ pub(super) async fn run(options: &Options, cloud: &Cloud) -> Result<Summary, Err
 
 /// Creates a network with a subnet but no router, and returns its id.
 async fn isolated_network(cloud: &Cloud) -> Result<String, Error> {
-    let made = json!({"network": {"name": format!("{}-lonely", cloud.word)}});
-    let network = id(&cloud.stacks.must(Method::POST, NETWORK, "/networks", Some(&made)).await?, "network");
-    let subnet = json!({"subnet": {"network_id": network, "ip_version": 4, "cidr": "10.98.0.0/24"}});
-    cloud.stacks.must(Method::POST, NETWORK, "/subnets", Some(&subnet)).await?;
+    let network = cloud.stacks.create(NETWORK, "network", json!({"name": format!("{}-lonely", cloud.word)})).await?;
+    cloud.stacks.create(NETWORK, "subnet", json!({"network_id": network, "ip_version": 4, "cidr": "10.98.0.0/24"})).await?;
     Ok(network)
 }
 
@@ -113,7 +111,7 @@ impl Run<'_> {
 
         let Some((shown, late)) = self.failed(&bay, &failure_case, summary).await? else { return Ok(false) };
         self.slowest = self.slowest.max(late.unwrap_or_default());
-        let reason = cluster::text(&shown, "status_reason");
+        let reason = text(&shown, "status_reason");
         let events_of = self.events_of(&bay).await?;
         let helps = |text: &str| failure_case.reason.iter().any(|word| text.to_lowercase().contains(*word));
         let right = helps(reason) && helps(&events_of);
@@ -152,7 +150,7 @@ impl Run<'_> {
                 said = Some(Instant::now());
             }
             let shown = cluster::show(self.client.roster(), bay).await?.unwrap_or_default();
-            let status = cluster::text(&shown, "status").to_owned();
+            let status = text(&shown, "status").to_owned();
             match status.as_str() {
                 "CREATE_FAILED" => {
                     // The members may have noticed the failure between two of our polls.

@@ -11,7 +11,7 @@ use std::{collections::BTreeSet, time::Duration};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-use super::{Cloud, Engine, WORK, boot, client, engine::KUBERNETES, services::BALANCER};
+use super::{BALANCER, Cloud, Engine, WORK, boot, client, engine::KUBERNETES};
 use crate::{
     Error,
     chaos::{
@@ -70,8 +70,8 @@ pub(super) async fn run(options: &Options, cloud: &Cloud, lives: u64) -> Result<
         secret.add("a trustee password", password);
     }
     let collected = secret.count() as u64;
-    secret.add("a user's token", user.token());
-    secret.add("an administrator's token", cloud.admin.token());
+    secret.add("a user's token", &user.token);
+    secret.add("an administrator's token", &cloud.admin.token);
     secret.add_any_key();
     let places = secrets::places(&harness.cluster.names());
     // Running members would keep writing and deleting files.

@@ -16,7 +16,6 @@ mod doctor;
 mod engine;
 mod failing_creates;
 mod lives;
-mod services;
 mod tenants;
 mod volumes;
 
@@ -26,15 +25,15 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use self::{
-    engine::Engine,
-    services::{BALANCER, COMPUTE, HEAT, IDENTITY, KEYS, NETWORK, Service, Session, VOLUME, text},
+use self::engine::Engine;
+use super::{
+    Harness, Options,
+    openstack::{BALANCER, COMPUTE, HEAT, IDENTITY, KEYS, NETWORK, Service, Session, VOLUME},
 };
-use super::{Harness, Options};
 use crate::{
-    Error, RandomSource,
+    Error, RandomSource, files,
     report::Summary,
-    rest::{ApiClient, Endpoint, Roster},
+    rest::{ApiClient, Endpoint, Roster, cluster::text},
     workload::load::Stop,
 };
 
@@ -144,13 +143,12 @@ impl Cloud {
         have_keypair(&Session::open(&prerequisites.keystone, &prerequisites.password, ("demo", "demo")).await?).await?;
         // Two runs on one machine must use different ranges.
         let range = format!("127.77.{}", std::process::id() % 250 + 1);
-        let network = json!({"network": {"name": word, "router:external": true}});
-        let network = id(&admin.must(Method::POST, NETWORK, "/networks", Some(&network)).await?, "network");
+        let network = admin.create(NETWORK, "network", json!({"name": word, "router:external": true})).await?;
         let pool = json!([{"start": format!("{range}.10"), "end": format!("{range}.40")}]);
-        let subnet = json!({"subnet": {
+        let subnet = json!({
             "network_id": network, "ip_version": 4, "cidr": format!("{range}.0/24"), "enable_dhcp": false, "allocation_pools": pool,
-        }});
-        admin.must(Method::POST, NETWORK, "/subnets", Some(&subnet)).await?;
+        });
+        admin.create(NETWORK, "subnet", subnet).await?;
         Ok(Self { prerequisites: prerequisites.clone(), admin, stacks, word, range })
     }
 
@@ -185,11 +183,7 @@ impl Cloud {
 
     /// Starts members that use this cloud's Keystone and Heat, with stacks in this run's project and trusts enabled.
     async fn harness(&self, options: &Options, name: &str, more: &[(&str, &str)]) -> Result<Harness, Error> {
-        let directory = options.directory.join(name);
-        std::fs::create_dir_all(&directory).map_err(Error::file("create", &directory))?;
-        let secret = directory.join("password");
-        std::fs::write(&secret, &self.prerequisites.password).map_err(Error::file("write", &secret))?;
-        let secret = secret.display().to_string();
+        let secret = files::write(&options.directory.join(name).join("password"), &self.prerequisites.password)?;
         let tuning = [
             ("keystone.auth_url", self.prerequisites.keystone.as_str()),
             ("keystone.username", "admin"),
@@ -209,7 +203,7 @@ impl Cloud {
             ("conductor.look_min", "2s"),
             ("conductor.look_max", "10s"),
         ];
-        let options = Options { token: Some(self.admin.token().to_owned()), ..options.clone() };
+        let options = Options { token: Some(self.admin.token.clone()), ..options.clone() };
         Harness::set(&options, name, 3, &[&tuning[..], more].concat()).await
     }
 
@@ -306,10 +300,9 @@ impl Cloud {
 
 /// Creates a project and a user of this name.
 async fn enrol(prerequisites: &Prerequisites, admin: &Session, name: &str) -> Result<Session, Error> {
-    let made = json!({"project": {"name": name, "domain_id": "default"}});
-    let project = id(&admin.must(Method::POST, IDENTITY, "/projects", Some(&made)).await?, "project");
-    let made = json!({"user": {"name": name, "password": prerequisites.password, "domain_id": "default"}});
-    admit(admin, &id(&admin.must(Method::POST, IDENTITY, "/users", Some(&made)).await?, "user"), &project).await?;
+    let project = admin.create(IDENTITY, "project", json!({"name": name, "domain_id": "default"})).await?;
+    let user = admin.create(IDENTITY, "user", json!({"name": name, "password": prerequisites.password, "domain_id": "default"})).await?;
+    admit(admin, &user, &project).await?;
     Session::open(&prerequisites.keystone, &prerequisites.password, (name, name)).await
 }
 
@@ -321,11 +314,6 @@ async fn admit(admin: &Session, user: &str, project: &str) -> Result<(), Error> 
         }
     }
     Ok(())
-}
-
-/// Returns the id in a create response.
-fn id(made: &Value, kind: &str) -> String {
-    made.get(kind).map(|one| text(one, "id").to_owned()).unwrap_or_default()
 }
 
 /// Gives a user the key pair that bays name, unless there is one.
@@ -341,7 +329,7 @@ async fn have_keypair(session: &Session) -> Result<(), Error> {
 fn client(harness: &mut Harness, session: &Session) -> Result<ApiClient, Error> {
     let mut members = Vec::new();
     for member in harness.cluster.members() {
-        members.push(Endpoint::new(&member.endpoint.name, &format!("http://{}", member.address()), session.token())?);
+        members.push(Endpoint::new(&member.endpoint.name, &format!("http://{}", member.address()), &session.token)?);
     }
     Ok(ApiClient::new(Roster::of(members), ATTEMPT, RETRY_LIMIT))
 }

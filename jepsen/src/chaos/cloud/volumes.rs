@@ -9,9 +9,9 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::{
-    Cloud, LEFT, WORK, boot, client,
+    Cloud, LEFT, VOLUME, WORK, boot, client,
     engine::{DOCKER, PORT},
-    services::{VOLUME, text},
+    text,
 };
 use crate::{
     Error,

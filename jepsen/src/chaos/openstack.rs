@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use reqwest::{Client as Http, Method};
 use serde_json::{Value, json};
 
-use crate::Error;
+use crate::{Error, rest::cluster::text};
 
 /// Time limit for one request. Members and services share the machine.
 const LIMIT: Duration = Duration::from_secs(60);
@@ -25,8 +25,8 @@ pub(super) const HEAT: Service = Service("orchestration", "");
 /// One user in one project.
 #[derive(Clone, Debug)]
 pub(super) struct Session {
-    http: Http,
-    token: String,
+    pub(super) http: Http,
+    pub(super) token: String,
     /// The user's id.
     pub(super) user: String,
     /// The project's id.
@@ -54,11 +54,6 @@ impl Session {
         let catalog = said.pointer("/token/catalog").and_then(Value::as_array).into_iter().flatten();
         let services = catalog.filter_map(|service| Some((text(service, "type").to_owned(), public(service)?))).collect();
         Ok(Self { http, token, user: id("/token/user/id"), project: id("/token/project/id"), services })
-    }
-
-    /// Returns the token.
-    pub(super) fn token(&self) -> &str {
-        &self.token
     }
 
     /// Returns whether the service is in the catalog.
@@ -89,6 +84,12 @@ impl Session {
         }
     }
 
+    /// Creates a resource of a kind, such as `network`, and returns its id.
+    pub(super) async fn create(&self, service: Service, kind: &str, fields: Value) -> Result<String, Error> {
+        let made = self.must(Method::POST, service, &format!("/{kind}s"), Some(&json!({kind: fields}))).await?;
+        Ok(text(&made[kind], "id").to_owned())
+    }
+
     /// Returns the rows of a list.
     pub(super) async fn list(&self, service: Service, path: &str, key: &str) -> Result<Vec<Value>, Error> {
         let listed = self.must(Method::GET, service, path, None).await?;
@@ -101,11 +102,6 @@ fn public(service: &Value) -> Option<String> {
     let mut endpoints = service.get("endpoints")?.as_array()?.iter();
     let public = endpoints.find(|endpoint| text(endpoint, "interface") == "public")?;
     Some(text(public, "url").trim_end_matches('/').to_owned())
-}
-
-/// Returns a string field, or an empty string if it is missing.
-pub(super) fn text<'r>(row: &'r Value, key: &str) -> &'r str {
-    row.get(key).and_then(Value::as_str).unwrap_or_default()
 }
 
 fn silent(service: &str, error: &reqwest::Error) -> Error {
