@@ -14,7 +14,7 @@ use std::{
 };
 
 use reqwest::Method;
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::time::sleep;
 
 use super::{Harness, Options};
@@ -26,7 +26,7 @@ use crate::{
     nemesis::Fault,
     process::run as run_program,
     report::{Progress, Summary, Table},
-    rest::{Answer, ApiClient, Request, cluster},
+    rest::{ApiClient, Request, cluster},
     workload::{Load, load::Stop},
 };
 
@@ -77,7 +77,7 @@ struct Served {
     after: String,
 }
 
-type Shared = Arc<Mutex<Vec<Result<Served, String>>>>;
+type Shared = Arc<Mutex<Vec<Result<Served, Error>>>>;
 
 /// A client that repeatedly fetches the CA certificate and has a CSR signed.
 #[derive(Clone, Debug)]
@@ -122,7 +122,7 @@ pub async fn run(options: &Options, plan: &Plan) -> Result<Summary, Error> {
             rotate(&mut harness, (&bay, point), &client, &mut came, &mut summary).await?;
         }
         let PhaseResult { killed, old, new, wrong } = came;
-        table.row(&[vec![words.to_owned()], [killed, old, new, wrong].map(|count| count.to_string()).to_vec()].concat());
+        table.values(&[&words, &killed, &old, &new, &wrong]);
         coverage = coverage.with(point, killed.min(old).min(new), plan.runs.min(1));
     }
     summary.table(table);
@@ -138,7 +138,7 @@ async fn rotate(
     came: &mut PhaseResult,
     summary: &mut Summary,
 ) -> Result<(), Error> {
-    let old = client.field(&client.show, "pem").await.map_err(Error::Setup)?;
+    let old = client.field(&client.show, "pem").await?;
     let owner = harness.owner(bay).await.and_then(|number| harness.cluster.name_of(number));
     let victim = owner.ok_or_else(|| Error::Setup(format!("bay {bay} has no owner")))?;
     harness.cluster.tell(&victim, &["fault", "arm", &format!("{point}=kill")]).await?;
@@ -160,12 +160,12 @@ async fn rotate(
     }
     sleep(AFTER).await;
     load.stop().await;
-    let new = client.field(&client.show, "pem").await.map_err(Error::Setup)?;
+    let new = client.field(&client.show, "pem").await?;
     let all = std::mem::take(&mut *lock(&served));
     for served in all {
         let (signed, words) = match served {
             Ok(served) => judge(&harness.directory, &served, (&old, &new)).await?,
-            Err(words) => (None, Some(words)),
+            Err(error) => (None, Some(error.to_string())),
         };
         came.old += u64::from(signed == Some(false));
         came.new += u64::from(signed == Some(true));
@@ -180,19 +180,11 @@ async fn rotate(
 impl Client {
     /// Creates a client with its own private key.
     async fn new(harness: &Harness, bay: &str) -> Result<Self, Error> {
-        let file = |name: &str| harness.directory.join(name).display().to_string();
-        let (key, asked) = (file("client.key"), file("client.csr"));
-        let curve = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes"];
-        let names = ["-subj", "/O=system:masters/CN=admin", "-keyout", &key, "-out", &asked];
-        run_program(Path::new("openssl"), &[&["req", "-new"][..], &curve, &names].concat(), COMMAND).await?;
-        let text = std::fs::read_to_string(&asked).map_err(Error::file("read", &asked))?;
-        let body = json!({"cluster_uuid": bay, "csr": text});
         Ok(Self {
             api_client: harness.api_client.with_retry_limit(RETRY_LIMIT),
             status: Request::get(format!("/v1/clusters/{bay}")),
             show: Request::get(format!("/v1/certificates/{bay}")),
-            // Signing stores nothing, so a retry cannot duplicate anything.
-            sign: Request { method: Method::POST, body: Some(body), ..Request::get("/v1/certificates") },
+            sign: signing_request(&harness.directory.join("client.key"), bay, &["-subj", "/O=system:masters/CN=admin"]).await?,
         })
     }
 
@@ -204,7 +196,7 @@ impl Client {
         }
     }
 
-    async fn round(&self) -> Result<Served, String> {
+    async fn round(&self) -> Result<Served, Error> {
         Ok(Served {
             before: self.field(&self.status, "status").await?,
             shown: self.field(&self.show, "pem").await?,
@@ -214,12 +206,18 @@ impl Client {
     }
 
     /// Sends a request and returns a field of the response.
-    async fn field(&self, request: &Request, field: &str) -> Result<String, String> {
-        match self.api_client.send(request).await {
-            Answer::Done(reply) => Ok(reply.body.get(field).and_then(Value::as_str).unwrap_or_default().to_owned()),
-            other => Err(format!("{} {} failed: {other:?}", request.method, request.path)),
-        }
+    async fn field(&self, request: &Request, field: &str) -> Result<String, Error> {
+        Ok(cluster::text(&self.api_client.must(request).await?, field).to_owned())
     }
+}
+
+/// Writes a new private key, and builds the request that has a bay's CA sign it. `names` are OpenSSL's options for the subject.
+pub(super) async fn signing_request(key: &Path, bay: &str, names: &[&str]) -> Result<Request, Error> {
+    let key = key.display().to_string();
+    let command = ["req", "-new", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-keyout", &key];
+    let csr = run_program(Path::new("openssl"), &[&command[..], names].concat(), COMMAND).await?;
+    // Signing stores nothing, so a retry cannot duplicate anything.
+    Ok(Request { method: Method::POST, body: Some(json!({"cluster_uuid": bay, "csr": csr})), ..Request::get("/v1/certificates") })
 }
 
 /// Determines the signing CA (true for the new one) and any violation.

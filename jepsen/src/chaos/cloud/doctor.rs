@@ -22,7 +22,7 @@ const MISTAKE: (&str, &str) = ("keystone.trustee_domain_admin_password", "not-th
 
 /// Runs this part.
 pub(super) async fn run(options: &Options, cloud: &Cloud) -> Result<Summary, Error> {
-    let mut harness = cloud.harness(options, "doctor", &[]).await?;
+    let harness = cloud.harness(options, "doctor", &[]).await?;
     let mut summary = Summary::default();
 
     let findings = harness.cluster.doctor(&[]).await?;
@@ -44,9 +44,7 @@ pub(super) async fn run(options: &Options, cloud: &Cloud) -> Result<Summary, Err
         summary.finding(format!("doctor should explain how to fix a wrong {}, but reports {said:?}", MISTAKE.0));
     }
 
-    harness.final_checks(&mut summary).await?;
-    harness.cluster.stop().await?;
-    Ok(summary)
+    harness.finish(None, summary).await
 }
 
 /// Returns the findings of one check.

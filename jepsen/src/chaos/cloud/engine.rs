@@ -4,23 +4,17 @@
 //! requires a client certificate from the same CA, as the boot scripts would configure it. It forwards to the scripted Kubernetes or Docker
 //! Engine.
 
-use std::{
-    path::{Path, PathBuf},
-    time::Duration,
-};
-
-use reqwest::Method;
-use serde_json::{Value, json};
+use std::path::{Path, PathBuf};
 
 use crate::{
     Clock, Error, RandomSource,
     backend::{Backend, Journal, Script},
-    process::{Program, run},
-    rest::{Answer, ApiClient, Request},
+    chaos::authorities::signing_request,
+    files::{read, write},
+    process::Program,
+    rest::{ApiClient, Request, cluster::text},
 };
 
-/// Time limit for an OpenSSL command.
-const COMMAND: Duration = Duration::from_secs(20);
 /// The masters' API port.
 pub(super) const PORT: u16 = 6443;
 /// The path prefix of each engine in the scripted backend.
@@ -51,21 +45,13 @@ impl Engine {
         if let Some(mut former) = self.program.take() {
             former.kill().await?;
         }
-        let (key, asked) = (self.file("engine.key"), self.file("engine.csr"));
         let names: Vec<String> = self.addresses.iter().map(|address| format!("IP:{address}")).collect();
-        let names = format!("subjectAltName={}", names.join(","));
-        let curve = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes"];
-        let subject = ["-subj", "/CN=engine", "-addext", &names, "-keyout", &key, "-out", &asked];
-        run(Path::new("openssl"), &[&["req", "-new"][..], &curve, &subject].concat(), COMMAND).await?;
-
-        let body = json!({"cluster_uuid": bay, "csr": read(&asked)?});
-        let sign = Request { method: Method::POST, body: Some(body), ..Request::get("/v1/certificates") };
-        let own = pem(client, &sign).await?;
-        let authority = pem(client, &Request::get(format!("/v1/certificates/{bay}"))).await?;
-        write(&self.file("engine.pem"), &format!("{own}\n{}", read(&key)?))?;
-        write(&self.file("authority.pem"), &authority)?;
-        let configuration = self.file("haproxy.cfg");
-        write(&configuration, &self.configuration())?;
+        let (key, names) = (self.directory.join("engine.key"), format!("subjectAltName={}", names.join(",")));
+        let signed = client.must(&signing_request(&key, bay, &["-subj", "/CN=engine", "-addext", &names]).await?).await?;
+        let authority = client.must(&Request::get(format!("/v1/certificates/{bay}"))).await?;
+        let own = write(&self.directory.join("engine.pem"), &format!("{}\n{}", text(&signed, "pem"), read(&key)?))?;
+        let authority = write(&self.directory.join("authority.pem"), text(&authority, "pem"))?;
+        let configuration = write(&self.directory.join("haproxy.cfg"), &self.configuration(&own, &authority))?;
         let arguments = ["-db", "-f", &configuration].map(str::to_owned).to_vec();
         let mut program = Program::new("engine", Path::new("haproxy"), arguments, self.directory.join("haproxy.log"));
         program.start()?;
@@ -73,39 +59,17 @@ impl Engine {
         Ok(())
     }
 
-    fn file(&self, name: &str) -> String {
-        self.directory.join(name).display().to_string()
-    }
-
-    fn configuration(&self) -> String {
+    fn configuration(&self, own: &str, authority: &str) -> String {
         let places: Vec<String> = self.addresses.iter().map(|address| format!("{address}:{PORT}")).collect();
         let (endpoint, root) = (self.backend.endpoint(), self.root);
         format!(
             "global\n    maxconn 200\n\
              defaults\n    mode http\n    timeout connect 5s\n    timeout client 15m\n    timeout server 15m\n\
-             frontend engine\n    bind {} ssl crt {} ca-file {} verify required\n    http-request set-path {root}%[path]\n\
+             frontend engine\n    bind {} ssl crt {own} ca-file {authority} verify required\n    http-request set-path {root}%[path]\n\
              \x20   default_backend api\n\
              backend api\n    server scripted {}\n",
             places.join(","),
-            self.file("engine.pem"),
-            self.file("authority.pem"),
             endpoint.trim_start_matches("tcp://"),
         )
-    }
-}
-
-fn read(path: &str) -> Result<String, Error> {
-    std::fs::read_to_string(path).map_err(Error::file("read", path))
-}
-
-fn write(path: &str, text: &str) -> Result<(), Error> {
-    std::fs::write(path, text).map_err(Error::file("write", path))
-}
-
-/// Sends a request and returns the certificate in the response.
-async fn pem(client: &ApiClient, request: &Request) -> Result<String, Error> {
-    match client.send(request).await {
-        Answer::Done(reply) => Ok(reply.body.get("pem").and_then(Value::as_str).unwrap_or_default().to_owned()),
-        other => Err(Error::Setup(format!("{} {}: {other:?}", request.method, request.path))),
     }
 }

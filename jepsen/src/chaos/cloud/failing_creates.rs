@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{ATTEMPT, Cloud, HEAT, LEFT, NETWORK, WORK, client, have_keypair, text};
 use crate::{
-    Error,
+    Error, Wait,
     chaos::{Harness, Options},
     check::coverage::Coverage,
     report::{Progress, Summary, Table},
@@ -31,12 +31,9 @@ struct FailureCase {
     reason: &'static [&'static str],
 }
 
-fn failure_case(words: &'static str, template: Value, bay: Value, reason: &'static [&'static str]) -> FailureCase {
-    FailureCase { words, template, bay, reason }
-}
-
 /// Returns all cases. `network` has no router.
 fn all(network: &str) -> [FailureCase; 6] {
+    let failure_case = |words, template, bay, reason: &'static [&'static str]| FailureCase { words, template, bay, reason };
     [
         failure_case("quota exceeded", json!({"docker_volume_size": 100_000}), json!({}), &["quota"]),
         failure_case("no such image", json!({"image_id": "no-such-image"}), json!({}), &["no-such-image"]),
@@ -80,9 +77,7 @@ pub(super) async fn run(options: &Options, cloud: &Cloud) -> Result<Summary, Err
     }
     summary.coverage("doomed", Coverage::default().with("failed bays", failed, 6));
     cloud.stacks.must(Method::DELETE, NETWORK, &format!("/networks/{network}"), None).await?;
-    harness.final_checks(&mut summary).await?;
-    harness.cluster.stop().await?;
-    Ok(summary)
+    harness.finish(None, summary).await
 }
 
 /// Creates a network with a subnet but no router, and returns its id.
@@ -131,7 +126,11 @@ impl Run<'_> {
         if let Some(shown) = cluster::wait_until_idle(self.client.roster(), &bay, WORK).await? {
             summary.finding(format!("{}: the bay should be deleted: {shown}", failure_case.words));
         }
-        self.nothing_left(&failure_case, before, summary).await?;
+        let leaks = async || Ok(self.cloud.things().await?.difference(before).cloned().collect::<Vec<_>>());
+        let left = Wait::every_ms(1000, LEFT).last(leaks, Vec::is_empty).await?;
+        if !left.is_empty() {
+            summary.finding(format!("{}: the deleted bay leaked {left:?}", failure_case.words));
+        }
         Ok(true)
     }
 
@@ -173,22 +172,5 @@ impl Run<'_> {
         let member = self.client.roster().first()?;
         let request = Request::get(format!("/v1/clusters/{bay}/events")).newest();
         Ok(member.ask(&request, ATTEMPT).await?.body.to_string())
-    }
-
-    /// Deletes the half-created bay and checks that nothing leaks.
-    async fn nothing_left(&self, failure_case: &FailureCase, before: &BTreeSet<String>, summary: &mut Summary) -> Result<(), Error> {
-        let began = Instant::now();
-        loop {
-            let now = self.cloud.things().await?;
-            let left: Vec<&String> = now.difference(before).collect();
-            if left.is_empty() {
-                return Ok(());
-            }
-            if began.elapsed() > LEFT {
-                summary.finding(format!("{}: the deleted bay leaked {left:?}", failure_case.words));
-                return Ok(());
-            }
-            sleep(Duration::from_secs(1)).await;
-        }
     }
 }

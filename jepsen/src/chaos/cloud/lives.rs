@@ -21,7 +21,6 @@ use crate::{
     check::coverage::Coverage,
     report::{Progress, Summary, Table},
     rest::{ApiClient, baymodel, cluster},
-    workload::Load,
 };
 
 /// A phase, and the milliseconds within which its owner is killed: less than the phase takes on an idle machine.
@@ -115,8 +114,7 @@ impl Run<'_> {
         self.bay = baymodel::uuid(&reply).unwrap_or_default().to_owned();
         self.open.add("a bay uuid", &self.bay);
         engine.stand_in(&self.client, &self.bay).await?;
-        let mut load = Load::default();
-        load.add(boot(self.cloud.stacks.clone(), vec![self.bay.clone()], load.stop_signal()));
+        let load = boot(&self.cloud.stacks, &self.bay);
         let whole = self.phases((number, began), summary).await;
         load.stop().await;
         if !whole? {

@@ -23,7 +23,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use reqwest::Method;
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use self::engine::Engine;
 use super::{
@@ -31,10 +31,10 @@ use super::{
     openstack::{BALANCER, COMPUTE, HEAT, IDENTITY, KEYS, NETWORK, Service, Session, VOLUME},
 };
 use crate::{
-    Error, RandomSource, files,
+    Error, RandomSource, Wait, files,
     report::Summary,
     rest::{ApiClient, Endpoint, Roster, cluster::text},
-    workload::load::Stop,
+    workload::Load,
 };
 
 /// The size of the campaign.
@@ -263,18 +263,14 @@ impl Cloud {
 
     /// Waits until the cloud has no resource of a deleted bay. Leaked or duplicated resources are violations.
     async fn gone(&self, bay: &str, before: &BTreeSet<String>, summary: &mut Summary) -> Result<bool, Error> {
-        let began = Instant::now();
-        loop {
+        let leaks = async || {
             let (now, trustees, keys) = (self.things().await?, self.trustees(bay).await?, self.keys(bay).await?);
-            let left: Vec<&String> = now.difference(before).chain(&keys).collect();
-            if left.is_empty() && trustees == 0 {
-                break;
-            }
-            if began.elapsed() > LEFT {
-                summary.finding(format!("the deleted bay {bay} leaked {trustees} trustees and {left:?}"));
-                return Ok(false);
-            }
-            sleep(Duration::from_secs(1)).await;
+            Ok((trustees, now.difference(before).cloned().chain(keys).collect::<Vec<_>>()))
+        };
+        let (trustees, left) = Wait::every_ms(1000, LEFT).last(leaks, |(trustees, left)| *trustees == 0 && left.is_empty()).await?;
+        if trustees > 0 || !left.is_empty() {
+            summary.finding(format!("the deleted bay {bay} leaked {trustees} trustees and {left:?}"));
+            return Ok(false);
         }
         let ever = self.stacks_ever(bay).await?;
         if ever.len() != 1 {
@@ -334,16 +330,18 @@ fn client(harness: &mut Harness, session: &Session) -> Result<ApiClient, Error> 
     Ok(ApiClient::new(Roster::of(members), ATTEMPT, RETRY_LIMIT))
 }
 
-/// Sends the boot signal for each new machine of these bays, because nothing boots in this cloud.
-async fn boot(session: Session, bays: Vec<String>, stop: Stop) {
-    let mut told = BTreeSet::new();
-    while !stop.is_cancelled() {
-        for bay in &bays {
+/// Sends the boot signal for each new machine of a bay, because nothing boots in this cloud.
+fn boot(session: &Session, bay: &str) -> Load {
+    let (mut load, mut told) = (Load::default(), BTreeSet::new());
+    let (session, bay, stop) = (session.clone(), bay.to_owned(), load.stop_signal());
+    load.add(async move {
+        while !stop.is_cancelled() {
             // Failures are retried in the next round.
-            speak(&session, bay, &mut told).await.unwrap_or(());
+            speak(&session, &bay, &mut told).await.unwrap_or(());
+            sleep(Duration::from_secs(1)).await;
         }
-        sleep(Duration::from_secs(1)).await;
-    }
+    });
+    load
 }
 
 async fn speak(session: &Session, bay: &str, told: &mut BTreeSet<String>) -> Result<(), Error> {

@@ -15,7 +15,6 @@ use crate::{
     check::coverage::Coverage,
     report::{Summary, Table},
     rest::{ApiClient, Attempt, Request, cluster},
-    workload::Load,
 };
 
 /// The projects, each with a user of the same name.
@@ -76,9 +75,7 @@ pub(super) async fn run(options: &Options, cloud: &Cloud) -> Result<Summary, Err
     let things = tenants.iter().map(|tenant| tenant.there.len() as u64).sum();
     let coverage = Coverage::default().with("bays", tenants.len() as u64, 2).with("cloud resources", things, 20);
     summary.coverage("tenants", coverage.with("attempts", tried, 100));
-    harness.final_checks(&mut summary).await?;
-    harness.cluster.stop().await?;
-    Ok(summary)
+    harness.finish(None, summary).await
 }
 
 /// Creates a bay with a key pair for a project.
@@ -98,8 +95,7 @@ async fn create_tenant(
     let request = cluster::create(fields, harness.rng.key());
     let Some(bay) = client.expect_created(&request, summary).await else { return Ok(None) };
     engine.stand_in(&client, &bay).await?;
-    let mut load = Load::default();
-    load.add(boot(home.stacks.clone(), vec![bay.clone()], load.stop_signal()));
+    let load = boot(&home.stacks, &bay);
     let shown = cluster::wait_until_idle(client.roster(), &bay, WORK).await;
     load.stop().await;
     let shown = shown?.unwrap_or_default();

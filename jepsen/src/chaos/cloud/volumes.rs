@@ -2,11 +2,9 @@
 //!
 //! Exactly one volume must be created and attached, and none may remain. The Docker Engine is the scripted one.
 
-use std::time::Duration;
-
 use reqwest::Method;
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::{
     Cloud, LEFT, VOLUME, WORK, boot, client,
@@ -14,12 +12,11 @@ use super::{
     text,
 };
 use crate::{
-    Error,
+    Error, Wait,
     chaos::{Harness, Options},
     check::coverage::Coverage,
     report::{Summary, Table},
     rest::{ApiClient, Request, baymodel, cluster, container},
-    workload::Load,
 };
 
 /// Per container, the volume states in which the owner is killed: during the create, and during the delete.
@@ -47,8 +44,7 @@ pub(super) async fn run(options: &Options, cloud: &Cloud) -> Result<Summary, Err
     let bay = ask_for_bay(&mut harness, cloud, &client, &mut summary).await;
     let Some(bay) = bay else { return Ok(summary) };
     engine.stand_in(&client, &bay).await?;
-    let mut load = Load::default();
-    load.add(boot(cloud.stacks.clone(), vec![bay.clone()], load.stop_signal()));
+    let load = boot(&cloud.stacks, &bay);
     let made = cluster::wait_until_idle(client.roster(), &bay, WORK).await;
     load.stop().await;
     made?;
@@ -64,9 +60,7 @@ pub(super) async fn run(options: &Options, cloud: &Cloud) -> Result<Summary, Err
     cloud.gone(&bay, &before, &mut summary).await?;
     summary.table(table);
     summary.coverage("volumes", Coverage::default().with("owners killed mid-operation", kills, 3));
-    harness.final_checks(&mut summary).await?;
-    harness.cluster.stop().await?;
-    Ok(summary)
+    harness.finish(None, summary).await
 }
 
 async fn ask_for_bay(harness: &mut Harness, cloud: &Cloud, client: &ApiClient, summary: &mut Summary) -> Option<String> {
@@ -112,15 +106,10 @@ impl Run<'_> {
 
     /// Kills the owner and returns the volume state and the time of the kill. The wait for a missed state is bounded.
     async fn kill_at(&mut self, moment: &[&str]) -> Result<(String, Instant), Error> {
-        let began = Instant::now();
-        loop {
-            let (state, now) = (self.state().await?, Instant::now());
-            if moment.contains(&state.as_str()) || now > began + LEFT {
-                self.harness.fail_over(&self.bay).await?;
-                return Ok((state, now));
-            }
-            sleep(Duration::from_millis(100)).await;
-        }
+        let state = Wait::every_ms(100, LEFT).last(async || self.state().await, |state| moment.contains(&state.as_str())).await?;
+        let now = Instant::now();
+        self.harness.fail_over(&self.bay).await?;
+        Ok((state, now))
     }
 
     /// Returns the states of all container volumes, so that a duplicate shows.
