@@ -13,10 +13,11 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::{Harness, Options};
+use super::{Harness, Options, local::user::User};
 use crate::{
     Error, Wait,
     check::coverage::Coverage,
+    files,
     nemesis::Target,
     process,
     report::{Summary, Table},
@@ -59,62 +60,22 @@ const ASKED: Duration = Duration::from_secs(10);
 /// Time limit for stopping or starting a component.
 const COMPONENT: Duration = Duration::from_secs(600);
 
-/// The server itself, asked without any of the product's code.
-struct Server {
-    client: reqwest::Client,
-    address: String,
-}
-
-impl Server {
-    /// Opens a kubeconfig with its certificates in the same directory, as the task runner writes them.
-    fn open(kubeconfig: &Path) -> Result<Self, Error> {
-        let beside = |name: &str| {
-            let path = kubeconfig.with_file_name(name);
-            std::fs::read(&path).map_err(Error::file("read", &path))
-        };
-        let text = std::fs::read_to_string(kubeconfig).map_err(Error::file("read", kubeconfig))?;
-        let address = text.split("server: \"").nth(1).and_then(|rest| rest.split('"').next()).map(str::to_owned);
-        let address = address.ok_or_else(|| Error::Setup(format!("the kubeconfig {} has no server", kubeconfig.display())))?;
-        let unusable =
-            |error: reqwest::Error| Error::Setup(format!("failed to load the certificates next to {}: {error}", kubeconfig.display()));
-        let identity = [beside("admin.crt")?, beside("admin.key")?].concat();
-        let client = reqwest::Client::builder()
-            .no_proxy()
-            .timeout(ASKED)
-            .tls_certs_only(reqwest::Certificate::from_pem_bundle(&beside("ca.crt")?).map_err(unusable)?)
-            .identity(reqwest::Identity::from_pem(&identity).map_err(unusable)?)
-            .build()
-            .map_err(unusable)?;
-        Ok(Self { client, address })
-    }
-
-    /// Returns a bay's objects of one kind by name, with the number of ready pods for controllers.
-    async fn things(&self, bay: &str, kind: &str) -> Result<BTreeMap<String, u64>, Error> {
-        let path = format!("/api/v1/namespaces/jeroboam-{bay}/{kind}?labelSelector=jeroboam.workload");
-        let lost = |error: reqwest::Error| Error::Setup(format!("failed to list {kind} on the API server: {error}"));
-        let answer = self.client.get(format!("{}{path}", self.address)).send().await.map_err(lost)?;
-        let listed: Value = answer.json().await.map_err(lost)?;
-        let rows = listed.get("items").and_then(Value::as_array).cloned().unwrap_or_default();
-        let row = |row: &Value| {
-            let name = row.pointer("/metadata/name")?.as_str()?.to_owned();
-            Some((name, row.pointer("/status/readyReplicas").and_then(Value::as_u64).unwrap_or_default()))
-        };
-        Ok(rows.iter().filter_map(row).collect())
-    }
-
-    /// Returns a field of the object `kind/name`, or null if it is missing.
-    async fn field(&self, bay: &str, thing: &str, pointer: &str) -> Result<Value, Error> {
-        let lost = |error: reqwest::Error| Error::Setup(format!("failed to get {thing} from the API server: {error}"));
-        let answer = self.client.get(format!("{}/api/v1/namespaces/jeroboam-{bay}/{thing}", self.address)).send().await.map_err(lost)?;
-        let shown: Value = answer.json().await.map_err(lost)?;
-        Ok(shown.pointer(pointer).cloned().unwrap_or_default())
-    }
-
-    /// Returns whether the bay has a namespace.
-    async fn has_namespace(&self, bay: &str) -> Result<bool, Error> {
-        let answer = self.client.get(format!("{}/api/v1/namespaces/jeroboam-{bay}", self.address)).send().await;
-        answer.map(|answer| answer.status().is_success()).map_err(|error| Error::Setup(format!("API server request failed: {error}")))
-    }
+/// Opens a kubeconfig with its certificates in the same directory, as the task runner writes them.
+fn open(kubeconfig: &Path) -> Result<User, Error> {
+    let beside = |name: &str| files::read(&kubeconfig.with_file_name(name));
+    let server = files::read(kubeconfig)?.split("server: \"").nth(1).and_then(|rest| rest.split('"').next()).map(str::to_owned);
+    let server = server.ok_or_else(|| Error::Setup(format!("the kubeconfig {} has no server", kubeconfig.display())))?;
+    let unusable =
+        |error: reqwest::Error| Error::Setup(format!("failed to load the certificates next to {}: {error}", kubeconfig.display()));
+    let identity = beside("admin.crt")? + &beside("admin.key")?;
+    let client = reqwest::Client::builder()
+        .no_proxy()
+        .timeout(ASKED)
+        .tls_certs_only(reqwest::Certificate::from_pem_bundle(beside("ca.crt")?.as_bytes()).map_err(unusable)?)
+        .identity(reqwest::Identity::from_pem(identity.as_bytes()).map_err(unusable)?)
+        .build()
+        .map_err(unusable)?;
+    Ok(User { client, server })
 }
 
 /// The names of acknowledged objects, by collection.
@@ -122,7 +83,8 @@ type Acknowledged = BTreeMap<&'static str, Vec<String>>;
 
 struct Run<'a> {
     harness: &'a mut Harness,
-    server: Server,
+    /// The server itself, asked without any of the product's code.
+    server: User,
     api_client: ApiClient,
     bay: String,
     plan: &'a Plan,
@@ -132,7 +94,7 @@ struct Run<'a> {
 
 /// Runs it.
 pub async fn run(options: &Options, plan: &Plan) -> Result<Summary, Error> {
-    let server = Server::open(&plan.kubeconfig)?;
+    let server = open(&plan.kubeconfig)?;
     let entry = format!("lab={}", plan.kubeconfig.display());
     let tuning = [
         ("drivers.attach.kubeconfigs", entry.as_str()),
@@ -164,11 +126,6 @@ fn manifest(collection: &str, name: &str, replicas: u64) -> Value {
         _ => json!({"replicas": replicas, "selector": labels, "template": {"metadata": {"labels": labels}, "spec": pod}}),
     };
     json!({"metadata": {"name": name, "labels": {"app": name, "size": replicas.to_string()}}, "spec": spec})
-}
-
-/// Returns the collection's name in Kubernetes paths.
-fn kind(collection: &str) -> &str {
-    if collection == "rcs" { "replicationcontrollers" } else { collection }
 }
 
 impl Run<'_> {
@@ -208,17 +165,27 @@ impl Run<'_> {
         Ok(reply.body.get(field).and_then(Value::as_str).unwrap_or_default().to_owned())
     }
 
+    /// Gets a path in the bay's namespace from the API server.
+    async fn on_server(&self, path: &str) -> Result<Value, Error> {
+        self.server.json(&format!("namespaces/jeroboam-{}/{path}", self.bay)).await
+    }
+
+    /// Returns the API server's objects of a collection by name, with the number of ready pods for controllers.
+    async fn things(&self, collection: &str) -> Result<BTreeMap<String, u64>, Error> {
+        let kind = if collection == "rcs" { "replicationcontrollers" } else { collection };
+        let listed = self.on_server(&format!("{kind}?labelSelector=jeroboam.workload")).await?;
+        let row = |row: &Value| Some((row["metadata"]["name"].as_str()?.to_owned(), row["status"]["readyReplicas"].as_u64().unwrap_or(0)));
+        Ok(listed["items"].as_array().into_iter().flatten().filter_map(row).collect())
+    }
+
     /// Sends all of them at once, while the owner is killed again and again; how many were accepted.
     async fn struck(&mut self, requests: Vec<Request>, summary: &mut Summary) -> Result<usize, Error> {
         let api_client = self.api_client.clone();
-        let asked = async move {
-            let answers = futures::future::join_all(requests.iter().map(|request| api_client.send(request))).await;
-            requests.into_iter().map(|request| request.path).zip(answers).collect::<Vec<_>>()
-        };
-        let (answers, killed) = tokio::join!(asked, self.kill());
+        let (answers, killed) =
+            tokio::join!(futures::future::join_all(requests.iter().map(|request| api_client.send(request))), self.kill());
         killed?;
         let mut accepted = 0;
-        for (path, answer) in answers {
+        for (Request { path, .. }, answer) in requests.iter().zip(answers) {
             match answer {
                 Answer::Done(_) => accepted += 1,
                 other => summary.finding(format!("a valid request to {path} failed: {other:?}")),
@@ -278,11 +245,9 @@ impl Run<'_> {
 
     /// Returns whether the server has the pod's new label, and the service's new port instead of the old one.
     async fn is_changed(&self) -> Result<bool, Error> {
-        let label = self.server.field(&self.bay, "pods/pod-0", "/metadata/labels/size").await?;
-        let port = self.server.field(&self.bay, "services/service-0", "/spec/ports/0/port").await?;
-        let second = self.server.field(&self.bay, "services/service-0", "/spec/ports/1").await?;
-        let size = REPLICAS.1.to_string();
-        Ok(label.as_str() == Some(size.as_str()) && port.as_u64() == Some(PORT + REPLICAS.1) && second.is_null())
+        let (pod, service) = (self.on_server("pods/pod-0").await?, self.on_server("services/service-0").await?);
+        let (size, ports) = (REPLICAS.1.to_string(), &service["spec"]["ports"]);
+        Ok(pod["metadata"]["labels"]["size"] == size && ports[0]["port"] == PORT + REPLICAS.1 && ports[1].is_null())
     }
 
     async fn withdraw(&mut self, told: &Acknowledged, summary: &mut Summary) -> Result<(), Error> {
@@ -308,7 +273,7 @@ impl Run<'_> {
             self.until("the lists to match the acknowledged requests", SETTLE_LIMIT, async |run| run.agree(told, ready).await).await;
         if rests.is_err() {
             for collection in told.keys() {
-                let there = self.server.things(&self.bay, kind(collection)).await?;
+                let there = self.things(collection).await?;
                 summary.finding(format!("{collection} should be {:?}, but the API server has {there:?}", told.get(collection)));
             }
         }
@@ -317,7 +282,7 @@ impl Run<'_> {
 
     async fn agree(&self, told: &Acknowledged, ready: u64) -> Result<bool, Error> {
         for (collection, names) in told {
-            let there = self.server.things(&self.bay, kind(collection)).await?;
+            let there = self.things(collection).await?;
             let sized = *collection != "rcs" || there.values().all(|pods| *pods == ready);
             if there.keys().ne(names.iter()) || !sized {
                 return Ok(false);
@@ -382,11 +347,10 @@ impl Run<'_> {
 
     async fn remove_bay(&mut self, summary: &mut Summary) -> Result<(), Error> {
         let began = Instant::now();
-        let request = Request::change(Method::DELETE, format!("/v1/clusters/{}", self.bay), None, self.harness.rng.key());
+        let request = cluster::delete(&self.bay, self.harness.rng.key());
         let accepted = self.struck(vec![request], summary).await?;
-        let gone =
-            self.until("the namespace to be deleted", SETTLE_LIMIT, async |run| Ok(!run.server.has_namespace(&run.bay).await?)).await;
-        let gone = summary.check(gone);
+        let is_gone = async |run: &Self| Ok(!(200..300).contains(&run.server.get(&format!("namespaces/jeroboam-{}", run.bay)).await?.0));
+        let gone = summary.check(self.until("the namespace to be deleted", SETTLE_LIMIT, is_gone).await);
         self.row("delete the bay", accepted, gone, began);
         Ok(())
     }

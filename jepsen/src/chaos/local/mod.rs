@@ -4,7 +4,7 @@
 //! killed in both rotation phases that the nodes see. A certificate of the old CA must be accepted until the master enters the second phase
 //! and never afterwards, and no container may stop.
 
-mod user;
+pub(super) mod user;
 
 use std::{collections::BTreeSet, time::Duration};
 
