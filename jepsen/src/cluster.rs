@@ -58,7 +58,7 @@ const STOP: Duration = Duration::from_secs(30);
 const POLL_MS: u64 = 20;
 
 /// The settings of a Raft group.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Settings {
     /// The product's binary.
     pub binary: PathBuf,

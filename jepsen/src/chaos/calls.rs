@@ -13,7 +13,6 @@ use std::{
     time::Duration,
 };
 
-use reqwest::Method;
 use serde_json::json;
 use tokio::time::sleep;
 
@@ -22,9 +21,8 @@ use crate::{
     Clock, Error, RandomSource,
     backend::{Backend, Call, Journal, Script},
     check::{Finding, coverage::Coverage},
-    files,
     report::{Progress, Summary, Table},
-    rest::Request,
+    rest::cluster,
 };
 
 /// The size of the campaign.
@@ -67,13 +65,9 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     let rng = RandomSource::seeded(options.seed).fork("attached");
     let attached = Backend::start(Clock::start(), rng, Script::default(), Journal::default()).await?;
     let directory = options.directory.join("attached");
-    let kubeconfig = format!("lab={}", files::write(&directory.join("kubeconfig"), &described(&attached.kubernetes()))?);
-    let marathon = format!("[\"lab={0},{0}\"]", attached.marathon());
-    let tuning = [
-        ("api.default_quota", "1000000"),
-        ("drivers.attach.kubeconfigs", kubeconfig.as_str()),
-        ("drivers.marathon.servers", marathon.as_str()),
-    ];
+    let settings = attached.member_settings(&directory)?;
+    let [kubeconfigs, servers] = ["drivers.attach.kubeconfigs", "drivers.marathon.servers"].map(|key| (key, settings[key].as_str()));
+    let tuning = [("api.default_quota", "1000000"), kubeconfigs, servers];
     let (mut harness, backend) = Harness::with_cloud(options, "calls", 3, &tuning, (Script::default(), Journal::default())).await?;
     let mut kinds = Vec::new();
     for kind in &KINDS {
@@ -91,13 +85,6 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     Ok(summary)
 }
 
-/// Returns a kubeconfig for a server without authentication.
-fn described(address: &str) -> String {
-    format!(
-        "current-context: c\nclusters: [{{name: k, cluster: {{server: \"{address}\"}}}}]\ncontexts: [{{name: c, context: {{cluster: k}}}}]\n"
-    )
-}
-
 /// Creates bays of one kind and returns their uuids.
 async fn create(harness: &mut Harness, kind: &Kind, bays: usize) -> Result<BTreeSet<String>, Error> {
     let labels = if kind.healed { json!({"auto_healing_enabled": "true"}) } else { json!({}) };
@@ -105,7 +92,7 @@ async fn create(harness: &mut Harness, kind: &Kind, bays: usize) -> Result<BTree
         "name": format!("{}-{}", kind.driver, kind.coe), "image_id": "none", "keypair_id": "chaos", "coe": kind.coe, "driver": kind.driver,
         "external_network_id": "public", "labels": labels,
     });
-    let request = Request::change(Method::POST, "/v1/clustertemplates", Some(body), harness.rng.key());
+    let request = cluster::template(body, harness.rng.key());
     let model = harness.api_client.create(&request).await?;
     let prefix = format!("{}-{}-", kind.driver, kind.coe);
     Ok(hang::create_all(&harness.api_client, &mut harness.rng, &model, &prefix, bays).await?.into_iter().collect())

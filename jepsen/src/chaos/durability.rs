@@ -9,9 +9,10 @@ use tokio::time::{Instant, sleep};
 
 use super::{Harness, Options};
 use crate::{
-    Error,
+    Clock, Error,
     check::coverage::Coverage,
     clock::millis,
+    cluster::Settings,
     history::Verb,
     process::Disk,
     report::{Progress, Summary, Table, quantile},
@@ -54,7 +55,8 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     let name = if plan.power_loss { "power-loss" } else { "durability" };
     let directory = options.directory.join(format!("{name}-disk"));
     let disk = if plan.power_loss { Some(Disk::create(&directory, DISK, &[]).await?) } else { None };
-    let mut harness = Harness::on(options, name, 3, &SHORT_LOG, disk.as_ref()).await?;
+    let settings = Settings { data: disk.as_ref().map(|disk| disk.path().to_owned()), ..options.members(name, 3, &SHORT_LOG) };
+    let mut harness = Harness::start(Clock::start(), options, name, settings).await?;
     let api_client = harness.api_client.with_retry_limit(Duration::from_secs(90));
     let (_, load) = harness.start_creates(&api_client, "durable", plan.rate);
     let progress = Progress::new("durability", plan.rounds);

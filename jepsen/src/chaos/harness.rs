@@ -14,10 +14,10 @@ use crate::{
     Clock, Error, RandomSource, Wait,
     backend::{Backend, Journal, Script},
     check::{Finding, replicas},
-    cluster::{Cluster, Placement, Settings},
+    cluster::{Cluster, Settings},
     history::Recorder,
     nemesis::Fault,
-    process::{Balancer, Disk},
+    process::Balancer,
     report::Summary,
     rest::{Answer, ApiClient, Endpoint, Reply, Request, admin, bay, baymodel},
 };
@@ -89,6 +89,13 @@ impl ApiClient {
 }
 
 impl Options {
+    /// Describes `size` members in a directory called `name`. The keys of these options override `tuning`.
+    pub fn members(&self, name: &str, size: usize, tuning: &[(&str, &str)]) -> Settings {
+        let tuning = tuning.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).chain(self.tuning.clone()).collect();
+        let (binary, directory, token) = (self.binary.clone(), self.directory.join(name), self.token.clone());
+        Settings { binary, directory, size, tuning, token, ..Settings::default() }
+    }
+
     /// Returns the lease duration configured for this campaign. The default is 5 s.
     pub fn lease(&self) -> Duration {
         let text = self.tuning.get("conductor.lease").map_or("5s", String::as_str);
@@ -111,12 +118,7 @@ async fn scripted(options: &Options, name: &str, script: Script, journal: Journa
 impl Harness {
     /// Starts `size` members in a directory called `name`.
     pub async fn set(options: &Options, name: &str, size: usize, tuning: &[(&str, &str)]) -> Result<Self, Error> {
-        Self::on(options, name, size, tuning, None).await
-    }
-
-    /// Like [`Self::set`], with the data directories on a disk that can lose power.
-    pub async fn on(options: &Options, name: &str, size: usize, tuning: &[(&str, &str)], disk: Option<&Disk>) -> Result<Self, Error> {
-        Self::set_at(Clock::start(), options, name, size, tuning, disk, Vec::new()).await
+        Self::start(Clock::start(), options, name, options.members(name, size, tuning)).await
     }
 
     /// Like [`Self::set`], with a scripted backend instead of a Docker Engine. Backend and history share one clock.
@@ -131,7 +133,7 @@ impl Harness {
         let endpoint = backend.endpoint();
         let mut tuning = tuning.to_vec();
         tuning.push(("drivers.docker.endpoint", &endpoint));
-        Ok((Self::set_at(clock, options, name, size, &tuning, None, Vec::new()).await?, backend))
+        Ok((Self::start(clock, options, name, options.members(name, size, &tuning)).await?, backend))
     }
 
     /// Like [`Self::with_backend`], plus a scripted cloud for the `heat` driver.
@@ -143,47 +145,15 @@ impl Harness {
         (script, journal): (Script, Journal),
     ) -> Result<(Self, Backend), Error> {
         let (clock, backend) = scripted(options, name, script, journal).await?;
-        let directory = options.directory.join(name);
-        std::fs::create_dir_all(&directory).map_err(Error::file("create", &directory))?;
-        let settings = backend.member_settings(&directory)?;
+        let settings = backend.member_settings(&options.directory.join(name))?;
         let used = settings.iter().filter(|(key, _)| key.starts_with("drivers.docker.") || key.starts_with("drivers.heat."));
         let tuning: Vec<_> = tuning.iter().copied().chain(used.map(|(key, value)| (key.as_str(), value.as_str()))).collect();
-        Ok((Self::set_at(clock, options, name, size, &tuning, None, Vec::new()).await?, backend))
+        Ok((Self::start(clock, options, name, options.members(name, size, &tuning)).await?, backend))
     }
 
-    /// Starts one member on each of the hosts.
-    pub async fn on_hosts(
-        clock: Clock,
-        options: &Options,
-        name: &str,
-        tuning: &[(&str, &str)],
-        hosts: Vec<Placement>,
-    ) -> Result<Self, Error> {
-        Self::set_at(clock, options, name, hosts.len(), tuning, None, hosts).await
-    }
-
-    async fn set_at(
-        clock: Clock,
-        options: &Options,
-        name: &str,
-        size: usize,
-        tuning: &[(&str, &str)],
-        disk: Option<&Disk>,
-        hosts: Vec<Placement>,
-    ) -> Result<Self, Error> {
-        let directory = options.directory.join(name);
-
-        let mut keys: BTreeMap<String, String> = tuning.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
-        keys.extend(options.tuning.clone());
-        let settings = Settings {
-            binary: options.binary.clone(),
-            directory: directory.clone(),
-            size,
-            tuning: keys,
-            data: disk.map(|disk| disk.path().to_owned()),
-            token: options.token.clone(),
-            placements: hosts.into(),
-        };
+    /// Starts the members of [`Options::members`], which the caller may have changed.
+    pub async fn start(clock: Clock, options: &Options, name: &str, settings: Settings) -> Result<Self, Error> {
+        let directory = settings.directory.clone();
         let cluster = Cluster::start(settings).await?;
         let recorder = Arc::new(Recorder::create(&directory, clock)?);
         let rng = RandomSource::seeded(options.seed).fork(name);

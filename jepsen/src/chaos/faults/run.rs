@@ -9,9 +9,8 @@ use crate::{
     Clock, Error, RandomSource,
     backend::{Backend, Journal, Script},
     chaos::{Harness, Options},
-    check::health::PermittedLoss,
-    check::operation,
-    cluster::Joins,
+    check::{health::PermittedLoss, operation},
+    cluster::{Joins, Settings},
     history::{Draft, Kind, Recorder, Value, Verb},
     nemesis::{
         injector::{FaultId, Injector},
@@ -84,7 +83,8 @@ impl FaultRun {
         let endpoint = backend.endpoint();
         let mut tuning: Vec<(&str, &str)> = settings.tuning;
         tuning.push(("drivers.docker.endpoint", &endpoint));
-        let harness = Harness::on_hosts(clock, options, name, &tuning, hosts).await?;
+        let members = Settings { placements: hosts.into(), ..options.members(name, settings.members, &tuning) };
+        let harness = Harness::start(clock, options, name, members).await?;
         let injector = Injector::new(testbed, Arc::clone(&harness.recorder));
         Ok(Self {
             creates: Arc::clone(&harness.recorder),

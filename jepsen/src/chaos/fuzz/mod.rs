@@ -92,7 +92,7 @@ pub async fn run(options: &Options, plan: &Plan) -> Result<Summary, Error> {
         ("api.page", "100"),
         ("api.default_quota", "200"),
     ];
-    let (mut harness, backend) = Harness::with_backend(options, "fuzz", 3, &tuning, (Script::default(), Journal::of_changes())).await?;
+    let (mut harness, _backend) = Harness::with_backend(options, "fuzz", 3, &tuning, (Script::default(), Journal::of_changes())).await?;
     let bases: Vec<String> = harness.cluster.members().iter().map(|member| format!("http://{}", member.address())).collect();
     let victim = Endpoint::new("victim", bases.first().map_or("", String::as_str), VICTIM)?;
     let canary = format!("canary{}", harness.rng.key().replace(|char: char| !char.is_ascii_alphanumeric(), ""));
@@ -122,10 +122,7 @@ pub async fn run(options: &Options, plan: &Plan) -> Result<Summary, Error> {
     let well = reports.values().map(|report| report.of("2")).sum();
     let coverage = Coverage::default().with("requests", done, plan.requests).with("2xx responses", well, plan.requests / 50);
     summary.coverage("fuzz", coverage);
-    harness.final_checks(&mut summary).await?;
-    drop(backend);
-    harness.cluster.stop().await?;
-    Ok(summary)
+    harness.finish(None, summary).await
 }
 
 fn tokens_of_all() -> String {

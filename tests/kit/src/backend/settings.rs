@@ -10,6 +10,7 @@ use crate::{Error, group::Settings};
 impl Backend {
     /// Returns the settings that point all four drivers at this backend, and writes the files that they name into `directory`.
     pub fn member_settings(&self, directory: &Path) -> Result<Settings, Error> {
+        fs::create_dir_all(directory).map_err(Error::file("create", directory))?;
         let write = |name: &str, text: &str| {
             let path = directory.join(name);
             fs::write(&path, text).map_err(Error::file("write", &path)).map(|()| path.display().to_string())
