@@ -21,7 +21,7 @@ use crate::{
     Clock, Error, RandomSource,
     backend::{Backend, Call, Journal, Script},
     check::{Finding, coverage::Coverage},
-    report::{Progress, Summary, Table},
+    report::{Progress, Summary, Table, number},
     rest::cluster,
 };
 
@@ -177,7 +177,7 @@ fn judge(kinds: &[(&Kind, BTreeSet<String>)], window: &Window, minutes: u64, sum
                 Err(words) => summary.findings(&[Finding::about("single caller per bay", bay, words)], &[]),
             }
         }
-        let rate = |count: u64| format!("{:.2}", number(count) / number(minutes) / number(bays.len() as u64));
+        let rate = |count: u64| format!("{:.2}", number(count) / number(minutes) / number(bays.len()));
         let which: Vec<String> = asked.iter().map(|(verb, count)| format!("{verb} {}", rate(*count))).collect();
         let names = [kind.backend, kind.driver, kind.coe].map(str::to_owned);
         let figures = [bays.len().to_string(), rate(asked.values().sum()), which.join(", "), moved.to_string()];
@@ -191,11 +191,6 @@ fn judge(kinds: &[(&Kind, BTreeSet<String>)], window: &Window, minutes: u64, sum
     summary.table(table);
     let coverage = Coverage::default().with("fewest calls for one bay", least, 1).with("calling members", members.len() as u64, 3);
     summary.coverage("calls", coverage);
-}
-
-/// Converts a count to a float.
-fn number(count: u64) -> f64 {
-    u32::try_from(count).map_or(f64::INFINITY, f64::from)
 }
 
 #[cfg(test)]

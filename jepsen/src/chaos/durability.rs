@@ -15,7 +15,7 @@ use crate::{
     cluster::Settings,
     history::Verb,
     process::Disk,
-    report::{Progress, Summary, Table, quantile},
+    report::{Progress, Summary, Table},
 };
 
 /// The size of the campaign.
@@ -130,11 +130,7 @@ async fn judge(harness: &mut Harness, rounds: &[Round], plan: Plan) -> Result<Su
     let purges = rounds.iter().filter(|one| one.purged > 0).count() as u64;
     let coverage = Coverage::default().with("full outages right after a purge", purges, plan.rounds);
     summary.coverage("durability", coverage.with("writes acknowledged", report.acknowledged as u64, 100 * plan.rounds));
-    let worst = |pick: fn(&Round) -> u64| {
-        let mut all: Vec<u64> = rounds.iter().map(pick).collect();
-        all.sort_unstable();
-        format!("{:.1}", millis(quantile(&all, 100)))
-    };
+    let worst = |pick: fn(&Round) -> u64| format!("{:.1}", millis(rounds.iter().map(pick).max().unwrap_or(0)));
     let mut table = Table::new(
         if plan.power_loss { "power loss of all members right after a purge" } else { "kill -9 of all members right after a purge" },
         &["rounds", "snapshots seen", "signal spread ms", "worst recovery ms", "acknowledged", "lost", "duplicated", "failed"],

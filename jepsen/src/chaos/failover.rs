@@ -106,8 +106,14 @@ pub async fn run(options: &Options, plan: &Plan) -> Result<Summary, Error> {
         docker::nothing_left().await?;
     }
     for kind in &kinds {
-        let result = async { Campaign::start(options, plan, *kind).await?.run(&mut table).await }.await;
-        summary.add(kind.name, result);
+        let campaign = Harness::set(options, kind.name, 3, &[]).await.map(|harness| Campaign {
+            options,
+            plan,
+            kind: *kind,
+            harness,
+            bays: Vec::new(),
+        });
+        summary.add(kind.name, async { campaign?.run(&mut table).await }.await);
     }
     summary.note("gap: the longest time without an acknowledged write, counted from the fault; in ms");
     summary.table(table);
@@ -122,12 +128,7 @@ struct Campaign<'a> {
     bays: Vec<String>,
 }
 
-impl<'a> Campaign<'a> {
-    async fn start(options: &'a Options, plan: &'a Plan, kind: Kind) -> Result<Self, Error> {
-        let harness = Harness::set(options, kind.name, 3, &[]).await?;
-        Ok(Self { options, plan, kind, harness, bays: Vec::new() })
-    }
-
+impl Campaign<'_> {
     async fn run(mut self, table: &mut Table) -> Result<Summary, Error> {
         if self.kind.target == Target::Owner {
             self.make_bays().await?;
@@ -184,22 +185,24 @@ impl<'a> Campaign<'a> {
         let mut summary = Summary::default();
         self.harness.final_checks(&mut summary).await?;
         let Checked { operations, report } = self.harness.check_creates(&mut summary).await?;
-        let gaps = Gaps::of(trials, &operations);
+        let moments = outage::acknowledged(&operations);
+        let gaps: Vec<u64> = trials.iter().map(|one| outage::longest(&moments, one.at, one.healing)).collect();
+        let at_restart = trials.iter().map(|one| outage::longest(&moments, one.healing, one.healed)).max().unwrap_or(0);
         self.goals(&gaps, &mut summary);
         summary.coverage(self.kind.name, self.coverage(trials, &operations));
         let cell = |value: u64| format!("{:.0}", millis(value));
-        let (median, worst, restart) = (cell(quantile(&gaps.fault, 50)), cell(quantile(&gaps.fault, 100)), cell(quantile(&gaps.back, 100)));
-        let (terms, owner) =
-            (trials.iter().filter(|one| one.new_term).count(), gaps.owner.last().map_or("-".to_owned(), |worst| cell(*worst)));
+        let (median, worst, restart) = (cell(quantile(&gaps, 50)), cell(quantile(&gaps, 100)), cell(at_restart));
+        let terms = trials.iter().filter(|one| one.new_term).count();
+        let owner = trials.iter().filter_map(|one| one.owned_again).max().map_or("-".to_owned(), cell);
         let (name, sets::Report { acknowledged, lost, twice, .. }) = (self.kind.name, &report);
         table.values(&[&name, &trials.len(), &terms, &median, &worst, &restart, &owner, acknowledged, lost, twice, &report.failed()]);
         Ok(summary)
     }
 
-    fn goals(&self, gaps: &Gaps, summary: &mut Summary) {
+    fn goals(&self, gaps: &[u64], summary: &mut Summary) {
         let Some((median, worst)) = self.kind.goal.filter(|_| self.options.targets) else { return };
         for (what, percent, goal) in [("median", 50, median), ("worst", 100, worst)] {
-            let gap = millis(quantile(&gaps.fault, percent));
+            let gap = millis(quantile(gaps, percent));
             if gap > Duration::from_millis(goal).as_secs_f64() * 1e3 {
                 summary.missed(format!("{}: {what} gap {gap:.0} ms, target {goal} ms", self.kind.name));
             }
@@ -235,32 +238,6 @@ impl<'a> Campaign<'a> {
         Wait::every_ms(100, OWNERLESS)
             .until("every bay to have an owner", async || Ok(harness.cluster.ownership().await.len() >= BAYS))
             .await
-    }
-}
-
-/// Gaps in nanoseconds, sorted.
-struct Gaps {
-    /// The times from each fault to its healing.
-    fault: Vec<u64>,
-    /// While the member comes back.
-    back: Vec<u64>,
-    /// Until bays had a new owner.
-    owner: Vec<u64>,
-}
-
-impl Gaps {
-    fn of(trials: &[Trial], operations: &[Operation]) -> Self {
-        let moments = outage::acknowledged(operations);
-        let sorted = |values: &mut dyn Iterator<Item = u64>| {
-            let mut values: Vec<u64> = values.collect();
-            values.sort_unstable();
-            values
-        };
-        Self {
-            fault: sorted(&mut trials.iter().map(|one| outage::longest(&moments, one.at, one.healing))),
-            back: sorted(&mut trials.iter().map(|one| outage::longest(&moments, one.healing, one.healed))),
-            owner: sorted(&mut trials.iter().filter_map(|one| one.owned_again)),
-        }
     }
 }
 

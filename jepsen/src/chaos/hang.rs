@@ -21,7 +21,7 @@ use crate::{
     backend::{Backend, Journal, Script},
     check::coverage::Coverage,
     lock,
-    report::{Progress, Summary, Table},
+    report::{Progress, Summary, Table, number},
     rest::{Answer, ApiClient, bay, baymodel},
 };
 
@@ -68,9 +68,9 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     let (mut shares, mut hung) = (Shares::default(), 0);
     for round in 0..plan.rounds {
         let mut waves = Vec::new();
-        for (number, hanging) in [0, HANGING, HANGING, 0].into_iter().enumerate() {
+        for (place, hanging) in [0, HANGING, HANGING, 0].into_iter().enumerate() {
             progress.at(round, if hanging == 0 { "baseline wave" } else { "wave with hanging calls" });
-            waves.push(wave(&mut harness, &backend, (&model, hanging), &format!("w{round}-{number}-"), plan.bays).await?);
+            waves.push(wave(&mut harness, &backend, (&model, hanging), &format!("w{round}-{place}-"), plan.bays).await?);
         }
         if let [first, second, third, fourth] = waves.as_slice() {
             for (calm, silent) in [(first, second), (fourth, third)] {
@@ -116,7 +116,7 @@ impl Shares {
     }
 
     fn count(&self) -> f64 {
-        u32::try_from(self.0.len().max(1)).map_or(1.0, f64::from)
+        number(self.0.len().max(1))
     }
 
     fn mean(&self) -> f64 {
@@ -167,7 +167,7 @@ async fn wave(harness: &mut Harness, backend: &Backend, (model, hanging): (&str,
     let hung = uuids.iter().filter(hangs).count();
     let answered: BTreeSet<&String> = uuids.iter().filter(|uuid| !hangs(uuid)).collect();
     all_complete(harness, backend, &answered).await?;
-    let count = u32::try_from(answered.len()).map_or(f64::INFINITY, f64::from);
+    let count = number(answered.len());
     let (took, spent) = (started.elapsed(), harness.cluster.cpu()?.saturating_sub(before));
     backend.play(script(0));
     remove_all(harness, backend, &uuids).await?;

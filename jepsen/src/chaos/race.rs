@@ -142,8 +142,7 @@ async fn shoot(
 
 fn row(table: &mut Table, victim: Victim, trials: &[Trial]) {
     let sum = |of: fn(&Trial) -> usize| trials.iter().map(of).sum::<usize>().to_string();
-    let mut took: Vec<u64> = trials.iter().map(|trial| trial.took).collect();
-    took.sort_unstable();
+    let took: Vec<u64> = trials.iter().map(|trial| trial.took).collect();
     let [median, worst] = [50, 100].map(|percent| format!("{:.0}", millis(quantile(&took, percent))));
     let [accepted, complete, twice, after] = [sum(|one| one.accepted), sum(|one| one.complete), sum(|one| one.twice), sum(|one| one.after)];
     table.values(&[&victim, &trials.len(), &accepted, &complete, &twice, &after, &median, &worst]);

@@ -99,7 +99,7 @@ struct Period {
     intensity: Intensity,
     from: Counts,
     to: Counts,
-    /// Sorted, in nanoseconds.
+    /// In nanoseconds.
     took: Vec<u64>,
 }
 
@@ -160,12 +160,10 @@ async fn counts(harness: &Harness, backend: &Backend) -> Result<Counts, Error> {
     Ok(counts)
 }
 
-/// Returns the sorted latencies of the acknowledged writes that started in a window.
+/// Returns the latencies of the acknowledged writes that started in a window.
 fn took(operations: &[Operation], from: u64, to: u64) -> Vec<u64> {
     let within = operations.iter().filter(|one| one.outcome == Outcome::Ok && (from..to).contains(&one.began));
-    let mut took: Vec<u64> = within.map(|one| one.ended.saturating_sub(one.began)).collect();
-    took.sort_unstable();
-    took
+    within.map(|one| one.ended.saturating_sub(one.began)).collect()
 }
 
 impl Period {
@@ -199,9 +197,7 @@ fn shown(took: u64) -> String {
 
 /// Returns the median of a percentile across periods.
 fn median(periods: &[&Period], percent: usize) -> u64 {
-    let mut all: Vec<u64> = periods.iter().map(|spell| quantile(&spell.took, percent)).collect();
-    all.sort_unstable();
-    quantile(&all, 50)
+    quantile(&periods.iter().map(|spell| quantile(&spell.took, percent)).collect::<Vec<_>>(), 50)
 }
 
 fn table(intensity: Intensity, periods: &[&Period]) -> Table {

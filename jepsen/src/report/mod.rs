@@ -6,5 +6,5 @@ mod summary;
 mod table;
 
 pub use progress::Progress;
-pub use summary::{Summary, quantile};
+pub use summary::{Summary, number, quantile};
 pub use table::{Cells, Table};

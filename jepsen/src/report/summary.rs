@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use itertools::Itertools;
+
 use super::Table;
 use crate::{
     Error, Verdict,
@@ -157,10 +159,15 @@ impl fmt::Display for Summary {
     }
 }
 
-/// Returns a nearest-rank quantile of sorted durations, or 0 if there are none.
-pub fn quantile(sorted: &[u64], percent: usize) -> u64 {
-    let rank = (sorted.len() * percent).div_ceil(100).saturating_sub(1);
-    sorted.get(rank).copied().unwrap_or(0)
+/// Returns a nearest-rank quantile of durations, or 0 if there are none.
+pub fn quantile(values: &[u64], percent: usize) -> u64 {
+    let rank = (values.len() * percent).div_ceil(100).saturating_sub(1);
+    values.iter().copied().sorted_unstable().nth(rank).unwrap_or(0)
+}
+
+/// Converts a count to a float.
+pub fn number(count: impl TryInto<u32>) -> f64 {
+    count.try_into().map_or(f64::INFINITY, f64::from)
 }
 
 #[cfg(test)]

@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::{Figure, Figures, Run, figures::number};
+use super::{Figure, Figures, Run};
 use crate::{
     Error, Wait,
     chaos::{hang, outside},
+    report::number,
 };
 
 /// Time limit for all bays to complete.
@@ -15,7 +16,7 @@ const COMPLETE: Duration = Duration::from_secs(1800);
 
 /// Creates the bays and waits until they are complete.
 pub(super) async fn measure(run: &mut Run<'_>, figures: &mut Figures) -> Result<(), Error> {
-    figures.lease(run.options.lease().as_secs_f64());
+    figures.lease = run.options.lease().as_secs_f64();
     let (before, entries, calls) = (processors(run)?, run.harness.cluster.applied().await, calls(run));
     let (started, wait) = (Instant::now(), Wait::every_ms(250, COMPLETE));
     hang::create_all(&run.harness.api_client, &mut run.harness.rng, &run.model, "scale-", run.bays).await?;
@@ -31,7 +32,7 @@ pub(super) async fn measure(run: &mut Run<'_>, figures: &mut Figures) -> Result<
     for (figure, spent, before) in [(Figure::ConductCpu, spent.0, before.0), (Figure::CreateCpu, spent.1, before.1)] {
         figures.put(figure, spent.saturating_sub(before).as_secs_f64() * 1e3 / bays, 2);
     }
-    figures.put(Figure::CreateEntries, number(usize::try_from(entries).unwrap_or(usize::MAX)) / bays, 2);
+    figures.put(Figure::CreateEntries, number(entries) / bays, 2);
     figures.put(Figure::CreateCalls, number(calls) / bays, 2);
     Ok(())
 }
@@ -48,14 +49,14 @@ async fn all_complete(run: &Run<'_>) -> bool {
 }
 
 /// Counts the backend calls of operations, excluding polls of idle bays.
-fn calls(run: &Run<'_>) -> usize {
-    run.backend.look(|_, journal| usize::try_from(journal.of_operations()).unwrap_or(usize::MAX))
+fn calls(run: &Run<'_>) -> u64 {
+    run.backend.look(|_, journal| journal.of_operations())
 }
 
 /// Records the highest resident memory of any member.
 pub(super) fn memory(run: &mut Run<'_>, figures: &mut Figures) -> Result<(), Error> {
     let sizes = run.harness.cluster.members().iter().map(|member| member.program.resident_bytes());
     let most = sizes.collect::<Result<Vec<_>, _>>()?.into_iter().max().unwrap_or(0);
-    figures.put(Figure::Memory, number(usize::try_from(most >> 20).unwrap_or(usize::MAX)), 0);
+    figures.put(Figure::Memory, number(most >> 20), 0);
     Ok(())
 }

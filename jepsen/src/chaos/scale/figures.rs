@@ -107,27 +107,19 @@ impl Goal {
 /// The figures of one cluster.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Figures {
-    lease: f64,
+    /// The lease duration in seconds, on which some goals depend.
+    pub(super) lease: f64,
     values: Vec<(Figure, f64, usize)>,
 }
 
 impl Figures {
-    /// Sets the lease duration in seconds, on which some goals depend.
-    pub(super) fn lease(&mut self, seconds: f64) {
-        self.lease = seconds;
-    }
-
     /// Records a figure and the number of decimals to show.
     pub(super) fn put(&mut self, figure: Figure, value: f64, decimals: usize) {
         self.values.push((figure, value, decimals));
     }
 
-    fn get(&self, figure: Figure) -> Option<(f64, usize)> {
-        self.values.iter().find(|(other, ..)| *other == figure).map(|(_, value, decimals)| (*value, *decimals))
-    }
-
     fn cell(&self, figure: Figure) -> String {
-        let Some((value, decimals)) = self.get(figure) else { return "-".to_owned() };
+        let Some(&(_, value, decimals)) = self.values.iter().find(|(other, ..)| *other == figure) else { return "-".to_owned() };
         let mark = if figure.goal().met(value, self.lease) { "" } else { " MISSED" };
         format!("{value:.decimals$}{mark}")
     }
@@ -163,11 +155,6 @@ pub(super) fn missed(columns: &[(Shape, Figures)]) -> Vec<String> {
     missed
 }
 
-/// Converts a count to a float.
-pub(super) fn number(count: usize) -> f64 {
-    u32::try_from(count).map_or(f64::from(u32::MAX), f64::from)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -175,8 +162,7 @@ mod tests {
     #[test]
     fn missed_goals_appear_in_the_table_and_findings() {
         let shape = Shape { voters: 3, learners: 0 };
-        let mut figures = Figures::default();
-        figures.lease(5.0);
+        let mut figures = Figures { lease: 5.0, ..Figures::default() };
         figures.put(Figure::ConductCpu, 4.99, 2);
         figures.put(Figure::ListP99, 50.5, 1);
         figures.put(Figure::Reowned, 7.0, 2);

@@ -31,7 +31,6 @@ pub(super) async fn measure(run: &mut Run<'_>, figures: &mut Figures) -> Result<
         times.push(nanos(started.elapsed()));
     }
     let spent = run.harness.cluster.member(&name)?.program.cpu()?.saturating_sub(before);
-    times.sort_unstable();
     figures.put(Figure::ListMedian, millis(quantile(&times, 50)), 1);
     figures.put(Figure::ListP99, millis(quantile(&times, 99)), 1);
     figures.put(Figure::ListCpu, spent.as_secs_f64() * 1e3 / f64::from(PAGE.1), 1);

@@ -7,12 +7,13 @@ use std::{
 
 use tokio::time::{Instant, sleep};
 
-use super::{Figure, Figures, Run, figures::number};
+use super::{Figure, Figures, Run};
 use crate::{
     Error, Wait,
     backend::{Journal, Script},
     chaos::{hang, outside},
     nemesis::{Fault, Target},
+    report::number,
 };
 
 /// Time limit for a killed member's bays to get new owners.
@@ -43,7 +44,7 @@ pub(super) async fn at_rest(run: &mut Run<'_>, figures: &mut Figures) -> Result<
     figures.put(Figure::Lost, number(owned.len()), 0);
     figures.put(Figure::Reowned, started.elapsed().as_secs_f64(), 2);
     let entries = run.harness.cluster.applied().await.saturating_sub(before);
-    figures.put(Figure::Entries, number(usize::try_from(entries).unwrap_or(usize::MAX)), 0);
+    figures.put(Figure::Entries, number(entries), 0);
     sleep(WATCHED).await;
     let (listings, twice) = run.backend.look(|_, journal| {
         let polls = owned.iter().map(|(bay, epoch)| {

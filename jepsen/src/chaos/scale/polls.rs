@@ -7,8 +7,8 @@ use std::{collections::BTreeMap, time::Duration};
 
 use tokio::time::sleep;
 
-use super::{Figure, Figures, Run, figures::number};
-use crate::{backend::journal::Polls, clock::nanos};
+use super::{Figure, Figures, Run};
+use crate::{backend::journal::Polls, clock::nanos, report::number};
 
 /// The minimum and maximum time between two polls.
 const DUE: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(36));

@@ -136,7 +136,7 @@ fn class(operation: &Operation) -> &'static str {
 }
 
 fn row_top(row: usize) -> f64 {
-    f64::from(u32::try_from(row).unwrap_or(u32::MAX)) * ROW
+    crate::report::number(row) * ROW
 }
 
 fn rounded(coordinate: f64) -> f64 {

@@ -50,7 +50,6 @@ pub(super) async fn measure(run: &mut FaultRun, condition: Option<FaultSpec>) ->
     }
 
     let each: Vec<String> = times.iter().map(|time| format!("{:.0}", millis(*time))).collect();
-    times.sort_unstable();
     let median = millis(quantile(&times, 50));
     let mut table = Table::new("failover times, in ms", &["condition", "completed", "median", "each"]);
     let name = condition.map_or_else(|| "none".to_owned(), |condition| condition.to_string());

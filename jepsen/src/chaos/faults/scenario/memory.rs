@@ -51,8 +51,7 @@ pub(super) async fn flood(run: &mut FaultRun) -> Result<(), Error> {
     let mut table = Table::new("another project during the flood, in ms", &["request", "sent", "failed", "median", "p99", "slowest"]);
     for (kind, outcomes) in [("read", reads), ("create", creates)] {
         let failures: Vec<&Attempt> = outcomes.iter().map(|(attempt, _)| attempt).filter(|attempt| !succeeded(attempt)).collect();
-        let mut latencies: Vec<u64> = outcomes.iter().map(|(_, latency)| nanos(*latency)).collect();
-        latencies.sort_unstable();
+        let latencies: Vec<u64> = outcomes.iter().map(|(_, latency)| nanos(*latency)).collect();
         let [median, p99, slowest] = [50, 99, 100].map(|percent| millis(quantile(&latencies, percent)));
         let figures = [median, p99, slowest].map(|figure| format!("{figure:.1}"));
         table.row(&[[kind.to_owned(), SAMPLES.to_string(), failures.len().to_string()], figures].concat());
