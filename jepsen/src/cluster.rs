@@ -27,6 +27,7 @@ use std::{
 pub use config::Certificate;
 use config::Entry;
 pub use console::{Console, StatusText};
+use itertools::Itertools;
 use serde_json::Value;
 use testkit::{Cli, group::Token, member::Config};
 use tokio::{process::Command, time::timeout};
@@ -321,11 +322,8 @@ impl Cluster {
 
     /// Returns the member that owns the most clusters for which `counts` holds, or `None` if none has an owner.
     pub async fn busiest_owner(&self, counts: impl Fn(&str) -> bool) -> Option<String> {
-        let mut owned: BTreeMap<u64, usize> = BTreeMap::new();
-        for row in self.ownership().await.into_iter().filter(|row| counts(&row.cluster)) {
-            *owned.entry(row.member).or_default() += 1;
-        }
-        owned.into_iter().max_by_key(|(_, count)| *count).and_then(|(member, _)| self.name_of(member))
+        let owned = self.ownership().await.into_iter().filter(|row| counts(&row.cluster)).counts_by(|row| row.member);
+        owned.into_iter().max_by_key(|(member, count)| (*count, *member)).and_then(|(member, _)| self.name_of(member))
     }
 
     /// Returns the name of the member with this ID.

@@ -4,6 +4,8 @@
 
 use std::{path::Path, time::Duration};
 
+use itertools::Itertools;
+
 use crate::{Error, check::inventory::Seen, process::run};
 
 const LIMIT: Duration = Duration::from_secs(20);
@@ -134,8 +136,7 @@ async fn docker(arguments: &[&str]) -> Result<String, Error> {
 
 /// Parses a row of `FORMAT`. Containers without the label are cluster helpers, not container objects.
 fn row(line: &str) -> Option<Seen> {
-    let mut fields = line.split('\t').map(str::trim);
-    let (id, container, epoch, state) = (fields.next()?, fields.next()?, fields.next()?, fields.next()?);
+    let (id, container, epoch, state) = line.split('\t').map(str::trim).next_tuple()?;
     (!container.is_empty()).then(|| Seen {
         id: id.to_owned(),
         container: container.to_owned(),
@@ -146,8 +147,7 @@ fn row(line: &str) -> Option<Seen> {
 
 /// Parses a row of `MACHINE`.
 fn machine(line: &str) -> Option<Machine> {
-    let mut fields = line.split('\t').map(str::trim);
-    let (id, name, place, state) = (fields.next()?, fields.next()?, fields.next()?, fields.next()?);
+    let (id, name, place, state) = line.split('\t').map(str::trim).next_tuple()?;
     let (master, runs) = (place.starts_with("master/"), state == "running");
     Some(Machine { id: id.to_owned(), name: name.to_owned(), master, runs })
 }

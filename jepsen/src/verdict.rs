@@ -52,9 +52,3 @@ impl fmt::Display for Verdict {
         })
     }
 }
-
-impl FromIterator<Verdict> for Verdict {
-    fn from_iter<I: IntoIterator<Item = Self>>(verdicts: I) -> Self {
-        verdicts.into_iter().fold(Self::True, Self::and)
-    }
-}

@@ -4,11 +4,11 @@
 //! uses the shipped configuration, so this is the guarantee that an unmodified 2015 client gets.
 
 use std::{
-    collections::BTreeMap,
     sync::{Arc, Mutex},
     time::Duration,
 };
 
+use itertools::Itertools;
 use tokio::time::{Instant, sleep};
 
 use super::{Harness, Options};
@@ -121,10 +121,7 @@ async fn kill(harness: &mut Harness, plan: Plan) -> Result<u64, Error> {
 async fn judge(harness: &mut Harness, seen: &Shared, kills: u64, plan: Plan, summary: &mut Summary) -> Result<(), Error> {
     let lists = harness.lists().await?;
     let seen = lock(seen);
-    let mut there: BTreeMap<&str, u64> = BTreeMap::new();
-    for listed in lists.values().next().into_iter().flatten() {
-        *there.entry(&listed.name).or_default() += 1;
-    }
+    let there = lists.values().next().into_iter().flatten().counts_by(|listed| listed.name.as_str());
     let lost = seen.created.iter().filter(|name| !there.contains_key(name.as_str())).count();
     let twice = there.values().filter(|count| **count > 1).count();
     for failed in seen.failed.iter().take(5) {

@@ -8,6 +8,7 @@ use std::{
     time::Duration,
 };
 
+use itertools::Itertools;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -25,7 +26,7 @@ const SEND_BUFFER: u32 = 32 << 10;
 const INTERVAL: Duration = Duration::from_millis(1);
 
 /// The state of one request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum State {
     /// The connection could not be made.
     NotConnected,
@@ -86,17 +87,13 @@ impl Flood {
     }
 
     /// Counts the requests in each state.
-    pub fn states(&self) -> BTreeMap<State, u64> {
-        let mut counts = BTreeMap::new();
-        for state in lock(&self.states).values() {
-            *counts.entry(*state).or_default() += 1;
-        }
-        counts
+    pub fn states(&self) -> BTreeMap<State, usize> {
+        lock(&self.states).values().copied().counts().into_iter().collect()
     }
 
     /// Counts the requests that reached the member.
     pub fn connected(&self) -> u64 {
-        self.states().iter().filter(|(state, _)| **state != State::NotConnected).map(|(_, count)| count).sum()
+        lock(&self.states).values().filter(|state| **state != State::NotConnected).count() as u64
     }
 }
 

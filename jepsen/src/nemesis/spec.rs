@@ -9,7 +9,7 @@ use super::damage::Damage;
 use crate::testbed::Impairment;
 
 /// A fault without its parameters.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ValueEnum)]
 pub enum FaultKind {
     /// No packets between the victims and the other members
     Partition,

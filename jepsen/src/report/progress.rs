@@ -9,7 +9,7 @@ use tokio::time::Instant;
 /// Lines in a log are at least this far apart.
 const QUIET: Duration = Duration::from_secs(5);
 
-/// The progress of one campaign.
+/// The progress of one campaign. The bar clears itself when it is dropped.
 #[derive(Debug)]
 pub struct Progress {
     title: String,
@@ -23,12 +23,9 @@ impl Progress {
     /// Starts reporting progress over `total` steps.
     pub fn new(title: &str, total: u64) -> Self {
         let bar = std::io::stderr().is_terminal().then(|| {
-            let bar = ProgressBar::new(total);
             let style = ProgressStyle::with_template("{prefix} {bar:30} {pos}/{len} {elapsed} {msg}");
-            if let Ok(style) = style {
-                bar.set_style(style);
-            }
-            bar.set_prefix(title.to_owned());
+            let bar =
+                ProgressBar::new(total).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar())).with_prefix(title.to_owned());
             bar.enable_steady_tick(Duration::from_millis(250));
             bar
         });
@@ -56,14 +53,6 @@ impl Progress {
         match &self.bar {
             Some(bar) => bar.println(words),
             None => eprintln!("{} {words}", self.title),
-        }
-    }
-}
-
-impl Drop for Progress {
-    fn drop(&mut self) {
-        if let Some(bar) = &self.bar {
-            bar.finish_and_clear();
         }
     }
 }

@@ -84,14 +84,7 @@ impl Summary {
 
     /// Joins the result of a part, or the error that ended it.
     pub fn add(&mut self, part: &str, result: Result<Self, Error>) {
-        match result {
-            Ok(other) => self.absorb(other),
-            Err(error) => self.error(part, &error),
-        }
-    }
-
-    /// Joins another summary.
-    pub fn absorb(&mut self, other: Self) {
+        let Ok(other) = result.map_err(|error| self.error(part, &error)) else { return };
         self.tables.extend(other.tables);
         self.findings.extend(other.findings);
         self.further += other.further;
@@ -122,8 +115,8 @@ impl Summary {
     /// Returns false after a violation or a missed target, and unknown if coverage was insufficient.
     pub fn verdict(&self) -> Verdict {
         let safe = Verdict::of(self.findings.is_empty() && self.missed.is_empty());
-        let covered: Verdict = self.coverage.iter().map(|(_, one)| one.verdict()).collect();
-        safe.and(covered).and(Verdict::enough(self.harness.is_empty()))
+        let covered = self.coverage.iter().map(|(_, one)| one.verdict());
+        covered.fold(safe, Verdict::and).and(Verdict::enough(self.harness.is_empty()))
     }
 }
 
@@ -143,14 +136,8 @@ impl fmt::Display for Summary {
             });
             writeln!(formatter, "coverage {part}: {}", counters.collect::<Vec<_>>().join(", "))?;
         }
-        for words in &self.harness {
-            writeln!(formatter, "HARNESS  {words}")?;
-        }
-        for words in &self.missed {
-            writeln!(formatter, "TARGET MISSED  {words}")?;
-        }
-        for words in &self.findings {
-            writeln!(formatter, "VIOLATION  {words}")?;
+        for (label, lines) in [("HARNESS", &self.harness), ("TARGET MISSED", &self.missed), ("VIOLATION", &self.findings)] {
+            lines.iter().try_for_each(|words| writeln!(formatter, "{label}  {words}"))?;
         }
         if self.further > 0 {
             writeln!(formatter, "VIOLATION  … and {} more", self.further)?;

@@ -3,7 +3,6 @@
 //! The job travels as JSON on the command line, and its result as `result.json` in the run directory.
 
 use std::{
-    collections::BTreeMap,
     fs::{self, File},
     path::PathBuf,
     process::Stdio,
@@ -11,6 +10,7 @@ use std::{
 };
 
 use clap::ValueEnum;
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout};
 
@@ -170,16 +170,13 @@ impl Job {
         losses: Losses,
         started: Instant,
     ) -> Result<RunResult, Error> {
-        let mut installed = BTreeMap::new();
-        for fault in timeline.faults.iter().filter(|fault| fault.evidence.is_some()) {
-            *installed.entry(fault.spec.kind()).or_default() += 1;
-        }
+        let installed = timeline.faults.iter().filter(|fault| fault.evidence.is_some()).counts_by(|fault| fault.spec.kind());
         let result = RunResult {
             name: self.name(),
             command: self.command(),
             verdict: summary.verdict(),
             seconds: started.elapsed().as_secs_f64(),
-            installed,
+            installed: installed.into_iter().collect(),
             owner_changes,
             lacks_only_coverage: summary.lacks_only_coverage(),
             losses,

@@ -98,13 +98,9 @@ pub async fn run_seeds(options: &Options, plan: &SeededPlan) -> Result<Summary, 
     let jobs = seeds.map(|seed| Job::new(Options { seed, ..options.clone() }, task.clone())).collect();
     let (results, mut summary) = supervise("faults", options, jobs, plan.parallel).await?;
 
-    let mut installed: BTreeMap<FaultKind, u64> = BTreeMap::new();
-    for (kind, count) in results.iter().flat_map(|result| &result.installed) {
-        *installed.entry(*kind).or_default() += count;
-    }
     let runs = results.len() as u64;
     let least = u64::from(runs >= SEEDS_FOR_FULL_COVERAGE);
-    let count = |kind| installed.get(kind).copied().unwrap_or(0);
+    let count = |kind| results.iter().filter_map(|result| result.installed.get(kind)).sum::<usize>() as u64;
     summary.coverage("installed", kinds.iter().fold(Coverage::default(), |all, kind| all.with(kind.name(), count(kind), least)));
     if plan.workload == Workload::Ownership {
         let changes = results.iter().map(|result| result.owner_changes).sum();

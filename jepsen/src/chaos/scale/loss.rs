@@ -5,6 +5,7 @@ use std::{
     time::Duration,
 };
 
+use itertools::Itertools;
 use tokio::time::{Instant, sleep};
 
 use super::{Figure, Figures, Run};
@@ -79,10 +80,9 @@ async fn even_again(run: &mut Run<'_>, figures: &mut Figures) -> Result<(), Erro
     let (started, wait) = (Instant::now(), Wait::every_ms(1000, EVEN));
     run.harness.cluster.rebalance().await?;
     let is_even = async || {
-        let mut counts: BTreeMap<u64, usize> = BTreeMap::new();
-        run.harness.cluster.ownership().await.iter().for_each(|row| *counts.entry(row.member).or_default() += 1);
+        let counts = run.harness.cluster.ownership().await.iter().counts_by(|row| row.member);
         let most = counts.values().max().copied().unwrap_or(0);
-        let mean = number(counts.values().sum()) / number(run.shape.members());
+        let mean = number(counts.values().sum::<usize>()) / number(run.shape.members());
         Ok(counts.len() == run.shape.members() && number(most) <= mean * UNEVEN + 1.0)
     };
     wait.until("the restarted member to get an even share", is_even).await?;

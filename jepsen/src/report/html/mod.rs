@@ -30,7 +30,7 @@ pub struct RunResult {
     /// The duration of the run.
     pub seconds: f64,
     /// The number of installed faults of each kind.
-    pub installed: BTreeMap<FaultKind, u64>,
+    pub installed: BTreeMap<FaultKind, usize>,
     /// The number of times that a bay got another owner.
     pub owner_changes: u64,
     /// Whether the verdict is unknown only because too little happened, so that a repetition may decide it.
