@@ -205,7 +205,7 @@ impl World {
             (5..8, _) => (Verb::Write, Value::Number(self.take_value()), None),
             (_, Some((revision, old))) => (Verb::Cas, Value::Swap(old, self.take_value()), Some(revision)),
         };
-        let draft = Draft::new(Kind::Invoke, Process::Client(client.process), verb, value).on(&self.key).expecting(expect);
+        let draft = Draft { expect, ..Draft::new(Kind::Invoke, Process::Client(client.process), verb, value).on(&self.key) };
         self.push(draft.clone());
         draft
     }

@@ -111,13 +111,6 @@ impl Draft {
         self.key = Some(Arc::clone(key));
         self
     }
-
-    /// Sets the required revision.
-    #[must_use]
-    pub fn expecting(mut self, revision: Option<u64>) -> Self {
-        self.expect = revision;
-        self
-    }
 }
 
 /// A line of a history.

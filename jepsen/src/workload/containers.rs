@@ -13,7 +13,10 @@ use std::{
 
 use tokio::sync::watch;
 
-use super::load::{Load, Stop};
+use super::{
+    creates::completed,
+    load::{Load, Stop},
+};
 use crate::{
     RandomSource,
     check::Finding,
@@ -166,32 +169,20 @@ impl Containers {
                 verbs.swap_remove(position);
             }
         });
-        let (line, uuid) = match response {
-            Answer::Done(reply) => {
-                self.done.fetch_add(1, Ordering::Relaxed);
-                let uuid = uuid.or(baymodel::uuid(&reply)).unwrap_or_default().to_owned();
-                let value = Value::Text(uuid.as_str().into());
-                let line = Draft { kind: Kind::Ok, value, member: Some(reply.member), served: reply.index, ..begin };
-                (line, Some(uuid))
-            }
-            Answer::Refused(reply) => {
-                let error: Arc<str> = format!("{} {}", reply.status, reply.body).into();
-                (Draft { kind: Kind::Fail, error: Some(error), member: Some(reply.member), ..begin }, None)
-            }
-            Answer::Unknown(why) => (Draft { kind: Kind::Info, error: Some(why.into()), ..begin }, None),
-        };
-        let (kind, error) = (line.kind, line.error.clone());
-        let (at, _) = self.recorder.record(line);
-        match (kind, error) {
+        let acknowledged =
+            if let Answer::Done(reply) = &response { Some(uuid.or(baymodel::uuid(reply)).unwrap_or_default().to_owned()) } else { None };
+        let value = acknowledged.as_deref().map_or_else(|| begin.value.clone(), |uuid| Value::Text(uuid.into()));
+        let line = Draft { value, revision: None, ..completed(begin, response) };
+        let (at, _) = self.recorder.record(line.clone());
+        match (line.kind, line.error) {
             (Kind::Info, _) => client.process = self.recorder.process(),
             (Kind::Fail, Some(error)) => {
                 let words = format!("{verb:?} was refused: {error}");
-                let key = Some(Arc::clone(&client.name));
-                let finding = Finding { invariant: "valid requests succeed", words, key, at: Some(at) };
-                lock(&self.refusals).push(finding);
+                lock(&self.refusals).push(Finding { invariant: "valid requests succeed", words, key: line.key, at: Some(at) });
             }
             _ => {}
         }
-        uuid
+        self.done.fetch_add(acknowledged.is_some().into(), Ordering::Relaxed);
+        acknowledged
     }
 }

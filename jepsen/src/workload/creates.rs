@@ -51,11 +51,6 @@ impl Creates {
         }
     }
 
-    /// Returns the attempt counters.
-    pub fn tally(&self) -> &crate::rest::Tally {
-        self.api_client.tally()
-    }
-
     /// Arrivals that were left out because too many were in flight: a harness fault.
     pub fn skipped(&self) -> u64 {
         self.skipped.load(Ordering::Relaxed)
@@ -91,14 +86,20 @@ impl Creates {
 
     async fn one(self, name: String, number: u64, key: String, hasty: bool) {
         let api_client = if hasty { self.api_client.with_attempt(self.api_client.attempt / 4) } else { self.api_client.clone() };
-        let begin = Draft::new(Kind::Invoke, self.recorder.process(), Verb::Create, Value::Text(name.as_str().into()));
         let request = baymodel::create(&name, number, key);
-        self.recorder.record(begin.clone());
+        let begin = invoke(&self.recorder, &name);
         self.in_flight.fetch_add(1, Ordering::Relaxed);
         let answer = api_client.send(&request).await;
         self.in_flight.fetch_sub(1, Ordering::Relaxed);
         self.recorder.record(completed(begin, answer));
     }
+}
+
+/// Records the beginning of a create by a new process, and returns that event.
+pub fn invoke(recorder: &Recorder, name: &str) -> Draft {
+    let begin = Draft::new(Kind::Invoke, recorder.process(), Verb::Create, Value::Text(name.into()));
+    recorder.record(begin.clone());
+    begin
 }
 
 /// Builds the completion event of a create: acknowledged with a uuid, refused, or unknown.

@@ -69,25 +69,15 @@ pub(super) struct Fake {
 }
 
 impl Fake {
-    pub(super) async fn start(behavior: Behavior) -> std::io::Result<Self> {
+    pub(super) async fn start(behavior: Behavior) -> Self {
         let world = World { behavior, objects: Vec::new(), index: 10, requests: 0, answers: HashMap::new() };
         let world = Arc::new(Mutex::new(world));
         let router = Router::new()
             .route("/v1/baymodels", post(create))
             .route("/v1/baymodels/{uuid}", get(read).patch(write))
             .with_state(Arc::clone(&world));
-        let mut servers = JoinSet::new();
-        let mut members = Vec::new();
-        for name in ["n1", "n2", "n3"] {
-            let listener = TcpListener::bind("127.0.0.1:0").await?;
-            let base = format!("http://{}", listener.local_addr()?);
-            members.extend(Endpoint::new(name, &base, "token"));
-            let router = router.clone();
-            servers.spawn(async move { axum::serve(listener, router).await.unwrap_or(()) });
-        }
-        let roster = Roster::default();
-        roster.set(members);
-        Ok(Self { roster, world, _servers: servers })
+        let (roster, _servers) = serve([router.clone(), router.clone(), router]).await;
+        Self { roster, world, _servers }
     }
 
     /// Returns the name and uuid of all objects.
@@ -96,6 +86,17 @@ impl Fake {
         let listed = |one: &Object| crate::check::sets::Listed { name: one.name.clone(), uuid: one.uuid.clone() };
         world.objects.iter().map(listed).collect()
     }
+}
+
+/// Serves each router as a member, until the tasks are dropped.
+pub(crate) async fn serve(routers: [Router; 3]) -> (Roster, JoinSet<()>) {
+    let (mut members, mut servers) = (Vec::new(), JoinSet::new());
+    for (name, router) in ["n1", "n2", "n3"].into_iter().zip(routers) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        members.push(Endpoint::new(name, &format!("http://{}", listener.local_addr().unwrap()), "token").unwrap());
+        servers.spawn(async move { axum::serve(listener, router).await.unwrap_or(()) });
+    }
+    (Roster::of(members), servers)
 }
 
 async fn create(State(world): State<Shared>, headers: HeaderMap, Json(body): Json<Value>) -> Response {
@@ -113,10 +114,10 @@ async fn write(State(world): State<Shared>, Path(uuid): Path<String>, headers: H
 }
 
 async fn read(State(world): State<Shared>, Path(uuid): Path<String>) -> Response {
-    let (status, index, revision, body) = lock(&world).read(&uuid);
+    let outcome = lock(&world).read(&uuid);
     // A moment in flight, so that operations overlap.
     sleep(Duration::from_millis(1)).await;
-    answer(status, index, revision, body)
+    answer(outcome)
 }
 
 /// Applies a change under its idempotency key, delaying every 40th response past the client's limit.
@@ -131,15 +132,14 @@ async fn change(world: &Shared, headers: &HeaderMap, act: impl FnOnce(&mut World
         (outcome, world.requests.is_multiple_of(40))
     };
     sleep(if late { ATTEMPT * 2 } else { Duration::from_millis(1) }).await;
-    let (status, index, revision, body) = outcome;
-    answer(status, index, revision, body)
+    answer(outcome)
 }
 
 fn header<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     headers.get(name)?.to_str().ok()
 }
 
-fn answer(status: StatusCode, index: u64, revision: u64, body: Value) -> Response {
+fn answer((status, index, revision, body): (StatusCode, u64, u64, Value)) -> Response {
     let headers = [("jeroboam-index", index.to_string()), ("etag", format!("\"{revision}\""))];
     (status, headers, Json(body)).into_response()
 }
@@ -214,8 +214,8 @@ mod tests {
     use super::*;
     use crate::{
         Clock, RandomSource,
-        check::{Finding, index, operation, search, sets},
-        history::{Event, Recorder, load},
+        check::{index, operation, search, sets},
+        history::{self, Event, Recorder},
         rest::ApiClient,
         workload::{
             Load,
@@ -231,11 +231,10 @@ mod tests {
     /// Runs 200 creates or more against a fake. Returns the report and the number of lost responses.
     async fn creates(behavior: Behavior) -> (sets::Report, u64) {
         let directory = tempfile::tempdir().unwrap();
-        let fake = Fake::start(behavior).await.unwrap();
+        let fake = Fake::start(behavior).await;
         let recorder = Arc::new(Recorder::create(directory.path(), Clock::start()).unwrap());
-        let creates = Creates::new(api_client(&fake), recorder.clone());
-        let mut load = Load::default();
-        creates.run(&mut load, "x", 200, RandomSource::seeded(1));
+        let (client, mut load) = (api_client(&fake), Load::default());
+        Creates::new(client.clone(), recorder.clone()).run(&mut load, "x", 200, RandomSource::seeded(1));
         // A create has two events at most. Counting responses would keep up the load on a machine that is too busy to give any in time.
         let sent = async {
             while recorder.len() < 400 {
@@ -246,13 +245,13 @@ mod tests {
         assert!(load.stop().await);
         let lists = BTreeMap::from([("n1".to_owned(), fake.list())]);
         let report = sets::check(&operation::pair(&recorder.finish().unwrap()), &lists);
-        (report, creates.tally().lost.load(Relaxed))
+        (report, client.tally().lost.load(Relaxed))
     }
 
     /// Runs a few thousand register operations against a fake, and reads the history back from its file.
     async fn registers(behavior: Behavior) -> Vec<Event> {
         let directory = tempfile::tempdir().unwrap();
-        let fake = Fake::start(behavior).await.unwrap();
+        let fake = Fake::start(behavior).await;
         let recorder = Arc::new(Recorder::create(directory.path(), Clock::start()).unwrap());
         let shape = Shape { clients: 16, operations: 3000, pause: Duration::ZERO };
         let registers = Registers::new(api_client(&fake), recorder.clone(), shape);
@@ -260,15 +259,7 @@ mod tests {
         registers.run(&mut load, &RandomSource::seeded(1));
         assert!(load.wait().await);
         recorder.finish().unwrap();
-        load_file(directory.path())
-    }
-
-    fn load_file(directory: &std::path::Path) -> Vec<Event> {
-        load(&directory.join("history.jsonl")).unwrap()
-    }
-
-    fn names(findings: &[Finding]) -> Vec<&'static str> {
-        findings.iter().map(|one| one.invariant).collect()
+        history::load(&directory.path().join("history.jsonl")).unwrap()
     }
 
     #[tokio::test]
@@ -305,6 +296,6 @@ mod tests {
     #[tokio::test]
     async fn half_a_patch_is_caught() {
         let events = registers(Behavior::TearsPatches).await;
-        assert!(names(&index::check(&events).findings).contains(&"a patch is atomic"));
+        assert!(index::check(&events).findings.iter().any(|one| one.invariant == "a patch is atomic"));
     }
 }

@@ -10,7 +10,7 @@ pub mod bays;
 pub mod containers;
 pub mod creates;
 #[cfg(test)]
-mod fake;
+pub(crate) mod fake;
 pub mod health;
 pub mod load;
 pub mod registers;

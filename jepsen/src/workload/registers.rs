@@ -20,7 +20,7 @@ use crate::{
     RandomSource,
     history::{Draft, Kind, Process, Recorder, Value, Verb},
     lock,
-    rest::{Answer, ApiClient, Reply, Roster, baymodel},
+    rest::{Answer, ApiClient, Reply, Request, Roster, baymodel},
 };
 
 /// Clients that share registers: more than 5, less than the 12 that can be searched.
@@ -133,14 +133,8 @@ impl Registers {
         let key: Arc<str> = format!("k{}", self.keys.fetch_add(1, Ordering::Relaxed)).into();
         let begin = Draft::new(Kind::Invoke, client.process, Verb::Write, Value::Number(0)).on(&key);
         let request = baymodel::create(&baymodel::register_name(0), 0, client.rng.key());
-        self.recorder.record(begin.clone());
-        let answer = client.api_client.send(&request).await;
-        let uuid = match &answer {
-            Answer::Done(reply) => baymodel::uuid(reply).map(Arc::from),
-            _ => None,
-        };
-        self.complete(client, begin, answer);
-        let register = Register { key, uuid: uuid?, used: Arc::default() };
+        let reply = self.perform(client, begin, &request).await?;
+        let register = Register { key, uuid: baymodel::uuid(&reply)?.into(), used: Arc::default() };
         lock(&self.all).push(register.clone());
         Some(register)
     }
@@ -159,10 +153,7 @@ impl Registers {
             for register in &all {
                 let request = baymodel::read(&register.uuid);
                 let begin = Draft::new(Kind::Invoke, client.process, Verb::Read, Value::Nil).on(&register.key);
-                self.recorder.record(begin.clone());
-                let answer = client.api_client.send(&request).await;
-                answered += u64::from(matches!(answer, Answer::Done(_)));
-                self.complete(&mut client, begin, answer);
+                answered += u64::from(self.perform(&mut client, begin, &request).await.is_some());
             }
         }
         answered
@@ -184,43 +175,38 @@ impl Registers {
             Value::Number(new) | Value::Swap(_, new) => baymodel::write(&register.uuid, *new, expect, client.rng.key()),
             Value::Nil | Value::Text(_) => baymodel::read(&register.uuid),
         };
-        let begin = Draft::new(Kind::Invoke, client.process, verb, input).on(&register.key).expecting(expect);
-        self.recorder.record(begin.clone());
-        let answer = client.api_client.send(&request).await;
-        self.complete(client, begin, answer);
+        let begin = Draft { expect, ..Draft::new(Kind::Invoke, client.process, verb, input).on(&register.key) };
+        self.perform(client, begin, &request).await;
     }
 
     fn value(&self) -> u64 {
         self.values.fetch_add(1, Ordering::Relaxed) + 1
     }
 
-    fn complete(&self, client: &mut Client, begin: Draft, answer: Answer) {
-        let line = match answer {
-            Answer::Done(reply) => done(begin, reply),
-            Answer::Refused(reply) => refused(begin, reply),
-            Answer::Unknown(why) => Draft { kind: Kind::Info, error: Some(why.into()), ..begin },
-        };
-        if line.kind == Kind::Info {
-            client.process = self.recorder.process();
-        }
-        if let (Kind::Ok, Some(key), Some(revision)) = (line.kind, &line.key, line.revision) {
-            match line.value {
-                Value::Number(value) if line.f == Verb::Read || line.f == Verb::Write => {
-                    client.seen.insert(Arc::clone(key), (revision, value));
-                }
-                Value::Swap(_, value) if line.f == Verb::Cas => {
-                    client.seen.insert(Arc::clone(key), (revision, value));
-                }
-                _ => {}
+    /// Sends a request between its two events. Returns the response if it is a success.
+    async fn perform(&self, client: &mut Client, begin: Draft, request: &Request) -> Option<Reply> {
+        self.recorder.record(begin.clone());
+        let (line, reply) = match client.api_client.send(request).await {
+            Answer::Done(reply) => (done(begin, &reply), Some(reply)),
+            Answer::Refused(reply) => (refused(begin, reply), None),
+            Answer::Unknown(why) => {
+                client.process = self.recorder.process();
+                (Draft { kind: Kind::Info, error: Some(why.into()), ..begin }, None)
             }
+        };
+        if let (Kind::Ok, Some(key), Some(revision)) = (line.kind, &line.key, line.revision)
+            && let (Verb::Read | Verb::Write, Value::Number(value)) | (Verb::Cas, Value::Swap(_, value)) = (line.f, &line.value)
+        {
+            client.seen.insert(Arc::clone(key), (revision, *value));
         }
         self.recorder.record(line);
+        reply
     }
 }
 
 /// Builds the event of a success. A read of a partial patch is recorded as a swap, which the index checker reports.
-fn done(begin: Draft, reply: Reply) -> Draft {
-    let shown = baymodel::values(&reply);
+fn done(begin: Draft, reply: &Reply) -> Draft {
+    let shown = baymodel::values(reply);
     let (value, error) = match (begin.f, shown) {
         (Verb::Read, Some((name, label))) if name == label => (Value::Number(name), None),
         (Verb::Read, Some((name, label))) => (Value::Swap(name, label), None),
@@ -229,7 +215,7 @@ fn done(begin: Draft, reply: Reply) -> Draft {
     };
     // A replay returns the object's current state, so its revision may belong to a later write.
     let revision = reply.revision.filter(|_| begin.f == Verb::Read || !reply.replayed);
-    Draft { kind: Kind::Ok, value, error, member: Some(reply.member), revision, served: reply.index, ..begin }
+    Draft { kind: Kind::Ok, value, error, member: Some(Arc::clone(&reply.member)), revision, served: reply.index, ..begin }
 }
 
 /// Builds the event of a refusal. Any cause other than `If-Match` keeps its message, which the index checker reports.

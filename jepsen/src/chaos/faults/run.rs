@@ -11,7 +11,7 @@ use crate::{
     chaos::{Harness, Options},
     check::{health::PermittedLoss, operation},
     cluster::{Joins, Settings},
-    history::{Draft, Kind, Recorder, Value, Verb},
+    history::Recorder,
     nemesis::{
         injector::{FaultId, Injector},
         spec::FaultSpec,
@@ -187,8 +187,7 @@ impl FaultRun {
         let roster = Roster::of(members.iter().map(|member| self.endpoint(member.as_ref())).collect::<Result<_, _>>()?);
         let client = ApiClient::new(roster, self.harness.api_client.attempt, self.harness.api_client.retry_limit);
         for name in (0..count).map(|number| format!("{prefix}-{number}")) {
-            let begin = Draft::new(Kind::Invoke, self.creates.process(), Verb::Create, Value::Text(name.as_str().into()));
-            self.creates.record(begin.clone());
+            let begin = creates::invoke(&self.creates, &name);
             let answer = client.send(&baymodel::create(&name, 0, self.harness.rng.key())).await;
             self.creates.record(creates::completed(begin, answer.clone()));
             match answer {

@@ -1,6 +1,6 @@
 //! One client: writes through the load balancer, then reads from two members. Never retries a write.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
@@ -33,7 +33,7 @@ pub(super) struct Client {
     clock: Clock,
     rng: RandomSource,
     fixture: Fixture,
-    kinds: Arc<[Kind]>,
+    kinds: &'static [Kind],
     seen: Shared,
     objects: BTreeMap<Kind, Vec<Object>>,
     count: u64,
@@ -46,7 +46,7 @@ impl Client {
         (front, roster): (Endpoint, Roster),
         (clock, rng): (Clock, RandomSource),
         fixture: Fixture,
-        (kinds, seen): (Arc<[Kind]>, Shared),
+        (kinds, seen): (&'static [Kind], Shared),
     ) -> Self {
         Self { name, front, roster, clock, rng, fixture, kinds, seen, objects: BTreeMap::new(), count: 0 }
     }
@@ -88,7 +88,7 @@ impl Client {
     fn kind(&mut self) -> Kind {
         let all: u64 = self.kinds.iter().map(|kind| kind.weight()).sum();
         let mut left = self.rng.between(0, all);
-        for kind in self.kinds.iter() {
+        for kind in self.kinds {
             match left.checked_sub(kind.weight()) {
                 Some(rest) => left = rest,
                 None => return *kind,

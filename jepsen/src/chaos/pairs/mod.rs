@@ -14,7 +14,7 @@ mod seen;
 #[cfg(test)]
 mod tests;
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
@@ -58,14 +58,13 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     let script = (Script::default(), Journal::of_changes());
     let (mut harness, backend) = Harness::with_backend(options, "pairs", 3, &[("api.default_quota", "1000000")], script).await?;
     let (balancer, front) = harness.start_balancer().await?;
-    let kinds: Arc<[Kind]> = Kind::ALL.into();
     let fixtures = fixture::create_all(&mut harness, (plan.clients, options.image.as_str())).await?;
     let seen = Shared::default();
     let mut load = Load::default();
     for (number, fixture) in fixtures.into_iter().enumerate() {
         let (roster, clock) = (harness.api_client.roster().clone(), harness.recorder.clock());
         let rng = harness.rng.fork(&format!("client-{number}"));
-        let client = Client::new(format!("pair-{number}"), (front.clone(), roster), (clock, rng), fixture, (kinds.clone(), seen.clone()));
+        let client = Client::new(format!("pair-{number}"), (front.clone(), roster), (clock, rng), fixture, (&Kind::ALL, seen.clone()));
         load.add(client.run(load.stop_signal()));
     }
     let killed = kill(&mut harness, plan, &seen).await;
@@ -77,7 +76,7 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     }
     harness.final_checks(&mut summary).await?;
     let seen = std::mem::take(&mut *lock(&seen));
-    judge(&seen, plan, (&*kinds, kills.as_slice()), &mut summary);
+    judge(&seen, plan, (&Kind::ALL, &kills), &mut summary);
     outside::judge(&backend, &harness.directory, &mut summary)?;
     balancer.stop().await?;
     harness.cluster.stop().await?;

@@ -13,7 +13,6 @@ use axum::{
     routing::{get, post},
 };
 use serde_json::{Value, json};
-use tokio::{net::TcpListener, task::JoinSet};
 
 use super::{
     Client, Plan, Shared,
@@ -21,10 +20,7 @@ use super::{
     kind::{Kind, Verb},
     seen::{Observations, Pair},
 };
-use crate::{
-    Clock, RandomSource, Verdict, lock,
-    rest::{Endpoint, Roster},
-};
+use crate::{Clock, RandomSource, Verdict, lock, workload::fake::serve};
 
 /// Every form that each object had; null once it is removed.
 type World = Arc<Mutex<BTreeMap<String, Vec<Value>>>>;
@@ -73,21 +69,9 @@ fn member(world: &World, behind: usize) -> Router {
 /// Sixty pairs with a product whose third member is so many writes behind.
 async fn play(behind: usize) -> Observations {
     let world = World::default();
-    let mut servers = JoinSet::new();
-    let mut members = Vec::new();
-    for (name, behind) in [("n1", 0), ("n2", 0), ("n3", behind)] {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        members.push(Endpoint::new(name, &format!("http://{}", listener.local_addr().unwrap()), "token").unwrap());
-        let router = member(&world, behind);
-        servers.spawn(async move { axum::serve(listener, router).await.unwrap_or(()) });
-    }
-    let roster = Roster::default();
-    roster.set(members.clone());
-    let seen = Shared::default();
-    let addresses = (members.swap_remove(0), roster);
-    let kinds: Arc<[Kind]> = Arc::from([Kind::Baymodel]);
-    let rng = (Clock::start(), RandomSource::seeded(7));
-    let mut client = Client::new("c".to_owned(), addresses, rng, Fixture::default(), (kinds, seen.clone()));
+    let (roster, _servers) = serve([0, 0, behind].map(|behind| member(&world, behind))).await;
+    let (seen, addresses, rng) = (Shared::default(), (roster.first().unwrap(), roster), (Clock::start(), RandomSource::seeded(7)));
+    let mut client = Client::new("c".to_owned(), addresses, rng, Fixture::default(), (&[Kind::Baymodel], seen.clone()));
     for _ in 0..60 {
         client.step().await;
     }

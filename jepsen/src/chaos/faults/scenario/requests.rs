@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep};
 use crate::{
     Error,
     chaos::faults::run::FaultRun,
-    history::{Draft, Kind, Recorder, Value, Verb},
+    history::Recorder,
     rest::{Answer, Attempt, Endpoint, admin, baymodel},
     workload::creates,
 };
@@ -22,8 +22,7 @@ const POLL: Duration = Duration::from_millis(10);
 
 /// Sends one recorded create to one endpoint, without retries. Returns the outcome and its latency.
 pub(super) async fn create_once(recorder: &Recorder, endpoint: &Endpoint, name: &str, limit: Duration) -> (Attempt, Duration) {
-    let begin = Draft::new(Kind::Invoke, recorder.process(), Verb::Create, Value::Text(name.into()));
-    recorder.record(begin.clone());
+    let begin = creates::invoke(recorder, name);
     let started = Instant::now();
     let attempt = endpoint.send(&baymodel::create(name, 0, name.to_owned()), limit).await;
     let answer = match &attempt {
