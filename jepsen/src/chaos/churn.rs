@@ -6,27 +6,21 @@
 //! is inconclusive.
 
 use std::{
-    sync::{
-        Arc, Mutex,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
 use tokio::time::{Instant, sleep};
 
-use super::{
-    Harness, Options,
-    outside::{self, Ended},
-};
+use super::{Harness, Options, outside};
 use crate::{
-    Error, RandomSource, Wait,
+    Error, Wait,
     backend::{Backend, Journal, Script},
     check::{Finding, Outcome, coverage::Coverage, effects, operation, statuses::Statuses},
     lock,
     nemesis::{Fault, Target},
     report::{Progress, Summary, Table},
-    rest::{self, Endpoint, Roster, bay, baymodel},
+    rest::{self, Roster, bay, baymodel},
     workload::{Load, bays::Bays, containers::Containers, load::Stop},
 };
 
@@ -106,8 +100,8 @@ async fn part(options: &Options, name: &str, plan: Plan, fence: bool) -> Result<
             .with("owner changes", owners, plan.changes)
             .with("stale calls attempted", report.stale_attempted, plan.stale)
             .with("rebalances", counts.rebalances, plan.changes.div_ceil(MOST_CHANGES))
-            .with("status samples", work.seen.statuses().seen(), counts.all() * 5)
-            .with("bays and containers exercised", work.objects, plan.changes / 10),
+            .with("status samples", lock(&work.seen.statuses).seen(), counts.all() * 5)
+            .with("bays and containers exercised", work.objects(), plan.changes / 10),
     );
     harness.cluster.stop().await?;
     Ok(summary)
@@ -149,53 +143,49 @@ impl Counts {
 }
 
 /// Lists of bays, sampled from all members in turn.
-#[derive(Clone, Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Sampler {
     statuses: Arc<Mutex<Statuses>>,
-    turn: Arc<AtomicU64>,
+    load: Load,
 }
 
 impl Sampler {
-    pub(super) async fn run(self, roster: Roster, stop: Stop) {
-        while !stop.is_cancelled() {
-            let turn = usize::try_from(self.turn.fetch_add(1, Ordering::Relaxed)).unwrap_or(0);
-            if let Some(member) = roster.at(turn)
-                && let Ok(bays) = bay::list(&member).await
-            {
-                let list = bays.all.iter().map(|bay| (bay.uuid.as_str(), bay.status.as_str()));
-                lock(&self.statuses).see(bays.served, list);
-                self.ask_for_updates(&member).await;
-            }
-            sleep(Duration::from_millis(150)).await;
-        }
+    pub(super) fn start(harness: &Harness) -> Self {
+        let (statuses, mut load) = (Arc::default(), Load::default());
+        load.add(sample(Arc::clone(&statuses), harness.api_client.roster().clone(), load.stop_signal()));
+        Self { statuses, load }
     }
 
-    /// Fetches the update operations of the bays that are updating.
-    async fn ask_for_updates(&self, member: &Endpoint) {
-        let updating = lock(&self.statuses).updating();
-        for bay in updating {
-            if let Ok(operations) = rest::operation::of_bay(member, &bay).await {
-                let updates = operations.into_iter().filter(rest::operation::Operation::updates).map(|one| one.id);
-                lock(&self.statuses).see_updates(&bay, updates);
-            }
-        }
-    }
-
-    pub(super) fn statuses(&self) -> Statuses {
+    /// Stops sampling, and returns what was seen.
+    pub(super) async fn stop(&mut self) -> Statuses {
+        std::mem::take(&mut self.load).stop().await;
         lock(&self.statuses).clone()
+    }
+}
+
+async fn sample(statuses: Arc<Mutex<Statuses>>, roster: Roster, stop: Stop) {
+    for turn in (0..).take_while(|_| !stop.is_cancelled()) {
+        if let Some(member) = roster.at(turn)
+            && let Ok(bays) = bay::list(&member).await
+        {
+            lock(&statuses).see(bays.served, bays.all.iter().map(|bay| (bay.uuid.as_str(), bay.status.as_str())));
+            let updating = lock(&statuses).updating();
+            for bay in updating {
+                if let Ok(operations) = rest::operation::of_bay(&member, &bay).await {
+                    lock(&statuses).see_updates(&bay, operations.into_iter().filter(|one| one.updates()).map(|one| one.id));
+                }
+            }
+        }
+        sleep(Duration::from_millis(150)).await;
     }
 }
 
 /// The workloads that run during the faults.
 pub(super) struct Work {
     load: Load,
-    watch: Load,
     seen: Sampler,
     bays: Bays,
     containers: Vec<(String, Containers)>,
-    refusals: Vec<Finding>,
-    /// The number of bays and containers that clients used; set by [`Work::judge`].
-    pub(super) objects: u64,
 }
 
 impl Work {
@@ -208,7 +198,7 @@ impl Work {
         }
         outside::networks_exist(backend, plan.bays, SETTLE_LIMIT).await?;
         let api_client = harness.api_client.with_attempt(ATTEMPT).with_retry_limit(RETRY_LIMIT);
-        let (mut load, mut watch, seen) = (Load::default(), Load::default(), Sampler::default());
+        let mut load = Load::default();
         let bays = Bays::new(api_client.clone(), &model);
         bays.run(&mut load, plan.clients, &rng);
         let mut containers = Vec::new();
@@ -217,8 +207,7 @@ impl Work {
             clients.run(&mut load, 1, &rng.fork(&bay));
             containers.push((bay, clients));
         }
-        watch.add(seen.clone().run(harness.api_client.roster().clone(), watch.stop_signal()));
-        Ok(Self { load, watch, seen, bays, containers, refusals: Vec::new(), objects: 0 })
+        Ok(Self { load, seen: Sampler::start(harness), bays, containers })
     }
 
     /// Lets each client finish its request in flight.
@@ -233,26 +222,35 @@ impl Work {
         backend: &Backend,
         summary: &mut Summary,
     ) -> Result<effects::Report, Error> {
-        let wrong = self.rest(harness, backend).await?;
-        std::mem::take(&mut self.watch).stop().await;
+        harness.cluster.settled(SETTLE_LIMIT).await?;
+        let wrong = Wait::every_ms(500, SETTLE_LIMIT).last(async || self.wrong(harness, backend).await, Vec::is_empty).await?;
+        let statuses = self.seen.stop().await;
         harness.final_checks(summary).await?;
         summary.findings(&wrong, &[]);
         let operations = operation::pair(&harness.recorder.finish()?);
         let count = |outcome| operations.iter().filter(|one| one.outcome == outcome).count() as u64;
-        let ended = Ended {
-            statuses: self.seen.statuses(),
-            accepted: count(Outcome::Ok) + self.bays.expected_states().len() as u64,
-            unknown: count(Outcome::Unknown) + self.bays.unknown(),
-            refusals: std::mem::take(&mut self.refusals),
-            wrong,
-        };
+        let accepted = count(Outcome::Ok) + self.bays.expected_states().len() as u64;
+        let unknown = count(Outcome::Unknown) + self.bays.unknown();
+        let refusals: Vec<Finding> =
+            self.bays.refusals().into_iter().chain(self.containers.iter().flat_map(|(_, one)| one.refusals())).collect();
         let report = outside::judge(backend, &harness.directory, summary)?;
-        if ended.unknown > 0 {
-            summary.finding(format!("{} requests had no outcome within {} s", ended.unknown, RETRY_LIMIT.as_secs()));
+        if unknown > 0 {
+            summary.finding(format!("{unknown} requests had no outcome within {} s", RETRY_LIMIT.as_secs()));
         }
-        summary.findings(&ended.refusals, &[]);
-        summary.findings(ended.statuses.findings(), &[]);
-        summary.table(outside::invariants(&report, &ended, backend.script().fence));
+        summary.findings(&refusals, &[]);
+        summary.findings(statuses.findings(), &[]);
+
+        let title = format!("invariants, fence {}", if backend.script().fence { "on" } else { "off" });
+        let mut table = Table::new(&title, &["invariant", "checked", "violations"]);
+        let mut row = |words: &str, looked: u64, broken: u64| table.values(&[&words, &looked, &broken]);
+        let orphans = wrong.iter().filter(|one| one.invariant.contains("orphan")).count() as u64;
+        row("I4 accepted requests end as acknowledged", accepted, (wrong.len() + refusals.len()) as u64 - orphans + unknown);
+        row("I5 no resource is created twice", report.effective, report.doubled);
+        row("I6 stale epochs have no effect (only counted without fencing)", report.stale_attempted, report.stale_effective);
+        row("I7 no orphans", report.effective, orphans);
+        row("I8 no status goes backwards", statuses.seen(), statuses.findings().len() as u64);
+        row("I9 deleted resources stay deleted", report.effective, report.resurrected);
+        summary.table(table);
         Ok(report)
     }
 
@@ -288,17 +286,10 @@ impl Work {
         self.containers.iter().map(|(_, clients)| clients.done()).sum()
     }
 
-    /// Waits for the state to converge, and returns the findings that remain at the time limit.
-    async fn rest(&mut self, harness: &Harness, backend: &Backend) -> Result<Vec<Finding>, Error> {
-        harness.cluster.settled(SETTLE_LIMIT).await?;
-        let wrong = Wait::every_ms(500, SETTLE_LIMIT).last(async || self.wrong(harness, backend).await, Vec::is_empty).await?;
-        self.refusals = self.bays.refusals();
-        self.objects = self.bays.expected_states().len() as u64;
-        for (_, clients) in &self.containers {
-            self.refusals.extend(clients.refusals());
-            self.objects += clients.expected_states().len() as u64;
-        }
-        Ok(wrong)
+    /// Returns the number of bays and containers that clients used.
+    pub(super) fn objects(&self) -> u64 {
+        (self.bays.expected_states().len() + self.containers.iter().map(|(_, clients)| clients.expected_states().len()).sum::<usize>())
+            as u64
     }
 
     async fn wrong(&self, harness: &Harness, backend: &Backend) -> Result<Vec<Finding>, Error> {
@@ -325,7 +316,8 @@ async fn one_fault(options: &Options, harness: &mut Harness, counts: &mut Counts
     match harness.rng.between(0, 100) {
         0..45 => {
             counts.kills += 1;
-            let down = away(&mut harness.rng, options.lease());
+            let takeover = u64::try_from(options.lease().as_millis()).unwrap_or(0) + 1500;
+            let down = harness.downtime(0..1500, takeover..takeover + 1500);
             harness.kill_for(&victim, down).await?;
         }
         45..75 => {
@@ -341,13 +333,6 @@ async fn one_fault(options: &Options, harness: &mut Harness, counts: &mut Counts
         }
     }
     Ok(())
-}
-
-/// Chooses a downtime that ends either within the lease or after the takeover.
-fn away(rng: &mut RandomSource, lease: Duration) -> Duration {
-    let back_soon = rng.percent(50);
-    let millis = rng.between(0, 1500);
-    Duration::from_millis(millis) + if back_soon { Duration::ZERO } else { lease + Duration::from_millis(1500) }
 }
 
 /// Drains and undrains a member. Returns whether it handed over all its bays, and how long that took.

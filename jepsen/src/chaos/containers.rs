@@ -128,7 +128,46 @@ async fn kill_owners(options: &Options, harness: &mut Harness, bay: &str, plan: 
     progress.at(plan.kills, "waiting for operations to finish, then checking");
     let end = rest(harness, bay, &containers).await?;
     watch.stop().await;
-    judge(harness, &Run { containers, sampler, moments, end, plan }).await
+
+    let mut summary = Summary::default();
+    harness.final_checks(&mut summary).await?;
+    let events = harness.recorder.finish()?;
+    let operations = operation::pair(&events);
+    let twice = lock(&sampler.findings).clone();
+    let refusals = containers.refusals();
+    for findings in [&twice, &end, &refusals] {
+        summary.findings(findings, &events);
+    }
+    let unknown = operations.iter().filter(|one| one.outcome == Outcome::Unknown).count();
+    if unknown > 0 {
+        summary.finding(format!("{unknown} actions had no outcome within {} s", RETRY_LIMIT.as_secs()));
+    }
+    let done = |verb| operations.iter().filter(|one| one.f == verb && one.outcome == Outcome::Ok).count();
+    let kept = containers.expected_states().values().filter(|fate| **fate != ExpectedState::Gone).count();
+    let [created, started, stopped, deleted] = [Verb::Create, Verb::Start, Verb::Stop, Verb::Delete].map(done);
+    let columns = ["kills", "created", "started", "stopped", "deleted", "kept", "duplicates", "wrong final state", "unknown"];
+    let mut table = Table::new("containers under kill -9 of the bay's owner", &columns);
+    table.values(&[&moments.len(), &created, &started, &stopped, &deleted, &kept, &twice.len(), &end.len(), &unknown]);
+    summary.table(table);
+    let struck = |verb| {
+        let of_verb: Vec<_> = operations.iter().filter(|one| one.f == verb).cloned().collect();
+        moments.iter().filter(|at| coverage::in_flight(&of_verb, **at) > 0).count() as u64
+    };
+    let each = plan.kills / ENOUGH;
+    let busy = moments.iter().filter(|at| coverage::in_flight(&operations, **at) > 0).count() as u64;
+    summary.coverage(
+        "containers",
+        Coverage::default()
+            .with("kills", moments.len() as u64, plan.kills)
+            .with("kills with actions in flight", busy, plan.kills.div_ceil(2))
+            .with("kills with a create in flight", struck(Verb::Create), each)
+            .with("kills with a start in flight", struck(Verb::Start), each)
+            .with("kills with a stop in flight", struck(Verb::Stop), each)
+            .with("kills with a delete in flight", struck(Verb::Delete), each)
+            .with("containers created", done(Verb::Create) as u64, plan.kills / 2)
+            .with("Docker samples", sampler.samples.load(Ordering::Relaxed), plan.kills * 5),
+    );
+    Ok(summary)
 }
 
 /// Kills the owner at a random moment and restarts it, within its lease half of the time and after the takeover otherwise. The next kill
@@ -169,56 +208,6 @@ pub(super) fn check_acknowledged(expected_states: &BTreeMap<String, ExpectedStat
     let broken = expected_states.iter().filter(|(uuid, fate)| !fate.allows(status(uuid)));
     let words = |uuid, fate| format!("the client's last acknowledgement implies {fate:?}, but the API reports {:?}", status(uuid));
     broken.map(|(uuid, fate)| Finding::about("as acknowledged", uuid, words(uuid.as_str(), fate))).collect()
-}
-
-struct Run {
-    containers: Containers,
-    sampler: Sampler,
-    moments: Vec<u64>,
-    end: Vec<Finding>,
-    plan: Plan,
-}
-
-async fn judge(harness: &mut Harness, run: &Run) -> Result<Summary, Error> {
-    let mut summary = Summary::default();
-    harness.final_checks(&mut summary).await?;
-    let events = harness.recorder.finish()?;
-    let operations = operation::pair(&events);
-    let twice = lock(&run.sampler.findings).clone();
-    let refusals = run.containers.refusals();
-    for findings in [&twice, &run.end, &refusals] {
-        summary.findings(findings, &events);
-    }
-    let unknown = operations.iter().filter(|one| one.outcome == Outcome::Unknown).count();
-    if unknown > 0 {
-        summary.finding(format!("{unknown} actions had no outcome within {} s", RETRY_LIMIT.as_secs()));
-    }
-    let done = |verb| operations.iter().filter(|one| one.f == verb && one.outcome == Outcome::Ok).count();
-    let kept = run.containers.expected_states().values().filter(|fate| **fate != ExpectedState::Gone).count();
-    let [created, started, stopped, deleted] = [Verb::Create, Verb::Start, Verb::Stop, Verb::Delete].map(done);
-    let columns = ["kills", "created", "started", "stopped", "deleted", "kept", "duplicates", "wrong final state", "unknown"];
-    let mut table = Table::new("containers under kill -9 of the bay's owner", &columns);
-    table.values(&[&run.moments.len(), &created, &started, &stopped, &deleted, &kept, &twice.len(), &run.end.len(), &unknown]);
-    summary.table(table);
-    let struck = |verb| {
-        let of_verb: Vec<_> = operations.iter().filter(|one| one.f == verb).cloned().collect();
-        run.moments.iter().filter(|at| coverage::in_flight(&of_verb, **at) > 0).count() as u64
-    };
-    let each = run.plan.kills / ENOUGH;
-    let busy = run.moments.iter().filter(|at| coverage::in_flight(&operations, **at) > 0).count() as u64;
-    summary.coverage(
-        "containers",
-        Coverage::default()
-            .with("kills", run.moments.len() as u64, run.plan.kills)
-            .with("kills with actions in flight", busy, run.plan.kills.div_ceil(2))
-            .with("kills with a create in flight", struck(Verb::Create), each)
-            .with("kills with a start in flight", struck(Verb::Start), each)
-            .with("kills with a stop in flight", struck(Verb::Stop), each)
-            .with("kills with a delete in flight", struck(Verb::Delete), each)
-            .with("containers created", done(Verb::Create) as u64, run.plan.kills / 2)
-            .with("Docker samples", run.sampler.samples.load(Ordering::Relaxed), run.plan.kills * 5),
-    );
-    Ok(summary)
 }
 
 #[cfg(test)]

@@ -7,20 +7,16 @@
 //! compared with the adjacent baseline. Rounds continue until the mean ratio is clearly above or below the target. If the round limit comes
 //! first, the result is inconclusive.
 
-use std::{
-    collections::BTreeSet,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{collections::BTreeSet, time::Duration};
 
-use tokio::{task::JoinSet, time::Instant};
+use futures::{StreamExt, stream};
+use tokio::time::Instant;
 
 use super::{Harness, Options, outside};
 use crate::{
     Error, RandomSource, Wait,
     backend::{Backend, Journal, Script},
     check::coverage::Coverage,
-    lock,
     report::{Progress, Summary, Table, number},
     rest::{Answer, ApiClient, bay, baymodel},
 };
@@ -76,7 +72,10 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
             for (calm, silent) in [(first, second), (fourth, third)] {
                 shares.push(silent.rate / calm.rate);
                 hung += silent.hanging as u64;
-                table.row(&row(round, calm, silent));
+                let [baseline, unaffected] = [calm.rate, silent.rate].map(|rate| format!("{rate:.1}"));
+                let [calm_cpu, silent_cpu] = [calm.cpu_ms, silent.cpu_ms].map(|time| format!("{time:.2}"));
+                let ratio = format!("{:.0} %", 100.0 * silent.rate / calm.rate);
+                table.values(&[&(round + 1), &baseline, &silent.hanging, &unaffected, &ratio, &calm_cpu, &silent_cpu]);
             }
         }
         if round + 1 >= ROUNDS && shares.decided() {
@@ -85,25 +84,14 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     }
     let mut summary = Summary::default();
     summary.table(table);
-    summary.note(format!("unaffected bays: {} of the baseline rate, target {:.0} %", shares.words(), SHARE * 100.0));
+    let words = format!("unaffected bays: {} of the baseline rate, target {:.0} %", shares.words(), SHARE * 100.0);
+    summary.note(&words);
     if options.targets && shares.decided() && shares.mean() < SHARE {
-        summary.missed(format!("unaffected bays: {} of the baseline rate, target {:.0} %", shares.words(), SHARE * 100.0));
+        summary.missed(words);
     }
     let known = u64::from(!options.targets || shares.decided());
     summary.coverage("hang", Coverage::default().with("bays with hanging calls", hung, 2).with("conclusive ratio", known, 1));
     harness.finish(Some(&backend), summary).await
-}
-
-fn row(round: u64, calm: &Wave, silent: &Wave) -> [String; 7] {
-    [
-        (round + 1).to_string(),
-        format!("{:.1}", calm.rate),
-        silent.hanging.to_string(),
-        format!("{:.1}", silent.rate),
-        format!("{:.0} %", 100.0 * silent.rate / calm.rate),
-        format!("{:.2}", calm.cpu_ms),
-        format!("{:.2}", silent.cpu_ms),
-    ]
 }
 
 /// Shares of the undisturbed rate; ratios, so they are averaged as logarithms.
@@ -198,26 +186,14 @@ pub(super) async fn create_all(
     bays: usize,
 ) -> Result<Vec<String>, Error> {
     let requests: Vec<_> = (0..bays).map(|number| bay::create(&format!("{prefix}{number}"), model, rng.key())).collect();
-    let left = Arc::new(Mutex::new(requests));
-    let mut clients = JoinSet::new();
-    for _ in 0..CLIENTS {
-        let (api_client, left) = (api_client.with_retry_limit(RETRY_LIMIT), Arc::clone(&left));
-        clients.spawn(async move {
-            let (mut uuids, mut other) = (Vec::new(), None);
-            let next = || lock(&left).pop();
-            while let Some(request) = next() {
-                match api_client.send(&request).await {
-                    Answer::Done(reply) => uuids.extend(baymodel::uuid(&reply).map(str::to_owned)),
-                    answer => other = Some(answer),
-                }
-            }
-            (uuids, other)
-        });
-    }
+    let api_client = api_client.with_retry_limit(RETRY_LIMIT);
+    let mut answers = stream::iter(requests.iter().rev()).map(|request| api_client.send(request)).buffer_unordered(CLIENTS);
     let (mut uuids, mut other) = (Vec::new(), None);
-    for (some, answer) in clients.join_all().await {
-        uuids.extend(some);
-        other = other.or(answer);
+    while let Some(answer) = answers.next().await {
+        match answer {
+            Answer::Done(reply) => uuids.extend(baymodel::uuid(&reply).map(str::to_owned)),
+            answer => other = Some(answer),
+        }
     }
     match other {
         None => Ok(uuids),

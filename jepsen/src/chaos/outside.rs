@@ -6,9 +6,13 @@ use std::{collections::BTreeSet, path::Path, time::Duration};
 use crate::{
     Error, Wait,
     backend::{Backend, Journal},
-    check::{Finding, coverage::Coverage, effects, inventory, statuses::Statuses},
+    check::{Finding, coverage::Coverage, effects, inventory},
     report::{Cells, Summary, Table},
-    rest::{Roster, bay, bay::Bays, container},
+    rest::{
+        Roster,
+        bay::{self, Bays},
+        container,
+    },
     workload::containers::Containers,
 };
 
@@ -57,36 +61,6 @@ pub(super) async fn check_containers(roster: &Roster, backend: &Backend, bay: &s
     let wanted = container::list(&roster.first()?, bay).await?;
     let seen = backend.look(|world, _| world.inventory(bay));
     Ok([inventory::check_end(&seen, &wanted), check_acknowledged(&clients.expected_states(), &wanted)].concat())
-}
-
-/// Further inputs of the table of invariants.
-pub(super) struct Ended {
-    /// Statuses that were seen.
-    pub(super) statuses: Statuses,
-    /// Valid requests that were refused.
-    pub(super) refusals: Vec<Finding>,
-    /// Requests that were accepted.
-    pub(super) accepted: u64,
-    /// Requests without an outcome.
-    pub(super) unknown: u64,
-    /// Objects with a wrong final state.
-    pub(super) wrong: Vec<Finding>,
-}
-
-/// Tabulates the checks and violations of each invariant.
-pub(super) fn invariants(report: &effects::Report, ended: &Ended, fence: bool) -> Table {
-    let title = format!("invariants, fence {}", if fence { "on" } else { "off" });
-    let mut table = Table::new(&title, &["invariant", "checked", "violations"]);
-    let mut row = |words: &str, looked: u64, broken: u64| table.row(&[words.to_owned(), looked.to_string(), broken.to_string()]);
-    let orphans = ended.wrong.iter().filter(|one| one.invariant.contains("orphan")).count() as u64;
-    let unlike = ended.wrong.len() as u64 - orphans + ended.refusals.len() as u64 + ended.unknown;
-    row("I4 accepted requests end as acknowledged", ended.accepted, unlike);
-    row("I5 no resource is created twice", report.effective, report.doubled);
-    row("I6 stale epochs have no effect (only counted without fencing)", report.stale_attempted, report.stale_effective);
-    row("I7 no orphans", report.effective, orphans);
-    row("I8 no status goes backwards", ended.statuses.seen(), ended.statuses.findings().len() as u64);
-    row("I9 deleted resources stay deleted", report.effective, report.resurrected);
-    table
 }
 
 /// Checks that every complete bay with this prefix has exactly one network, and that unlisted bays have no resources.

@@ -3,13 +3,9 @@
 //! Every accepted bay must be created exactly once, even if its owner or the leader is killed a moment later. The scripted backend is slow
 //! enough that creates are in flight at the kill, and its journal shows how often each resource was created.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    fmt,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::time::Duration;
 
+use itertools::Itertools;
 use tokio::{
     sync::watch,
     task::JoinSet,
@@ -22,10 +18,13 @@ use crate::{
     backend::{Backend, Journal, Script},
     check::coverage::Coverage,
     clock::{millis, nanos},
-    lock,
-    nemesis::Fault,
+    nemesis::{Fault, Target},
     report::{Progress, Summary, Table, quantile},
-    rest::{Answer, ApiClient, Roster, bay, bay::Bay, baymodel},
+    rest::{
+        Answer, ApiClient, Roster,
+        bay::{self, Bay},
+        baymodel,
+    },
 };
 
 /// The size of the campaign.
@@ -50,19 +49,6 @@ const CROWD: usize = 200;
 const RETRY_LIMIT: Duration = Duration::from_secs(60);
 /// Time limit for bays to complete or be deleted.
 const SETTLE_LIMIT: Duration = Duration::from_secs(120);
-
-/// The member to kill.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Victim {
-    Owner,
-    Leader,
-}
-
-impl fmt::Display for Victim {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(if *self == Self::Owner { "owner" } else { "leader" })
-    }
-}
 
 /// One run.
 #[derive(Clone, Copy, Debug, Default)]
@@ -99,10 +85,10 @@ async fn deaths(options: &Options, plan: Plan) -> Result<Summary, Error> {
     let columns = ["victim", "runs", "accepted", "complete", "duplicated", "accepted after the kill", "last complete median", "worst"];
     let mut table = Table::new(&title, &columns);
     let mut summary = Summary::default();
-    for victim in [Victim::Owner, Victim::Leader] {
+    for victim in [Target::Owner, Target::Leader] {
         let trials = shoot(&mut harness, &backend, (&model, victim), plan.runs, &mut summary).await?;
         row(&mut table, victim, &trials);
-        let busy = trials.iter().filter(|trial| trial.open > 0 || victim == Victim::Leader).count() as u64;
+        let busy = trials.iter().filter(|trial| trial.open > 0 || victim == Target::Leader).count() as u64;
         let after = trials.iter().filter(|trial| trial.after > 0).count() as u64;
         let coverage = Coverage::default()
             .with("kills", trials.len() as u64, plan.runs)
@@ -120,7 +106,7 @@ async fn deaths(options: &Options, plan: Plan) -> Result<Summary, Error> {
 async fn shoot(
     harness: &mut Harness,
     backend: &Backend,
-    (model, victim): (&str, Victim),
+    (model, victim): (&str, Target),
     runs: u64,
     summary: &mut Summary,
 ) -> Result<Vec<Trial>, Error> {
@@ -140,7 +126,7 @@ async fn shoot(
     Ok(trials)
 }
 
-fn row(table: &mut Table, victim: Victim, trials: &[Trial]) {
+fn row(table: &mut Table, victim: Target, trials: &[Trial]) {
     let sum = |of: fn(&Trial) -> usize| trials.iter().map(of).sum::<usize>().to_string();
     let took: Vec<u64> = trials.iter().map(|trial| trial.took).collect();
     let [median, worst] = [50, 100].map(|percent| format!("{:.0}", millis(quantile(&took, percent))));
@@ -148,33 +134,14 @@ fn row(table: &mut Table, victim: Victim, trials: &[Trial]) {
     table.values(&[&victim, &trials.len(), &accepted, &complete, &twice, &after, &median, &worst]);
 }
 
-/// The acknowledgements of one run.
-#[derive(Clone, Debug)]
-struct Acknowledged {
-    count: watch::Sender<usize>,
-    uuids: Arc<Mutex<BTreeSet<String>>>,
-}
-
-impl Acknowledged {
-    fn new() -> Self {
-        Self { count: watch::Sender::new(0), uuids: Arc::default() }
-    }
-
-    fn accept(&self, uuid: &str) {
-        lock(&self.uuids).insert(uuid.to_owned());
-        self.count.send_modify(|count| *count += 1);
-    }
-
-    fn uuids(&self) -> BTreeSet<String> {
-        lock(&self.uuids).clone()
-    }
-}
+/// The uuids of the accepted bays of one run.
+type Acknowledged = watch::Sender<Vec<String>>;
 
 async fn create(api_client: ApiClient, told: Acknowledged, model: String, names: Vec<String>, mut rng: RandomSource) {
     for name in names {
         let request = bay::create(&name, &model, rng.key());
         if let Answer::Done(reply) = api_client.send(&request).await {
-            told.accept(baymodel::uuid(&reply).unwrap_or_default());
+            told.send_modify(|uuids| uuids.push(baymodel::uuid(&reply).unwrap_or_default().to_owned()));
         }
         sleep(Duration::from_millis(rng.between(0, 100))).await;
     }
@@ -183,26 +150,25 @@ async fn create(api_client: ApiClient, told: Acknowledged, model: String, names:
 async fn one(
     harness: &mut Harness,
     backend: &Backend,
-    (model, victim): (&str, Victim),
+    (model, victim): (&str, Target),
     prefix: &str,
     summary: &mut Summary,
 ) -> Result<Trial, Error> {
-    let told = Acknowledged::new();
+    let told = Acknowledged::default();
     let mut clients = JoinSet::new();
     for client in 0..CLIENTS {
         let names = (0..BAYS / CLIENTS).map(|number| format!("{prefix}{client}-{number}")).collect();
         let (api_client, rng) = (harness.api_client.with_retry_limit(RETRY_LIMIT), harness.rng.fork(&format!("{prefix}{client}")));
         clients.spawn(create(api_client, told.clone(), model.to_owned(), names, rng));
     }
-    let mut count = told.count.subscribe();
-    let reached = tokio::time::timeout(RETRY_LIMIT, count.wait_for(|count| *count >= AFTER)).await.map(|reached| reached.is_ok());
-    if reached != Ok(true) {
-        return Err(Error::late(format!("{AFTER} accepted creates"), RETRY_LIMIT));
-    }
-    let name = find(harness, victim, &told.uuids()).await?;
+    let enough = async { told.subscribe().wait_for(|uuids| uuids.len() >= AFTER).await.map(|uuids| uuids.clone()).ok() };
+    let first = tokio::time::timeout(RETRY_LIMIT, enough).await.ok().flatten();
+    let first = first.ok_or_else(|| Error::late(format!("{AFTER} accepted creates"), RETRY_LIMIT))?;
+    let name = find(harness, victim, &first).await?;
     let number = harness.cluster.member(&name)?.number;
     let at = Fault::Kill.install(&mut harness.cluster, &name, &harness.recorder)?;
-    let before = *count.borrow();
+    let accepted = || told.borrow().len();
+    let before = accepted();
     let open = backend.look(|_, journal| outside::open_calls(journal, number));
     let down = harness.downtime(0..1500, 7000..8000);
     let roster = harness.api_client.roster().clone();
@@ -212,23 +178,23 @@ async fn one(
     };
     let ending = async {
         while clients.join_next().await.is_some() {}
-        complete(&roster, prefix, *count.borrow()).await
+        complete(&roster, prefix, accepted()).await
     };
     let (healed, bays) = tokio::join!(healing, ending);
     healed?;
     let took = harness.recorder.clock().now().saturating_sub(at);
-    let trial = judge(&bays, told.count.borrow().to_owned(), summary);
+    let trial = judge(&bays, accepted(), summary);
     outside::left(&roster, backend, prefix, summary).await?;
     remove(harness, &bays).await;
     Ok(Trial { after: trial.accepted.saturating_sub(before), open, took: took.max(nanos(down)), ..trial })
 }
 
 /// Finds the leader, or the owner of most of these bays. A newly accepted bay gets its owner a moment later.
-async fn find(harness: &Harness, victim: Victim, bays: &BTreeSet<String>) -> Result<String, Error> {
-    if victim == Victim::Leader {
+async fn find(harness: &Harness, victim: Target, bays: &[String]) -> Result<String, Error> {
+    if victim == Target::Leader {
         return harness.cluster.leader(RETRY_LIMIT).await;
     }
-    let busiest = async || Ok(harness.cluster.busiest_owner(|bay| bays.contains(bay)).await);
+    let busiest = async || Ok(harness.cluster.busiest_owner(|bay| bays.iter().any(|one| one == bay)).await);
     Wait::every_ms(5, RETRY_LIMIT).find("a bay to have an owner", busiest).await
 }
 
@@ -249,14 +215,10 @@ async fn complete(roster: &Roster, prefix: &str, accepted: usize) -> Vec<Bay> {
 }
 
 fn judge(bays: &[Bay], accepted: usize, summary: &mut Summary) -> Trial {
-    let mut names: BTreeMap<&str, usize> = BTreeMap::new();
-    for bay in bays {
-        *names.entry(&bay.name).or_default() += 1;
-        if bay.status != "CREATE_COMPLETE" {
-            summary.finding(format!("{} ({}) ended as {}", bay.name, bay.uuid, bay.status));
-        }
+    for bay in bays.iter().filter(|bay| bay.status != "CREATE_COMPLETE") {
+        summary.finding(format!("{} ({}) ended as {}", bay.name, bay.uuid, bay.status));
     }
-    let twice: Vec<_> = names.into_iter().filter(|(_, count)| *count > 1).collect();
+    let twice = bays.iter().counts_by(|bay| &bay.name).into_iter().filter(|(_, count)| *count > 1).sorted().collect_vec();
     if !twice.is_empty() {
         summary.finding(format!("accepted twice: {twice:?}"));
     }
@@ -284,9 +246,8 @@ async fn crowds(options: &Options, rounds: u64) -> Result<Summary, Error> {
     let progress = Progress::new("quota", rounds);
     for round in 0..rounds {
         progress.at(round, &format!("{CROWD} concurrent creates"));
-        let counts = crowd(&mut harness, &backend, &model, round, &mut summary).await?;
-        let cells: Vec<String> = std::iter::once(round.to_string()).chain(counts.map(|count| count.to_string())).collect();
-        table.row(&cells);
+        let [accepted, refused, failed, complete] = crowd(&mut harness, &backend, &model, round, &mut summary).await?;
+        table.values(&[&round, &accepted, &refused, &failed, &complete]);
     }
     summary.table(table);
     summary.coverage("quota", Coverage::default().with("rounds", rounds, 1));

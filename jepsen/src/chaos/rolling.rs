@@ -73,10 +73,10 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     for round in 0..plan.rounds {
         for (at, name) in names.iter().enumerate() {
             progress.at(round * names.len() as u64 + at as u64, &format!("restarting {name}, {} actions done", work.done()));
-            let gone = roll(&mut harness, name).await?;
-            handed += gone.bays;
-            let times = [gone.drained, gone.stopped, gone.started, gone.back].map(|time| time.as_millis().to_string());
-            table.row(&[vec![round.to_string(), name.clone(), gone.bays.to_string()], times.to_vec()].concat());
+            let (bays, times) = roll(&mut harness, name).await?;
+            handed += bays;
+            let [drained, stopped, started, back] = times.map(|time| time.as_millis());
+            table.values(&[&round, name, &bays, &drained, &stopped, &started, &back]);
         }
     }
     work.end(&harness).await?;
@@ -90,35 +90,25 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     Ok(summary)
 }
 
-/// The timings of one member's restart.
-struct Restart {
-    bays: u64,
-    drained: Duration,
-    stopped: Duration,
-    started: Duration,
-    back: Duration,
-}
-
-async fn roll(harness: &mut Harness, name: &str) -> Result<Restart, Error> {
+/// Returns the member's number of bays, and the times to drain it, to stop it, to start it and until it owns bays again.
+async fn roll(harness: &mut Harness, name: &str) -> Result<(u64, [Duration; 4]), Error> {
     sleep(CALM).await;
     let bays = owned(harness, name).await?;
-    let began = Instant::now();
+    let mut began = Instant::now();
+    let mut lap = || std::mem::replace(&mut began, Instant::now()).elapsed();
     harness.cluster.drain(name, true).await?;
     until(harness, name, "to hand over all its bays", |owned| owned == 0).await?;
-    let drained = began.elapsed();
-    let began = Instant::now();
+    let drained = lap();
     harness.cluster.member(name)?.program.stop(STOP).await?;
-    let stopped = began.elapsed();
-    let began = Instant::now();
+    let stopped = lap();
     harness.cluster.restart(name).await?;
     harness.cluster.settled(SETTLE_LIMIT).await?;
-    let started = began.elapsed();
-    let began = Instant::now();
+    let started = lap();
     harness.cluster.drain(name, false).await?;
     until(harness, name, "to own bays again", |owned| owned > 0).await?;
-    let back = began.elapsed();
+    let back = lap();
     sleep(CALM).await;
-    Ok(Restart { bays, drained, stopped, started, back })
+    Ok((bays, [drained, stopped, started, back]))
 }
 
 /// Returns the number of bays that a member owns.

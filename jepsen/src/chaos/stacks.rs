@@ -20,7 +20,6 @@ use crate::{
     check::coverage::Coverage,
     report::{Summary, Table},
     rest::{Answer, ApiClient, Request, baymodel, cluster},
-    workload::Load,
 };
 
 /// The size of the campaign.
@@ -71,8 +70,7 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     let title = format!("{} clusters of {WORKERS} workers; the busiest owner is killed {} times in each phase", plan.clusters, plan.kills);
     let table = Table::new(&title, &["phase", "complete", "correct", "max unavailable", "took, ms"]);
     let api_client = harness.api_client.with_retry_limit(RETRY_LIMIT);
-    let (mut watch, seen) = (Load::default(), Sampler::default());
-    watch.add(seen.clone().run(api_client.roster().clone(), watch.stop_signal()));
+    let mut seen = Sampler::start(&harness);
     let mut run = Run { harness: &mut harness, backend: &backend, api_client, clusters: Vec::new(), plan, kills: 0, table };
     let mut summary = Summary::default();
     run.create(&mut summary).await?;
@@ -81,8 +79,7 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     run.heal(&mut summary).await?;
     run.groups(&mut summary).await?;
     run.delete(&mut summary).await?;
-    watch.stop().await;
-    let (kills, statuses) = (run.kills, seen.statuses());
+    let (kills, statuses) = (run.kills, seen.stop().await);
     summary.table(run.table);
     summary.findings(statuses.findings(), &[]);
     let coverage = Coverage::default().with("owners killed", kills, 4 * plan.kills).with("status samples", statuses.seen(), 5 * kills);

@@ -7,7 +7,7 @@
 //! and a warm-up storm leaves about half of the bays unhealthy. Timing on a shared machine drifts, so periods run in rounds of four (calm,
 //! storm, storm, calm) and the medians of each kind are compared.
 
-use std::{collections::BTreeSet, fmt, time::Duration};
+use std::{collections::BTreeSet, time::Duration};
 
 use tokio::time::sleep;
 
@@ -51,30 +51,14 @@ const WRITES: u64 = 100;
 
 /// The rate of health changes in a period.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Intensity {
-    Calm,
-    Storm,
+struct Intensity {
+    name: &'static str,
+    /// One poll in this many finds a health change.
+    flap: u64,
 }
 
-impl Intensity {
-    /// Returns N, where one poll in N finds a health change.
-    fn flap(self) -> u64 {
-        match self {
-            Self::Calm => 20,
-            Self::Storm => 2,
-        }
-    }
-
-    fn script(self) -> Script {
-        Script { flap: self.flap(), ..Script::default() }
-    }
-}
-
-impl fmt::Display for Intensity {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(if *self == Self::Calm { "calm" } else { "storm" })
-    }
-}
+const CALM: Intensity = Intensity { name: "calm", flap: 20 };
+const STORM: Intensity = Intensity { name: "storm", flap: 2 };
 
 /// A snapshot of the counters.
 #[derive(Clone, Copy, Debug, Default)]
@@ -130,13 +114,13 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
 async fn all_periods(harness: &Harness, backend: &Backend, plan: Plan) -> Result<Vec<Period>, Error> {
     let progress = Progress::new("storm", plan.rounds);
     progress.at(0, "warm-up storm");
-    backend.play(Intensity::Storm.script());
+    backend.play(Script { flap: STORM.flap, ..Script::default() });
     sleep(WARM).await;
     let mut periods = Vec::new();
     for round in 0..plan.rounds {
-        for intensity in [Intensity::Calm, Intensity::Storm, Intensity::Storm, Intensity::Calm] {
-            progress.at(round, &format!("{} writes/s, {intensity} period", plan.rate));
-            backend.play(intensity.script());
+        for intensity in [CALM, STORM, STORM, CALM] {
+            progress.at(round, &format!("{} writes/s, {} period", plan.rate, intensity.name));
+            backend.play(Script { flap: intensity.flap, ..Script::default() });
             sleep(SETTLES).await;
             let from = counts(harness, backend).await?;
             sleep(plan.spell).await;
@@ -201,7 +185,7 @@ fn median(periods: &[&Period], percent: usize) -> u64 {
 }
 
 fn table(intensity: Intensity, periods: &[&Period]) -> Table {
-    let title = format!("{intensity}: one poll in {} finds a health change; commit latency in ms", intensity.flap());
+    let title = format!("{}: one poll in {} finds a health change; commit latency in ms", intensity.name, intensity.flap);
     let columns: Vec<&str> = ["period", "writes", "p50", "p99"].into_iter().chain(COUNTED.map(|(name, _)| name)).collect();
     let mut table = Table::new(&title, &columns);
     periods.iter().enumerate().for_each(|(number, spell)| table.row(&spell.row(number)));
@@ -216,9 +200,9 @@ fn table(intensity: Intensity, periods: &[&Period]) -> Table {
 /// Adds both tables and checks the targets.
 fn judge(periods: &[Period], targets: bool, summary: &mut Summary) {
     let of = |intensity: Intensity| periods.iter().filter(|spell| spell.intensity == intensity).collect::<Vec<_>>();
-    let (calm, storm) = (of(Intensity::Calm), of(Intensity::Storm));
-    summary.table(table(Intensity::Calm, &calm));
-    summary.table(table(Intensity::Storm, &storm));
+    let (calm, storm) = (of(CALM), of(STORM));
+    summary.table(table(CALM, &calm));
+    summary.table(table(STORM, &storm));
     let (before, then) = (median(&calm, 99), median(&storm, 99));
     let ratio = millis(then) / millis(before.max(1));
     let words = format!("commit p99: storm {} ms, calm {} ms, ratio {ratio:.2}, target {GOAL:.0}", shown(then), shown(before));
@@ -263,13 +247,13 @@ mod tests {
 
     #[test]
     fn disruptive_or_ineffective_storm_fails() {
-        let calm = |ms| spell(Intensity::Calm, ms, 10, 1);
-        let storm = |ms| spell(Intensity::Storm, ms, 100, 1);
+        let calm = |ms| spell(CALM, ms, 10, 1);
+        let storm = |ms| spell(STORM, ms, 100, 1);
         assert_eq!(verdict(&[calm(5), storm(9), storm(9), calm(5)]), Verdict::True);
         assert_eq!(verdict(&[calm(5), storm(11), storm(11), calm(5)]), Verdict::False);
         assert_eq!(verdict(&[calm(5), storm(50), storm(9), storm(9), calm(5), calm(5)]), Verdict::True, "one slow spell of three is noise");
-        assert_eq!(verdict(&[calm(5), storm(9), storm(9), spell(Intensity::Calm, 5, 10, 2)]), Verdict::False);
-        assert_eq!(verdict(&[calm(5), spell(Intensity::Storm, 9, 20, 1)]), Verdict::Unknown, "no storm");
+        assert_eq!(verdict(&[calm(5), storm(9), storm(9), spell(CALM, 5, 10, 2)]), Verdict::False);
+        assert_eq!(verdict(&[calm(5), spell(STORM, 9, 20, 1)]), Verdict::Unknown, "no storm");
         let silent = Period { took: Vec::new(), ..storm(9) };
         assert_eq!(verdict(&[calm(5), storm(9), silent, calm(5)]), Verdict::Unknown, "nobody wrote");
     }

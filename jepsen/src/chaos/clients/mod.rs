@@ -19,19 +19,19 @@ use std::{
     path::{Path, PathBuf},
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicUsize, Ordering},
+        atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
     },
     time::Duration,
 };
 
+use futures::future::join_all;
 use reqwest::Method;
 use serde_json::json;
-use tokio::{sync::Semaphore, task::JoinSet, time::sleep};
+use tokio::{sync::Semaphore, time::sleep};
 
 use self::{
     client::Client,
     cloud::Cloud,
-    commands::Step,
     judge::ClientResults,
     shell::{Ended, Shell},
 };
@@ -205,7 +205,7 @@ async fn open(
     prerequisites: &Prerequisites,
     balancer: &Balancer,
     directory: &Path,
-) -> Result<(Vec<Arc<Shell>>, Option<Program>), Error> {
+) -> Result<(Vec<Shell>, Option<Program>), Error> {
     let doorway = if clients.iter().any(|client| client.old_keystone) { Some(cloud.doorway(directory).await?) } else { None };
     let administrator = Endpoint::new("haproxy", balancer.url(), &cloud.admin.token)?;
 
@@ -222,7 +222,7 @@ async fn open(
         let project = cloud.project(client.name).await?;
         let doorway = doorway.as_ref().filter(|_| client.old_keystone).map(|(_, url)| url.as_str());
         let words = ["first", "second"].into_iter().zip(templates.iter().cloned()).chain([("project", project.id.clone())]).collect();
-        shells.push(Arc::new(Shell {
+        shells.push(Shell {
             client,
             steps: commands::read(client.name, client.commands)?,
             installed: prerequisites.installed.clone(),
@@ -232,7 +232,7 @@ async fn open(
             words,
             front: Endpoint::new("haproxy", balancer.url(), &project.token)?,
             busy: busy.clone(),
-        }));
+        });
     }
     Ok((shells, doorway.map(|(program, _)| program)))
 }
@@ -269,7 +269,7 @@ struct Kills {
 }
 
 /// Runs all clients twice: the baseline, then under kills.
-async fn twice(harness: &mut Harness, shells: &[Arc<Shell>], plan: &Plan) -> Result<(Vec<ClientResults>, Kills), Error> {
+async fn twice(harness: &mut Harness, shells: &[Shell], plan: &Plan) -> Result<(Vec<ClientResults>, Kills), Error> {
     let healthy = run_all(shells, plan.together, "healthy").await?;
     let over = AtomicBool::new(false);
     let typing = async {
@@ -286,28 +286,15 @@ async fn twice(harness: &mut Harness, shells: &[Arc<Shell>], plan: &Plan) -> Res
 }
 
 /// Runs all shells and returns their results in order.
-async fn run_all(shells: &[Arc<Shell>], together: usize, when: &str) -> Result<Vec<Vec<Ended>>, Error> {
+async fn run_all(shells: &[Shell], together: usize, when: &str) -> Result<Vec<Vec<Ended>>, Error> {
     let total = shells.iter().map(|shell| shell.steps.len() as u64).sum();
-    let progress = Arc::new(Progress::new(&format!("clients, {when}"), total));
-    let seats = Arc::new(Semaphore::new(together.max(1)));
-    let done = Arc::new(AtomicUsize::new(0));
-    let mut terminals = JoinSet::new();
-    for (place, shell) in shells.iter().cloned().enumerate() {
-        let (progress, seats, done) = (progress.clone(), seats.clone(), done.clone());
-        terminals.spawn(async move {
-            let seat = seats.acquire().await;
-            let told = |step: &Step| {
-                let count = done.fetch_add(1, Ordering::Relaxed) as u64;
-                progress.at(count, &format!("{}: {}", shell.client.name, step.words()));
-            };
-            let ended = shell.run(told).await;
-            drop(seat);
-            (place, ended)
-        });
-    }
-    let mut all = terminals.join_all().await;
-    all.sort_by_key(|(place, _)| *place);
-    all.into_iter().map(|(_, ended)| ended).collect()
+    let progress = Progress::new(&format!("clients, {when}"), total);
+    let (seats, done) = (Semaphore::new(together.max(1)), AtomicU64::new(0));
+    let run = async |shell: &Shell| {
+        let _seat = seats.acquire().await;
+        shell.run(|step| progress.at(done.fetch_add(1, Ordering::Relaxed), &format!("{}: {}", shell.client.name, step.words()))).await
+    };
+    join_all(shells.iter().map(run)).await.into_iter().collect()
 }
 
 /// Kills a member and starts it again, until all have typed everything.

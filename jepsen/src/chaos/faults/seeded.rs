@@ -141,7 +141,7 @@ async fn ownership(run: &mut FaultRun, schedule: &Schedule) -> Result<bool, Erro
         return outside::judge(&run.backend, &run.harness.directory, &mut run.summary).map(|_| false);
     }
     work.judge(&mut run.harness, &run.backend, &mut run.summary).await?;
-    run.summary.coverage("ownership", Coverage::default().with("bays and containers exercised", work.objects, plan.bays as u64));
+    run.summary.coverage("ownership", Coverage::default().with("bays and containers exercised", work.objects(), plan.bays as u64));
     Ok(true)
 }
 

@@ -28,7 +28,6 @@ use crate::{
     chaos::{Harness, Options, churn::Sampler, outside},
     check::{Finding, effects},
     rest::{bay::Bays, baymodel, container},
-    workload::Load,
 };
 
 /// The lease of the members here: short, because most of the time is spent waiting for it.
@@ -69,7 +68,6 @@ pub(super) struct CellRunner {
     /// The cell of each bay.
     bays: BTreeMap<String, usize>,
     statuses: Sampler,
-    watch: Load,
 }
 
 /// Returns the members' configuration.
@@ -113,8 +111,7 @@ impl CellRunner {
         };
         let mut rng = harness.rng.fork("cells");
         let model = harness.api_client.create(&baymodel::create("matrix", 0, rng.key())).await?;
-        let (mut watch, statuses) = (Load::default(), Sampler::default());
-        watch.add(statuses.clone().run(harness.api_client.roster().clone(), watch.stop_signal()));
+        let statuses = Sampler::start(&harness);
         let outside = backend.clone().map_or(BackendProbe::Docker, BackendProbe::Scripted);
         let image = if behind == BackendKind::Docker { options.image.clone() } else { "scripted:1".to_owned() };
         let expiring = backend.clone().map(|backend| ExpiringBays::new(harness.api_client.clone(), backend, &model, rng.fork("doom")));
@@ -132,7 +129,6 @@ impl CellRunner {
             lifecycles: JoinSet::new(),
             bays: BTreeMap::new(),
             statuses,
-            watch,
         })
     }
 
@@ -364,12 +360,12 @@ impl CellRunner {
             sleep(ENDING).await;
         }
         self.ready(last).await?;
-        std::mem::take(&mut self.watch).stop().await;
+        let statuses = self.statuses.stop().await;
         self.check_expired(last).await;
         self.check_members(last).await;
         self.check_orphans(last).await;
         self.check_effects(last);
-        self.attribute_findings(self.statuses.statuses().findings(), last);
+        self.attribute_findings(statuses.findings(), last);
         if let Some(backend) = &self.backend {
             backend.write(&self.harness.directory)?;
         }

@@ -114,18 +114,8 @@ impl Kind {
     }
 
     fn collection(self, fixture: &Fixture) -> String {
-        let path = match self {
-            Self::Baymodel => "/v1/baymodels",
-            Self::Template => "/v1/clustertemplates",
-            Self::Node => "/v1/nodes",
-            Self::Quota => "/v1/quotas",
-            Self::Container => "/v1/containers",
-            Self::Bay => "/v1/bays",
-            Self::Cluster => "/v1/clusters",
-            Self::Federation => "/v1/federations",
-            Self::Group => return format!("/v1/clusters/{}/nodegroups", fixture.grove),
-        };
-        path.to_owned()
+        let parent = if self == Self::Group { format!("/clusters/{}", fixture.grove) } else { String::new() };
+        format!("/v1{parent}/{}", self.to_string().replace(' ', ""))
     }
 
     /// Returns the path of a new object, from its create response.
@@ -160,16 +150,11 @@ impl Kind {
                 let body = json!({"name": name, "image": fixture.image, "bay_uuid": fixture.home, "command": "sleep 1000"});
                 (body, 201, json!({"name": name, "bay_uuid": fixture.home}))
             }
-            Self::Bay => (
-                json!({"name": name, "baymodel_id": fixture.model, "node_count": machines(value)}),
-                201,
-                json!({"name": name, "node_count": machines(value)}),
-            ),
-            Self::Cluster => (
-                json!({"name": name, "cluster_template_id": fixture.model, "node_count": machines(value)}),
-                202,
-                json!({"name": name, "node_count": machines(value)}),
-            ),
+            Self::Bay | Self::Cluster => {
+                let (template, status) = if self == Self::Bay { ("baymodel_id", 201) } else { ("cluster_template_id", 202) };
+                let body = json!({"name": name, template: fixture.model, "node_count": machines(value)});
+                (body, status, json!({"name": name, "node_count": machines(value)}))
+            }
             Self::Federation => (
                 json!({"name": name, "hostcluster_id": fixture.home, "properties": {"dns-zone": name}}),
                 202,

@@ -59,18 +59,14 @@ impl Pair {
 impl Observations {
     /// Records a stale read.
     pub(super) fn miss(&mut self, kind: Kind, words: String) {
-        count(&mut self.wrong, kind, 0);
+        self.wrong.entry(kind).or_default()[0] += 1;
         keep(&mut self.stale, words);
     }
 
     /// Records a failed write.
     pub(super) fn fail(&mut self, kind: Kind, words: String) {
-        count(&mut self.wrong, kind, 1);
+        self.wrong.entry(kind).or_default()[1] += 1;
         keep(&mut self.failed, words);
-    }
-
-    fn wrong(&self, kind: Kind) -> [u64; 2] {
-        self.wrong.get(&kind).copied().unwrap_or_default()
     }
 
     fn of(&self, kind: Kind) -> impl Iterator<Item = &Pair> {
@@ -84,7 +80,7 @@ impl Observations {
         for kind in kinds {
             let verbs = [Verb::Make, Verb::Change, Verb::Remove].map(|verb| self.of(*kind).filter(|pair| pair.verb == verb).count() as u64);
             let hit = self.of(*kind).filter(|pair| kills.iter().any(|kill| pair.hit(*kill))).count() as u64;
-            let [stale, failed] = self.wrong(*kind);
+            let [stale, failed] = self.wrong.get(kind).copied().unwrap_or_default();
             let [made, changed, removed] = verbs;
             table.values(&[kind, &(made + changed + removed), &made, &changed, &removed, &hit, &stale, &failed]);
         }
@@ -125,12 +121,6 @@ impl Observations {
             .with("leaders killed", killed, plan.kills.max(1))
             .with("kills within pairs", self.kills(kills, Pair::hit), killed)
             .with("kills between a write and its reads", self.kills(kills, Pair::parted), killed.div_ceil(2))
-    }
-}
-
-fn count(wrong: &mut BTreeMap<Kind, [u64; 2]>, kind: Kind, place: usize) {
-    if let Some(count) = wrong.entry(kind).or_default().get_mut(place) {
-        *count += 1;
     }
 }
 

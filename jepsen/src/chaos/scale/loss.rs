@@ -15,6 +15,7 @@ use crate::{
     chaos::{hang, outside},
     nemesis::{Fault, Target},
     report::number,
+    rest::admin::Ownership,
 };
 
 /// Time limit for a killed member's bays to get new owners.
@@ -41,7 +42,7 @@ pub(super) async fn at_rest(run: &mut Run<'_>, figures: &mut Figures) -> Result<
     run.backend.begin_window();
     let started = Instant::now();
     Fault::Kill.install(&mut run.harness.cluster, &victim, &run.harness.recorder)?;
-    reowned(run, &owned, started).await?;
+    reowned(run, &owned).await?;
     figures.put(Figure::Lost, number(owned.len()), 0);
     figures.put(Figure::Reowned, started.elapsed().as_secs_f64(), 2);
     let entries = run.harness.cluster.applied().await.saturating_sub(before);
@@ -61,18 +62,11 @@ pub(super) async fn at_rest(run: &mut Run<'_>, figures: &mut Figures) -> Result<
     Ok(owned.len() as u64)
 }
 
-async fn reowned(run: &Run<'_>, owned: &BTreeMap<String, u64>, started: Instant) -> Result<(), Error> {
-    loop {
-        let rows = run.harness.cluster.ownership().await;
-        let left = rows.iter().filter(|row| row.member == 0 || owned.get(&row.cluster) == Some(&row.epoch)).count();
-        if left == 0 && !rows.is_empty() {
-            return Ok(());
-        }
-        if started.elapsed() > OWNERLESS {
-            return Err(Error::late(format!("a new owner for {left} bays"), OWNERLESS));
-        }
-        sleep(Duration::from_millis(50)).await;
-    }
+async fn reowned(run: &Run<'_>, owned: &BTreeMap<String, u64>) -> Result<(), Error> {
+    let left = |rows: &[Ownership]| rows.iter().filter(|row| row.member == 0 || owned.get(&row.cluster) == Some(&row.epoch)).count();
+    let done = |rows: &Vec<Ownership>| left(rows) == 0 && !rows.is_empty();
+    let rows = Wait::every_ms(50, OWNERLESS).last(async || Ok(run.harness.cluster.ownership().await), done).await?;
+    if done(&rows) { Ok(()) } else { Err(Error::late(format!("a new owner for {} bays", left(&rows)), OWNERLESS)) }
 }
 
 /// Asks for an even share for all, as an operator does after a repair, and waits until it is there.
