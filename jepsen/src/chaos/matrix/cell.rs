@@ -2,15 +2,16 @@
 
 use std::{
     fmt,
-    str::FromStr,
     sync::{Arc, Mutex},
 };
+
+use clap::ValueEnum;
 
 use super::point::{Point, Trigger};
 use crate::{RandomSource, lock};
 
-/// The fault injected at a point.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+/// The fault injected at a point. Its name on the command line is also that in the product's fault point syntax.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub enum Fault {
     /// The task panics.
     Panic,
@@ -22,33 +23,9 @@ pub enum Fault {
     Lost,
 }
 
-impl Fault {
-    /// All.
-    pub const ALL: [Self; 4] = [Self::Panic, Self::Kill, Self::Stop, Self::Lost];
-
-    /// Returns the fault's name in the product's fault point syntax.
-    #[must_use]
-    pub fn word(self) -> &'static str {
-        match self {
-            Self::Panic => "panic",
-            Self::Kill => "kill",
-            Self::Stop => "stop",
-            Self::Lost => "lost",
-        }
-    }
-}
-
 impl fmt::Display for Fault {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(self.word())
-    }
-}
-
-impl FromStr for Fault {
-    type Err = String;
-
-    fn from_str(word: &str) -> Result<Self, String> {
-        Self::ALL.into_iter().find(|fault| fault.word() == word).ok_or_else(|| "must be panic, kill, stop or lost".to_owned())
+        formatter.write_str(&crate::cli_name(self))
     }
 }
 

@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use futures::future::BoxFuture;
 use tokio::{
     task::JoinSet,
     time::{Instant, sleep},
@@ -48,35 +49,35 @@ impl ExpiringBay {
 }
 
 /// A supply of bays whose creation times out.
-#[derive(Debug)]
 pub(super) struct ExpiringBays {
-    maker: Option<Creator>,
+    /// The task that creates them, until it is started.
+    maker: Option<BoxFuture<'static, ()>>,
     tasks: JoinSet<()>,
-    made: Made,
-}
-
-type Made = Arc<Mutex<Vec<ExpiringBay>>>;
-
-#[derive(Debug)]
-struct Creator {
-    api_client: ApiClient,
-    backend: Arc<Backend>,
-    model: String,
-    rng: RandomSource,
-    made: Made,
+    made: Arc<Mutex<Vec<ExpiringBay>>>,
 }
 
 impl ExpiringBays {
-    pub(super) fn new(api_client: ApiClient, backend: Arc<Backend>, model: &str, rng: RandomSource) -> Self {
-        let (made, api_client) = (Made::default(), api_client.with_retry_limit(Duration::from_secs(30)));
-        let maker = Creator { api_client, backend, model: model.to_owned(), rng, made: Arc::clone(&made) };
-        Self { maker: Some(maker), tasks: JoinSet::new(), made }
+    pub(super) fn new(api_client: ApiClient, backend: Arc<Backend>, model: &str, mut rng: RandomSource) -> Self {
+        let made = Arc::new(Mutex::new(Vec::new()));
+        let (api_client, model, bays) = (api_client.with_retry_limit(Duration::from_secs(30)), model.to_owned(), Arc::clone(&made));
+        let maker = async move {
+            for number in 0..MOST {
+                let name = format!("doomed-{number}-{}", rng.between(0, 1_000_000));
+                if let Answer::Done(reply) = api_client.send(&bay::create_within(&name, &model, 1, rng.key())).await {
+                    let bay = baymodel::uuid(&reply).unwrap_or_default().to_owned();
+                    backend.hold(&bay);
+                    lock(&bays).push(ExpiringBay { bay, accepted: Instant::now() });
+                }
+                sleep(EVERY).await;
+            }
+        };
+        Self { maker: Some(Box::pin(maker)), tasks: JoinSet::new(), made }
     }
 
     /// Starts creating bays. Further calls do nothing.
     pub(super) fn begin(&mut self) {
         if let Some(maker) = self.maker.take() {
-            self.tasks.spawn(maker.run());
+            self.tasks.spawn(maker);
         }
     }
 
@@ -95,20 +96,5 @@ impl ExpiringBays {
     /// Stops creating bays.
     pub(super) fn end(&mut self) {
         self.tasks.abort_all();
-    }
-}
-
-impl Creator {
-    async fn run(mut self) {
-        for number in 0..MOST {
-            let name = format!("doomed-{number}-{}", self.rng.between(0, 1_000_000));
-            let request = bay::create_within(&name, &self.model, 1, self.rng.key());
-            if let Answer::Done(reply) = self.api_client.send(&request).await {
-                let bay = baymodel::uuid(&reply).unwrap_or_default().to_owned();
-                self.backend.hold(&bay);
-                lock(&self.made).push(ExpiringBay { bay, accepted: Instant::now() });
-            }
-            sleep(EVERY).await;
-        }
     }
 }

@@ -2,13 +2,15 @@
 
 use std::{collections::BTreeMap, fmt::Write as _};
 
+use clap::ValueEnum;
+use itertools::Itertools;
+
 use super::cell::{BackendKind, Cell, Fault, Outcome};
 use crate::{check::coverage::Coverage, report::Summary, report::Table};
 
 /// The sum of some cells.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Sum {
-    runs: u64,
     well: u64,
     wrong: u64,
     missed: u64,
@@ -16,7 +18,6 @@ struct Sum {
 
 impl Sum {
     fn add(&mut self, outcome: &Outcome) {
-        self.runs += 1;
         if !outcome.findings.is_empty() {
             self.wrong += 1;
         } else if outcome.reached {
@@ -61,9 +62,7 @@ pub(super) fn judge(cells: &[Cell], outcomes: &[Outcome], summary: &mut Summary)
             BackendKind::Docker => "Docker Engine (stale calls not visible)",
             BackendKind::Nothing => "no members (certificates)",
         };
-        let mut row = vec![words.to_owned()];
-        row.extend(counts.map(|count| count.to_string()));
-        table.row(&row);
+        table.row(&[&[words.to_owned()][..], &counts.map(|count| count.to_string())].concat());
     }
     let mut grid = Table::new("crash matrix: passed runs", &["point", "panic", "kill -9", "SIGSTOP", "lost reply"]);
     rows(cells, outcomes).iter().for_each(|row| grid.row(row));
@@ -76,17 +75,14 @@ pub(super) fn judge(cells: &[Cell], outcomes: &[Outcome], summary: &mut Summary)
 
 fn rows(cells: &[Cell], outcomes: &[Outcome]) -> Vec<Vec<String>> {
     let mut sums: BTreeMap<(&str, Fault), Sum> = BTreeMap::new();
-    let mut names: Vec<&str> = Vec::new();
     for (cell, outcome) in cells.iter().zip(outcomes) {
         sums.entry((cell.point.name, cell.fault)).or_default().add(outcome);
-        if !names.contains(&cell.point.name) {
-            names.push(cell.point.name);
-        }
     }
-    let cell = |name: &str, fault| {
-        sums.iter().find(|((other, of), _)| *other == name && *of == fault).map_or("-".to_owned(), |(_, sum)| sum.words())
+    let row = |name: &'static str| {
+        let faults = Fault::value_variants().iter().map(|fault| sums.get(&(name, *fault)).map_or("-".to_owned(), |sum| sum.words()));
+        std::iter::once(name.to_owned()).chain(faults).collect()
     };
-    names.iter().map(|name| std::iter::once((*name).to_owned()).chain(Fault::ALL.map(|fault| cell(name, fault))).collect()).collect()
+    cells.iter().map(|cell| cell.point.name).unique().map(row).collect()
 }
 
 /// Renders the matrix as Markdown.

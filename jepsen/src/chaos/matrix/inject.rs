@@ -5,9 +5,8 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{
-    cell::{Cell, Outcomes},
+    cell::Cell,
     expiring::{ExpiringBays, LEAD},
-    lifecycle::{self, LifecycleHandle},
     point::{ArmTarget, Trigger},
     runner::{CellRunner, KEPT},
 };
@@ -31,82 +30,77 @@ const MISSED: usize = 260;
 /// Entries after which a purge is certain, however few there were before.
 const PURGED: usize = KEPT + 20;
 
-/// A lifecycle that pauses while its container runs.
-type Held = Option<(LifecycleHandle, lifecycle::LifecycleState)>;
-
 impl CellRunner {
     /// Runs a cell and records its violations.
-    pub(super) async fn inject(&mut self, cell: &Cell, outcomes: &Outcomes) -> Result<(), Error> {
+    pub(super) async fn inject(&mut self, cell: &Cell) -> Result<(), Error> {
         self.ready(cell.number).await?;
         for _ in 0..ATTEMPTS {
             self.room().await;
             self.forget_logs();
             let reached = match cell.point.trigger {
                 Trigger::Install | Trigger::Restart => self.at_start(cell).await?,
-                _ => self.while_running(cell, outcomes).await?,
+                _ => self.while_running(cell).await?,
             };
             if reached || self.triggered_late(cell).await? {
-                outcomes.note(cell.number, |outcome| outcome.reached = true);
+                self.outcomes.note(cell.number, |outcome| outcome.reached = true);
                 break;
             }
         }
-        outcomes.note(cell.number, |outcome| outcome.tried = true);
+        self.outcomes.note(cell.number, |outcome| outcome.tried = true);
         Ok(())
     }
 
     /// Disarms the point. A member may have reached it after the wait ended, and be stopped there.
     async fn triggered_late(&mut self, cell: &Cell) -> Result<bool, Error> {
-        let victim = self.hit(cell.point.name);
-        match &victim {
-            Some(victim) => self.heal(cell, victim).await?,
-            None => {
-                self.free().await?;
-                self.ready(cell.number).await?;
-            }
+        let hit = self.hit(cell.point.name);
+        if hit.is_none() {
+            self.free().await?;
+            self.ready(cell.number).await?;
         }
-        Ok(victim.is_some())
+        self.heal_if_hit(cell, hit).await
     }
 
     /// Orders are given to members that run.
-    async fn while_running(&mut self, cell: &Cell, outcomes: &Outcomes) -> Result<bool, Error> {
+    async fn while_running(&mut self, cell: &Cell) -> Result<bool, Error> {
         let trigger = cell.point.trigger;
-        let held = matches!(trigger, Trigger::Drain | Trigger::Observation | Trigger::Orphan);
-        let mut handle = None;
-        if held {
-            let mut begun = self.begin(cell.number, true);
-            let Some(progress) = Self::wait_for_state(&mut begun, |progress| progress.container.is_some(), RUNS).await else {
-                return Ok(false);
-            };
-            handle = Some((begun, progress));
-        }
+        let mut held = matches!(trigger, Trigger::Drain | Trigger::Observation | Trigger::Orphan).then(|| self.begin(cell.number, true));
+        let running = if let Some(held) = &mut held { held.running(RUNS).await } else { Some(Default::default()) };
+        let Some((bay, container)) = running else { return Ok(false) };
         let members = self.select_members(cell.point.target).await?;
         if !self.arm(cell, &members).await? {
-            release(handle);
             return Ok(false);
         }
-        let hit = match (trigger, &handle) {
-            (Trigger::Snapshot, _) => self.by_snapshot(cell, &members).await,
-            (Trigger::Expiry, _) => self.by_expiry(cell).await?,
-            (Trigger::End, _) => self.by_end(cell).await,
-            (Trigger::Vote, _) => self.by_vote(cell).await?,
-            (Trigger::Drain, Some((_, progress))) => return self.by_drain(cell, progress.bay.clone().unwrap_or_default(), handle).await,
-            (Trigger::Observation, Some((_, progress))) => {
-                self.outside.stop(progress.container.as_deref().unwrap_or_default());
+        let hit = match trigger {
+            Trigger::Snapshot => self.by_snapshot(cell, &members).await,
+            Trigger::Expiry => self.by_expiry(cell).await?,
+            Trigger::End => self.by_end(cell).await,
+            Trigger::Vote => self.by_vote(cell).await?,
+            Trigger::Drain => return self.by_drain(cell, &bay).await,
+            Trigger::Observation => {
+                self.outside.stop(&container);
                 self.hit_within(cell.point.name, HIT * 2).await
             }
-            (Trigger::Orphan, Some((_, progress))) => {
-                return self.by_orphan(cell, progress.bay.clone().unwrap_or_default(), handle, outcomes).await;
-            }
-            _ => {
-                let handle = self.begin(cell.number, false);
-                self.hit_during(cell.point.name, handle, RUNS).await
-            }
+            Trigger::Orphan => return self.by_orphan(cell, &bay).await,
+            _ => self.by_lifecycle(cell).await,
         };
-        if let Some(victim) = &hit {
-            self.heal(cell, victim).await?;
+        self.heal_if_hit(cell, hit).await
+    }
+
+    /// Restores the member that has reached the point. Returns whether there is one.
+    async fn heal_if_hit(&mut self, cell: &Cell, hit: Option<String>) -> Result<bool, Error> {
+        let Some(victim) = hit else { return Ok(false) };
+        self.heal(cell, &victim).await.map(|()| true)
+    }
+
+    /// Waits for the point to be reached during a new lifecycle or shortly after it.
+    async fn by_lifecycle(&mut self, cell: &Cell) -> Option<String> {
+        let mut handle = self.begin(cell.number, false);
+        let over = async { while handle.progress.changed().await.is_ok() {} };
+        tokio::select! {
+            hit = self.hit_within(cell.point.name, RUNS) => return hit,
+            () = over => {}
         }
-        release(handle);
-        Ok(hit.is_some())
+        self.hit_within(cell.point.name, Duration::from_millis(700)).await
     }
 
     /// Writes enough entries first, because a new Raft group has nothing that it may purge.
@@ -160,8 +154,7 @@ impl CellRunner {
         if let Some(backend) = &self.backend {
             backend.blink(true);
         }
-        let handle = self.begin(cell.number, false);
-        let hit = self.hit_during(cell.point.name, handle, RUNS).await;
+        let hit = self.by_lifecycle(cell).await;
         if let Some(backend) = &self.backend {
             backend.blink(false);
         }
@@ -181,35 +174,28 @@ impl CellRunner {
         Ok(None)
     }
 
-    async fn by_drain(&mut self, cell: &Cell, bay: String, handle: Held) -> Result<bool, Error> {
-        let owner = self.harness.cluster.busiest_owner(|cluster| cluster == bay).await;
-        let Some(owner) = owner else {
-            release(handle);
-            return Ok(false);
-        };
+    async fn by_drain(&mut self, cell: &Cell, bay: &str) -> Result<bool, Error> {
+        let Some(owner) = self.harness.cluster.busiest_owner(|cluster| cluster == bay).await else { return Ok(false) };
         self.harness.cluster.drain(&owner, true).await?;
         let hit = self.hit_within(cell.point.name, HIT).await;
-        if let Some(victim) = &hit {
-            self.heal(cell, victim).await?;
-        }
+        let reached = self.heal_if_hit(cell, hit).await?;
         self.harness.cluster.drain(&owner, false).await?;
-        release(handle);
-        Ok(hit.is_some())
+        Ok(reached)
     }
 
-    async fn by_orphan(&mut self, cell: &Cell, bay: String, handle: Held, outcomes: &Outcomes) -> Result<bool, Error> {
+    async fn by_orphan(&mut self, cell: &Cell, bay: &str) -> Result<bool, Error> {
         let uuid = orphan(&mut self.rng);
-        self.outside.plant_orphan(&bay, &uuid);
+        self.outside.plant_orphan(bay, &uuid);
         let hit = self.hit_within(cell.point.name, HIT * 2).await;
-        if let Some(victim) = &hit {
-            self.heal(cell, victim).await?;
-        }
-        let swept = async || Ok(lifecycle::unknown(&self.outside, &bay, &self.listed(&bay).await).await?.is_empty());
+        let reached = self.heal_if_hit(cell, hit).await?;
+        let swept = async || {
+            let known = self.listed(bay).await;
+            Ok(self.outside.seen(bay).await?.iter().all(|one| known.contains(&one.container)))
+        };
         if !Wait::every_ms(100, SWEPT).holds(swept).await? {
-            outcomes.found(cell.number, format!("the orphan {uuid} of bay {bay} still exists after {} s", SWEPT.as_secs()));
+            self.outcomes.found(cell.number, format!("the orphan {uuid} of bay {bay} still exists after {} s", SWEPT.as_secs()));
         }
-        release(handle);
-        Ok(hit.is_some())
+        Ok(reached)
     }
 
     /// Orders are given to a member that is started: one that was down, for so long that it needs a snapshot if that is the way.
@@ -228,10 +214,7 @@ impl CellRunner {
         program.start()?;
         program.set_environment("JEROBOAM_FAULTS", None);
         let hit = self.hit_within(cell.point.name, HIT * 2).await;
-        if hit.is_some() {
-            self.heal(cell, &victim).await?;
-        }
-        Ok(hit.is_some())
+        self.heal_if_hit(cell, hit.map(|_| victim)).await
     }
 
     /// Writes and purges enough that a member at index `stood` can only catch up by snapshot.
@@ -263,12 +246,6 @@ async fn compact(members: &[Endpoint], limit: Duration) {
             admin::compact(member).await.unwrap_or(());
         }
         sleep(Duration::from_millis(100)).await;
-    }
-}
-
-fn release(handle: Held) {
-    if let Some((handle, _)) = handle {
-        handle.go.send_replace(true);
     }
 }
 

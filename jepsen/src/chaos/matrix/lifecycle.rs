@@ -3,12 +3,12 @@
 //! Requests are retried with the same idempotency key until they get a response, and each acknowledgement is compared with the backend's
 //! state. A cell can pause a lifecycle while its container runs.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use serde_json::json;
 use tokio::{
-    sync::watch,
-    time::{Instant, sleep},
+    sync::{oneshot, watch},
+    time::{Instant, sleep, timeout},
 };
 
 use super::cell::Outcomes;
@@ -72,38 +72,30 @@ impl BackendProbe {
     }
 }
 
-/// The progress of a lifecycle.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct LifecycleState {
-    /// The bay, once it is complete.
-    pub(super) bay: Option<String>,
-    /// The container, once it runs.
-    pub(super) container: Option<String>,
-}
+/// The uuids of the bay and of its container, once that runs.
+type Running = Option<(String, String)>;
 
-/// A handle for observing and pausing a lifecycle.
+/// A handle for observing a lifecycle. One that is held pauses while its container runs, until this is dropped.
 #[derive(Debug)]
 pub(super) struct LifecycleHandle {
-    /// The lifecycle's progress.
-    pub(super) progress: watch::Receiver<LifecycleState>,
-    /// The lifecycle pauses while this is false.
-    pub(super) go: watch::Sender<bool>,
+    /// Closes when the lifecycle ends.
+    pub(super) progress: watch::Receiver<Running>,
+    _hold: Option<oneshot::Sender<()>>,
 }
 
-/// The lifecycle of one bay and its container.
-#[derive(Debug)]
-pub(super) struct Lifecycle {
-    context: LifecycleContext,
-    progress: watch::Sender<LifecycleState>,
-    go: watch::Receiver<bool>,
+impl LifecycleHandle {
+    /// Waits until the container runs. Returns `None` if it does not.
+    pub(super) async fn running(&mut self, limit: Duration) -> Running {
+        timeout(limit, self.progress.wait_for(Option::is_some)).await.ok()?.ok()?.clone()
+    }
 }
 
 /// The lifecycle ended early, and its violation has been recorded.
 struct Aborted;
 
-/// The inputs of a lifecycle.
+/// The lifecycle of one bay and its container.
 #[derive(Debug)]
-pub(super) struct LifecycleContext {
+pub(super) struct Lifecycle {
     pub(super) cell: usize,
     pub(super) name: String,
     pub(super) model: String,
@@ -115,34 +107,31 @@ pub(super) struct LifecycleContext {
 }
 
 impl Lifecycle {
-    /// Creates a lifecycle without starting it. If `held`, it pauses while its container runs.
-    pub(super) fn new(context: LifecycleContext, held: bool) -> (Self, LifecycleHandle) {
-        let (progress, standing) = watch::channel(LifecycleState::default());
-        let (going, go) = watch::channel(!held);
-        let api_client = context.api_client.with_attempt(Duration::from_secs(20)).with_retry_limit(LIMIT);
-        (Self { context: LifecycleContext { api_client, ..context }, progress, go }, LifecycleHandle { progress: standing, go: going })
-    }
-
-    /// Runs the lifecycle. Returns its cell and, if the bay was created, its uuid.
-    pub(super) async fn run(mut self) -> (usize, Option<String>) {
-        let bay = self.bay().await.ok();
-        if let Some(bay) = &bay {
-            // Delete the bay even if the container's steps failed.
-            self.container(bay).await.ok();
-            self.end(bay).await.ok();
-        }
-        (self.context.cell, bay)
+    /// Returns the task that runs the lifecycle, and its handle. The task returns its cell and, if the bay was created, its uuid.
+    pub(super) fn start(mut self, held: bool) -> (impl Future<Output = (usize, Option<String>)>, LifecycleHandle) {
+        let ((running, progress), (hold, released)) = (watch::channel(None), oneshot::channel());
+        self.api_client = self.api_client.with_attempt(Duration::from_secs(20)).with_retry_limit(LIMIT);
+        let task = async move {
+            let bay = self.bay().await.ok();
+            if let Some(bay) = &bay {
+                // Delete the bay even if the container's steps failed.
+                self.container(bay, &running, released).await.ok();
+                self.end(bay).await.ok();
+            }
+            (self.cell, bay)
+        };
+        (task, LifecycleHandle { progress, _hold: held.then_some(hold) })
     }
 
     fn broken(&self, words: String) -> Aborted {
-        self.context.outcomes.found(self.context.cell, format!("{}: {words}", self.context.name));
+        self.outcomes.found(self.cell, format!("{}: {words}", self.name));
         Aborted
     }
 
     /// Retries a request until it gets a response. A refusal or a timeout is a violation.
     async fn send(&mut self, request: Request) -> Result<Reply, Aborted> {
         let what = format!("{} {}", request.method, request.path);
-        match self.context.api_client.send(&request).await {
+        match self.api_client.send(&request).await {
             Answer::Done(reply) => Ok(reply),
             Answer::Refused(reply) => Err(self.broken(format!("{what} was refused: {} {}", reply.status, reply.body))),
             Answer::Unknown(why) => Err(self.broken(format!("{what} had no outcome within {} s: {why}", LIMIT.as_secs()))),
@@ -150,15 +139,15 @@ impl Lifecycle {
     }
 
     fn accepted(&self) {
-        self.context.outcomes.note(self.context.cell, |outcome| outcome.accepted += 1);
+        self.outcomes.note(self.cell, |outcome| outcome.accepted += 1);
     }
 
     fn ended(&self) {
-        self.context.outcomes.note(self.context.cell, |outcome| outcome.ended += 1);
+        self.outcomes.note(self.cell, |outcome| outcome.ended += 1);
     }
 
     async fn bay(&mut self) -> Result<String, Aborted> {
-        let request = bay::create(&self.context.name, &self.context.model, self.context.rng.key());
+        let request = bay::create(&self.name, &self.model, self.rng.key());
         let reply = self.send(request).await?;
         let bay = baymodel::uuid(&reply).unwrap_or_default().to_owned();
         self.accepted();
@@ -170,7 +159,6 @@ impl Lifecycle {
                 self.broken(format!("the final status of bay {bay} is {other:?}"));
             }
         }
-        self.progress.send_modify(|progress| progress.bay = Some(bay.clone()));
         Ok(bay)
     }
 
@@ -180,8 +168,7 @@ impl Lifecycle {
         let mut last = Some("never observed".to_owned());
         while started.elapsed() < LIMIT {
             let request = Request::get(format!("/v1/bays/{bay}"));
-            match self.context.api_client.with_retry_limit(Duration::from_secs(5)).with_attempt(Duration::from_secs(2)).send(&request).await
-            {
+            match self.api_client.with_retry_limit(Duration::from_secs(5)).with_attempt(Duration::from_secs(2)).send(&request).await {
                 Answer::Done(reply) => {
                     let status = reply.body.get("status").and_then(|status| status.as_str()).unwrap_or_default().to_owned();
                     let done = enough(&status);
@@ -198,38 +185,34 @@ impl Lifecycle {
         last
     }
 
-    async fn container(&mut self, bay: &str) -> Result<(), Aborted> {
-        let request = container::create(&format!("{}-c", self.context.name), bay, &self.context.image, self.context.rng.key());
-        let reply = self.send(request).await?;
-        self.settled();
-        let uuid = baymodel::uuid(&reply).unwrap_or_default().to_owned();
+    async fn container(&mut self, bay: &str, running: &watch::Sender<Running>, released: oneshot::Receiver<()>) -> Result<(), Aborted> {
+        let request = container::create(&format!("{}-c", self.name), bay, &self.image, self.rng.key());
+        let uuid = baymodel::uuid(&self.act(request).await?).unwrap_or_default().to_owned();
         self.outside_is(bay, &uuid, &["created", "exited"]).await?;
-        let start = container::act(&uuid, "start", self.context.rng.key());
-        self.send(start).await?;
-        self.settled();
+        let start = container::act(&uuid, "start", self.rng.key());
+        self.act(start).await?;
         self.outside_is(bay, &uuid, &["running"]).await?;
-        self.progress.send_modify(|progress| progress.container = Some(uuid.clone()));
-        // The handle may have been dropped.
-        self.go.wait_for(|go| *go).await.map(drop).unwrap_or(());
-        let stop = container::act(&uuid, "stop", self.context.rng.key());
-        self.send(stop).await?;
-        self.settled();
+        running.send_replace(Some((bay.to_owned(), uuid.clone())));
+        released.await.ok();
+        let stop = container::act(&uuid, "stop", self.rng.key());
+        self.act(stop).await?;
         self.outside_is(bay, &uuid, &["exited"]).await?;
-        let delete = container::delete(&uuid, self.context.rng.key());
-        self.send(delete).await?;
-        self.settled();
+        let delete = container::delete(&uuid, self.rng.key());
+        self.act(delete).await?;
         self.outside_is(bay, &uuid, &[]).await
     }
 
-    /// Counts an operation as accepted and finished, since container actions respond on completion.
-    fn settled(&self) {
+    /// Sends a container's action. It counts as accepted and finished, since such actions respond on completion.
+    async fn act(&mut self, request: Request) -> Result<Reply, Aborted> {
+        let reply = self.send(request).await?;
         self.accepted();
         self.ended();
+        Ok(reply)
     }
 
     /// Checks that the backend has the container exactly once, in an acknowledged state.
     async fn outside_is(&self, bay: &str, container: &str, states: &[&str]) -> Result<(), Aborted> {
-        let seen = self.context.outside.seen(bay).await.map_err(|error| self.broken(format!("failed to inspect the backend: {error}")))?;
+        let seen = self.outside.seen(bay).await.map_err(|error| self.broken(format!("failed to inspect the backend: {error}")))?;
         for finding in inventory::check_sample(&seen) {
             self.broken(finding.to_string());
         }
@@ -242,7 +225,7 @@ impl Lifecycle {
     }
 
     async fn end(&mut self, bay: &str) -> Result<(), Aborted> {
-        let delete = bay::delete(bay, self.context.rng.key());
+        let delete = bay::delete(bay, self.rng.key());
         self.send(delete).await?;
         self.accepted();
         match self.until(bay, |status| status == "DELETE_FAILED").await {
@@ -251,7 +234,7 @@ impl Lifecycle {
         }
         let started = Instant::now();
         loop {
-            match self.context.outside.left(bay).await {
+            match self.outside.left(bay).await {
                 Ok(false) => return Ok(()),
                 Ok(true) if started.elapsed() > SWEPT => {
                     return Err(self.broken(format!("orphans: the deleted bay {bay} leaked resources")));
@@ -261,9 +244,4 @@ impl Lifecycle {
             }
         }
     }
-}
-
-/// Containers of a bay that the API does not know.
-pub(super) async fn unknown(outside: &BackendProbe, bay: &str, known: &BTreeSet<String>) -> Result<Vec<String>, Error> {
-    Ok(outside.seen(bay).await?.into_iter().map(|one| one.container).filter(|one| !known.contains(one)).collect())
 }

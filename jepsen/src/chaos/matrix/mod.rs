@@ -241,7 +241,7 @@ impl Work {
             if let Some(expiring) = runner.expiring.as_mut().filter(|_| deadline_cells > 0 && waiting - deadline_cells < SOON) {
                 expiring.begin();
             }
-            let struck = runner.inject(&cell, &self.outcomes).await;
+            let struck = runner.inject(&cell).await;
             if !self.outcomes.reached(cell.number) {
                 self.progress.say(&format!("not reached: {cell}"));
             }
@@ -268,13 +268,15 @@ const SOON: usize = 30;
 
 #[cfg(test)]
 mod tests {
+    use clap::ValueEnum;
+
     use super::*;
 
     #[test]
     fn every_cell_is_assigned_and_samples_are_renumbered() {
         let points: Vec<_> = POINTS.iter().map(|point| (point, true)).collect();
         let mut rng = RandomSource::seeded(1);
-        let cells = cell::all(&points, &Fault::ALL, 3, true, &mut rng);
+        let cells = cell::all(&points, Fault::value_variants(), 3, true, &mut rng);
         assert_eq!(cells.len(), POINTS.len() * 4 * 3);
         let of_all: usize = shares(&cells, 6).iter().map(|(behind, _)| ordered(&cells, *behind, &mut rng).len()).sum();
         assert_eq!(of_all, cells.len());

@@ -6,7 +6,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    path::PathBuf,
     sync::Arc,
     time::Duration,
 };
@@ -19,7 +18,7 @@ use tokio::{
 use super::{
     cell::{BackendKind, Cell, Fault, Outcomes},
     expiring::{ExpiringBay, ExpiringBays},
-    lifecycle::{BackendProbe, Lifecycle, LifecycleContext, LifecycleHandle, LifecycleState},
+    lifecycle::{BackendProbe, Lifecycle, LifecycleHandle},
     point::ArmTarget,
 };
 use crate::{
@@ -61,7 +60,7 @@ pub(super) struct CellRunner {
     pub(super) backend: Option<Arc<Backend>>,
     model: String,
     image: String,
-    outcomes: Outcomes,
+    pub(super) outcomes: Outcomes,
     /// The read offset in each member's log file.
     read: BTreeMap<String, usize>,
     lifecycles: JoinSet<(usize, Option<String>)>,
@@ -70,36 +69,25 @@ pub(super) struct CellRunner {
     statuses: Sampler,
 }
 
-/// Returns the members' configuration.
-fn tuning(behind: BackendKind, audit: &str) -> Vec<(&'static str, String)> {
-    let mut keys = vec![
-        ("conductor.lease", format!("{}ms", LEASE.as_millis())),
-        ("conductor.margin", "500ms".to_owned()),
-        ("conductor.look_min", "1s".to_owned()),
-        ("conductor.look_max", "3s".to_owned()),
-        ("raft.keep_entries", KEPT.to_string()),
-        ("raft.purge_step", "50".to_owned()),
-        ("raft.lag_threshold", "100".to_owned()),
-        ("api.default_quota", "1000000".to_owned()),
-        ("audit.file", audit.to_owned()),
-    ];
-    if behind == BackendKind::Docker {
-        // Docker has addresses for about thirty networks.
-        keys.retain(|(key, _)| *key != "conductor.look_min" && *key != "conductor.look_max");
-    }
-    keys
-}
-
 impl CellRunner {
     /// Starts the members in a directory called `name`.
     pub(super) async fn start(options: &Options, name: &str, behind: BackendKind, outcomes: Outcomes) -> Result<Self, Error> {
-        let audit: PathBuf = options.directory.join(format!("{name}-audit.jsonl"));
-        let audit = audit.display().to_string();
-        let keys = tuning(behind, &audit);
-        let keys: Vec<(&str, &str)> = keys.iter().map(|(key, value)| (*key, value.as_str())).collect();
+        let audit = options.directory.join(format!("{name}-audit.jsonl")).display().to_string();
+        let (lease, kept) = (format!("{}ms", LEASE.as_millis()), KEPT.to_string());
+        let mut keys = vec![
+            ("conductor.lease", lease.as_str()),
+            ("conductor.margin", "500ms"),
+            ("raft.keep_entries", &kept),
+            ("raft.purge_step", "50"),
+            ("raft.lag_threshold", "100"),
+            ("api.default_quota", "1000000"),
+            ("audit.file", &audit),
+        ];
         let (harness, backend) = if behind == BackendKind::Docker {
+            // With the default poll intervals: Docker has addresses for about thirty networks.
             (Harness::set(options, name, 3, &keys).await?, None)
         } else {
+            keys.extend([("conductor.look_min", "1s"), ("conductor.look_max", "3s")]);
             let script = Script {
                 fence: behind == BackendKind::Fence,
                 change: (Duration::from_millis(30), Duration::from_millis(80)),
@@ -142,7 +130,7 @@ impl CellRunner {
     /// Starts a lifecycle for a cell.
     pub(super) fn begin(&mut self, cell: usize, held: bool) -> LifecycleHandle {
         let name = format!("{}-{cell}-{}", self.name, self.rng.between(0, 1_000_000));
-        let context = LifecycleContext {
+        let lifecycle = Lifecycle {
             cell,
             name: name.clone(),
             model: self.model.clone(),
@@ -152,8 +140,8 @@ impl CellRunner {
             outcomes: self.outcomes.clone(),
             rng: self.rng.fork(&name),
         };
-        let (lifecycle, handle) = Lifecycle::new(context, held);
-        self.lifecycles.spawn(lifecycle.run());
+        let (task, handle) = lifecycle.start(held);
+        self.lifecycles.spawn(task);
         handle
     }
 
@@ -161,16 +149,6 @@ impl CellRunner {
         if let Some(Ok((cell, Some(bay)))) = self.lifecycles.join_next().await {
             self.bays.insert(bay, cell);
         }
-    }
-
-    /// Waits until a lifecycle reaches the wanted state. Returns `None` if it does not.
-    pub(super) async fn wait_for_state(
-        handle: &mut LifecycleHandle,
-        where_wanted: impl FnMut(&LifecycleState) -> bool,
-        limit: Duration,
-    ) -> Option<LifecycleState> {
-        let wait_for_state = timeout(limit, handle.progress.wait_for(where_wanted)).await.ok()?;
-        wait_for_state.ok().map(|progress| progress.clone())
     }
 
     /// Selects the members on which to arm a cell's point.
@@ -262,16 +240,6 @@ impl CellRunner {
     /// Waits for it.
     pub(super) async fn hit_within(&mut self, point: &str, limit: Duration) -> Option<String> {
         Wait::every_ms(25, limit).find(point, async || Ok(self.hit(point))).await.ok()
-    }
-
-    /// Waits for the point to be reached during a lifecycle or shortly after it.
-    pub(super) async fn hit_during(&mut self, point: &str, mut handle: LifecycleHandle, limit: Duration) -> Option<String> {
-        let over = async { while handle.progress.changed().await.is_ok() {} };
-        tokio::select! {
-            hit = self.hit_within(point, limit) => return hit,
-            () = over => {}
-        }
-        self.hit_within(point, Duration::from_millis(700)).await
     }
 
     /// Waits for the consequences of the fault, then restores the member.
