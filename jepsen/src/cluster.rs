@@ -30,11 +30,10 @@ pub use console::{Console, StatusText};
 use itertools::Itertools;
 use serde_json::Value;
 use testkit::{Cli, group::Token, member::Config};
-use tokio::{process::Command, time::timeout};
 
 use crate::{
-    Error, Wait,
-    process::run,
+    Error, Wait, files,
+    process::{output, run},
     rest::{
         Endpoint, Roster,
         admin::{self, Ownership, Status},
@@ -99,7 +98,8 @@ pub struct Member {
     /// The number the product knows it by; never used again.
     pub number: u64,
     directory: PathBuf,
-    certificate: Certificate,
+    /// The certificate that was issued for this member.
+    pub certificate: Certificate,
 }
 
 /// A way in for one new member.
@@ -406,9 +406,7 @@ impl Cluster {
         let mut command = self.console().cli(&member.endpoint.name).command(&["doctor", "--json"]);
         command.envs(self.variables()).envs(otherwise.iter().map(|(key, value)| (variable(key), *value)));
         // Doctor exits non-zero whenever it finds a problem.
-        let output = timeout(DOCTOR, Command::from(command).kill_on_drop(true).output()).await;
-        let output =
-            output.map_err(|_| Error::late("the output of jeroboam doctor", DOCTOR))?.map_err(Error::file("run", &self.settings.binary))?;
+        let output = output(command, DOCTOR).await.map_err(|_| Error::late("the output of jeroboam doctor", DOCTOR))?;
         serde_json::from_slice(&output.stdout).map_err(|error| Error::Program {
             program: "jeroboam doctor".to_owned(),
             reason: format!("{error}: {}", String::from_utf8_lossy(&output.stderr)),
@@ -457,10 +455,9 @@ impl Cluster {
     pub async fn replace_key(&mut self) -> Result<[String; 2], Error> {
         let next = self.settings.directory.join("next.key");
         self.cli().run(&["pki", "key", &text(&next)], COMMAND).await?;
-        let read = |path: &Path| fs::read_to_string(path).map_err(Error::file("read", path));
         let files: Vec<PathBuf> = self.members.iter().map(|one| one.tls_dir().join("secrets.key")).collect();
-        let new = read(&next)?;
-        let old = files.first().map_or_else(|| Ok(String::new()), |file| read(file))?;
+        let new = files::read(&next)?;
+        let old = files.first().map_or_else(|| Ok(String::new()), |file| files::read(file))?;
         let write = |keys: &str| files.iter().try_for_each(|file| fs::write(file, keys).map_err(Error::file("write", file)));
         write(&format!("{new}{old}"))?;
         self.with_keys(2).await?;
@@ -525,11 +522,6 @@ impl Cluster {
 }
 
 impl Member {
-    /// Returns the REST API's `host:port`.
-    pub fn address(&self) -> &str {
-        &self.address
-    }
-
     fn tls_dir(&self) -> PathBuf {
         self.tls.clone().unwrap_or_default()
     }

@@ -103,7 +103,7 @@ pub fn judge(events: &[Event], summary: &mut Summary) {
 fn covered(events: &[Event], done: &[chaos::Done], plan: Plan) -> Coverage {
     let operations = operation::pair(events);
     let judged = operations.iter().filter(|one| one.ended != u64::MAX).count() as u64;
-    let leaders = done.iter().filter(|one| one.stopped_leader()).count() as u64;
+    let leaders = done.iter().filter(|one| one.stopped_leader).count() as u64;
     let busy = done.iter().filter(|one| coverage::in_flight(&operations, one.at) > 0).count() as u64;
     let compacted = done.iter().filter(|one| one.compacted).count() as u64;
     let last = done.last().map_or(u64::MAX, |one| one.at);

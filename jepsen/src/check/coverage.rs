@@ -43,7 +43,7 @@ impl Coverage {
 
 /// Counts the operations in flight at a time. A fault that hits none tests nothing.
 pub fn in_flight(operations: &[Operation], time: u64) -> u64 {
-    operations.iter().filter(|one| one.in_flight(time)).count() as u64
+    operations.iter().filter(|one| (one.began..one.ended).contains(&time)).count() as u64
 }
 
 #[cfg(test)]

@@ -86,11 +86,6 @@ impl Operation {
         self.ended = event.time;
     }
 
-    /// Returns whether the operation was in flight at this time.
-    pub fn in_flight(&self, time: u64) -> bool {
-        self.began <= time && time < self.ended
-    }
-
     /// Returns the name in the request, if this is a create.
     pub fn created(&self) -> Option<&str> {
         if let (Verb::Create, Value::Text(name)) = (self.f, &self.input) { Some(name) } else { None }

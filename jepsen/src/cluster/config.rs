@@ -36,11 +36,6 @@ impl Member {
         Ok(())
     }
 
-    /// Returns the certificate that was issued for this member.
-    pub fn certificate(&self) -> Certificate {
-        self.certificate.clone()
-    }
-
     /// Overwrites the certificate and the key on this member's host.
     pub fn install_certificate(&self, certificate: &Certificate) -> Result<(), Error> {
         let mut files = CERTIFICATE_FILES.map(|file| self.tls_dir().join(file)).into_iter().zip(&certificate.0);

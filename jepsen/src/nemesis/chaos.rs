@@ -10,21 +10,12 @@ use crate::{Error, RandomSource, cluster::Cluster, history::Recorder};
 /// An injected fault, recorded for coverage.
 #[derive(Clone, Debug)]
 pub struct Done {
-    /// The fault.
-    pub fault: Fault,
-    /// The role it was aimed at.
-    pub target: Target,
+    /// Whether the leader's process was stopped.
+    pub stopped_leader: bool,
     /// The time on the history's clock.
     pub at: u64,
     /// Whether the others shortened their logs meanwhile.
     pub compacted: bool,
-}
-
-impl Done {
-    /// Whether the leader's process was stopped.
-    pub fn stopped_leader(&self) -> bool {
-        self.target == Target::Leader && !matches!(self.fault, Fault::Pause(_))
-    }
 }
 
 /// Draws a fault for a long run: mostly leader kills, sometimes a pause longer than the lease.
@@ -49,10 +40,10 @@ pub async fn until(
     lease: Duration,
     finished: impl Fn(u64) -> bool,
 ) -> Result<Vec<Done>, Error> {
-    let mut done = Vec::new();
+    let mut done: Vec<Done> = Vec::new();
     while !finished(done.len() as u64) {
         sleep(Duration::from_millis(rng.between(300, 2500))).await;
-        let stops = done.iter().filter(|one| Done::stopped_leader(one)).count();
+        let stops = done.iter().filter(|one| one.stopped_leader).count();
         let (fault, target) = if stops * 4 <= done.len() { (Fault::Kill, Target::Leader) } else { mixture(rng, lease) };
         let member = target.find(cluster, rng).await?;
         let rest = Duration::from_millis(rng.between(300, 2500));
@@ -61,7 +52,7 @@ pub async fn until(
         // Half of the members that were down come back to find their log purged, and need a snapshot.
         let compacted = !matches!(fault, Fault::Pause(_)) && rng.percent(50) && cluster.compact().await > 0;
         fault.heal(cluster, &member, recorder).await?;
-        done.push(Done { fault, target, at, compacted });
+        done.push(Done { stopped_leader: target == Target::Leader && !matches!(fault, Fault::Pause(_)), at, compacted });
     }
     Ok(done)
 }

@@ -5,6 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use clap::ValueEnum;
 use walkdir::WalkDir;
 
 use super::wal;
@@ -13,7 +14,7 @@ use crate::Error;
 const SECTOR: usize = 4096;
 
 /// The kinds of files in a data directory.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub enum FileKind {
     /// A file that no other kind describes, so that a new file of the product is damaged, too.
     Other,
@@ -44,23 +45,6 @@ pub enum FileKind {
 }
 
 impl FileKind {
-    /// All kinds.
-    pub const ALL: [Self; 13] = [
-        Self::Other,
-        Self::LogWal,
-        Self::LogTable,
-        Self::LogManifest,
-        Self::LogCurrent,
-        Self::StateTable,
-        Self::StateManifest,
-        Self::StateCurrent,
-        Self::DatabaseMetadata,
-        Self::Identity,
-        Self::StatePointer,
-        Self::SnapshotFile,
-        Self::SnapshotListing,
-    ];
-
     /// The kind of a path relative to the data directory; `None` for lock files and RocksDB's diagnostic output.
     fn of(path: &Path) -> Option<Self> {
         let (top, name) = (path.iter().next()?.to_str()?, path.file_name()?.to_str()?);
@@ -174,7 +158,7 @@ impl Damage {
 mod tests {
     use super::*;
 
-    /// One file of each kind, in the order of [`FileKind::ALL`].
+    /// One file of each kind, in the order of the variants.
     const LAYOUT: [&str; 13] = [
         "NEW_FILE",
         "log/000004.log",
@@ -203,7 +187,7 @@ mod tests {
 
     #[test]
     fn each_kind_damages_its_own_file_and_no_other() {
-        for (file, name) in FileKind::ALL.into_iter().zip(LAYOUT) {
+        for (&file, name) in FileKind::value_variants().iter().zip(LAYOUT) {
             let data = directory(&LAYOUT);
             Damage { file, method: Method::FlipBit, position: 83 }.apply(data.path()).unwrap().unwrap();
             let changed = LAYOUT.into_iter().filter(|name| fs::read(data.path().join(name)).unwrap() != [0xff; 2 * SECTOR]);

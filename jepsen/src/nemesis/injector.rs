@@ -197,7 +197,7 @@ impl Injector {
             cluster.set_bootstrap(victim)?;
         }
         let other = cluster.members().iter().rfind(|member| &*member.endpoint.name != victim);
-        let other = other.map(|other| (other.endpoint.name.clone(), other.certificate()));
+        let other = other.map(|other| (other.endpoint.name.clone(), other.certificate.clone()));
         let member = cluster.member(victim)?;
         let host = self.testbed.host_of(member)?;
         let was_running = member.program.is_running();
@@ -225,7 +225,7 @@ impl Injector {
                 let Some((owner, certificate)) = other else { return Ok(None) };
                 return member.install_certificate(&certificate).map(|()| Some(format!("has the certificate of {owner}")));
             }
-            FaultSpec::MemoryFlood(requests) => drop(self.floods.insert(id, Flood::start(member.address(), requests)?)),
+            FaultSpec::MemoryFlood(requests) => drop(self.floods.insert(id, Flood::start(&member.address, requests)?)),
             FaultSpec::Wipe | FaultSpec::StrayBootstrap => {
                 fs::remove_dir_all(&data).map_err(Error::file("remove", &data))?;
                 return Ok(Some("data directory removed".to_owned()));
@@ -279,7 +279,7 @@ impl Injector {
             FaultSpec::ClockJump(_) => (ShimField::ClockOffset, ShimField::ShiftedClockReads, "clock reads"),
             FaultSpec::FullDisk { .. } => return host.release_disk(id).map(|()| None),
             FaultSpec::Pause => return member.program.resume_if_running().map(|()| None),
-            FaultSpec::WrongCertificate => return member.install_certificate(&member.certificate()).map(|()| None),
+            FaultSpec::WrongCertificate => return member.install_certificate(&member.certificate).map(|()| None),
             _ => return member.program.start().map(|()| None),
         };
         host.shim.set(setting, 0)?;

@@ -41,9 +41,9 @@ impl Maintenance {
 
     pub(super) fn generate(kind: FaultKind, rng: &mut RandomSource) -> Self {
         match kind {
-            FaultKind::SkewedJoin => Self::SkewedJoin(one_of(SKEWS, rng)),
+            FaultKind::SkewedJoin => Self::SkewedJoin(one_of(&SKEWS, rng)),
             FaultKind::UsedToken => Self::UsedToken,
-            _ => Self::MembershipChange(one_of([Change::Promote, Change::Demote, Change::Replace], rng)),
+            _ => Self::MembershipChange(one_of(&[Change::Promote, Change::Demote, Change::Replace], rng)),
         }
     }
 
@@ -96,16 +96,16 @@ impl Disaster {
     pub(super) fn generate(kind: FaultKind, members: usize, rng: &mut RandomSource) -> Self {
         if kind == FaultKind::Restore {
             // A restore refuses a clock that is behind the backup's time.
-            let first = one_of([0, 7200, TWO_DAYS], rng);
-            return Self::Restore(std::iter::once(first).chain((1..members).map(|_| one_of(SKEWS, rng))).collect());
+            let first = one_of(&[0, 7200, TWO_DAYS], rng);
+            return Self::Restore(std::iter::once(first).chain((1..members).map(|_| one_of(&SKEWS, rng))).collect());
         }
         let position = usize::try_from(rng.between(0, 1 << 31)).unwrap_or(0);
         let truncate = FaultSpec::Damage(Damage { file: FileKind::LogWal, method: Method::Truncate, position });
         let choices = [FaultSpec::Revert, FaultSpec::Revert, FaultSpec::Rollback, truncate, FaultSpec::Wipe];
         // One cause, such as a storage outage, often hits all victims in the same way.
-        let common = Some(one_of(choices, rng)).filter(|_| rng.percent(60));
-        let faults = (0..=members / 2).map(|_| common.unwrap_or_else(|| one_of(choices, rng))).collect();
-        let survivors = one_of([Survivors::Reachable, Survivors::CutOff, Survivors::Lagging], rng);
+        let common = Some(one_of(&choices, rng)).filter(|_| rng.percent(60));
+        let faults = (0..=members / 2).map(|_| common.unwrap_or_else(|| one_of(&choices, rng))).collect();
+        let survivors = one_of(&[Survivors::Reachable, Survivors::CutOff, Survivors::Lagging], rng);
         Self::MajorityLoss(MajorityLoss { faults, survivors, hits_leader: rng.percent(70) })
     }
 

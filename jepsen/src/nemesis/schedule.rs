@@ -6,6 +6,8 @@
 
 use std::time::Duration;
 
+use clap::ValueEnum;
+
 use super::{
     damage::{Damage, FileKind, Method},
     procedure::{Disaster, Maintenance},
@@ -199,12 +201,12 @@ fn parameters(kind: FaultKind, rng: &mut RandomSource) -> Option<FaultSpec> {
         FaultKind::OneWay => FaultSpec::OneWay { inbound: rng.percent(50) },
         FaultKind::Bridge => FaultSpec::Bridge,
         FaultKind::Flapping => FaultSpec::Flapping(Duration::from_millis(rng.between(150, 600))),
-        FaultKind::Loss => FaultSpec::Loss(one_of([10, 20, 30, 50], rng)),
-        FaultKind::Delay => FaultSpec::Delay(Duration::from_millis(one_of([10, 40, 100, 250], rng))),
-        FaultKind::SlowDisk => FaultSpec::SlowDisk(Duration::from_millis(one_of([20, 80, 200, 500], rng))),
+        FaultKind::Loss => FaultSpec::Loss(one_of(&[10, 20, 30, 50], rng)),
+        FaultKind::Delay => FaultSpec::Delay(Duration::from_millis(one_of(&[10, 40, 100, 250], rng))),
+        FaultKind::SlowDisk => FaultSpec::SlowDisk(Duration::from_millis(one_of(&[20, 80, 200, 500], rng))),
         FaultKind::HungDisk => FaultSpec::HungDisk,
         FaultKind::FullDisk => FaultSpec::FullDisk { leave: 0 },
-        FaultKind::ClockJump => FaultSpec::ClockJump(one_of([-86_400, -3600, -10, 10, 3600, 86_400], rng)),
+        FaultKind::ClockJump => FaultSpec::ClockJump(one_of(&[-86_400, -3600, -10, 10, 3600, 86_400], rng)),
         FaultKind::Kill => FaultSpec::Kill,
         FaultKind::Pause => FaultSpec::Pause,
         FaultKind::Damage => FaultSpec::Damage(damage(rng)),
@@ -222,24 +224,22 @@ fn parameters(kind: FaultKind, rng: &mut RandomSource) -> Option<FaultSpec> {
 
 fn damage(rng: &mut RandomSource) -> Damage {
     // The write-ahead log holds the newest acknowledged writes and the vote, so it gets a larger share.
-    let file = if rng.percent(20) { FileKind::LogWal } else { one_of(FileKind::ALL, rng) };
+    let file = if rng.percent(20) { FileKind::LogWal } else { one_of(FileKind::value_variants(), rng) };
     let method = if file == FileKind::LogWal && rng.percent(30) {
         Method::RecordLength
     } else {
-        one_of([Method::FlipBit, Method::FlipBit, Method::ZeroSector, Method::Truncate, Method::Delete], rng)
+        one_of(&[Method::FlipBit, Method::FlipBit, Method::ZeroSector, Method::Truncate, Method::Delete], rng)
     };
     Damage { file, method, position: usize::try_from(rng.between(0, 1 << 31)).unwrap_or(0) }
 }
 
-pub(super) fn one_of<T: Copy, const N: usize>(choices: [T; N], rng: &mut RandomSource) -> T {
-    rng.pick(&choices).copied().unwrap_or(choices[0])
+pub(super) fn one_of<T: Copy>(choices: &[T], rng: &mut RandomSource) -> T {
+    rng.pick(choices).copied().unwrap_or(choices[0])
 }
 
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
-
-    use clap::ValueEnum;
 
     use super::*;
 
@@ -308,7 +308,7 @@ mod tests {
         kinds.extend(specs.iter().map(|spec| spec.kind()));
         let files: BTreeSet<_> =
             specs.iter().filter_map(|spec| if let FaultSpec::Damage(one) = spec { Some(one.file) } else { None }).collect();
-        assert_eq!((kinds.len(), files.len()), (FaultKind::value_variants().len(), FileKind::ALL.len()));
+        assert_eq!((kinds.len(), files.len()), (FaultKind::value_variants().len(), FileKind::value_variants().len()));
     }
 
     #[test]

@@ -29,26 +29,14 @@ impl Target {
     /// Returns the name of a member that currently has this role.
     pub async fn find(self, cluster: &Cluster, rng: &mut RandomSource) -> Result<String, Error> {
         let leader = cluster.leader(Duration::from_secs(20)).await?;
-        match self {
-            Self::Leader => Ok(leader),
-            Self::Follower => {
-                let others: Vec<_> = cluster.names().into_iter().filter(|one| *one != leader).collect();
-                rng.pick(&others).cloned().ok_or_else(|| none("follower"))
+        let found = match self {
+            Self::Leader => Some(leader),
+            Self::Follower => rng.pick(&cluster.names().into_iter().filter(|one| *one != leader).collect::<Vec<_>>()).cloned(),
+            Self::Owner => {
+                let owners: Vec<_> = cluster.ownership().await.iter().filter_map(|owned| cluster.name_of(owned.member)).collect();
+                owners.iter().find(|one| **one != leader).or(owners.first()).cloned()
             }
-            Self::Owner => owner(cluster, &leader).await,
-        }
+        };
+        found.ok_or_else(|| Error::Setup(format!("no {self} to inject the fault into")))
     }
-}
-
-async fn owner(cluster: &Cluster, leader: &str) -> Result<String, Error> {
-    let mut names = Vec::new();
-    for owned in cluster.ownership().await {
-        names.extend(cluster.name_of(owned.member));
-    }
-    let other = names.iter().find(|one| *one != leader);
-    other.or(names.first()).cloned().ok_or_else(|| none("owner"))
-}
-
-fn none(role: &str) -> Error {
-    Error::Setup(format!("no {role} to inject the fault into"))
 }

@@ -49,13 +49,8 @@ impl Testbed {
         Ok(Self { network, directory: directory.to_owned(), storage, memory_cap, shim, hosts: Vec::new() })
     }
 
-    /// Adds a host, and returns how to run a member on it.
-    pub async fn add_host(&mut self) -> Result<Placement, Error> {
-        self.add_skewed_host(0).await
-    }
-
-    /// Adds a host whose wall clock is `seconds` ahead.
-    pub async fn add_skewed_host(&mut self, seconds: i64) -> Result<Placement, Error> {
+    /// Adds a host whose wall clock is `seconds` ahead, and returns how to run a member on it.
+    pub async fn add_host(&mut self, seconds: i64) -> Result<Placement, Error> {
         let number = self.hosts.len() + 1;
         let host = Host::create(&self.directory.join(format!("host{number}")), &mut self.network, self.storage).await?;
         host.shim.set(ShimField::ClockOffset, seconds)?;

@@ -325,7 +325,7 @@ async fn have_keypair(session: &Session) -> Result<(), Error> {
 fn client(harness: &mut Harness, session: &Session) -> Result<ApiClient, Error> {
     let mut members = Vec::new();
     for member in harness.cluster.members() {
-        members.push(Endpoint::new(&member.endpoint.name, &format!("http://{}", member.address()), &session.token)?);
+        members.push(Endpoint::new(&member.endpoint.name, &format!("http://{}", member.address), &session.token)?);
     }
     Ok(ApiClient::new(Roster::of(members), ATTEMPT, RETRY_LIMIT))
 }

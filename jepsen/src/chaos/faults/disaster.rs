@@ -125,7 +125,7 @@ pub(super) async fn restore(run: &mut FaultRun, skews: &[i64]) -> Result<String,
     let stopped = run.now();
     run.permitted_losses.push(PermittedLoss { reason: Reason::Accepted, acknowledged: saved..stopped, kept_index: 0, from: stopped });
 
-    let host = run.injector.testbed.add_skewed_host(*first).await?;
+    let host = run.injector.testbed.add_host(*first).await?;
     let mut last = run.harness.cluster.restore(&file, host).await?;
     run.record_skew(&last, *first).await?;
     for skew in joiners {

@@ -107,7 +107,7 @@ async fn join_with_skew(run: &mut FaultRun, seconds: i64, replaced: &str) -> Res
 }
 
 async fn reuse_token(run: &mut FaultRun, follower: &str) -> Result<String, Error> {
-    let host = run.injector.testbed.add_host().await?;
+    let host = run.injector.testbed.add_host(0).await?;
     let mut clone = run.harness.cluster.duplicate(follower, host)?;
     clone.spawn(&[])?;
     Wait::every_ms(50, REFUSED_WITHIN).holds(async || Ok(!clone.program.is_running() || admin::is_ready(&clone.endpoint).await)).await?;

@@ -75,7 +75,7 @@ impl FaultRun {
         let mut testbed = Testbed::create(&options.directory.join(name), settings.storage, settings.memory_cap).await?;
         let mut hosts = Vec::new();
         for _ in 0..settings.members {
-            hosts.push(testbed.add_host().await?);
+            hosts.push(testbed.add_host(0).await?);
         }
         // Every run has the scripted backend: by default a member would use the Docker Engine of the real host.
         let rng = RandomSource::seeded(options.seed).fork("backend");
@@ -141,7 +141,7 @@ impl FaultRun {
 
     /// Joins a member on a new host whose clock is `skew` seconds ahead. Returns its name.
     pub(super) async fn add_member(&mut self, joins: Joins, skew: i64) -> Result<String, Error> {
-        self.harness.cluster.place_next(self.injector.testbed.add_skewed_host(skew).await?);
+        self.harness.cluster.place_next(self.injector.testbed.add_host(skew).await?);
         let name = self.harness.cluster.add(joins).await?;
         self.record_skew(&name, skew).await?;
         Ok(name)

@@ -93,7 +93,7 @@ pub async fn run(options: &Options, plan: &Plan) -> Result<Summary, Error> {
         ("api.default_quota", "200"),
     ];
     let (mut harness, _backend) = Harness::with_backend(options, "fuzz", 3, &tuning, (Script::default(), Journal::of_changes())).await?;
-    let bases: Vec<String> = harness.cluster.members().iter().map(|member| format!("http://{}", member.address())).collect();
+    let bases: Vec<String> = harness.cluster.members().iter().map(|member| format!("http://{}", member.address)).collect();
     let victim = Endpoint::new("victim", bases.first().map_or("", String::as_str), VICTIM)?;
     let canary = format!("canary{}", harness.rng.key().replace(|char: char| !char.is_ascii_alphanumeric(), ""));
     let planted = plant(&victim, &canary, &mut harness).await?;
@@ -107,7 +107,7 @@ pub async fn run(options: &Options, plan: &Plan) -> Result<Summary, Error> {
         let fuzz = Fuzz { options, plan, directory: &directory, hooks: &hooks, bases: &bases, canary: &canary };
         let report = fuzz.role(role, wanted, |so_far| progress.at(done + so_far, role.name)).await?;
         done += report.calls();
-        for wrong in report.wrong() {
+        for wrong in &report.wrong {
             summary.finding(format!("{}: {wrong}", role.name));
         }
         table.row(&row(role, &report));
@@ -134,7 +134,7 @@ fn tokens_of_all() -> String {
 
 fn row(role: Role, report: &Report) -> [String; 7] {
     let of = |status: &str| report.of(status).to_string();
-    [role.name.to_owned(), report.calls().to_string(), of("2"), of("4"), of("429"), of("503"), report.wrong().len().to_string()]
+    [role.name.to_owned(), report.calls().to_string(), of("2"), of("4"), of("429"), of("503"), report.wrong.len().to_string()]
 }
 
 /// The state that all rounds share.

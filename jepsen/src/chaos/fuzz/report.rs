@@ -10,7 +10,7 @@ use crate::Error;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Report {
     statuses: BTreeMap<String, u64>,
-    wrong: Vec<String>,
+    pub(super) wrong: Vec<String>,
 }
 
 impl Report {
@@ -47,11 +47,6 @@ impl Report {
     pub(super) fn of(&self, beginning: &str) -> u64 {
         self.statuses.iter().filter(|(status, _)| status.starts_with(beginning)).map(|(_, count)| count).sum()
     }
-
-    /// Returns the violations.
-    pub(super) fn wrong(&self) -> &[String] {
-        &self.wrong
-    }
 }
 
 #[cfg(test)]
@@ -66,8 +61,8 @@ mod tests {
             "{\"calls\": 2, \"statuses\": {\"200\": 1, \"none\": 1}}\n",
         );
         let report = Report::parse(text).unwrap();
-        assert_eq!((report.calls(), report.of("2"), report.of("404"), report.wrong().len()), (5, 3, 1, 1));
-        assert!(report.wrong()[0].contains("no answer"));
+        assert_eq!((report.calls(), report.of("2"), report.of("404"), report.wrong.len()), (5, 3, 1, 1));
+        assert!(report.wrong[0].contains("no answer"));
         assert!(Report::parse("half a li").is_err());
     }
 }

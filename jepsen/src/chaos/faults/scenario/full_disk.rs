@@ -44,17 +44,16 @@ pub(super) async fn fill_and_release(run: &mut FaultRun) -> Result<(), Error> {
         templates.push(baymodel::uuid(&reply).unwrap_or_default().to_owned());
     }
 
-    if fill_until_refused(run, &members).await? {
-        // A snapshot makes each member write, as its own timers would sooner or later.
-        run.harness.cluster.compact().await;
-        sleep(STEP).await;
+    let refused = fill_until_refused(run, &members).await?;
+    // A snapshot makes each member write, as its own timers would sooner or later.
+    run.harness.cluster.compact().await;
+    sleep(STEP).await;
+    if refused {
         for (member, template) in members.iter().zip(&templates) {
             check_alarmed_member(run, member, template).await;
         }
     } else {
         run.summary.finding("creates were not refused for lack of space before the disks were full");
-        run.harness.cluster.compact().await;
-        sleep(STEP).await;
     }
     run.injector.end_all(&mut run.harness.cluster).await?;
     if let Some(exit) = run.injector.exits().first() {

@@ -27,7 +27,7 @@ const P99_TARGET_MS: f64 = 100.0;
 pub(super) async fn flood(run: &mut FaultRun) -> Result<(), Error> {
     let victim = run.leader().await?;
     run.create_through(&[&victim], "before", 10).await?;
-    let tenant = Endpoint::new(&victim, &format!("http://{}", run.harness.cluster.member(&victim)?.address()), TENANT_TOKENS[1])?;
+    let tenant = Endpoint::new(&victim, &format!("http://{}", run.harness.cluster.member(&victim)?.address), TENANT_TOKENS[1])?;
     let create = |number: u32| baymodel::create(&format!("{UNRECORDED}{number}"), 0, format!("tenant-{number}"));
     let template = tenant.ask(&create(SAMPLES), REQUEST).await?;
     let read = baymodel::read(baymodel::uuid(&template).unwrap_or_default());
