@@ -4,7 +4,6 @@
 //! machine cannot run the testbed.
 
 use std::{
-    collections::BTreeMap,
     path::{Path, PathBuf},
     process::ExitCode,
 };
@@ -19,9 +18,8 @@ use jepsen::{
     },
     history,
     report::Summary,
-    testbed::sandbox,
+    testbed::{free_bytes, sandbox},
 };
-use nix::sys::statvfs::statvfs;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Free disk space that a campaign requires, in bytes. A full campaign writes up to half of it as logs, data and histories.
@@ -121,14 +119,7 @@ enum Campaign {
         machines: String,
     },
     /// Test on a real OpenStack: doctor, project isolation, failing creates, and lifecycles under kills; needs cargo xtask openstack up
-    Cloud {
-        /// Only this part; may be repeated
-        #[arg(long, value_parser = cloud::names())]
-        only: Vec<String>,
-        /// Bay lifecycles; up to twice as many run, until there were four mid-operation kills per requested lifecycle
-        #[arg(long, default_value_t = 5)]
-        lives: u64,
-    },
+    Cloud(cloud::Plan),
     /// Seeded, overlapping network, disk, clock and process faults, with each member in its own network namespace; needs root
     Faults(faults::SeededPlan),
     /// Scripted scenarios of data loss, full disks, false health and slow failover, on the same testbed; needs root
@@ -155,22 +146,15 @@ enum Campaign {
     },
 }
 
-impl Campaign {
-    fn uses_testbed(&self) -> bool {
-        matches!(self, Self::Faults(_) | Self::Scenarios(_))
-    }
-}
-
 #[tokio::main]
 async fn main() -> ExitCode {
     let cli = Cli::parse();
-    if cli.campaign.uses_testbed()
-        && let Some(reason) = sandbox::missing_prerequisite().await
-    {
+    let uses_testbed = matches!(cli.campaign, Campaign::Faults(_) | Campaign::Scenarios(_));
+    if uses_testbed && let Some(reason) = sandbox::missing_prerequisite().await {
         println!("SKIPPED: the fault testbed cannot run here: {reason}");
         return SKIPPED.into();
     }
-    match run(cli).await {
+    match run(cli, uses_testbed).await {
         Ok(verdict) => verdict.into(),
         Err(error) => {
             eprintln!("chaos: {error}\nverdict: unknown");
@@ -179,7 +163,7 @@ async fn main() -> ExitCode {
     }
 }
 
-async fn run(cli: Cli) -> Result<Verdict, Error> {
+async fn run(cli: Cli, uses_testbed: bool) -> Result<Verdict, Error> {
     if let Campaign::Judge { file } = &cli.campaign {
         let mut summary = Summary::default();
         linearizable::judge(&history::load(file)?, &mut summary);
@@ -195,7 +179,8 @@ async fn run(cli: Cli) -> Result<Verdict, Error> {
     let directory = directory(&cli)?;
     room(&directory)?;
     eprintln!("chaos: seed {seed}, directory {}", directory.display());
-    let options = options(&cli, binary, seed, &directory);
+    let (tuning, targets) = (cli.set.into_iter().collect(), !cli.no_targets);
+    let options = Options { binary, seed, directory: directory.clone(), tuning, targets, keep: cli.keep, image: cli.image, token: None };
     let mut summary = Summary::default();
     let result = tokio::select! {
         result = campaign(&cli.campaign, &options) => result,
@@ -204,7 +189,7 @@ async fn run(cli: Cli) -> Result<Verdict, Error> {
     summary.add("chaos", result);
     println!("{summary}");
     let verdict = summary.verdict();
-    if cli.campaign.uses_testbed() {
+    if uses_testbed {
         // The reports stay. The directories of the runs that passed are removed already.
         return Ok(verdict);
     }
@@ -252,10 +237,7 @@ async fn campaign(campaign: &Campaign, options: &Options) -> Result<Summary, Err
         Campaign::Upgrade { previous } => upgrade::run(options, previous).await,
         Campaign::Clients(plan) => clients::run(options, &clients::Prerequisites::find().map_err(Error::Setup)?, plan).await,
         Campaign::Local { machines } => local::run(options, machines).await,
-        Campaign::Cloud { only, lives } => {
-            cloud::run(options, &cloud::Prerequisites::find().map_err(Error::Setup)?, &cloud::Plan { only: only.clone(), lives: *lives })
-                .await
-        }
+        Campaign::Cloud(plan) => cloud::run(options, &cloud::Prerequisites::find().map_err(Error::Setup)?, plan).await,
         Campaign::Faults(plan) => faults::run_seeds(options, plan).await,
         Campaign::Scenarios(plan) => faults::run_scenarios(options, plan).await,
         Campaign::SandboxedRun { .. } => Err(Error::Setup("a sandboxed run is not a campaign".to_owned())),
@@ -264,16 +246,9 @@ async fn campaign(campaign: &Campaign, options: &Options) -> Result<Summary, Err
     }
 }
 
-fn options(cli: &Cli, binary: PathBuf, seed: u64, directory: &Path) -> Options {
-    let tuning: BTreeMap<String, String> = cli.set.iter().cloned().collect();
-    let (targets, image) = (!cli.no_targets, cli.image.clone());
-    Options { binary, seed, directory: directory.to_owned(), tuning, targets, keep: cli.keep, image, token: None }
-}
-
 /// A full disk in the middle of a campaign would read like a fault of the members.
 fn room(directory: &Path) -> Result<(), Error> {
-    let disk = statvfs(directory).map_err(|errno| Error::file("get the free space of", directory)(errno.into()))?;
-    let free = disk.blocks_available().saturating_mul(disk.fragment_size());
+    let free = free_bytes(directory)?;
     if free < ROOM {
         let (directory, free, wanted) = (directory.display(), free >> 20, ROOM >> 20);
         return Err(Error::Setup(format!(

@@ -114,7 +114,8 @@ impl Host {
     }
 }
 
-fn free_bytes(path: &Path) -> Result<u64, Error> {
+/// Returns the free space of a path's filesystem.
+pub fn free_bytes(path: &Path) -> Result<u64, Error> {
     let disk = statvfs(path).map_err(|errno| Error::file("get the free space of", path)(errno.into()))?;
     Ok(disk.blocks_available().saturating_mul(disk.fragment_size()))
 }

@@ -17,7 +17,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-pub use host::{Host, Storage};
+pub use host::{Host, Storage, free_bytes};
 pub use network::{GATEWAY, Impairment, Link, Network};
 pub use shim::{ShimControl, ShimField};
 

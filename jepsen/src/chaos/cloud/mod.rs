@@ -38,11 +38,13 @@ use crate::{
 };
 
 /// The size of the campaign.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, clap::Args)]
 pub struct Plan {
-    /// Only these parts; empty: all.
+    /// Only this part; may be repeated
+    #[arg(long, value_parser = PARTS)]
     pub only: Vec<String>,
-    /// The minimum number of bay lifecycles.
+    /// Bay lifecycles; up to twice as many run, until there were four mid-operation kills per requested lifecycle
+    #[arg(long, default_value_t = 5)]
     pub lives: u64,
 }
 
@@ -95,11 +97,6 @@ impl Prerequisites {
         let keystone = told("JEROBOAM_TEST_OPENSTACK")?.trim_end_matches('/').to_owned();
         Ok(Self { keystone, password: told("JEROBOAM_TEST_OPENSTACK_PASSWORD")? })
     }
-}
-
-/// Names of all parts.
-pub fn names() -> Vec<&'static str> {
-    PARTS.to_vec()
 }
 
 /// Runs the campaign.
