@@ -11,12 +11,6 @@ use crate::{
     workload::{Load, creates::Creates},
 };
 
-/// The recorded creates, and their comparison with the members' lists.
-pub(super) struct Checked {
-    pub(super) operations: Vec<Operation>,
-    pub(super) report: sets::Report,
-}
-
 impl Harness {
     /// Starts `rate` creates per second.
     pub(super) fn start_creates(&self, client: &ApiClient, prefix: &str, rate: u64) -> (Creates, Load) {
@@ -37,7 +31,7 @@ impl Harness {
     }
 
     /// Checks that every create was acknowledged and exists exactly once.
-    pub(super) async fn check_creates(&self, summary: &mut Summary) -> Result<Checked, Error> {
+    pub(super) async fn check_creates(&self, summary: &mut Summary) -> Result<(Vec<Operation>, sets::Report), Error> {
         let events = self.recorder.finish()?;
         let operations = operation::pair(&events);
         let report = sets::check(&operations, &self.lists().await?);
@@ -46,6 +40,6 @@ impl Harness {
             let first = events.iter().find_map(|event| Some(format!("line {}: {}", event.index, event.line.error.as_ref()?)));
             summary.finding(format!("{} requests failed in {}: {}", report.failed(), self.directory.display(), first.unwrap_or_default()));
         }
-        Ok(Checked { operations, report })
+        Ok((operations, report))
     }
 }

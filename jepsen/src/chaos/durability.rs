@@ -126,7 +126,7 @@ async fn marks(harness: &Harness) -> (u64, u64) {
 async fn judge(harness: &mut Harness, rounds: &[Round], plan: Plan) -> Result<Summary, Error> {
     let mut summary = Summary::default();
     harness.final_checks(&mut summary).await?;
-    let report = harness.check_creates(&mut summary).await?.report;
+    let (_, report) = harness.check_creates(&mut summary).await?;
     let purges = rounds.iter().filter(|one| one.purged > 0).count() as u64;
     let coverage = Coverage::default().with("full outages right after a purge", purges, plan.rounds);
     summary.coverage("durability", coverage.with("writes acknowledged", report.acknowledged as u64, 100 * plan.rounds));

@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use tokio::time::{Instant, sleep};
 
-use super::{Harness, Options, creates::Checked, outage};
+use super::{Harness, Options, outage};
 use crate::{
     Error, Wait,
     check::{
@@ -184,7 +184,7 @@ impl Campaign<'_> {
     async fn judge(&mut self, trials: &[Trial], table: &mut Table) -> Result<Summary, Error> {
         let mut summary = Summary::default();
         self.harness.final_checks(&mut summary).await?;
-        let Checked { operations, report } = self.harness.check_creates(&mut summary).await?;
+        let (operations, report) = self.harness.check_creates(&mut summary).await?;
         let moments = outage::acknowledged(&operations);
         let gaps: Vec<u64> = trials.iter().map(|one| outage::longest(&moments, one.at, one.healing)).collect();
         let at_restart = trials.iter().map(|one| outage::longest(&moments, one.healing, one.healed)).max().unwrap_or(0);

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::{Harness, Options, creates::Checked, durability::SHORT_LOG, outage};
+use super::{Harness, Options, durability::SHORT_LOG, outage};
 use crate::{
     Error, Wait,
     check::{coverage::Coverage, sets},
@@ -186,7 +186,7 @@ fn installs(harness: &mut Harness, name: &str) -> Result<usize, Error> {
 async fn judge(harness: &mut Harness, done: &[StepResult], steps: usize) -> Result<Summary, Error> {
     let mut summary = Summary::default();
     harness.final_checks(&mut summary).await?;
-    let Checked { operations, report } = harness.check_creates(&mut summary).await?;
+    let (operations, report) = harness.check_creates(&mut summary).await?;
     let moments = outage::acknowledged(&operations);
     let mut table = Table::new("membership under load", &["step", "result", "took ms", "longest gap ms"]);
     for one in done {

@@ -101,7 +101,7 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     backend.play(Script::default());
     let mut summary = Summary::default();
     harness.final_checks(&mut summary).await?;
-    let operations = harness.check_creates(&mut summary).await?.operations;
+    let (operations, _) = harness.check_creates(&mut summary).await?;
     periods.iter_mut().for_each(|period| period.took = took(&operations, period.from.at, period.to.at));
     judge(&periods, options.targets, &mut summary);
     let on_time = u64::from(well && creates.skipped() == 0);

@@ -148,7 +148,7 @@ impl Run {
         let wrong = Wait::every_ms(1000, LIMIT).last(compare, Vec::is_empty).await?;
         summary.findings(&[wrong, bays.refusals()].concat(), &[]);
 
-        let report = harness.check_creates(&mut summary).await?.report;
+        let (_, report) = harness.check_creates(&mut summary).await?;
         if bays.unknown() > 0 {
             summary.finding(format!("{} requests for bays had no outcome", bays.unknown()));
         }

@@ -48,17 +48,13 @@ pub(super) enum Task {
 /// One run on a testbed.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Job {
-    options: Options,
-    task: Task,
+    pub(super) options: Options,
+    pub(super) task: Task,
 }
 
 impl Job {
     /// The hidden subcommand of `chaos` that calls [`Job::execute`].
     pub const SUBCOMMAND: &str = "sandboxed-run";
-
-    pub(super) fn new(options: Options, task: Task) -> Self {
-        Self { options, task }
-    }
 
     fn name(&self) -> String {
         match &self.task {

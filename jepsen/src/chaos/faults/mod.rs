@@ -95,7 +95,7 @@ pub async fn run_seeds(options: &Options, plan: &SeededPlan) -> Result<Summary, 
     let permitted = |kind: &FaultKind| plan.faults.is_empty() || plan.faults.contains(kind);
     let kinds: Vec<FaultKind> = FaultKind::value_variants().iter().copied().filter(permitted).collect();
     let task = Task::Seeded(seeded::Setup { members: plan.members, workload: plan.workload, kinds: kinds.clone() });
-    let jobs = seeds.map(|seed| Job::new(Options { seed, ..options.clone() }, task.clone())).collect();
+    let jobs = seeds.map(|seed| Job { options: Options { seed, ..options.clone() }, task: task.clone() }).collect();
     let (results, mut summary) = supervise("faults", options, jobs, plan.parallel).await?;
 
     let runs = results.len() as u64;
@@ -123,7 +123,7 @@ pub async fn run_seeds(options: &Options, plan: &SeededPlan) -> Result<Summary, 
 pub async fn run_scenarios(options: &Options, plan: &ScenarioPlan) -> Result<Summary, Error> {
     let wanted = |scenario: &&Scenario| plan.only.is_empty() || plan.only.contains(scenario);
     let scenarios = Scenario::value_variants().iter().filter(wanted);
-    let jobs = scenarios.map(|scenario| Job::new(options.clone(), Task::Scenario(*scenario))).collect();
+    let jobs = scenarios.map(|scenario| Job { options: options.clone(), task: Task::Scenario(*scenario) }).collect();
     let (results, mut summary) = supervise("scenarios", options, jobs, plan.parallel).await?;
     let mut table = Table::new("scenarios", &["scenario", "verdict", "seconds"]);
     for result in &results {

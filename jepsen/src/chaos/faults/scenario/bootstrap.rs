@@ -4,32 +4,21 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::requests::watch;
+use super::{Scenario, requests::watch};
 use crate::{Error, chaos::faults::run::FaultRun, nemesis::spec::FaultSpec};
 
 /// Enough for the other members to elect a leader.
 const ELECTION: Duration = Duration::from_millis(1500);
 
-/// The situation in which the member starts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Case {
-    PeersUp,
-    PeersCutOff,
-    PeersDown,
-    /// Member 1 was removed, so no peer calls it.
-    Removed,
-    /// The flag is on the host of member 2.
-    SecondHost,
-}
-
-pub(super) async fn after_wipe(run: &mut FaultRun, case: Case) -> Result<(), Error> {
-    let victim = if case == Case::SecondHost { "n2" } else { "n1" };
+pub(super) async fn after_wipe(run: &mut FaultRun, scenario: Scenario) -> Result<(), Error> {
+    let victim = if scenario == Scenario::SecondHostBootstrap { "n2" } else { "n1" };
     run.create_through(&[victim], "before", 30).await?;
-    match case {
-        Case::PeersUp | Case::SecondHost => {}
-        Case::PeersCutOff => drop(run.begin_on(FaultSpec::Partition, victim).await?),
-        Case::PeersDown => drop(run.begin(FaultSpec::Kill, &["n2", "n3"].map(str::to_owned)).await?),
-        Case::Removed => drop(run.harness.cluster.tell("n2", &["member", "remove", "1"]).await?),
+    match scenario {
+        Scenario::WipedBootstrapIsolated => drop(run.begin_on(FaultSpec::Partition, victim).await?),
+        Scenario::WipedBootstrapAlone => drop(run.begin(FaultSpec::Kill, &["n2", "n3"].map(str::to_owned)).await?),
+        // No peer calls a removed member.
+        Scenario::RemovedBootstrap => drop(run.harness.cluster.tell("n2", &["member", "remove", "1"]).await?),
+        _ => {}
     }
     let wipe = run.begin_on(FaultSpec::StrayBootstrap, victim).await?;
     sleep(ELECTION).await;
@@ -40,7 +29,7 @@ pub(super) async fn after_wipe(run: &mut FaultRun, case: Case) -> Result<(), Err
         return Ok(());
     }
     // 3 for the record of an earlier group, 4 for a certificate that may not bootstrap.
-    let allowed = if case == Case::SecondHost { 3..=4 } else { 3..=3 };
+    let allowed = if scenario == Scenario::SecondHostBootstrap { 3..=4 } else { 3..=3 };
     let exit = run.harness.cluster.member(victim)?.program.unexpected_exit();
     if !exit.and_then(|status| status.code()).is_some_and(|code| allowed.contains(&code)) {
         let outcome = exit.map_or_else(|| "it still runs".to_owned(), |status| status.to_string());

@@ -8,7 +8,10 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use super::requests::{create_once, describe, status, succeeded};
+use super::{
+    Scenario,
+    requests::{create_once, describe, status, succeeded},
+};
 use crate::{
     Error,
     chaos::faults::run::FaultRun,
@@ -37,24 +40,17 @@ const BURST: usize = 9;
 const BURSTS: usize = 12;
 const BURST_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The reason why a member has no quorum.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Cause {
-    Partition,
-    OthersKilled,
-}
-
-/// A follower, then the leader, loses contact with both other members.
-pub(super) async fn minority(run: &mut FaultRun, cause: Cause) -> Result<(), Error> {
+/// A follower, then the leader, loses contact with both other members: they are killed, or it is cut off.
+pub(super) async fn minority(run: &mut FaultRun, scenario: Scenario) -> Result<(), Error> {
     let mut table = Table::new("a member without a quorum, in ms", &["role", "last ready after", "write refused in", "read refused in"]);
     for role in ["follower", "leader"] {
         let load = run.start_creates(role, 20);
         sleep(Duration::from_secs(1)).await;
         let [leader, follower, third] = run.roles().await?;
         let (member, others) = if role == "leader" { (leader, [follower, third]) } else { (follower, [leader, third]) };
-        match cause {
-            Cause::Partition => run.begin_on(FaultSpec::Partition, &member).await?,
-            Cause::OthersKilled => run.begin(FaultSpec::Kill, &others).await?,
+        match scenario {
+            Scenario::LostQuorum => run.begin(FaultSpec::Kill, &others).await?,
+            _ => run.begin_on(FaultSpec::Partition, &member).await?,
         };
         let times = expect_unavailable(run, &member, role).await?;
         table.row(&[&[role.to_owned()][..], &times.map(|time| time.as_millis().to_string())].concat());

@@ -138,11 +138,11 @@ impl Scenario {
     async fn play(self, run: &mut FaultRun) -> Result<(), Error> {
         let millis = Duration::from_millis;
         match self {
-            Self::WipedBootstrap => bootstrap::after_wipe(run, bootstrap::Case::PeersUp).await,
-            Self::WipedBootstrapIsolated => bootstrap::after_wipe(run, bootstrap::Case::PeersCutOff).await,
-            Self::WipedBootstrapAlone => bootstrap::after_wipe(run, bootstrap::Case::PeersDown).await,
-            Self::RemovedBootstrap => bootstrap::after_wipe(run, bootstrap::Case::Removed).await,
-            Self::SecondHostBootstrap => bootstrap::after_wipe(run, bootstrap::Case::SecondHost).await,
+            Self::WipedBootstrap
+            | Self::WipedBootstrapIsolated
+            | Self::WipedBootstrapAlone
+            | Self::RemovedBootstrap
+            | Self::SecondHostBootstrap => bootstrap::after_wipe(run, self).await,
             Self::RevertedLeader => majority::revert_with_witness(run).await,
             Self::RevertedLeaderConflict => majority::revert_without_witness(run, false).await,
             Self::RevertedLeaderSnapshot => majority::revert_without_witness(run, true).await,
@@ -163,8 +163,7 @@ impl Scenario {
             Self::WalBitFlip => data_loss::wal_bit_flip(run).await,
             Self::OlderCopy => data_loss::older_copy(run).await,
             Self::FullDisk => full_disk::fill_and_release(run).await,
-            Self::IsolatedMember => health::minority(run, health::Cause::Partition).await,
-            Self::LostQuorum => health::minority(run, health::Cause::OthersKilled).await,
+            Self::IsolatedMember | Self::LostQuorum => health::minority(run, self).await,
             Self::BalancerPartition => health::balancer(run).await,
             Self::FailoverLocal => failover::measure(run, None).await,
             Self::Failover40Ms => failover::measure(run, Some(FaultSpec::Delay(millis(40)))).await,
