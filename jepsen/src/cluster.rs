@@ -144,10 +144,9 @@ impl Cluster {
         let directory = &self.settings.directory;
         fs::create_dir_all(directory).map_err(Error::file("create", directory))?;
         if self.settings.token.is_none() {
-            let tokens = self.tokens();
             let entry = |token, project, role| Token::new(token, project, project, role).toml();
             let tenants = TENANT_TOKENS.map(|token| entry(token, token, "member")).concat();
-            fs::write(&tokens, entry(TOKEN, "chaos", "admin") + &tenants).map_err(Error::file("write", &tokens))?;
+            files::write(&self.tokens(), &(entry(TOKEN, "chaos", "admin") + &tenants))?;
         }
         self.cli().create_ca(&self.pki(), COMMAND).await
     }

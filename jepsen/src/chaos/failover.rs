@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use super::{Harness, Options, outage};
 use crate::{
@@ -247,14 +247,10 @@ async fn highest_term(harness: &Harness) -> u64 {
 
 /// Waits until everything the victim owned has a later epoch. `None` when it owned nothing or it took too long.
 async fn owned_again(harness: &Harness, owned: BTreeMap<String, u64>, at: u64) -> Option<u64> {
-    let started = Instant::now();
-    while !owned.is_empty() && started.elapsed() < OWNERLESS {
+    let all_moved = async || {
         let now = harness.cluster.ownership().await;
-        let moved = |cluster: &String, epoch: &u64| now.iter().any(|one| one.cluster == *cluster && one.epoch > *epoch);
-        if owned.iter().all(|(cluster, epoch)| moved(cluster, epoch)) {
-            return Some(harness.recorder.clock().now().saturating_sub(at));
-        }
-        sleep(Duration::from_millis(50)).await;
-    }
-    None
+        Ok(owned.iter().all(|(cluster, epoch)| now.iter().any(|one| one.cluster == *cluster && one.epoch > *epoch)))
+    };
+    let moved = !owned.is_empty() && Wait::every_ms(50, OWNERLESS).holds(all_moved).await.ok()?;
+    moved.then(|| harness.recorder.clock().now().saturating_sub(at))
 }

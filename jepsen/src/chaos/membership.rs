@@ -48,12 +48,8 @@ enum Step {
     Wipe,
 }
 
-impl Step {
-    /// Returns whether the step forces a member to catch up by snapshot.
-    fn by_snapshot(self) -> bool {
-        matches!(self, Self::Lag | Self::Wipe)
-    }
-}
+/// The steps that force a member to catch up by snapshot.
+const BY_SNAPSHOT: [Step; 2] = [Step::Lag, Step::Wipe];
 
 const LONG: [Step; 9] = [
     Step::AddVoter,
@@ -201,8 +197,8 @@ async fn judge(harness: &mut Harness, done: &[StepResult], steps: usize) -> Resu
     let (sets::Report { acknowledged, lost, twice, .. }, failed, members) = (&report, report.failed(), harness.cluster.names().len());
     summary
         .note(format!("acknowledged {acknowledged}, lost {lost}, duplicated {twice}, failed {failed}; digests equal on {members} members"));
-    let snapshots = done.iter().filter(|one| one.step.by_snapshot() && one.snapshot).count() as u64;
-    let needed = done.iter().filter(|one| one.step.by_snapshot()).count() as u64;
+    let snapshots = done.iter().filter(|one| BY_SNAPSHOT.contains(&one.step) && one.snapshot).count() as u64;
+    let needed = done.iter().filter(|one| BY_SNAPSHOT.contains(&one.step)).count() as u64;
     summary.coverage(
         "membership",
         Coverage::default()

@@ -95,7 +95,7 @@ impl Run<'_> {
                 let labels = json!({"auto_healing_enabled": "true", "auto_healing_after": "5"});
                 let body =
                     json!({"name": format!("stack-{number}"), "cluster_template_id": model, "node_count": WORKERS, "labels": labels});
-                Request::change(Method::POST, "/v1/clusters", Some(body), self.harness.rng.key())
+                cluster::create(body, self.harness.rng.key())
             })
             .collect();
         let (began, accepted) = self.ask(&requests, summary).await;

@@ -7,6 +7,7 @@ use std::{
     time::Duration,
 };
 
+use itertools::Itertools;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -263,8 +264,7 @@ async fn tasks(engine: &str) -> Result<BTreeMap<String, String>, Error> {
 
 /// Parses a row such as `jeroboam-UUID.1 MACHINE Running 5 seconds ago`. Docker prefixes a service's former tasks with `\_`.
 fn task(row: &str) -> Option<(String, String)> {
-    let mut words = row.trim_start_matches([' ', '\\', '_']).split_whitespace();
-    let (name, machine, state) = (words.next()?, words.next()?, words.next()?);
+    let (name, machine, state) = row.trim_start_matches([' ', '\\', '_']).split_whitespace().next_tuple()?;
     let (uuid, _) = name.strip_prefix("jeroboam-")?.rsplit_once('.')?;
     (state == "Running").then(|| (uuid.to_owned(), machine.to_owned()))
 }

@@ -32,9 +32,7 @@ pub fn write(uuid: &str, value: u64, expect: Option<u64>, key: String) -> Reques
         {"op": "replace", "path": "/name", "value": register_name(value)},
         {"op": "replace", "path": "/labels/v", "value": value.to_string()},
     ]);
-    let mut request = Request::change(Method::PATCH, format!("/v1/baymodels/{uuid}"), Some(body), key);
-    request.if_match = expect;
-    request
+    Request { if_match: expect, ..Request::change(Method::PATCH, format!("/v1/baymodels/{uuid}"), Some(body), key) }
 }
 
 /// Returns the name of a register with this value.

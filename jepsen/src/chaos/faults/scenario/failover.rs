@@ -4,10 +4,10 @@
 
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use crate::{
-    Error,
+    Error, Wait,
     chaos::faults::run::FaultRun,
     check::{Outcome, operation},
     clock::millis,
@@ -29,7 +29,7 @@ const LOCAL_CALM: Duration = Duration::from_secs(1);
 const CREATES_PER_SECOND: u64 = 30;
 /// One attempt has to outlast several slow round trips.
 const ATTEMPT: Duration = Duration::from_secs(12);
-const POLL: Duration = Duration::from_millis(50);
+const POLL_MS: u64 = 50;
 
 /// Kills the leader repeatedly while `condition` applies to all members.
 pub(super) async fn measure(run: &mut FaultRun, condition: Option<FaultSpec>) -> Result<(), Error> {
@@ -83,13 +83,8 @@ async fn fail_over(run: &mut FaultRun) -> Result<Option<u64>, Error> {
 
 /// The time of the first acknowledgement of a create that is sent from now on.
 async fn next_acknowledgement(recorder: &Recorder) -> Option<u64> {
-    let (from, started) = (recorder.len(), Instant::now());
-    while started.elapsed() < FAILOVER_LIMIT {
-        sleep(POLL).await;
-        let first = operation::pair(&recorder.since(from)).iter().filter(|one| one.outcome == Outcome::Ok).map(|one| one.ended).min();
-        if first.is_some() {
-            return first;
-        }
-    }
-    None
+    let from = recorder.len();
+    let first =
+        async || Ok(operation::pair(&recorder.since(from)).iter().filter(|one| one.outcome == Outcome::Ok).map(|one| one.ended).min());
+    Wait::every_ms(POLL_MS, FAILOVER_LIMIT).find("an acknowledgement", first).await.ok()
 }
