@@ -1,6 +1,6 @@
 //! The fake cloud: Keystone, Heat, Nova, Cinder, Glance, Neutron, Octavia and Barbican, as far as the product calls them.
 //!
-//! Resources are JSON objects in [`Resources`], which tests read and change directly. Actions on stacks and volumes end later, as the
+//! Resources are JSON objects in [`Resources`], which tests read and change directly. Actions on stacks, servers, load balancers and volumes end later, as the
 //! [`Pace`] says. Each service can be given a [`Fault`]. `drivers/openstack/tests/it/contract.rs` runs the same tests on this fake and on a
 //! real cloud.
 
@@ -9,7 +9,9 @@ mod catalog;
 mod compute;
 mod faults;
 mod identity;
+mod networking;
 mod orchestration;
+mod provisioning;
 mod request;
 mod resources;
 mod response;
@@ -58,6 +60,10 @@ pub struct Cloud {
     pub deleted_servers: BTreeSet<String>,
     /// While Nova lists no flavor, every flavor exists but these.
     pub retired_flavors: BTreeSet<String>,
+    /// The most resources that requests may create in a collection of Neutron, or in `servers`.
+    pub quotas: BTreeMap<&'static str, u64>,
+    /// The ends of actions on servers and load balancers: the time, collection, ID and new status.
+    transitions: BTreeSet<(u64, &'static str, String, &'static str)>,
     /// By ID, including the deleted ones.
     stacks: BTreeMap<String, Stack>,
     volume_actions: BTreeMap<String, block_storage::Action>,
@@ -75,6 +81,7 @@ impl Cloud {
                 gone.push(stack.cluster().to_owned());
             }
         }
+        self.settle_transitions();
         self.settle_volumes();
         gone
     }
@@ -96,9 +103,11 @@ impl Cloud {
         let reply = match request.service {
             Service::Keystone => self.keystone(request, &token),
             Service::Heat => self.orchestration(request, docker),
-            Service::Nova => self.compute(request, &token),
+            Service::Nova => self.own_servers(request).or_else(|| self.compute(request, &token)),
             Service::Cinder => self.block_storage(request),
-            Service::Glance | Service::Neutron | Service::Octavia | Service::Barbican => None,
+            Service::Neutron => self.networking(request),
+            Service::Octavia => self.load_balancing(request),
+            Service::Glance | Service::Barbican => None,
         };
         reply.or_else(|| self.resources.execute(request)).unwrap_or_else(|| request.service.error(404, "The resource could not be found."))
     }

@@ -18,15 +18,15 @@ use crate::backend::{
 /// The collections of each service. The key of a single resource is that of its collection without the `s`.
 const COLLECTIONS: [(Service, &[&str]); 7] = [
     (Keystone, &["users", "projects", "domains", "trusts"]),
-    (Nova, &["flavors"]),
+    (Nova, &["flavors", "servers", "server_groups"]),
     (Cinder, &["volumes", "messages"]),
     (Glance, &["images"]),
-    (Neutron, &["networks", "subnets", "ports", "floatingips"]),
+    (Neutron, &["networks", "subnets", "routers", "security_groups", "ports", "floatingips"]),
     (Octavia, &["loadbalancers"]),
     (Barbican, &["secrets"]),
 ];
 
-/// Resources by the key of their collection, such as `networks`. Nova also reads `keypairs` and `servers`, and Keystone
+/// Resources by the key of their collection, such as `networks`. Nova also reads `keypairs`, and Keystone
 /// `application_credentials`.
 #[derive(Clone, Debug, Default)]
 pub struct Resources {
@@ -75,7 +75,8 @@ impl Resources {
         let (service, path) = (request.service, request.path());
         let path = path.strip_prefix(&["OS-TRUST"]).or(path.strip_prefix(&["lbaas"])).unwrap_or(&path);
         let (_, kinds) = COLLECTIONS.iter().find(|(owner, _)| *owner == service)?;
-        let kind = *kinds.iter().find(|kind| path.first() == Some(kind))?;
+        let name = path.first()?.trim_start_matches("os-").replace('-', "_");
+        let kind = *kinds.iter().find(|kind| **kind == name)?;
         let key = kind.trim_end_matches('s');
         let (id, rest) = match (request.method(), path) {
             ("GET", [_] | [_, "detail"]) => return Some(self.page(kind, request)),
@@ -109,7 +110,13 @@ impl Resources {
         let is_visible = |resource: &Value| {
             resource.get(super::block_storage::PROJECT_KEY).is_none_or(|project| project.as_str() == request.project.as_deref())
         };
-        let fits = |resource: &&Value| is_visible(resource) && request.query.iter().all(|(key, wanted)| matches(resource, key, wanted));
+        // The values of a repeated filter are alternatives.
+        let filters: Vec<_> = request.query.chunk_by(|left, right| left.0 == right.0).collect();
+        let passes = |resource: &Value, values: &[(String, String)]| {
+            let (key, field) = (values[0].0.as_str(), &resource[&values[0].0]);
+            values.iter().any(|(_, wanted)| matches(key, field, wanted))
+        };
+        let fits = |resource: &&Value| is_visible(resource) && filters.iter().all(|values| passes(resource, values));
         let mut rows: Vec<&Value> = self.list(kind).iter().filter(fits).collect();
         if let Some(marker) = request.parameter("marker") {
             let Some(last) = rows.iter().position(|row| row["id"] == marker) else { return request.service.not_found(marker) };
@@ -137,9 +144,9 @@ impl Resources {
     }
 }
 
-/// Whether a resource passes one filter of a query.
-fn matches(resource: &Value, key: &str, wanted: &str) -> bool {
-    match (key, &resource[key]) {
+/// Whether a resource's field passes one filter of a query.
+fn matches(key: &str, field: &Value, wanted: &str) -> bool {
+    match (key, field) {
         ("marker" | "limit" | "fields", _) => true,
         (_, Value::Array(values)) => values.iter().any(|value| value == wanted),
         (_, Value::Bool(value)) => *value == wanted.eq_ignore_ascii_case("true"),

@@ -26,6 +26,8 @@ impl Default for Cloud {
             faults: Faults::default(),
             deleted_servers: [].into(),
             retired_flavors: [].into(),
+            quotas: [].into(),
+            transitions: [].into(),
             stacks: [].into(),
             volume_actions: [].into(),
             next: 0,

@@ -1,0 +1,149 @@
+//! Servers and load balancers that are created without a stack, and the project's quotas. Their actions end later, as the pace says.
+
+use serde_json::{Value, json};
+
+use super::{
+    Cloud, CloudRequest,
+    Service::{self, Nova, Octavia},
+    response::Reply,
+    text,
+};
+use crate::backend::{
+    Outcome,
+    world::{done, looked},
+};
+
+const NO_HOST: &str = "No valid host was found. There are not enough hosts available.";
+const DELETED: &str = "DELETED";
+
+impl Cloud {
+    pub(super) fn used(&self, kind: &str) -> u64 {
+        self.resources.list(kind).len() as u64
+    }
+
+    pub(super) fn quota_error(&self, service: Service, kind: &str) -> Option<Reply> {
+        let is_full = self.quotas.get(kind).is_some_and(|limit| self.used(kind) >= *limit);
+        is_full.then(|| service.error(if service == Service::Neutron { 409 } else { 403 }, &format!("Quota exceeded for {kind}.")))
+    }
+
+    /// Refuses the first ID that its collection lacks.
+    pub(super) fn missing(&self, service: Service, status: u16, references: &[(&str, &Value)]) -> Option<Reply> {
+        let id = references.iter().find_map(|(kind, id)| id.as_str().filter(|id| self.resources.find(kind, id).is_none()))?;
+        Some(service.error(status, &format!("{id} could not be found.")))
+    }
+
+    /// Gives a resource one status now, and another when the action ends. That replaces any action in progress.
+    fn transition(&mut self, kind: &'static str, id: &str, [meanwhile, result]: [&'static str; 2]) -> Reply {
+        self.transitions.retain(|(_, _, other, _)| other != id);
+        self.transitions.insert((self.pace.now.saturating_add(self.pace.takes), kind, id.to_owned(), result));
+        let field = if kind == "servers" { "status" } else { "provisioning_status" };
+        self.resources.find_mut(kind, id).into_iter().for_each(|resource| resource[field] = meanwhile.into());
+        done(202, json!({kind.trim_end_matches('s'): {"id": id}}), Outcome::Changed, id.to_owned())
+    }
+
+    pub(super) fn settle_transitions(&mut self) {
+        while self.transitions.first().is_some_and(|(due, ..)| *due <= self.pace.now) {
+            let Some((_, kind, id, status)) = self.transitions.pop_first() else { return };
+            let Some(resource) = self.resources.find_mut(kind, &id) else { continue };
+            resource[if kind == "servers" { "status" } else { "provisioning_status" }] = status.into();
+            if (kind, status) == ("servers", "ERROR") {
+                resource["fault"] = json!({"message": NO_HOST});
+            }
+            if status == DELETED {
+                let (vip, port) = (text(resource, "vip_port_id").to_owned(), text(&resource["networks"][0], "port").to_owned());
+                self.resources.all(kind).retain(|resource| resource["id"] != id);
+                self.release("ports", &vip);
+                self.resources.all("ports").retain(|port| port["id"] != vip);
+                self.resources.find_mut("ports", &port).into_iter().for_each(|port| port["device_id"] = "".into());
+            }
+        }
+    }
+
+    fn build(&mut self, kind: &'static str, resource: Value, meanwhile: &'static str) -> Reply {
+        let created = self.resources.add(kind, resource);
+        self.transition(kind, text(&created, "id"), [meanwhile, if self.pace.fails { "ERROR" } else { "ACTIVE" }])
+    }
+
+    pub(super) fn own_servers(&mut self, request: &CloudRequest) -> Option<Reply> {
+        Some(match (request.method(), &request.path()[..]) {
+            ("GET", ["limits"]) => {
+                let limit = self.quotas.get("servers").map_or(json!(-1), |limit| json!(limit));
+                looked(json!({"limits": {"absolute": {"maxTotalInstances": limit, "totalInstancesUsed": self.used("servers")}}}))
+            }
+            ("GET", ["servers", "detail"]) if request.parameter("tags").is_some() => self.resources.execute(request)?,
+            ("POST", ["servers"]) if request.header("openstack-api-version") < "compute 2.52" => {
+                Nova.error(400, "Additional properties are not allowed ('tags' was unexpected)")
+            }
+            ("POST", ["servers"]) => self.create_server(&request.body),
+            ("POST", ["servers", id, "action"]) if request.changes() => {
+                let server = self.resources.find_mut("servers", id).filter(|server| server["networks"].is_array())?;
+                if std::mem::replace(&mut server["OS-EXT-STS:task_state"], "deleting".into()).is_null() {
+                    self.transition("servers", id, ["ACTIVE", DELETED]);
+                }
+                done(202, Value::Null, Outcome::Changed, (*id).to_owned())
+            }
+            _ => return None,
+        })
+    }
+
+    fn create_server(&mut self, body: &Value) -> Reply {
+        let (server, port) = (&body["server"], &body["server"]["networks"][0]["port"]);
+        let disks = server["block_device_mapping_v2"].as_array().map_or(&[][..], Vec::as_slice);
+        let volumes = || disks.iter().filter(|disk| disk["source_type"] == "volume").map(|disk| &disk["uuid"]);
+        let mut references = vec![("ports", port), ("server_groups", &body["os:scheduler_hints"]["group"])];
+        references.extend(volumes().map(|id| ("volumes", id)));
+        if let Some(refusal) = self.quota_error(Nova, "servers").or_else(|| self.missing(Nova, 400, &references)) {
+            return refusal;
+        }
+        let has = |kind, id: &Value, field, value| {
+            self.resources.find(kind, id.as_str().unwrap_or_default()).is_some_and(|found| text(found, field) == value)
+        };
+        if !has("ports", port, "device_id", "") {
+            return Nova.error(409, &format!("Port {port} is still in use."));
+        }
+        if !volumes().all(|id| has("volumes", id, "status", "available"))
+            || (!disks.is_empty() && disks.iter().all(|disk| disk["boot_index"] != 0))
+        {
+            return Nova.error(400, "Block Device Mapping is Invalid.");
+        }
+        let reply = self.build("servers", server.clone(), "BUILD");
+        let id = &reply.0.body["server"]["id"];
+        self.resources.find_mut("ports", text(&server["networks"][0], "port")).into_iter().for_each(|port| port["device_id"] = id.clone());
+        for volume in self.resources.all("volumes").iter_mut().filter(|volume| volumes().any(|id| volume["id"] == *id)) {
+            (volume["status"], volume["attachments"]) = ("in-use".into(), json!([{"server_id": id}]));
+        }
+        reply
+    }
+
+    /// A load balancer has one pool with the same ID, and holds that pool's `members`.
+    pub(super) fn load_balancing(&mut self, request: &CloudRequest) -> Option<Reply> {
+        let (path, new) = (request.path(), &request.body["loadbalancer"]);
+        if (request.method(), &path[..]) == ("POST", &["lbaas", "loadbalancers"]) && new["listeners"].is_array() {
+            return Some(
+                self.missing(Octavia, 400, &[("subnets", &new["vip_subnet_id"])]).unwrap_or_else(|| self.create_balancer(new.clone())),
+            );
+        }
+        let balancer = self.resources.find_mut("loadbalancers", path.get(2)?).filter(|balancer| balancer["pools"].is_array())?;
+        let (id, status) = (path[2], text(balancer, "provisioning_status"));
+        Some(match (request.method(), path[1]) {
+            ("GET", "pools") => looked(json!({"members": balancer["members"]})),
+            ("PUT", "pools") if status == "ACTIVE" => {
+                balancer["members"] = request.body["members"].clone();
+                self.transition("loadbalancers", id, ["PENDING_UPDATE", "ACTIVE"])
+            }
+            ("DELETE", _) if request.parameter("cascade").is_none() => Octavia.error(400, "Cannot delete Load Balancer with children"),
+            ("DELETE", _) if !status.starts_with("PENDING") => self.transition("loadbalancers", id, ["PENDING_DELETE", DELETED]),
+            ("PUT" | "DELETE", _) => Octavia.error(409, &format!("Load Balancer {id} is immutable and cannot be updated.")),
+            _ => return None,
+        })
+    }
+
+    fn create_balancer(&mut self, mut new: Value) -> Reply {
+        let port = self.add_port(json!({"device_owner": "Octavia", "fixed_ips": [{"subnet_id": new["vip_subnet_id"]}]}));
+        (new["vip_port_id"], new["vip_address"], new["members"]) =
+            (port["id"].clone(), port["fixed_ips"][0]["ip_address"].clone(), json!([]));
+        let reply = self.build("loadbalancers", new, "PENDING_CREATE");
+        self.resources.all("loadbalancers").last_mut().into_iter().for_each(|balancer| balancer["pools"] = json!([{"id": balancer["id"]}]));
+        reply
+    }
+}
