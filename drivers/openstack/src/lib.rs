@@ -2,6 +2,7 @@
 //!
 //! A [`Session`] authenticates to Keystone with [`Credentials`], caches the token until shortly before it expires, and finds endpoints in
 //! the token's catalog. Each service has a module with the few calls that Jeroboam makes; [`keystone`] also validates users' tokens. A
+//! [`Collection`] creates, lists and deletes resources of any kind as JSON, and a [`Throttle`] bounds the requests to each service. A
 //! [`Profile`] builds a session from `clouds.yaml` or the `OS_*` variables.
 //!
 //! # Invariants
@@ -19,13 +20,14 @@
 //! conflict (409) counts as success, and a call with a lost response can be repeated. A deletion reports its progress as a [`Removal`].
 //! Callers decide when to retry.
 //!
-//! Keystone v2, version discovery and server management are not supported.
+//! Keystone v2 and version discovery are not supported.
 //!
 //! Reading order: `transport`, `credentials`, `token`, `catalog`, `session`, `keystone`; then any service.
 
 pub mod barbican;
 mod catalog;
 pub mod cinder;
+mod collection;
 mod credentials;
 mod error;
 pub mod glance;
@@ -39,16 +41,19 @@ mod page;
 mod profile;
 mod removal;
 mod session;
+mod throttle;
 mod token;
 mod transport;
 pub mod trust;
 
 pub use catalog::{Catalog, Interface};
+pub use collection::Collection;
 pub use credentials::{Credentials, DomainRef, Scope, Secret, User};
 pub use error::Error;
 pub use key_store::KeyStore;
 pub use profile::{Environment, Profile};
 pub use removal::Removal;
 pub use session::{Session, Target};
+pub use throttle::{Rate, Throttle};
 pub use token::{Granted, Named, Owned, Token};
 pub use transport::{HttpResponse, HttpTransport, Limits, Transport, error_chain};
