@@ -1,0 +1,119 @@
+//! Reads the services' JSON.
+
+use serde_json::Value;
+
+use super::MARK_KEY;
+use crate::{
+    observation::{Health, ObservedRule, Parts, Permission, Remote, Resource},
+    role::Kind,
+};
+
+/// The most characters of Nova's reason that are kept; it can contain a whole traceback.
+const MAX_REASON: usize = 500;
+
+pub(super) fn text(value: &Value) -> Option<String> {
+    value.as_str().filter(|text| !text.is_empty()).map(str::to_owned)
+}
+
+pub(super) fn port_number(value: &Value) -> Option<u16> {
+    value.as_u64()?.try_into().ok()
+}
+
+/// `None` without an ID. The parts of routers and load balancers need further requests.
+pub(super) fn resource(kind: Kind, json: &Value, tag: &str) -> Option<Resource> {
+    let mark = match kind {
+        Kind::Server | Kind::Volume => &json["metadata"][MARK_KEY],
+        Kind::ServerGroup => &json["name"],
+        _ => &json["description"],
+    };
+    let (address, port) = match kind {
+        Kind::Subnet => (&json["cidr"], &Value::Null),
+        Kind::Port => (&json["fixed_ips"][0]["ip_address"], &json["id"]),
+        Kind::FloatingIp => (&json["floating_ip_address"], &json["port_id"]),
+        Kind::Balancer => (&json["vip_address"], &json["vip_port_id"]),
+        _ => (&Value::Null, &Value::Null),
+    };
+    let rules = json["security_group_rules"].as_array().map(|rules| rules.iter().filter_map(|json| rule(json, tag)).collect());
+    Some(Resource {
+        id: text(&json["id"])?,
+        mark: text(mark).unwrap_or_default(),
+        created_at: text(&json["created_at"]).or_else(|| text(&json["created"])).unwrap_or_default(),
+        health: health(kind, json),
+        address: text(address),
+        port: text(port),
+        parts: rules.map_or(Parts::None, Parts::Rules),
+    })
+}
+
+fn health(kind: Kind, json: &Value) -> Health {
+    let status = json[if kind == Kind::Balancer { "provisioning_status" } else { "status" }].as_str().unwrap_or("unknown");
+    match (kind, status) {
+        (Kind::Server, _) if json["OS-EXT-STS:task_state"] == "deleting" => Health::Deleting,
+        (Kind::Server | Kind::Balancer, "ACTIVE") => Health::Ready,
+        (Kind::Volume, "available" | "reserved" | "attaching" | "in-use" | "detaching" | "backing-up") => Health::Ready,
+        (Kind::Server | Kind::Balancer, "ERROR") | (Kind::Volume, "error") => Health::Failed(match json["fault"]["message"].as_str() {
+            Some(reason) => reason.chars().take(MAX_REASON).collect(),
+            None => format!("{} reports the status {status}", kind.service()),
+        }),
+        (Kind::Server, "SOFT_DELETED") => Health::Failed("it was deleted, and can still be restored".to_owned()),
+        (Kind::Balancer, "PENDING_DELETE") | (Kind::Volume, "deleting") => Health::Deleting,
+        (Kind::Server | Kind::Balancer | Kind::Volume, _) => Health::Busy(status.to_owned()),
+        // A port or floating IP is DOWN until its server runs.
+        _ => Health::Ready,
+    }
+}
+
+/// `None` for a rule of a form that no spec has.
+fn rule(json: &Value, tag: &str) -> Option<ObservedRule> {
+    if json["direction"] != "ingress" || text(&json["remote_address_group_id"]).is_some() {
+        return None;
+    }
+    let is_ipv6 = json["ethertype"] == "IPv6";
+    let remote = match text(&json["remote_group_id"]) {
+        Some(_) if is_ipv6 => return None,
+        Some(group) => Remote::Group(group),
+        None => Remote::Cidr(text(&json["remote_ip_prefix"]).unwrap_or_else(|| if is_ipv6 { "::/0" } else { "0.0.0.0/0" }.to_owned())),
+    };
+    // Neutron keeps a protocol as it was given, but refuses its other spelling as a duplicate.
+    let protocol = match json["protocol"].as_str()? {
+        "1" | "58" | "ipv6-icmp" => "icmp",
+        "6" => "tcp",
+        "17" => "udp",
+        name => name,
+    };
+    let first = port_number(&json["port_range_min"]);
+    let ports = first.map(|first| (first, port_number(&json["port_range_max"]).unwrap_or(first)));
+    Some(ObservedRule { id: text(&json["id"])?, permission: Permission::new(protocol, ports, remote), is_ours: json["description"] == tag })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn rules_that_neutron_calls_duplicates_are_equal() {
+        let read = |mut json: Value| {
+            (json["id"], json["direction"]) = (json!("r"), json!("ingress"));
+            rule(&json, "").map(|rule| rule.permission)
+        };
+        let all_tcp = Some(Permission::new("tcp", Some((1, 65535)), Remote::Cidr("0.0.0.0/0".to_owned())));
+        assert_eq!(read(json!({"protocol": "6", "ethertype": "IPv4"})), all_tcp);
+        assert_eq!(
+            read(json!({"protocol": "tcp", "port_range_min": 1, "port_range_max": 65535, "remote_ip_prefix": "0.0.0.0/0"})),
+            all_tcp
+        );
+        assert_ne!(read(json!({"protocol": "tcp", "ethertype": "IPv6"})), all_tcp);
+        assert_eq!(read(json!({"protocol": "tcp", "remote_address_group_id": "g"})), None);
+    }
+
+    #[test]
+    fn a_missing_or_new_status_is_not_ready() {
+        for kind in [Kind::Server, Kind::Volume, Kind::Balancer] {
+            for json in [json!({}), json!({"status": "NEW", "provisioning_status": "NEW"})] {
+                assert!(matches!(health(kind, &json), Health::Busy(_)), "{kind:?} {json}");
+            }
+        }
+    }
+}

@@ -1,0 +1,279 @@
+//! The record of every resource that a cluster has, or may have.
+//!
+//! ```text
+//! Intended ──► Created ──► Ready          Borrowed
+//!    │            │          │
+//!    ▼            ▼          │
+//! Abandoned ──► Condemned ◄──┘
+//! ```
+//!
+//! [`Ledger::apply`] is deterministic, and rejects every other transition. It never drops an entry of a created resource that was not
+//! condemned first.
+
+use std::collections::BTreeMap;
+
+use crate::role::Role;
+
+const MAX_DEFINITE_FAILURES: u32 = 3;
+
+/// The state of an entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum State {
+    /// The create request may have been sent, and its outcome is not known.
+    Intended,
+    /// The resource exists, and has never been ready.
+    Created,
+    /// The resource has been ready.
+    Ready,
+    /// The resource is the user's.
+    Borrowed,
+    /// The resource did not appear in time. It is deleted if it does.
+    Abandoned,
+    /// The resource is to be deleted.
+    Condemned,
+}
+
+impl State {
+    /// Whether an entry in this state holds its role.
+    pub fn is_live(self) -> bool {
+        !matches!(self, Self::Abandoned | Self::Condemned)
+    }
+}
+
+/// One attempt to create a resource, or a borrowed resource.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Entry {
+    /// Its number in the ledger, which is never reused.
+    pub serial: u64,
+    /// The resource's job.
+    pub role: Role,
+    /// The state.
+    pub state: State,
+    /// The resource's ID; `None` while intended or abandoned.
+    pub id: Option<String>,
+    /// The serials of the resources that cannot be deleted before this one.
+    pub uses: Vec<u64>,
+    /// The time of the intent, in milliseconds.
+    pub intended_ms: u64,
+    /// The time at which the ID was recorded.
+    pub recorded_ms: u64,
+    /// The time of the last change of state.
+    pub changed_ms: u64,
+}
+
+impl Entry {
+    /// The text by which the resource is found while its ID is unknown. It has the time, because a restored backup repeats serials.
+    pub fn mark(&self, cluster: &str) -> String {
+        format!("jeroboam.cluster={cluster} resource={}.{}", self.serial, self.intended_ms)
+    }
+}
+
+/// The failures of a role since it last had a ready resource.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Failure {
+    /// All failed attempts; they determine the backoff.
+    pub attempts: u32,
+    /// Those that the cloud rejected or failed to build. The others met an outage, and do not count against the limit.
+    pub definite: u32,
+    /// The time of the last one.
+    pub at_ms: u64,
+    /// Its cause.
+    pub reason: String,
+}
+
+/// A change of the ledger. Entries are named by their serials.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Change {
+    /// Permits one create request for a role without a live entry.
+    Intend {
+        /// Must be [`Ledger::next_serial`], so that a plan for another state of the ledger is rejected.
+        serial: u64,
+        /// The role.
+        role: Role,
+        /// See [`Entry::uses`].
+        uses: Vec<u64>,
+    },
+    /// Gives a role the user's resource with this ID.
+    Borrow(Role, String),
+    /// Records an ID. An intended entry becomes created, and an abandoned one condemned.
+    Record(u64, String),
+    /// A created resource has become ready. This also clears its role's failures.
+    Confirm(u64),
+    /// Gives up an intent.
+    Abandon(u64),
+    /// Permits the deletion of a resource that the cluster has created.
+    Condemn(u64),
+    /// Drops an entry whose resource is gone, was never created, or is borrowed.
+    Forget(u64),
+    /// Records a failed attempt.
+    Fail {
+        /// The role.
+        role: Role,
+        /// The cause.
+        reason: String,
+        /// See [`Failure::definite`].
+        definite: bool,
+    },
+    /// Clears a role's failures, so that it is tried again at once.
+    Retry(Role),
+}
+
+/// A change does not fit the ledger.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the change {0:?} does not fit the cluster's ledger")]
+pub struct InvalidChange(pub Change);
+
+/// The entries and failures of one cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Ledger {
+    entries: BTreeMap<u64, Entry>,
+    /// The serial of each role's live entry.
+    live: BTreeMap<Role, u64>,
+    failures: BTreeMap<Role, Failure>,
+    next_serial: u64,
+}
+
+impl Ledger {
+    /// All entries, oldest first.
+    pub fn entries(&self) -> impl Iterator<Item = &Entry> {
+        self.entries.values()
+    }
+
+    /// The entry with this serial.
+    pub fn entry(&self, serial: u64) -> Option<&Entry> {
+        self.entries.get(&serial)
+    }
+
+    /// The entry that holds a role.
+    pub fn live(&self, role: &Role) -> Option<&Entry> {
+        self.entry(*self.live.get(role)?)
+    }
+
+    /// The roles whose last attempt has failed.
+    pub fn failures(&self) -> &BTreeMap<Role, Failure> {
+        &self.failures
+    }
+
+    /// Whether a role has failed so often that it is tried again only after [`Change::Retry`].
+    pub fn has_given_up(&self, role: &Role) -> bool {
+        self.failures.get(role).is_some_and(|failure| failure.definite >= MAX_DEFINITE_FAILURES)
+    }
+
+    /// The serial of the next entry.
+    pub fn next_serial(&self) -> u64 {
+        self.next_serial
+    }
+
+    /// Whether no resource exists or can still appear. Until then, even a deleted cluster needs a pass now and then.
+    pub fn is_empty(&self) -> bool {
+        self.entries.is_empty()
+    }
+
+    /// Applies all changes, or none.
+    pub fn apply(&mut self, now_ms: u64, changes: &[Change]) -> Result<(), InvalidChange> {
+        let mut changed = self.clone();
+        changes.iter().try_for_each(|change| changed.apply_one(now_ms, change))?;
+        *self = changed;
+        Ok(())
+    }
+
+    pub(crate) fn apply_one(&mut self, now_ms: u64, change: &Change) -> Result<(), InvalidChange> {
+        use State::{Abandoned, Borrowed, Condemned, Created, Intended, Ready};
+        let applied = match change {
+            Change::Intend { serial, .. } if *serial != self.next_serial => None,
+            Change::Intend { role, uses, .. } => self.add(now_ms, role, Intended).map(|entry| entry.uses.clone_from(uses)),
+            Change::Borrow(role, id) => self.add(now_ms, role, Borrowed).map(|entry| entry.id = Some(id.clone())),
+            Change::Record(serial, id) => self
+                .advance(now_ms, *serial, &[(Intended, Created), (Abandoned, Condemned)])
+                .map(|entry| (entry.id, entry.recorded_ms) = (Some(id.clone()), now_ms)),
+            Change::Confirm(serial) => {
+                let role = self.advance(now_ms, *serial, &[(Created, Ready)]).map(|entry| entry.role.clone());
+                role.map(|role| drop(self.failures.remove(&role)))
+            }
+            Change::Abandon(serial) => self.advance(now_ms, *serial, &[(Intended, Abandoned)]).map(drop),
+            Change::Condemn(serial) => self.advance(now_ms, *serial, &[(Created, Condemned), (Ready, Condemned)]).map(drop),
+            Change::Forget(serial) => {
+                let allowed = [Intended, Borrowed, Abandoned, Condemned].map(|state| (state, Condemned));
+                self.advance(now_ms, *serial, &allowed).map(drop).map(|()| drop(self.entries.remove(serial)))
+            }
+            Change::Fail { role, reason, definite } => {
+                let failure = self.failures.entry(role.clone()).or_default();
+                failure.attempts = failure.attempts.saturating_add(1);
+                failure.definite = failure.definite.saturating_add(u32::from(*definite));
+                (failure.at_ms, failure.reason) = (now_ms, reason.clone());
+                Some(())
+            }
+            Change::Retry(role) => {
+                self.failures.remove(role);
+                Some(())
+            }
+        };
+        applied.ok_or_else(|| InvalidChange(change.clone()))
+    }
+
+    fn add(&mut self, now_ms: u64, role: &Role, state: State) -> Option<&mut Entry> {
+        if self.live.contains_key(role) {
+            return None;
+        }
+        let (serial, role) = (self.next_serial, role.clone());
+        self.next_serial += 1;
+        self.live.insert(role.clone(), serial);
+        let entry = Entry { serial, role, state, id: None, uses: Vec::new(), intended_ms: now_ms, recorded_ms: now_ms, changed_ms: now_ms };
+        Some(self.entries.entry(serial).or_insert(entry))
+    }
+
+    /// Makes the transition that starts at the entry's state.
+    fn advance(&mut self, now_ms: u64, serial: u64, transitions: &[(State, State)]) -> Option<&mut Entry> {
+        let entry = self.entries.get_mut(&serial)?;
+        let &(from, to) = transitions.iter().find(|(from, _)| *from == entry.state)?;
+        if from.is_live() && !to.is_live() {
+            self.live.remove(&entry.role);
+        }
+        (entry.state, entry.changed_ms) = (to, now_ms);
+        Some(entry)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Change::*, *};
+
+    fn intend(serial: u64) -> Change {
+        Intend { serial, role: Role::Router, uses: Vec::new() }
+    }
+
+    fn after(changes: &[Change]) -> Ledger {
+        let mut ledger = Ledger::default();
+        ledger.apply(7, changes).unwrap();
+        ledger
+    }
+
+    #[test]
+    fn changes_that_could_leak_or_destroy_are_rejected_with_their_whole_batch() {
+        let record = || Record(0, "id".to_owned());
+        for (before, change) in [
+            (vec![], intend(1)),
+            (vec![intend(0)], intend(1)),
+            (vec![intend(0)], Condemn(0)),
+            (vec![intend(0), record()], record()),
+            (vec![intend(0), record()], Forget(0)),
+            (vec![intend(0), record(), Confirm(0)], Forget(0)),
+            (vec![intend(0), record(), Condemn(0)], Confirm(0)),
+            (vec![intend(0), Forget(0)], intend(0)),
+            (vec![Borrow(Role::Network, "id".to_owned())], Condemn(0)),
+        ] {
+            let mut ledger = after(&before);
+            let failure = Fail { role: Role::Subnet, reason: String::new(), definite: true };
+            assert_eq!(ledger.apply(8, &[failure, change.clone()]), Err(InvalidChange(change)));
+            assert_eq!(ledger, after(&before));
+        }
+    }
+
+    #[test]
+    fn a_late_resource_is_condemned_and_leaves_the_role_to_its_successor() {
+        let mut ledger = after(&[intend(0), Abandon(0), intend(1), Record(0, "late".to_owned())]);
+        assert_eq!(ledger.entry(0).unwrap().state, State::Condemned);
+        ledger.apply(8, &[Forget(0)]).unwrap();
+        assert_eq!(ledger.live(&Role::Router).unwrap().mark("c"), "jeroboam.cluster=c resource=1.7");
+    }
+}

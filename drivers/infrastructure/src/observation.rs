@@ -1,0 +1,131 @@
+//! The state of the cloud, as far as one pass has read it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::{ledger::Entry, role::Kind};
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Health {
+    #[default]
+    Ready,
+    /// Building, changing, or stopped; holds the status.
+    Busy(String),
+    /// Holds the cloud's reason.
+    Failed(String),
+    Deleting,
+}
+
+/// An ingress rule in a form in which equivalent rules are equal.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Permission {
+    pub protocol: String,
+    pub ports: Option<(u16, u16)>,
+    pub remote: Remote,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Remote {
+    Cidr(String),
+    Group(String),
+}
+
+impl Permission {
+    /// Neutron stores the whole range of ports as no range.
+    pub(crate) fn new(protocol: &str, ports: Option<(u16, u16)>, remote: Remote) -> Self {
+        Self { protocol: protocol.to_owned(), ports: ports.filter(|ports| *ports != (1, u16::MAX)), remote }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ObservedRule {
+    pub id: String,
+    pub permission: Permission,
+    /// Whether it has the cluster's tag. Users and the cloud controller add rules too.
+    pub is_ours: bool,
+}
+
+/// The parts of a resource that have no entries in the ledger.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Parts {
+    #[default]
+    None,
+    /// Of a security group.
+    Rules(Vec<ObservedRule>),
+    /// The subnets on which a router has an interface.
+    Subnets(BTreeSet<String>),
+    /// Of a load balancer that is ready.
+    Pool { id: String, members: BTreeSet<(String, u16)> },
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Resource {
+    pub id: String,
+    /// The text in the place where this kind has its mark.
+    pub mark: String,
+    pub created_at: String,
+    pub health: Health,
+    /// The address of a port, floating IP or load balancer, or the range of a subnet.
+    pub address: Option<String>,
+    /// The port of a floating IP or load balancer. That of a port is itself.
+    pub port: Option<String>,
+    pub parts: Parts,
+}
+
+/// The result of a successful search, and of the requests for recorded IDs that it did not return.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Listing {
+    pub present: BTreeMap<String, Resource>,
+    /// The IDs that got a 404.
+    pub absent: BTreeSet<String>,
+    /// The errors of single IDs.
+    pub errors: BTreeMap<String, String>,
+}
+
+/// A limit of the project.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Quota {
+    Count(Kind),
+    Rules,
+    Cores,
+    RamMb,
+    VolumeGb,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Observation {
+    pub listings: BTreeMap<Kind, Listing>,
+    /// The errors of the kinds that have no listing.
+    pub errors: BTreeSet<String>,
+    /// The unused part of each limit that could be read.
+    pub available: BTreeMap<Quota, u64>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Presence<'a> {
+    Present(&'a Resource),
+    Absent,
+    Unknown,
+}
+
+/// A service with database replicas may not show a resource that it has just created.
+const VISIBLE_AFTER_MS: u64 = 5000;
+
+impl Observation {
+    pub(crate) fn resource(&self, entry: &Entry) -> Option<&Resource> {
+        self.listings.get(&entry.role.kind())?.present.get(entry.id.as_ref()?)
+    }
+
+    pub(crate) fn error(&self, entry: &Entry) -> Option<&String> {
+        self.listings.get(&entry.role.kind())?.errors.get(entry.id.as_ref()?)
+    }
+
+    pub(crate) fn presence(&self, entry: &Entry, now_ms: u64) -> Presence<'_> {
+        let listing = self.listings.get(&entry.role.kind());
+        let is_absent = listing.zip(entry.id.as_ref()).is_some_and(|(listing, id)| listing.absent.contains(id));
+        match self.resource(entry) {
+            Some(resource) => Presence::Present(resource),
+            None if is_absent && now_ms.saturating_sub(entry.recorded_ms) >= VISIBLE_AFTER_MS => Presence::Absent,
+            None => Presence::Unknown,
+        }
+    }
+}

@@ -1,0 +1,76 @@
+//! Intends a resource for each vacant role whose prerequisites are ready.
+
+use std::collections::BTreeMap;
+
+use super::{Action, Planner};
+use crate::{
+    ledger::{Change, InvalidChange, State},
+    observation::{Parts, Resource},
+    role::{Kind, Role},
+    spec::Spec,
+};
+
+const FIRST_BACKOFF_MS: u64 = 2000;
+const MAX_BACKOFF_MS: u64 = 60_000;
+
+impl Planner<'_> {
+    pub(super) fn create(&mut self, spec: &Spec) -> Result<(), InvalidChange> {
+        let mut vacant = Vec::new();
+        for role in spec.roles() {
+            if let Some(failure) = self.ledger.failures().get(&role) {
+                let attempts = if failure.attempts == 1 { "1 attempt".to_owned() } else { format!("{} attempts", failure.attempts) };
+                self.problem(&role, format!("{} ({attempts})", failure.reason));
+            }
+            match spec.borrowed(&role) {
+                _ if self.ledger.live(&role).is_some() => {}
+                Some(id) => {
+                    self.wait(&role);
+                    self.change(Change::Borrow(role, id.to_owned()))?;
+                }
+                None if self.fate_sharing(&role).iter().any(|role| self.ledger.has_given_up(role)) => {}
+                None => vacant.push(role),
+            }
+        }
+        // The cloud refuses a second subnet with the same range, and a second floating IP on a port.
+        let mut unique = self.entries(&[State::Condemned]);
+        unique.retain(|entry| matches!(entry.role.kind(), Kind::Subnet | Kind::FloatingIp));
+        for role in self.within_quota(spec, vacant) {
+            if !self.has_room(&role) || self.fate_sharing(&role).iter().any(|role| self.is_backing_off(role)) {
+                self.wait(&role);
+            } else if unique.iter().all(|entry| entry.role != role) {
+                self.intend(spec, role)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The roles whose failure holds this one back. A node without a server needs no other resources, but can boot without its address.
+    fn fate_sharing(&self, role: &Role) -> Vec<Role> {
+        let mut roles = role.node().map_or_else(|| vec![role.clone()], |node| Role::of_node(node).to_vec());
+        roles.retain(|other| other == role || !matches!(other, Role::Address(_)));
+        roles
+    }
+
+    fn is_backing_off(&self, role: &Role) -> bool {
+        self.ledger.failures().get(role).is_some_and(|failure| {
+            let backoff_ms = FIRST_BACKOFF_MS.saturating_mul(2_u64.saturating_pow(failure.attempts.saturating_sub(1)));
+            self.age_ms(failure.at_ms) < backoff_ms.min(MAX_BACKOFF_MS)
+        })
+    }
+
+    fn intend(&mut self, spec: &Spec, role: Role) -> Result<(), InvalidChange> {
+        let (mut inputs, mut uses) = (BTreeMap::new(), Vec::new());
+        for prerequisite in spec.prerequisites(&role) {
+            let Some((serial, resource)) = self.usable(&prerequisite) else { return Ok(()) };
+            if prerequisite == Role::Router && !self.is_routed() {
+                return Ok(());
+            }
+            // Nova deletes a group that has members, so a server does not keep it.
+            uses.extend((prerequisite.kind() != Kind::ServerGroup).then_some(serial));
+            inputs.insert(prerequisite, Resource { parts: Parts::None, ..resource.clone() });
+        }
+        let serial = self.ledger.next_serial();
+        self.act(&role, serial, Action::Create(inputs));
+        self.change(Change::Intend { serial, role, uses })
+    }
+}

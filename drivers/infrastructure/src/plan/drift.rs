@@ -1,0 +1,97 @@
+//! Creates and repairs the parts that have no entries: the router's interface, rules, pool members, and the targets of floating IPs.
+//!
+//! A part is changed only if everything that it should contain has been observed.
+
+use std::collections::BTreeSet;
+
+use super::{Action, Planner};
+use crate::{
+    ledger::State,
+    observation::{Parts, Permission, Presence, Remote},
+    role::Role,
+    spec::{Rule, Source, Spec, Tier},
+};
+
+impl Planner<'_> {
+    pub(super) fn repair(&mut self, spec: &Spec) {
+        if let (Some((serial, _)), Some((_, subnet))) = (self.usable(&Role::Router), self.usable(&Role::Subnet))
+            && !self.is_routed()
+        {
+            self.act(&Role::Router, serial, Action::AttachSubnet(subnet.id.clone()));
+        }
+        for tier in [Tier::Masters, Tier::Workers] {
+            self.repair_rules(spec, tier);
+        }
+        self.repair_members(spec);
+        self.repair_address(&Role::BalancerAddress, &Role::Balancer);
+        for node in spec.nodes.keys() {
+            self.repair_address(&Role::Address(node.clone()), &Role::Port(node.clone()));
+        }
+    }
+
+    /// Whether the cluster's router has an interface on its subnet.
+    pub(super) fn is_routed(&self) -> bool {
+        let both = self.usable(&Role::Router).zip(self.usable(&Role::Subnet));
+        both.is_some_and(|((_, router), (_, subnet))| matches!(&router.parts, Parts::Subnets(attached) if attached.contains(&subnet.id)))
+    }
+
+    fn permission(&self, rule: &Rule) -> Option<Permission> {
+        let remote = match &rule.source {
+            Source::Cidr(cidr) => Remote::Cidr(cidr.clone()),
+            Source::Subnet => Remote::Cidr(self.usable(&Role::Subnet)?.1.address.clone()?),
+            Source::Tier(tier) => Remote::Group(self.usable(&Role::SecurityGroup(*tier))?.1.id.clone()),
+        };
+        Some(Permission::new(rule.protocol, rule.ports, remote))
+    }
+
+    fn repair_rules(&mut self, spec: &Spec, tier: Tier) -> Option<()> {
+        let role = Role::SecurityGroup(tier);
+        let (serial, group) = self.usable(&role)?;
+        let Parts::Rules(rules) = &group.parts else { return None };
+        let wanted: BTreeSet<_> =
+            spec.rules.iter().filter(|rule| rule.tier == tier).map(|rule| self.permission(rule)).collect::<Option<_>>()?;
+        let missing: Vec<_> = wanted.iter().filter(|wanted| rules.iter().all(|rule| rule.permission != **wanted)).cloned().collect();
+        if !missing.is_empty() {
+            // Obsolete rules stay until these exist, so that a changed rule interrupts no traffic.
+            self.act(&role, serial, Action::AddRules(missing));
+            return Some(());
+        }
+        for rule in rules.iter().filter(|rule| rule.is_ours && !wanted.contains(&rule.permission)) {
+            self.act(&role, serial, Action::DeleteRule(rule.id.clone()));
+        }
+        Some(())
+    }
+
+    fn repair_members(&mut self, spec: &Spec) -> Option<()> {
+        let (port, (serial, balancer)) = (spec.balancer.as_ref()?.port, self.usable(&Role::Balancer)?);
+        let Parts::Pool { id, members: observed } = &balancer.parts else {
+            self.problem(&Role::Balancer, format!("{} has lost its pool", balancer.id));
+            return None;
+        };
+        let mut members = BTreeSet::new();
+        for (node, _) in spec.nodes.iter().filter(|(_, node)| node.tier == Tier::Masters) {
+            let Some(entry) = self.ledger.live(&Role::Port(node.clone())).filter(|entry| entry.state == State::Ready) else { continue };
+            match self.presence(entry) {
+                Presence::Present(resource) => members.extend(resource.address.clone().map(|address| (address, port))),
+                Presence::Absent => {}
+                Presence::Unknown => return None,
+            }
+        }
+        if members != *observed {
+            let subnet = self.usable(&Role::Subnet)?.1.id.clone();
+            self.act(&Role::Balancer, serial, Action::SetMembers { pool: id.clone(), subnet, members });
+        }
+        Some(())
+    }
+
+    fn repair_address(&mut self, role: &Role, target: &Role) -> Option<()> {
+        let ((serial, address), port) = (self.usable(role)?, self.usable(target)?.1.port.as_ref()?);
+        match &address.port {
+            None => self.act(role, serial, Action::Associate(port.clone())),
+            // Taking it back would cut off the user's own server.
+            Some(other) if other != port => self.problem(role, format!("{} was moved to the port {other}", address.id)),
+            Some(_) => {}
+        }
+        Some(())
+    }
+}

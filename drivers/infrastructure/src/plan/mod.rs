@@ -1,0 +1,146 @@
+//! Decides the next changes and calls: a pure function of the spec, the ledger, the observation and the time.
+//!
+//! The phases work on a copy of the ledger, so each sees the changes of those before it. The calls are valid only after the changes have
+//! been committed.
+
+mod create;
+mod delete;
+mod drift;
+mod quota;
+mod review;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::{
+    ledger::{Change, Entry, InvalidChange, Ledger, State},
+    observation::{Health, Observation, Permission, Presence, Resource},
+    report::{Problem, Report},
+    role::Role,
+    spec::Spec,
+};
+
+/// The most calls that a pass makes to one service.
+const BATCH: usize = 200;
+
+/// A call for the resource of an entry.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Action {
+    /// Holds the resources of the prerequisites.
+    Create(BTreeMap<Role, Resource>),
+    Delete,
+    AddRules(Vec<Permission>),
+    DeleteRule(String),
+    /// Gives a router an interface on this subnet.
+    AttachSubnet(String),
+    DetachSubnet(String),
+    /// Points a floating IP at this port.
+    Associate(String),
+    SetMembers {
+        pool: String,
+        subnet: String,
+        members: BTreeSet<(String, u16)>,
+    },
+}
+
+#[derive(Debug)]
+pub(crate) struct Plan {
+    pub changes: Vec<Change>,
+    /// By the name of their service, with the serials of their entries.
+    pub actions: BTreeMap<&'static str, Vec<(u64, Action)>>,
+    pub report: Report,
+}
+
+/// Without a spec, everything is deleted.
+pub(crate) fn plan(
+    cluster: &str,
+    spec: Option<&Spec>,
+    ledger: &Ledger,
+    observation: &Observation,
+    now_ms: u64,
+) -> Result<Plan, InvalidChange> {
+    let mut planner = Planner {
+        spec,
+        ledger: ledger.clone(),
+        observation,
+        now_ms,
+        changes: Vec::new(),
+        actions: BTreeMap::new(),
+        problems: observation.errors.iter().map(|error| Problem { role: None, group: None, message: error.clone() }).collect(),
+        pending: BTreeSet::new(),
+    };
+    planner.problems.extend(ledger.entries().filter_map(|entry| Some(Problem::of(&entry.role, observation.error(entry)?.clone()))));
+    planner.resolve_intents(cluster)?;
+    planner.review_resources()?;
+    planner.delete()?;
+    if let Some(spec) = spec {
+        planner.repair(spec);
+        planner.create(spec)?;
+    }
+    let Planner { ledger, changes, actions, problems, pending, .. } = planner;
+    let report = Report { pending, problems, ..Report::of(spec, &ledger, observation, now_ms) };
+    Ok(Plan { changes, actions, report })
+}
+
+struct Planner<'a> {
+    spec: Option<&'a Spec>,
+    ledger: Ledger,
+    observation: &'a Observation,
+    now_ms: u64,
+    changes: Vec<Change>,
+    actions: BTreeMap<&'static str, Vec<(u64, Action)>>,
+    problems: Vec<Problem>,
+    pending: BTreeSet<Role>,
+}
+
+impl<'a> Planner<'a> {
+    fn change(&mut self, change: Change) -> Result<(), InvalidChange> {
+        self.ledger.apply_one(self.now_ms, &change)?;
+        self.changes.push(change);
+        Ok(())
+    }
+
+    /// Whether the pass can make another call to a role's service.
+    fn has_room(&self, role: &Role) -> bool {
+        self.actions.get(role.kind().service()).is_none_or(|actions| actions.len() < BATCH)
+    }
+
+    /// Notes that a later pass can advance a role.
+    fn wait(&mut self, role: &Role) {
+        self.pending.insert(role.clone());
+    }
+
+    fn act(&mut self, role: &Role, serial: u64, action: Action) {
+        self.wait(role);
+        if self.has_room(role) {
+            self.actions.entry(role.kind().service()).or_default().push((serial, action));
+        }
+    }
+
+    fn problem(&mut self, role: &Role, message: String) {
+        self.problems.push(Problem::of(role, message));
+    }
+
+    /// Copies of the entries in these states, so that the ledger can change meanwhile.
+    fn entries(&self, states: &[State]) -> Vec<Entry> {
+        self.ledger.entries().filter(|entry| states.contains(&entry.state)).cloned().collect()
+    }
+
+    fn age_ms(&self, time_ms: u64) -> u64 {
+        self.now_ms.saturating_sub(time_ms)
+    }
+
+    fn presence(&self, entry: &Entry) -> Presence<'a> {
+        self.observation.presence(entry, self.now_ms)
+    }
+
+    /// The serial and the resource of a role, if others can build on it now.
+    fn usable(&self, role: &Role) -> Option<(u64, &'a Resource)> {
+        let entry = self.ledger.live(role).filter(|entry| matches!(entry.state, State::Ready | State::Borrowed))?;
+        self.observation.resource(entry).filter(|resource| resource.health == Health::Ready).map(|resource| (entry.serial, resource))
+    }
+
+    /// The serials of the resources that an existing resource is built on.
+    fn in_use(&self) -> BTreeSet<u64> {
+        self.ledger.entries().filter(|entry| entry.id.is_some()).flat_map(|entry| entry.uses.iter().copied()).collect()
+    }
+}

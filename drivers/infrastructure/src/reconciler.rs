@@ -1,0 +1,124 @@
+//! One pass: observe, plan, commit, call, commit.
+
+use std::time::Duration;
+
+use futures::{StreamExt, future::join_all, stream};
+use openstack::{Error, Session};
+use tokio::time::Instant;
+
+use crate::{
+    client::{CONCURRENT, Client},
+    ledger::{Change, Entry, InvalidChange, Ledger},
+    plan::{Action, Plan, plan},
+    report::{Problem, Report},
+    role::{Kind, Role},
+    spec::{NodeId, Spec},
+};
+
+/// No call starts later than this after the pass has begun to commit its plan. With the session's own limits, that bounds a pass and the
+/// lateness of a former owner's calls.
+const SEND_WINDOW: Duration = Duration::from_secs(30);
+
+/// The member that owns a cluster, and stores its ledger.
+pub trait Owner: Sync {
+    /// A failed commit. Its changes may have been applied or not.
+    type Error: From<InvalidChange>;
+
+    /// The time on the clock that [`Self::commit`] applies changes with. It never goes back, and is the same for every owner.
+    fn now_ms(&self) -> u64;
+
+    /// The user data of one attempt at a node's server. `attempt` is the serial of its entry, so a token in it can be valid exactly as
+    /// long as that entry is live.
+    fn user_data(&self, node: &NodeId, attempt: u64) -> String;
+
+    /// Applies the changes durably, and returns the new ledger. It must fail if another owner has taken over.
+    fn commit(&self, changes: Vec<Change>) -> impl Future<Output = Result<Ledger, Self::Error>> + Send;
+}
+
+/// Reconciles one cluster's resources with its spec. It keeps no state, and a pass may be dropped at any point.
+#[derive(Clone, Copy, Debug)]
+pub struct Reconciler<'a> {
+    client: Client<'a>,
+}
+
+/// The result of one call.
+#[derive(Default)]
+struct Outcome {
+    changes: Vec<Change>,
+    problem: Option<Problem>,
+    has_succeeded: bool,
+}
+
+impl<'a> Reconciler<'a> {
+    /// `session` is scoped to the cluster's project, and should use an [`openstack::Throttle`]. `cluster` is the cluster's UUID.
+    pub fn new(session: &'a Session, cluster: &'a str) -> Self {
+        Self { client: Client { session, cluster } }
+    }
+
+    /// Makes one pass from the committed `ledger`. Without a spec, it deletes everything that the cluster has created.
+    ///
+    /// # Errors
+    /// Fails only if a commit does. The cloud's failures are in the report.
+    pub async fn pass<O: Owner>(&self, owner: &O, spec: Option<&Spec>, ledger: &Ledger) -> Result<Report, O::Error> {
+        let has_vacancy = spec.is_some_and(|spec| spec.roles().iter().any(|role| ledger.live(role).is_none()));
+        // From before the observation, so that a slow one cannot make a resource seem overdue.
+        let now_ms = owner.now_ms();
+        let observation = self.client.observe(ledger, has_vacancy).await;
+        let Plan { changes, actions, mut report } = plan(self.client.cluster, spec, ledger, &observation, now_ms)?;
+
+        let deadline = Instant::now() + SEND_WINDOW;
+        let committed = if changes.is_empty() { None } else { Some(owner.commit(changes).await?) };
+        let ledger = committed.as_ref().unwrap_or(ledger);
+        let perform = |(serial, action): (u64, Action)| async move {
+            match ledger.entry(serial) {
+                Some(entry) if Instant::now() < deadline => self.perform(owner, spec, entry, &action).await,
+                Some(_) if matches!(action, Action::Create(_)) => Outcome { changes: vec![Change::Forget(serial)], ..Outcome::default() },
+                _ => Outcome::default(),
+            }
+        };
+        let services =
+            actions.into_values().map(|actions| stream::iter(actions).map(perform).buffer_unordered(CONCURRENT).collect::<Vec<_>>());
+        let mut changes = Vec::new();
+        for outcome in join_all(services).await.into_iter().flatten() {
+            changes.extend(outcome.changes);
+            report.problems.extend(outcome.problem);
+            report.progressed |= outcome.has_succeeded;
+        }
+        if !changes.is_empty() {
+            owner.commit(changes).await?;
+        }
+        Ok(report)
+    }
+
+    async fn perform(&self, owner: &impl Owner, spec: Option<&Spec>, entry: &Entry, action: &Action) -> Outcome {
+        let (role, serial) = (&entry.role, entry.serial);
+        let failed =
+            |error: &Error, changes| Outcome { changes, problem: Some(Problem::of(role, error.to_string())), has_succeeded: false };
+        let Action::Create(inputs) = action else {
+            return match self.client.change(role.kind(), entry.id.as_deref().unwrap_or_default(), action).await {
+                // Nova accepts the deletion of a stuck server again and again, which is no reason to hurry.
+                Ok(()) => Outcome { has_succeeded: role.kind() != Kind::Server, ..Outcome::default() },
+                Err(error) => failed(&error, Vec::new()),
+            };
+        };
+        let user_data = if let Role::Server(node) = role { owner.user_data(node, serial) } else { String::new() };
+        match self.client.create(spec, entry, inputs, &user_data).await {
+            Ok(id) => Outcome { changes: vec![Change::Record(serial, id)], problem: None, has_succeeded: true },
+            // The intent stays open, and the next passes search for its mark.
+            Err(error) if may_have_effect(&error) => failed(&error, Vec::new()),
+            Err(error) => {
+                let failure = Change::Fail { role: role.clone(), reason: error.to_string(), definite: !error.is_transient() };
+                failed(&error, vec![Change::Forget(serial), failure])
+            }
+        }
+    }
+}
+
+/// A 5xx may come from a proxy that has given up on a service which is still working.
+fn may_have_effect(error: &Error) -> bool {
+    match error {
+        Error::Lost { .. } | Error::TimedOut { .. } | Error::InvalidResponse { .. } => true,
+        Error::Refused { status, .. } => *status >= 500,
+        Error::Unreachable { .. } | Error::Credentials(_) | Error::NoEndpoint { .. } | Error::Settings(_) => false,
+    }
+}

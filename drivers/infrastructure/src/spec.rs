@@ -1,0 +1,152 @@
+//! The resources that a cluster should have.
+//!
+//! Rules, pool members and the set of nodes follow a changed spec. Everything else is read when its resource is created, so a changed node
+//! needs a new index.
+
+use std::{collections::BTreeMap, fmt};
+
+/// The desired infrastructure of one cluster. It refers to existing resources by ID.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Spec {
+    /// The network for the router's gateway and for floating IPs.
+    pub external_network: String,
+    /// The nodes' network.
+    pub network: Network,
+    /// The ingress rules of the two security groups.
+    pub rules: Vec<Rule>,
+    /// The load balancer in front of the masters.
+    pub balancer: Option<Balancer>,
+    /// The affinity policies of the node groups that have a Nova server group, by group name.
+    pub server_groups: BTreeMap<String, String>,
+    /// The nodes.
+    pub nodes: BTreeMap<NodeId, Node>,
+}
+
+/// The nodes' network.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Network {
+    /// A network, subnet and router of the cluster's own.
+    Own {
+        /// The subnet's IPv4 range.
+        cidr: String,
+        /// The subnet's DNS servers.
+        nameservers: Vec<String>,
+    },
+    /// The user's, which is only borrowed.
+    Existing {
+        /// The network's ID.
+        network: String,
+        /// The subnet's ID.
+        subnet: String,
+    },
+}
+
+/// The nodes that share a security group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Tier {
+    /// They are the members of the load balancer's pool.
+    Masters,
+    /// All other nodes.
+    Workers,
+}
+
+/// An ingress rule.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Rule {
+    /// The nodes that accept the traffic.
+    pub tier: Tier,
+    /// `tcp`, `udp` or `icmp`.
+    pub protocol: &'static str,
+    /// The first and the last port; `None` for all.
+    pub ports: Option<(u16, u16)>,
+    /// The permitted senders.
+    pub source: Source,
+}
+
+/// The senders that a rule permits.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Source {
+    /// An address range.
+    Cidr(String),
+    /// The nodes' subnet, from which an amphora connects.
+    Subnet,
+    /// The cluster's masters or workers.
+    Tier(Tier),
+}
+
+/// The load balancer of the cluster's API.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Balancer {
+    /// The TCP port of the listener and of the masters.
+    pub port: u16,
+    /// Whether its address gets a floating IP.
+    pub floating_ip: bool,
+    /// Octavia's provider; `None` for the cloud's default.
+    pub provider: Option<String>,
+    /// The pool's algorithm, such as `ROUND_ROBIN`.
+    pub algorithm: String,
+    /// Whether the pool has a health monitor.
+    pub monitor: bool,
+    /// If not empty, only these ranges and the nodes' subnet may connect.
+    pub allowed_cidrs: Vec<String>,
+}
+
+/// Identifies a node. An index is never reused within its group.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct NodeId {
+    /// The node group's name.
+    pub group: String,
+    /// The node's index.
+    pub index: u64,
+}
+
+impl fmt::Display for NodeId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}-{}", self.group, self.index)
+    }
+}
+
+/// One server with its port and volumes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Node {
+    /// The server's name, which becomes its host name.
+    pub name: String,
+    /// Selects the security group.
+    pub tier: Tier,
+    /// The image's ID.
+    pub image: String,
+    /// The flavor.
+    pub flavor: Flavor,
+    /// Nova's availability zone.
+    pub zone: Option<String>,
+    /// The volume to boot from, instead of the flavor's disk.
+    pub boot_volume: Option<Volume>,
+    /// A second disk.
+    pub data_volume: Option<Volume>,
+    /// Whether the port gets a floating IP.
+    pub floating_ip: bool,
+    /// Whether the flavor is an Ironic node's.
+    pub bare_metal: bool,
+}
+
+/// A flavor, with the figures that count against the quota.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Flavor {
+    /// Its ID.
+    pub id: String,
+    /// Its virtual CPUs.
+    pub cores: u64,
+    /// Its memory in MiB.
+    pub ram_mb: u64,
+}
+
+/// A Cinder volume of a node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Volume {
+    /// Its size in GiB.
+    pub size_gb: u64,
+    /// Its type; `None` for the cloud's default.
+    pub volume_type: Option<String>,
+    /// Cinder's availability zone.
+    pub zone: Option<String>,
+}
